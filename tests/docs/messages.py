@@ -17,7 +17,6 @@ PAGE = "docs/reasons.md"
 _CHECKS = {
     Reason.ARTIFACT_NOT_VENDORED: examples.check_vendored,
     Reason.STORE_DRIFT: examples.check_vendored,
-    Reason.NOT_MIGRATABLE: examples.migrate,
 }
 """What is run in place of `check` for the reasons that other commands alone find."""
 
