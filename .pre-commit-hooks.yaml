@@ -1,10 +1,10 @@
 - id: kagent-render
   name: kagent-render
-  description: Renders what is staged, and fails until the result is staged, too
+  description: Renders the staged manifests and fails until the output is staged too
   entry: kagent-render render --staged --exit-code
   language: python
-  # Git tells a hook no deleted file, and a deleted manifest has output: so it runs at every commit. `files` is for
-  # who sets `always_run: false`, and names whatever output can depend on.
+  # pre-commit does not pass deleted files to hooks, but deleting a manifest changes the output, so the hook
+  # always runs. `files` applies only if you set `always_run: false`.
   always_run: true
   files: '(^|/)kagent-render\.yaml$|\.ya?ml$|(^|/)\.kagent/|(^|/)\.gitattributes$'
   pass_filenames: false
@@ -13,7 +13,7 @@
   minimum_pre_commit_version: 3.2.0
 - id: kagent-render-check
   name: kagent-render check
-  description: Says whether what is staged is rendered; writes nothing and uses no network
+  description: Checks that the staged output is up to date, without writing files or using the network
   entry: kagent-render check --staged --frozen
   language: python
   always_run: true

@@ -1,63 +1,71 @@
-# `make demo` and `make test` need Python 3.11 or newer, git and make; they set up everything else in .venv.
+# Needs Python 3.11 or newer, git and make. Everything else is installed into .venv.
 PYTHON ?= $(shell command -v python3.11 || command -v python3)
 BIN := .venv/bin
+PIP := $(BIN)/pip install --quiet --disable-pip-version-check
+PYTEST := $(BIN)/pytest -n auto --dist loadfile
+COMPILE := $(BIN)/uv pip compile --quiet --universal --generate-hashes --no-annotate --no-header \
+	--no-emit-index-url pyproject.toml build-requirements.txt
 
-.PHONY: demo test lint unit integration golden bench lock proto clean
+.PHONY: help demo test lint unit test-integration fuzz upstream-crds docs generate golden bench lock proto clean
+
+help: ## List the targets
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "%-18s%s\n", $$1, $$2}' Makefile
 
 .venv/.ready: requirements.lock pyproject.toml
-	@echo "Setting up .venv, once; this takes some minutes."
+	@echo "Installing dependencies into .venv"
 	$(PYTHON) -m venv .venv
-	$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --requirement requirements.lock
-	$(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .
+	$(PIP) --no-compile --require-hashes --requirement requirements.lock
+	$(PIP) --no-deps --no-build-isolation --editable .
 	touch $@
 
-# Prepares examples/incident, shows what Argo CD or Flux would apply, and serves a committed copy of an example.
-demo: .venv/.ready
-	$(BIN)/kagent-render render examples/incident
-	$(BIN)/kagent-render check examples/incident
-	@echo; echo "What Argo CD or Flux apply:"; $(BIN)/kubectl kustomize examples/incident/rendered | grep '^  name:'
+demo: .venv/.ready ## Render an example, review a change and run an instance
 	@examples/demo.sh $(BIN)
 
-test: lint unit integration
+test: lint unit ## Run the linters and the tests that need only Python packages and git
 
-lint: .venv/.ready
+lint: .venv/.ready ## Check formatting, style, package layers and types
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
+	$(BIN)/lint-imports --no-cache
 	$(BIN)/mypy
 
-# The ActorTemplates that the unit tests write are kept, for the integration tests to judge by the CRD.
-unit integration: export ACTOR_TEMPLATES_WRITTEN := build/actortemplates
+# The unit tests save every ActorTemplate they render. The integration tests validate those against the CRD.
+unit test-integration: export RENDERED_TEMPLATES_DIR := build/actortemplates
 
 unit: .venv/.ready
-	rm -rf $(ACTOR_TEMPLATES_WRITTEN)
-	$(BIN)/pytest -n auto -m "not process and not server and not oracle and not fuzz"
+	rm -rf $(RENDERED_TEMPLATES_DIR)
+	$(PYTEST) -m "not (process or server or oracle or fuzz)"
 
-# Whole processes that wait, are killed or are measured; then the servers of kagent-apply's tests, each with ports
-# and folders of its own. At last what needs a machine to itself, one after the other: real servers, reference
-# implementations built with Go where there is one, and a minute of random archives.
-integration: .venv/.ready
-	$(BIN)/pytest -n auto -m "process and not server and not oracle and not fuzz"
-	$(BIN)/pytest -n auto --dist loadfile -m "server or oracle or fuzz" tests/apply
-	$(BIN)/pytest -m "server or oracle or fuzz" --ignore=tests/apply
+test-integration: .venv/.ready ## Run the tests that use real servers or kill processes; TESTS=PATH selects some
+	$(PYTEST) -m "(process or server or oracle) and not fuzz" $(TESTS)
 
-# Records the output of tests/golden again, for both targets and for a reviewer to read, and what pages show of it.
-golden: .venv/.ready
+fuzz: .venv/.ready ## Feed random archives to the artifact readers
+	$(BIN)/pytest -m fuzz tests/fuzz
+
+upstream-crds: ## Download the upstream CRDs that the integration tests compare with
+	$(PYTHON) -m scripts.upstream_crds
+
+docs: .venv/.ready ## Build the documentation into build/site; fails on broken links
+	$(BIN)/mkdocs build --strict
+
+generate: .venv/.ready ## Regenerate the CLI reference and the README's screenshot
+	$(BIN)/python -m scripts.cli_reference
+	$(BIN)/python -m scripts.screenshot
+
+golden: .venv/.ready ## Record the expected output of the golden repositories
 	$(BIN)/pytest tests/golden/test_golden.py tests/golden/test_targets.py --snapshot-update
 	$(BIN)/python -m tests.docs.target_table
 
-bench: .venv/.ready
+bench: .venv/.ready ## Measure speed and memory against the budgets
 	$(BIN)/python -m bench
 
-# Pins every dependency again, with hashes; of those, the action installs what the program itself needs.
-lock:
-	$(BIN)/uv pip compile --quiet --universal --generate-hashes --no-annotate --no-header --extra dev \
-		--no-emit-index-url --output-file requirements.lock pyproject.toml build-requirements.txt
-	$(BIN)/uv pip compile --quiet --universal --generate-hashes --no-annotate --no-header --no-emit-index-url \
-		--constraint requirements.lock --output-file action/requirements.lock pyproject.toml build-requirements.txt
+lock: ## Pin the dependencies for development, for the renderer and for the service
+	$(COMPILE) --extra dev --output-file requirements.lock
+	$(COMPILE) --constraint requirements.lock --output-file action/requirements.lock
+	$(COMPILE) --constraint requirements.lock --extra apply --output-file kustomize/apply/requirements.lock
 
-# Has protoc write the messages of Substrate and of kagent again, out of proto/.
-proto: .venv/.ready
+proto: .venv/.ready ## Regenerate the Python code for proto/
 	$(BIN)/python -m tests.target.generation
 
-clean:
+clean: ## Remove .venv, build output and caches
 	rm -rf build .venv .mypy_cache .ruff_cache .pytest_cache .hypothesis

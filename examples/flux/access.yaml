@@ -1,4 +1,4 @@
-# What Flux may do with the repository's content: ActorTemplates of this namespace, and nothing else.
+# Allows Flux to manage only the ActorTemplates in this namespace.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

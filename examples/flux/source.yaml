@@ -8,12 +8,12 @@ spec:
   url: https://git.example.com/agents.git
   ref:
     branch: main
-  # A commit that none of these keys signed is not applied.
+  # Apply only commits that are signed with one of these keys.
   verify:
     mode: HEAD
     secretRef:
       name: agents-authors
-  # Only the written folder becomes an artifact: an edit of a prompt alone changes nothing here.
+  # Include only the rendered output in the artifact.
   ignore: |
     /*
     !/rendered

@@ -2,7 +2,7 @@ apiVersion: render.kagent.dev/v1alpha1
 kind: RenderConfig
 spec:
   target: ateapi/v0.4
-  # The Harness leaves these to the repository.
+  # Defaults for Harnesses that omit these settings.
   substrate:
     workerPool: shared-pool
     snapshotLocation: s3://agent-snapshots/agent-team

@@ -1,5 +1,5 @@
-# Adds the plugin `kagent-render` to Argo CD: name this folder under `components` of the kustomization that
-# installs Argo CD, and set the image that you built there (docs/argocd.md).
+# Adds the `kagent-render` plugin to Argo CD. List this directory under `components` in the kustomization
+# that installs Argo CD, and set your image there. See docs/guides/gitops.md.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 configMapGenerator:

@@ -1,10 +1,10 @@
-# Without `version`, so that an Application names the plugin `kagent-render`.
+# `version` is omitted so that Applications can refer to the plugin as `kagent-render`.
 apiVersion: argoproj.io/v1alpha1
 kind: ConfigManagementPlugin
 metadata:
   name: kagent-render
 spec:
-  # Digests of vendored artifacts cover which files are programs.
+  # The digests of vendored artifacts include the executable bit.
   preserveFileMode: true
   discover:
     find:

@@ -5,14 +5,14 @@ metadata:
 spec:
   template:
     spec:
-      # Neither the plugin nor Argo CD's own containers here need the API server.
+      # No container in this pod needs the Kubernetes API.
       automountServiceAccountToken: false
       containers:
       - name: kagent-render
         image: kagent-render
         command: [/var/run/argocd/argocd-cmp-server]
         env:
-        # Both are below the volume: the image's own file system is read-only.
+        # Both paths are on the volume because the root filesystem is read-only.
         - name: HOME
           value: /tmp/home
         - name: XDG_CACHE_HOME

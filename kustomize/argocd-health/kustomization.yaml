@@ -1,4 +1,4 @@
-# Tells Argo CD when an ActorTemplate is healthy: name this folder under `components` of the kustomization that
+# Adds a health check for ActorTemplates. List this directory under `components` in the kustomization that
 # installs Argo CD.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component

@@ -1,10 +1,10 @@
-# Applies the committed manifests as they are. Argo CD finds a kustomization and needs no plugin.
+# Applies the committed manifests. They form a kustomization, so Argo CD needs no plugin.
 apiVersion: argoproj.io/v1alpha1
 kind: Application
 metadata:
   name: agents
   annotations:
-    # Relative to `path`: commits that leave the folder alone are not compared.
+    # Relative to `path`. Argo CD skips commits that do not change this directory.
     argocd.argoproj.io/manifest-generate-paths: .
 spec:
   project: agents
@@ -19,7 +19,7 @@ spec:
     automated:
       prune: true
       selfHeal: true
-      # A revision without any object does not remove those that are there.
+      # Do not delete everything if a commit contains no objects.
       allowEmpty: false
     syncOptions:
     - ApplyOutOfSyncOnly=true

@@ -1,4 +1,4 @@
-# Verifies first that the committed manifests are those of the manifests beside them, then applies them.
+# Verifies that the rendered files match their sources, then applies them.
 apiVersion: argoproj.io/v1alpha1
 kind: Application
 metadata:
@@ -8,12 +8,12 @@ spec:
   source:
     repoURL: https://git.example.com/agents.git
     targetRevision: main
-    # The folder of `kagent-render.yaml`, not the one that `render` writes.
+    # The directory that contains `kagent-render.yaml`, not the output directory.
     path: .
     plugin:
       name: kagent-render
       parameters:
-      # Warnings fail, too: with skills or bound agents a record of your image has to show what they need first.
+      # Treat warnings as errors. Agents with skills or sub-agents then need a capability record.
       - name: strict
         string: "true"
   destination:

@@ -1,4 +1,4 @@
-# What the Applications of agents may do: ActorTemplates in one namespace, from one repository.
+# Restricts agent Applications to ActorTemplates in one namespace, from one repository.
 apiVersion: argoproj.io/v1alpha1
 kind: AppProject
 metadata:

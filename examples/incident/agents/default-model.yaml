@@ -1,4 +1,4 @@
-# The Secret `model-credentials` is made in the cluster; only its name and key are written here.
+# Create the Secret `model-credentials` in the cluster. Only its name and key belong in Git.
 apiVersion: kagent.dev/v1alpha2
 kind: ModelConfig
 metadata:

@@ -1,4 +1,4 @@
-# As the operator leaves the ConfigMap of an agent without plugins.
+# The ConfigMap that the operator creates for an agent without plugins.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,4 +1,4 @@
-# As the operator leaves the gateway of an agent without plugins, shortened to what matters here.
+# The gateway Deployment that the operator creates for an agent without plugins (shortened).
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,4 +1,4 @@
-# The operator's objects with the plugins in them: `kubectl kustomize examples/plugins/gateway`.
+# Applies the plugins to the operator's objects: `kubectl kustomize examples/plugins/gateway`.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

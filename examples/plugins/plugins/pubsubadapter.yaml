@@ -1,4 +1,4 @@
-# Lets the profile `platform` be woken by messages of a Pub/Sub subscription.
+# Triggers the `platform` profile when a Pub/Sub message arrives.
 apiVersion: kubeagents.x-k8s.io/v1alpha1
 kind: AgentPlugin
 metadata:

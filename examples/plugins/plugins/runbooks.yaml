@@ -1,4 +1,4 @@
-# For everybody who chats with the agent: no `targetProfile`, so that it is in the default profile.
+# Without `targetProfile`, the plugin joins the default profile, which serves chat users.
 apiVersion: kubeagents.x-k8s.io/v1alpha1
 kind: AgentPlugin
 metadata:

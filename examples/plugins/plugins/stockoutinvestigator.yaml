@@ -1,4 +1,4 @@
-# Investigates what the subscription `stockouts` brings, which needs the plugin `pubsubadapter` in the same profile.
+# Investigates messages from the `stockouts` subscription. Requires `pubsubadapter` in the same profile.
 apiVersion: kubeagents.x-k8s.io/v1alpha1
 kind: AgentPlugin
 metadata:

@@ -1,4 +1,4 @@
-# Ordinary reusable templates: the coordinator binds both, and each is an agent by itself as well.
+# The coordinator uses both templates as tools. Each can also run as a standalone agent.
 apiVersion: kagent.dev/v1alpha2
 kind: AgentTemplate
 metadata:

@@ -1,4 +1,4 @@
-# The runtime, and the model that it can talk to: all that differs between the three roots.
+# The runtime and a model that it supports. Only this file differs between the three projects.
 apiVersion: kagent.dev/v1alpha2
 kind: Harness
 metadata:

@@ -1,0 +1,1 @@
+"""Maintenance scripts that the Makefile runs."""
