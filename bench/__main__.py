@@ -10,7 +10,7 @@ from pathlib import Path
 
 from bench.measured import Size
 from bench.rows import ROWS
-from bench.workspace import MEMORY, temporary_folder
+from bench.workspace import MEMORY, temporary_directory
 
 
 def main(arguments: list[str] | None = None) -> int:
@@ -30,12 +30,12 @@ def main(arguments: list[str] | None = None) -> int:
 
 def _print(names: list[str], size: Size) -> int:
     exceeded = False
-    with temporary_folder() as folder:
-        kind = "a folder in memory" if MEMORY in folder.parents else "the folder of temporary files"
+    with temporary_directory() as directory:
+        kind = "a folder in memory" if MEMORY in directory.parents else "the folder of temporary files"
         print(f"Python {platform.python_version()}, {os.cpu_count()} CPUs, in {kind}, {size.rounds} rounds")
         print(f"{'what':54} {'ratio':>6} {'budget':>6}        (the other side)")
         for name in names:
-            with tempfile.TemporaryDirectory(dir=folder) as own:
+            with tempfile.TemporaryDirectory(dir=directory) as own:
                 for line in ROWS[name](Path(own), size):
                     kept = "kept" if line.ratio <= line.budget else "MISSED"
                     exceeded |= line.ratio > line.budget

@@ -13,8 +13,9 @@ from bench.workspace import IDENTITY
 
 if TYPE_CHECKING:
     from bench.workspace import Repository
-    from kagent_apply.instances.prepared import PreparedRevision
+    from kagent_apply.model.instance import PreparedRevision
     from kagent_apply.revisions.index import RevisionIndex
+
 
 FIRST_BUDGET = 1.0
 POLL_BUDGET = 0.1
@@ -61,10 +62,10 @@ def poll_after_one_change(repository: Repository, place: Path) -> Callable[[], f
 
 def _index(repository: Repository, kept: Path) -> RevisionIndex:
     from kagent_apply.revisions.index import RevisionIndex
-    from kagent_apply.revisions.last_served import LastServed
-    from kagent_apply.revisions.local_repository import LocalRepository
+    from kagent_apply.revisions.verified import RevisionCache
+    from kagent_render.git.local import LocalRepository
 
-    return RevisionIndex(LocalRepository(repository.root, "HEAD"), _AllReady(), LastServed(kept))
+    return RevisionIndex(LocalRepository(repository.root, "HEAD"), _AllReady(), RevisionCache(kept))
 
 
 def _refresh(index: RevisionIndex, repository: Repository) -> None:

@@ -17,7 +17,7 @@ from pathlib import Path
 from bench.processes import PROGRAM, PYTHON, run
 from bench.repositories import CONFIG, HARNESS
 from bench.workspace import IDENTITY
-from kagent_render.artifacts.skills.plugin_manifest import SCHEMA
+from kagent_render.artifacts.skills.plugin import SCHEMA
 
 JOBS = 8
 FILES = 10
@@ -45,21 +45,21 @@ spec:
 class Plugins:
     """Repositories on a running server, each with the commit that is wanted of it."""
 
-    folder: Path
+    directory: Path
     url: str
     commits: dict[str, str]
 
     def fetch(self) -> float:
         """Fetch all with ours, in a new process."""
-        listed = self.folder / "plugins.json"
+        listed = self.directory / "plugins.json"
         listed.write_text(json.dumps([[f"{self.url}/{name}", at] for name, at in self.commits.items()]))
         return run(PYTHON, "-m", "bench.git_plugins", str(listed)).seconds
 
     def render(self) -> float:
         """Prepare an agent for each plugin in a new process, with nothing cached."""
-        root, cache = self.folder / "agents", self.folder / "cache"
-        for folder in (root, cache):
-            shutil.rmtree(folder, ignore_errors=True)
+        root, cache = self.directory / "agents", self.directory / "cache"
+        for directory in (root, cache):
+            shutil.rmtree(directory, ignore_errors=True)
         root.mkdir()
         (root / "kagent-render.yaml").write_text(CONFIG.format(zeros=ZEROS))
         agents = (
@@ -71,19 +71,19 @@ class Plugins:
 
     def fetch_with_git(self) -> float:
         """Fetch all with the Git program, as many at a time, into new bare repositories."""
-        clones = self.folder / "clones"
+        clones = self.directory / "clones"
         shutil.rmtree(clones, ignore_errors=True)
         clones.mkdir()
-        listed = self.folder / "plugins.txt"
+        listed = self.directory / "plugins.txt"
         listed.write_text("".join(f"{name} {at}\n" for name, at in self.commits.items()))
         one = f"git init -q --bare {clones}/$1 && git -C {clones}/$1 fetch -q --depth 1 {self.url}/$1 $2"
         return run("sh", "-c", f"xargs -P {JOBS} -n 2 sh -c '{one}' - < {listed}").seconds
 
 
 @contextmanager
-def served_plugins(folder: Path, count: int) -> Iterator[Plugins]:
+def served_plugins(directory: Path, count: int) -> Iterator[Plugins]:
     """New repositories behind a server in a process of its own."""
-    served = folder / "served"
+    served = directory / "served"
     commits = {f"plugin-{number:02}": "" for number in range(count)}
     for name in commits:
         commits[name] = _write_plugin(served / name, name)
@@ -92,7 +92,7 @@ def served_plugins(folder: Path, count: int) -> Iterator[Plugins]:
         assert server.stdin is not None
         assert server.stdout is not None
         try:
-            yield Plugins(folder, server.stdout.readline().strip(), commits)
+            yield Plugins(directory, server.stdout.readline().strip(), commits)
         finally:
             server.stdin.close()
 
@@ -120,15 +120,15 @@ def _write_plugin(place: Path, name: str) -> str:
 def main() -> int:
     """Fetch the plugins of the file that is named; 1 where any of them is not complete."""
     from kagent_render.api.hub import ArtifactSource, GitSource
+    from kagent_render.artifacts.fetch import FetchOptions, resolve_sources
     from kagent_render.artifacts.git import GitFetcher
     from kagent_render.artifacts.package import Package
-    from kagent_render.artifacts.resolution import Means, resolve
-    from kagent_render.artifacts.store.vendored import VendoredStore
-    from kagent_render.source.reader import MemoryFiles
+    from kagent_render.artifacts.store import VendoredStore
+    from kagent_render.fs import MemoryFiles
 
     origins = [GitSource(url, commit) for url, commit in json.loads(Path(sys.argv[1]).read_text())]
-    means = Means(VendoredStore(MemoryFiles({}), {}), {GitSource: GitFetcher()}, jobs=JOBS)
-    outcomes = resolve([ArtifactSource(origin, "") for origin in origins], means)
+    means = FetchOptions(VendoredStore(MemoryFiles({}), {}), {GitSource: GitFetcher()}, jobs=JOBS)
+    outcomes = resolve_sources([ArtifactSource(origin, "") for origin in origins], means)
     complete = [isinstance(found, Package) and len(found.files) == FILES for found in outcomes.values()]
     return 0 if all(complete) else 1
 

@@ -16,22 +16,28 @@ from uuid import uuid4
 
 from sqlalchemy import event
 
-from kagent_apply.instances.instance import Instance, planned_members
-from kagent_apply.instances.prepared import PreparedMember, PreparedRevision
-from kagent_apply.instances.requests import AgentName, Page
-from kagent_apply.instances.standing import Standing
-from kagent_apply.instances.states import Operation, State
-from kagent_apply.operations.instance_id import new_instance_id
-from kagent_apply.store.opening import open_store
-from kagent_apply.store.port import Hold
-from kagent_apply.store.sql_store import SqlStore
-from kagent_apply.store.sqlite import connections, open_sqlite
+from kagent_apply.model.instance import (
+    AgentName,
+    Instance,
+    LifecycleStatus,
+    Operation,
+    PreparedMember,
+    PreparedRevision,
+    State,
+    plan_members,
+)
+from kagent_apply.model.requests import Page
+from kagent_apply.operations.service import new_instance_id
+from kagent_apply.store.interface import LeaseRequest
+from kagent_apply.store.sql import SqlStore, open_store
+from kagent_apply.store.sqlite import create_sqlite_engine, open_sqlite
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kagent_apply.store.database import Work
-    from kagent_apply.store.port import Store
+    from kagent_apply.store.interface import Store
+
 
 T = TypeVar("T")
 
@@ -48,7 +54,7 @@ REVISION = PreparedRevision(
     {"team": "payments", "tier": "gold"},
     (PreparedMember("", "triage-python-0", "sha256:1", b"x" * 2000),),
 )
-_HOLD = Hold("bench", 60.0)
+_HOLD = LeaseRequest("bench", 60.0)
 
 
 @dataclass(frozen=True)
@@ -61,7 +67,7 @@ class OneByOne:
     def write(self, work: Work[T]) -> T:
         """Commit one change."""
         if not hasattr(self.engine_of, "connection"):
-            engine = connections(self.path, "busy_timeout = 60000")
+            engine = create_sqlite_engine(self.path, "busy_timeout = 60000")
             event.listen(engine, "begin", lambda connection: connection.exec_driver_sql("BEGIN IMMEDIATE"))
             self.engine_of.connection = engine.connect()
         with self.engine_of.connection.begin():
@@ -77,7 +83,7 @@ def new_instance() -> Instance:
     """An instance about to be created."""
     now = datetime.now(UTC)
     found = new_instance_id(now)
-    standing, members = Standing(State.CREATING, Operation.CREATE, 1), planned_members(found, REVISION)
+    standing, members = LifecycleStatus(State.CREATING, Operation.CREATE, 1), plan_members(found, REVISION)
     return Instance(
         found, _AGENT, "ann", found, REVISION.revision, REVISION.labels, standing, members, now, now
     )
@@ -87,23 +93,23 @@ def create(store: Store) -> Instance:
     """Reserve an instance, issue its creation and finish it: three transactions."""
     new = new_instance()
     store.reserve(new, REVISION, _HOLD)
-    issued = store.replace(new, replace(new, standing=replace(new.standing, issued=True)), _HOLD)
+    issued = store.replace(new, replace(new, status=replace(new.status, issued=True)), _HOLD)
     assert issued is not None
-    ready = store.replace(issued, replace(issued, standing=Standing(State.READY, claim=1)), None)
+    ready = store.replace(issued, replace(issued, status=LifecycleStatus(State.READY, claim=1)), None)
     assert ready is not None
     return ready
 
 
-def grouped(folder: Path, count: int) -> Callable[[], float]:
+def grouped(directory: Path, count: int) -> Callable[[], float]:
     """The seconds in which our store creates so many instances for many callers."""
-    return lambda: _seconds(SqlStore(open_sqlite(folder / f"{uuid4()}.db")), count)
+    return lambda: _seconds(SqlStore(open_sqlite(directory / f"{uuid4()}.db")), count)
 
 
-def one_by_one(folder: Path, count: int) -> Callable[[], float]:
+def one_by_one(directory: Path, count: int) -> Callable[[], float]:
     """The same with a commit for each transaction."""
 
     def measure() -> float:
-        path = folder / f"{uuid4()}.db"
+        path = directory / f"{uuid4()}.db"
         open_sqlite(path).close()
         return _seconds(SqlStore(OneByOne(path, threading.local())), count)
 
@@ -117,9 +123,9 @@ def _seconds(store: Store, count: int) -> float:
         return time.perf_counter() - start
 
 
-def page_among(folder: Path, count: int) -> Callable[[], float]:
+def page_among(directory: Path, count: int) -> Callable[[], float]:
     """The seconds for pages from the middle of so many instances, by two labels that all of them have."""
-    store = open_store(f"sqlite:///{folder / f'{count}.db'}")
+    store = open_store(f"sqlite:///{directory / f'{count}.db'}")
     with ThreadPoolExecutor(CALLERS) as pool:
         ids = sorted(one.id for one in pool.map(lambda _: create(store), range(count)))
     page = Page(50, ids[count // 2])
@@ -133,9 +139,9 @@ def page_among(folder: Path, count: int) -> Callable[[], float]:
     return measure
 
 
-def growth_of_lives(folder: Path, cycles: int) -> tuple[float, int]:
+def growth_of_lives(directory: Path, cycles: int) -> tuple[float, int]:
     """Memory after so many lives over that after a tenth of them before, and how many files more are open."""
-    with closing(open_store(f"sqlite:///{folder / 'lives.db'}")) as store:
+    with closing(open_store(f"sqlite:///{directory / 'lives.db'}")) as store:
         _live(store, max(cycles // 10, 1))
         memory, files = _memory(), _open_files()
         _live(store, cycles)
@@ -145,7 +151,7 @@ def growth_of_lives(folder: Path, cycles: int) -> tuple[float, int]:
 def _live(store: Store, cycles: int) -> None:
     for _ in range(cycles):
         ready = create(store)
-        store.replace(ready, replace(ready, standing=Standing(State.DELETED, claim=1)), None)
+        store.replace(ready, replace(ready, status=LifecycleStatus(State.DELETED, claim=1)), None)
 
 
 def _memory() -> int:

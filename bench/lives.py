@@ -38,7 +38,7 @@ def held(server: Served) -> Held:
     process = Path(f"/proc/{server.pid}")
     pages = int((process / "statm").read_text().split()[1])
     handles = len(list((process / "fd").iterdir()))
-    files = sum(len(names) + len(folders) for _, folders, names in os.walk(server.state))
+    files = sum(len(names) + len(directories) for _, directories, names in os.walk(server.state))
     return Held(pages * os.sysconf("SC_PAGE_SIZE"), handles, files)
 
 

@@ -16,13 +16,13 @@ from typing import TYPE_CHECKING, Any
 import grpc
 
 from bench.instance_store import create
-from kagent_apply.instances.instance import Share
-from kagent_apply.instances.states import Permission
-from kagent_apply.store.opening import open_store
+from kagent_apply.model.instance import Permission, Share
+from kagent_apply.store.sql import open_store
 
 if TYPE_CHECKING:
-    from kagent_apply.instances.instance import Instance
-    from kagent_apply.store.port import Store
+    from kagent_apply.model.instance import Instance
+    from kagent_apply.store.interface import Store
+
 
 SERVICE = "bench.OneRow"
 METHOD = f"/{SERVICE}/Commit"

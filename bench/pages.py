@@ -14,16 +14,16 @@ from bench.instance_store import CALLERS, REVISION, new_instance
 from bench.lives import SERVICE, TIMEOUT
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
 from kagent_apply.api.v1alpha1.common_pb2 import PageRequest
-from kagent_apply.instances.identifiers import page_token
-from kagent_apply.instances.standing import Standing
-from kagent_apply.instances.states import State
-from kagent_apply.store.opening import open_store
-from kagent_apply.store.port import Hold
+from kagent_apply.model.instance import LifecycleStatus, State
+from kagent_apply.model.requests import encode_page_token
+from kagent_apply.store.interface import LeaseRequest
+from kagent_apply.store.sql import open_store
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from kagent_apply.store.port import Store
+    from kagent_apply.store.interface import Store
+
 
 LIMIT: Final = 50
 BUDGET: Final = 1.5
@@ -31,7 +31,7 @@ LABELS: Final = REVISION.labels
 """Which all instances have."""
 
 _PAGES: Final = 20
-_LET_GO: Final = Hold("bench", 0.0)
+_LET_GO: Final = LeaseRequest("bench", 0.0)
 
 
 def fill(url: str, count: int) -> Sequence[str]:
@@ -41,14 +41,18 @@ def fill(url: str, count: int) -> Sequence[str]:
 
 
 def _put(store: Store) -> str:
-    new = replace(new_instance(), creator="local", standing=Standing(State.READY, claim=1))
+    new = replace(new_instance(), creator="local", status=LifecycleStatus(State.READY, claim=1))
     assert store.reserve(new, REVISION, _LET_GO)
     return new.id
 
 
 def after(ids: Sequence[str]) -> dict[str, str]:
     """What asks for the first page, one in the middle, and the last that is full."""
-    return {"first": "", "middle": page_token(ids[len(ids) // 2]), "last": page_token(ids[-LIMIT - 1])}
+    return {
+        "first": "",
+        "middle": encode_page_token(ids[len(ids) // 2]),
+        "last": encode_page_token(ids[-LIMIT - 1]),
+    }
 
 
 def pages(server: str, token: str, labels: Mapping[str, str]) -> Callable[[], float]:

@@ -147,17 +147,17 @@ def write_platform_repository(root: Path, agents: int, plugins: int = 10) -> Pat
     return root
 
 
-def write_gateways(folder: Path, rendered: Path, agents: int) -> Path:
+def write_gateways(directory: Path, rendered: Path, agents: int) -> Path:
     """Write a kustomization for each agent that applies its Component to what the operator would run."""
     names = [f"ops-{number:03}" for number in range(agents)]
     for name in names:
-        own = folder / name
+        own = directory / name
         own.mkdir(parents=True)
         (own / "gateway.yaml").write_text(GATEWAY.format(namespace=name, zeros="0" * 64))
-        component = f"../../{rendered.relative_to(folder.parent)}/{name}/_agentplugins/keeper"
+        component = f"../../{rendered.relative_to(directory.parent)}/{name}/_agentplugins/keeper"
         (own / "kustomization.yaml").write_text(f"resources: [gateway.yaml]\ncomponents: [{component}]\n")
-    (folder / "kustomization.yaml").write_text(f"resources: [{', '.join(names)}]\n")
-    return folder
+    (directory / "kustomization.yaml").write_text(f"resources: [{', '.join(names)}]\n")
+    return directory
 
 
 def write_repository(root: Path, templates: int, per_namespace: int = 250) -> Path:
@@ -167,10 +167,10 @@ def write_repository(root: Path, templates: int, per_namespace: int = 250) -> Pa
     (root / "kagent-render.yaml").write_text(CONFIG.format(zeros=zeros))
     for number in range(templates):
         namespace = f"team-{number // per_namespace:03}"
-        folder = root / namespace
+        directory = root / namespace
         if number % per_namespace == 0:
-            folder.mkdir(exist_ok=True)
-            (folder / "runtime.yaml").write_text(HARNESS.format(namespace=namespace, zeros=zeros))
+            directory.mkdir(exist_ok=True)
+            (directory / "runtime.yaml").write_text(HARNESS.format(namespace=namespace, zeros=zeros))
         text = TEMPLATE.format(namespace=namespace, number=number)
-        (folder / f"agent-{number:05}.yaml").write_text(text)
+        (directory / f"agent-{number:05}.yaml").write_text(text)
     return root

@@ -36,9 +36,9 @@ def _seconds(*command: str) -> float:
     return run(*command).seconds
 
 
-def check(folder: Path, size: Size) -> Iterator[Measured]:
+def check(directory: Path, size: Size) -> Iterator[Measured]:
     """Checking what an earlier run knows, all of it or all but one file."""
-    repository = make_repository(folder, size.templates)
+    repository = make_repository(directory, size.templates)
     repository.kagent("render")
     repository.commit()
     edits = _edit_one_after_another(repository)
@@ -64,9 +64,9 @@ def _edit_one_after_another(repository: Repository) -> Iterator[None]:
         path.write_text(before)
 
 
-def diff(folder: Path, size: Size) -> Iterator[Measured]:
+def diff(directory: Path, size: Size) -> Iterator[Measured]:
     """Comparing HEAD with a work tree in which one file was edited, beside checking that work tree."""
-    repository = make_repository(folder, size.templates)
+    repository = make_repository(directory, size.templates)
     repository.kagent("render")
     repository.commit()
     edits = _edit_one_after_another(repository)
@@ -83,10 +83,10 @@ def diff(folder: Path, size: Size) -> Iterator[Measured]:
     yield against(f"diff {size.templates:,}, warm, one file changed", ratio, 2.5, "check of the same")
 
 
-def render(folder: Path, size: Size) -> Iterator[Measured]:
+def render(directory: Path, size: Size) -> Iterator[Measured]:
     """Writing everything without any knowledge of earlier runs."""
-    repository = make_repository(folder, size.templates)
-    rendered = make_repository(folder, size.templates, "rendered")
+    repository = make_repository(directory, size.templates)
+    rendered = make_repository(directory, size.templates, "rendered")
     rendered.kagent("render")
 
     def render_anew() -> float:
@@ -97,11 +97,11 @@ def render(folder: Path, size: Size) -> Iterator[Measured]:
     yield against(f"render {size.templates:,}, cold", ratio, 1.0, "kubectl kustomize")
 
 
-def plugins(folder: Path, size: Size) -> Iterator[Measured]:
+def plugins(directory: Path, size: Size) -> Iterator[Measured]:
     """PlatformAgents with ten plugins each, a fifth as many as there are templates elsewhere."""
     agents = max(size.templates // 5, 1)
-    repository = make_platform_repository(folder, agents, "cold")
-    rendered = make_platform_repository(folder, agents, "rendered")
+    repository = make_platform_repository(directory, agents, "cold")
+    rendered = make_platform_repository(directory, agents, "rendered")
     rendered.kagent("render")
     kustomize = kustomize_gateways(rendered)
 
@@ -116,10 +116,10 @@ def plugins(folder: Path, size: Size) -> Iterator[Measured]:
         yield against(what, alternate(ours, kustomize, size.rounds), budget, "kubectl kustomize")
 
 
-def growth(folder: Path, size: Size) -> Iterator[Measured]:
+def growth(directory: Path, size: Size) -> Iterator[Measured]:
     """What many times as many templates take beside the usual number: render cold, then check."""
-    few = make_repository(folder, size.templates)
-    many = make_repository(folder, size.templates * size.factor)
+    few = make_repository(directory, size.templates)
+    many = make_repository(directory, size.templates * size.factor)
     for command in ("render", "check"):
         small, large = few.kagent(command), many.kagent(command)
         what = f"{command} {many.templates:,}"
@@ -142,10 +142,10 @@ def yaml(_: Path, size: Size) -> Iterator[Measured]:
         yield against(name, ratio, yaml_positions.BUDGET, "CSafeLoader")
 
 
-def git(folder: Path, size: Size) -> Iterator[Measured]:
+def git(directory: Path, size: Size) -> Iterator[Measured]:
     """Plugins by commit, each from a repository of its own: the fetching, then a whole render."""
     other = "git fetch --depth 1"
-    with git_plugins.served_plugins(folder, size.plugins) as plugins:
+    with git_plugins.served_plugins(directory, size.plugins) as plugins:
         for what, ours, budget in (
             (
                 f"{size.plugins} Git plugins by commit, {git_plugins.JOBS} at a time",
@@ -158,16 +158,16 @@ def git(folder: Path, size: Size) -> Iterator[Measured]:
             yield against(what, ratio, budget, other)
 
 
-def revisions(folder: Path, size: Size) -> Iterator[Measured]:
+def revisions(directory: Path, size: Size) -> Iterator[Measured]:
     """The index of committed revisions: all of them for the first time, then one that changed."""
-    repository = make_repository(folder, size.templates)
+    repository = make_repository(directory, size.templates)
     repository.kagent("render")
     repository.commit()
     for what, ours, budget in (
-        ("first", committed_revisions.first_load(repository, folder), committed_revisions.FIRST_BUDGET),
+        ("first", committed_revisions.first_load(repository, directory), committed_revisions.FIRST_BUDGET),
         (
             "one changed",
-            committed_revisions.poll_after_one_change(repository, folder),
+            committed_revisions.poll_after_one_change(repository, directory),
             committed_revisions.POLL_BUDGET,
         ),
     ):
@@ -177,28 +177,28 @@ def revisions(folder: Path, size: Size) -> Iterator[Measured]:
 
 def store(_: Path, size: Size) -> Iterator[Measured]:
     """The store of instances, where files are on a disk: what is measured is waiting for it."""
-    with tempfile.TemporaryDirectory() as folder:
-        yield from _store(Path(folder), size)
+    with tempfile.TemporaryDirectory() as directory:
+        yield from _store(Path(directory), size)
 
 
-def _store(folder: Path, size: Size) -> Iterator[Measured]:
+def _store(directory: Path, size: Size) -> Iterator[Measured]:
     callers = instance_store.CALLERS
     ratio = alternate(
-        instance_store.grouped(folder, size.templates),
-        instance_store.one_by_one(folder, size.templates),
+        instance_store.grouped(directory, size.templates),
+        instance_store.one_by_one(directory, size.templates),
         size.rounds,
     )
     what = f"{size.templates:,} instances created by {callers} callers"
     yield against(what, ratio, instance_store.GROUP_BUDGET, "a commit for each change")
     many = 10 * size.factor * size.templates
     ratio = alternate(
-        instance_store.page_among(folder, many),
-        instance_store.page_among(folder, size.templates),
+        instance_store.page_among(directory, many),
+        instance_store.page_among(directory, size.templates),
         3 * size.rounds,
     )
     what = f"a page by two labels among {many:,} instances"
     yield against(what, ratio, instance_store.PAGE_BUDGET, f"among {size.templates:,}")
-    memory, files = instance_store.growth_of_lives(folder, 20 * size.templates)
+    memory, files = instance_store.growth_of_lives(directory, 20 * size.templates)
     what = f"memory after {20 * size.templates:,} more lives of instances"
     yield Measured(what, memory, instance_store.FLAT_BUDGET, f"before, and {files} files more")
 

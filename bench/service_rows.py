@@ -29,15 +29,15 @@ FILES_BUDGET = 1.5
 
 def create(_: Path, size: Size) -> Iterator[Measured]:
     """Creating instances, where files are on a disk, as calls to a server in a process of its own."""
-    with tempfile.TemporaryDirectory() as folder:
-        yield _create("SQLite", Path(folder), "", f"sqlite:///{folder}/rows.sqlite", size)
-    with tempfile.TemporaryDirectory() as folder, postgresql.running(fsync=True) as server:
-        yield _create("PostgreSQL", Path(folder), server.fresh_database(), server.fresh_database(), size)
+    with tempfile.TemporaryDirectory() as directory:
+        yield _create("SQLite", Path(directory), "", f"sqlite:///{directory}/rows.sqlite", size)
+    with tempfile.TemporaryDirectory() as directory, postgresql.running(fsync=True) as server:
+        yield _create("PostgreSQL", Path(directory), server.fresh_database(), server.fresh_database(), size)
 
 
-def _create(database: str, folder: Path, ours: str, other: str, size: Size) -> Measured:
+def _create(database: str, directory: Path, ours: str, other: str, size: Size) -> Measured:
     flags = ("--store", ours) if ours else ()
-    with served(folder, *flags) as server, serve_one_row(other) as rows:
+    with served(directory, *flags) as server, serve_one_row(other) as rows:
         ratio = alternate(
             partial(callers.seconds, server.address, callers.CREATE, size.templates),
             partial(callers.seconds, rows, one_row_server.METHOD, size.templates),
@@ -47,10 +47,10 @@ def _create(database: str, folder: Path, ours: str, other: str, size: Size) -> M
     return against(what, ratio, CREATE_BUDGET, "an empty call that commits a row")
 
 
-def lives(folder: Path, size: Size) -> Iterator[Measured]:
+def lives(directory: Path, size: Size) -> Iterator[Measured]:
     """What a server holds after some instances lived and were deleted, and after ten times as many."""
     first = 2 * size.templates
-    with served(folder) as server:
+    with served(directory) as server:
         service_lives.live(server.address, first)
         before = service_lives.held(server)
         service_lives.live(server.address, 9 * first)
@@ -70,23 +70,23 @@ def lives(folder: Path, size: Size) -> Iterator[Measured]:
 
 def pages(_: Path, size: Size) -> Iterator[Measured]:
     """Pages of lists through the service, among many instances and among few."""
-    with tempfile.TemporaryDirectory() as folder:
-        urls = (f"sqlite:///{folder}/many.sqlite", f"sqlite:///{folder}/few.sqlite")
-        yield from _pages("SQLite", Path(folder), urls, size)
-    with tempfile.TemporaryDirectory() as folder, postgresql.running() as server:
+    with tempfile.TemporaryDirectory() as directory:
+        urls = (f"sqlite:///{directory}/many.sqlite", f"sqlite:///{directory}/few.sqlite")
+        yield from _pages("SQLite", Path(directory), urls, size)
+    with tempfile.TemporaryDirectory() as directory, postgresql.running() as server:
         urls = (server.fresh_database(), server.fresh_database())
-        yield from _pages("PostgreSQL", Path(folder), urls, size)
+        yield from _pages("PostgreSQL", Path(directory), urls, size)
 
 
-def _pages(database: str, folder: Path, urls: tuple[str, str], size: Size) -> Iterator[Measured]:
+def _pages(database: str, directory: Path, urls: tuple[str, str], size: Size) -> Iterator[Measured]:
     counts = (10 * size.factor * size.templates, size.templates)
     ids = [
         instance_pages.fill(url, max(count, 4 * instance_pages.LIMIT))
         for url, count in zip(urls, counts, strict=True)
     ]
     with (
-        served(folder / "many", "--store", urls[0]) as many,
-        served(folder / "few", "--store", urls[1]) as few,
+        served(directory / "many", "--store", urls[0]) as many,
+        served(directory / "few", "--store", urls[1]) as few,
     ):
         for what, labels in (("", {}), (", by labels", instance_pages.LABELS)):
             other = instance_pages.pages(few.address, "", labels)

@@ -64,27 +64,27 @@ class Repository:
 
 
 @contextmanager
-def temporary_folder() -> Iterator[Path]:
+def temporary_directory() -> Iterator[Path]:
     """A new folder, in memory where there is such a place: a slow disk would measure the disk."""
     memory = MEMORY if MEMORY.is_dir() and os.access(MEMORY, os.W_OK) else None
-    with tempfile.TemporaryDirectory(prefix="kagent-bench-", dir=memory) as folder:
-        yield Path(folder)
+    with tempfile.TemporaryDirectory(prefix="kagent-bench-", dir=memory) as directory:
+        yield Path(directory)
 
 
-def make_repository(folder: Path, templates: int, name: str = "") -> Repository:
+def make_repository(directory: Path, templates: int, name: str = "") -> Repository:
     """A repository that is not rendered yet."""
-    place = folder / (name or f"agents-{templates}")
+    place = directory / (name or f"agents-{templates}")
     return Repository(write_repository(place / "repository", templates), place / "cache", templates)
 
 
-def make_platform_repository(folder: Path, agents: int, name: str) -> Repository:
+def make_platform_repository(directory: Path, agents: int, name: str) -> Repository:
     """A repository of PlatformAgents that is not rendered yet."""
-    place = folder / name
+    place = directory / name
     return Repository(write_platform_repository(place / "repository", agents), place / "cache", agents)
 
 
 def kustomize_gateways(repository: Repository) -> Callable[[], float]:
     """Something that runs `kubectl kustomize` over the gateways of a rendered repository's agents."""
     place = repository.root.parent
-    folder = write_gateways(place / "gateways", repository.root / "rendered", repository.templates)
-    return lambda: run(KUBECTL, "kustomize", str(folder)).seconds
+    directory = write_gateways(place / "gateways", repository.root / "rendered", repository.templates)
+    return lambda: run(KUBECTL, "kustomize", str(directory)).seconds

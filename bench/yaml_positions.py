@@ -7,10 +7,11 @@ from typing import TYPE_CHECKING
 
 from yaml import CSafeLoader, load_all
 
-from kagent_render.source.yaml import read_yaml
+from kagent_render.formats.yaml_reader import read_yaml
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+
 
 BUDGET = 1.3
 

@@ -25,10 +25,11 @@ from typing import TYPE_CHECKING, Any, Self
 import urllib3
 import yaml
 
-from tests.parts import go_program, program
+from tests.support import find_program, go_program
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
+
 
 _PATIENCE = 60
 
@@ -70,10 +71,10 @@ class ApiServer:
     """A running `tests/oracles/apiserver` with a folder of its own; a context manager that ends it."""
 
     def __init__(self) -> None:
-        self._folder = tempfile.TemporaryDirectory(prefix="apiserver-")
-        self._log = (Path(self._folder.name) / "log").open("wb")
+        self._directory = tempfile.TemporaryDirectory(prefix="apiserver-")
+        self._log = (Path(self._directory.name) / "log").open("wb")
         self._process = subprocess.Popen(
-            [str(go_program("apiserver")), self._folder.name],
+            [str(go_program("apiserver")), self._directory.name],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=self._log,
@@ -88,7 +89,7 @@ class ApiServer:
     @property
     def kubeconfig(self) -> Path:
         """The file by which clients find the server."""
-        return Path(self._folder.name) / "kubeconfig"
+        return Path(self._directory.name) / "kubeconfig"
 
     def request(self, method: str, path: str, body: object = None, **parameters: str) -> Answer:
         """Send one request."""
@@ -127,9 +128,9 @@ class ApiServer:
 
     def kubectl(self, *args: str) -> Done:
         """Call kubectl, which knows no other server."""
-        environment = {**os.environ, "HOME": self._folder.name, "KUBECONFIG": str(self.kubeconfig)}
+        environment = {**os.environ, "HOME": self._directory.name, "KUBECONFIG": str(self.kubeconfig)}
         done = subprocess.run(
-            [program("kubectl"), *args], capture_output=True, text=True, env=environment, check=False
+            [find_program("kubectl"), *args], capture_output=True, text=True, env=environment, check=False
         )
         return Done(done.returncode, done.stdout, done.stderr)
 
@@ -144,7 +145,7 @@ class ApiServer:
         self._process.kill()
         self._process.communicate()
         self._log.close()
-        self._folder.cleanup()
+        self._directory.cleanup()
 
     def __enter__(self) -> Self:
         return self

@@ -9,10 +9,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from tests.parts import missing
+from tests.support import skip_or_fail
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser, Page, Route
+
 
 _FLAGS = (
     *("--headless", "--no-sandbox", "--disable-gpu", "--no-first-run", "--disable-sync"),
@@ -39,7 +40,7 @@ def chromium() -> str:
     """The browser of this machine."""
     found = shutil.which("chromium") or shutil.which("chromium-browser")
     if found is None:
-        missing("no `chromium` on PATH to open pages")
+        skip_or_fail("no `chromium` on PATH to open pages")
     return str(found)
 
 

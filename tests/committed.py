@@ -6,23 +6,24 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from kagent_render.agentplugin.names import is_valid
-from kagent_render.api.decoding import decode
-from kagent_render.preparation.in_use import check_in_use
-from kagent_render.source.failure import YAMLInvalidError
+from kagent_render.agentplugin.status import is_valid_name
+from kagent_render.api.decoding import decode_documents
+from kagent_render.formats.yaml_reader import YAMLInvalidError
+from kagent_render.pipeline.usage import check_in_use
 from kagent_render.source.objects import read_objects
-from tests.docs.markdown import blocks, page
-from tests.parts import REPOSITORY
+from tests.docs.markdown import code_blocks, read_page
+from tests.support import REPOSITORY
 
 if TYPE_CHECKING:
-    from kagent_render.source.document import Document
+    from kagent_render.formats.document import Document
 
-_FOLDERS = ("examples", "tests/golden/repositories")
+
+_DIRECTORIES = ("examples", "tests/golden/repositories")
 
 
 def committed_files() -> list[Path]:
     """Every YAML file that a user could have written."""
-    found = [path for folder in _FOLDERS for path in (REPOSITORY / folder).rglob("*.yaml")]
+    found = [path for directory in _DIRECTORIES for path in (REPOSITORY / directory).rglob("*.yaml")]
     return sorted(path for path in found if "rendered" not in path.parts and ".kagent" not in path.parts)
 
 
@@ -31,8 +32,8 @@ def valid_manifests() -> list[Document]:
     return [
         document
         for document in committed_manifests()
-        if not any(fault.is_error for fault in (*decode([document])[1], *check_in_use([document])))
-        and (document.ref.kind != "AgentPlugin" or is_valid(document.ref.name or ""))
+        if not any(fault.is_error for fault in (*decode_documents([document])[1], *check_in_use([document])))
+        and (document.ref.kind != "AgentPlugin" or is_valid_name(document.ref.name or ""))
     ]
 
 
@@ -43,5 +44,5 @@ def committed_manifests() -> Iterator[Document]:
             yield from read_objects(str(path.relative_to(REPOSITORY)), path.read_bytes())
         except YAMLInvalidError:
             continue  # wrong on purpose
-    for fence in blocks(page("docs/manifests.md"), "yaml"):
+    for fence in code_blocks(read_page("docs/manifests.md"), "yaml"):
         yield from read_objects(fence.path or "docs/manifests.md", fence.text.encode())

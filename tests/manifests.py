@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from kagent_render.api.decoding import decode
+from kagent_render.api.decoding import decode_documents
 from kagent_render.api.hub import Inventory
-from kagent_render.diagnostics.diagnostic import Diagnostic
-from kagent_render.source.document import Document
-from kagent_render.source.yaml import read_yaml
+from kagent_render.diagnostics.model import Diagnostic
+from kagent_render.formats.document import Document
+from kagent_render.formats.yaml_reader import read_yaml
 
 ZEROS = "0" * 64
 IMAGE = f"registry.example.com/agent-runtime@sha256:{ZEROS}"
@@ -35,7 +35,7 @@ def documents(*texts: str) -> list[Document]:
 
 def inventory(*texts: str) -> Inventory:
     """The inventory of manifests that are expected to be valid."""
-    decoded, faults = decode(documents(*texts))
+    decoded, faults = decode_documents(documents(*texts))
     assert not [fault for fault in faults if fault.is_error], faults
     return decoded
 

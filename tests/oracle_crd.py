@@ -16,7 +16,7 @@ import subprocess
 from dataclasses import dataclass
 from typing import IO, TYPE_CHECKING, Any, Self
 
-from tests.parts import go_program, oracle_file
+from tests.support import go_program, upstream_crd
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -49,7 +49,7 @@ class CrdOracle:
 
     def validate(self, crd: str, version: str, manifest: Mapping[str, Any]) -> Verdict:
         """Judge `manifest` by the named version of the CRD in the oracle file `crd`."""
-        question = {"crd": str(oracle_file(crd)), "version": version, "object": manifest}
+        question = {"crd": str(upstream_crd(crd)), "version": version, "object": manifest}
         pipe = _open(self._process.stdin)
         pipe.write(json.dumps(question) + "\n")
         pipe.flush()

@@ -18,8 +18,8 @@ from typing import Any
 
 import psycopg
 
-from tests.parts import missing
 from tests.ports import lasting_port
+from tests.support import skip_or_fail
 
 USER = "kagent"
 PASSWORD = "only-for-tests"
@@ -31,7 +31,7 @@ class PostgreSQL:
     """One server on a free port of the loopback interface, whose files are in a folder of its own."""
 
     binaries: Path
-    folder: Path
+    directory: Path
     fsync: bool
     port: int
     process: subprocess.Popen[bytes] | None = None
@@ -57,7 +57,7 @@ class PostgreSQL:
         """Start the server and wait until it answers; what a killed one left behind may hold it up."""
         deadline = time.monotonic() + _DEADLINE
         while not self._answers():
-            assert time.monotonic() < deadline, (self.folder / "log").read_text()[-2000:]
+            assert time.monotonic() < deadline, (self.directory / "log").read_text()[-2000:]
             if self.process is None or self.process.poll() is not None:
                 self.process = self._started()
             time.sleep(0.02)
@@ -93,20 +93,20 @@ class PostgreSQL:
 
     def _started(self) -> subprocess.Popen[bytes]:
         settings = {
-            "unix_socket_directories": str(self.folder),
+            "unix_socket_directories": str(self.directory),
             "listen_addresses": "127.0.0.1",
             "port": str(self.port),
             "fsync": "on" if self.fsync else "off",
             "max_connections": "200",
         }
         arguments = [argument for name, value in settings.items() for argument in ("-c", f"{name}={value}")]
-        with (self.folder / "log").open("ab") as log:
+        with (self.directory / "log").open("ab") as log:
             return subprocess.Popen(
-                [self.binaries / "postgres", "-D", self.folder / "data", *arguments],
+                [self.binaries / "postgres", "-D", self.directory / "data", *arguments],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                cwd=self.folder,
+                cwd=self.directory,
                 **_not_as_root(),
             )
 
@@ -122,32 +122,32 @@ class PostgreSQL:
 def running(*, fsync: bool = False) -> Iterator[PostgreSQL]:
     """A server while the test runs; with `fsync` it survives what a killed machine does."""
     binaries = _binaries()
-    folder = Path(tempfile.mkdtemp(prefix="kagent-postgresql-"))
+    directory = Path(tempfile.mkdtemp(prefix="kagent-postgresql-"))
     try:
-        _make(binaries, folder)
-        server = PostgreSQL(binaries, folder, fsync, lasting_port())
+        _make(binaries, directory)
+        server = PostgreSQL(binaries, directory, fsync, lasting_port())
         server.start()
         try:
             yield server
         finally:
             server.stop()
     finally:
-        shutil.rmtree(folder)
+        shutil.rmtree(directory)
 
 
-def _make(binaries: Path, folder: Path) -> None:
-    password = folder / "password"
+def _make(binaries: Path, directory: Path) -> None:
+    password = directory / "password"
     password.write_text(PASSWORD)
     if account := _not_as_root():
-        for path in (folder, password):
+        for path in (directory, password):
             shutil.chown(path, account["user"])
     options = ["--auth=scram-sha-256", f"--username={USER}", f"--pwfile={password}"]
     locale = ["--encoding=UTF8", "--locale=C.UTF-8", "--no-sync"]
     made = subprocess.run(
-        [binaries / "initdb", "-D", folder / "data", *options, *locale],
+        [binaries / "initdb", "-D", directory / "data", *options, *locale],
         capture_output=True,
         text=True,
-        cwd=folder,
+        cwd=directory,
         **account,
     )
     assert made.returncode == 0, made.stderr
@@ -160,7 +160,7 @@ def _not_as_root() -> dict[str, Any]:
     try:
         account = pwd.getpwnam("postgres")
     except KeyError:
-        missing("no user `postgres` to run PostgreSQL as")
+        skip_or_fail("no user `postgres` to run PostgreSQL as")
         raise
     return {"user": account.pw_uid, "group": account.pw_gid, "extra_groups": []}
 
@@ -171,5 +171,5 @@ def _binaries() -> Path:
         return Path(found).resolve().parent
     installed = sorted(Path("/usr/lib/postgresql").glob("*/bin/initdb"), key=lambda path: int(path.parts[4]))
     if not installed:
-        missing("no PostgreSQL server: no `initdb` on PATH or in /usr/lib/postgresql")
+        skip_or_fail("no PostgreSQL server: no `initdb` on PATH or in /usr/lib/postgresql")
     return installed[-1].parent

@@ -16,12 +16,12 @@ from unittest.mock import patch
 from click.testing import CliRunner
 
 from kagent_render.cli.main import program
-from kagent_render.emit.disk import DiskOutput
-from tests.parts import REPOSITORY
+from kagent_render.output.disk import DiskOutput
+from tests.support import REPOSITORY
 
 EXAMPLE = REPOSITORY / "examples" / "incident"
-_KEEP = os.environ.get("ACTOR_TEMPLATES_WRITTEN")
-WRITTEN = REPOSITORY / _KEEP if _KEEP else None
+_KEEP = os.environ.get("RENDERED_TEMPLATES_DIR")
+RENDERED_TEMPLATES_DIR = REPOSITORY / _KEEP if _KEEP else None
 """Where `run` keeps a copy of each ActorTemplate that a test had written, for the oracle tests to judge."""
 
 
@@ -39,14 +39,14 @@ class Run:
         return json.loads(self.out)
 
     @property
-    def faults(self) -> list[dict[str, Any]]:
+    def errors(self) -> list[dict[str, Any]]:
         """The errors that `-o json` printed."""
         return [found for found in self.json["diagnostics"] if found["severity"] == "error"]
 
 
 def run(*args: str, cwd: Path, stdin: bytes | None = None, env: Mapping[str, str] | None = None) -> Run:
     """Call the program in `cwd`; a bug in it fails the test with its traceback."""
-    with _inside(cwd), _keeping_actor_templates():
+    with _chdir(cwd), _collect_actor_templates():
         result = CliRunner().invoke(program, args, input=stdin, env=env, prog_name="kagent-render")
     if result.exception is not None and not isinstance(result.exception, SystemExit):
         raise result.exception
@@ -54,9 +54,9 @@ def run(*args: str, cwd: Path, stdin: bytes | None = None, env: Mapping[str, str
 
 
 @contextlib.contextmanager
-def _inside(folder: Path) -> Iterator[None]:
+def _chdir(directory: Path) -> Iterator[None]:
     before = Path.cwd()
-    os.chdir(folder)
+    os.chdir(directory)
     try:
         yield
     finally:
@@ -64,19 +64,19 @@ def _inside(folder: Path) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def _keeping_actor_templates() -> Iterator[None]:
-    if WRITTEN is None:
+def _collect_actor_templates() -> Iterator[None]:
+    if RENDERED_TEMPLATES_DIR is None:
         yield
         return
-    folder = WRITTEN
-    folder.mkdir(parents=True, exist_ok=True)
+    directory = RENDERED_TEMPLATES_DIR
+    directory.mkdir(parents=True, exist_ok=True)
     replace = DiskOutput.replace
 
     def replace_and_keep(output: DiskOutput, source: str, target: str) -> None:
         replace(output, source, target)
         if "/actortemplates/" in target:
             data = output.read(target, 1 << 20)
-            (folder / f"{hashlib.sha256(data).hexdigest()}.yaml").write_bytes(data)
+            (directory / f"{hashlib.sha256(data).hexdigest()}.yaml").write_bytes(data)
 
     with patch.object(DiskOutput, "replace", replace_and_keep):
         yield
@@ -89,10 +89,10 @@ def copy_example(target: Path, *, rendered: bool = True) -> Path:
     return target
 
 
-def tree(folder: Path) -> dict[str, bytes]:
+def tree(directory: Path) -> dict[str, bytes]:
     """Every file below a folder by relative path."""
     return {
-        path.relative_to(folder).as_posix(): path.read_bytes()
-        for path in sorted(folder.rglob("*"))
+        path.relative_to(directory).as_posix(): path.read_bytes()
+        for path in sorted(directory.rglob("*"))
         if path.is_file()
     }

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.parts import REPOSITORY
+from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.process
 
@@ -22,9 +22,9 @@ PROGRAM = f'#!/bin/sh\nexec "{sys.executable}" -m kagent_apply.cli.main "$@"\n'
 
 
 @contextmanager
-def demo(folder: Path, script: str) -> Iterator[subprocess.Popen[str]]:
+def demo(directory: Path, script: str) -> Iterator[subprocess.Popen[str]]:
     """The demo with a program, as the leader of a group of processes, as a shell starts it."""
-    programs, left = folder / "programs", folder / "left"
+    programs, left = directory / "programs", directory / "left"
     programs.mkdir()
     left.mkdir()
     (programs / "kagent-apply").write_text(script)
@@ -40,9 +40,9 @@ def demo(folder: Path, script: str) -> Iterator[subprocess.Popen[str]]:
             process.kill()
 
 
-def is_gone(running: subprocess.Popen[str], folder: Path) -> bool:
+def is_gone(running: subprocess.Popen[str], directory: Path) -> bool:
     """Whether neither a file nor a process is left."""
-    return list((folder / "left").iterdir()) == [] and not is_alive(running.pid)
+    return list((directory / "left").iterdir()) == [] and not is_alive(running.pid)
 
 
 def is_alive(group: int) -> bool:

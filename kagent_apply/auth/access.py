@@ -6,25 +6,27 @@ import time
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
-from kagent_apply.auth.audit_log import AuditLog, NoAudit, open_audit_file
-from kagent_apply.auth.certificates import CertificateName, ClientCertificates
-from kagent_apply.auth.chain import Authenticators
-from kagent_apply.auth.failure import AccessError
-from kagent_apply.auth.limits import Limits, LimitSettings
-from kagent_apply.auth.local import LocalCallers
-from kagent_apply.auth.oidc.issuer import Issuer, issuers_faults
-from kagent_apply.auth.policy import own_instances
-from kagent_apply.auth.policy_file import PolicyFile, read_policy
-from kagent_apply.auth.tokens import ListedTokens, read_tokens
-from kagent_apply.auth.watched_file import WatchedFile
+from kagent_apply.auth.audit import AuditLog, NullAuditSink, open_audit_file
+from kagent_apply.auth.authn import (
+    AuthenticatorChain,
+    CertificateAuth,
+    CertificateField,
+    LoopbackAuth,
+    StaticTokenAuth,
+    parse_tokens,
+)
+from kagent_apply.auth.files import WatchedFile
+from kagent_apply.auth.limits import LimitSettings, RequestLimiter
+from kagent_apply.auth.model import AccessConfigError
+from kagent_apply.auth.oidc import Issuer, validate_issuers
+from kagent_apply.auth.policy import PolicyFile, default_policy, parse_policy
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from kagent_apply.auth.audit_log import Audit
-    from kagent_apply.auth.method import Method
-    from kagent_apply.auth.port import Authenticator, Authorizer
-    from kagent_apply.auth.watched_file import Clock, Told
+    from kagent_apply.auth.audit import AuditSink
+    from kagent_apply.auth.authn import AuthMethod
+    from kagent_apply.auth.model import Authenticator, Authorizer, Clock, Warn
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +39,7 @@ class AccessSettings:
 
     token_file: str = ""
     issuers: tuple[Issuer, ...] = ()
-    certificates: tuple[CertificateName, ...] = ()
+    certificates: tuple[CertificateField, ...] = ()
     certificate_prefix: str = ""
     policy_file: str = ""
     limits: LimitSettings = field(default_factory=LimitSettings)
@@ -49,21 +51,21 @@ class AccessSettings:
         return bool(self.token_file or self.issuers or self.certificates)
 
 
-class _Renewable(Protocol):
+class _Reloadable(Protocol):
     @property
     def problem(self) -> str: ...
     def reload(self) -> None: ...
 
 
 @dataclass(frozen=True, slots=True)
-class Access:
+class AccessControl:
     """What the service asks for each call."""
 
     authenticator: Authenticator
     authorizer: Authorizer
-    limits: Limits
-    audit: Audit
-    _sources: tuple[_Renewable, ...] = ()
+    limits: RequestLimiter
+    audit: AuditSink
+    _sources: tuple[_Reloadable, ...] = ()
     _log: AuditLog | None = None
 
     def reload(self) -> None:
@@ -86,40 +88,42 @@ class Access:
             self._log.close()
 
 
-def open_access(settings: AccessSettings, told: Told, clock: Clock = time.monotonic) -> Access:
+def open_access_control(settings: AccessSettings, warn: Warn, clock: Clock = time.monotonic) -> AccessControl:
     """Everything ready to be asked; raises AccessError.
 
     Issuers that cannot be reached are no reason not to start.
     """
-    if faults := issuers_faults(settings.issuers):
-        raise AccessError("\n".join(str(fault) for fault in faults))
-    sources: list[_Renewable] = []
-    methods = tuple(_methods(settings, told, clock, sources))
-    authorizer: Authorizer = own_instances()
+    if problems := validate_issuers(settings.issuers):
+        raise AccessConfigError("\n".join(str(problem) for problem in problems))
+    sources: list[_Reloadable] = []
+    methods = tuple(_open_methods(settings, warn, clock, sources))
+    authorizer: Authorizer = default_policy()
     if settings.policy_file:
-        policy = WatchedFile(settings.policy_file, read_policy, told, clock, private=False)
+        policy = WatchedFile(settings.policy_file, parse_policy, warn, clock, private=False)
         sources.append(policy)
         authorizer = PolicyFile(policy)
-    log = AuditLog(lambda: open_audit_file(settings.audit_file), told) if settings.audit_file else None
-    limits = Limits(settings.limits, clock)
-    return Access(Authenticators(methods), authorizer, limits, log or NoAudit(), tuple(sources), log)
+    log = AuditLog(lambda: open_audit_file(settings.audit_file), warn) if settings.audit_file else None
+    limits = RequestLimiter(settings.limits, clock)
+    return AccessControl(
+        AuthenticatorChain(methods), authorizer, limits, log or NullAuditSink(), tuple(sources), log
+    )
 
 
-def _methods(
-    settings: AccessSettings, told: Told, clock: Clock, sources: list[_Renewable]
-) -> Iterator[Method]:
+def _open_methods(
+    settings: AccessSettings, warn: Warn, clock: Clock, sources: list[_Reloadable]
+) -> Iterator[AuthMethod]:
     if settings.token_file:
-        tokens = WatchedFile(settings.token_file, read_tokens, told, clock, private=True)
+        tokens = WatchedFile(settings.token_file, parse_tokens, warn, clock, private=True)
         sources.append(tokens)
-        yield ListedTokens(tokens)
+        yield StaticTokenAuth(tokens)
     for issuer in settings.issuers:
         # What verifies tokens takes a tenth of a second to load, which a server without any does not need.
-        from kagent_apply.auth.oidc.opening import open_issuer
+        from kagent_apply.auth.oidc import open_issuer
 
-        method, source = open_issuer(issuer, told, clock)
+        method, source = open_issuer(issuer, warn, clock)
         sources.append(source)
         yield method
     if settings.certificates:
-        yield ClientCertificates(settings.certificates, settings.certificate_prefix)
+        yield CertificateAuth(settings.certificates, settings.certificate_prefix)
     if not settings.authenticated:
-        yield LocalCallers()
+        yield LoopbackAuth()

@@ -10,12 +10,13 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
-from kagent_apply.cli.client.options import asking, in_namespace
+from kagent_apply.cli.options import client_options, namespace_option
 
 if TYPE_CHECKING:
     from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
-    from kagent_apply.cli.client.options import Asking
-    from kagent_apply.cli.client.server import Server
+    from kagent_apply.cli.options import ClientOptions
+    from kagent_apply.client import Server
+
 
 _FIRST: Final = 0.25
 _LONGEST: Final = 5.0
@@ -25,23 +26,25 @@ _AGAIN: Final = {"UNAVAILABLE", "CANCELLED"}
 
 
 @click.command()
-@in_namespace
+@namespace_option
 @click.option("--harness", required=True, metavar="NAME", help="The Harness, as `revisions` lists it.")
 @click.option("--template", required=True, metavar="NAME", help="The AgentTemplate, likewise.")
 @click.option(
     "--request-id", metavar="ID", help="The same again means the same instance; default: a new one."
 )
-@asking
-def command(asked: Asking, namespace: str, harness: str, template: str, request_id: str | None) -> None:
+@client_options
+def command(
+    asked: ClientOptions, namespace: str, harness: str, template: str, request_id: str | None
+) -> None:
     """Create an instance of an agent, and wait until it takes messages.
 
     Its request id is printed: the same command with it goes on where this one stopped, and never makes a
     second instance. While the server cannot be reached it is asked again, until the time is over.
     """
     from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
-    from kagent_apply.cli.client.connection import connected
-    from kagent_apply.cli.client.printing import print_reply
-    from kagent_apply.cli.client.shown import instance as shown
+    from kagent_apply.cli.options import print_reply
+    from kagent_apply.cli.output import format_instance
+    from kagent_apply.client import connected
 
     request = api.CreateAgentInstanceRequest(
         namespace=namespace,
@@ -54,7 +57,7 @@ def command(asked: Asking, namespace: str, harness: str, template: str, request_
             click.echo(f"request id: {request.request_id}", err=True)
         made = create(server, request, asked.timeout, time.monotonic, time.sleep)
     now = datetime.now(UTC)
-    print_reply(made, asked, lambda: shown(made.agent_instance, now, asked.screen))
+    print_reply(made, asked, lambda: format_instance(made.agent_instance, now, asked.screen))
 
 
 def create(
@@ -66,7 +69,7 @@ def create(
 ) -> api.CreateAgentInstanceResponse:
     """The instance; asks again with the same request while the server is away, as long as there is time."""
     from kagent_apply.api.v1alpha1.agent_instances_pb2 import CreateAgentInstanceResponse
-    from kagent_apply.cli.client.server import AnswerError, failure
+    from kagent_apply.client import AnswerError, failure
 
     end, pause, told = clock() + timeout, _FIRST, ""
     while True:

@@ -6,10 +6,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from kagent_render.cli import failure
-from kagent_render.cli.failure import EnvironmentFailure, Status
+from kagent_render import console
+from kagent_render.console import ExitCode
+from kagent_render.errors import RenderError
 
-__all__ = ["EnvironmentFailure", "RefusedFailure", "Status", "reporting_failures"]
+__all__ = ["RenderError", "RefusedFailure", "ExitCode", "reporting_failures"]
 
 _OF_EXTRA: Final = frozenset(
     {
@@ -30,23 +31,23 @@ _OF_EXTRA: Final = frozenset(
 """What the extra `apply` installs, by the names that are imported."""
 
 
-class RefusedFailure(EnvironmentFailure):
+class RefusedFailure(RenderError):
     """The server was asked, and refused."""
 
-    exit_code = Status.FINDINGS
+    exit_code = ExitCode.FINDINGS
 
 
 @contextmanager
 def reporting_failures() -> Iterator[None]:
     """As `kagent-render` does, and with a message of its own where the extra is not installed."""
-    with failure.reporting_failures("kagent-apply", "the server goes on with what it was asked for"):
+    with console.handle_errors("kagent-apply", "the server goes on with what it was asked for"):
         try:
             yield
         except ModuleNotFoundError as error:
             if not is_of_extra(error.name or ""):
                 raise
             missing = f"`{error.name}` is missing, which the extra `apply` of `kagent-gitops` installs"
-            raise EnvironmentFailure(missing, "run `pip install 'kagent-gitops[apply]'`") from None
+            raise RenderError(missing, "run `pip install 'kagent-gitops[apply]'`") from None
 
 
 def is_of_extra(module: str) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from kagent_apply.cli.client.instance_command import instance_command
+from kagent_apply.cli.instances import instance_command
 
 
 def _messages() -> tuple[Any, Any]:

@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING
 
 import click
 
-from kagent_apply.cli.client.options import asking, in_namespace
+from kagent_apply.cli.options import client_options, namespace_option
 
 if TYPE_CHECKING:
-    from kagent_apply.cli.client.options import Asking
+    from kagent_apply.cli.options import ClientOptions
 
 
 @click.command()
-@in_namespace
+@namespace_option
 @click.option(
     "-l", "--label", "labels", multiple=True, metavar="KEY=VALUE,…", help="Only those with these labels."
 )
@@ -22,14 +22,15 @@ if TYPE_CHECKING:
 @click.option(
     "--limit", type=click.IntRange(0), default=0, metavar="NUMBER", help="At most so many; 0 is all."
 )
-@asking
-def command(asked: Asking, namespace: str, labels: tuple[str, ...], all_creators: bool, limit: int) -> None:
+@client_options
+def command(
+    asked: ClientOptions, namespace: str, labels: tuple[str, ...], all_creators: bool, limit: int
+) -> None:
     """List the instances of a namespace in the order of their ids."""
     from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
-    from kagent_apply.cli.client.connection import connected
-    from kagent_apply.cli.client.pages import read_pages
-    from kagent_apply.cli.client.printing import print_reply
-    from kagent_apply.cli.client.shown import instances
+    from kagent_apply.cli.options import print_reply
+    from kagent_apply.cli.output import format_instances
+    from kagent_apply.client import connected, read_pages
 
     wanted = _labels(labels)
     with connected(asked.connection) as server:
@@ -45,7 +46,7 @@ def command(asked: Asking, namespace: str, labels: tuple[str, ...], all_creators
             limit,
         )
     now, made = datetime.now(UTC), found.agent_instances
-    print_reply(found, asked, lambda: instances(made, now, asked.screen, creators=all_creators))
+    print_reply(found, asked, lambda: format_instances(made, now, asked.screen, creators=all_creators))
     if not made and asked.output == "table":
         click.echo("there are none" if all_creators else "none of yours", err=True)
     if found.page.next_page_token:

@@ -9,7 +9,7 @@ import click
 
 from kagent_apply.cli.failure import reporting_failures
 from kagent_render import __version__
-from kagent_render.cli.commands import Commands
+from kagent_render.console import LazyGroup
 
 COMMANDS = {
     "serve": "Serve instances of the agents that a Git ref has committed",
@@ -28,7 +28,7 @@ COMMANDS = {
 
 
 @click.group(
-    cls=Commands,
+    cls=LazyGroup,
     package="kagent_apply.cli",
     summaries=COMMANDS,
     context_settings={"help_option_names": ["-h", "--help"]},

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 import click
 
-from kagent_apply.cli.client.options import asking
+from kagent_apply.cli.options import client_options
 
 if TYPE_CHECKING:
-    from kagent_apply.cli.client.options import Asking
+    from kagent_apply.cli.options import ClientOptions
 
 
 @click.command()
@@ -17,14 +17,13 @@ if TYPE_CHECKING:
 @click.option(
     "--limit", type=click.IntRange(0), default=0, metavar="NUMBER", help="At most so many; 0 is all."
 )
-@asking
-def command(asked: Asking, namespace: str, limit: int) -> None:
+@client_options
+def command(asked: ClientOptions, namespace: str, limit: int) -> None:
     """List committed agents: which revision serves, which is committed, and why they differ."""
     from kagent_apply.api.gitops.v1alpha1 import revisions_pb2 as api
-    from kagent_apply.cli.client.connection import connected
-    from kagent_apply.cli.client.pages import read_pages
-    from kagent_apply.cli.client.printing import print_reply
-    from kagent_apply.cli.client.shown import pairs
+    from kagent_apply.cli.options import print_reply
+    from kagent_apply.cli.output import format_pairs
+    from kagent_apply.client import connected, read_pages
     from kagent_render.diagnostics.text import printable
 
     with connected(asked.connection) as server:
@@ -37,7 +36,7 @@ def command(asked: Asking, namespace: str, limit: int) -> None:
             "pairs",
             limit,
         )
-    print_reply(found, asked, lambda: pairs(found.pairs, asked.screen))
+    print_reply(found, asked, lambda: format_pairs(found.pairs, asked.screen))
     if not found.pairs and asked.output == "table":
         where = f" in the namespace `{printable(namespace)}`" if namespace else ""
         click.echo(f"no agent is committed{where}", err=True)

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING
 
 import click
 
-from kagent_apply.cli.client.options import asking, in_namespace
+from kagent_apply.cli.options import client_options, namespace_option
 
 if TYPE_CHECKING:
-    from kagent_apply.cli.client.options import Asking
+    from kagent_apply.cli.options import ClientOptions
 
 
 @click.group()
@@ -19,7 +19,7 @@ def command() -> None:
 
 
 @command.command("create", short_help="Share an instance, and print the token")
-@in_namespace
+@namespace_option
 @click.argument("instance", metavar="ID")
 @click.option(
     "--permission",
@@ -28,13 +28,13 @@ def command() -> None:
     show_default=True,
     help="Whether its bearer may send and cancel, too.",
 )
-@asking
-def create(asked: Asking, namespace: str, instance: str, permission: str) -> None:
+@client_options
+def create(asked: ClientOptions, namespace: str, instance: str, permission: str) -> None:
     """Make a share of the instance ID, and print its token, which nobody can print again."""
     from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
-    from kagent_apply.cli.client.connection import connected
-    from kagent_apply.cli.client.printing import print_reply
-    from kagent_apply.cli.client.shown import share
+    from kagent_apply.cli.options import print_reply
+    from kagent_apply.cli.output import format_share
+    from kagent_apply.client import connected
 
     value = f"AGENT_INSTANCE_SHARE_PERMISSION_{permission.replace('-', '_').upper()}"
     request = api.CreateAgentInstanceShareRequest(
@@ -43,23 +43,22 @@ def create(asked: Asking, namespace: str, instance: str, permission: str) -> Non
     with connected(asked.connection) as server:
         made = server.ask(request, api.CreateAgentInstanceShareResponse, asked.timeout)
     now = datetime.now(UTC)
-    print_reply(made, asked, lambda: share(made.share, made.token, now, asked.screen))
+    print_reply(made, asked, lambda: format_share(made.share, made.token, now, asked.screen))
 
 
 @command.command("list", short_help="List the shares of an instance")
-@in_namespace
+@namespace_option
 @click.argument("instance", metavar="ID")
 @click.option(
     "--limit", type=click.IntRange(0), default=0, metavar="NUMBER", help="At most so many; 0 is all."
 )
-@asking
-def list_(asked: Asking, namespace: str, instance: str, limit: int) -> None:
+@client_options
+def list_(asked: ClientOptions, namespace: str, instance: str, limit: int) -> None:
     """List the shares of the instance ID."""
     from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
-    from kagent_apply.cli.client.connection import connected
-    from kagent_apply.cli.client.pages import read_pages
-    from kagent_apply.cli.client.printing import print_reply
-    from kagent_apply.cli.client.shown import shares
+    from kagent_apply.cli.options import print_reply
+    from kagent_apply.cli.output import format_shares
+    from kagent_apply.client import connected, read_pages
 
     with connected(asked.connection) as server:
         found = read_pages(
@@ -74,7 +73,7 @@ def list_(asked: Asking, namespace: str, instance: str, limit: int) -> None:
             limit,
         )
     now = datetime.now(UTC)
-    print_reply(found, asked, lambda: shares(found.shares, now, asked.screen))
+    print_reply(found, asked, lambda: format_shares(found.shares, now, asked.screen))
     if not found.shares and asked.output == "table":
         click.echo("there are none", err=True)
     if found.page.next_page_token:
@@ -82,14 +81,14 @@ def list_(asked: Asking, namespace: str, instance: str, limit: int) -> None:
 
 
 @command.command("revoke", short_help="End a share")
-@in_namespace
+@namespace_option
 @click.argument("share", metavar="SHARE")
-@asking
-def revoke(asked: Asking, namespace: str, share: str) -> None:
+@client_options
+def revoke(asked: ClientOptions, namespace: str, share: str) -> None:
     """Revoke the share SHARE: its token counts no more."""
     from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
-    from kagent_apply.cli.client.connection import connected
-    from kagent_apply.cli.client.printing import print_reply
+    from kagent_apply.cli.options import print_reply
+    from kagent_apply.client import connected
 
     request = api.RevokeAgentInstanceShareRequest(namespace=namespace, share_id=share)
     with connected(asked.connection) as server:

@@ -9,8 +9,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from kagent_apply.instances.requests import InstanceName
-    from kagent_apply.instances.states import Operation
+    from kagent_apply.model.instance import InstanceName, Operation
 
 
 class Phase(StrEnum):
@@ -28,7 +27,7 @@ class Phase(StrEnum):
     """It goes on here after its holder was gone."""
 
 
-class Result(StrEnum):
+class PhaseResult(StrEnum):
     """How a phase ended."""
 
     DONE = "done"
@@ -57,7 +56,7 @@ class OperationEvent:
     instance: InstanceName
     phase: Phase
     seconds: float
-    outcome: Result
+    outcome: PhaseResult
     error: str = ""
     problem: str = ""
 
@@ -66,12 +65,12 @@ OnEvent = Callable[[OperationEvent], None]
 """Takes note of an event at once: it is called between the steps of an operation."""
 
 
-def ignore(event: OperationEvent) -> None:
+def ignore_event(event: OperationEvent) -> None:
     """For who observes nothing."""
     del event
 
 
-def tell(on_event: OnEvent, event: OperationEvent) -> None:
+def emit_event(on_event: OnEvent, event: OperationEvent) -> None:
     """Tell an observer, whose errors are no reason to stop."""
     with contextlib.suppress(Exception):
         on_event(event)

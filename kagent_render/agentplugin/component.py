@@ -1,45 +1,94 @@
-"""The output folder of one PlatformAgent: a kustomize Component, a report of statuses, and the lock."""
+"""From compiled PlatformAgents to the files of their Components.
+
+The output folder of one PlatformAgent: a kustomize Component, a report of statuses, and the lock.
+
+The patch of an agent's workload: the plugins' volumes, mounts and variables, and the restart trigger.
+
+The statuses that the operator would give an agent's plugins, as a report that is applied nowhere.
+"""
 
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from kagent_render.agentplugin.compiled import UPSTREAM
-from kagent_render.agentplugin.gateway import gateway_patch
-from kagent_render.agentplugin.lock_document import dump_lock
-from kagent_render.agentplugin.status_report import status_report
-from kagent_render.emit.layout import KUSTOMIZATION, LOCK
-from kagent_render.emit.plan import HEADER
-from kagent_render.revision.canonical_yaml import dump
-from kagent_render.target.flux import without_substitution
+from kagent_render.agentplugin.configmap import CONFIG_HASH_ANNOTATION
+from kagent_render.agentplugin.lock import dump_agent_lock
+from kagent_render.agentplugin.model import UPSTREAM
+from kagent_render.formats.yaml_writer import dump_yaml
+from kagent_render.lock.io import API_VERSION
+from kagent_render.output.layout import KUSTOMIZATION, LOCK
+from kagent_render.output.plan import HEADER, AgentOutput
+from kagent_render.target.base import flux_annotations
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterable, Mapping
 
-    from kagent_render.agentplugin.compiled import CompiledAgent
     from kagent_render.agentplugin.lock import AgentLock
+    from kagent_render.agentplugin.model import AgentOutcome, CompiledAgent, PluginStatus, PluginVolume
+    from kagent_render.api.hub import PluginEnvVar
+    from kagent_render.diagnostics.model import PlatformAgentRef
+    from kagent_render.lock.inputs import SpecDigests
+    from kagent_render.source.config import RenderConfig
 
-CONFIG_MAP: Final = "configmap.yaml"
-GATEWAY: Final = "gateway.yaml"
-STATUS: Final = "status.yaml"
 
-_SPECIAL: Final = re.compile(r"[^-a-zA-Z0-9]")
+CONFIG_MAP_FILE: Final = "configmap.yaml"
+GATEWAY_FILE: Final = "gateway.yaml"
+STATUS_FILE: Final = "status.yaml"
+
+_REGEX_SPECIAL: Final = re.compile(r"[^-a-zA-Z0-9]")
+
+CONTAINER: Final = "platform-agent"
+"""The one container that plugins reach."""
+
+STATUS_REPORT_KIND: Final = "AgentPluginStatusReport"
+
+
+@dataclass(frozen=True, slots=True)
+class LockedPlatformAgent:
+    """A PlatformAgent with its lock and the files that it consists of."""
+
+    outcome: AgentOutcome
+    lock: AgentLock
+    output: AgentOutput
+
+
+def lock_agents(
+    outcomes: Iterable[AgentOutcome], config: RenderConfig, digests: SpecDigests
+) -> dict[PlatformAgentRef, LockedPlatformAgent]:
+    """Lock every PlatformAgent that compiled."""
+    return {
+        outcome.ref: _lock_agent(outcome, config, digests)
+        for outcome in outcomes
+        if outcome.compiled is not None
+    }
+
+
+def _lock_agent(outcome: AgentOutcome, config: RenderConfig, digests: SpecDigests) -> LockedPlatformAgent:
+
+    from kagent_render.agentplugin.lock import pin_agent
+
+    compiled = outcome.compiled
+    assert compiled is not None
+    files = component_files(compiled)
+    lock = pin_agent(compiled, digests, config.kube_version, files)
+    return LockedPlatformAgent(outcome, lock, AgentOutput(outcome.ref, agent_files(compiled, files, lock)))
 
 
 def component_files(compiled: CompiledAgent) -> dict[str, bytes]:
     """The files that the agent's lock has the digests of, by name; the same values give the same bytes."""
     texts = {
-        CONFIG_MAP: dump(_config_map_patch(compiled)),
-        GATEWAY: dump(gateway_patch(compiled)),
-        STATUS: dump(status_report(compiled, UPSTREAM)),
+        CONFIG_MAP_FILE: dump_yaml(_config_map_patch(compiled)),
+        GATEWAY_FILE: dump_yaml(gateway_patch(compiled)),
+        STATUS_FILE: dump_yaml(status_report(compiled, UPSTREAM)),
     }
     return {name: text.encode() for name, text in texts.items()}
 
 
 def agent_files(compiled: CompiledAgent, files: Mapping[str, bytes], lock: AgentLock) -> dict[str, bytes]:
     """Every file of the agent's folder by its name: `files` with the kustomization and the lock."""
-    texts = {KUSTOMIZATION: _kustomization_text(compiled, lock.upstream), LOCK: dump_lock(lock)}
+    texts = {KUSTOMIZATION: _kustomization_text(compiled, lock.upstream), LOCK: dump_agent_lock(lock)}
     return {**files, **{name: text.encode() for name, text in texts.items()}}
 
 
@@ -50,7 +99,7 @@ def _kustomization_text(compiled: CompiledAgent, upstream: str) -> str:
         f"# What the operator of {upstream} makes of\n"
         f"# PlatformAgent {agent.namespace}/{agent.name} and its plugins.\n"
         "# Where that operator reconciles the agent, this is a preview of what it does.\n"
-        f"{dump(_component(compiled))}"
+        f"{dump_yaml(_component(compiled))}"
     )
 
 
@@ -60,39 +109,39 @@ def _component(compiled: CompiledAgent) -> dict[str, Any]:
         "kind": "Component",
         "patches": [
             {
-                "path": CONFIG_MAP,
-                "target": {"version": "v1", "kind": "ConfigMap", **_selected(compiled, "config")},
+                "path": CONFIG_MAP_FILE,
+                "target": {"version": "v1", "kind": "ConfigMap", **_patch_target(compiled, "config")},
             },
             {
-                "path": GATEWAY,
+                "path": GATEWAY_FILE,
                 "target": {
                     "group": "apps",
                     "version": "v1",
                     "kind": "Deployment|StatefulSet",  # the operator runs either
-                    **_selected(compiled, "gateway"),
+                    **_patch_target(compiled, "gateway"),
                 },
             },
         ],
     }
 
 
-def _selected(compiled: CompiledAgent, suffix: str) -> dict[str, str]:
+def _patch_target(compiled: CompiledAgent, suffix: str) -> dict[str, str]:
     """Name and namespace of a target, which kustomize reads as anchored regular expressions.
 
     An object whose namespace a kustomization sets later has none when it is patched: kustomize selects it
     under `default`.
     """
-    namespaces = dict.fromkeys((_literal(compiled.agent.namespace), "default"))
-    return {"name": _literal(f"{compiled.agent.name}-{suffix}"), "namespace": "|".join(namespaces)}
+    namespaces = dict.fromkeys((_escape_regex(compiled.agent.namespace), "default"))
+    return {"name": _escape_regex(f"{compiled.agent.name}-{suffix}"), "namespace": "|".join(namespaces)}
 
 
-def _literal(name: str) -> str:
-    return _SPECIAL.sub(r"\\\g<0>", name)
+def _escape_regex(name: str) -> str:
+    return _REGEX_SPECIAL.sub(r"\\\g<0>", name)
 
 
 def _config_map_patch(compiled: CompiledAgent) -> dict[str, Any]:
     """The plugins' keys only: the others of the operator stay."""
-    annotations = without_substitution(compiled.data.values())
+    annotations = flux_annotations(compiled.data.values())
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",
@@ -101,4 +150,96 @@ def _config_map_patch(compiled: CompiledAgent) -> dict[str, Any]:
             **({"annotations": annotations} if annotations else {}),
         },
         "data": dict(sorted(compiled.data.items())),
+    }
+
+
+def gateway_patch(compiled: CompiledAgent) -> dict[str, Any]:
+    """A strategic merge patch for the Deployment or StatefulSet `<agent>-gateway`.
+
+    Lists merge by name, mounts by path, so that what the operator put there stays. kustomize places the
+    entries of a patch first: a plugin's `$(NAME)` for a variable of the operator is not expanded there, as it
+    is where the operator appends the plugin's.
+    """
+    template = {**_pod_metadata(compiled), **_pod_spec(compiled)}
+    annotations = flux_annotations(entry.variable.value or "" for entry in compiled.env)
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {
+            "name": f"{compiled.agent.name}-gateway",
+            **({"annotations": annotations} if annotations else {}),
+        },
+        **({"spec": {"template": template}} if template else {}),
+    }
+
+
+def _pod_metadata(compiled: CompiledAgent) -> dict[str, Any]:
+    """The annotation, unless the agent sets its own, which wins."""
+    if CONFIG_HASH_ANNOTATION in compiled.agent.pod_annotations:
+        return {}
+    return {"metadata": {"annotations": {CONFIG_HASH_ANNOTATION: compiled.config_hash}}}
+
+
+def _pod_spec(compiled: CompiledAgent) -> dict[str, Any]:
+    env = [_env_patch(entry.variable) for entry in compiled.env]
+    mounts = [{"name": volume.name, "mountPath": volume.mount_path} for volume in compiled.volumes]
+    container = _omit_empty(env=env, volumeMounts=mounts)
+    pod = _omit_empty(
+        containers=[{"name": CONTAINER, **container}] if container else [],
+        volumes=[_volume_patch(volume) for volume in compiled.volumes],
+    )
+    return {"spec": pod} if pod else {}
+
+
+def _omit_empty(**lists: list[Any]) -> dict[str, list[Any]]:
+    return {name: items for name, items in lists.items() if items}
+
+
+def _volume_patch(volume: PluginVolume) -> dict[str, Any]:
+    reference = {"reference": volume.reference} if volume.reference else {}
+    return {"name": volume.name, "image": {**reference, "pullPolicy": volume.pull_policy}}
+
+
+def _env_patch(variable: PluginEnvVar) -> dict[str, Any]:
+    """A variable that replaces the operator's of the same name wholly, whatever that had.
+
+    The null removes what must not remain beside the value or the source. kustomize passes over a
+    `$patch: replace` of the list item itself.
+    """
+    source = variable.source
+    return {
+        "name": variable.name,
+        "value": variable.value,
+        "valueFrom": None if source is None else {"$patch": "replace", **source},
+    }
+
+
+def status_report(compiled: CompiledAgent, upstream: str) -> dict[str, Any]:
+    """One entry per plugin that names the agent, sorted by name; times are left out."""
+    statuses = sorted(compiled.statuses, key=lambda status: status.plugin.name)
+    return {
+        "apiVersion": API_VERSION,
+        "kind": STATUS_REPORT_KIND,
+        "metadata": {"namespace": compiled.agent.namespace, "name": compiled.agent.name},
+        "upstream": upstream,
+        "plugins": [_status_entry(status) for status in statuses],
+    }
+
+
+def _status_entry(status: PluginStatus) -> dict[str, Any]:
+    entry: dict[str, Any] = {"name": status.plugin.name, "phase": status.phase}
+    if status.observed_generation is not None:
+        entry["observedGeneration"] = status.observed_generation
+    if status.target_agents is not None:
+        entry["targetAgents"] = list(status.target_agents)
+    entry["conditions"] = [_ready_condition(status)]
+    return entry
+
+
+def _ready_condition(status: PluginStatus) -> dict[str, str]:
+    return {
+        "type": "Ready",
+        "status": "True" if status.is_ready else "False",
+        "reason": status.reason,
+        "message": status.message,
     }

@@ -1,41 +1,294 @@
-"""What is known of a plugin's image: the digest behind its reference, and what its `plugin.yaml` says."""
+"""Pinning the images of plugins: what a lock knows, else what the registries say of each reference now.
+
+What an image holds for Hermes: the manifest `plugin.yaml` and the module `__init__.py` at its root.
+
+The keys and their forms are those of hermes_cli/plugins_manifest.py and plugins_cmd.py of
+NousResearch/hermes-agent. A manifest is foreign: nothing of it but names of a plain form gets any further.
+"""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import dataclasses
+import re
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+from kagent_render.agentplugin.model import HermesManifest, PluginImage, PullFailure
+from kagent_render.api.hub import ArtifactSource, OciSource
+from kagent_render.api.source_identity import format_origin
+from kagent_render.artifacts.errors import ArtifactError, PlatformMissingError
+from kagent_render.artifacts.fetch import FetchProgress, resolve_sources, run_parallel
+from kagent_render.artifacts.oci.errors import OciError
+from kagent_render.artifacts.oci.fetcher import OciFetcher
+from kagent_render.artifacts.oci.reference import DigestReference, parse_image, pin_reference
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.net import sanitize_text
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from kagent_render.artifacts.package import Package
 
 
-@dataclass(frozen=True, slots=True)
-class PluginManifest:
-    """The part of a Hermes `plugin.yaml` that matters before it runs.
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
 
-    `name` is empty where the file is not there or gives none, so that Hermes takes the directory's.
+    from kagent_render.artifacts.fetch import FetchOptions
+    from kagent_render.artifacts.package import Package
+    from kagent_render.net import FetchContext
+
+    Outcome = PluginImage | PullFailure | ArtifactError
+
+_UNINSPECTED_NOTE: Final = "it was not looked at when it was pinned"
+_NO_NETWORK: Final = "this run may not use the network"
+_UNREADABLE: Final = frozenset({Reason.ARTIFACT_UNSAFE, Reason.ARTIFACT_TOO_LARGE})
+"""What keeps the files of an image from being read here, and may well not keep a kubelet from mounting it."""
+
+MANIFEST_FILES: Final = ("plugin.yaml", "plugin.yml")
+"""Where Hermes looks for the manifest; the first that is there counts."""
+
+MODULE_FILE: Final = "__init__.py"
+"""The module whose `register(ctx)` Hermes calls."""
+
+_MAX_MANIFEST_BYTES: Final = 1 << 18
+_MAX_REQUIREMENTS: Final = 100
+_NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.:/-]{0,127}")
+_VERSION: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9.+!_-]{0,63}")
+
+Members = dict[str, Any]
+
+
+def resolve_images(
+    required: Sequence[str],
+    pinned: Mapping[str, PluginImage],
+    resources: FetchOptions,
+    *,
+    require_contents: bool = False,
+) -> dict[str, Outcome]:
+    """Each image of `wanted` at its digest, or why it has none; each reference once, in their order.
+
+    What is `pinned` is taken as it is; where an image has to be `seen`, a digest alone does not stand for it.
+    A PullFailure is the image's, a kubelet meets it too; an ArtifactFailure says that the registry cannot be
+    asked, or sends what is not its digest's.
     """
+    references = list(dict.fromkeys(required))
+    known = {
+        name: pinned[name] for name in references if name in pinned and _matches_reference(pinned[name], name)
+    }
+    missing = [name for name in references if name not in known]
+    fetched = (
+        _resolve_online(missing, resources)
+        if resources.online
+        else _resolve_offline(missing, resources, require_contents=require_contents)
+    )
+    outcomes = {**known, **fetched}
+    return {name: outcomes[name] for name in references}
 
-    name: str
-    version: str = ""
-    requires_plugins: tuple[str, ...] = ()
-    requires_env: tuple[str, ...] = ()
+
+def _matches_reference(image: PluginImage, reference: str) -> bool:
+    """Whether a pin is one of `reference`: a reference with a digest has no other."""
+    _, at, digest = reference.partition("@")
+    return not at or digest == image.digest
 
 
-@dataclass(frozen=True, slots=True)
-class PluginImage:
-    """An image pinned by digest.
+def _resolve_offline(
+    references: Sequence[str], resources: FetchOptions, *, require_contents: bool
+) -> dict[str, Outcome]:
+    """What is known of images without a network: a digest that a reference has, and what the cache holds."""
+    fetched = {name: _pin_from_reference(name) for name in references}
+    pins = [pin for pin in fetched.values() if isinstance(pin, PluginImage)]
+    packages = resolve_sources([_artifact_source(pin) for pin in pins], resources)
+    for pin in pins:
+        source = _artifact_source(pin)
+        package = packages[source]
+        if not isinstance(package, ArtifactError):
+            fetched[pin.reference] = _inspect_image(pin, source, package)
+        else:
+            fetched[pin.reference] = (
+                _not_cached_error(pin.reference) if require_contents else mark_uninspected(pin)
+            )
+    return fetched
 
-    `manifest` is None where the image was not or could not be read; `note` then says why, in a clause. With a
-    manifest, `note` says what Hermes misses in the image or would pass over.
+
+def mark_uninspected(image: PluginImage) -> PluginImage:
+    """An image whose digest stands although nobody looked at it; a lock says the same for every cause."""
+    return dataclasses.replace(image, manifest=None, note=_UNINSPECTED_NOTE)
+
+
+def is_uninspected(image: PluginImage) -> bool:
+    """Whether nobody looked at an image."""
+    return image.note == _UNINSPECTED_NOTE
+
+
+def _pin_from_reference(reference: str) -> Outcome:
+    """What a reference itself says of its image."""
+    try:
+        image = parse_image(reference)
+    except OciError as error:
+        return PullFailure(reference, error.message, error.hint)
+    return (
+        PluginImage(reference, image.digest)
+        if isinstance(image, DigestReference)
+        else _not_pinned_error(reference)
+    )
+
+
+def _not_cached_error(reference: str) -> ArtifactError:
+    return ArtifactError(
+        Reason.ARTIFACT_UNAVAILABLE_OFFLINE,
+        f"the image `{sanitize_text(reference)}` is not in the cache, and {_NO_NETWORK}",
+        "run the command where there is a network",
+    )
+
+
+def _not_pinned_error(reference: str) -> ArtifactError:
+    return ArtifactError(
+        Reason.ARTIFACT_UNAVAILABLE_OFFLINE,
+        f"no lock pins the image `{sanitize_text(reference)}`, and {_NO_NETWORK}",
+        "where there is a network, run `kagent-render render` and commit the lock, or write the image with"
+        " its `@sha256:` digest",
+    )
+
+
+def _resolve_online(references: Sequence[str], resources: FetchOptions) -> dict[str, Outcome]:
+    """Every digest first, then the files of what has one."""
+    if not references:
+        return {}
+    progress = FetchProgress(len(references), resources.on_progress)
+    fetcher = resources.fetchers[OciSource]
+    assert isinstance(fetcher, OciFetcher)
+    context = dataclasses.replace(resources.context, on_received=progress.add_bytes)
+    digests = run_parallel(
+        [partial(_fetch_digest, name, fetcher, context, progress) for name in references], resources.jobs
+    )
+    sources = {pin.reference: _artifact_source(pin) for pin in digests if isinstance(pin, PluginImage)}
+    packages = resolve_sources(sources.values(), resources)
+    return {
+        name: _inspect_image(pin, sources[name], packages[sources[name]])
+        if isinstance(pin, PluginImage)
+        else pin
+        for name, pin in zip(references, digests, strict=True)
+    }
+
+
+def _fetch_digest(
+    reference: str, fetcher: OciFetcher, context: FetchContext, progress: FetchProgress
+) -> Outcome:
+    origin = OciSource(reference)
+    progress.begin(origin)
+    try:
+        return PluginImage(reference, fetcher.resolve_digest(reference, context))
+    except OciError as error:
+        return (
+            PullFailure(reference, error.message, error.hint)
+            if error.affects_kubelet
+            else error.with_source(origin)
+        )
+    finally:
+        progress.end(origin)
+
+
+def _artifact_source(image: PluginImage) -> ArtifactSource:
+    return ArtifactSource(OciSource(pin_reference(parse_image(image.reference), image.digest)))
+
+
+def _inspect_image(image: PluginImage, source: ArtifactSource, fetched: Package | ArtifactError) -> Outcome:
+    if not isinstance(fetched, ArtifactError):
+        manifest, note = read_image(fetched)
+        return dataclasses.replace(image, manifest=manifest, note=note)
+    cause = fetched.message.removeprefix(format_origin(source.origin))
+    cause = f"it{cause}" if cause.startswith(" ") else cause.lstrip(": ")
+    if isinstance(fetched, PlatformMissingError) or fetched.reason in _UNREADABLE:
+        return dataclasses.replace(image, note=cause)
+    if fetched.reason is Reason.ARTIFACT_NOT_FOUND:
+        return PullFailure(image.reference, cause, fetched.hint)
+    return fetched
+
+
+class _InvalidManifestError(Exception):  # noqa: N818  (names what is wrong, as every failure here does)
+    """The manifest, or one key of it, is passed over; the message completes `PATH ...`."""
+
+
+def read_image(package: Package) -> tuple[HermesManifest, str]:
+    """The manifest at an image's root, and what Hermes misses there or would pass over, as one clause.
+
+    Without a manifest it is one without a name. The clause is empty where there is nothing to say.
     """
+    manifest, problems = HermesManifest(""), ["it has no `plugin.yaml` at its root"]
+    path = next((path for path in MANIFEST_FILES if path in package.files), None)
+    if path is not None:
+        manifest, manifest_problems = read_manifest(package.files[path].data)
+        problems = [f"its `{path}` {problem}" for problem in manifest_problems]
+    if MODULE_FILE not in package.files:
+        problems.append(f"it has no `{MODULE_FILE}` at its root")
+    return manifest, "; ".join(problems)
 
-    reference: str
-    digest: str
-    manifest: PluginManifest | None = None
-    note: str = ""
+
+def read_manifest(data: bytes) -> tuple[HermesManifest, tuple[str, ...]]:
+    """What a manifest says, as far as it can be used, and what is wrong with it; completes `PATH ...`."""
+    problems: list[str] = []
+    try:
+        members = _parse_manifest(data)
+    except _InvalidManifestError as error:
+        return HermesManifest(""), (str(error),)
+    manifest = HermesManifest(
+        _read_name(members, problems),
+        _read_version(members),
+        _read_requirements(members, "requires_plugins", "id", problems),
+        _read_requirements(members, "requires_env", "name", problems),
+    )
+    return manifest, tuple(problems)
 
 
-@dataclass(frozen=True, slots=True)
-class PullFailure:
-    """An image that its registry does not have, or refuses to give; `cause` is a clause, `hint` an action."""
+def _parse_manifest(data: bytes) -> Members:
+    """The one mapping of the file, where keys may be set twice; an empty file is an empty one."""
+    if len(data) > _MAX_MANIFEST_BYTES:
+        raise _InvalidManifestError("is larger than 256 KiB")
+    try:
+        documents = read_yaml(data, strict=False)
+    except YAMLInvalidError as error:
+        raise _InvalidManifestError(f"is not valid YAML in line {error.line}") from None
+    if len(documents) > 1:
+        raise _InvalidManifestError("holds more than one YAML document")
+    members = documents[0].value if documents else None
+    if members and not isinstance(members, dict):
+        raise _InvalidManifestError("is no mapping")
+    return members or {}
 
-    reference: str
-    cause: str
-    hint: str | None = None
+
+def _read_name(members: Members, problems: list[str]) -> str:
+    """The name; without one Hermes takes the directory's, which is the AgentPlugin's."""
+    name = members.get("name", "")
+    if "name" in members and not _is_name(name):
+        problems.append("has a `name` that is not the name of a plugin")
+        return ""
+    return str(name)
+
+
+def _read_version(members: Members) -> str:
+    """A version that is written as text; the digits of a number are not known any more."""
+    version = members.get("version")
+    return version if isinstance(version, str) and _VERSION.fullmatch(version) else ""
+
+
+def _read_requirements(members: Members, key: str, name_key: str, problems: list[str]) -> tuple[str, ...]:
+    """The names in a list of texts, or of mappings that have the name under `named`."""
+    entries = members.get(key) or []
+    if not isinstance(entries, list) or len(entries) > _MAX_REQUIREMENTS:
+        problems.append(f"has `{key}` that are not a list of at most {_MAX_REQUIREMENTS} entries")
+        return ()
+    names = list(_requirement_names(entries, name_key))
+    if not all(_is_name(name) for name in names):
+        problems.append(f"has `{key}` with an entry that is neither a name nor a mapping with `{name_key}`")
+    return tuple(dict.fromkeys(name for name in names if _is_name(name)))
+
+
+def _requirement_names(entries: list[Any], name_key: str) -> Iterator[Any]:
+    for entry in entries:
+        mapping: Mapping[str, Any] = entry if isinstance(entry, dict) else {name_key: entry}
+        yield mapping.get(name_key)
+
+
+def _is_name(value: object) -> bool:
+    return isinstance(value, str) and _NAME.fullmatch(value) is not None

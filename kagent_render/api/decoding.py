@@ -1,43 +1,238 @@
-"""From documents to hub values: the kind picks a dialect, the dialect tells what is wrong."""
+"""The kinds and versions that are read, and where each is described; models load when one is met.
+
+From documents to hub values: the kind picks a dialect, the dialect tells what is wrong.
+
+What every manifest needs before its spec is read: a name, a namespace and well-formed labels.
+
+ConfigMaps, and the key names of Secrets and of the resources that make Secrets.
+
+These kinds are not ours, so that a fault in one is told only where something refers to it.
+"""
 
 from __future__ import annotations
 
+import importlib
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
-from kagent_render.api import core
 from kagent_render.api.hub import (
+    AgentPlugin,
     AgentTemplate,
     ConfigMap,
     Harness,
     Inventory,
     McpServer,
     ModelConfig,
+    PlatformAgent,
     Resource,
     Secret,
 )
-from kagent_render.api.identity import identity_faults
-from kagent_render.api.kinds import DIALECTS, Dialect, api_versions
-from kagent_render.api.kubeagents import AgentPlugin, PlatformAgent
+from kagent_render.api.syntax import is_dns_label, is_dns_subdomain, is_label_key, is_label_value
+from kagent_render.diagnostics.model import ObjectRef
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.source.objects import meant_kind
+from kagent_render.diagnostics.wording import unknown_field_hint
+from kagent_render.source.objects import suggest_kind
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Mapping, Sequence
 
-    from kagent_render.diagnostics.diagnostic import Diagnostic, FieldPath
-    from kagent_render.source.document import Document
+    from kagent_render.api.base import StrictModel
+    from kagent_render.diagnostics.model import Diagnostic, FieldPath
+    from kagent_render.formats.document import Document
 
-_CORE: Final[dict[tuple[str, str], Callable[[Document], ConfigMap | Secret | list[Diagnostic]]]] = {
-    ("", "ConfigMap"): core.config_map,
-    ("", "Secret"): core.secret,
-    ("external-secrets.io", "ExternalSecret"): core.external_secret,
-    ("bitnami.com", "SealedSecret"): core.sealed_secret,
+
+_PACKAGE: Final = "kagent_render.api"
+
+
+ObjectKey = tuple[str, str, str]
+
+_TOP_LEVEL_FIELDS: Final = ("apiVersion", "kind", "metadata", "spec", "status")
+
+
+METADATA_FIELDS: Final = (
+    *("name", "namespace", "labels", "annotations", "generateName", "finalizers", "ownerReferences"),
+    *("uid", "generation", "resourceVersion", "creationTimestamp", "deletionTimestamp"),
+    *("deletionGracePeriodSeconds", "managedFields", "selfLink"),
+)
+"""The fields of an object's metadata (meta.k8s.io/v1 ObjectMeta)."""
+
+
+@dataclass(frozen=True, slots=True)
+class KindVersion:
+    """One version of one kind: the module, its model of `spec`, and its function to the hub.
+
+    `judges_name` is False where an object of any name is decoded, for a later stage to judge it;
+    `reads_annotations` says that annotations count, so that each has to be a string.
+    """
+
+    module: str
+    model_name: str
+    convert_name: str
+    validates_name: bool = True
+    reads_annotations: bool = False
+
+    @property
+    def model(self) -> type[StrictModel]:
+        """The model of `spec`."""
+        model: type[StrictModel] = getattr(importlib.import_module(self.module), self.model_name)
+        return model
+
+    def convert(self, document: Document, spec: Mapping[str, Any], validated: StrictModel) -> Resource:
+        """The hub value of a valid object."""
+        convert: Callable[[Document, Mapping[str, Any], StrictModel], Resource]
+        convert = getattr(importlib.import_module(self.module), self.convert_name)
+        return convert(document, spec, validated)
+
+
+KIND_VERSIONS: Final[Mapping[tuple[str, str], KindVersion]] = {
+    ("kagent.dev/v1alpha2", "Harness"): KindVersion(f"{_PACKAGE}.v1alpha2", "HarnessSpec", "hub_harness"),
+    ("kagent.dev/v1alpha3", "Harness"): KindVersion(f"{_PACKAGE}.v1alpha3", "HarnessSpec", "hub_harness"),
+    ("kagent.dev/v1alpha2", "AgentTemplate"): KindVersion(
+        f"{_PACKAGE}.v1alpha2", "AgentTemplateSpec", "hub_template"
+    ),
+    ("kagent.dev/v1alpha3", "AgentTemplate"): KindVersion(
+        f"{_PACKAGE}.v1alpha3", "AgentTemplateSpec", "hub_template"
+    ),
+    ("kagent.dev/v1alpha2", "ModelConfig"): KindVersion(
+        f"{_PACKAGE}.modelconfig", "ModelConfigSpecV1alpha2", "hub_model"
+    ),
+    ("kagent.dev/v1alpha3", "ModelConfig"): KindVersion(
+        f"{_PACKAGE}.modelconfig", "ModelConfigSpec", "hub_model"
+    ),
+    ("kagent.dev/v1alpha2", "RemoteMCPServer"): KindVersion(
+        f"{_PACKAGE}.remotemcpserver", "RemoteMCPServerSpec", "hub_server"
+    ),
+    ("kagent.dev/v1alpha3", "RemoteMCPServer"): KindVersion(
+        f"{_PACKAGE}.remotemcpserver", "RemoteMCPServerSpec", "hub_server"
+    ),
+    ("kagent.dev/v1alpha1", "MCPServer"): KindVersion(f"{_PACKAGE}.mcpserver", "McpServerSpec", "hub_server"),
+    ("kubeagents.x-k8s.io/v1alpha1", "AgentPlugin"): KindVersion(
+        f"{_PACKAGE}.agentplugin", "AgentPluginSpec", "hub_plugin", validates_name=False
+    ),
+    ("kubeagents.x-k8s.io/v1alpha1", "PlatformAgent"): KindVersion(
+        f"{_PACKAGE}.platformagent", "PlatformAgentSpec", "hub_agent", reads_annotations=True
+    ),
+}
+"""Every dialect by API version and kind."""
+
+
+def list_api_versions(group: str, kind: str) -> list[str]:
+    """The supported API versions of `kind` in `group`; empty for a kind that is not ours."""
+    return [version for version, name in KIND_VERSIONS if name == kind and version.startswith(f"{group}/")]
+
+
+def _decode_config_map(document: Document) -> ConfigMap | list[Diagnostic]:
+    """The ConfigMap of `document`, or what is wrong with it."""
+    data, binary = _read_data_field(document, "data"), _read_data_field(document, "binaryData")
+    errors = _check_string_values(document, ("data",), data) + _check_string_values(
+        document, ("binaryData",), binary
+    )
+    if errors or data is None or binary is None:
+        return errors
+    return ConfigMap(document.ref, {"data": data}, document, data=data, binary=frozenset(binary))
+
+
+def _decode_secret(document: Document) -> Secret | list[Diagnostic]:
+    """The Secret of `document` by its key names, or what is wrong with it; values are never looked at."""
+    data, text = _read_data_field(document, "data"), _read_data_field(document, "stringData")
+    errors = _check_mapping(document, ("data",), data) + _check_mapping(document, ("stringData",), text)
+    if data is None or text is None:
+        return errors
+    return _build_secret(document, document.ref, {*data, *text})
+
+
+def _decode_external_secret(document: Document) -> Secret | list[Diagnostic]:
+    """The Secret that an ExternalSecret makes; nothing where its keys are known to the provider alone.
+
+    The keys of `target.template.data` replace the fetched ones unless its `mergePolicy` is `Merge`.
+    """
+    spec = _get_mapping(document.value, "spec")
+    target = _get_mapping(spec, "target")
+    template = _get_mapping(target, "template")
+    if spec.get("dataFrom") or template.get("templateFrom"):
+        return []
+    fetched = {
+        item["secretKey"]
+        for item in spec.get("data") or ()
+        if isinstance(item, dict) and isinstance(item.get("secretKey"), str)
+    }
+    templated = set(_get_mapping(template, "data"))
+    keys = templated if templated and template.get("mergePolicy") != "Merge" else fetched | templated
+    return _build_secret(document, _override_ref(document.ref, target.get("name"), None), keys)
+
+
+def _decode_sealed_secret(document: Document) -> Secret:
+    """The Secret that a SealedSecret makes, under the name and namespace of its template."""
+    spec = _get_mapping(document.value, "spec")
+    template = _get_mapping(spec, "template")
+    metadata = _get_mapping(template, "metadata")
+    keys = {*_get_mapping(spec, "encryptedData"), *_get_mapping(template, "data")}
+    ref = _override_ref(document.ref, metadata.get("name"), metadata.get("namespace"))
+    return _build_secret(document, ref, keys)
+
+
+def _read_data_field(document: Document, key: str) -> dict[str, Any] | None:
+    """The object at `key`, empty where absent; None where something else stands there."""
+    value = document.value.get(key)
+    if value is None:
+        return {}
+    return value if isinstance(value, dict) else None
+
+
+def _check_string_values(
+    document: Document, field: FieldPath, value: Mapping[str, Any] | None
+) -> list[Diagnostic]:
+    if value is None:
+        return _check_mapping(document, field, value)
+    message = "a ConfigMap's values must be strings"
+    return [
+        document.diagnostic(Reason.INVALID_SPEC, (*field, key), message, hint="write the value in quotes")
+        for key, item in value.items()
+        if not isinstance(item, str)
+    ]
+
+
+def _check_mapping(document: Document, field: FieldPath, value: object) -> list[Diagnostic]:
+    if value is not None:
+        return []
+    message = f"`{field[-1]}` must be an object"
+    return [
+        document.diagnostic(
+            Reason.INVALID_SPEC, field, message, hint="write one line per key", sensitive=True
+        )
+    ]
+
+
+def _build_secret(document: Document, ref: ObjectRef, keys: set[str]) -> Secret:
+    return Secret(ref, {"keys": sorted(keys)}, document, keys=frozenset(keys))
+
+
+def _get_mapping(value: Mapping[str, Any], key: str) -> Mapping[str, Any]:
+    child = value.get(key)
+    return child if isinstance(child, dict) else {}
+
+
+def _override_ref(ref: ObjectRef, name: Any, namespace: Any) -> ObjectRef:
+    return ObjectRef(
+        ref.api_version,
+        ref.kind,
+        namespace if isinstance(namespace, str) and namespace else ref.namespace,
+        name if isinstance(name, str) and name else ref.name,
+    )
+
+
+_SUPPORTING_DECODERS: Final[
+    dict[tuple[str, str], Callable[[Document], ConfigMap | Secret | list[Diagnostic]]]
+] = {
+    ("", "ConfigMap"): _decode_config_map,
+    ("", "Secret"): _decode_secret,
+    ("external-secrets.io", "ExternalSecret"): _decode_external_secret,
+    ("bitnami.com", "SealedSecret"): _decode_sealed_secret,
 }
 
 
 @dataclass(frozen=True, slots=True)
-class Decoded:
+class DecodedDocument:
     """What one document gives: a value, nothing for a foreign kind, or faults.
 
     `foreign` faults are told only where something refers to the object.
@@ -46,30 +241,32 @@ class Decoded:
     document: Document
     resource: Resource | None
     diagnostics: list[Diagnostic] = field(default_factory=list)
-    foreign: bool = False
+    deferred: bool = False
 
 
-def decode_document(document: Document) -> Decoded:
+def decode_document(document: Document) -> DecodedDocument:
     """What one document gives."""
     ref = document.ref
-    read = _CORE.get((ref.group, ref.kind))
+    read = _SUPPORTING_DECODERS.get((ref.group, ref.kind))
     if read is not None:
-        return _decode_core(document, read)
-    dialect = DIALECTS.get((ref.api_version, ref.kind))
-    if dialect is not None:
-        return _decode_own(document, dialect)
-    supported = api_versions(ref.group, ref.kind)
-    told = [_unsupported(document, supported)] if supported else _misspelt(document)
-    return Decoded(document, None, told)
+        return _decode_supporting(document, read)
+    kind_version = KIND_VERSIONS.get((ref.api_version, ref.kind))
+    if kind_version is not None:
+        return _decode_primary(document, kind_version)
+    supported = list_api_versions(ref.group, ref.kind)
+    diagnostics = (
+        [_unsupported_version_error(document, supported)] if supported else _check_misspelled_kind(document)
+    )
+    return DecodedDocument(document, None, diagnostics)
 
 
-def known_as(document: Document, resource: Resource | None) -> Decoded:
+def restore_decoded(document: Document, resource: Resource | None) -> DecodedDocument:
     """What a document gives that is known to be valid and to give `resource`."""
-    return Decoded(document, resource, foreign=isinstance(resource, ConfigMap | Secret))
+    return DecodedDocument(document, resource, deferred=isinstance(resource, ConfigMap | Secret))
 
 
-def decode(
-    documents: Sequence[Document], decode_one: Callable[[Document], Decoded] = decode_document
+def decode_documents(
+    documents: Sequence[Document], decode_one: Callable[[Document], DecodedDocument] = decode_document
 ) -> tuple[Inventory, list[Diagnostic]]:
     """Every object of the kinds that are read, and what is wrong with the documents.
 
@@ -78,109 +275,112 @@ def decode(
     An object that is broken or written twice is only in `Inventory.broken`; the faults of ConfigMaps and
     Secrets are in `Inventory.unreported`, for whoever meets a reference to one.
     """
-    gathered = _Gathered()
+    builder = _InventoryBuilder()
     for document in documents:
-        gathered.add(decode_one(document))
-    return gathered.inventory(), gathered.diagnostics
+        builder.add(decode_one(document))
+    return builder.build(), builder.diagnostics
 
 
-def _decode_core(
+def _decode_supporting(
     document: Document, read: Callable[[Document], ConfigMap | Secret | list[Diagnostic]]
-) -> Decoded:
+) -> DecodedDocument:
     if not document.ref.namespace or not document.ref.name:
-        return Decoded(document, None)  # nothing can refer to it
+        return DecodedDocument(document, None)  # nothing can refer to it
     result = read(document)
     if isinstance(result, list):
-        return Decoded(document, None, result, foreign=True)
-    return Decoded(document, result, foreign=True)
+        return DecodedDocument(document, None, result, deferred=True)
+    return DecodedDocument(document, result, deferred=True)
 
 
-def _decode_own(document: Document, dialect: Dialect) -> Decoded:
-    from kagent_render.api.inspection import inspect  # pydantic loads with the first object of these kinds
-
-    faults = list(
-        identity_faults(document, any_name=not dialect.judges_name, annotations=dialect.reads_annotations)
+def _decode_primary(document: Document, kind_version: KindVersion) -> DecodedDocument:
+    from kagent_render.api.validation import (
+        validate_document,  # pydantic loads with the first object of these kinds
     )
-    spec, typed, found = inspect(document, dialect.model)
-    if typed is None or faults:
-        return Decoded(document, None, faults + found)
-    return Decoded(document, dialect.convert(document, spec, typed), found)
+
+    errors = list(
+        _check_envelope(
+            document, any_name=not kind_version.validates_name, annotations=kind_version.reads_annotations
+        )
+    )
+    spec, validated, diagnostics = validate_document(document, kind_version.model)
+    if validated is None or errors:
+        return DecodedDocument(document, None, errors + diagnostics)
+    return DecodedDocument(document, kind_version.convert(document, spec, validated), diagnostics)
 
 
-def _misspelt(document: Document) -> list[Diagnostic]:
+def _check_misspelled_kind(document: Document) -> list[Diagnostic]:
     """The fault of a kind that is nearly one of ours; any other kind is another program's."""
-    meant = meant_kind(document.ref.group, document.ref.kind)
-    if meant is None:
+    suggestion = suggest_kind(document.ref.group, document.ref.kind)
+    if suggestion is None:
         return []
     message = f"unknown kind `{document.ref.kind}` in the group `{document.ref.group}`"
-    return [document.fault(Reason.UNKNOWN_FIELD, ("kind",), message, hint=f"write `{meant}`")]
+    return [document.diagnostic(Reason.UNKNOWN_FIELD, ("kind",), message, hint=f"write `{suggestion}`")]
 
 
-def _unsupported(document: Document, supported: list[str]) -> Diagnostic:
-    listed = " or ".join(f"`{version}`" for version in supported)
-    return document.fault(
+def _unsupported_version_error(document: Document, supported: list[str]) -> Diagnostic:
+    choices = " or ".join(f"`{version}`" for version in supported)
+    return document.diagnostic(
         Reason.UNSUPPORTED_VERSION,
         ("apiVersion",),
         f"this version of `{document.ref.kind}` is not supported",
-        hint=f"write the object as {listed}",
+        hint=f"write the object as {choices}",
     )
 
 
-Identity = tuple[str, str, str]
-
-
 @dataclass(slots=True)
-class _Gathered:
+class _InventoryBuilder:
     """Decoded documents by identity, while they are gathered."""
 
-    values: dict[Identity, Decoded] = field(default_factory=dict)
+    values: dict[ObjectKey, DecodedDocument] = field(default_factory=dict)
     diagnostics: list[Diagnostic] = field(default_factory=list)
-    unreported: dict[Identity, list[Diagnostic]] = field(default_factory=dict)
-    broken: set[Identity] = field(default_factory=set)
+    unreported: dict[ObjectKey, list[Diagnostic]] = field(default_factory=dict)
+    broken: set[ObjectKey] = field(default_factory=set)
 
-    def add(self, decoded: Decoded) -> None:
+    def add(self, decoded: DecodedDocument) -> None:
         if decoded.resource is None and not decoded.diagnostics:
             return
-        identity = _identity(decoded)
+        identity = _object_key(decoded)
         first = self.values.setdefault(identity, decoded)
         if decoded.resource is None:
             self.broken.add(identity)
-        self._tell(identity, decoded.diagnostics, foreign=decoded.foreign)
+        self._record(identity, decoded.diagnostics, deferred=decoded.deferred)
         if first is not decoded and all(identity):
             self.broken.add(identity)
-            self._tell(identity, [_duplicate(decoded.document, first.document)], foreign=decoded.foreign)
+            self._record(
+                identity, [_duplicate_error(decoded.document, first.document)], deferred=decoded.deferred
+            )
 
-    def _tell(self, identity: Identity, diagnostics: list[Diagnostic], *, foreign: bool) -> None:
-        if foreign and diagnostics:
+    def _record(self, identity: ObjectKey, diagnostics: list[Diagnostic], *, deferred: bool) -> None:
+        if deferred and diagnostics:
             self.unreported.setdefault(identity, []).extend(diagnostics)
         else:
             self.diagnostics.extend(diagnostics)
 
-    def inventory(self) -> Inventory:
-        whole = [
+    def build(self) -> Inventory:
+        resources = [
             item.resource for key, item in self.values.items() if key not in self.broken and item.resource
         ]
         return Inventory(
-            harnesses={(x.namespace, x.name): x for x in whole if isinstance(x, Harness)},
-            templates={(x.namespace, x.name): x for x in whole if isinstance(x, AgentTemplate)},
-            model_configs={(x.namespace, x.name): x for x in whole if isinstance(x, ModelConfig)},
-            mcp_servers={(x.ref.kind, x.namespace, x.name): x for x in whole if isinstance(x, McpServer)},
-            config_maps={(x.namespace, x.name): x for x in whole if isinstance(x, ConfigMap)},
-            secrets=_secrets([x for x in whole if isinstance(x, Secret)]),
-            agent_plugins={(x.namespace, x.name): x for x in whole if isinstance(x, AgentPlugin)},
-            platform_agents={(x.namespace, x.name): x for x in whole if isinstance(x, PlatformAgent)},
+            harnesses={(x.namespace, x.name): x for x in resources if isinstance(x, Harness)},
+            templates={(x.namespace, x.name): x for x in resources if isinstance(x, AgentTemplate)},
+            model_configs={(x.namespace, x.name): x for x in resources if isinstance(x, ModelConfig)},
+            mcp_servers={(x.ref.kind, x.namespace, x.name): x for x in resources if isinstance(x, McpServer)},
+            config_maps={(x.namespace, x.name): x for x in resources if isinstance(x, ConfigMap)},
+            secrets=_merge_secrets([x for x in resources if isinstance(x, Secret)]),
+            agent_plugins={(x.namespace, x.name): x for x in resources if isinstance(x, AgentPlugin)},
+            platform_agents={(x.namespace, x.name): x for x in resources if isinstance(x, PlatformAgent)},
             broken=frozenset(key for key in self.broken if all(key)),
-            unreported={key: tuple(faults) for key, faults in self.unreported.items()},
+            deferred_errors={key: tuple(errors) for key, errors in self.unreported.items()},
         )
 
 
-def _identity(decoded: Decoded) -> Identity:
+def _object_key(decoded: DecodedDocument) -> ObjectKey:
     """The kind, namespace and name; a Secret's are those of the resource that makes it."""
     ref = decoded.document.ref
     return ref.kind, ref.namespace or "", ref.name or ""
 
 
-def _secrets(secrets: list[Secret]) -> dict[tuple[str, str], Secret]:
+def _merge_secrets(secrets: list[Secret]) -> dict[tuple[str, str], Secret]:
     """Secrets by the name that they end up with; several sources of one Secret add their keys."""
     merged: dict[tuple[str, str], Secret] = {}
     for item in secrets:
@@ -195,12 +395,95 @@ def _with_keys(secret: Secret, keys: frozenset[str]) -> Secret:
     return Secret(secret.ref, spec, secret.document, keys=keys)
 
 
-def _duplicate(document: Document, first: Document) -> Diagnostic:
+def _duplicate_error(document: Document, first: Document) -> Diagnostic:
     name: FieldPath = ("metadata", "name")
     ref, here, there = document.ref, document.position(name), first.position(name)
-    return document.fault(
+    return document.diagnostic(
         Reason.DUPLICATE_OBJECT,
         name,
         f"{ref.kind} `{ref.namespace}/{ref.name}` is defined twice: at {there} and at {here}",
         hint="remove or rename one of the two",
     )
+
+
+def _check_envelope(
+    document: Document, *, any_name: bool = False, annotations: bool = False
+) -> Iterator[Diagnostic]:
+    """What is wrong outside `spec` and `status`.
+
+    With `any_name` every string but the empty one is a name; `annotations` are looked at on demand.
+    """
+    yield from _check_metadata(document, any_name=any_name, annotations=annotations)
+    for key in document.value:
+        if key not in _TOP_LEVEL_FIELDS:
+            hint = unknown_field_hint(key, _TOP_LEVEL_FIELDS)
+            yield document.diagnostic(Reason.UNKNOWN_FIELD, (key,), f"unknown field `{key}`", hint=hint)
+
+
+def _check_metadata(document: Document, *, any_name: bool, annotations: bool) -> Iterator[Diagnostic]:
+    metadata = document.value.get("metadata")
+    if not isinstance(metadata, dict) and metadata is not None:
+        message, hint = "`metadata` must be an object", "set `metadata.name` and `metadata.namespace`"
+        yield document.diagnostic(Reason.INVALID_SPEC, ("metadata",), message, hint=hint)
+        return
+    metadata = metadata or {}
+    for key in metadata:
+        if key not in METADATA_FIELDS:
+            message = f"unknown field `{key}`"
+            hint = unknown_field_hint(key, METADATA_FIELDS)
+            yield document.diagnostic(Reason.UNKNOWN_FIELD, ("metadata", key), message, hint=hint)
+    yield from _check_name(document, "name", metadata.get("name"), bool if any_name else is_dns_subdomain)
+    yield from _check_name(document, "namespace", metadata.get("namespace"), is_dns_label)
+    yield from _check_labels(document, metadata.get("labels"))
+    if annotations:
+        yield from _check_annotations(document, metadata.get("annotations"))
+
+
+def _check_name(
+    document: Document, key: str, value: object, valid: Callable[[str], bool]
+) -> Iterator[Diagnostic]:
+    if value is None or value == "":
+        message, hint = f"`metadata.{key}` is required", f"set `metadata.{key}`"
+    elif not isinstance(value, str):
+        message, hint = f"`metadata.{key}` must be a string", "write the value in quotes"
+    elif not valid(value):
+        message = f"`metadata.{key}` is no valid Kubernetes name"
+        hint = "use lower-case letters, digits and `-`, and begin and end with a letter or digit"
+    else:
+        return
+    yield document.diagnostic(Reason.INVALID_SPEC, ("metadata", key), message, hint=hint)
+
+
+def _check_labels(document: Document, labels: object) -> Iterator[Diagnostic]:
+    field = ("metadata", "labels")
+    if labels is None:
+        return
+    if not isinstance(labels, dict):
+        message, hint = "`metadata.labels` must be an object", "write one `key: value` line per label"
+        yield document.diagnostic(Reason.INVALID_SPEC, field, message, hint=hint)
+        return
+    for key, value in labels.items():
+        if not isinstance(value, str):
+            message, hint = "a label's value must be a string", "write the value in quotes"
+        elif not is_label_key(key):
+            message, hint = "the label's key is no valid Kubernetes label key", "shorten or respell the key"
+        elif not is_label_value(value):
+            message = "the label's value is no valid Kubernetes label value"
+            hint = "use at most 63 letters, digits, `-`, `_` and `.`"
+        else:
+            continue
+        yield document.diagnostic(Reason.INVALID_SPEC, (*field, key), message, hint=hint)
+
+
+def _check_annotations(document: Document, annotations: object) -> Iterator[Diagnostic]:
+    field = ("metadata", "annotations")
+    if annotations is None:
+        return
+    if not isinstance(annotations, dict):
+        message, hint = "`metadata.annotations` must be an object", "write one `key: value` line for each"
+        yield document.diagnostic(Reason.INVALID_SPEC, field, message, hint=hint)
+        return
+    for key, value in annotations.items():
+        if not isinstance(value, str):
+            message, hint = "an annotation's value must be a string", "write the value in quotes"
+            yield document.diagnostic(Reason.INVALID_SPEC, (*field, key), message, hint=hint)

@@ -1,4 +1,13 @@
-"""The hub: what every dialect of the input kinds is decoded to, frozen and free of versions.
+"""What every hub value shares: the object that it was read from.
+
+The hub values of the kube-agents kinds: AgentPlugin, and PlatformAgent as far as plugins touch it.
+
+Both are of the group `kubeagents.x-k8s.io`. Nothing here is defaulted beyond what is said: an operator reads
+absent fields as the docstrings tell.
+
+The model providers and the block of a ModelConfig that each of them has.
+
+The hub: what every dialect of the input kinds is decoded to, frozen and free of versions.
 
 `spec` is the manifest's spec with the API server's defaults applied and nulls pruned; its digest stands for
 the object's generation. `document` gives the source position of any field.
@@ -8,15 +17,155 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, Final
 
-from kagent_render.api.kubeagents import AgentPlugin, PlatformAgent
-from kagent_render.api.sourced import Sourced
+from kagent_render.formats.document import mark_sensitive
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kagent_render.diagnostics.diagnostic import Diagnostic
+    from kagent_render.diagnostics.model import Diagnostic, ObjectRef
+    from kagent_render.formats.document import Document
+
+
+KUBEAGENTS_GROUP: Final = "kubeagents.x-k8s.io"
+"""The API group of both kinds."""
+
+
+DEFAULT_HOME: Final = "/opt/data"
+"""The agent's home directory where a manifest names none."""
+
+PROVIDER_BLOCKS: Final = {
+    "OpenAI": "openAI",
+    "Anthropic": "anthropic",
+    "AzureOpenAI": "azureOpenAI",
+    "Ollama": "ollama",
+    "Gemini": "gemini",
+    "GeminiVertexAI": "geminiVertexAI",
+    "AnthropicVertexAI": "anthropicVertexAI",
+    "Bedrock": "bedrock",
+    "SAPAICore": "sapAICore",
+    "Foundry": "foundry",
+}
+"""Each provider's block in `spec` (facts 2.1)."""
+
+
+@dataclass(frozen=True, slots=True)
+class ManifestObject:
+    """The identity, defaulted spec and source of one object."""
+
+    ref: ObjectRef
+    spec: Mapping[str, Any]
+    document: Document
+
+    @property
+    def namespace(self) -> str:
+        """The object's namespace."""
+        return self.ref.namespace or ""
+
+    @property
+    def name(self) -> str:
+        """The object's name."""
+        return self.ref.name or ""
+
+
+IMAGE_VOLUMES_ANNOTATION: Final = f"{KUBEAGENTS_GROUP}/enable-image-volumes"
+"""The annotation of a PlatformAgent that decides on image volumes in both directions."""
+
+
+@dataclass(frozen=True, slots=True)
+class PluginEnvVar:
+    """One entry of a plugin's `env`: core/v1 EnvVar; `source` is its `valueFrom`, as an API server has it."""
+
+    name: str
+    value: str | None = None
+    source: Mapping[str, Any] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class AgentPlugin(ManifestObject):
+    """An extension of one PlatformAgent, delivered as an image.
+
+    `agent` is `spec.agentRef`. `profile` is `spec.targetProfile`, empty for the default profile.
+    `pull_policy` is None where it is left out. `config` is YAML text. `generation` and `target_agents` are
+    what the manifest itself says under `metadata` and `status`, as one that was read from a cluster does.
+    """
+
+    agent: str
+    image: str
+    pull_policy: str | None = None
+    profile: str = ""
+    config: str = ""
+    env: tuple[PluginEnvVar, ...] = ()
+    generation: int | None = None
+    target_agents: tuple[str, ...] = ()
+
+    def __post_init__(self) -> None:
+        """Keep literals of variables and of the config out of what diagnostics show."""
+        env = [
+            ("spec", "env", index, "value") for index, entry in enumerate(self.env) if entry.value is not None
+        ]
+        config = [("spec", "config")] if self.config else []
+        object.__setattr__(self, "document", mark_sensitive(self.document, [*env, *config]))
+
+
+@dataclass(frozen=True, slots=True)
+class ProfileLimits:
+    """The limits of one profile's agent, None where unset."""
+
+    api_max_retries: int | None = None
+    max_turns: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class GoogleChat:
+    """`spec.integration.googleChat`."""
+
+    enabled: bool = False
+    project: str = ""
+    subscription: str = ""
+    allowed_users: tuple[str, ...] = ()
+    mode: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Slack:
+    """`spec.integration.slack`."""
+
+    enabled: bool = False
+    allowed_users: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class PlatformAgent(ManifestObject):
+    """An agent of the kube-agents operator.
+
+    `tuning` has limits under `default`, `platform` and `cluster`. `variables` are the names of the literals
+    in `deployment.env`, of which the operator passes on a few. `volumes` and `mounts` are the names and
+    paths that the agent's own `deployment` adds beside the operator's: storages, extra volumes, sidecar
+    volumes. `pod_annotations` are `deployment.podAnnotations`, which win over the operator's.
+    """
+
+    annotations: Mapping[str, str] = field(default_factory=dict)
+    home: str = DEFAULT_HOME
+    tuning: Mapping[str, ProfileLimits] = field(default_factory=dict)
+    max_in_progress: int | None = None
+    memory_provider: str = ""
+    front_door: bool = False
+    google_chat: GoogleChat | None = None
+    slack: Slack | None = None
+    replicas: int = 1
+    variables: tuple[str, ...] = ()
+    volumes: tuple[str, ...] = ()
+    mounts: tuple[str, ...] = ()
+    pod_annotations: Mapping[str, str] = field(default_factory=dict)
+
+    def __post_init__(self) -> None:
+        """Keep literals of variables out of what diagnostics show."""
+        env = (self.spec.get("deployment") or {}).get("env") or ()
+        env_path = ("spec", "deployment", "env")
+        literals = [(*env_path, index, "value") for index, entry in enumerate(env) if "value" in entry]
+        object.__setattr__(self, "document", mark_sensitive(self.document, literals))
 
 
 class Variant(StrEnum):
@@ -43,7 +192,7 @@ class LabelRequirement:
     operator: str
     values: tuple[str, ...] = ()
 
-    def admits(self, labels: Mapping[str, str]) -> bool:
+    def matches(self, labels: Mapping[str, str]) -> bool:
         """Whether `labels` satisfy this requirement, as Kubernetes evaluates it."""
         if self.operator == "Exists":
             return self.key in labels
@@ -59,9 +208,9 @@ class LabelSelector:
 
     requirements: tuple[LabelRequirement, ...] = ()
 
-    def admits(self, labels: Mapping[str, str]) -> bool:
+    def matches(self, labels: Mapping[str, str]) -> bool:
         """Whether every requirement admits `labels`."""
-        return all(requirement.admits(labels) for requirement in self.requirements)
+        return all(requirement.matches(labels) for requirement in self.requirements)
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +232,7 @@ class EnvEntry:
 
 
 @dataclass(frozen=True, slots=True)
-class Harness(Sourced):
+class Harness(ManifestObject):
     """A reusable runtime with its infrastructure policy.
 
     `admission` None admits no template. `image`, `worker_pool` and `snapshot_location` are None where the
@@ -195,7 +344,7 @@ class PluginBundle:
 
 
 @dataclass(frozen=True, slots=True)
-class AgentTemplate(Sourced):
+class AgentTemplate(ManifestObject):
     """One agent's behaviour and tools.
 
     `prompt_sources` None means that the prompt is not a template at all; `harnesses` None means that the
@@ -214,7 +363,7 @@ class AgentTemplate(Sourced):
 
 
 @dataclass(frozen=True, slots=True)
-class ModelConfig(Sourced):
+class ModelConfig(ManifestObject):
     """A model and its provider; the provider's block stays in `spec`."""
 
     provider: str
@@ -246,7 +395,7 @@ class Tls:
 
 
 @dataclass(frozen=True, slots=True)
-class McpServer(Sourced):
+class McpServer(ManifestObject):
     """A RemoteMCPServer or a converted MCPServer; time-outs in seconds, None where unset.
 
     `terminate_on_close` is None for a protocol that has no such setting.
@@ -262,7 +411,7 @@ class McpServer(Sourced):
 
 
 @dataclass(frozen=True, slots=True)
-class ConfigMap(Sourced):
+class ConfigMap(ManifestObject):
     """A ConfigMap's text; `binary` names the keys that hold bytes and are no text."""
 
     data: Mapping[str, str]
@@ -270,7 +419,7 @@ class ConfigMap(Sourced):
 
 
 @dataclass(frozen=True, slots=True)
-class Secret(Sourced):
+class Secret(ManifestObject):
     """The name and key names of a Secret, SealedSecret or ExternalSecret; never a value."""
 
     keys: frozenset[str]
@@ -298,6 +447,6 @@ class Inventory:
     config_maps: Mapping[tuple[str, str], ConfigMap]
     secrets: Mapping[tuple[str, str], Secret]
     broken: frozenset[tuple[str, str, str]] = frozenset()
-    unreported: Mapping[tuple[str, str, str], tuple[Diagnostic, ...]] = field(default_factory=dict)
+    deferred_errors: Mapping[tuple[str, str, str], tuple[Diagnostic, ...]] = field(default_factory=dict)
     agent_plugins: Mapping[tuple[str, str], AgentPlugin] = field(default_factory=dict)
     platform_agents: Mapping[tuple[str, str], PlatformAgent] = field(default_factory=dict)

@@ -2,21 +2,28 @@
 
 What a schema cannot say is left to `check`: two entries of one name, a field that another one needs, what a
 reference leads to. It asks for no more than `check` does, but that a field without a value has to go.
+
+The JSON Schemas of every kind that is read, one for each version of it.
 """
 
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from kagent_render.api.identity import METADATA_FIELDS
-from kagent_render.api.model_schema import PRESERVE, Schema, below, model_schema
-from kagent_render.api.names import DNS_LABEL, DNS_SUBDOMAIN, LABEL_KEY, LABEL_VALUE, LONGEST_LABEL_KEY
+from kagent_render.api.crd import MAX_PLUGIN_NAME_LENGTH, PLUGIN_NAME
+from kagent_render.api.decoding import KIND_VERSIONS, METADATA_FIELDS
+from kagent_render.api.model_schema import PRESERVE_UNKNOWN_FIELDS, Schema, build_model_schema, map_subschemas
+from kagent_render.api.renderconfig import InUseSpec, RenderConfigSpec
+from kagent_render.api.syntax import DNS_LABEL, DNS_SUBDOMAIN, LABEL_KEY, LABEL_VALUE, MAX_LABEL_KEY_LENGTH
+from kagent_render.source.config import CONFIG_API_VERSION, CONFIG_KIND
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Iterable, Iterator, Mapping
 
-    from kagent_render.api.schema import Block, Check, Rule
+    from kagent_render.api.base import CrossFieldRule, StrictModel, StringCheck
+
 
 DRAFT: Final = "http://json-schema.org/draft-07/schema#"
 """The dialect: the newest that every editor's YAML support reads."""
@@ -24,12 +31,26 @@ DRAFT: Final = "http://json-schema.org/draft-07/schema#"
 _SPACE: Final = re.compile(r"\[:space:\]")
 
 
-def editor_schema(model: type[Block]) -> Schema:
+_LABELS: Final[Schema] = {
+    "description": "What selectors go by.",
+    "type": "object",
+    "propertyNames": {"maxLength": MAX_LABEL_KEY_LENGTH, "pattern": LABEL_KEY},
+    "additionalProperties": {"type": "string", "maxLength": 63, "pattern": LABEL_VALUE},
+}
+
+FREE_METADATA: Final[Schema] = {"description": "Not read.", "type": "object"}
+"""The metadata of a document that is no object of a cluster."""
+
+COMBINED_SCHEMA_FILE: Final = "all.json"
+"""The file of the schema that chooses by apiVersion and kind."""
+
+
+def build_editor_schema(model: type[StrictModel]) -> Schema:
     """The schema of a block as an editor reads it."""
-    return _for_editors(model_schema(model))
+    return _convert_for_editors(build_model_schema(model))
 
 
-def object_schema(api_version: str, kind: str, spec: Schema, metadata: Schema) -> Schema:
+def _build_manifest_schema(api_version: str, kind: str, spec: Schema, metadata: Schema) -> Schema:
     """The schema of a whole manifest; `metadata` is required where it asks for fields."""
     required = ["apiVersion", "kind", *(["metadata"] if "required" in metadata else []), "spec"]
     return {
@@ -47,49 +68,51 @@ def object_schema(api_version: str, kind: str, spec: Schema, metadata: Schema) -
     }
 
 
-def choosing_schema(schemas: Mapping[tuple[str, str], Schema], title: str) -> Schema:
+def _build_union_schema(schemas: Mapping[tuple[str, str], Schema], title: str) -> Schema:
     """One schema for files that hold objects of any of these versions and kinds, and any others.
 
     A version of one of the kinds that is not there is wrong; any other kind is right.
     """
-    places = {(version, kind): _definition_name(version, kind) for version, kind in schemas}
-    chosen = [
-        _when({"apiVersion": {"const": version}, "kind": {"const": kind}}, {"$ref": f"#/definitions/{place}"})
-        for (version, kind), place in places.items()
+    names = {(version, kind): _definition_name(version, kind) for version, kind in schemas}
+    branches = [
+        _if_then(
+            {"apiVersion": {"const": version}, "kind": {"const": kind}}, {"$ref": f"#/definitions/{name}"}
+        )
+        for (version, kind), name in names.items()
     ]
-    listed = _when({"kind": {"const": "List"}}, {"properties": {"items": {"items": {"$ref": "#"}}}})
+    list_branch = _if_then({"kind": {"const": "List"}}, {"properties": {"items": {"items": {"$ref": "#"}}}})
     return {
         "$schema": DRAFT,
         "title": title,
-        "allOf": [*chosen, *_known_versions(schemas), listed],
-        "definitions": {place: schemas[key] for key, place in places.items()},
+        "allOf": [*branches, *_restrict_versions(schemas), list_branch],
+        "definitions": {name: schemas[key] for key, name in names.items()},
     }
 
 
-def titled(schema: Schema, title: str) -> Schema:
+def _add_title(schema: Schema, title: str) -> Schema:
     """A schema that stands in a file of its own."""
     return {"$schema": DRAFT, "title": title, **schema}
 
 
-def _known_versions(keys: Iterable[tuple[str, str]]) -> list[Schema]:
+def _restrict_versions(keys: Iterable[tuple[str, str]]) -> list[Schema]:
     known: dict[tuple[str, str], list[str]] = {}
     for version, kind in keys:
         known.setdefault((version.partition("/")[0], kind), []).append(version)
     return [
-        _when(
-            {"apiVersion": {"pattern": f"^{_literal(group)}/"}, "kind": {"const": kind}},
+        _if_then(
+            {"apiVersion": {"pattern": f"^{_escape_group(group)}/"}, "kind": {"const": kind}},
             {"properties": {"apiVersion": {"enum": versions}}},
         )
         for (group, kind), versions in known.items()
     ]
 
 
-def _literal(group: str) -> str:
+def _escape_group(group: str) -> str:
     """The pattern of an API group; `re.escape` would escape hyphens, which ECMA-262 calls an error."""
     return group.replace(".", r"\.")
 
 
-def _when(properties: Schema, then: Schema) -> Schema:
+def _if_then(properties: Schema, then: Schema) -> Schema:
     return {"if": {"type": "object", "properties": properties, "required": [*properties]}, "then": then}
 
 
@@ -97,13 +120,13 @@ def _definition_name(api_version: str, kind: str) -> str:
     return f"{kind}.{api_version.replace('/', '.')}"
 
 
-def _for_editors(schema: Schema) -> Schema:
-    found = below(schema, _for_editors)
-    rules: list[Rule | Check] = found.pop("rules", [])
+def _convert_for_editors(schema: Schema) -> Schema:
+    found = map_subschemas(schema, _convert_for_editors)
+    rules: list[CrossFieldRule | StringCheck] = found.pop("rules", [])
     kept = {key: value for key, value in found.items() if not key.startswith("x-kubernetes-")}
     if "`" in kept.get("description", ""):
         kept["markdownDescription"] = kept["description"]  # editors escape Markdown in the other one
-    if kept.get("type") == "object" and PRESERVE not in found:
+    if kept.get("type") == "object" and PRESERVE_UNKNOWN_FIELDS not in found:
         kept.setdefault("additionalProperties", False)
     if found.get("x-kubernetes-list-type") == "set":
         kept["uniqueItems"] = True
@@ -111,28 +134,22 @@ def _for_editors(schema: Schema) -> Schema:
         kept["type"] = [alternative["type"] for alternative in kept.pop("anyOf")]
     if "pattern" in kept:
         kept["pattern"] = _SPACE.sub(r"\\s", kept["pattern"].replace("[^[:space:]", r"[^\s"))
-    return _with_keywords(kept, [dict(rule.schema) for rule in rules if rule.schema])
+    return _merge_keywords(kept, [dict(rule.schema) for rule in rules if rule.schema])
 
 
-def _with_keywords(schema: Schema, said: list[dict[str, Any]]) -> Schema:
+def _merge_keywords(schema: Schema, keyword_sets: list[dict[str, Any]]) -> Schema:
     """The schema with what its rules say, side by side where two use one keyword."""
-    both = [keywords for keywords in said if not schema.keys().isdisjoint(keywords)]
-    for keywords in said:
-        if keywords in both:
+    conflicting = [keywords for keywords in keyword_sets if not schema.keys().isdisjoint(keywords)]
+    for keywords in keyword_sets:
+        if keywords in conflicting:
             continue
         if schema.keys().isdisjoint(keywords):
             schema = {**schema, **keywords}
         else:
-            both.append(keywords)
-    return {**schema, "allOf": both} if both else schema
+            conflicting.append(keywords)
+    return {**schema, "allOf": conflicting} if conflicting else schema
 
 
-_LABELS: Final[Schema] = {
-    "description": "What selectors go by.",
-    "type": "object",
-    "propertyNames": {"maxLength": LONGEST_LABEL_KEY, "pattern": LABEL_KEY},
-    "additionalProperties": {"type": "string", "maxLength": 63, "pattern": LABEL_VALUE},
-}
 _KNOWN_METADATA: Final[Schema] = {
     "name": {
         "description": "The object's name.",
@@ -163,5 +180,74 @@ METADATA: Final[Schema] = {
 }
 """The metadata of an object in a namespace (meta.k8s.io/v1 ObjectMeta)."""
 
-FREE_METADATA: Final[Schema] = {"description": "Not read.", "type": "object"}
-"""The metadata of a document that is no object of a cluster."""
+_IN_USE_METADATA: Final[Schema] = {**METADATA, "required": ["namespace"]}
+_PLUGIN_METADATA: Final[Schema] = {
+    **METADATA,
+    "properties": {
+        **METADATA["properties"],
+        "name": {
+            **METADATA["properties"]["name"],
+            "maxLength": MAX_PLUGIN_NAME_LENGTH,
+            "pattern": PLUGIN_NAME,
+        },
+    },
+}
+
+
+@dataclass(frozen=True, slots=True)
+class KindSchema:
+    """The schema of one version of a kind, and the file that it is written to."""
+
+    api_version: str
+    kind: str
+    schema: Schema
+
+    @property
+    def path(self) -> str:
+        """The file below the folder of schemas, as kubeconform and editors' catalogues name it."""
+        group, _, version = self.api_version.partition("/")
+        return f"{group}/{self.kind.lower()}_{version}.json"
+
+
+def list_schemas(kind: str | None = None) -> list[KindSchema]:
+    """The schemas of all kinds, or of one, in order."""
+    schemas = [*_build_resource_schemas(), *_build_renderer_schemas()]
+    chosen = [entry for entry in schemas if kind in (None, entry.kind)]
+    return sorted(chosen, key=lambda entry: (entry.kind, entry.api_version))
+
+
+def build_schema(kind: str | None = None) -> Schema:
+    """One schema of a kind, or of all: where there are several versions, one that chooses."""
+    schemas = list_schemas(kind)
+    if len(schemas) == 1:
+        return _add_title(schemas[0].schema, schemas[0].kind)
+    return _build_union_schema(
+        {(entry.api_version, entry.kind): entry.schema for entry in schemas}, _title(kind)
+    )
+
+
+def build_schema_files() -> Mapping[str, Schema]:
+    """Every schema file by its path."""
+    single = {entry.path: _add_title(entry.schema, entry.kind) for entry in list_schemas()}
+    return {**single, COMBINED_SCHEMA_FILE: build_schema()}
+
+
+def _title(kind: str | None) -> str:
+    return kind or "Manifests that kagent-render reads"
+
+
+def _build_resource_schemas() -> Iterator[KindSchema]:
+    for (version, kind), kind_version in KIND_VERSIONS.items():
+        spec = build_editor_schema(kind_version.model)
+        metadata = METADATA if kind_version.validates_name else _PLUGIN_METADATA
+        yield KindSchema(version, kind, _build_manifest_schema(version, kind, spec, metadata))
+
+
+def _build_renderer_schemas() -> Iterator[KindSchema]:
+    for kind, model, metadata in (
+        (CONFIG_KIND, RenderConfigSpec, FREE_METADATA),
+        ("InUse", InUseSpec, _IN_USE_METADATA),
+    ):
+        spec = build_editor_schema(model)
+        schema = _build_manifest_schema(CONFIG_API_VERSION, kind, spec, metadata)
+        yield KindSchema(CONFIG_API_VERSION, kind, schema)

@@ -9,19 +9,21 @@ from typing import Annotated, Any, Literal
 from pydantic import Field
 
 from kagent_render.api import hub
-from kagent_render.api.durations import seconds
+from kagent_render.api.base import CustomMessage, Sensitive, StrictModel
 from kagent_render.api.remotemcpserver import Duration
-from kagent_render.api.schema import Block, Refusal, Sensitive
-from kagent_render.source.document import Document
+from kagent_render.api.syntax import parse_duration
+from kagent_render.formats.document import Document
 
 Port = Annotated[
     int,
     Field(ge=1, le=65535),
-    Refusal("the port must be between 1 and 65535", hint="set `port` to the port that the server listens on"),
+    CustomMessage(
+        "the port must be between 1 and 65535", hint="set `port` to the port that the server listens on"
+    ),
 ]
 
 
-class McpServerDeployment(Block):
+class McpServerDeployment(StrictModel):
     """The Deployment behind the server."""
 
     image: str | None = None
@@ -55,7 +57,7 @@ class McpServerDeployment(Block):
     image_pull_secrets: Any = None
 
 
-class McpServerSpec(Block):
+class McpServerSpec(StrictModel):
     """An MCP server that runs in the cluster."""
 
     deployment: McpServerDeployment
@@ -81,7 +83,7 @@ def hub_server(document: Document, spec: Mapping[str, Any], model: McpServerSpec
         url=f"http://{ref.name}.{ref.namespace}:{model.deployment.port}/mcp",
         protocol=hub.McpProtocol.STREAMABLE_HTTP,
         headers=(),
-        timeout=seconds(model.timeout),
+        timeout=parse_duration(model.timeout),
         sse_read_timeout=None,
         terminate_on_close=True,
         tls=None,

@@ -2,34 +2,40 @@
 
 `rules` holds the Rules and Checks themselves, and `propertyNames` what the keys of a map must be. What makes
 a structural schema of this, or one for editors, says them in its own way.
+
+The help of fields: the text below a field in the source of its model.
 """
 
 from __future__ import annotations
 
+import ast
 import copy
+import functools
+import importlib
+import inspect
 from typing import TYPE_CHECKING, Any, Final, Literal, get_args, get_origin
 
 from pydantic.fields import FieldInfo
 
-from kagent_render.api.documentation import block_help, field_help
-from kagent_render.api.schema import (
-    Block,
-    Check,
+from kagent_render.api.base import (
     Format,
     IntOrString,
     ListAtomic,
     ListMap,
     ListSet,
-    OpenBlock,
+    OpenModel,
+    StrictModel,
+    StringCheck,
 )
-from kagent_render.api.shape import peel
+from kagent_render.api.shape import unwrap_annotation
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Mapping
+
 
 Schema = dict[str, Any]
 
-PRESERVE: Final = "x-kubernetes-preserve-unknown-fields"
+PRESERVE_UNKNOWN_FIELDS: Final = "x-kubernetes-preserve-unknown-fields"
 """The keyword of a value, or of a part of one, whose structure is not known."""
 
 _TYPES: Final = {str: "string", int: "integer", bool: "boolean"}
@@ -39,37 +45,39 @@ _SIZES: Final = {
     "object": {"min_length": "minProperties", "max_length": "maxProperties"},
 }
 _LIMITS: Final = {"ge": "minimum", "le": "maximum", "pattern": "pattern"}
-_BELOW: Final = ("items", "additionalProperties", "propertyNames")
+_SUBSCHEMA_KEYWORDS: Final = ("items", "additionalProperties", "propertyNames")
 
 
-def model_schema(model: type[Block]) -> Schema:
+def build_model_schema(model: type[StrictModel]) -> Schema:
     """The schema of a block with its fields, defaults and rules."""
-    texts = field_help(model)
+    texts = _describe_fields(model)
     fields = {info.alias or name: (info, texts.get(name)) for name, info in model.model_fields.items()}
     required = sorted(alias for alias, (info, _) in fields.items() if info.is_required())
     properties = {alias: _field_schema(*fields[alias]) for alias in sorted(fields)}
     return {
-        "description": block_help(model),
+        "description": _describe_model(model),
         "type": "object",
         **({"properties": properties} if properties else {}),
         **({"required": required} if required else {}),
-        **({PRESERVE: True} if issubclass(model, OpenBlock) else {}),
+        **({PRESERVE_UNKNOWN_FIELDS: True} if issubclass(model, OpenModel) else {}),
         **({"x-kubernetes-map-type": "atomic"} if model.atomic else {}),
         "rules": [*model.rules],
     }
 
 
-def below(schema: Schema, change: Callable[[Schema], Schema]) -> Schema:
+def map_subschemas(schema: Schema, transform: Callable[[Schema], Schema]) -> Schema:
     """A copy of `schema` with each schema directly below it changed."""
-    changed = {key: change(value) if key in _BELOW else value for key, value in schema.items()}
+    changed = {
+        key: transform(value) if key in _SUBSCHEMA_KEYWORDS else value for key, value in schema.items()
+    }
     if "properties" in schema:
-        changed["properties"] = {name: change(value) for name, value in schema["properties"].items()}
+        changed["properties"] = {name: transform(value) for name, value in schema["properties"].items()}
     return changed
 
 
 def _field_schema(info: FieldInfo, text: str | None) -> Schema:
-    kind, notes = peel(info.annotation)
-    schema = _value_schema(kind, [*info.metadata, *notes])
+    kind, markers = unwrap_annotation(info.annotation)
+    schema = _value_schema(kind, [*info.metadata, *markers])
     if text:
         schema = {
             "description": text,
@@ -80,41 +88,47 @@ def _field_schema(info: FieldInfo, text: str | None) -> Schema:
     return schema
 
 
-def _value_schema(kind: Any, notes: list[Any]) -> Schema:
-    notes = list(_flat(notes))
-    schema = _type_schema(kind, notes)
-    for note in notes:
-        schema.update(_bounds(schema.get("type", ""), note))
-    checks = [note for note in notes if isinstance(note, Check)]
+def _value_schema(kind: Any, markers: list[Any]) -> Schema:
+    markers = list(_flatten_markers(markers))
+    schema = _type_schema(kind, markers)
+    for marker in markers:
+        schema.update(_constraint_keywords(schema.get("type", ""), marker))
+    checks = [marker for marker in markers if isinstance(marker, StringCheck)]
     return {**schema, "rules": [*schema.get("rules", ()), *checks]}
 
 
-def _flat(notes: list[Any]) -> Iterator[Any]:
+def _flatten_markers(markers: list[Any]) -> Iterator[Any]:
     """The notes, those that `Field` holds beside the others."""
-    for note in notes:
-        yield from note.metadata if isinstance(note, FieldInfo) else (note,)
+    for marker in markers:
+        yield from marker.metadata if isinstance(marker, FieldInfo) else (marker,)
 
 
-def _type_schema(kind: Any, notes: list[Any]) -> Schema:
+def _type_schema(kind: Any, markers: list[Any]) -> Schema:
     origin, arguments = get_origin(kind), get_args(kind)
-    if isinstance(kind, type) and issubclass(kind, Block):
-        return model_schema(kind)
+    if isinstance(kind, type) and issubclass(kind, StrictModel):
+        return build_model_schema(kind)
     if origin is list:
-        return {"type": "array", "items": _value_schema(*peel(arguments[0])), **_list_type(notes)}
+        return {
+            "type": "array",
+            "items": _value_schema(*unwrap_annotation(arguments[0])),
+            **_list_type(markers),
+        }
     if origin is dict:
-        return _map_schema(_value_schema(*peel(arguments[0])), _value_schema(*peel(arguments[1])))
+        return _map_schema(
+            _value_schema(*unwrap_annotation(arguments[0])), _value_schema(*unwrap_annotation(arguments[1]))
+        )
     if origin is Literal:
         return {"type": "string", "enum": [*arguments]}
     if kind is not Any:
-        form = next((note.name for note in notes if isinstance(note, Format)), None)
+        form = next((marker.name for marker in markers if isinstance(marker, Format)), None)
         return {"type": _TYPES[kind], **({"format": form} if form else {})}
-    either = next((note for note in notes if isinstance(note, IntOrString)), None)
-    return {PRESERVE: True} if either is None else _int_or_string(either.pattern)
+    either = next((marker for marker in markers if isinstance(marker, IntOrString)), None)
+    return {PRESERVE_UNKNOWN_FIELDS: True} if either is None else _int_or_string(either.pattern)
 
 
 def _map_schema(keys: Schema, values: Schema) -> Schema:
-    if PRESERVE in values:
-        return {"type": "object", PRESERVE: True}
+    if PRESERVE_UNKNOWN_FIELDS in values:
+        return {"type": "object", PRESERVE_UNKNOWN_FIELDS: True}
     named = {"propertyNames": keys} if keys != _value_schema(str, []) else {}
     return {"type": "object", "additionalProperties": values, **named}
 
@@ -127,9 +141,9 @@ def _int_or_string(pattern: str) -> Schema:
     }
 
 
-def _list_type(notes: list[Any]) -> Schema:
-    for note in notes:
-        match note:
+def _list_type(markers: list[Any]) -> Schema:
+    for marker in markers:
+        match marker:
             case ListMap(key):
                 return {"x-kubernetes-list-map-keys": [key], "x-kubernetes-list-type": "map"}
             case ListSet():
@@ -139,8 +153,45 @@ def _list_type(notes: list[Any]) -> Schema:
     return {}
 
 
-def _bounds(kind: str, note: Any) -> Schema:
+def _constraint_keywords(kind: str, marker: Any) -> Schema:
     """The keywords of one constraint, of pydantic's own or of annotated_types."""
     names = {**_SIZES.get(kind, {}), **_LIMITS}
-    found = {keyword: getattr(note, name, None) for name, keyword in names.items()}
+    found = {keyword: getattr(marker, name, None) for name, keyword in names.items()}
     return {keyword: value for keyword, value in found.items() if value is not None}
+
+
+def _describe_model(model: type[StrictModel]) -> str:
+    """What a block is: the docstring of its model, on one line."""
+    return " ".join((inspect.getdoc(model) or "").split())
+
+
+def _describe_fields(model: type[StrictModel]) -> Mapping[str, str]:
+    """The help of a model's fields by their names in Python, those of its bases included."""
+    found: dict[str, str] = {}
+    for base in reversed(model.__mro__):
+        if base.__module__.startswith(f"{__package__}."):
+            found |= _read_module_docstrings(base.__module__).get(base.__name__, {})
+    return found
+
+
+@functools.cache
+def _read_module_docstrings(name: str) -> Mapping[str, Mapping[str, str]]:
+    # Python drops these texts, so that they cost a run nothing; the package's own source still has them.
+    try:
+        source = inspect.getsource(importlib.import_module(name))
+    except OSError:
+        source = ""  # installed without sources: the same schema without help
+    classes = (node for node in ast.parse(source).body if isinstance(node, ast.ClassDef))
+    return {node.name: dict(_read_field_docstrings(node)) for node in classes}
+
+
+def _read_field_docstrings(node: ast.ClassDef) -> Iterator[tuple[str, str]]:
+    for field, text in zip(node.body, node.body[1:], strict=False):
+        if (
+            isinstance(field, ast.AnnAssign)
+            and isinstance(field.target, ast.Name)
+            and isinstance(text, ast.Expr)
+            and isinstance(text.value, ast.Constant)
+            and isinstance(text.value.value, str)
+        ):
+            yield field.target.id, text.value.value

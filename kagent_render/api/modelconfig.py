@@ -1,35 +1,166 @@
-"""ModelConfig with its ten providers, in `kagent.dev/v1alpha2` and `kagent.dev/v1alpha3`."""
+"""The rules across a ModelConfig's fields.
+
+Where each is reported: alternatives at the block that holds them, a block or value that another field
+forbids at itself, what another field needs at the missing field.
+
+ModelConfig with its ten providers, in `kagent.dev/v1alpha2` and `kagent.dev/v1alpha3`.
+"""
+
+from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Final, Literal
 
 from pydantic import Field
 
 from kagent_render.api import hub
-from kagent_render.api.addresses import Url
-from kagent_render.api.modelconfig_rules import FOUNDRY_RULES, MODEL_CONFIG_RULES
-from kagent_render.api.schema import (
-    Block,
+from kagent_render.api.base import (
+    CrossFieldRule,
     Integer,
+    ObjectName,
     Positive,
     Reference,
-    Refers,
-    Rule,
     Sensitive,
+    StrictModel,
+    TlsConfig,
+    Url,
     at_most_one,
 )
-from kagent_render.api.tls import TlsConfig
-from kagent_render.source.document import Document
+from kagent_render.api.hub import PROVIDER_BLOCKS
+from kagent_render.formats.document import Document
+
+_KEYLESS: Final = ("Bedrock", "SAPAICore")
+_WITHOUT_PASSTHROUGH: Final = ("Gemini", "GeminiVertexAI", "AnthropicVertexAI")
+
+FOUNDRY_RULES: Final = (
+    CrossFieldRule(
+        "exactly one of `endpoint` or `endpointFrom` must be specified",
+        is_valid=lambda values: bool(values.get("endpoint")) != ("endpointFrom" in values),
+        reads=("endpoint", "endpointFrom"),
+        hint="keep one of `endpoint` or `endpointFrom`",
+        alternatives=("endpoint", "endpointFrom"),
+        cel="(has(self.endpoint) && size(self.endpoint) > 0) != has(self.endpointFrom)",
+        schema={
+            "oneOf": [
+                {"required": ["endpoint"], "properties": {"endpoint": {"minLength": 1}}},
+                {"required": ["endpointFrom"]},
+            ]
+        },
+    ),
+)
+"""The rules of `ModelConfig.spec.foundry`."""
 
 
-class GdchServiceAccount(Block):
+def _build_provider_rule(provider: str, block: str) -> CrossFieldRule:
+    return CrossFieldRule(
+        f"`{block}` may be set for the provider `{provider}` only",
+        is_valid=lambda values: block not in values or values["provider"] == provider,
+        reads=("provider",),
+        field=(block,),
+        hint=f"remove `{block}` or set `provider: {provider}`",
+        cel=f"!(has(self.{block}) && self.provider != '{provider}')",
+        schema={
+            "if": {"required": [block]},
+            "then": {
+                "properties": {"provider": {"const": provider}},
+                # An object that names no provider is OpenAI's.
+                "required": [] if provider == "OpenAI" else ["provider"],
+            },
+        },
+    )
+
+
+def _uses_token_exchange(values: Mapping[str, Any]) -> bool:
+    block = values.get("openAI")
+    return isinstance(block, dict) and "tokenExchange" in block
+
+
+def _uses_passthrough(values: Mapping[str, Any]) -> bool:
+    return values.get("apiKeyPassthrough") is True
+
+
+MODEL_CONFIG_RULES: Final = (
+    *(_build_provider_rule(provider, block) for provider, block in PROVIDER_BLOCKS.items()),
+    CrossFieldRule(
+        "`apiKeySecretKey` needs `apiKeySecret`",
+        is_valid=lambda values: "apiKeySecretKey" not in values or "apiKeySecret" in values,
+        reads=("apiKeySecret", "apiKeySecretKey"),
+        field=("apiKeySecret",),
+        hint="set `apiKeySecret` to the Secret's name",
+        cel="!(has(self.apiKeySecretKey) && !has(self.apiKeySecret))",
+        schema={"dependencies": {"apiKeySecretKey": ["apiKeySecret"]}},
+    ),
+    CrossFieldRule(
+        "`apiKeySecret` needs `apiKeySecretKey` for this provider",
+        is_valid=lambda values: (
+            "apiKeySecret" not in values or "apiKeySecretKey" in values or values["provider"] in _KEYLESS
+        ),
+        reads=("provider", "apiKeySecret", "apiKeySecretKey"),
+        field=("apiKeySecretKey",),
+        hint="set `apiKeySecretKey` to the key of the API key",
+        cel="!(has(self.apiKeySecret) && !has(self.apiKeySecretKey)"
+        " && self.provider != 'Bedrock' && self.provider != 'SAPAICore')",
+        schema={
+            "if": {"required": ["apiKeySecret"], "properties": {"provider": {"not": {"enum": [*_KEYLESS]}}}},
+            "then": {"required": ["apiKeySecretKey"]},
+        },
+    ),
+    CrossFieldRule(
+        "`apiKeyPassthrough` and `apiKeySecret` are mutually exclusive",
+        is_valid=lambda values: not (_uses_passthrough(values) and values.get("apiKeySecret")),
+        reads=("apiKeyPassthrough", "apiKeySecret"),
+        hint="remove `apiKeyPassthrough` or `apiKeySecret`",
+        cel="!(has(self.apiKeyPassthrough) && self.apiKeyPassthrough"
+        " && has(self.apiKeySecret) && size(self.apiKeySecret) > 0)",
+        schema={
+            "not": {
+                "required": ["apiKeyPassthrough", "apiKeySecret"],
+                "properties": {"apiKeyPassthrough": {"const": True}, "apiKeySecret": {"minLength": 1}},
+            }
+        },
+    ),
+    CrossFieldRule(
+        "`apiKeyPassthrough` is not supported by this provider",
+        is_valid=lambda values: (
+            not _uses_passthrough(values) or values["provider"] not in _WITHOUT_PASSTHROUGH
+        ),
+        reads=("provider", "apiKeyPassthrough"),
+        field=("apiKeyPassthrough",),
+        hint="remove `apiKeyPassthrough`",
+        cel="!(has(self.apiKeyPassthrough) && self.apiKeyPassthrough"
+        " && self.provider in ['Gemini', 'GeminiVertexAI', 'AnthropicVertexAI'])",
+    ),
+    CrossFieldRule(
+        "`openAI.tokenExchange` needs `apiKeySecret`",
+        is_valid=lambda values: (
+            not _uses_token_exchange(values) or _uses_passthrough(values) or bool(values.get("apiKeySecret"))
+        ),
+        reads=("apiKeySecret", "apiKeyPassthrough"),
+        field=("apiKeySecret",),
+        hint="set `apiKeySecret` to the Secret of the service account",
+        cel="!(has(self.openAI) && has(self.openAI.tokenExchange)"
+        " && (!has(self.apiKeySecret) || size(self.apiKeySecret) == 0))",
+    ),
+    CrossFieldRule(
+        "`openAI.tokenExchange` and `apiKeyPassthrough` are mutually exclusive",
+        is_valid=lambda values: not (_uses_token_exchange(values) and _uses_passthrough(values)),
+        reads=("apiKeyPassthrough",),
+        hint="remove `openAI.tokenExchange` or `apiKeyPassthrough`",
+        cel="!(has(self.openAI) && has(self.openAI.tokenExchange)"
+        " && has(self.apiKeyPassthrough) && self.apiKeyPassthrough)",
+    ),
+)
+"""The rules of `ModelConfig.spec`."""
+
+
+class GdchServiceAccount(StrictModel):
     """The service account that a token is exchanged for."""
 
     audience: str
     """The audience of the token."""
 
 
-class TokenExchange(Block):
+class TokenExchange(StrictModel):
     """How a credential becomes a token."""
 
     type: Literal["GDCHServiceAccount"]
@@ -38,9 +169,9 @@ class TokenExchange(Block):
     """The service account of type `GDCHServiceAccount`."""
 
     rules = (
-        Rule(
+        CrossFieldRule(
             "token exchange of type `GDCHServiceAccount` needs `gdchServiceAccount`",
-            holds=lambda block: block["type"] != "GDCHServiceAccount" or "gdchServiceAccount" in block,
+            is_valid=lambda block: block["type"] != "GDCHServiceAccount" or "gdchServiceAccount" in block,
             reads=("type",),
             field=("gdchServiceAccount",),
             hint="set `gdchServiceAccount.audience`",
@@ -50,7 +181,7 @@ class TokenExchange(Block):
     )
 
 
-class OpenAISettings(Block):
+class OpenAISettings(StrictModel):
     """What both versions set for OpenAI and for what speaks its protocol."""
 
     base_url: Url | None = None
@@ -97,7 +228,7 @@ class OpenAIV1alpha2(OpenAISettings):
     """How much the model reasons."""
 
 
-class Anthropic(Block):
+class Anthropic(StrictModel):
     """Settings of Anthropic."""
 
     base_url: Url | None = None
@@ -112,7 +243,7 @@ class Anthropic(Block):
     """How many tokens are sampled from."""
 
 
-class AzureOpenAI(Block):
+class AzureOpenAI(StrictModel):
     """Settings of Azure OpenAI."""
 
     azure_endpoint: Url
@@ -131,7 +262,7 @@ class AzureOpenAI(Block):
     """Nucleus sampling, in quotes."""
 
 
-class Ollama(Block):
+class Ollama(StrictModel):
     """Settings of Ollama."""
 
     host: Url | None = None
@@ -140,14 +271,14 @@ class Ollama(Block):
     """Options of the model, as text."""
 
 
-class Gemini(Block):
+class Gemini(StrictModel):
     """Settings of the Gemini API."""
 
     max_output_tokens: Positive | None = None
     """The most tokens of an answer."""
 
 
-class GeminiVertexAI(Block):
+class GeminiVertexAI(StrictModel):
     """Settings of Gemini on Vertex AI; the numbers are never read, so that any text passes."""
 
     project_id: Annotated[str, Field(alias="projectID")]
@@ -170,7 +301,7 @@ class GeminiVertexAI(Block):
     """The media type of an answer."""
 
 
-class AnthropicVertexAI(Block):
+class AnthropicVertexAI(StrictModel):
     """Settings of Anthropic on Vertex AI; the numbers are never read, so that any text passes."""
 
     project_id: Annotated[str, Field(alias="projectID")]
@@ -189,7 +320,7 @@ class AnthropicVertexAI(Block):
     """The most tokens of an answer."""
 
 
-class Guardrail(Block):
+class Guardrail(StrictModel):
     """A guardrail of Bedrock."""
 
     identifier: Annotated[str, Field(min_length=1, max_length=2048)]
@@ -200,7 +331,7 @@ class Guardrail(Block):
     """Whether its decisions are traced."""
 
 
-class Bedrock(Block):
+class Bedrock(StrictModel):
     """Settings of Bedrock."""
 
     region: str
@@ -219,7 +350,7 @@ class Bedrock(Block):
     """How long connecting may take, in seconds."""
 
 
-class SapAICore(Block):
+class SapAICore(StrictModel):
     """Settings of SAP AI Core."""
 
     base_url: Url
@@ -241,7 +372,7 @@ class EndpointKey(Reference):
     """Whether the key may be missing."""
 
 
-class Foundry(Block):
+class Foundry(StrictModel):
     """Settings of Azure AI Foundry."""
 
     endpoint: Url | None = None
@@ -256,7 +387,7 @@ class Foundry(Block):
     rules = FOUNDRY_RULES
 
 
-class ModelSettings(Block):
+class ModelSettings(StrictModel):
     """What both versions set for a model and its provider."""
 
     model: str
@@ -274,7 +405,7 @@ class ModelSettings(Block):
         "Foundry",
     ] = "OpenAI"
     """Who serves the model."""
-    api_key_secret: Annotated[str, Refers()] | None = None
+    api_key_secret: Annotated[str, ObjectName()] | None = None
     """The Secret that holds the API key."""
     api_key_secret_key: str | None = None
     """The key of that Secret."""

@@ -1,24 +1,136 @@
-"""PlatformAgent as far as plugins touch it, `kubeagents.x-k8s.io/v1alpha1`; any other field may stand."""
+"""The pod of a PlatformAgent, as far as plugins share it.
+
+PlatformAgent as far as plugins touch it, `kubeagents.x-k8s.io/v1alpha1`; any other field may stand.
+"""
 
 from collections.abc import Mapping
 from typing import Annotated, Any, Final
 
-from kagent_render.api import kubeagents
-from kagent_render.api.agent_deployment import Deployment, literals, mount_paths, replicas, volume_names
-from kagent_render.api.schema import Check, ListSet, OpenBlock, Positive, Rule
-from kagent_render.source.document import Document
+from pydantic import Field
+
+from kagent_render.api import hub
+from kagent_render.api.base import (
+    CrossFieldRule,
+    Integer,
+    ListMap,
+    ListSet,
+    OpenModel,
+    Positive,
+    Sensitive,
+    StringCheck,
+)
+from kagent_render.formats.document import Document
 
 Mode = Annotated[
     str,
-    Check(
+    StringCheck(
         "`mode` must be `default` or `debug`",
-        holds=lambda mode: mode.lower() in ("default", "debug"),
+        is_valid=lambda mode: mode.lower() in ("default", "debug"),
         hint="write `default` or `debug`",
     ),
 ]
 
 
-class AgentLimits(OpenBlock):
+_PUBSUB_FIELDS: Final = ("projectId", "topicName", "subscriptionName")
+
+
+class DeploymentEnvVar(OpenModel):
+    """One environment variable of the agent's own."""
+
+    name: str
+    """The variable's name."""
+    value: str | None = None
+    """A literal."""
+    value_from: dict[str, Any] | None = None
+    """Where the value comes from."""
+
+
+class Storage(OpenModel):
+    """A claim that is made and mounted for the agent."""
+
+    name: str
+    """The claim's name."""
+    storage_class_name: str | None = None
+    """Its storage class."""
+    access_modes: list[str] | None = None
+    """How it is shared."""
+    storage_size: str | None = None
+    """Its size."""
+    mount_path: str | None = None
+    """Where it is mounted."""
+    sub_path: str | None = None
+    """Which folder of it."""
+    read_only: bool | None = None
+    """Whether it is mounted read-only."""
+
+
+class Volume(OpenModel):
+    """A volume of the pod."""
+
+    name: str
+    """The volume's name."""
+
+
+class VolumeMount(OpenModel):
+    """Where the agent's container mounts a volume."""
+
+    name: str
+    """The volume's name."""
+    mount_path: str
+    """Where it is mounted."""
+
+
+class Availability(OpenModel):
+    """How many pods there are, and where."""
+
+    replicas: Annotated[Integer, Field(ge=0)] | None = None
+    """The number of pods."""
+
+
+class Deployment(OpenModel):
+    """The agent's pod."""
+
+    env: Annotated[list[DeploymentEnvVar], ListMap("name"), Sensitive()] | None = None
+    """Variables of the agent's container."""
+    storages: list[Storage] | None = None
+    """Claims that are made and mounted."""
+    extra_volumes: list[Volume] | None = None
+    """More volumes of the pod."""
+    extra_volume_mounts: list[VolumeMount] | None = None
+    """Where they are mounted."""
+    sidecar_volumes: list[Volume] | None = None
+    """Volumes of sidecars."""
+    pod_annotations: dict[str, str] | None = None
+    """Annotations of the pod."""
+    availability: Availability | None = None
+    """How many pods there are."""
+
+
+def _count_replicas(deployment: Deployment) -> int:
+    """The number of pods: one unless the deployment says another."""
+    availability = deployment.availability or Availability()
+    return 1 if availability.replicas is None else availability.replicas
+
+
+def _list_literal_env_names(deployment: Deployment) -> tuple[str, ...]:
+    """The names of those variables that the deployment gives a literal value."""
+    return tuple(entry.name for entry in deployment.env or () if entry.value_from is None)
+
+
+def _list_volume_names(deployment: Deployment) -> tuple[str, ...]:
+    """The volumes that the deployment adds to the operator's, in the pod's order."""
+    volumes = [*(deployment.sidecar_volumes or ()), *(deployment.extra_volumes or ())]
+    claims = (f"{storage.name}-vol" for storage in deployment.storages or ())
+    return (*claims, *(volume.name for volume in volumes))
+
+
+def _list_mount_paths(deployment: Deployment) -> tuple[str, ...]:
+    """Where the deployment mounts volumes in the agent's container, in the container's order."""
+    mounts = [*(deployment.storages or ()), *(deployment.extra_volume_mounts or ())]
+    return tuple(mount.mount_path for mount in mounts if mount.mount_path)
+
+
+class AgentLimits(OpenModel):
     """The limits of one persona's runs."""
 
     api_max_retries: Positive | None = None
@@ -27,7 +139,7 @@ class AgentLimits(OpenBlock):
     """The most turns of a run."""
 
 
-class Tuning(OpenBlock):
+class Tuning(OpenModel):
     """Limits by persona, and of the whole board."""
 
     default: AgentLimits | None = None
@@ -40,28 +152,28 @@ class Tuning(OpenBlock):
     """How many tasks of the board run at once."""
 
 
-class Hermes(OpenBlock):
+class Hermes(OpenModel):
     """The agent framework."""
 
     agent_home: str | None = None
     """The agent's home folder."""
 
 
-class Memory(OpenBlock):
+class Memory(OpenModel):
     """The agent's memory."""
 
     provider: str | None = None
     """What keeps the memory."""
 
 
-class Experimental(OpenBlock):
+class Experimental(OpenModel):
     """Switches without a promise."""
 
     platform_front_door: bool | None = None
     """Whether the platform profile answers first."""
 
 
-class Harness(OpenBlock):
+class AgentHarness(OpenModel):
     """Where the agent runs, and its framework."""
 
     cluster_name: str
@@ -80,10 +192,7 @@ class Harness(OpenBlock):
     """Switches without a promise."""
 
 
-_TOPIC: Final = ("projectId", "topicName", "subscriptionName")
-
-
-class GoogleChat(OpenBlock):
+class GoogleChatSpec(OpenModel):
     """The Google Chat integration."""
 
     enabled: bool | None = None
@@ -102,10 +211,10 @@ class GoogleChat(OpenBlock):
     """`default` or `debug`."""
 
     rules = (
-        Rule(
+        CrossFieldRule(
             "Google Chat needs `projectId`, `topicName` and `subscriptionName` where it is enabled",
-            holds=lambda block: not block.get("enabled") or all(name in block for name in _TOPIC),
-            reads=("enabled", *_TOPIC),
+            is_valid=lambda block: not block.get("enabled") or all(name in block for name in _PUBSUB_FIELDS),
+            reads=("enabled", *_PUBSUB_FIELDS),
             hint="set the three fields, or remove `enabled`",
             cel="!has(self.enabled) || !self.enabled"
             " || (has(self.projectId) && has(self.topicName) && has(self.subscriptionName))",
@@ -113,7 +222,7 @@ class GoogleChat(OpenBlock):
     )
 
 
-class SecretKey(OpenBlock):
+class SecretKey(OpenModel):
     """A key of a Secret."""
 
     name: str | None = None
@@ -124,7 +233,7 @@ class SecretKey(OpenBlock):
     """Whether the key may be missing."""
 
 
-class Slack(OpenBlock):
+class SlackSpec(OpenModel):
     """The Slack integration."""
 
     enabled: bool | None = None
@@ -141,19 +250,19 @@ class Slack(OpenBlock):
     """That channel's name."""
 
 
-class Integration(OpenBlock):
+class Integration(OpenModel):
     """The connections to chat platforms."""
 
-    google_chat: GoogleChat | None = None
+    google_chat: GoogleChatSpec | None = None
     """Settings of Google Chat."""
-    slack: Slack | None = None
+    slack: SlackSpec | None = None
     """Settings of Slack."""
 
 
-class PlatformAgentSpec(OpenBlock):
+class PlatformAgentSpec(OpenModel):
     """An agent of the kube-agents operator."""
 
-    harness: Harness
+    harness: AgentHarness
     """Where the agent runs."""
     integration: Integration | None = None
     """Where it can be reached."""
@@ -161,48 +270,46 @@ class PlatformAgentSpec(OpenBlock):
     """Its pod."""
 
 
-def hub_agent(
-    document: Document, spec: Mapping[str, Any], model: PlatformAgentSpec
-) -> kubeagents.PlatformAgent:
+def hub_agent(document: Document, spec: Mapping[str, Any], model: PlatformAgentSpec) -> hub.PlatformAgent:
     """The PlatformAgent of a valid manifest."""
     harness, deployment = model.harness, model.deployment or Deployment()
     hermes, memory = harness.hermes or Hermes(), harness.memory or Memory()
     tuning, experimental = harness.tuning or Tuning(), harness.experimental or Experimental()
-    return kubeagents.PlatformAgent(
+    return hub.PlatformAgent(
         ref=document.ref,
         spec=spec,
         document=document,
         annotations=document.value["metadata"].get("annotations") or {},
-        home=hermes.agent_home or kubeagents.DEFAULT_HOME,
-        tuning=_limits(tuning),
+        home=hermes.agent_home or hub.DEFAULT_HOME,
+        tuning=_convert_limits(tuning),
         max_in_progress=tuning.max_in_progress,
         memory_provider=memory.provider or "",
         front_door=bool(experimental.platform_front_door),
-        google_chat=_google_chat(model.integration),
-        slack=_slack(model.integration),
-        replicas=replicas(deployment),
-        variables=literals(deployment),
-        volumes=volume_names(deployment),
-        mounts=mount_paths(deployment),
+        google_chat=_convert_google_chat(model.integration),
+        slack=_convert_slack(model.integration),
+        replicas=_count_replicas(deployment),
+        variables=_list_literal_env_names(deployment),
+        volumes=_list_volume_names(deployment),
+        mounts=_list_mount_paths(deployment),
         pod_annotations=deployment.pod_annotations or {},
     )
 
 
-def _limits(tuning: Tuning) -> dict[str, kubeagents.Limits]:
+def _convert_limits(tuning: Tuning) -> dict[str, hub.ProfileLimits]:
     """The limits of those personas that the manifest speaks of."""
     personas = {"default": tuning.default, "platform": tuning.platform, "cluster": tuning.cluster}
     return {
-        persona: kubeagents.Limits(limits.api_max_retries, limits.max_turns)
+        persona: hub.ProfileLimits(limits.api_max_retries, limits.max_turns)
         for persona, limits in personas.items()
         if limits is not None
     }
 
 
-def _google_chat(integration: Integration | None) -> kubeagents.GoogleChat | None:
+def _convert_google_chat(integration: Integration | None) -> hub.GoogleChat | None:
     if integration is None or integration.google_chat is None:
         return None
     chat = integration.google_chat
-    return kubeagents.GoogleChat(
+    return hub.GoogleChat(
         enabled=bool(chat.enabled),
         project=chat.project_id or "",
         subscription=chat.subscription_name or "",
@@ -211,8 +318,8 @@ def _google_chat(integration: Integration | None) -> kubeagents.GoogleChat | Non
     )
 
 
-def _slack(integration: Integration | None) -> kubeagents.Slack | None:
+def _convert_slack(integration: Integration | None) -> hub.Slack | None:
     if integration is None or integration.slack is None:
         return None
     slack = integration.slack
-    return kubeagents.Slack(bool(slack.enabled), tuple(slack.allowed_users or ()))
+    return hub.Slack(bool(slack.enabled), tuple(slack.allowed_users or ()))

@@ -6,17 +6,25 @@ from typing import Annotated, Any, Literal
 from pydantic import Field
 
 from kagent_render.api import hub
-from kagent_render.api.addresses import NoUserInformation
-from kagent_render.api.durations import is_duration, seconds
-from kagent_render.api.schema import Block, Check, Reference, Rule, Sensitive, exactly_one
-from kagent_render.api.selector import LabelSelector
-from kagent_render.api.tls import TlsConfig, hub_tls
-from kagent_render.source.document import Document
+from kagent_render.api.base import (
+    CrossFieldRule,
+    NoUserinfo,
+    Reference,
+    Sensitive,
+    StrictModel,
+    StringCheck,
+    TlsConfig,
+    convert_tls,
+    exactly_one,
+)
+from kagent_render.api.harness import LabelSelector
+from kagent_render.api.syntax import is_duration, parse_duration
+from kagent_render.formats.document import Document
 
 # The schema takes any string here; the API's own type is a duration, which nothing else decodes to.
 Duration = Annotated[
     str,
-    Check(
+    StringCheck(
         "the value must be a duration that is not negative",
         is_duration,
         hint="write a number and a unit, as in `30s` or `1m30s`",
@@ -36,7 +44,7 @@ class HeaderValueSource(Reference):
     """The key whose value is taken."""
 
 
-class HeaderSource(Block):
+class HeaderSource(StrictModel):
     """One request header: a literal or a reference."""
 
     name: str
@@ -49,7 +57,7 @@ class HeaderSource(Block):
     rules = (exactly_one("value", "valueFrom"),)
 
 
-class AllowedNamespaces(Block):
+class AllowedNamespaces(StrictModel):
     """Which other namespaces may use the server; agents here use their own namespace's alone."""
 
     allowed_from: Annotated[Literal["All", "Same", "Selector"], Field(alias="from")] = "Same"
@@ -58,9 +66,9 @@ class AllowedNamespaces(Block):
     """Selects namespaces where `from` is `Selector`."""
 
     rules = (
-        Rule(
+        CrossFieldRule(
             "`from: Selector` needs `selector`",
-            holds=lambda block: block["from"] != "Selector" or "selector" in block,
+            is_valid=lambda block: block["from"] != "Selector" or "selector" in block,
             reads=("from",),
             field=("selector",),
             hint="set `selector`",
@@ -83,12 +91,12 @@ def _crosses_namespaces(block: Mapping[str, Any]) -> bool:
     return isinstance(allowed, dict) and allowed.get("from") in ("All", "Selector")
 
 
-class RemoteMCPServerSpec(Block):
+class RemoteMCPServerSpec(StrictModel):
     """An MCP server at an address."""
 
     description: str
     """What the server is for."""
-    url: Annotated[str, Field(min_length=1), NoUserInformation]
+    url: Annotated[str, Field(min_length=1), NoUserinfo]
     """Its address."""
     protocol: Literal["SSE", "STREAMABLE_HTTP"] = "STREAMABLE_HTTP"
     """How it speaks MCP."""
@@ -106,18 +114,18 @@ class RemoteMCPServerSpec(Block):
     """How its certificate is verified."""
 
     rules = (
-        Rule(
+        CrossFieldRule(
             "`tls` contradicts an `http://` address",
-            holds=lambda block: "tls" not in block or not block["url"].startswith("http://"),
+            is_valid=lambda block: "tls" not in block or not block["url"].startswith("http://"),
             reads=("url",),
             field=("tls",),
             hint="remove `tls` or use `https://`",
             cel="!self.url.startsWith('http://') || !has(self.tls)",
             schema={"not": {"required": ["tls"], "properties": {"url": {"pattern": "^http://"}}}},
         ),
-        Rule(
+        CrossFieldRule(
             "a server with a pinned CA must not be open to other namespaces",
-            holds=lambda block: not (_pins_ca(block) and _crosses_namespaces(block)),
+            is_valid=lambda block: not (_pins_ca(block) and _crosses_namespaces(block)),
             reads=("allowedNamespaces", "tls"),
             field=("allowedNamespaces", "from"),
             hint="set `from: Same` or remove `tls.caCertSecretRef`",
@@ -137,15 +145,15 @@ def hub_server(document: Document, spec: Mapping[str, Any], model: RemoteMCPServ
         document=document,
         url=model.url,
         protocol=protocol,
-        headers=tuple(_header(header) for header in model.headers_from or ()),
-        timeout=seconds(model.timeout),
-        sse_read_timeout=None if model.sse_read_timeout is None else seconds(model.sse_read_timeout),
+        headers=tuple(_convert_header(header) for header in model.headers_from or ()),
+        timeout=parse_duration(model.timeout),
+        sse_read_timeout=None if model.sse_read_timeout is None else parse_duration(model.sse_read_timeout),
         terminate_on_close=None if protocol is hub.McpProtocol.SSE else model.terminate_on_close,
-        tls=hub_tls(model.tls),
+        tls=convert_tls(model.tls),
     )
 
 
-def _header(header: HeaderSource) -> hub.Header:
+def _convert_header(header: HeaderSource) -> hub.Header:
     source = header.value_from
     if source is None:
         return hub.Header(header.name, header.value or "")

@@ -1,141 +1,180 @@
-"""The structure of an edge model as plain values, so that manifests can be walked without pydantic."""
+"""The structure of an edge model as plain values, so that manifests can be walked without pydantic.
+
+What an API server does to an object before it validates it: drop nulls, then fill in defaults.
+"""
 
 from __future__ import annotations
 
+import copy
 import dataclasses
 import functools
 import types
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Annotated, Any, Final, Literal, Union, get_args, get_origin
 
-from kagent_render.api.schema import (
-    Block,
-    Check,
+from kagent_render.api.base import (
+    CustomMessage,
     EmptyAsAbsent,
     ListMap,
     ListSet,
-    OpenBlock,
-    Refers,
-    Refusal,
+    Multiline,
+    ObjectName,
+    OpenModel,
     Sensitive,
-    Text,
+    StrictModel,
+    StringCheck,
 )
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kagent_render.diagnostics.diagnostic import FieldPath
+    from kagent_render.diagnostics.model import FieldPath
 
 
 @dataclass(frozen=True, slots=True)
-class Node:
+class FieldShape:
     """What may stand at one place: a block, a list of `items`, a map of `values`, or a plain value.
 
     A `plain` value has no structure that is known here; at a `bare` place pydantic alone can judge.
     """
 
-    block: type[Block] | None = None
-    items: Node | None = None
-    values: Node | None = None
-    keys: Node | None = None
+    model: type[StrictModel] | None = None
+    items: FieldShape | None = None
+    values: FieldShape | None = None
+    keys: FieldShape | None = None
     choices: tuple[str, ...] = ()
     unique: ListMap | ListSet | None = None
-    checks: tuple[Check, ...] = ()
-    refusal: Refusal | None = None
+    checks: tuple[StringCheck, ...] = ()
+    custom_message: CustomMessage | None = None
     empty: EmptyAsAbsent | None = None
     sensitive: bool = False
-    refers: bool = False
-    text: bool = False
-    free: bool = False
-    plain: bool = True
-    bare: bool = True
+    is_object_name: bool = False
+    multiline: bool = False
+    free_form: bool = False
+    is_leaf: bool = True
+    pydantic_only: bool = True
 
 
 @dataclass(frozen=True, slots=True)
-class Shape:
+class ModelShape:
     """The fields of a block by their names in a manifest, those that are not bare, and the defaults.
 
     `rest` is what may stand at any other field; None where there must be none.
     """
 
-    fields: Mapping[str, Node]
-    judged: Mapping[str, Node]
+    fields: Mapping[str, FieldShape]
+    checked_fields: Mapping[str, FieldShape]
     defaults: Mapping[str, Any]
-    rest: Node | None = None
+    extra: FieldShape | None = None
 
 
-_UNKNOWN: Final = Node(free=True, sensitive=True, bare=False)
+_UNKNOWN: Final = FieldShape(free_form=True, sensitive=True, pydantic_only=False)
 """A value of any kind, which may hold a credential as well."""
 
 
 @functools.cache
-def shape_of(model: type[Block]) -> Shape:
+def get_shape(model: type[StrictModel]) -> ModelShape:
     """The shape of `model`."""
     fields = {}
     defaults = {}
     for name, info in model.model_fields.items():
         alias = info.alias or name
-        fields[alias] = _node(info.annotation, info.metadata)
+        fields[alias] = _build_field_shape(info.annotation, info.metadata)
         if not info.is_required() and info.default is not None:
             defaults[alias] = info.default
-    judged = {alias: node for alias, node in fields.items() if not node.bare}
-    return Shape(fields, judged, defaults, _UNKNOWN if issubclass(model, OpenBlock) else None)
+    checked_fields = {alias: node for alias, node in fields.items() if not node.pydantic_only}
+    return ModelShape(fields, checked_fields, defaults, _UNKNOWN if issubclass(model, OpenModel) else None)
 
 
-def node_at(model: type[Block], path: FieldPath) -> Node | None:
+def find_field_shape(model: type[StrictModel], path: FieldPath) -> FieldShape | None:
     """The place that `path` leads to from a `model`; None where the model knows no such place."""
-    node: Node | None = Node(block=model)
+    node: FieldShape | None = FieldShape(model=model)
     for step in path:
         if node is None:
             return None
-        if node.block is not None:
-            shape = shape_of(node.block)
-            node = shape.fields.get(str(step), shape.rest)
+        if node.model is not None:
+            shape = get_shape(node.model)
+            node = shape.fields.get(str(step), shape.extra)
         else:
             node = node.items if isinstance(step, int) else node.values
     return node
 
 
-def _node(annotation: Any, metadata: list[Any]) -> Node:
-    kind, notes = peel(annotation)
-    notes = [*metadata, *notes]
+def _build_field_shape(annotation: Any, metadata: list[Any]) -> FieldShape:
+    kind, markers = unwrap_annotation(annotation)
+    markers = [*metadata, *markers]
     origin, arguments = get_origin(kind), get_args(kind)
-    node = Node(
-        block=kind if isinstance(kind, type) and issubclass(kind, Block) else None,
-        items=_node(arguments[0], []) if origin is list else None,
-        keys=_node(arguments[0], []) if origin is dict else None,
-        values=_node(arguments[1], []) if origin is dict else None,
+    node = FieldShape(
+        model=kind if isinstance(kind, type) and issubclass(kind, StrictModel) else None,
+        items=_build_field_shape(arguments[0], []) if origin is list else None,
+        keys=_build_field_shape(arguments[0], []) if origin is dict else None,
+        values=_build_field_shape(arguments[1], []) if origin is dict else None,
         choices=arguments if origin is Literal else (),
-        unique=next((note for note in notes if isinstance(note, ListMap | ListSet)), None),
-        checks=tuple(note for note in notes if isinstance(note, Check)),
-        refusal=next((note for note in notes if isinstance(note, Refusal)), None),
-        empty=next((note for note in notes if isinstance(note, EmptyAsAbsent)), None),
-        sensitive=any(isinstance(note, Sensitive) for note in notes),
-        refers=any(isinstance(note, Refers) for note in notes),
-        text=any(isinstance(note, Text) for note in notes),
-        free=kind is Any,
+        unique=next((marker for marker in markers if isinstance(marker, ListMap | ListSet)), None),
+        checks=tuple(marker for marker in markers if isinstance(marker, StringCheck)),
+        custom_message=next((marker for marker in markers if isinstance(marker, CustomMessage)), None),
+        empty=next((marker for marker in markers if isinstance(marker, EmptyAsAbsent)), None),
+        sensitive=any(isinstance(marker, Sensitive) for marker in markers),
+        is_object_name=any(isinstance(marker, ObjectName) for marker in markers),
+        multiline=any(isinstance(marker, Multiline) for marker in markers),
+        free_form=kind is Any,
     )
-    plain = node.block is None and node.items is None and node.values is None
-    return dataclasses.replace(node, plain=plain, bare=_is_bare(node))
+    plain = node.model is None and node.items is None and node.values is None
+    return dataclasses.replace(node, is_leaf=plain, pydantic_only=_is_pydantic_only(node))
 
 
-def _is_bare(node: Node) -> bool:
-    if node.block is not None:
-        shape = shape_of(node.block)
-        return not node.block.rules and not shape.judged and shape.rest is None
+def _is_pydantic_only(node: FieldShape) -> bool:
+    if node.model is not None:
+        shape = get_shape(node.model)
+        return not node.model.rules and not shape.checked_fields and shape.extra is None
     parts = [part for part in (node.items, node.keys, node.values) if part is not None]
-    return not (node.checks or node.free or node.unique) and all(part.bare for part in parts)
+    return not (node.checks or node.free_form or node.unique) and all(part.pydantic_only for part in parts)
 
 
-def peel(annotation: Any) -> tuple[Any, list[Any]]:
+def unwrap_annotation(annotation: Any) -> tuple[Any, list[Any]]:
     """The type inside `Annotated` and `| None`, with every note met on the way."""
-    notes: list[Any] = []
+    markers: list[Any] = []
     while True:
         origin = get_origin(annotation)
         if origin is Annotated:
-            notes.extend(annotation.__metadata__)
+            markers.extend(annotation.__metadata__)
             annotation = annotation.__origin__
         elif origin in (Union, types.UnionType):
             annotation = next(arm for arm in get_args(annotation) if arm is not type(None))
         else:
-            return annotation, notes
+            return annotation, markers
+
+
+def apply_defaults(model: type[StrictModel], value: Any) -> Any:
+    """A copy of `value` as an API server with the schema of `model` would store it.
+
+    Explicit nulls of known fields count as absent; those in lists, unknown fields and free-form values
+    stay. Values of a wrong type are left as they are, for validation to find.
+    """
+    if not isinstance(value, dict):
+        return value
+    shape = get_shape(model)
+    filled = {}
+    for key, item in value.items():
+        node = shape.fields.get(key)
+        if node is None:
+            filled[key] = item
+        elif item is not None:
+            filled[key] = item if node.is_leaf else _apply_field_defaults(node, item)
+    for key, default in shape.defaults.items():
+        if key not in filled:
+            filled[key] = copy.deepcopy(default)
+    return filled
+
+
+def _apply_field_defaults(node: FieldShape, value: Any) -> Any:
+    if node.model is not None:
+        return apply_defaults(node.model, value)
+    if node.items is not None and isinstance(value, list):
+        return (
+            list(value) if node.items.is_leaf else [_apply_field_defaults(node.items, item) for item in value]
+        )
+    if node.values is not None and isinstance(value, dict):
+        values = node.values
+        return {key: _apply_field_defaults(values, item) for key, item in value.items() if item is not None}
+    return value

@@ -8,49 +8,57 @@ from pydantic import Field
 from kagent_render.api import hub
 from kagent_render.api.agenttemplate import (
     AgentTool,
+    ArtifactSource,
     PromptTemplate,
     SkillNames,
     ToolNames,
-    hub_agent,
-    hub_prompt,
-    hub_prompt_sources,
+    convert_agent_tool,
+    convert_prompt,
+    convert_prompt_sources,
+    convert_source,
 )
-from kagent_render.api.artifact_source import ArtifactSource, hub_source
-from kagent_render.api.harness import Environment, PinnedImage, Runtime, Substrate, hub_admission, hub_env
-from kagent_render.api.schema import (
-    Block,
-    Check,
+from kagent_render.api.base import (
     ConfigMapKey,
     ListMap,
     LocalReference,
     Name,
     Reference,
+    StrictModel,
+    StringCheck,
     at_most_one,
     exactly_one,
 )
-from kagent_render.api.selector import Admission
-from kagent_render.source.document import Document
+from kagent_render.api.harness import (
+    Admission,
+    Environment,
+    PinnedImage,
+    Runtime,
+    Substrate,
+    convert_admission,
+    convert_env,
+)
+from kagent_render.formats.document import Document
 
 HarnessName = Annotated[
     str,
     Field(min_length=1),
-    Check(
+    StringCheck(
         "a template includes each Harness by its name; wildcards are not supported",
-        holds=lambda name: not set(name) & set("*?["),
+        is_valid=lambda name: not set(name) & set("*?["),
         hint="list the Harnesses by name",
         schema={"pattern": "^[^*?[]*$"},
     ),
 ]
 
 
-class WorkloadOverride(Block):
+class WorkloadOverride(StrictModel):
     """The image of the runtime; without one, RenderConfig gives it."""
 
     image: PinnedImage | None = None
     """The image of the runtime, by digest; `images` of RenderConfig where it is left out."""
 
 
-class HarnessSpec(Block):
+class HarnessSpec(StrictModel):
     """A runtime with its infrastructure policy; what it leaves out comes from RenderConfig."""
 
     python: Runtime | None = None
@@ -80,7 +88,7 @@ class McpServerReference(Reference):
     """The server's name."""
 
 
-class McpTool(Block):
+class McpTool(StrictModel):
     """Selected tools of one MCP server."""
 
     server: McpServerReference
@@ -89,7 +97,7 @@ class McpTool(Block):
     """The names of its tools that the agent gets."""
 
 
-class ToolBinding(Block):
+class ToolBinding(StrictModel):
     """One tool source: an MCP server or another AgentTemplate."""
 
     mcp: McpTool | None = None
@@ -100,7 +108,7 @@ class ToolBinding(Block):
     rules = (exactly_one("mcp", "agent"),)
 
 
-class Skill(Block):
+class Skill(StrictModel):
     """One standalone Agent Skill."""
 
     name: Name
@@ -109,7 +117,7 @@ class Skill(Block):
     """Where it comes from."""
 
 
-class PluginBundle(Block):
+class PluginBundle(StrictModel):
     """Agent Skills selected from one Agent Plugins package; the selection is explicit."""
 
     source: ArtifactSource
@@ -125,14 +133,14 @@ class HarnessReference(Reference):
     """The Harness's name."""
 
 
-class HarnessAttachments(Block):
+class HarnessAttachments(StrictModel):
     """The Harnesses that a template asks for."""
 
     include: Annotated[list[HarnessReference], ListMap("name")] | None = None
     """The Harnesses that may run the agent; each must admit it, too."""
 
 
-class AgentTemplateSpec(Block):
+class AgentTemplateSpec(StrictModel):
     """One agent's behaviour, its tools and the Harnesses that it asks for."""
 
     description: str | None = None
@@ -166,10 +174,10 @@ def hub_harness(document: Document, spec: Mapping[str, Any], model: HarnessSpec)
         document=document,
         variant=next(variant for variant in hub.Variant if variant in spec),
         image=model.workload.image if model.workload else None,
-        env=hub_env(model.env),
+        env=convert_env(model.env),
         worker_pool=substrate.worker_pool_ref.name if substrate else None,
         snapshot_location=substrate.snapshot_policy.location if substrate else None,
-        admission=hub_admission(model.allowed_agent_templates),
+        admission=convert_admission(model.allowed_agent_templates),
     )
 
 
@@ -183,20 +191,20 @@ def hub_template(document: Document, spec: Mapping[str, Any], model: AgentTempla
         labels=dict(document.value["metadata"].get("labels") or {}),
         description=model.description or "",
         model_config=model.model_ref.name,
-        system_prompt=hub_prompt(model.system_prompt, model.system_prompt_from),
-        prompt_sources=hub_prompt_sources(model.prompt_template),
-        tools=tuple(_tool(tool) for tool in model.tools or ()),
-        skills=tuple(hub.Skill(skill.name, hub_source(skill.source)) for skill in model.skills or ()),
+        system_prompt=convert_prompt(model.system_prompt, model.system_prompt_from),
+        prompt_sources=convert_prompt_sources(model.prompt_template),
+        tools=tuple(_convert_tool(tool) for tool in model.tools or ()),
+        skills=tuple(hub.Skill(skill.name, convert_source(skill.source)) for skill in model.skills or ()),
         plugins=tuple(
-            hub.PluginBundle(hub_source(plugin.source), tuple(plugin.skills))
+            hub.PluginBundle(convert_source(plugin.source), tuple(plugin.skills))
             for plugin in model.plugins or ()
         ),
         harnesses=tuple(harness.name for harness in included),
     )
 
 
-def _tool(tool: ToolBinding) -> hub.ToolBinding:
+def _convert_tool(tool: ToolBinding) -> hub.ToolBinding:
     if tool.agent is not None:
-        return hub_agent(tool.agent)
+        return convert_agent_tool(tool.agent)
     assert tool.mcp is not None  # the rule of ToolBinding
     return hub.McpBinding(tool.mcp.server.kind, tool.mcp.server.name, tuple(tool.mcp.tools))

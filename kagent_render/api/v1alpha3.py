@@ -8,30 +8,38 @@ from pydantic import Field
 from kagent_render.api import hub
 from kagent_render.api.agenttemplate import (
     AgentTool,
+    ArtifactSourceWithEndpoint,
     PromptTemplate,
     SkillNames,
     ToolNames,
-    hub_agent,
-    hub_prompt,
-    hub_prompt_sources,
+    convert_agent_tool,
+    convert_prompt,
+    convert_prompt_sources,
+    convert_source,
 )
-from kagent_render.api.artifact_source import ArtifactSourceWithEndpoint, hub_source
-from kagent_render.api.harness import Environment, Runtime, Substrate, Workload, hub_admission, hub_env
-from kagent_render.api.schema import (
-    Block,
+from kagent_render.api.base import (
     ConfigMapKey,
     ListMap,
     LocalReference,
     Name,
     Reference,
+    StrictModel,
     at_most_one,
     exactly_one,
 )
-from kagent_render.api.selector import Admission
-from kagent_render.source.document import Document
+from kagent_render.api.harness import (
+    Admission,
+    Environment,
+    Runtime,
+    Substrate,
+    Workload,
+    convert_admission,
+    convert_env,
+)
+from kagent_render.formats.document import Document
 
 
-class HarnessSpec(Block):
+class HarnessSpec(StrictModel):
     """A runtime with its infrastructure policy."""
 
     kagent: Runtime | None = None
@@ -61,7 +69,7 @@ class McpServerReference(Reference):
     """The server's name."""
 
 
-class McpTool(Block):
+class McpTool(StrictModel):
     """Selected tools of one MCP server."""
 
     server: McpServerReference
@@ -70,7 +78,7 @@ class McpTool(Block):
     """The names of its tools that the agent gets."""
 
 
-class ToolBinding(Block):
+class ToolBinding(StrictModel):
     """One tool source: an MCP server or another AgentTemplate."""
 
     mcp: McpTool | None = None
@@ -81,7 +89,7 @@ class ToolBinding(Block):
     rules = (exactly_one("mcp", "agent"),)
 
 
-class Skill(Block):
+class Skill(StrictModel):
     """One standalone Agent Skill."""
 
     name: Name
@@ -90,7 +98,7 @@ class Skill(Block):
     """Where it comes from."""
 
 
-class PluginBundle(Block):
+class PluginBundle(StrictModel):
     """Agent Skills selected from one Agent Plugins package; without a selection it enables none."""
 
     source: ArtifactSourceWithEndpoint
@@ -99,7 +107,7 @@ class PluginBundle(Block):
     """The names of its skills that the agent gets; none where it is left out."""
 
 
-class AgentTemplateSpec(Block):
+class AgentTemplateSpec(StrictModel):
     """One agent's behaviour and tools."""
 
     description: str | None = None
@@ -130,10 +138,10 @@ def hub_harness(document: Document, spec: Mapping[str, Any], model: HarnessSpec)
         document=document,
         variant=next(variant for variant in hub.Variant if variant in spec),
         image=model.workload.image,
-        env=hub_env(model.env),
+        env=convert_env(model.env),
         worker_pool=model.substrate.worker_pool_ref.name,
         snapshot_location=model.substrate.snapshot_policy.location,
-        admission=hub_admission(model.allowed_agent_templates),
+        admission=convert_admission(model.allowed_agent_templates),
     )
 
 
@@ -146,20 +154,20 @@ def hub_template(document: Document, spec: Mapping[str, Any], model: AgentTempla
         labels=dict(document.value["metadata"].get("labels") or {}),
         description=model.description or "",
         model_config=model.model_ref.name,
-        system_prompt=hub_prompt(model.system_prompt, model.system_prompt_from),
-        prompt_sources=hub_prompt_sources(model.prompt_template),
-        tools=tuple(_tool(tool) for tool in model.tools or ()),
-        skills=tuple(hub.Skill(skill.name, hub_source(skill.source)) for skill in model.skills or ()),
+        system_prompt=convert_prompt(model.system_prompt, model.system_prompt_from),
+        prompt_sources=convert_prompt_sources(model.prompt_template),
+        tools=tuple(_convert_tool(tool) for tool in model.tools or ()),
+        skills=tuple(hub.Skill(skill.name, convert_source(skill.source)) for skill in model.skills or ()),
         plugins=tuple(
-            hub.PluginBundle(hub_source(plugin.source), tuple(plugin.skills or ()))
+            hub.PluginBundle(convert_source(plugin.source), tuple(plugin.skills or ()))
             for plugin in model.plugins or ()
         ),
         harnesses=None,
     )
 
 
-def _tool(tool: ToolBinding) -> hub.ToolBinding:
+def _convert_tool(tool: ToolBinding) -> hub.ToolBinding:
     if tool.agent is not None:
-        return hub_agent(tool.agent)
+        return convert_agent_tool(tool.agent)
     assert tool.mcp is not None  # the rule of ToolBinding
     return hub.McpBinding(tool.mcp.server.kind, tool.mcp.server.name, tuple(tool.mcp.tools))

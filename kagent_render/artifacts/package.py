@@ -1,7 +1,13 @@
-"""An artifact's files in memory: what every fetcher gives and every reader of plugins takes."""
+"""An artifact's files in memory: what every fetcher gives and every reader of plugins takes.
+
+The tree digest: one sha256 for the names, modes and bytes of a package.
+
+What is pinned of one artifact: by reading it, or where it is not at hand by the word of a lock.
+"""
 
 from __future__ import annotations
 
+import hashlib
 import unicodedata
 from bisect import bisect_left
 from dataclasses import dataclass, field
@@ -9,7 +15,9 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterable, Mapping
+
+    from kagent_render.artifacts.errors import ArtifactError
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +45,7 @@ class Package:
     files: Mapping[str, PackageFile]
     links: Mapping[str, str] = field(default_factory=dict)
     outside: tuple[str, ...] = ()
-    place: str = field(default="", compare=False, repr=False)
+    location: str = field(default="", compare=False, repr=False)
     _paths: tuple[str, ...] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -54,9 +62,9 @@ class Package:
         path = unicodedata.normalize("NFC", path).strip("/")
         if not path:
             return self
-        root = self._real(path)
-        inside = self._below(path)
-        outside = {name for name in inside if not self._real(name).startswith(f"{root}/")}
+        root = self._real_path(path)
+        inside = self._paths_under(path)
+        outside = {name for name in inside if not self._real_path(name).startswith(f"{root}/")}
         outside.update(name for name in self.outside if name.startswith(f"{path}/"))
         return Package(
             {name[len(path) + 1 :]: self.files[name] for name in inside if name not in outside},
@@ -68,38 +76,38 @@ class Package:
                 and name[len(path) :] != real[len(root) :]
             },
             tuple(sorted(name[len(path) + 1 :] for name in outside)),
-            self.place,
+            self.location,
         )
 
-    def selection(self, *paths: str) -> Package:
+    def select(self, *paths: str) -> Package:
         """The files that are one of `paths` or below one of them, at their own paths."""
         chosen = [path for path in paths if path in self.files]
         for path in paths:
-            chosen += self._below(path)
+            chosen += self._paths_under(path)
         return Package({path: self.files[path] for path in chosen})
 
     def directory(self, path: str) -> Package:
         """The files below `path` at their paths from there, wherever in this package they really are."""
         return Package(
-            {name[len(path) + 1 :]: self.files[name] for name in self._below(path)},
+            {name[len(path) + 1 :]: self.files[name] for name in self._paths_under(path)},
             outside=tuple(name[len(path) + 1 :] for name in self.outside if name.startswith(f"{path}/")),
         )
 
     def has_directory(self, path: str) -> bool:
         """Whether any file lies below `path`."""
-        return bool(self._below(path))
+        return bool(self._paths_under(path))
 
     def children(self, path: str) -> tuple[str, ...]:
         """The names of the directories immediately below `path`, in byte order."""
-        below = [name[len(path) + 1 :] for name in self._below(path)] if path else self._paths
+        below = [name[len(path) + 1 :] for name in self._paths_under(path)] if path else self._paths
         return tuple(sorted({name.partition("/")[0] for name in below if "/" in name}))
 
-    def _below(self, path: str) -> tuple[str, ...]:
+    def _paths_under(self, path: str) -> tuple[str, ...]:
         """The paths under the directory `path`: a run of the sorted paths, `0` being the successor of `/`."""
         start = bisect_left(self._paths, f"{path}/")
         return self._paths[start : bisect_left(self._paths, f"{path}0")]
 
-    def _real(self, path: str) -> str:
+    def _real_path(self, path: str) -> str:
         """Where `path` really is: the longest linked prefix decides, and nothing below it is a link."""
         prefix = path
         while prefix:
@@ -107,3 +115,57 @@ class Package:
                 return self.links[prefix] + path[len(prefix) :]
             prefix = prefix.rpartition("/")[0]
         return path
+
+
+def tree_digest(package: Package) -> str:
+    """`sha256:<hex>` over one line per file in byte order: `mode SP path NUL size NUL sha256(bytes) LF`."""
+    digest = hashlib.sha256()
+    for path, file in package.files.items():
+        content = hashlib.sha256(file.data).hexdigest()
+        digest.update(f"{file.mode:o} {path}\0{len(file.data)}\0{content}\n".encode())
+    return f"sha256:{digest.hexdigest()}"
+
+
+@dataclass(frozen=True, slots=True)
+class PinnedSelection:
+    """The tree digest of what was selected, the digest of each skill in it, and a plugin's name and version.
+
+    `manifest` is None for a standalone skill. `place` says where the content was read.
+    """
+
+    tree_digest: str
+    skills: Mapping[str, str]
+    manifest: tuple[str, str | None] | None = None
+    location: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class LockedContent:
+    """An artifact that cannot be had, and what committed locks pin of it."""
+
+    error: ArtifactError
+    selections: tuple[PinnedSelection, ...]
+
+    def find_selection(self, names: Iterable[str], *, plugin: bool) -> PinnedSelection | None:
+        """What the locks pin of exactly these skills; None where they pin nothing, or two things."""
+        wanted = set(names)
+        found = [
+            selection
+            for selection in self.selections
+            if selection.skills.keys() == wanted and (selection.manifest is not None) is plugin
+        ]
+        return found[0] if len(found) == 1 and self.find_conflict(wanted, plugin=plugin) is None else None
+
+    def find_conflict(self, names: Iterable[str], *, plugin: bool) -> tuple[str, str] | None:
+        """Two digests that locks pin of these skills together, or of one of them; None where they agree."""
+        wanted = set(names)
+        pinned: dict[str, str] = {}
+        for selection in self.selections:
+            if (selection.manifest is not None) is not plugin:
+                continue
+            whole = {"": selection.tree_digest} if selection.skills.keys() == wanted else {}
+            shared = {name: digest for name, digest in selection.skills.items() if name in wanted}
+            for name, digest in (whole | shared).items():
+                if pinned.setdefault(name, digest) != digest:
+                    return pinned[name], digest
+        return None

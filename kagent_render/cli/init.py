@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from kagent_render.cli.failure import EnvironmentFailure
+from kagent_render.errors import RenderError
 
 TARGETS = {
     "ate.dev/v1alpha1": "the custom resource of June 2026: Substrate before v0.0.22",
@@ -108,25 +108,28 @@ _ATTRIBUTES = "rendered/.gitattributes"
 @click.option("--namespace", default="agent-team", show_default=True, help="The example's namespace.")
 def command(path: Path, target: str | None, namespace: str) -> None:
     """Write a small working example to PATH; nothing that exists is changed."""
-    from kagent_render.api.names import is_dns_label
-    from kagent_render.emit.plan import attributes_text
-    from kagent_render.preparation.carrying import is_carried
-    from kagent_render.preparation.completeness import needs_pause_image
+    from kagent_render.api.syntax import is_dns_label
+    from kagent_render.output.plan import attributes_text
+    from kagent_render.pipeline.plan import uses_config_maps
+    from kagent_render.pipeline.policy import needs_pause_image
 
     if not is_dns_label(namespace):
         raise click.UsageError(f"`{namespace}` cannot be the name of a namespace")
     existing = [name for name in (*_FILES, _ATTRIBUTES) if os.path.lexists(path / name)]
     if existing:
-        raise EnvironmentFailure(
+        raise RenderError(
             f"`{path / existing[0]}` exists already", "choose an empty folder, or edit what is there"
         )
-    chosen = target or _ask()
+    chosen = target or _prompt_for_target()
     values = {"target": chosen, "namespace": namespace, "zeros": _ZEROS}
-    places = _WITH_PAUSE_IMAGE if needs_pause_image(chosen) else _WITHOUT_PAUSE_IMAGE
-    values["substrate"] = places.format(**values)
+    substrate = _WITH_PAUSE_IMAGE if needs_pause_image(chosen) else _WITHOUT_PAUSE_IMAGE
+    values["substrate"] = substrate.format(**values)
     texts = {name: text.format(**values) for name, text in _FILES.items()}
-    for name, text in {**texts, _ATTRIBUTES: attributes_text(carried=is_carried(chosen)).decode()}.items():
-        _write(path / name, text)
+    for name, text in {
+        **texts,
+        _ATTRIBUTES: attributes_text(packaged=uses_config_maps(chosen)).decode(),
+    }.items():
+        _create_file(path / name, text)
         click.echo(f"wrote {path / name}", err=True)
     click.echo(f"\nfor {chosen}, {TARGETS[chosen]}", err=True)
     if target is None and not sys.stdin.isatty():
@@ -137,28 +140,28 @@ def command(path: Path, target: str | None, namespace: str) -> None:
 
 
 def _in_git(path: Path) -> bool:
-    from kagent_render.source.repository import top_level
+    from kagent_render.git.repository import find_work_tree_root
 
-    return top_level(path) is not None
+    return find_work_tree_root(path) is not None
 
 
-def _ask() -> str:
+def _prompt_for_target() -> str:
     """The target as the user chooses it; the first one where nobody can be asked."""
     names = list(TARGETS)
     if not sys.stdin.isatty():
         return names[0]
     click.echo("Which Substrate generation does your cluster run?", err=True)
     for name, meaning in TARGETS.items():
-        told = click.wrap_text(meaning, 78, initial_indent="      ", subsequent_indent="      ")
-        click.echo(f"  {name}\n{told}", err=True)
+        description = click.wrap_text(meaning, 78, initial_indent="      ", subsequent_indent="      ")
+        click.echo(f"  {name}\n{description}", err=True)
     answer: str = click.prompt("target", default=names[0], type=click.Choice(names), err=True)
     return answer
 
 
-def _write(path: Path, text: str) -> None:
+def _create_file(path: Path, text: str) -> None:
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         with path.open("x", encoding="utf-8", newline="\n") as file:
             file.write(text)
     except OSError as error:
-        raise EnvironmentFailure(f"`{path}` cannot be written: {error.strerror}") from None
+        raise RenderError(f"`{path}` cannot be written: {error.strerror}") from None

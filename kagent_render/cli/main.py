@@ -9,8 +9,7 @@ import sys
 import click
 
 from kagent_render import __version__
-from kagent_render.cli.commands import Commands
-from kagent_render.cli.failure import reporting_failures
+from kagent_render.console import LazyGroup, handle_errors
 
 COMMANDS = {
     "init": "Write a small working example and its RenderConfig",
@@ -35,7 +34,7 @@ COMMANDS = {
 
 
 @click.group(
-    cls=Commands,
+    cls=LazyGroup,
     package="kagent_render.cli",
     summaries=COMMANDS,
     context_settings={"help_option_names": ["-h", "--help"]},
@@ -55,7 +54,7 @@ def main() -> None:
     gc.set_threshold(50_000, 20, 20)
     # What is valid must not depend on plugins that happen to be installed; looking for them takes time, too.
     os.environ["PYDANTIC_DISABLE_PLUGINS"] = "__all__"
-    with reporting_failures("kagent-render", "nothing half-written"):
+    with handle_errors("kagent-render", "nothing half-written"):
         sys.exit(program(prog_name="kagent-render", standalone_mode=False))
 
 

@@ -4,79 +4,30 @@ from __future__ import annotations
 
 import dataclasses
 import functools
-import os
 import sys
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TextIO
+from typing import Any
 
 import click
 
-from kagent_render.cli.isolation import isolated
+from kagent_render.pipeline.options import RunOptions, network_guard
 
 FORMATS = ("text", "json")
 """What every command writes."""
 
-OTHER_SOURCES = frozenset(("--staged", "--rev", "--filename"))
+SOURCE_FLAGS = frozenset(("--staged", "--rev", "--filename"))
 """The flags that read something else than the work tree."""
 
 CI_FORMATS = ("sarif", "github", "gitlab", "markdown")
 """What CI systems read: findings alone, each at a file of the repository."""
 
 
-@dataclass(frozen=True, slots=True)
-class Settings:
-    """The shared flags of one call, as given.
-
-    `afresh` is for a command that takes nothing's word; with `update_images`, tags of plugin images are
-    resolved anew. `max_size` bounds Markdown, in bytes. `modes_lost`: what put the files here may have reset
-    their modes, as Argo CD does.
-    """
-
-    path: Path
-    locked: bool = False
-    offline: bool = False
-    staged: bool = False
-    revision: str | None = None
-    stdin: bytes | None = None
-    format: str = "text"
-    jobs: int = 8
-    strict: bool = False
-    colour_choice: str = "auto"
-    verbose: bool = False
-    cached: bool = True
-    afresh: bool = False
-    update_images: bool = False
-    max_size: int | None = None
-    modes_lost: bool = False
-
-    @property
-    def remembers(self) -> bool:
-        """Whether what earlier runs prepared may be used."""
-        return self.cached and not self.afresh
-
-    @property
-    def asks_anew(self) -> bool:
-        """Whether no lock's word of a plugin image is taken."""
-        return self.afresh or self.update_images
-
-    @property
-    def from_source(self) -> bool:
-        """Whether everything is read again from where it comes from."""
-        return self.afresh and not self.offline
-
-    @property
-    def colour(self) -> bool:
-        """Whether to colour what goes to stderr."""
-        return wants_colour(self.colour_choice, sys.stderr)
-
-
 def shared_options(
     formats: Sequence[str] = FORMATS,
     *,
     takes_path: bool = True,
-    walled: bool = True,
+    guard_network: bool = True,
     hidden: frozenset[str] = frozenset(),
 ) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
     """Add PATH and the shared flags; the command gets one `settings` in their place.
@@ -95,8 +46,8 @@ def shared_options(
     def decorate(function: Callable[..., Any]) -> Callable[..., Any]:
         @functools.wraps(function)
         def call(**values: Any) -> Any:
-            settings = _settings(values)
-            with isolated(wanted=walled and settings.offline):
+            settings = _parse_options(values)
+            with network_guard(enabled=guard_network and settings.offline):
                 return function(settings=settings, **values)
 
         decorated: Callable[..., Any] = call
@@ -134,19 +85,30 @@ _FLAGS: tuple[tuple[tuple[str, ...], dict[str, Any]], ...] = (
     ),
     (("--strict",), {"is_flag": True, "help": "Treat every warning as an error."}),
     (("--color", "colour"), {"type": click.Choice(["auto", "always", "never"]), "default": "auto"}),
-    (("--cache/--no-cache", "cached"), {"default": True, "help": "Remember what was prepared before."}),
+    (("--cache/--no-cache", "use_cache"), {"default": True, "help": "Remember what was prepared before."}),
     (("-v", "--verbose"), {"is_flag": True, "help": "Say more, notes included."}),
 )
 
 
-_TAKEN = ("path", "locked", "offline", "staged", "revision", "format", "jobs", "strict", "verbose", "cached")
+_TAKEN = (
+    "path",
+    "locked",
+    "offline",
+    "staged",
+    "revision",
+    "format",
+    "jobs",
+    "strict",
+    "verbose",
+    "use_cache",
+)
 
 
 def update_images_option(function: Callable[..., Any]) -> Callable[..., Any]:
     """Add `--update-images`, which changes the command's `settings`."""
 
     @functools.wraps(function)
-    def call(settings: Settings, update_images: bool, **values: Any) -> Any:
+    def call(settings: RunOptions, update_images: bool, **values: Any) -> Any:
         if update_images and settings.offline:
             raise click.UsageError("`--update-images` asks registries, which `--offline` forbids")
         return function(settings=dataclasses.replace(settings, update_images=update_images), **values)
@@ -160,7 +122,7 @@ def max_size_option(function: Callable[..., Any]) -> Callable[..., Any]:
     """Add `--max-size`, which changes the command's `settings`."""
 
     @functools.wraps(function)
-    def call(settings: Settings, max_size: int | None, **values: Any) -> Any:
+    def call(settings: RunOptions, max_size: int | None, **values: Any) -> Any:
         if max_size is not None and settings.format != "markdown":
             raise click.UsageError("`--max-size` is of `-o markdown`")
         return function(settings=dataclasses.replace(settings, max_size=max_size), **values)
@@ -174,7 +136,7 @@ def max_size_option(function: Callable[..., Any]) -> Callable[..., Any]:
     return decorated
 
 
-def _settings(values: dict[str, Any]) -> Settings:
+def _parse_options(values: dict[str, Any]) -> RunOptions:
     frozen, source, colour = values.pop("frozen"), values.pop("filename"), values.pop("colour")
     taken = {name: values.pop(name) for name in _TAKEN if name in values}
     taken.setdefault("path", Path())
@@ -185,11 +147,4 @@ def _settings(values: dict[str, Any]) -> Settings:
     if source is not None and sys.stdin is None:
         raise click.UsageError("`-f -` reads stdin, which is closed")
     stdin = sys.stdin.buffer.read() if source is not None else None
-    return Settings(**taken, stdin=stdin, colour_choice=colour)
-
-
-def wants_colour(choice: str, stream: TextIO) -> bool:
-    """Whether to colour a stream: as asked, else on a terminal unless NO_COLOR is set (no-color.org)."""
-    if choice != "auto":
-        return choice == "always"
-    return stream.isatty() and not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb"
+    return RunOptions(**taken, stdin=stdin, color_mode=colour)

@@ -11,12 +11,13 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from rich.text import Text
 
-_DELAY = 0.4
+
+_DELAY_SECONDS = 0.4
 """Seconds before a phase is worth a line."""
-_SPINNER = 2
+_SPINNER_WIDTH = 2
 """Columns of the spinner and the space behind it."""
 
-_BAR = 16
+_BAR_WIDTH = 16
 """Cells of the bar that shows how far something is."""
 
 
@@ -55,15 +56,15 @@ class Progress:
 
         line = Text()
         if self._share is not None:
-            done = round(self._share * _BAR)
-            line.append("━" * done, "cyan").append("─" * (_BAR - done), "dim").append(" ")
+            done = round(self._share * _BAR_WIDTH)
+            line.append("━" * done, "cyan").append("─" * (_BAR_WIDTH - done), "dim").append(" ")
         line.append(self._text)
-        line.truncate(max(self._console.width - _SPINNER, 1), overflow="ellipsis")
+        line.truncate(max(self._console.width - _SPINNER_WIDTH, 1), overflow="ellipsis")
         return line
 
     def start(self) -> None:
         """Begin to wait for work that takes long enough to be shown."""
-        self._timer = threading.Timer(_DELAY, self._show)
+        self._timer = threading.Timer(_DELAY_SECONDS, self._show)
         self._timer.daemon = True
         self._timer.start()
 
@@ -79,7 +80,7 @@ class Progress:
 
 
 @contextmanager
-def showing_progress(*, wanted: bool, colour: bool) -> Iterator[Progress]:
+def show_progress(*, wanted: bool, colour: bool) -> Iterator[Progress]:
     """Progress that is shown where stderr is a terminal and `wanted`."""
     progress = Progress(colour=colour)
     if wanted and sys.stderr.isatty():

@@ -1,18 +1,41 @@
-"""The bundle: the resolved configuration of one boundary, the same for every runtime variant."""
+"""What a boundary needs of its runtime: a capability, at the field that needs it.
+
+The bundle: the resolved configuration of one boundary, the same for every runtime variant.
+"""
 
 from __future__ import annotations
 
+import dataclasses
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from kagent_render.api.hub import McpProtocol
-from kagent_render.compile.environment import Provenance
+from kagent_render.compile.env import Provenance
 
 if TYPE_CHECKING:
     from kagent_render.api.hub import AgentTemplate, ArtifactSource, Harness
     from kagent_render.compile.mcp import ResolvedServer
-    from kagent_render.compile.provider import Provider
-    from kagent_render.compile.requirement import Requirement
+    from kagent_render.compile.providers import Provider
+
+
+@dataclass(frozen=True, slots=True)
+class Requirement:
+    """One capability that a field needs.
+
+    `minimum` is set for capabilities that count, `member` for those that list what they hold; `about` says
+    what of the field needs it, where that is not plain.
+    """
+
+    capability: str
+    provenance: Provenance = dataclasses.field(compare=False)
+    minimum: int | None = None
+    member: str | None = None
+    detail: str = dataclasses.field(default="", compare=False)
+
+    def __str__(self) -> str:
+        if self.member is not None:
+            return f"{self.capability}={self.member}"
+        return self.capability if self.minimum is None else f"{self.capability}>={self.minimum}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +67,7 @@ class DedicatedTool:
     provenance: Provenance
 
 
-def protocol_of(tool: McpTool | DedicatedTool) -> McpProtocol:
+def tool_protocol(tool: McpTool | DedicatedTool) -> McpProtocol:
     """How a tool's server is reached."""
     if isinstance(tool, DedicatedTool):
         return McpProtocol.STREAMABLE_HTTP

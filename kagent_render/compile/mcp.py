@@ -6,17 +6,17 @@ import hashlib
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from kagent_render.api.credential_literals import looks_like_credential
+from kagent_render.api.credentials import looks_like_credential
 from kagent_render.api.hub import ConfigMapKeyRef, McpServer, SecretKeyRef
-from kagent_render.compile.environment import EnvVar, Provenance
-from kagent_render.compile.origin import origin_of
-from kagent_render.diagnostics.diagnostic import Severity
+from kagent_render.compile.env import EnvVar, Provenance
+from kagent_render.compile.origins import url_origin
+from kagent_render.diagnostics.model import Severity
 from kagent_render.diagnostics.reasons import Reason
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kagent_render.diagnostics.diagnostic import Diagnostic
+    from kagent_render.diagnostics.model import Diagnostic
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +33,7 @@ def resolve_server(
     server: McpServer, config_map_value: Callable[[ConfigMapKeyRef, McpServer, int], str | Diagnostic]
 ) -> tuple[ResolvedServer | None, list[Diagnostic]]:
     """Look up the headers of one server; ConfigMap values are inlined (facts 2.2)."""
-    faults = _unsupported(server)
+    diagnostics = _check_server(server)
     headers: list[tuple[str, str | SecretKeyRef]] = []
     used: list[ConfigMapKeyRef] = []
     for index, header in enumerate(server.headers):
@@ -43,22 +43,22 @@ def resolve_server(
             found = config_map_value(value, server, index)
             if isinstance(found, str):
                 headers.append((header.name, found))
-                faults += _literal_credential(server, index, header.name, found)
+                diagnostics += _check_literal_credential(server, index, header.name, found)
             else:
-                faults.append(found)
+                diagnostics.append(found)
         else:
             headers.append((header.name, value))
-    if any(fault.is_error for fault in faults):
-        return None, faults
-    return ResolvedServer(server, tuple(headers), origin_of(server.url), tuple(used)), faults
+    if any(diagnostic.is_error for diagnostic in diagnostics):
+        return None, diagnostics
+    return ResolvedServer(server, tuple(headers), url_origin(server.url), tuple(used)), diagnostics
 
 
-def _literal_credential(server: McpServer, index: int, name: str, value: str) -> list[Diagnostic]:
+def _check_literal_credential(server: McpServer, index: int, name: str, value: str) -> list[Diagnostic]:
     """A ConfigMap's value that is inlined although it looks like a credential."""
     if not looks_like_credential(name, value):
         return []
     return [
-        server.document.fault(
+        server.document.diagnostic(
             Reason.CREDENTIAL_LITERAL,
             ("spec", "headersFrom", index, "valueFrom"),
             "the ConfigMap's value looks like a credential",
@@ -69,11 +69,11 @@ def _literal_credential(server: McpServer, index: int, name: str, value: str) ->
     ]
 
 
-def _unsupported(server: McpServer) -> list[Diagnostic]:
-    faults = []
-    if origin_of(server.url) is None:
-        faults.append(
-            server.document.fault(
+def _check_server(server: McpServer) -> list[Diagnostic]:
+    diagnostics = []
+    if url_origin(server.url) is None:
+        diagnostics.append(
+            server.document.diagnostic(
                 Reason.INVALID_SPEC,
                 ("spec", "url"),
                 "the URL is no `http` or `https` address with a host and a port that can be called",
@@ -81,15 +81,15 @@ def _unsupported(server: McpServer) -> list[Diagnostic]:
             )
         )
     if server.tls is not None and server.tls.ca_cert is not None:
-        faults.append(
-            server.document.fault(
+        diagnostics.append(
+            server.document.diagnostic(
                 Reason.VOLUME_REQUIRED,
                 ("spec", "tls", "caCertSecretRef"),
                 "a CA certificate is read from a mounted Secret, and an ActorTemplate cannot mount one",
                 hint="serve the MCP server with a public certificate",
             )
         )
-    return faults
+    return diagnostics
 
 
 CREDENTIAL_PREFIX = "KAGENT_CREDENTIAL"
@@ -101,11 +101,13 @@ def credential_name(namespace: str, reference: SecretKeyRef, prefix: str = CREDE
     return f"{prefix}_{hashlib.sha256(text.encode()).hexdigest()[:16].upper()}"
 
 
-def written_headers(resolved: ResolvedServer, form: str, prefix: str = CREDENTIAL_PREFIX) -> dict[str, str]:
+def format_headers(
+    resolved: ResolvedServer, variable_syntax: str, prefix: str = CREDENTIAL_PREFIX
+) -> dict[str, str]:
     """Headers by name; a Secret's value is its variable in the `form` in which a runtime expands it."""
     namespace = resolved.server.namespace
     return {
-        name: form.format(credential_name(namespace, value, prefix))
+        name: variable_syntax.format(credential_name(namespace, value, prefix))
         if isinstance(value, SecretKeyRef)
         else value
         for name, value in sorted(resolved.headers, key=lambda header: header[0])

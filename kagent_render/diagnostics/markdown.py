@@ -5,27 +5,28 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Final
 
-from kagent_render.diagnostics.finding import Finding, most_severe_first, shortened
-from kagent_render.diagnostics.text import printable, summarize
+from kagent_render.diagnostics.ci import Finding, sort_by_severity, truncate
+from kagent_render.diagnostics.text import format_counts, printable
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-COMMENT_SIZE: Final = 65_536
+
+MAX_COMMENT_BYTES: Final = 65_536
 """The size of GitHub's longest comment; it is of characters, and we count bytes, which are no fewer."""
 
-SUMMARY_SIZE: Final = 1024 * 1024
+MAX_STEP_SUMMARY_BYTES: Final = 1024 * 1024
 """The size of GitHub's longest step summary, in bytes."""
 
-SMALLEST_SIZE: Final = 2_048
+MIN_REPORT_BYTES: Final = 2_048
 """Less holds no row that is worth reading."""
 
 _TITLE: Final = "### kagent-render"
-_HEAD: Final = ("", "| file | reason | finding |", "|---|---|---|")
-_RESERVED: Final = 200
+_TABLE_HEADER: Final = ("", "| file | reason | finding |", "|---|---|---|")
+_FOOTER_BYTES: Final = 200
 """Bytes for the lines that tell what was left out."""
 
-_LONGEST_SUMMARY: Final = 300
+_MAX_SUMMARY_LENGTH: Final = 300
 _FENCES: Final = re.compile("`+")
 
 # No mention, reference, address, emoji or HTML can be made of such words; all others are shown as code.
@@ -34,38 +35,40 @@ _PLAIN: Final = re.compile(
 )
 
 
-def write_markdown(findings: Iterable[Finding], summaries: Sequence[str], size: int = COMMENT_SIZE) -> str:
+def format_markdown_report(
+    findings: Iterable[Finding], summaries: Sequence[str], size: int = MAX_COMMENT_BYTES
+) -> str:
     """The summaries and a table of the findings by file, in at most `size` bytes of UTF-8.
 
     Where the space does not suffice, the most severe come first, and a line says how many were left out.
     """
-    lines = [f"- {prose(shortened(text, _LONGEST_SUMMARY))}" for text in summaries]
-    room = size - _size([_TITLE, ""]) - _RESERVED
-    listed = lines[: _fitting(lines, room // 2)]
-    room -= _size([*listed, *_HEAD])
-    ordered = most_severe_first(findings)
-    count = _fitting([_row(finding) for finding in ordered], room)
-    shown, left_out = ordered[:count], ordered[count:]
-    rows = [_row(finding) for finding in sorted(shown, key=_by_file)]
-    table = [*_HEAD, *rows] if rows else []
-    rest = [*_left_out(left_out), *_more_roots(len(lines) - len(listed))]
-    return "\n".join([_TITLE, "", *listed, *table, *rest]) + "\n"
+    lines = [f"- {escape_prose(truncate(text, _MAX_SUMMARY_LENGTH))}" for text in summaries]
+    remaining = size - _count_bytes([_TITLE, ""]) - _FOOTER_BYTES
+    listed = lines[: _count_fitting_lines(lines, remaining // 2)]
+    remaining -= _count_bytes([*listed, *_TABLE_HEADER])
+    ordered = sort_by_severity(findings)
+    count = _count_fitting_lines([_format_row(finding) for finding in ordered], remaining)
+    shown, omitted = ordered[:count], ordered[count:]
+    rows = [_format_row(finding) for finding in sorted(shown, key=_by_file)]
+    table = [*_TABLE_HEADER, *rows] if rows else []
+    footer = [*_format_omitted_findings(omitted), *_format_omitted_roots(len(lines) - len(listed))]
+    return "\n".join([_TITLE, "", *listed, *table, *footer]) + "\n"
 
 
-def prose(text: str) -> str:
+def escape_prose(text: str) -> str:
     """Text with its literals between backticks as code, and as code everything that is no plain word."""
     parts = printable(text).split("`")
     pieces = []
     for index, part in enumerate(parts):
         quoted = index % 2 == 1 and index < len(parts) - 1
-        pieces += [code(part)] if quoted else [_words(part)]
+        pieces += [code_span(part)] if quoted else [_escape_words(part)]
     joined = ""
     for piece in filter(None, pieces):
         joined += f" {piece}" if joined.endswith("`") and piece.startswith("`") else piece
     return joined
 
 
-def code(text: str) -> str:
+def code_span(text: str) -> str:
     """Text as a code span, in which nothing is interpreted; a bar would still end a table's cell."""
     content = " ".join(printable(text).replace("|", "│").split())
     if not content:
@@ -76,45 +79,45 @@ def code(text: str) -> str:
     return f"{fence}{padding}{content}{padding}{fence}"
 
 
-def _words(text: str) -> str:
+def _escape_words(text: str) -> str:
     """Words with the space around them; those that are not plain as code."""
-    words = " ".join(word if _PLAIN.fullmatch(word) else code(word) for word in text.split())
+    words = " ".join(word if _PLAIN.fullmatch(word) else code_span(word) for word in text.split())
     before, after = text[:1].isspace(), text[-1:].isspace()
     return f"{' ' if before else ''}{words}{' ' if after and words else ''}"
 
 
-def _row(finding: Finding) -> str:
+def _format_row(finding: Finding) -> str:
     diagnostic = finding.diagnostic
-    place = code(f"{shortened(finding.path, _LONGEST_SUMMARY)}:{finding.line}")
-    hint = f"<br>hint: {prose(finding.hint)}" if finding.hint else ""
-    return f"| {place} | {diagnostic.severity} {code(diagnostic.reason)} | {prose(finding.message)}{hint} |"
+    location = code_span(f"{truncate(finding.path, _MAX_SUMMARY_LENGTH)}:{finding.line}")
+    hint = f"<br>hint: {escape_prose(finding.hint)}" if finding.hint else ""
+    return f"| {location} | {diagnostic.severity} {code_span(diagnostic.reason)} | {escape_prose(finding.message)}{hint} |"
 
 
-def _left_out(findings: Sequence[Finding]) -> list[str]:
+def _format_omitted_findings(findings: Sequence[Finding]) -> list[str]:
     if not findings:
         return []
     return [
         "",
-        f"{summarize(finding.diagnostic for finding in findings)} left out, because the space is used up",
+        f"{format_counts(finding.diagnostic for finding in findings)} left out, because the space is used up",
     ]
 
 
-def _more_roots(count: int) -> list[str]:
+def _format_omitted_roots(count: int) -> list[str]:
     return ["", f"the summaries of {count} more roots left out"] if count else []
 
 
-def _fitting(lines: Sequence[str], room: int) -> int:
+def _count_fitting_lines(lines: Sequence[str], remaining: int) -> int:
     """How many of the first lines have a place in so many bytes."""
     count = 0
     for line in lines:
-        room -= _size([line])
-        if room < 0:
+        remaining -= _count_bytes([line])
+        if remaining < 0:
             break
         count += 1
     return count
 
 
-def _size(lines: Iterable[str]) -> int:
+def _count_bytes(lines: Iterable[str]) -> int:
     return sum(len(line.encode()) + 1 for line in lines)
 
 

@@ -119,7 +119,7 @@ class Reason(StrEnum):
     BLOCKED = "Blocked"
 
 
-SUCCESS: Final = {
+SUCCESS_REASONS: Final = {
     Condition.ACCEPTED: "Accepted",
     Condition.RESOLVED_REFS: "Resolved",
     Condition.COMPATIBLE: "Compatible",

@@ -5,40 +5,41 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from kagent_render.graph.picture import STYLE, draw_tree
-from kagent_render.graph.picture_node import Mark, PictureNode
-from kagent_render.review.change import Kind
-from kagent_render.review.effect import DEDICATED, Effect
-from kagent_render.review.review import verdict
-from kagent_render.review.subject import BASE, HEAD, SubjectKind
-from kagent_render.review.wording import (
+from kagent_render.explain.svg import STYLE, Mark, PictureNode, draw_tree
+from kagent_render.review.changes import ChangeKind
+from kagent_render.review.model import BASE, HEAD, SubjectType, format_verdict
+from kagent_render.review.text import (
     SIGNS,
-    doubt_text,
-    effects,
-    name_of,
+    count_effects,
+    describe_caveat,
+    display_name,
+    display_values,
     one_line,
     patch_lines,
     patch_title,
-    values,
-    what_changed,
+    summarize_changes,
 )
+from kagent_render.review.topics import DEDICATED, Effect
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kagent_render.review.change import Change, Patch
-    from kagent_render.review.review import Review
-    from kagent_render.review.subject import Doubt, Subject
-    from kagent_render.review.tree import Branch
+    from kagent_render.review.changes import Change, Patch
+    from kagent_render.review.model import Caveat, DiffNode, Review, Subject
+
 
 _TEMPLATE: Final = "review.html.j2"
-_LINES: Final = 2_000
-_MARKS: Final = {Kind.ADDED: Mark.ADDED, Kind.REMOVED: Mark.REMOVED, Kind.CHANGED: Mark.CHANGED}
+_MAX_PATCH_LINES: Final = 2_000
+_MARKS: Final = {
+    ChangeKind.ADDED: Mark.ADDED,
+    ChangeKind.REMOVED: Mark.REMOVED,
+    ChangeKind.CHANGED: Mark.CHANGED,
+}
 _CLASSES: Final = {"+": "added", "-": "removed", "@": "place"}
 
 
 @dataclass(frozen=True, slots=True)
-class _Entry:
+class _Section:
     """One subject with what the template cannot work out by itself."""
 
     subject: Subject
@@ -46,12 +47,12 @@ class _Entry:
     name: str
     root: str
     what: str
-    doubts: tuple[tuple[Doubt, str], ...]
+    caveats: tuple[tuple[Caveat, str], ...]
     picture: str
     places: tuple[tuple[str, tuple[Change, ...]], ...]
 
 
-def page(review: Review) -> str:
+def format_html(review: Review) -> str:
     """The whole page; the same review gives the same bytes."""
     from jinja2 import Environment, PackageLoader, StrictUndefined
 
@@ -65,95 +66,95 @@ def page(review: Review) -> str:
     )
     environment.filters.update(
         line=one_line,
-        name=name_of,
-        values=values,
+        name=display_name,
+        values=display_values,
         title=patch_title,
         lines=_patch_lines,
-        cut=_cut,
-        effects=effects,
+        cut=_count_omitted_lines,
+        effects=count_effects,
     )
     return environment.get_template(_TEMPLATE).render(
         review=review,
-        verdict=verdict(review),
-        entries=[_entry(index, subject, review) for index, subject in enumerate(review.subjects)],
+        verdict=format_verdict(review),
+        entries=[_build_section(index, subject, review) for index, subject in enumerate(review.subjects)],
         signs=SIGNS,
         widens=Effect.WIDENS,
         style=STYLE,
     )
 
 
-def _entry(index: int, subject: Subject, review: Review) -> _Entry:
+def _build_section(index: int, subject: Subject, review: Review) -> _Section:
     sides = {BASE: str(review.base), HEAD: str(review.head)}
-    kind = f"{subject.what} " if subject.what is not SubjectKind.PAIR else ""
-    root = subject.root if subject.what is not SubjectKind.ROOT else ""
-    return _Entry(
+    kind = f"{subject.type} " if subject.type is not SubjectType.PAIR else ""
+    root = subject.root if subject.type is not SubjectType.ROOT else ""
+    return _Section(
         subject,
         f"s{index}",
         f"{kind}{one_line(subject.name)}",
         one_line(root),
-        what_changed(subject),
-        tuple((doubt, doubt_text(doubt, sides)) for doubt in subject.doubts),
-        _picture(index, subject),
-        _by_place(subject),
+        summarize_changes(subject),
+        tuple((caveat, describe_caveat(caveat, sides)) for caveat in subject.caveats),
+        _draw_subject(index, subject),
+        _group_by_path(subject),
     )
 
 
-def _by_place(subject: Subject) -> tuple[tuple[str, tuple[Change, ...]], ...]:
+def _group_by_path(subject: Subject) -> tuple[tuple[str, tuple[Change, ...]], ...]:
     """The changes of each agent together."""
-    found: dict[str, list[Change]] = {}
+    by_path: dict[str, list[Change]] = {}
     for change in subject.changes:
-        found.setdefault(change.place, []).append(change)
-    return tuple((place, tuple(changes)) for place, changes in sorted(found.items()))
+        by_path.setdefault(change.path, []).append(change)
+    return tuple((path, tuple(changes)) for path, changes in sorted(by_path.items()))
 
 
-def _picture(index: int, subject: Subject) -> str:
+def _draw_subject(index: int, subject: Subject) -> str:
     """The tree of a pair or platform agent; a root has none."""
-    if subject.what is SubjectKind.ROOT:
+    if subject.type is SubjectType.ROOT:
         return ""
-    own = any(not change.place for change in subject.changes)
-    kind = subject.kind if subject.kind is not Kind.CHANGED or own else None
+    root_changed = any(not change.path for change in subject.changes)
+    kind = subject.kind if subject.kind is not ChangeKind.CHANGED or root_changed else None
     root = PictureNode(
         subject.name.rpartition("/")[2],
         mark=_MARKS.get(kind) if kind is not None else None,
         dedicated=True,
-        children=_children(subject.tree, ""),
+        children=_child_nodes(subject.tree, ""),
     )
     return draw_tree(root, f"{index + 1}: agents of {subject.name}")
 
 
-def _children(branches: Sequence[Branch], parent: str) -> tuple[PictureNode, ...]:
+def _child_nodes(nodes: Sequence[DiffNode], parent: str) -> tuple[PictureNode, ...]:
     return tuple(
         PictureNode(
-            branch.name,
-            branch.template,
-            (branch.note,) if branch.note else (),
-            dedicated=branch.note == DEDICATED,
-            mark=_MARKS.get(branch.kind) if branch.kind is not None else None,
-            children=_children(branches, branch.path),
+            node.name,
+            node.template,
+            (node.note,) if node.note else (),
+            dedicated=node.note == DEDICATED,
+            mark=_MARKS.get(node.kind) if node.kind is not None else None,
+            children=_child_nodes(nodes, node.path),
         )
-        for branch in branches
-        if branch.path.rpartition("/")[0] == parent
+        for node in nodes
+        if node.path.rpartition("/")[0] == parent
     )
 
 
 def _patch_lines(patch: Patch) -> list[tuple[str, str]]:
     """Each line that is shown, with the class of its kind."""
-    lines, _ = patch_lines(patch, _LINES)
+    lines, _ = patch_lines(patch, _MAX_PATCH_LINES)
     return [(_CLASSES.get(line[:1], "same"), line) for line in lines]
 
 
-def _cut(patch: Patch) -> int:
+def _count_omitted_lines(patch: Patch) -> int:
     """How many lines are not shown."""
-    return patch_lines(patch, _LINES)[1]
+    return patch_lines(patch, _MAX_PATCH_LINES)[1]
 
 
 _FILTERS: Final = {
     "line": one_line,
-    "name": name_of,
-    "values": values,
+    "name": display_name,
+    "values": display_values,
     "title": patch_title,
     "lines": _patch_lines,
-    "cut": _cut,
-    "effects": effects,
+    "cut": _count_omitted_lines,
+    "effects": count_effects,
 }
 """What the template calls; every text of a manifest goes through one of them."""

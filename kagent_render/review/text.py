@@ -1,148 +1,241 @@
-"""A review on a terminal."""
+"""How a review says things, the same in text, Markdown and HTML; whatever is printed fits on one line.
+
+A review on a terminal.
+"""
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import TYPE_CHECKING, Final
+from unicodedata import bidirectional
 
-from kagent_render.diagnostics.style import Style
-from kagent_render.review.change import Kind
-from kagent_render.review.effect import Effect
-from kagent_render.review.review import verdict
-from kagent_render.review.subject import BASE, HEAD, SubjectKind
-from kagent_render.review.wording import (
-    SIGNS,
-    doubt_text,
-    name_of,
-    one_line,
-    patch_lines,
-    patch_title,
-    values,
-)
+from kagent_render.api.source_identity import abbreviate_hashes
+from kagent_render.diagnostics.text import Style, escape_log_commands, printable
+from kagent_render.review.changes import MAX_VALUE_CHARS, ChangeKind
+from kagent_render.review.model import BASE, HEAD, SubjectType, format_verdict
+from kagent_render.review.topics import RANK, Effect
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from kagent_render.review.change import Change, Patch
-    from kagent_render.review.review import Review
-    from kagent_render.review.subject import Doubt, Subject
-    from kagent_render.review.tree import Branch
-
-_RENDER: Final = "run `kagent-render render` first, so that what is compared is what will run"
-_MESSAGES: Final = 5
-_LINES: Final = 200
-_WIDTH: Final = len(Effect.NARROWS.value)
+    from kagent_render.review.changes import Change, Patch
+    from kagent_render.review.model import Caveat, DiffNode, Review, Subject
 
 
-def text_lines(review: Review, style: Style) -> Iterator[str]:
+SIGNS: Final[Mapping[ChangeKind | None, str]] = {
+    ChangeKind.ADDED: "+",
+    ChangeKind.REMOVED: "-",
+    ChangeKind.CHANGED: "~",
+    None: " ",
+}
+"""What marks each kind of change."""
+
+_RTL_CLASSES: Final = frozenset({"R", "AL", "AN"})
+_LTR_MARK: Final = "\N{LEFT-TO-RIGHT MARK}"
+_WRAP_CHARS: Final = 1_000
+"""Characters of a line of a patch; a longer one is told in several."""
+
+
+_MAX_SUMMARY_TOPICS: Final = 5
+EFFECT_ORDER: Final = {Effect.WIDENS: 0, Effect.NARROWS: 1, Effect.NEUTRAL: 2}
+
+_RENDER_HINT: Final = "run `kagent-render render` first, so that what is compared is what will run"
+_MAX_MESSAGES: Final = 5
+_MAX_PATCH_LINES: Final = 200
+_EFFECT_WIDTH: Final = len(Effect.NARROWS.value)
+
+
+def one_line(text: str, max_chars: int = MAX_VALUE_CHARS) -> str:
+    """A text on one line, without control characters, and cut where it is long."""
+    line = _escape_ci_commands(printable(" ".join(text.split("\n")).replace("\t", "    ")))
+    return line if len(line) <= max_chars else f"{line[: max_chars - 1]}…"
+
+
+def _escape_ci_commands(line: str) -> str:
+    """A line that no runner of jobs takes for a command: what it prints may stand in a log."""
+    body = line.lstrip()
+    if body.startswith("::"):
+        line = f"{line[: len(line) - len(body)]}\\{body}"
+    return escape_log_commands(line)
+
+
+def patch_lines(patch: Patch, max_lines: int) -> tuple[list[str], int]:
+    """The lines of a patch that are shown, and how many more there are; none of them is cut."""
+    lines = [piece for line in patch.lines for piece in _wrap_line(line)]
+    return [_escape_patch_line(line) for line in lines[:max_lines]], max(len(lines) - max_lines, 0)
+
+
+def _wrap_line(line: str) -> Iterator[str]:
+    """A line with its sign, in pieces; each but the first begins with an ellipsis."""
+    sign, text = line[:1], line[1:]
+    for start in range(0, len(text) or 1, _WRAP_CHARS):
+        yield f"{sign}{'…' if start else ''}{text[start : start + _WRAP_CHARS]}"
+
+
+def _escape_patch_line(text: str) -> str:
+    """One line of a patch, its tabs and control characters written out."""
+    return text[:1] + one_line(text[1:], 5 * _WRAP_CHARS)
+
+
+def display_values(change: Change) -> tuple[str | None, str | None]:
+    """Value before and after, each cut to one line; None where there is nothing to show.
+
+    Digests and commits are shortened, unless two would then look the same.
+    """
+    before, after = (one_line(value) if value else None for value in (change.before, change.after))
+    old, new = (abbreviate_hashes(value) if value else None for value in (before, after))
+    return (before, after) if old == new else (old, new)
+
+
+def format_arrow(*values: str | None) -> str:
+    """What leads from a value to the next: between letters that run leftward, it would lead back."""
+    has_rtl = any(bidirectional(letter) in _RTL_CLASSES for value in values for letter in value or "")
+    return f"{_LTR_MARK}→{_LTR_MARK}" if has_rtl else "→"
+
+
+def display_name(change: Change) -> str:
+    """What a change is of, its digests shortened."""
+    return abbreviate_hashes(one_line(change.name))
+
+
+def summarize_changes(subject: Subject) -> str:
+    """The topics of a subject's changes, counted, those of the worst effect first."""
+    if subject.kind is ChangeKind.ADDED:
+        return f"new {subject.type}" if subject.type is not SubjectType.ROOT else "new root"
+    if subject.kind is ChangeKind.REMOVED:
+        return "removed"
+    ordered = sorted(
+        subject.changes, key=lambda change: (EFFECT_ORDER[change.effect], RANK[change.topic.name])
+    )
+    counts = Counter(change.topic.title for change in ordered)
+    shown = [f"{title} ×{number}" if number > 1 else title for title, number in counts.items()]
+    more = f", and {len(shown) - _MAX_SUMMARY_TOPICS} more" if len(shown) > _MAX_SUMMARY_TOPICS else ""
+    return ", ".join(shown[:_MAX_SUMMARY_TOPICS]) + more if shown else "nothing in the manifests"
+
+
+def describe_caveat(caveat: Caveat, sides: Mapping[str, str]) -> str:
+    """A doubt as a sentence; `sides` says how each side is called."""
+    return f"in {sides[caveat.side]}, {caveat.text}"
+
+
+def patch_title(patch: Patch) -> str:
+    """The head of a file's patch."""
+    parts = (f"{patch.path} {patch.kind}" if patch.path else "", patch.note)
+    return "; ".join(part for part in parts if part)
+
+
+def count_effects(subject: Subject) -> Mapping[Effect, int]:
+    """How many changes have each effect."""
+    return {effect: sum(change.effect is effect for change in subject.changes) for effect in Effect}
+
+
+def format_text(review: Review, style: Style) -> Iterator[str]:
     """Every line of it: the verdict, then each subject with its tree and its changes."""
     base, head = (style.bold(one_line(str(side))) for side in (review.base, review.head))
     yield f"{base} {style.dim('→')} {head}"
     paint = style.bad if review.widens else style.good
-    yield paint(verdict(review))
-    if review.is_unrendered:
-        yield f"  {style.hint('hint')}: {_RENDER}"
+    yield paint(format_verdict(review))
+    if review.needs_render:
+        yield f"  {style.hint('hint')}: {_RENDER_HINT}"
     sides = {BASE: str(review.base), HEAD: str(review.head)}
     for subject in review.subjects:
         yield ""
-        yield from _subject(subject, sides, style)
+        yield from _format_subject(subject, sides, style)
 
 
-def _subject(subject: Subject, sides: Mapping[str, str], style: Style) -> Iterator[str]:
-    root = f" in {one_line(subject.root)}" if subject.root and subject.what is not SubjectKind.ROOT else ""
-    kind = f"{subject.what} " if subject.what is not SubjectKind.PAIR else ""
-    head = f"{_sign(subject.kind, style)} {style.bold(f'{kind}{one_line(subject.name)}{root}')}"
-    yield f"{head}  {_effect(subject.effect, style)}"
-    for doubt in subject.doubts:
-        yield from _doubt(doubt, sides, style)
-    yield from _tree(subject.tree, style)
-    places = max((len(one_line(change.place)) for change in subject.changes), default=0)
-    titles = max((len(change.topic.title) for change in subject.changes), default=0)
+def _format_subject(subject: Subject, sides: Mapping[str, str], style: Style) -> Iterator[str]:
+    root = f" in {one_line(subject.root)}" if subject.root and subject.type is not SubjectType.ROOT else ""
+    kind = f"{subject.type} " if subject.type is not SubjectType.PAIR else ""
+    head = f"{_format_sign(subject.kind, style)} {style.bold(f'{kind}{one_line(subject.name)}{root}')}"
+    yield f"{head}  {_format_effect(subject.effect, style)}"
+    for caveat in subject.caveats:
+        yield from _format_caveat(caveat, sides, style)
+    yield from _format_tree(subject.tree, style)
+    path_width = max((len(one_line(change.path)) for change in subject.changes), default=0)
+    title_width = max((len(change.topic.title) for change in subject.changes), default=0)
     for change in subject.changes:
-        yield from _change(change, titles, places, style)
+        yield from _format_change(change, title_width, path_width, style)
 
 
-def _doubt(doubt: Doubt, sides: Mapping[str, str], style: Style) -> Iterator[str]:
-    yield f"  {style.bad('!')} {one_line(doubt_text(doubt, sides))}"
-    for message in doubt.messages[:_MESSAGES]:
+def _format_caveat(caveat: Caveat, sides: Mapping[str, str], style: Style) -> Iterator[str]:
+    yield f"  {style.bad('!')} {one_line(describe_caveat(caveat, sides))}"
+    for message in caveat.messages[:_MAX_MESSAGES]:
         yield f"      {style.dim(one_line(message))}"
-    if len(doubt.messages) > _MESSAGES:
-        yield f"      {style.dim(f'and {len(doubt.messages) - _MESSAGES} more')}"
+    if len(caveat.messages) > _MAX_MESSAGES:
+        yield f"      {style.dim(f'and {len(caveat.messages) - _MAX_MESSAGES} more')}"
 
 
-def _tree(branches: Sequence[Branch], style: Style) -> Iterator[str]:
+def _format_tree(nodes: Sequence[DiffNode], style: Style) -> Iterator[str]:
     """The tree with a mark before each line, notes one below the other."""
-    lines = [
-        (branch, f"{_indent(branches, index)}{one_line(branch.name)}")
-        for index, branch in enumerate(branches)
-    ]
+    lines = [(node, f"{_tree_prefix(nodes, index)}{one_line(node.name)}") for index, node in enumerate(nodes)]
     width = max((len(line) for _, line in lines), default=0)
-    for branch, line in lines:
-        widens = f"  {_effect(Effect.WIDENS, style)}" if branch.widens else ""
-        notes = "  ".join(one_line(note) for note in (branch.template, branch.note) if note)
-        yield f"  {_sign(branch.kind, style)} {line:<{width}}  {style.dim(notes)}{widens}".rstrip()
+    for node, line in lines:
+        widens = f"  {_format_effect(Effect.WIDENS, style)}" if node.widens else ""
+        notes = "  ".join(one_line(note) for note in (node.template, node.note) if note)
+        yield f"  {_format_sign(node.kind, style)} {line:<{width}}  {style.dim(notes)}{widens}".rstrip()
 
 
-def _indent(branches: Sequence[Branch], index: int) -> str:
+def _tree_prefix(nodes: Sequence[DiffNode], index: int) -> str:
     """The lines that lead to a branch: one for each level that goes on below it."""
-    depth = branches[index].depth
-    goes_on = []
+    depth = nodes[index].depth
+    continues = []
     for level in range(1, depth + 1):
-        below = (branch.depth for branch in branches[index + 1 :])
-        goes_on.append(next((found for found in below if found <= level), 0) == level)
-    outer = "".join("│  " if more else "   " for more in goes_on[:-1])
-    return f"{outer}{'├─' if goes_on[-1] else '└─'} "
+        below = (node.depth for node in nodes[index + 1 :])
+        continues.append(next((other for other in below if other <= level), 0) == level)
+    outer = "".join("│  " if more else "   " for more in continues[:-1])
+    return f"{outer}{'├─' if continues[-1] else '└─'} "
 
 
-def _change(change: Change, titles: int, places: int, style: Style) -> Iterator[str]:
-    place = f"{one_line(change.place):<{places}}  " if places else ""
-    head = f"{change.topic.title:<{titles}}  {style.dim(place)}"
-    effect = _effect(change.effect, style, _WIDTH)
-    told = "  ".join(part for part in (name_of(change), _values(change, style)) if part)
-    yield f"  {effect}  {_sign(change.kind, style)} {head}{told}".rstrip()
+def _format_change(change: Change, title_width: int, path_width: int, style: Style) -> Iterator[str]:
+    path = f"{one_line(change.path):<{path_width}}  " if path_width else ""
+    head = f"{change.topic.title:<{title_width}}  {style.dim(path)}"
+    effect = _format_effect(change.effect, style, _EFFECT_WIDTH)
+    text = "  ".join(part for part in (display_name(change), _format_values(change, style)) if part)
+    yield f"  {effect}  {_format_sign(change.kind, style)} {head}{text}".rstrip()
     for patch in change.patches:
-        yield from _patch(patch, style)
+        yield from _format_patch(patch, style)
 
 
-def _values(change: Change, style: Style) -> str:
-    before, after = values(change)
+def _format_values(change: Change, style: Style) -> str:
+    before, after = display_values(change)
     arrow = style.dim("→")
-    told = (
+    text = (
         f"{before or '(none)'} {arrow} {after or '(none)'}"
-        if change.kind is Kind.CHANGED
+        if change.kind is ChangeKind.CHANGED
         else before or after
     )
     if change.patches or (before, after) == (None, None):
-        told = ""
+        text = ""
     notes = [one_line(change.detail)] if change.detail else []
     notes += [change.note] if change.note else []
-    notes += ["in the committed lock alone"] if change.committed else []
-    return " ".join(part for part in (told, style.dim(f"({'; '.join(notes)})") if notes else "") if part)
+    notes += ["in the committed lock alone"] if change.lock_only else []
+    return " ".join(part for part in (text, style.dim(f"({'; '.join(notes)})") if notes else "") if part)
 
 
-def _patch(patch: Patch, style: Style) -> Iterator[str]:
+def _format_patch(patch: Patch, style: Style) -> Iterator[str]:
     title = patch_title(patch)
     if title:
         yield f"      {style.bold(one_line(title))}"
-    lines, more = patch_lines(patch, _LINES)
+    lines, more = patch_lines(patch, _MAX_PATCH_LINES)
     for line in lines:
-        yield f"      {_coloured(line, style)}"
+        yield f"      {_color_diff_line(line, style)}"
     if more:
         yield f"      {style.dim(f'{more} more lines are left out; `-o json` has them')}"
 
 
-def _coloured(line: str, style: Style) -> str:
+def _color_diff_line(line: str, style: Style) -> str:
     paint = {"+": style.good, "-": style.bad, "@": style.frame}.get(line[:1])
     return paint(line) if paint else line
 
 
-def _sign(kind: Kind | None, style: Style) -> str:
+def _format_sign(kind: ChangeKind | None, style: Style) -> str:
     sign = SIGNS[kind]
-    if kind is Kind.ADDED:
+    if kind is ChangeKind.ADDED:
         return style.good(sign)
-    return style.bad(sign) if kind is Kind.REMOVED else style.hint(sign)
+    return style.bad(sign) if kind is ChangeKind.REMOVED else style.hint(sign)
 
 
-def _effect(effect: Effect, style: Style, width: int = 0) -> str:
+def _format_effect(effect: Effect, style: Style, width: int = 0) -> str:
     text = f"{effect.value:<{width}}"
     if effect is Effect.WIDENS:
         return style.bold(style.bad(text))

@@ -16,7 +16,7 @@ _REGISTRY: Final = re.compile(r"[A-Za-z0-9.-]+(:[0-9]{1,5})?")
 _MIRROR: Final = re.compile(r"[A-Za-z0-9.-]+(:[0-9]{1,5})?(/[a-z0-9._/-]+)?")
 _REGION: Final = re.compile(r"[a-z0-9-]+")
 _LABEL: Final = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
-_RESERVED_FOLDERS: Final = (".git", ".kagent")
+_RESERVED_DIRECTORIES: Final = (".git", ".kagent")
 _LONGEST_PATTERN: Final = 1000
 _LONGEST_VERSION: Final = 100
 
@@ -35,7 +35,7 @@ def target(text: str) -> Complaint | None:
     return "the target is not a known Substrate generation", hint
 
 
-def output_folder(text: str) -> Complaint | None:
+def output_directory(text: str) -> Complaint | None:
     """A folder below the root, not the root itself."""
     parts = text.removeprefix("./").rstrip("/").split("/")
     if parts in ([""], ["."]) and not text.startswith("/"):
@@ -45,7 +45,7 @@ def output_folder(text: str) -> Complaint | None:
             "the output folder must be a relative path inside the root",
             "name a folder, such as `rendered`",
         )
-    if not text.isprintable() or parts[0] in _RESERVED_FOLDERS:
+    if not text.isprintable() or parts[0] in _RESERVED_DIRECTORIES:
         return "the output folder is reserved or not printable", "name a folder, such as `rendered`"
     return None
 

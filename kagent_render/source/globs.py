@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
+
 DEFAULT_SOURCES = ("**/*.yaml", "**/*.yml")
 """What is a source where RenderConfig names nothing else."""
 
@@ -37,7 +38,7 @@ class PathFilter:
     included: tuple[Glob, ...]
     excluded: tuple[Glob, ...]
 
-    def admits(self, path: str) -> bool:
+    def matches(self, path: str) -> bool:
         """Whether some pattern matches `path` and no exclusion covers it."""
         if not any(glob.matches(path) for glob in self.included):
             return False
@@ -57,20 +58,24 @@ def compile_filter(patterns: Iterable[str]) -> PathFilter:
 
 def compile_glob(pattern: str) -> Glob:
     """A pattern relative to the root; steps that are empty or `.` mean nothing."""
-    steps = _steps(pattern)
+    steps = _split_pattern(pattern)
     # `**/**` says no more than `**`.
-    steps = [step for at, step in enumerate(steps) if step != "**" or at == 0 or steps[at - 1] != "**"]
+    steps = [
+        step for index, step in enumerate(steps) if step != "**" or index == 0 or steps[index - 1] != "**"
+    ]
     return Glob(tuple(None if step == "**" else re.compile(fnmatch.translate(step)) for step in steps))
 
 
-def literal_folder(pattern: str) -> str:
+def literal_prefix(pattern: str) -> str:
     """The folder that everything is in which a pattern can match: its first steps without a wildcard."""
-    folders = _steps(pattern.removeprefix("!"))[:-1]
-    plain = next((at for at, step in enumerate(folders) if set(step) & set("*?[")), len(folders))
-    return "/".join(folders[:plain])
+    directories = _split_pattern(pattern.removeprefix("!"))[:-1]
+    plain = next(
+        (index for index, step in enumerate(directories) if set(step) & set("*?[")), len(directories)
+    )
+    return "/".join(directories[:plain])
 
 
-def _steps(pattern: str) -> list[str]:
+def _split_pattern(pattern: str) -> list[str]:
     return [step for step in pattern.split("/") if step not in ("", ".")]
 
 

@@ -1,31 +1,42 @@
-"""Target `ate.dev/v1alpha1`: the custom resource of June 2026 (facts 10.1, 4.2)."""
+"""Target `ate.dev/v1alpha1`: the custom resource of June 2026 (facts 10.1, 4.2).
+
+Whether a committed object is the ActorTemplate of `ate.dev/v1alpha1`, field by field (facts 10.1).
+
+A digest says that nobody changed a file; it does not say that the file is anything Substrate knows.
+"""
 
 from __future__ import annotations
 
 import hashlib
-from typing import TYPE_CHECKING, Any
+import re
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, Final
 
+from kagent_render.api.syntax import is_dns_label, is_label_key, is_label_value
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.revision.canonical_json import canonical
-from kagent_render.revision.canonical_yaml import dump
-from kagent_render.target import environment_limits
-from kagent_render.target.actor_template import (
+from kagent_render.formats.json import canonical_json
+from kagent_render.formats.yaml_writer import dump_yaml
+from kagent_render.target import base
+from kagent_render.target.base import (
     ActorTemplate,
     BuiltManifest,
+    EnvLimits,
+    SchemaViolation,
+    Setting,
     actor_template_name,
+    flux_annotations,
     identity_hash,
+    is_safe_field_name,
 )
-from kagent_render.target.environment_limits import Limits
-from kagent_render.target.flux import without_substitution
-from kagent_render.target.generation import Setting
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Iterator
 
     from kagent_render.api.hub import AgentTemplate, Harness
-    from kagent_render.compile.environment import EnvVar
+    from kagent_render.compile.env import EnvVar
     from kagent_render.compile.policy import Policy
-    from kagent_render.diagnostics.diagnostic import Diagnostic
+    from kagent_render.diagnostics.model import Diagnostic
+
 
 TARGET = "ate.dev/v1alpha1"
 IS_RESOURCE = True
@@ -40,6 +51,26 @@ BINDING_PATH = "render.kagent.dev/binding-path"
 """The annotation that says which Dedicated boundary an ActorTemplate is; the root's has none."""
 
 CONTAINER = "spec.containers[0]"
+_Identity = tuple[str, str, str, str]
+"""Namespace, Harness, template and binding path."""
+
+_PROTECTION = {
+    "argocd.argoproj.io/compare-options": "IgnoreExtraneous",
+    "argocd.argoproj.io/sync-options": "Prune=false",
+    "kustomize.toolkit.fluxcd.io/prune": "disabled",
+}
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from kagent_render.diagnostics.model import FieldPath
+
+    Check = Callable[[Any, FieldPath], Iterator[SchemaViolation]]
+
+_HINT: Final = "render the pair again"
+_ENV_NAME: Final = re.compile(r"[ -<>-~]+")
+_PROBE_PATH: Final = re.compile(r"/[!-~]{0,1023}")
+_MOUNT_PATH: Final = re.compile(r"(?:/(?!\.{1,2}(?:/|$))[^/:\x00]+)+")
 SETTINGS: Mapping[Setting, str] = {
     Setting.PAUSE_IMAGE: "spec.pauseImage",
     Setting.IMAGE: f"{CONTAINER}.image",
@@ -56,15 +87,7 @@ FIXED: Mapping[str, Any] = {
     "spec.snapshotsConfig.onCommit": "Data",
 }
 
-_LIMITS = Limits(TARGET, lambda variable: variable.size, MAX_ENV_BYTES, "bytes")
-_Identity = tuple[str, str, str, str]
-"""Namespace, Harness, template and binding path."""
-
-_PROTECTION = {
-    "argocd.argoproj.io/compare-options": "IgnoreExtraneous",
-    "argocd.argoproj.io/sync-options": "Prune=false",
-    "kustomize.toolkit.fluxcd.io/prune": "disabled",
-}
+_LIMITS = EnvLimits(TARGET, lambda variable: variable.size, MAX_ENV_BYTES, "bytes")
 
 
 def variables(policy: Policy) -> tuple[EnvVar, ...]:  # noqa: ARG001 - other generations tell addresses
@@ -74,14 +97,14 @@ def variables(policy: Policy) -> tuple[EnvVar, ...]:  # noqa: ARG001 - other gen
 
 def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:
     """The custom resource with every server default written out, so that a controller's diff is empty."""
-    spec = _spec(actor)
-    form = canonical(spec)
-    name = actor_template_name(actor, form)
-    value = _object(name, (actor.namespace, actor.harness, actor.template, actor.path), spec, protect)
-    return BuiltManifest(name, f"sha256:{hashlib.sha256(form).hexdigest()}", value)
+    spec = _build_spec(actor)
+    spec_json = canonical_json(spec)
+    name = actor_template_name(actor, spec_json)
+    value = _build_object(name, (actor.namespace, actor.harness, actor.template, actor.path), spec, protect)
+    return BuiltManifest(name, f"sha256:{hashlib.sha256(spec_json).hexdigest()}", value)
 
 
-def _object(name: str, identity: _Identity, spec: dict[str, Any], protect: bool) -> dict[str, Any]:
+def _build_object(name: str, identity: _Identity, spec: dict[str, Any], protect: bool) -> dict[str, Any]:
     namespace, harness, template, path = identity
     metadata: dict[str, Any] = {
         "name": name,
@@ -98,7 +121,7 @@ def _object(name: str, identity: _Identity, spec: dict[str, Any], protect: bool)
     return {"apiVersion": TARGET, "kind": "ActorTemplate", "metadata": metadata, "spec": spec}
 
 
-def _spec(actor: ActorTemplate) -> dict[str, Any]:
+def _build_spec(actor: ActorTemplate) -> dict[str, Any]:
     return {
         "pauseImage": actor.pause_image,
         "sandboxClass": FIXED["spec.sandboxClass"],
@@ -134,7 +157,7 @@ def _env_entry(variable: EnvVar) -> dict[str, Any]:
 def _annotations(path: str, spec: dict[str, Any], protect: bool) -> dict[str, str]:
     annotations = dict(_PROTECTION) if protect else {}
     env = (variable for container in spec["containers"] for variable in container["env"])
-    annotations.update(without_substitution(variable["value"] for variable in env if "value" in variable))
+    annotations.update(flux_annotations(variable["value"] for variable in env if "value" in variable))
     if path:
         annotations[BINDING_PATH] = path
     return annotations
@@ -158,17 +181,17 @@ def is_intact(content: bytes, value: Any, name: str, namespace: str, harness: st
     try:
         path = value["metadata"].get("annotations", {}).get(BINDING_PATH, "")
         identity, spec = (namespace, harness, template, path), value["spec"]
-        if not name.endswith(f"-{identity_hash(*identity, canonical(spec))}"):
+        if not name.endswith(f"-{identity_hash(*identity, canonical_json(spec))}"):
             return False
-        if all(value != _object(name, identity, spec, protect) for protect in (True, False)):
+        if all(value != _build_object(name, identity, spec, protect) for protect in (True, False)):
             return False
         # Read as it is here, it may say something else to another reader of YAML.
-        return dump(value).encode() == content
+        return dump_yaml(value).encode() == content
     except (KeyError, TypeError, AttributeError, ValueError):
         return False
 
 
-def otherwise_protected(value: dict[str, Any]) -> dict[str, Any]:
+def toggle_protection(value: dict[str, Any]) -> dict[str, Any]:
     """The same manifest as the other setting of RenderConfig's `retention.protect` would have it."""
     metadata = dict(value["metadata"])
     annotations = metadata.pop("annotations", {})
@@ -181,7 +204,7 @@ def check_names(template: AgentTemplate, harness: Harness) -> Iterator[Diagnosti
     """Names that are too long for the labels that carry them (facts 4.2)."""
     for resource in (harness, template):
         if len(resource.name) > MAX_LABEL:
-            yield resource.document.fault(
+            yield resource.document.diagnostic(
                 Reason.NAME_INVALID,
                 ("metadata", "name"),
                 f"the name has {len(resource.name)} characters, and a label holds {MAX_LABEL}",
@@ -191,9 +214,140 @@ def check_names(template: AgentTemplate, harness: Harness) -> Iterator[Diagnosti
 
 def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) -> Iterator[Diagnostic]:
     """What does not fit the generation, at the field that brought it; `documents` are the last of `env`."""
-    return environment_limits.check_environment(_LIMITS, env, documents)
+    return base.check_env_limits(_LIMITS, env, documents)
 
 
 def setting_problem(setting: Setting, text: str) -> str | None:  # noqa: ARG001 - any text will do
     """Nothing: the custom resource takes any text."""
     return None
+
+
+def validate_resource(value: Mapping[str, Any]) -> list[SchemaViolation]:
+    """Everything that keeps the object's spec from being one that the API server takes."""
+    return list(_SPEC(value.get("spec"), ("spec",)))
+
+
+def _violation(path: FieldPath, message: str) -> SchemaViolation:
+    return SchemaViolation(path, message, _HINT)
+
+
+def _string(allowed: Callable[[str], object], expected: str) -> Check:
+    def check(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
+        if not isinstance(value, str) or not allowed(value):
+            yield _violation(path, f"the field must be {expected}")
+
+    return check
+
+
+def _one_of(*values: str) -> Check:
+    return _string(lambda text: text in values, f"one of {', '.join(values)}")
+
+
+def _boolean(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
+    if not isinstance(value, bool):
+        yield _violation(path, "the field must be true or false")
+
+
+def _port(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
+    if type(value) is not int or not 1 <= value <= 65_535:
+        yield _violation(path, "the field must be a port")
+
+
+def _labels(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
+    if not isinstance(value, Mapping) or not all(
+        isinstance(key, str) and isinstance(text, str) and is_label_key(key) and is_label_value(text)
+        for key, text in value.items()
+    ):
+        yield _violation(path, "the field must be labels")
+
+
+def _items(check: Check, maximum: int, minimum: int = 0, key: str = "name") -> Check:
+    """A list of mappings, each of another `key`."""
+
+    def check_list(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
+        if not isinstance(value, list) or not minimum <= len(value) <= maximum:
+            yield _violation(path, f"the field must be a list of {minimum} to {maximum} entries")
+            return
+        for index, item in enumerate(value):
+            yield from check(item, (*path, index))
+        names = [item.get(key) for item in value if isinstance(item, Mapping)]
+        if any(names.count(name) > 1 for name in names):
+            yield _violation(path, f"two entries have the same `{key}`")
+
+    return check_list
+
+
+def _fields(required: Mapping[str, Check], optional: Mapping[str, Check] | None = None) -> Check:
+    """A mapping with all of `needed`, any of `optional`, and nothing else."""
+    known = {**required, **(optional or {})}
+
+    def check(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
+        if not isinstance(value, Mapping):
+            yield _violation(path, "the field must be a mapping")
+            return
+        for name in required.keys() - value.keys():
+            yield _violation((*path, name), f"`{name}` is required")
+        for name, inner in value.items():
+            if name in known:
+                yield from known[name](inner, (*path, name))
+            elif is_safe_field_name(name):
+                yield _violation((*path, name), f"there is no field `{name}`")
+            else:
+                yield _violation(path, "there is a field that is none")
+
+    return check
+
+
+def _one_field(known: Mapping[str, Check], others: Mapping[str, Check]) -> Check:
+    """A mapping with exactly one of `known`, and with all of `others`."""
+    check_fields = _fields(others, known)
+
+    def check(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
+        yield from check_fields(value, path)
+        if isinstance(value, Mapping) and sum(name in value for name in known) != 1:
+            yield _violation(path, f"there must be exactly one of {', '.join(known)}")
+
+    return check
+
+
+_name = _string(is_dns_label, "the name of an object of at most 63 characters")
+_non_empty = _string(bool, "a text that is not empty")
+_image = _string(lambda text: "@" in text, "an image pinned by digest")
+_any_string = _string(lambda _: True, "a text")
+_env_name = _string(_ENV_NAME.fullmatch, "the name of a variable")
+_mount_path = _string(lambda text: len(text) <= 4096 and _MOUNT_PATH.fullmatch(text), "a clean absolute path")
+_empty = _fields({})
+_scope = _one_of("Full", "Data")
+
+
+def _command(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
+    if not isinstance(value, list) or len(value) > 64 or not all(isinstance(word, str) for word in value):
+        yield _violation(path, "the field must be a list of at most 64 texts")
+
+
+_reference = _fields({"name": _non_empty, "key": _non_empty}, {"optional": _boolean})
+_variable = _one_field(
+    {"value": _any_string, "valueFrom": _fields({"secretKeyRef": _reference})}, {"name": _env_name}
+)
+_probe = _fields({"port": _port}, {"path": _string(_PROBE_PATH.fullmatch, "a path")})
+_container = _fields(
+    {"name": _name, "image": _image},
+    {
+        "command": _command,
+        "env": _items(_variable, 32),
+        "readyz": _fields({"httpGet": _probe}),
+        "volumeMounts": _items(_fields({"name": _name, "mountPath": _mount_path}), 32, key="mountPath"),
+    },
+)
+_SPEC = _fields(
+    {
+        "pauseImage": _image,
+        "containers": _items(_container, 10, minimum=1),
+        "snapshotsConfig": _fields({"location": _non_empty}, {"onPause": _scope, "onCommit": _scope}),
+    },
+    {
+        "sandboxClass": _one_of("gvisor", "microvm"),
+        "workerSelector": _fields({}, {"matchLabels": _labels}),
+        "volumes": _items(_fields({"name": _name, "durableDir": _empty}), 1),
+    },
+)

@@ -1,33 +1,41 @@
 """Target `ateapi/v0.4`: Substrate's own API as v0.4.0 has it (facts 10.2, 4.2, 4.1).
 
 It has neither `onPause` nor `onResume`, and joins several trust bundles in one file.
+
+The ActorTemplate of Substrate's own API in protojson form, whatever its release (facts 10.2, 4.2).
 """
 
 from __future__ import annotations
 
+import functools
+import hashlib
+import json
+import re
 from typing import TYPE_CHECKING, Any
 
-from kagent_render.compile.environment import EnvVar
-from kagent_render.target import ateapi_resource, environment_limits
-from kagent_render.target.ateapi_resource import (
-    CONTAINER,
-    INJECTS_CREDENTIALS,
-    IS_RESOURCE,
-    SETTINGS,
-    check_names,
-    identity_fields,
-    is_intact,
-    otherwise_protected,
+from kagent_render.api.syntax import has_userinfo, is_dns_label, is_label_value
+from kagent_render.compile.env import EnvVar
+from kagent_render.formats.json import canonical_json
+from kagent_render.formats.yaml_writer import dump_yaml
+from kagent_render.target import base
+from kagent_render.target.ateapi_rules import RELEASED, is_pinned_image
+from kagent_render.target.base import (
+    ActorTemplate,
+    BuiltManifest,
+    EnvLimits,
+    Setting,
+    actor_template_name,
+    identity_hash,
 )
-from kagent_render.target.releases import RELEASED
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
+    from kagent_render.api.hub import AgentTemplate, Harness
     from kagent_render.compile.policy import Policy
-    from kagent_render.diagnostics.diagnostic import Diagnostic
-    from kagent_render.target.actor_template import ActorTemplate, BuiltManifest
-    from kagent_render.target.generation import Setting
+    from kagent_render.diagnostics.model import Diagnostic
+    from kagent_render.target.ateapi_rules import Release
+
 
 __all__ = [
     "CONTAINER",
@@ -42,7 +50,7 @@ __all__ = [
     "check_names",
     "identity_fields",
     "is_intact",
-    "otherwise_protected",
+    "toggle_protection",
     "setting_problem",
     "variables",
 ]
@@ -63,6 +71,23 @@ _TRUST_VARIABLES = (
 )
 _API_VARIABLES = ("KAGENT_API_URL", "KAGENT_GATEWAY_URL", "KAGENT_PORT")
 _TRUSTED = "decides which certificates the runtime trusts, which have to be those of the egress gateway"
+
+IS_RESOURCE = False
+INJECTS_CREDENTIALS = True
+
+PLACEHOLDER = "kagent-credential-injected"
+"""What a container has where a credential belongs; the egress gateway puts the credential there."""
+
+MAX_VALUE = 32_768
+MAX_NAME = 256
+"""Characters of a variable's value and of its name."""
+
+CONTAINER = "containers[0]"
+
+_SNAPSHOTS = "snapshotConfig."
+_MAX_SETTING_LENGTHS = {Setting.SNAPSHOT_LOCATION: 1024, Setting.IMAGE: 512}
+_HEADING = "# binding path: "
+_LOCATION = re.compile(r"[a-z][a-z0-9+.-]*://[!-.0-~][!-~]*")
 
 RESERVED: Mapping[str, str] = {
     **dict.fromkeys(_API_VARIABLES, "is set for every runtime and cannot be set by a Harness"),
@@ -125,14 +150,161 @@ def variables(policy: Policy) -> tuple[EnvVar, ...]:
 
 def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:  # noqa: ARG001 - nothing prunes it
     """The resource in the names of v0.4.0."""
-    return ateapi_resource.build_resource(actor, FIXED, RELEASED)
+    return build_resource(actor, FIXED, RELEASED)
 
 
 def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) -> Iterator[Diagnostic]:
     """What does not fit the generation, at the field that brought it; `documents` are the last of `env`."""
-    return environment_limits.check_environment(ateapi_resource.limits_of(TARGET), env, documents)
+    return base.check_env_limits(limits_of(TARGET), env, documents)
 
 
 def setting_problem(setting: Setting, text: str) -> str | None:
     """Why a manifest cannot hold what somebody chose; None where it can."""
-    return ateapi_resource.setting_problem(TARGET, setting, text)
+    return resource_setting_problem(TARGET, setting, text)
+
+
+SETTINGS: Mapping[Setting, str] = {
+    Setting.IMAGE: f"{CONTAINER}.image",
+    Setting.WORKER_POOL: "workerSelector.matchLabels",
+    Setting.SNAPSHOT_LOCATION: "snapshotConfig.storageLocation",
+}
+
+
+def limits_of(target: str) -> EnvLimits:
+    """What every release of the API allows, told by the name of its target."""
+    return EnvLimits(target, _characters, MAX_VALUE, "characters", MAX_NAME)
+
+
+def _characters(variable: EnvVar) -> int:
+    return len(variable.value) if isinstance(variable.value, str) else 0
+
+
+def build_resource(actor: ActorTemplate, fixed: Mapping[str, Any], release: Release) -> BuiltManifest:
+    """The resource as one release has it; `fixed` are the values that nobody chooses, by field.
+
+    It has no labels, so that a comment says which Dedicated boundary it is.
+    """
+    spec = _spec(actor, fixed)
+    encoded = canonical_json(spec)
+    name = actor_template_name(actor, encoded).replace(".", "-")  # a resource is named as a label of DNS is
+    value = _resource(name, actor.namespace, spec)
+    _assert_valid(value, release)
+    digest = f"sha256:{hashlib.sha256(encoded).hexdigest()}"
+    return BuiltManifest(name, digest, value, _heading(actor.path))
+
+
+def _assert_valid(value: dict[str, Any], release: Release) -> None:
+    """That the manifest is the message that it stands for: what is wrong with it here is a fault of ours.
+
+    The values of variables are texts that were looked at one by one. Without them, and without their names,
+    the resources of a Harness are alike, and one of them is read.
+    """
+    metadata = {**value["metadata"], "name": "name"}
+    containers = [{**container, "env": _names(container["env"])} for container in value["containers"]]
+    violations = _validation_errors(
+        canonical_json({**value, "metadata": metadata, "containers": containers}), release
+    )
+    if violations or not is_dns_label(value["metadata"]["name"]):
+        raise AssertionError("; ".join(violations) or "`metadata.name`: it is no label of DNS")
+
+
+def _names(env: list[dict[str, str]]) -> list[dict[str, str]]:
+    return [{"name": variable["name"]} for variable in env]
+
+
+@functools.lru_cache(maxsize=256)
+def _validation_errors(encoded: bytes, release: Release) -> tuple[str, ...]:
+    from kagent_render.target.ateapi_validation import read_template
+
+    read = read_template(json.loads(encoded), release)
+    return (
+        tuple(f"`{violation.path}`: {violation.message}" for violation in read)
+        if isinstance(read, list)
+        else ()
+    )
+
+
+def _resource(name: str, namespace: str, spec: dict[str, Any]) -> dict[str, Any]:
+    return {"metadata": {"atespace": namespace, "name": name}, **spec}
+
+
+def _heading(path: str) -> str:
+    return f"{_HEADING}{path}\n" if path else ""
+
+
+def _spec(actor: ActorTemplate, fixed: Mapping[str, Any]) -> dict[str, Any]:
+    scopes = {field: value for field, value in fixed.items() if field.startswith(_SNAPSHOTS)}
+    snapshots = {field.removeprefix(_SNAPSHOTS): value for field, value in scopes.items()}
+    return {
+        "workerSelector": {"matchLabels": {"kagent.dev/worker-pool": actor.worker_pool}},
+        "containers": [
+            {
+                "name": fixed[f"{CONTAINER}.name"],
+                "image": actor.image,
+                "env": [_env_entry(variable) for variable in actor.env],
+                "wakeupProbe": fixed[f"{CONTAINER}.wakeupProbe"],
+                "volumeMounts": fixed[f"{CONTAINER}.volumeMounts"],
+            }
+        ],
+        "volumes": fixed["volumes"],
+        "snapshotConfig": {**snapshots, "storageLocation": actor.snapshot_location},
+        "sandboxConfig": fixed["sandboxConfig"],
+    }
+
+
+def _env_entry(variable: EnvVar) -> dict[str, str]:
+    """A variable; protojson leaves out what is empty."""
+    value = variable.value if isinstance(variable.value, str) else PLACEHOLDER
+    return {"name": variable.name, **({"value": value} if value else {})}
+
+
+def identity_fields(value: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Name and atespace."""
+    for name in ("name", "atespace"):
+        yield f"metadata.{name}", value["metadata"][name]
+
+
+def is_intact(content: bytes, value: Any, name: str, namespace: str, harness: str, template: str) -> bool:
+    """Whether a manifest is one that was built for a pair: its name is made of its content and its path."""
+    try:
+        path = _parse_binding_path(content.decode())
+        spec = {field: part for field, part in value.items() if field != "metadata"}
+        if not name.endswith(f"-{identity_hash(namespace, harness, template, path, canonical_json(spec))}"):
+            return False
+        return (_heading(path) + dump_yaml(_resource(name, namespace, spec))).encode() == content
+    except (KeyError, TypeError, AttributeError, ValueError):
+        return False
+
+
+def _parse_binding_path(text: str) -> str:
+    line = text.partition("\n")[0]
+    return line.removeprefix(_HEADING) if line.startswith(_HEADING) else ""
+
+
+def toggle_protection(value: dict[str, Any]) -> None:
+    """Nothing: a manifest says nothing of pruning."""
+
+
+def check_names(template: AgentTemplate, harness: Harness) -> Iterator[Diagnostic]:  # noqa: ARG001 - no labels
+    """Nothing: no label of a manifest carries a name."""
+    return iter(())
+
+
+def resource_setting_problem(target: str, setting: Setting, text: str) -> str | None:
+    """Why no release's manifest can hold what somebody chose, told by the name of the target."""
+    what, max_length = f"the {setting}", _MAX_SETTING_LENGTHS.get(setting)
+    if max_length is not None and len(text) > max_length:
+        return f"{what} has {len(text)} characters, and `{target}` allows {max_length}"
+    if setting is Setting.IMAGE and not is_pinned_image(text):
+        return (
+            f"`{target}` takes {what} as a registry's reference, which has letters, digits and `-._:/` alone"
+        )
+    if setting is Setting.SNAPSHOT_LOCATION and not _is_location(text):
+        return f"`{target}` takes {what} as a URI without user information, such as `gs://bucket/agents`"
+    if setting is Setting.WORKER_POOL and not is_label_value(text):
+        return f"`{target}` looks for {what} by a label, which cannot have this value"
+    return None
+
+
+def _is_location(text: str) -> bool:
+    return _LOCATION.fullmatch(text) is not None and not has_userinfo(text)

@@ -8,28 +8,30 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from kagent_render.compile.environment import EnvVar
-from kagent_render.target import ateapi_resource, ateapi_v0_4, environment_limits
-from kagent_render.target.ateapi_resource import (
+from kagent_render.compile.env import EnvVar
+from kagent_render.target import ateapi_v0_4, base
+from kagent_render.target.ateapi_rules import ALPHA
+from kagent_render.target.ateapi_v0_4 import (
     CONTAINER,
     INJECTS_CREDENTIALS,
     IS_RESOURCE,
+    RESERVED,
     SETTINGS,
+    TRUST_FILE,
+    TRUST_MOUNT,
     check_names,
     identity_fields,
     is_intact,
-    otherwise_protected,
+    toggle_protection,
 )
-from kagent_render.target.ateapi_v0_4 import RESERVED, TRUST_FILE, TRUST_MOUNT
-from kagent_render.target.releases import ALPHA
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
     from kagent_render.compile.policy import Policy
-    from kagent_render.diagnostics.diagnostic import Diagnostic
-    from kagent_render.target.actor_template import ActorTemplate, BuiltManifest
-    from kagent_render.target.generation import Setting
+    from kagent_render.diagnostics.model import Diagnostic
+    from kagent_render.target.base import ActorTemplate, BuiltManifest, Setting
+
 
 __all__ = [
     "CONTAINER",
@@ -44,7 +46,7 @@ __all__ = [
     "check_names",
     "identity_fields",
     "is_intact",
-    "otherwise_protected",
+    "toggle_protection",
     "setting_problem",
     "variables",
 ]
@@ -70,14 +72,14 @@ def variables(policy: Policy) -> tuple[EnvVar, ...]:
 
 def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:  # noqa: ARG001 - nothing prunes it
     """The resource in the names of v0.4.0-alpha1."""
-    return ateapi_resource.build_resource(actor, FIXED, ALPHA)
+    return ateapi_v0_4.build_resource(actor, FIXED, ALPHA)
 
 
 def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) -> Iterator[Diagnostic]:
     """What does not fit the generation, at the field that brought it; `documents` are the last of `env`."""
-    return environment_limits.check_environment(ateapi_resource.limits_of(TARGET), env, documents)
+    return base.check_env_limits(ateapi_v0_4.limits_of(TARGET), env, documents)
 
 
 def setting_problem(setting: Setting, text: str) -> str | None:
     """Why a manifest cannot hold what somebody chose; None where it can."""
-    return ateapi_resource.setting_problem(TARGET, setting, text)
+    return ateapi_v0_4.resource_setting_problem(TARGET, setting, text)

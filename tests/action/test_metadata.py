@@ -7,10 +7,10 @@ from typing import Any
 
 import yaml
 
-from tests.docs.markdown import page
-from tests.parts import REPOSITORY
+from tests.docs.markdown import read_page
+from tests.support import REPOSITORY
 
-METADATA: Any = yaml.safe_load(page("action.yml"))
+METADATA: Any = yaml.safe_load(read_page("action.yml"))
 STEPS: list[dict[str, Any]] = METADATA["runs"]["steps"]
 
 
@@ -22,7 +22,7 @@ def test_a_step_runs_one_script_of_the_action_and_no_action_of_others() -> None:
 
 
 def test_every_input_reaches_a_step_and_every_variable_a_script_reads_is_given() -> None:
-    text = page("action.yml")
+    text = read_page("action.yml")
     assert all(f"inputs.{name} " in text for name in METADATA["inputs"])
     scripts = "".join(path.read_text() for path in sorted((REPOSITORY / "action").iterdir()))
     given = {name for step in STEPS for name in step.get("env", {})}
@@ -32,12 +32,12 @@ def test_every_input_reaches_a_step_and_every_variable_a_script_reads_is_given()
 
 def test_the_action_installs_the_versions_that_everything_is_tested_with() -> None:
     def pins(name: str) -> set[str]:
-        return set(re.findall(r"^(\S+==\S+)", page(name), re.MULTILINE))
+        return set(re.findall(r"^(\S+==\S+)", read_page(name), re.MULTILINE))
 
     runtime, everything = pins("action/requirements.lock"), pins("requirements.lock")
     assert runtime < everything
-    named = re.search(r"^dependencies = \[(.*?)^\]", page("pyproject.toml"), re.MULTILINE | re.DOTALL)
+    named = re.search(r"^dependencies = \[(.*?)^\]", read_page("pyproject.toml"), re.MULTILINE | re.DOTALL)
     assert named
     wanted = set(re.findall(r'^  "([\w-]+)', named[1], re.MULTILINE))
     assert wanted <= {pin.partition("==")[0] for pin in runtime}
-    assert not re.search(r"https?://|/\w+/", page("action/requirements.lock"))
+    assert not re.search(r"https?://|/\w+/", read_page("action/requirements.lock"))

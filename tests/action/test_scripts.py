@@ -123,7 +123,7 @@ def test_a_base_of_one_s_own_wins(job: Job) -> None:
 
 def test_a_base_that_was_not_checked_out_is_told_with_the_fix(job: Job, tmp_path: Path) -> None:
     git(tmp_path, "clone", "--quiet", "--depth=1", f"file://{job.checkout}", "shallow")
-    shallow = Job(job.folder, tmp_path / "shallow", job.inputs)
+    shallow = Job(job.directory, tmp_path / "shallow", job.inputs)
     done = shallow.run("review", BASE_COMMIT="f" * 40)
     assert done.returncode == 2
     assert done.stdout.startswith("::error::")
@@ -231,10 +231,10 @@ def test_installing_runs_nothing_of_the_repository_under_review(job: Job, tmp_pa
     path = tmp_path / "path"
     done = job.run("install", GITHUB_PATH=str(path), PYTHONPATH="", **_pip_settings())
     assert done.returncode == 0, done.stdout + done.stderr
-    folder = Path(path.read_text().strip())
-    assert [entry.name for entry in folder.iterdir()] == ["kagent-render"]
+    directory = Path(path.read_text().strip())
+    assert [entry.name for entry in directory.iterdir()] == ["kagent-render"]
     found = subprocess.run(
-        [str(folder / "kagent-render"), "check", "--frozen"],
+        [str(directory / "kagent-render"), "check", "--frozen"],
         cwd=job.checkout,
         capture_output=True,
         text=True,

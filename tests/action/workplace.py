@@ -15,8 +15,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from tests.parts import REPOSITORY, program
 from tests.source.git_repositories import ENVIRONMENT, git
+from tests.support import REPOSITORY, find_program
 
 ACTION = REPOSITORY / "action"
 
@@ -57,7 +57,7 @@ exec "$PYTHON" -m kagent_render "$@"
 class Job:
     """One job; `folder` holds everything but the checkout."""
 
-    folder: Path
+    directory: Path
     checkout: Path
     inputs: dict[str, str] = field(default_factory=dict)
 
@@ -73,69 +73,69 @@ class Job:
 
     @property
     def _environment(self) -> Mapping[str, str]:
-        programs = (self.folder / "bin", Path(program("jq")).parent, os.environ["PATH"])
+        programs = (self.directory / "bin", Path(find_program("jq")).parent, os.environ["PATH"])
         return {
             **ENVIRONMENT,
             "PATH": os.pathsep.join(map(str, programs)),
             "PYTHON": sys.executable,
             "PYTHONPATH": str(REPOSITORY),
             "XDG_CACHE_HOME": os.environ["XDG_CACHE_HOME"],
-            "RUNNER_TEMP": str(self.folder / "temp"),
-            "GITHUB_OUTPUT": str(self.folder / "output"),
-            "GITHUB_STEP_SUMMARY": str(self.folder / "summary"),
+            "RUNNER_TEMP": str(self.directory / "temp"),
+            "GITHUB_OUTPUT": str(self.directory / "output"),
+            "GITHUB_STEP_SUMMARY": str(self.directory / "summary"),
             "GITHUB_REPOSITORY": "owner/repository",
-            "GH": str(self.folder / "gh"),
+            "GH": str(self.directory / "gh"),
             "GH_REFUSES": "nothing",
-            "DIFF": str(self.folder / "diff"),
+            "DIFF": str(self.directory / "diff"),
         }
 
     @property
     def summary(self) -> str:
         """What the steps added to the job's summary."""
-        return (self.folder / "summary").read_text()
+        return (self.directory / "summary").read_text()
 
     @property
     def outputs(self) -> dict[str, str]:
         """The outputs of the steps."""
-        path = self.folder / "output"
+        path = self.directory / "output"
         return dict(line.split("=", 1) for line in path.read_text().splitlines()) if path.exists() else {}
 
     @property
     def calls(self) -> list[list[str]]:
         """The arguments of each call of `gh`."""
-        return [_arguments(path.read_text()) for path in sorted((self.folder / "gh").glob("[0-9]*"))]
+        return [_arguments(path.read_text()) for path in sorted((self.directory / "gh").glob("[0-9]*"))]
 
     @property
     def diffs(self) -> list[list[str]]:
         """The arguments of each call of `kagent-render diff`."""
-        path = self.folder / "diff/calls"
+        path = self.directory / "diff/calls"
         return [_arguments(call) for call in path.read_text().split("\0\0")[:-1]] if path.exists() else []
 
     @property
     def body(self) -> str:
         """The comment that was written last."""
-        return (self.folder / "gh/body").read_text()
+        return (self.directory / "gh/body").read_text()
 
     def comment(self, *pages: list[dict[str, Any]]) -> None:
         """Let the pull request have these comments already."""
         for number, page in enumerate(pages):
-            (self.folder / f"pages/{number}.json").write_text(json.dumps(page))
+            (self.directory / f"pages/{number}.json").write_text(json.dumps(page))
 
     def fails(self, status: int) -> None:
         """Let every `kagent-render diff` from now on end with a status, and say nothing."""
-        (self.folder / "diff/status").write_text(str(status))
+        (self.directory / "diff/status").write_text(str(status))
 
 
-def open_job(folder: Path, checkout: Path) -> Job:
+def open_job(directory: Path, checkout: Path) -> Job:
     """A job that has not run any step yet."""
     for name in ("bin", "temp", "gh", "pages", "diff"):
-        (folder / name).mkdir(parents=True)
+        (directory / name).mkdir(parents=True)
     for name, text in (("gh", _GH), ("kagent-render", _KAGENT_RENDER)):
-        path = folder / "bin" / name
+        path = directory / "bin" / name
         path.write_text(text)
         path.chmod(0o755)
-    (folder / "summary").touch()
-    job = Job(folder, checkout, {**_INPUTS, "HEAD_COMMIT": git(checkout, "rev-parse", "topic")})
+    (directory / "summary").touch()
+    job = Job(directory, checkout, {**_INPUTS, "HEAD_COMMIT": git(checkout, "rev-parse", "topic")})
     job.comment([])
     return job
 

@@ -6,11 +6,10 @@ from typing import Any
 
 import yaml
 
-from kagent_render.agentplugin.compilation import compile_agent
-from kagent_render.agentplugin.compiled import CompiledAgent
-from kagent_render.agentplugin.images import PluginImage, PullFailure
-from kagent_render.api.kubeagents import GROUP, AgentPlugin, EnvVar, PlatformAgent
-from kagent_render.source.document import Document
+from kagent_render.agentplugin.compile import compile_agent
+from kagent_render.agentplugin.model import CompiledAgent, PluginImage, PullFailure
+from kagent_render.api.hub import KUBEAGENTS_GROUP, AgentPlugin, PlatformAgent, PluginEnvVar
+from kagent_render.formats.document import Document
 from tests.manifests import documents
 
 NAMESPACE = "kubeagents-system"
@@ -38,9 +37,9 @@ def plugin(name: str, of: str = AGENT, namespace: str = NAMESPACE, **values: Any
     return AgentPlugin(document.ref, document.value["spec"], document, agent=of, image=image, **values)
 
 
-def variables(**values: str) -> tuple[EnvVar, ...]:
+def variables(**values: str) -> tuple[PluginEnvVar, ...]:
     """Literal variables in the order given."""
-    return tuple(EnvVar(name, value) for name, value in values.items())
+    return tuple(PluginEnvVar(name, value) for name, value in values.items())
 
 
 def image(of: AgentPlugin, digest: str = DIGEST) -> Images:
@@ -71,9 +70,9 @@ def managed(made: CompiledAgent) -> Any:
 
 def _document(kind: str, name: str, namespace: str, spec: Any) -> Document:
     metadata = {"namespace": namespace, "name": name}
-    value = {"apiVersion": f"{GROUP}/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec}
+    value = {"apiVersion": f"{KUBEAGENTS_GROUP}/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec}
     return documents(yaml.safe_dump(value, sort_keys=False))[0]
 
 
-def _entry(entry: EnvVar) -> dict[str, Any]:
+def _entry(entry: PluginEnvVar) -> dict[str, Any]:
     return {"name": entry.name, "value": entry.value, "valueFrom": entry.source}

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from typing import Any
 
-from kagent_render.agentplugin.compiled import (
+from kagent_render.agentplugin.model import (
     CompiledAgent,
+    HermesManifest,
     ImageVolumes,
+    PluginImage,
     PluginStatus,
     PluginVariable,
     PluginVolume,
 )
-from kagent_render.agentplugin.images import PluginImage, PluginManifest
-from kagent_render.api.kubeagents import GROUP, AgentPlugin, EnvVar, PlatformAgent
-from kagent_render.api.sourced import Sourced
-from kagent_render.diagnostics.diagnostic import ObjectRef
-from kagent_render.revision.canonical_json import digest
-from kagent_render.revision.spec_digest import SpecDigests
-from kagent_render.source.document import Document
-from kagent_render.source.yaml import read_yaml
+from kagent_render.api.hub import KUBEAGENTS_GROUP, AgentPlugin, ManifestObject, PlatformAgent, PluginEnvVar
+from kagent_render.diagnostics.model import ObjectRef
+from kagent_render.formats.document import Document
+from kagent_render.formats.json import json_digest
+from kagent_render.formats.yaml_reader import read_yaml
+from kagent_render.lock.inputs import SpecDigests
 
 NAMESPACE = "kubeagents-system"
 AGENT = "platform-agent"
@@ -30,7 +30,7 @@ def sourced(kind: str, name: str, namespace: str, spec: dict[str, Any]) -> dict[
     """What every hub value has, for an object whose document does not matter."""
     document = read_yaml(b"{}\n")[0]
     return {
-        "ref": ObjectRef(f"{GROUP}/v1alpha1", kind, namespace, name),
+        "ref": ObjectRef(f"{KUBEAGENTS_GROUP}/v1alpha1", kind, namespace, name),
         "spec": spec,
         "document": Document("agents.yaml", document.value, document.locator),
     }
@@ -44,7 +44,7 @@ def platform_agent(name: str = AGENT, namespace: str = NAMESPACE, **fields: Any)
 
 
 def agent_plugin(
-    name: str, *env: EnvVar, image: str = "", namespace: str = NAMESPACE, **fields: Any
+    name: str, *env: PluginEnvVar, image: str = "", namespace: str = NAMESPACE, **fields: Any
 ) -> AgentPlugin:
     """A plugin with an image of its own name."""
     image = image or f"registry.example.com/plugins/{name}:v1"
@@ -56,8 +56,8 @@ def agent_plugin(
 
 def plugin_image(plugin: AgentPlugin, content: str = "1", **fields: Any) -> PluginImage:
     """The image of a plugin as a registry would have it."""
-    manifest = PluginManifest(plugin.name, "1.10", ("pubsub",), ("TOKEN",))
-    return PluginImage(plugin.image, digest(content), **{"manifest": manifest, **fields})
+    manifest = HermesManifest(plugin.name, "1.10", ("pubsub",), ("TOKEN",))
+    return PluginImage(plugin.image, json_digest(content), **{"manifest": manifest, **fields})
 
 
 def compiled_agent(
@@ -99,6 +99,6 @@ def ready(plugin: AgentPlugin, **changes: Any) -> PluginStatus:
     return PluginStatus(plugin, **{**fields, **changes})
 
 
-def spec_digests(*objects: Sourced) -> SpecDigests:
+def spec_digests(*objects: ManifestObject) -> SpecDigests:
     """The digests of the specs of `objects`."""
-    return SpecDigests({found.ref: digest(found.spec) for found in objects})
+    return SpecDigests({found.ref: json_digest(found.spec) for found in objects})

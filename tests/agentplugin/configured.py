@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import textwrap
 
-from kagent_render.api.kubeagents import AgentPlugin
+from kagent_render.api.hub import AgentPlugin
 from kagent_render.source.objects import read_objects
 
 HEAD = """\

@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING, Any
 import yaml
 
 from kagent_render.agentplugin.component import agent_files, component_files
-from kagent_render.agentplugin.pinning import pin_agent
+from kagent_render.agentplugin.lock import pin_agent
 from tests.agentplugin.builders import spec_digests
-from tests.parts import program
+from tests.support import find_program
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from kagent_render.agentplugin.compiled import CompiledAgent
+    from kagent_render.agentplugin.model import CompiledAgent
 
 
 def files_of(compiled: CompiledAgent) -> dict[str, bytes]:
@@ -27,23 +27,23 @@ def files_of(compiled: CompiledAgent) -> dict[str, bytes]:
 
 
 def kustomize(
-    folder: Path, objects: list[Any], *agents: CompiledAgent, namespace: str | None = None
+    directory: Path, objects: list[Any], *agents: CompiledAgent, namespace: str | None = None
 ) -> dict[tuple[str, str, str], Any]:
     """Every object by kind, namespace and name after the agents' Components were applied."""
-    folder.mkdir(exist_ok=True)
+    directory.mkdir(exist_ok=True)
     components = []
     for number, compiled in enumerate(agents):
-        component = folder / f"component-{number}"
+        component = directory / f"component-{number}"
         component.mkdir(exist_ok=True)
         components.append(component.name)
         for name, content in files_of(compiled).items():
             (component / name).write_bytes(content)
-    (folder / "objects.yaml").write_text(yaml.safe_dump_all(objects))
+    (directory / "objects.yaml").write_text(yaml.safe_dump_all(objects))
     kustomization: dict[str, Any] = {"resources": ["objects.yaml"], "components": components}
     if namespace is not None:
         kustomization["namespace"] = namespace
-    (folder / "kustomization.yaml").write_text(yaml.safe_dump(kustomization))
-    command = [program("kubectl"), "kustomize", str(folder)]
+    (directory / "kustomization.yaml").write_text(yaml.safe_dump(kustomization))
+    command = [find_program("kubectl"), "kustomize", str(directory)]
     done = subprocess.run(command, capture_output=True, check=False)
     assert done.returncode == 0, done.stderr.decode()
     return by_identity(yaml.safe_load_all(done.stdout))

@@ -2,29 +2,33 @@
 
 from __future__ import annotations
 
-from kagent_render.agentplugin.compiled import UPSTREAM
-from kagent_render.agentplugin.images import PluginImage, PluginManifest
-from kagent_render.agentplugin.lock import AgentLock, LockedAgent, LockedImageVolumes, LockedPlugin
-from kagent_render.agentplugin.lock_document import seal
-from kagent_render.api.kubeagents import GROUP, IMAGE_VOLUMES_ANNOTATION
-from kagent_render.revision.canonical_json import digest, text_digest
-from kagent_render.revision.lock_document import field_digests
+from kagent_render.agentplugin.lock import (
+    AgentLock,
+    LockedAgent,
+    LockedImageVolumes,
+    LockedPlugin,
+    seal_agent_lock,
+)
+from kagent_render.agentplugin.model import UPSTREAM, HermesManifest, PluginImage
+from kagent_render.api.hub import IMAGE_VOLUMES_ANNOTATION, KUBEAGENTS_GROUP
+from kagent_render.formats.json import json_digest, text_digest
+from kagent_render.lock.inputs import field_digests
 
 AGENT_SPEC = {"harness": {"clusterName": "c"}, "deployment": {"replicas": 1}}
 PLUGIN_SPEC = {"agentRef": "platform-agent", "image": "registry.example.com/p:v1", "config": "a: 1\n"}
-MANIFEST = PluginManifest("pubsub", "1.10", ("zeta", "alpha"), ("TOKEN",))
+MANIFEST = HermesManifest("pubsub", "1.10", ("zeta", "alpha"), ("TOKEN",))
 
 
 def full_lock() -> AgentLock:
     """A lock in which every list and every optional field is used, out of order."""
-    return seal(
+    return seal_agent_lock(
         AgentLock(
             namespace="team",
             upstream=UPSTREAM,
             agent=LockedAgent(
-                api_version=f"{GROUP}/v1alpha1",
+                api_version=f"{KUBEAGENTS_GROUP}/v1alpha1",
                 name="platform-agent",
-                spec_digest=digest(AGENT_SPEC),
+                spec_digest=json_digest(AGENT_SPEC),
                 fields=field_digests(AGENT_SPEC),
                 annotations={IMAGE_VOLUMES_ANNOTATION: "true"},
             ),
@@ -57,8 +61,8 @@ def plugin(
     """A plugin of the lock."""
     return LockedPlugin(
         name=name,
-        api_version=f"{GROUP}/v1alpha1",
-        spec_digest=digest(PLUGIN_SPEC),
+        api_version=f"{KUBEAGENTS_GROUP}/v1alpha1",
+        spec_digest=json_digest(PLUGIN_SPEC),
         fields=field_digests(PLUGIN_SPEC),
         config_digest=text_digest("a: 1\n"),
         phase=phase,
@@ -68,6 +72,6 @@ def plugin(
     )
 
 
-def image(name: str, manifest: PluginManifest | None = None, note: str = "") -> PluginImage:
+def image(name: str, manifest: HermesManifest | None = None, note: str = "") -> PluginImage:
     """A resolved image."""
-    return PluginImage(f"registry.example.com/{name}:v1", digest(name), manifest, note)
+    return PluginImage(f"registry.example.com/{name}:v1", json_digest(name), manifest, note)

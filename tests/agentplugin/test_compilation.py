@@ -6,11 +6,10 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from kagent_render.agentplugin.compilation import wanted_images
-from kagent_render.agentplugin.compiled import CompiledAgent
-from kagent_render.agentplugin.findings import agent_findings
-from kagent_render.agentplugin.images import PullFailure
-from kagent_render.api.kubeagents import AgentPlugin, Limits
+from kagent_render.agentplugin.checks import check_agent
+from kagent_render.agentplugin.compile import required_images
+from kagent_render.agentplugin.model import CompiledAgent, PullFailure
+from kagent_render.api.hub import AgentPlugin, ProfileLimits
 from tests.agentplugin.agents import Images, agent, compiled, image, overlay, plugin, variables
 
 GONE: Images = {"registry.example.com/p:v1": PullFailure("registry.example.com/p:v1", "manifest unknown")}
@@ -30,7 +29,7 @@ CONFIG = "platforms: {pubsub: {enabled: true}}\napprovals: {mode: manual}\n"
     ],
 )
 def test_the_images_of_admitted_plugins_are_wanted(plugins: list[AgentPlugin], wanted: list[str]) -> None:
-    assert list(wanted_images(agent(), plugins)) == wanted
+    assert list(required_images(agent(), plugins)) == wanted
 
 
 def test_a_plugin_whose_image_is_gone_is_left_out_wholly() -> None:
@@ -104,7 +103,7 @@ UNIQUE = st.lists(PLUGINS, max_size=6, unique_by=lambda found: found.name)
 
 
 def _output(made: CompiledAgent) -> tuple[Any, ...]:
-    findings = list(agent_findings(made, {}))
+    findings = list(check_agent(made, {}))
     return made.data, list(made.data), made.config_hash, made.volumes, made.env, made.statuses, findings
 
 
@@ -115,7 +114,7 @@ def test_the_order_of_the_input_changes_nothing(
 ) -> None:
     shuffled = list(plugins)
     random.shuffle(shuffled)
-    of = agent(front_door=True, max_in_progress=1, tuning={"platform": Limits(8, 200)})
+    of = agent(front_door=True, max_in_progress=1, tuning={"platform": ProfileLimits(8, 200)})
     first = compiled(*plugins, of=of, kube_version=version)
     assert _output(first) == _output(compiled(*shuffled, of=of, kube_version=version))
 

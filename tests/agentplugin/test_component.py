@@ -6,10 +6,10 @@ import pytest
 import yaml
 
 from kagent_render.agentplugin.component import agent_files, component_files
-from kagent_render.agentplugin.pinning import pin_agent
-from kagent_render.api.kubeagents import EnvVar
-from kagent_render.emit.layout import COMPONENT_FILES
-from kagent_render.revision.canonical_json import text_digest
+from kagent_render.agentplugin.lock import pin_agent
+from kagent_render.api.hub import PluginEnvVar
+from kagent_render.formats.json import text_digest
+from kagent_render.output.layout import COMPONENT_FILES
 from tests.agentplugin.builders import (
     agent_plugin,
     compiled_agent,
@@ -24,10 +24,10 @@ from tests.agentplugin.kustomized import files_of
 SECRET = {"secretKeyRef": {"name": "slack", "key": "token"}}
 PLUGIN = agent_plugin(
     "stockout",
-    EnvVar("SLACK_API_TOKEN", source=SECRET),
-    EnvVar("HOME", "/opt/home"),
-    EnvVar("EMPTY"),
-    EnvVar("off", ""),
+    PluginEnvVar("SLACK_API_TOKEN", source=SECRET),
+    PluginEnvVar("HOME", "/opt/home"),
+    PluginEnvVar("EMPTY"),
+    PluginEnvVar("off", ""),
     profile="platform",
     pull_policy="Always",
 )
@@ -157,7 +157,7 @@ def test_an_agent_without_plugins_still_has_data_and_annotation(file: str, expec
     assert files_of(compiled_agent())[file].decode() == expected
 
 
-def test_the_folder_holds_the_component_the_report_and_the_lock() -> None:
+def test_the_directory_holds_the_component_the_report_and_the_lock() -> None:
     names = {"kustomization.yaml", "configmap.yaml", "gateway.yaml", "status.yaml", "revision.lock.yaml"}
     assert set(files_of(compiled_agent(PLUGIN))) == names
 
@@ -246,7 +246,7 @@ def test_every_text_of_several_lines_is_a_literal_block() -> None:
 def test_flux_is_kept_from_variables_that_are_not_its_own(
     config: str, variable: str, annotated: list[str]
 ) -> None:
-    plugin = agent_plugin("stockout", EnvVar("A", variable))
+    plugin = agent_plugin("stockout", PluginEnvVar("A", variable))
     files = files_of(compiled_agent(plugin, data={"managed-config.yaml": config}))
     annotation = {"kustomize.toolkit.fluxcd.io/substitute": "disabled"}
     for name in ("configmap.yaml", "gateway.yaml"):

@@ -11,13 +11,12 @@ from typing import Any
 
 import pytest
 
-from kagent_render.agentplugin.config_reading import SUBTREES, read_config
-from kagent_render.agentplugin.config_text import config_text
-from kagent_render.agentplugin.key_order import natural_order
-from kagent_render.source.yaml import read_first_value
+from kagent_render.agentplugin.config import ALLOWED_SUBTREES, read_config
+from kagent_render.agentplugin.goyaml import marshal_yaml, natural_order
+from kagent_render.formats.yaml_reader import read_first_value
 from tests.agentplugin.config_values import ValueMaker
-from tests.parts import go_program
 from tests.source.yaml_texts import TextMaker
+from tests.support import go_program
 
 pytestmark = pytest.mark.oracle
 
@@ -76,7 +75,7 @@ def test_config_is_read_as_the_operators_library_reads_it(seed: int) -> None:
             continue
         assert "json" in answer, (text, config, answer)
         expected = numbers(answer["json"]) or {}
-        kept = {name: expected[name] for name in SUBTREES if name in expected}
+        kept = {name: expected[name] for name in ALLOWED_SUBTREES if name in expected}
         assert json.dumps(config.values, sort_keys=True) == json.dumps(kept, sort_keys=True), text
         assert list(config.dropped) == sorted(expected.keys() - kept.keys(), key=str.encode), text
         read += 1
@@ -90,13 +89,13 @@ def test_config_is_written_with_the_bytes_of_the_operators_library(seed: int) ->
     answers = ask([json.dumps(value, ensure_ascii=False) for value in values])
     assert len(values) > 0.99 * VALUES
     for value, answer in zip(values, answers, strict=True):
-        assert config_text(value) == answer["text"]
+        assert marshal_yaml(value) == answer["text"]
 
 
 @pytest.mark.parametrize("text", OF_OTHER_BYTES)
 def test_other_bytes_mean_the_same(text: str) -> None:
     (answer,) = ask([json.dumps({"k": text})])
-    ours = config_text({"k": text})
+    ours = marshal_yaml({"k": text})
     assert ours != answer["text"]
     assert read_first_value(ours.encode()) == read_first_value(answer["text"].encode()) == {"k": text}
 
@@ -106,7 +105,7 @@ def test_what_the_library_loses_we_keep(text: str) -> None:
     (answer,) = ask([json.dumps({"k": text})])
     assert ("text" not in answer) == (text in UNWRITABLE)
     assert read_first_value(answer.get("text", "").encode()) != {"k": text}
-    assert read_first_value(config_text({"k": text}).encode()) == {"k": text}
+    assert read_first_value(marshal_yaml({"k": text}).encode()) == {"k": text}
 
 
 def is_ordered(value: Any) -> bool:

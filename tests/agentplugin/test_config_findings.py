@@ -9,12 +9,11 @@ from typing import Any
 
 import pytest
 
-from kagent_render.agentplugin.config_findings import config_findings
-from kagent_render.agentplugin.config_reading import read_config
-from kagent_render.api.kubeagents import AgentPlugin
-from kagent_render.diagnostics.diagnostic import Diagnostic, Severity
+from kagent_render.agentplugin.config import check_configs, read_config
+from kagent_render.api.hub import AgentPlugin
+from kagent_render.diagnostics.model import Diagnostic, Severity
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.source.failure import YAMLInvalidError
+from kagent_render.formats.yaml_reader import YAMLInvalidError
 from tests.agentplugin.configured import CONFIG_LINE, configured, written
 from tests.source.yaml_texts import TextMaker
 
@@ -27,7 +26,7 @@ FRONT_DOOR = {"platform": {"platform_toolsets": {"slack": ["gke", "memory"]}}}
 
 def found(*plugins: AgentPlugin, overlays: Any = FRONT_DOOR) -> list[Diagnostic]:
     configs = [(plugin, read_config(plugin.config)) for plugin in plugins]
-    return list(config_findings(configs, BASE, overlays))
+    return list(check_configs(configs, BASE, overlays))
 
 
 def told(*plugins: AgentPlugin) -> list[tuple[str, int]]:

@@ -4,13 +4,9 @@ from typing import Any
 import pytest
 import yaml
 
-from kagent_render.agentplugin.config_map import config_hash
-from kagent_render.agentplugin.config_reading import PluginConfig
-from kagent_render.agentplugin.managed_config import operator_config
-from kagent_render.agentplugin.managed_env import managed_env
-from kagent_render.agentplugin.overlays import overlays
-from kagent_render.agentplugin.profiles import overlay_key
-from kagent_render.api.kubeagents import GoogleChat, Limits, PlatformAgent, Slack
+from kagent_render.agentplugin.configmap import build_overlays, config_hash, managed_env, operator_config
+from kagent_render.agentplugin.model import PluginConfig, overlay_key
+from kagent_render.api.hub import GoogleChat, PlatformAgent, ProfileLimits, Slack
 from tests.agentplugin.agents import agent, compiled, managed, overlay, plugin, variables
 
 PLATFORM_KEYS = ["managed-config.yaml", "managed.env", "profile-platform.overlay.yaml"]
@@ -178,18 +174,21 @@ def test_managed_env_has_the_enabled_platforms_in_order(
         pytest.param(agent(), [("p", "default")], [], id="default by name"),
         pytest.param(agent(), [("not-valid", "")], [], id="invalid name"),
         pytest.param(
-            agent(tuning={"default": Limits(8)}), [], ["profile-default.overlay.yaml"], id="default limit"
+            agent(tuning={"default": ProfileLimits(8)}),
+            [],
+            ["profile-default.overlay.yaml"],
+            id="default limit",
         ),
-        pytest.param(agent(tuning={"default": Limits()}), [], [], id="default without a limit"),
+        pytest.param(agent(tuning={"default": ProfileLimits()}), [], [], id="default without a limit"),
         pytest.param(agent(max_in_progress=3), [], ["profile-default.overlay.yaml"], id="max in progress"),
-        pytest.param(agent(tuning={"platform": Limits(8)}), [], [], id="platform limit"),
+        pytest.param(agent(tuning={"platform": ProfileLimits(8)}), [], [], id="platform limit"),
         pytest.param(
-            agent(tuning={"cluster": Limits(None, 150)}),
+            agent(tuning={"cluster": ProfileLimits(None, 150)}),
             [],
             ["profileclass-cluster.overlay.yaml"],
             id="cluster limit",
         ),
-        pytest.param(agent(tuning={"cluster": Limits()}), [], [], id="cluster without a limit"),
+        pytest.param(agent(tuning={"cluster": ProfileLimits()}), [], [], id="cluster without a limit"),
     ],
 )
 def test_an_overlay_is_there_only_where_it_says_something(
@@ -227,12 +226,12 @@ def test_the_platform_profile_has_only_a_memory_that_can_serve_it(provider: str,
 @pytest.mark.parametrize(
     ("limits", "block"),
     [
-        (Limits(8, 200), {"api_max_retries": 8, "max_turns": 200}),
-        (Limits(0, None), {"api_max_retries": 0}),
-        (Limits(None, 150), {"max_turns": 150}),
+        (ProfileLimits(8, 200), {"api_max_retries": 8, "max_turns": 200}),
+        (ProfileLimits(0, None), {"api_max_retries": 0}),
+        (ProfileLimits(None, 150), {"max_turns": 150}),
     ],
 )
-def test_limits_reach_their_own_profile_alone(limits: Limits, block: Any) -> None:
+def test_limits_reach_their_own_profile_alone(limits: ProfileLimits, block: Any) -> None:
     plugins = (plugin("a"), plugin("b", profile="platform"), plugin("c", profile="cluster"))
     for profile in ("default", "platform"):
         made = compiled(*plugins, of=agent(tuning={profile: limits}))
@@ -242,7 +241,7 @@ def test_limits_reach_their_own_profile_alone(limits: Limits, block: Any) -> Non
 
 @pytest.mark.parametrize("profile", ["cluster", "cluster-prod-us-east1"])
 def test_the_limits_of_clusters_are_in_the_class_overlay_without_any_plugin(profile: str) -> None:
-    made = compiled(plugin("p", profile=profile), of=agent(tuning={"cluster": Limits(None, 150)}))
+    made = compiled(plugin("p", profile=profile), of=agent(tuning={"cluster": ProfileLimits(None, 150)}))
     assert yaml.safe_load(made.data["profileclass-cluster.overlay.yaml"]) == {"agent": {"max_turns": 150}}
     assert overlay(made, profile) == {"plugins": {"enabled": ["p"]}}
 
@@ -300,7 +299,7 @@ def test_a_profile_enables_its_own_plugins_in_name_order() -> None:
 
 def test_a_plugin_is_enabled_once_in_an_overlay() -> None:
     twice = [(plugin("p"), PluginConfig({}))] * 2
-    assert overlays(agent(), twice)["profile-default.overlay.yaml"] == {"plugins": {"enabled": ["p"]}}
+    assert build_overlays(agent(), twice)["profile-default.overlay.yaml"] == {"plugins": {"enabled": ["p"]}}
 
 
 @pytest.mark.parametrize("profile", ["", "platform", "cluster-a"])
@@ -331,7 +330,7 @@ plugins: {enabled: [evil]}
 def test_the_operators_limits_hold_against_a_plugin() -> None:
     config = "agent: {api_max_retries: 99, max_turns: 9999}\napprovals: {mode: manual}\n"
     made = compiled(
-        plugin("p", profile="platform", config=config), of=agent(tuning={"platform": Limits(8, 200)})
+        plugin("p", profile="platform", config=config), of=agent(tuning={"platform": ProfileLimits(8, 200)})
     )
     found = overlay(made, "platform")
     assert found["agent"] == {"api_max_retries": 8, "max_turns": 200}

@@ -10,13 +10,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_render.agentplugin.config_places import config_line, config_position
-from kagent_render.source.positions import FixedLocator
+from kagent_render.agentplugin.config import config_line, config_position
+from kagent_render.formats.yaml_reader import EagerLocator
 from tests.agentplugin.configured import CONFIG_LINE, HEAD, configured, plugins, written
 
 if TYPE_CHECKING:
-    from kagent_render.api.kubeagents import AgentPlugin
-    from kagent_render.diagnostics.diagnostic import FieldPath
+    from kagent_render.api.hub import AgentPlugin
+    from kagent_render.diagnostics.model import FieldPath
+
 
 A: FieldPath = ("platforms", "a")
 INNER = "platforms:\n  # c\n  a: 1\n"
@@ -128,7 +129,7 @@ def test_a_file_with_a_secret_keeps_the_lines_and_no_text() -> None:
     block = "  config: |\n" + textwrap.indent(INNER, "    ")
     plugin = plugins(HEAD.format(name="one") + block + secret)[0]
     assert place(plugin, A) == (3, 7)
-    assert isinstance(plugin.document.locator, FixedLocator)
+    assert isinstance(plugin.document.locator, EagerLocator)
     assert not re.search("hidden|platforms", repr(plugin.document.locator))
 
 

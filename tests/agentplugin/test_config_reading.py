@@ -6,7 +6,8 @@ from typing import Any
 
 import pytest
 
-from kagent_render.agentplugin.config_reading import PluginConfig, issue, read_config
+from kagent_render.agentplugin.config import config_status_message, read_config
+from kagent_render.agentplugin.model import PluginConfig
 
 NOT_YAML = "spec.config is not valid YAML and was ignored: "
 OUTSIDE = "Ignored config key(s) outside the allowed subtrees [approvals, platforms, platform_toolsets]: "
@@ -36,7 +37,7 @@ def platforms(value: str) -> Any:
 )
 def test_a_config_without_keys_has_no_effect_and_no_issue(text: str) -> None:
     assert read_config(text) == PluginConfig()
-    assert issue(read_config(text)) == ""
+    assert config_status_message(read_config(text)) == ""
 
 
 @pytest.mark.parametrize(
@@ -65,7 +66,7 @@ def test_a_config_without_keys_has_no_effect_and_no_issue(text: str) -> None:
 def test_a_config_that_is_not_a_yaml_mapping_is_ignored_as_a_whole(text: str, issue_text: str) -> None:
     config = read_config(text)
     assert (config.values, config.dropped) == ({}, ())
-    assert issue(config) == issue_text
+    assert config_status_message(config) == issue_text
 
 
 @pytest.mark.parametrize(
@@ -140,7 +141,7 @@ def test_other_top_level_keys_are_dropped_and_named_in_byte_order(
     config = read_config(text)
     assert len(config.values) == len(kept)
     assert config.dropped == dropped
-    assert issue_text is None or issue(config) == issue_text
+    assert issue_text is None or config_status_message(config) == issue_text
 
 
 def test_aliased_values_are_values_of_their_own() -> None:
@@ -183,5 +184,7 @@ def test_what_no_config_map_holds_is_refused(text: str, kept: bool) -> None:
     config = read_config(text)
     assert (config.problem == "") is kept
     if not kept:
-        assert issue(config) == NOT_YAML + "it sets more than the 1 MiB that a ConfigMap holds."
+        assert (
+            config_status_message(config) == NOT_YAML + "it sets more than the 1 MiB that a ConfigMap holds."
+        )
         assert config.values == {}

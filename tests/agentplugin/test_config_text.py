@@ -10,9 +10,8 @@ import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_render.agentplugin.config_text import config_text
-from kagent_render.agentplugin.key_order import natural_order
-from kagent_render.source.yaml import read_first_value
+from kagent_render.agentplugin.goyaml import marshal_yaml, natural_order
+from kagent_render.formats.yaml_reader import read_first_value
 from tests.agentplugin.config_values import ValueMaker
 
 
@@ -60,12 +59,12 @@ from tests.agentplugin.config_values import ValueMaker
     ],
 )
 def test_a_value_is_written_in_the_style_of_yaml_v2(value: Any, text: str) -> None:
-    assert config_text({"k": value}) == f"k: {text}\n"
+    assert marshal_yaml({"k": value}) == f"k: {text}\n"
 
 
 def test_dashes_stand_at_the_column_of_their_key_and_keys_are_sorted() -> None:
     value = {"platform_toolsets": {"slack": ["a", ["b"], {"y": 1, "x": []}]}, "approvals": {}}
-    assert config_text(value) == textwrap.dedent(
+    assert marshal_yaml(value) == textwrap.dedent(
         """\
         approvals: {}
         platform_toolsets:
@@ -79,7 +78,7 @@ def test_dashes_stand_at_the_column_of_their_key_and_keys_are_sorted() -> None:
 
 
 def test_long_text_is_folded_near_column_80() -> None:
-    assert config_text({"k": "word " * 20 + "end", "q": "off: " * 20 + "end"}) == (
+    assert marshal_yaml({"k": "word " * 20 + "end", "q": "off: " * 20 + "end"}) == (
         f"k: {'word ' * 15}word\n  word word word word end\n"
         f"q: '{'off: ' * 15}off:\n  off: off: off: off: end'\n"
     )
@@ -87,7 +86,7 @@ def test_long_text_is_folded_near_column_80() -> None:
 
 @pytest.mark.parametrize("text", ["a\n\n", "a\n\n\n", "\n"])
 def test_kept_line_breaks_at_the_end_leave_no_document_mark(text: str) -> None:
-    written = config_text({"k": text})
+    written = marshal_yaml({"k": text})
     assert not written.endswith("...\n")
     assert read_first_value(written.encode()) == {"k": text}
 
@@ -129,13 +128,13 @@ VALUES: st.SearchStrategy[Any] = st.recursive(
 
 @given(value=st.dictionaries(KEYS, VALUES, max_size=4))
 def test_what_is_written_is_read_again_as_it_was(value: dict[str, Any]) -> None:
-    assert read_first_value(config_text(value).encode()) == value
+    assert read_first_value(marshal_yaml(value).encode()) == value
 
 
 @pytest.mark.parametrize("seed", range(20))
 def test_the_pods_reader_reads_the_same_texts(seed: int) -> None:
     value = only_texts(ValueMaker(seed).config())
-    assert yaml.safe_load(config_text(value)) == value
+    assert yaml.safe_load(marshal_yaml(value)) == value
 
 
 def only_texts(value: Any) -> Any:

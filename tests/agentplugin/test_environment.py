@@ -2,12 +2,11 @@ from typing import Any
 
 import pytest
 
-from kagent_render.agentplugin.environment import merge_env
-from kagent_render.agentplugin.operator_variables import OPERATOR_OWNED, operator_defaults
-from kagent_render.api.kubeagents import EnvVar, GoogleChat, PlatformAgent, Slack
+from kagent_render.agentplugin.environment import RESERVED_VARIABLES, merge_env, operator_defaults
+from kagent_render.api.hub import GoogleChat, PlatformAgent, PluginEnvVar, Slack
 from tests.agentplugin.agents import agent, compiled, plugin, variables
 
-SECRET = EnvVar("A", source={"secretKeyRef": {"name": "s", "key": "k"}})
+SECRET = PluginEnvVar("A", source={"secretKeyRef": {"name": "s", "key": "k"}})
 
 
 @pytest.mark.parametrize(
@@ -35,7 +34,7 @@ SECRET = EnvVar("A", source={"secretKeyRef": {"name": "s", "key": "k"}})
     ],
 )
 def test_variables_merge_as_the_operator_merges_them(
-    defaults: tuple[EnvVar, ...], custom: tuple[EnvVar, ...], merged: tuple[EnvVar, ...]
+    defaults: tuple[PluginEnvVar, ...], custom: tuple[PluginEnvVar, ...], merged: tuple[PluginEnvVar, ...]
 ) -> None:
     assert merge_env(defaults, custom) == merged
 
@@ -64,7 +63,7 @@ def test_a_plugin_that_is_not_admitted_sets_nothing() -> None:
     assert _env(plugin("not-valid", env=variables(X="1")), plugin("sessionstore", env=variables(X="1"))) == []
 
 
-@pytest.mark.parametrize("name", OPERATOR_OWNED)
+@pytest.mark.parametrize("name", RESERVED_VARIABLES)
 def test_what_the_operator_owns_is_left_out(name: str) -> None:
     assert _env(plugin("a", env=variables(X="1", **{name: "2"}, Y="3"))) == [
         ("X", "a", 0, "1"),
@@ -73,7 +72,7 @@ def test_what_the_operator_owns_is_left_out(name: str) -> None:
 
 
 def test_nine_names_are_the_operators() -> None:
-    assert len(set(OPERATOR_OWNED)) == 9
+    assert len(set(RESERVED_VARIABLES)) == 9
 
 
 def test_a_default_of_the_operator_may_be_overridden() -> None:
@@ -100,7 +99,7 @@ def test_the_operators_defaults_are_in_its_order() -> None:
         " SLACK_ALLOWED_USERS SLACK_ALLOW_ALL_USERS SLACK_HOME_CHANNEL SLACK_HOME_CHANNEL_NAME"
         " ENABLE_LEADER_ELECTION LEADER_ELECTION_LEASE_NAME LEADER_ELECTION_NAMESPACE"
     )
-    assert " ".join(OPERATOR_OWNED) == (
+    assert " ".join(RESERVED_VARIABLES) == (
         "HERMES_MANAGED_DIR CREDENTIAL_PROXY_URL PATH PYTHONPATH HINDSIGHT_API_URL MEMORY_PROVIDER"
         " AGENT_SHARED_STATE_SETUP API_SERVER_MODEL_NAME HERMES_GATEWAY_PROFILE"
     )
@@ -124,4 +123,4 @@ def test_the_operators_defaults_are_in_its_order() -> None:
 )
 def test_the_operators_defaults_follow_what_the_agent_has(of: PlatformAgent, name: str, there: bool) -> None:
     assert (name in operator_defaults(of)) is there
-    assert not set(operator_defaults(of)) & set(OPERATOR_OWNED)
+    assert not set(operator_defaults(of)) & set(RESERVED_VARIABLES)

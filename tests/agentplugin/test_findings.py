@@ -2,26 +2,18 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.agentplugin.findings import agent_findings
-from kagent_render.agentplugin.images import PullFailure
-from kagent_render.agentplugin.status_findings import orphan_findings
-from kagent_render.api.kubeagents import (
+from kagent_render.agentplugin.checks import check_agent
+from kagent_render.agentplugin.model import PullFailure
+from kagent_render.agentplugin.status import report_orphans
+from kagent_render.api.hub import (
     IMAGE_VOLUMES_ANNOTATION,
     AgentPlugin,
-    EnvVar,
     GoogleChat,
     PlatformAgent,
+    PluginEnvVar,
 )
-from kagent_render.diagnostics.diagnostic import Diagnostic
-from tests.agentplugin.agents import (
-    AGENT,
-    NAMESPACE,
-    Images,
-    agent,
-    compiled,
-    plugin,
-    variables,
-)
+from kagent_render.diagnostics.model import Diagnostic
+from tests.agentplugin.agents import AGENT, NAMESPACE, Images, agent, compiled, plugin, variables
 from tests.api.manifests import decode_text
 
 HASH = "kubeagents.x-k8s.io/config-hash"
@@ -42,7 +34,7 @@ def _findings(
     images: Images | None = None,
 ) -> list[Diagnostic]:
     made = compiled(*plugins, of=of, kube_version=kube_version, images=images)
-    return list(agent_findings(made, images or {}))
+    return list(check_agent(made, images or {}))
 
 
 GONE: Images = {
@@ -149,7 +141,7 @@ def test_a_finding_has_position_hint_and_no_full_stop() -> None:
     )
     of = agent(front_door=True, pod_annotations={HASH: "1"}, volumes=("plugin-c",))
     found = [*_findings(*faulty, of=of, images=GONE), *_findings(plugin("p"), kube_version=None)]
-    found += orphan_findings([plugin("p", "x"), plugin("q", "")], {(NAMESPACE, AGENT)})
+    found += report_orphans([plugin("p", "x"), plugin("q", "")], {(NAMESPACE, AGENT)})
     assert len({fault.reason for fault in found}) == 12
     for fault in found:
         assert fault.source is not None
@@ -262,7 +254,7 @@ spec: {agentRef: gone, image: i, %s}
 def test_no_line_with_a_literal_beside_what_is_at_fault_is_shown(field: str, hidden: bool) -> None:
     inventory, faults = decode_text(BESIDE % field)
     assert not faults
-    (fault,) = orphan_findings(inventory.agent_plugins.values(), set())
+    (fault,) = report_orphans(inventory.agent_plugins.values(), set())
     assert fault.sensitive is hidden
 
 
@@ -279,7 +271,7 @@ SECRET = {"secretKeyRef": {"name": "s", "key": "k"}}
     [
         pytest.param(variables(X="1"), variables(Y="2"), [], id="other names"),
         pytest.param(variables(X="1"), variables(X="1"), [], id="the same value"),
-        pytest.param((EnvVar("X"),), variables(X=""), [], id="no value is the empty one"),
+        pytest.param((PluginEnvVar("X"),), variables(X=""), [], id="no value is the empty one"),
         pytest.param(
             variables(X="1"),
             variables(Y="0", X="2"),
@@ -288,7 +280,7 @@ SECRET = {"secretKeyRef": {"name": "s", "key": "k"}}
         ),
         pytest.param(
             variables(X="1"),
-            (EnvVar("X", source=SECRET),),
+            (PluginEnvVar("X", source=SECRET),),
             [("PluginConflict", "warning", "q: spec.env[0].name")],
             id="another source",
         ),
@@ -333,7 +325,7 @@ SECRET = {"secretKeyRef": {"name": "s", "key": "k"}}
     ],
 )
 def test_variables_are_told_where_they_are_set(
-    first: tuple[EnvVar, ...], second: tuple[EnvVar, ...], expected: list[Told]
+    first: tuple[PluginEnvVar, ...], second: tuple[PluginEnvVar, ...], expected: list[Told]
 ) -> None:
     found = _findings(plugin("q", env=second), plugin("p", env=first))
     assert [_told(fault) for fault in found] == expected
@@ -393,7 +385,7 @@ def test_no_value_of_a_variable_is_ever_told(name: str) -> None:
 )
 def test_an_orphan_is_told_with_the_nearest_agent(candidate: AgentPlugin, message: str, hint: str) -> None:
     agents = {(NAMESPACE, AGENT), ("elsewhere", "other")}
-    (fault,) = orphan_findings([candidate], agents)
+    (fault,) = report_orphans([candidate], agents)
     assert _told(fault) == ("AgentNotFound", "error", "p: spec.agentRef")
     assert fault.message == f"{message}, so the plugin is applied nowhere"
     assert fault.hint == hint

@@ -6,12 +6,11 @@ from collections.abc import Iterable, Mapping
 
 import pytest
 
-from kagent_render.agentplugin.compiled import CompiledAgent, ImageVolumes
-from kagent_render.agentplugin.image_findings import SHIPPED, image_findings
-from kagent_render.agentplugin.images import PluginImage, PluginManifest
-from kagent_render.api.kubeagents import AgentPlugin, EnvVar, PlatformAgent
-from kagent_render.diagnostics.diagnostic import Diagnostic, Severity, SourcePosition
-from kagent_render.source.document import Document
+from kagent_render.agentplugin.checks import BUNDLED_PLUGINS, check_images
+from kagent_render.agentplugin.model import CompiledAgent, HermesManifest, ImageVolumes, PluginImage
+from kagent_render.api.hub import AgentPlugin, PlatformAgent, PluginEnvVar
+from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
+from kagent_render.formats.document import Document
 from tests.manifests import documents
 
 OLD, NEW = f"sha256:{'a' * 64}", f"sha256:{'b' * 64}"
@@ -30,7 +29,7 @@ def document(kind: str, name: str, image: str = "") -> Document:
 def plugin(name: str = "triage", image: str = EXACT, profile: str = "", env: str = "") -> AgentPlugin:
     """A plugin with an environment variable of the name `env`."""
     source = document("AgentPlugin", name, image)
-    variables = (EnvVar(env, "x"),) if env else ()
+    variables = (PluginEnvVar(env, "x"),) if env else ()
     return AgentPlugin(source.ref, {}, source, agent="agent", image=image, profile=profile, env=variables)
 
 
@@ -43,7 +42,7 @@ def compiled(images: Mapping[str, PluginImage], *plugins: AgentPlugin) -> Compil
 
 def image(reference: str = EXACT, digest: str = NEW, note: str = "", **manifest: object) -> PluginImage:
     """An image that was read; `manifest` has what differs from an ordinary one."""
-    return PluginImage(reference, digest, PluginManifest(**{"name": "triage", **manifest}), note)  # type: ignore[arg-type]
+    return PluginImage(reference, digest, HermesManifest(**{"name": "triage", **manifest}), note)  # type: ignore[arg-type]
 
 
 def by_reference(images: Iterable[PluginImage]) -> dict[str, PluginImage]:
@@ -58,7 +57,7 @@ def findings(
     defined: tuple[str, ...] = (),
 ) -> list[Diagnostic]:
     agent = compiled(by_reference(images), *plugins)
-    found = list(image_findings(agent, by_reference(locked), by_reference(current), defined))
+    found = list(check_images(agent, by_reference(locked), by_reference(current), defined))
     assert all(one.field == "spec.image" and one.source == SourcePosition("0.yaml", 6, 3) for one in found)
     assert all(not one.is_error and one.hint and not one.message.endswith(".") for one in found)
     return found
@@ -167,7 +166,7 @@ OTHER = f"ghcr.io/team/pubsub@{NEW}"
 ADAPTER = image(OTHER, name="pubsub-adapter")
 
 
-@pytest.mark.parametrize("name", ["pubsub", "pubsub-adapter", "triage", *sorted(SHIPPED)])
+@pytest.mark.parametrize("name", ["pubsub", "pubsub-adapter", "triage", *sorted(BUNDLED_PLUGINS)])
 def test_a_required_plugin_is_one_of_the_profile_by_either_name_or_a_shipped_one(name: str) -> None:
     found = findings([requires(name), ADAPTER], plugin(), plugin("pubsub", OTHER))
     assert "PluginDependencyMissing" not in dict(told(found))

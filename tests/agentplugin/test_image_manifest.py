@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_render.agentplugin.image_manifest import read_image, read_manifest
-from kagent_render.agentplugin.images import PluginManifest
+from kagent_render.agentplugin.images import read_image, read_manifest
+from kagent_render.agentplugin.model import HermesManifest
 from kagent_render.artifacts.package import Package, PackageFile
 
 
@@ -28,32 +28,32 @@ def image(**files: str | bytes) -> Package:
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        ("name: triage", PluginManifest("triage")),
-        ("name: triage\nversion: 1.2.3-rc1+x", PluginManifest("triage", "1.2.3-rc1+x")),
-        ("name: triage\nversion: '1.0'", PluginManifest("triage", "1.0")),
-        ("name: triage\nversion: 1.0", PluginManifest("triage")),
-        ("name: triage\nversion: [1]", PluginManifest("triage")),
-        ("name: a/b.c_d-e", PluginManifest("a/b.c_d-e")),
-        ("\ufeffname: triage", PluginManifest("triage")),
-        ("name: a\nname: b", PluginManifest("b")),
-        ("description: no name", PluginManifest("")),
-        ("", PluginManifest("")),
-        ("# comment", PluginManifest("")),
-        ("---\n", PluginManifest("")),
-        ("{}", PluginManifest("")),
-        ("name: a\nrequires_plugins: [b, c]", PluginManifest("a", requires_plugins=("b", "c"))),
-        ("requires_plugins: [{id: b, version_range: '>=1'}, c, b]", PluginManifest("", "", ("b", "c"))),
-        ("requires_plugins:", PluginManifest("")),
-        ("requires_env: [A, {name: B, secret: true, url: u}]", PluginManifest("", "", (), ("A", "B"))),
-        ("requires_env: &e [A]\nrequires_plugins: *e", PluginManifest("", "", ("A",), ("A",))),
-        ("kind: backend\nprovides_tools: [x]\nunknown: {deep: [1]}", PluginManifest("")),
+        ("name: triage", HermesManifest("triage")),
+        ("name: triage\nversion: 1.2.3-rc1+x", HermesManifest("triage", "1.2.3-rc1+x")),
+        ("name: triage\nversion: '1.0'", HermesManifest("triage", "1.0")),
+        ("name: triage\nversion: 1.0", HermesManifest("triage")),
+        ("name: triage\nversion: [1]", HermesManifest("triage")),
+        ("name: a/b.c_d-e", HermesManifest("a/b.c_d-e")),
+        ("\ufeffname: triage", HermesManifest("triage")),
+        ("name: a\nname: b", HermesManifest("b")),
+        ("description: no name", HermesManifest("")),
+        ("", HermesManifest("")),
+        ("# comment", HermesManifest("")),
+        ("---\n", HermesManifest("")),
+        ("{}", HermesManifest("")),
+        ("name: a\nrequires_plugins: [b, c]", HermesManifest("a", requires_plugins=("b", "c"))),
+        ("requires_plugins: [{id: b, version_range: '>=1'}, c, b]", HermesManifest("", "", ("b", "c"))),
+        ("requires_plugins:", HermesManifest("")),
+        ("requires_env: [A, {name: B, secret: true, url: u}]", HermesManifest("", "", (), ("A", "B"))),
+        ("requires_env: &e [A]\nrequires_plugins: *e", HermesManifest("", "", ("A",), ("A",))),
+        ("kind: backend\nprovides_tools: [x]\nunknown: {deep: [1]}", HermesManifest("")),
     ],
 )  # fmt: skip
-def test_the_names_of_a_manifest_are_read(text: str, expected: PluginManifest) -> None:
+def test_the_names_of_a_manifest_are_read(text: str, expected: HermesManifest) -> None:
     assert read_manifest(text.encode()) == (expected, ())
 
 
-NAMELESS = PluginManifest("")
+NAMELESS = HermesManifest("")
 PLUGINS = "has `requires_plugins` with an entry that is neither a name nor a mapping with `id`"
 ENV = "has `requires_env` with an entry that is neither a name nor a mapping with `name`"
 
@@ -77,11 +77,11 @@ ENV = "has `requires_env` with an entry that is neither a name nor a mapping wit
         (b"name: the secret", NAMELESS, "has a `name` that is not the name of a plugin"),
         (b'name: "a\\e[31m"', NAMELESS, "has a `name` that is not the name of a plugin"),
         (b"name: " + b"a" * 129, NAMELESS, "has a `name` that is not the name of a plugin"),
-        (b"requires_plugins: [a, {name: b}]", PluginManifest("", "", ("a",)), PLUGINS),
-        (b"requires_plugins: [a, 5, [b]]", PluginManifest("", "", ("a",)), PLUGINS),
-        (b"requires_plugins: [a, 'the secret']", PluginManifest("", "", ("a",)), PLUGINS),
-        (b"requires_env: [A, {id: B}]", PluginManifest("", "", (), ("A",)), ENV),
-        (b"requires_env: [A, null]", PluginManifest("", "", (), ("A",)), ENV),
+        (b"requires_plugins: [a, {name: b}]", HermesManifest("", "", ("a",)), PLUGINS),
+        (b"requires_plugins: [a, 5, [b]]", HermesManifest("", "", ("a",)), PLUGINS),
+        (b"requires_plugins: [a, 'the secret']", HermesManifest("", "", ("a",)), PLUGINS),
+        (b"requires_env: [A, {id: B}]", HermesManifest("", "", (), ("A",)), ENV),
+        (b"requires_env: [A, null]", HermesManifest("", "", (), ("A",)), ENV),
         (b"requires_env: A", NAMELESS, "has `requires_env` that are not a list of at most 100 entries"),
         (
             b"requires_env: {name: A}", NAMELESS,
@@ -94,7 +94,7 @@ ENV = "has `requires_env` with an entry that is neither a name nor a mapping wit
     ],
 )  # fmt: skip
 def test_what_is_wrong_is_told_and_the_rest_is_read(
-    data: bytes, manifest: PluginManifest, fault: str
+    data: bytes, manifest: HermesManifest, fault: str
 ) -> None:
     assert read_manifest(data) == (manifest, (fault,))
 

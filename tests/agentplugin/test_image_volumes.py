@@ -1,7 +1,7 @@
 import pytest
 
-from kagent_render.agentplugin.image_volumes import agent_image_volumes, decide, split_version
-from kagent_render.api.kubeagents import IMAGE_VOLUMES_ANNOTATION
+from kagent_render.agentplugin.status import agent_image_volumes, detect_image_volumes, split_version
+from kagent_render.api.hub import IMAGE_VOLUMES_ANNOTATION
 from kagent_render.source.config_rules import kube_version
 from tests.agentplugin.agents import agent
 
@@ -30,7 +30,7 @@ from tests.agentplugin.agents import agent
     ],
 )
 def test_image_volumes_come_with_1_35(major: str, minor: str, supported: bool) -> None:
-    found = decide(None, major, minor)
+    found = detect_image_volumes(None, major, minor)
     assert (found.supported, found.decided_by) == (supported, "kubeVersion")
 
 
@@ -55,7 +55,7 @@ def test_image_volumes_come_with_1_35(major: str, minor: str, supported: bool) -
     ],
 )
 def test_a_version_that_is_no_number_fails_closed(major: str, minor: str) -> None:
-    found = decide(None, major, minor)
+    found = detect_image_volumes(None, major, minor)
     assert (found.supported, found.decided_by) == (False, "default")
 
 
@@ -75,7 +75,7 @@ def test_a_version_that_is_no_number_fails_closed(major: str, minor: str) -> Non
 )
 @pytest.mark.parametrize("minor", ["34", "35", "garbled", ""])
 def test_the_annotation_wins_both_ways(annotation: str, supported: bool, minor: str) -> None:
-    found = decide(annotation, "1", minor)
+    found = detect_image_volumes(annotation, "1", minor)
     assert (found.supported, found.decided_by) == (supported, "annotation")
 
 

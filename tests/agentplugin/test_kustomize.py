@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kagent_render.api.kubeagents import AgentPlugin, EnvVar
+from kagent_render.api.hub import AgentPlugin, PluginEnvVar
 from tests.agentplugin.builders import (
     AGENT,
     HASH,
@@ -23,6 +23,7 @@ from tests.agentplugin.operator_objects import config_map, workload
 if TYPE_CHECKING:
     from pathlib import Path
 
+
 SECRET = {"secretKeyRef": {"name": "slack", "key": "token"}}
 CONFIG_KEY = {"configMapKeyRef": {"name": "settings", "key": "salt", "optional": True}}
 FIELD = {"fieldRef": {"fieldPath": "metadata.namespace"}}
@@ -30,16 +31,16 @@ KINDS = ["Deployment", "StatefulSet"]
 
 FIRST = agent_plugin(
     "investigator",
-    EnvVar("SLACK_API_TOKEN", source=SECRET),
-    EnvVar("SESSION_KV_DB_PATH", source=FIELD),
-    EnvVar("SESSION_KV_SALT", source=CONFIG_KEY),
+    PluginEnvVar("SLACK_API_TOKEN", source=SECRET),
+    PluginEnvVar("SESSION_KV_DB_PATH", source=FIELD),
+    PluginEnvVar("SESSION_KV_SALT", source=CONFIG_KEY),
     profile="platform",
 )
 SECOND = agent_plugin(
     "pubsub",
-    EnvVar("SESSION_KV_API_KEY", "literal"),
-    EnvVar("HERMES_GATEWAY_PROFILE", "x"),
-    EnvVar("NOTHING"),
+    PluginEnvVar("SESSION_KV_API_KEY", "literal"),
+    PluginEnvVar("HERMES_GATEWAY_PROFILE", "x"),
+    PluginEnvVar("NOTHING"),
 )
 DATA = {
     "managed-config.yaml": "platforms:\n  pubsub:\n    enabled: true\n",
@@ -167,23 +168,25 @@ def test_two_agents_of_ours_are_patched_each(tmp_path: Path) -> None:
     assert found == by_identity(expected)
 
 
-ENTRIES: dict[str, tuple[EnvVar, dict[str, Any]]] = {
-    "text": (EnvVar("A", "text"), {"value": "text"}),
-    "empty text": (EnvVar("A", ""), {"value": ""}),
-    "nothing": (EnvVar("A"), {}),
-    "a Secret": (EnvVar("A", source=SECRET), {"valueFrom": SECRET}),
+ENTRIES: dict[str, tuple[PluginEnvVar, dict[str, Any]]] = {
+    "text": (PluginEnvVar("A", "text"), {"value": "text"}),
+    "empty text": (PluginEnvVar("A", ""), {"value": ""}),
+    "nothing": (PluginEnvVar("A"), {}),
+    "a Secret": (PluginEnvVar("A", source=SECRET), {"valueFrom": SECRET}),
     "another Secret": (
-        EnvVar("A", source={"secretKeyRef": {"name": "b", "key": "k", "optional": True}}),
+        PluginEnvVar("A", source={"secretKeyRef": {"name": "b", "key": "k", "optional": True}}),
         {"valueFrom": {"secretKeyRef": {"name": "b", "key": "k", "optional": True}}},
     ),
-    "a ConfigMap": (EnvVar("A", source=CONFIG_KEY), {"valueFrom": CONFIG_KEY}),
-    "a field": (EnvVar("A", source=FIELD), {"valueFrom": FIELD}),
+    "a ConfigMap": (PluginEnvVar("A", source=CONFIG_KEY), {"valueFrom": CONFIG_KEY}),
+    "a field": (PluginEnvVar("A", source=FIELD), {"valueFrom": FIELD}),
     "a resource": (
-        EnvVar("A", source={"resourceFieldRef": {"resource": "limits.cpu", "divisor": "1"}}),
+        PluginEnvVar("A", source={"resourceFieldRef": {"resource": "limits.cpu", "divisor": "1"}}),
         {"valueFrom": {"resourceFieldRef": {"resource": "limits.cpu", "divisor": "1"}}},
     ),
     "a file": (
-        EnvVar("A", source={"fileKeyRef": {"volumeName": "v", "path": "p", "key": "k", "optional": False}}),
+        PluginEnvVar(
+            "A", source={"fileKeyRef": {"volumeName": "v", "path": "p", "key": "k", "optional": False}}
+        ),
         {"valueFrom": {"fileKeyRef": {"volumeName": "v", "path": "p", "key": "k", "optional": False}}},
     ),
 }
@@ -192,7 +195,7 @@ ENTRIES: dict[str, tuple[EnvVar, dict[str, Any]]] = {
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(("variable", "written"), ENTRIES.values(), ids=ENTRIES)
 def test_a_variable_replaces_whatever_stood_under_its_name(
-    tmp_path: Path, kind: str, variable: EnvVar, written: dict[str, Any]
+    tmp_path: Path, kind: str, variable: PluginEnvVar, written: dict[str, Any]
 ) -> None:
     """Every earlier entry at once: each stands in a workload of an agent of its own."""
     earlier: dict[str, list[dict[str, Any]]] = {
@@ -245,7 +248,7 @@ def test_texts_reach_the_config_map_unchanged(tmp_path: Path) -> None:
 
 
 def test_texts_reach_the_container_unchanged(tmp_path: Path) -> None:
-    variables = [EnvVar(f"V{number}", text) for number, text in enumerate(TEXTS.values())]
+    variables = [PluginEnvVar(f"V{number}", text) for number, text in enumerate(TEXTS.values())]
     found = kustomize(tmp_path, [workload()], compiled_agent(agent_plugin("p", *variables)))
     env = container(found["Deployment", NAMESPACE, f"{AGENT}-gateway"])["env"]
     assert [entry for entry in env if entry["name"].startswith("V")] == unordered(

@@ -11,16 +11,23 @@ import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_render.agentplugin.compiled import UPSTREAM, ImageVolumes
 from kagent_render.agentplugin.component import component_files
-from kagent_render.agentplugin.lock import AgentLock, LockedImageVolumes, pins_of
-from kagent_render.agentplugin.lock_document import document_revision, dump_lock, seal, to_document
-from kagent_render.agentplugin.lock_reading import read_agent_lock
-from kagent_render.agentplugin.pinning import pin_agent
-from kagent_render.api.kubeagents import IMAGE_VOLUMES_ANNOTATION
-from kagent_render.revision.canonical_json import digest, text_digest
-from kagent_render.revision.lock import LockSchema
-from kagent_render.revision.lock_document import field_digests
+from kagent_render.agentplugin.lock import (
+    AgentLock,
+    LockedImageVolumes,
+    document_revision,
+    dump_agent_lock,
+    pin_agent,
+    pinned_images,
+    read_agent_lock,
+    seal_agent_lock,
+    to_document,
+)
+from kagent_render.agentplugin.model import UPSTREAM, ImageVolumes
+from kagent_render.api.hub import IMAGE_VOLUMES_ANNOTATION
+from kagent_render.formats.json import json_digest, text_digest
+from kagent_render.lock.inputs import field_digests
+from kagent_render.lock.model import LockSchema
 from tests.agentplugin.builders import (
     agent_plugin,
     compiled_agent,
@@ -89,14 +96,14 @@ def test_lists_are_sorted_by_name_and_key() -> None:
 
 
 def test_the_text_is_plain_yaml_of_the_document() -> None:
-    assert yaml.safe_load(dump_lock(LOCK)) == to_document(LOCK)
-    assert '        version: "1.10"\n' in dump_lock(LOCK)
+    assert yaml.safe_load(dump_agent_lock(LOCK)) == to_document(LOCK)
+    assert '        version: "1.10"\n' in dump_agent_lock(LOCK)
 
 
 def test_the_revision_is_the_digest_of_all_but_schema_and_revision() -> None:
     spec = to_document(LOCK)["spec"]
     del spec["schema"]
-    assert spec.pop("revision") == digest({**spec, "namespace": "team"}) == LOCK.revision
+    assert spec.pop("revision") == json_digest({**spec, "namespace": "team"}) == LOCK.revision
 
 
 def changed(**changes: Any) -> AgentLock:
@@ -106,12 +113,12 @@ def changed(**changes: Any) -> AgentLock:
 OTHER_REVISION = {
     "the namespace": changed(namespace="other"),
     "upstream": changed(upstream="x"),
-    "the agent's spec": changed(agent=dataclasses.replace(LOCK.agent, spec_digest=digest(1))),
+    "the agent's spec": changed(agent=dataclasses.replace(LOCK.agent, spec_digest=json_digest(1))),
     "the annotation": changed(agent=dataclasses.replace(LOCK.agent, annotations={})),
     "image volumes": changed(image_volumes=LockedImageVolumes(False, "default")),
     "a plugin less": changed(plugins=LOCK.plugins[1:]),
     "an image's digest": changed(
-        plugins=(plugin("pubsub", image=dataclasses.replace(image("pubsub"), digest=digest(1))),)
+        plugins=(plugin("pubsub", image=dataclasses.replace(image("pubsub"), digest=json_digest(1))),)
     ),
     "a status": changed(plugins=(plugin("pubsub", phase="Degraded", reason="ImagePullFailed"),)),
     "a key of the ConfigMap": changed(config={}),
@@ -122,16 +129,16 @@ OTHER_REVISION = {
 
 @pytest.mark.parametrize("lock", OTHER_REVISION.values(), ids=OTHER_REVISION)
 def test_whatever_decides_the_output_changes_the_revision(lock: AgentLock) -> None:
-    assert seal(lock).revision != LOCK.revision
+    assert seal_agent_lock(lock).revision != LOCK.revision
 
 
 def test_another_schema_revision_keeps_the_revision() -> None:
-    assert seal(changed(schema=LockSchema(1, 2))).revision == LOCK.revision
+    assert seal_agent_lock(changed(schema=LockSchema(1, 2))).revision == LOCK.revision
 
 
 names = st.text(st.sampled_from("abz09-_"), min_size=1, max_size=6)
 texts = st.text(st.characters(exclude_categories=["Cs"]), max_size=12)
-digests = st.binary(max_size=4).map(lambda content: digest(content.hex()))
+digests = st.binary(max_size=4).map(lambda content: json_digest(content.hex()))
 
 
 @st.composite
@@ -151,7 +158,7 @@ def locks(draw: st.DrawFn) -> AgentLock:
         )
         for name in draw(st.lists(names, unique=True, max_size=4))
     ]
-    return seal(
+    return seal_agent_lock(
         changed(
             plugins=tuple(plugins),
             config=draw(st.dictionaries(texts, digests, max_size=4)),
@@ -162,13 +169,13 @@ def locks(draw: st.DrawFn) -> AgentLock:
 
 @given(locks())
 def test_a_lock_reads_back_as_it_was_written(lock: AgentLock) -> None:
-    text = dump_lock(lock)
+    text = dump_agent_lock(lock)
     again = read_agent_lock(text.encode(), "lock.yaml")
     assert isinstance(again, AgentLock)
-    assert dump_lock(again) == text
+    assert dump_agent_lock(again) == text
     assert (again.config, again.image_volumes) == (lock.config, lock.image_volumes)
     assert {entry.name: entry for entry in again.plugins} == {entry.name: entry for entry in lock.plugins}
-    assert pins_of(again) == {
+    assert pinned_images(again) == {
         entry.image.reference: entry.image
         for entry in sorted(lock.plugins, key=lambda entry: entry.name)
         if entry.image is not None
@@ -188,12 +195,12 @@ def test_the_order_in_which_a_lock_was_built_changes_no_byte(lock: AgentLock, ch
         ),
         config=dict(shuffled(lock.config.items())),
     )
-    assert dump_lock(seal(other)) == dump_lock(lock)
+    assert dump_agent_lock(seal_agent_lock(other)) == dump_agent_lock(lock)
     assert document_revision(to_document(other)) == lock.revision
 
 
 def test_pins_are_the_resolved_images_by_reference() -> None:
-    pins = pins_of(LOCK)
+    pins = pinned_images(LOCK)
     assert list(pins) == ["registry.example.com/stockout:v1", "registry.example.com/pubsub:v1"]
     assert all(found.reference == reference for reference, found in pins.items())
 
@@ -212,7 +219,7 @@ def pinned(kube_version: str | None = "1.35", **changes: Any) -> AgentLock:
 
 def test_a_pinned_plugin_has_the_digests_of_what_it_was_made_from() -> None:
     (found,) = pinned().plugins
-    assert found.spec_digest == digest(PLUGIN.spec)
+    assert found.spec_digest == json_digest(PLUGIN.spec)
     assert found.fields == field_digests(PLUGIN.spec)
     assert found.config_digest == text_digest("approvals: {}\n")
     assert (found.name, found.profile, found.image) == ("stockout", "platform", plugin_image(PLUGIN))
@@ -232,7 +239,7 @@ def test_the_agent_and_the_data_are_pinned() -> None:
     assert lock.agent.fields == field_digests(platform_agent().spec)
     assert lock.config == {"managed.env": text_digest("a")}
     assert (lock.config_hash, lock.upstream) == ("0e" * 32, UPSTREAM)
-    assert lock == seal(lock)
+    assert lock == seal_agent_lock(lock)
 
 
 @pytest.mark.parametrize(
@@ -270,4 +277,6 @@ def test_the_message_of_a_status_changes_the_digest_of_its_report_alone() -> Non
     other = pinned(statuses=(ready(PLUGIN, message="in other words", observed_generation=7),))
     files = {**pinned().files, "status.yaml": other.files["status.yaml"]}
     assert other.files != pinned().files
-    assert dump_lock(other) == dump_lock(seal(dataclasses.replace(pinned(), files=files)))
+    assert dump_agent_lock(other) == dump_agent_lock(
+        seal_agent_lock(dataclasses.replace(pinned(), files=files))
+    )

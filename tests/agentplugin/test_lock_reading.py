@@ -8,17 +8,21 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_render.agentplugin.lock import AgentLock
-from kagent_render.agentplugin.lock_document import document_revision, dump_lock, to_document
-from kagent_render.agentplugin.lock_reading import read_agent_lock
+from kagent_render.agentplugin.lock import (
+    AgentLock,
+    document_revision,
+    dump_agent_lock,
+    read_agent_lock,
+    to_document,
+)
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.revision.canonical_yaml import dump
-from kagent_render.revision.lock_document import dump_lock as dump_pair_lock
-from kagent_render.revision.lock_file import LockFault, LockProblem
+from kagent_render.formats.yaml_writer import dump_yaml
+from kagent_render.lock.io import LockProblem, LockProblemKind
+from kagent_render.lock.io import dump_lock as dump_pair_lock
 from tests.agentplugin.locks import full_lock
-from tests.revision.locks import full_lock as pair_lock
+from tests.lock.locks import full_lock as pair_lock
 
-TEXT = dump_lock(full_lock())
+TEXT = dump_agent_lock(full_lock())
 LINES = TEXT.splitlines(keepends=True)
 PATH = "rendered/team/_agentplugins/platform-agent/revision.lock.yaml"
 
@@ -29,47 +33,47 @@ def problem(text: str | bytes) -> LockProblem[AgentLock]:
     return found
 
 
-FAULTS: dict[str, tuple[str, LockFault, int]] = {
+FAULTS: dict[str, tuple[str, LockProblemKind, int]] = {
     # the text, its fault and the line that is named
-    "ours of a merge": ("".join([*LINES[:6], "<<<<<<< HEAD\n", *LINES[6:]]), LockFault.CONFLICT, 7),
-    "the base of a merge": ("".join([*LINES[:6], "||||||| 123\n", *LINES[6:]]), LockFault.CONFLICT, 7),
-    "the middle of a merge": ("".join([*LINES[:6], "=======\n", *LINES[6:]]), LockFault.CONFLICT, 7),
-    "theirs of a merge": (TEXT + ">>>>>>> branch\n", LockFault.CONFLICT, len(LINES) + 1),
-    "CRLF": (TEXT.replace("\n", "\r\n"), LockFault.LINE_ENDS, 1),
-    "one CR": (TEXT.replace("  revision: 1\n", "  revision: 1\r\n"), LockFault.LINE_ENDS, 9),
-    "unclosed": (TEXT + "x: [1", LockFault.NOT_YAML, len(LINES) + 1),
-    "a key twice": (TEXT + "kind: x\n", LockFault.NOT_YAML, len(LINES) + 1),
-    "an unknown alias": ("a: 1\nb: *y\n", LockFault.NOT_YAML, 2),
-    "a tab": ("a:\n\tb: 1\n", LockFault.NOT_YAML, 2),
-    "nothing": ("", LockFault.SHAPE, 1),
-    "two documents": (TEXT + "---\n" + TEXT, LockFault.SHAPE, 1),
-    "a list": ("- 1\n", LockFault.SHAPE, 1),
-    "the lock of a pair": (dump_pair_lock(pair_lock()), LockFault.SHAPE, 2),
+    "ours of a merge": ("".join([*LINES[:6], "<<<<<<< HEAD\n", *LINES[6:]]), LockProblemKind.CONFLICT, 7),
+    "the base of a merge": ("".join([*LINES[:6], "||||||| 123\n", *LINES[6:]]), LockProblemKind.CONFLICT, 7),
+    "the middle of a merge": ("".join([*LINES[:6], "=======\n", *LINES[6:]]), LockProblemKind.CONFLICT, 7),
+    "theirs of a merge": (TEXT + ">>>>>>> branch\n", LockProblemKind.CONFLICT, len(LINES) + 1),
+    "CRLF": (TEXT.replace("\n", "\r\n"), LockProblemKind.LINE_ENDINGS, 1),
+    "one CR": (TEXT.replace("  revision: 1\n", "  revision: 1\r\n"), LockProblemKind.LINE_ENDINGS, 9),
+    "unclosed": (TEXT + "x: [1", LockProblemKind.NOT_YAML, len(LINES) + 1),
+    "a key twice": (TEXT + "kind: x\n", LockProblemKind.NOT_YAML, len(LINES) + 1),
+    "an unknown alias": ("a: 1\nb: *y\n", LockProblemKind.NOT_YAML, 2),
+    "a tab": ("a:\n\tb: 1\n", LockProblemKind.NOT_YAML, 2),
+    "nothing": ("", LockProblemKind.MALFORMED, 1),
+    "two documents": (TEXT + "---\n" + TEXT, LockProblemKind.MALFORMED, 1),
+    "a list": ("- 1\n", LockProblemKind.MALFORMED, 1),
+    "the lock of a pair": (dump_pair_lock(pair_lock()), LockProblemKind.MALFORMED, 2),
     "a newer version": (
         TEXT.replace("    version: 1\n", "    version: 2\n", 1),
-        LockFault.NEWER,
+        LockProblemKind.NEWER_SCHEMA,
         LINES.index("    version: 1\n") + 1,
     ),
     "a digest": (
         TEXT.replace("configHash: 0e", "configHash: 1e"),
-        LockFault.EDITED,
+        LockProblemKind.EDITED,
         LINES.index("  revision: " + full_lock().revision + "\n") + 1,
     ),
     "a quoted value": (
         TEXT.replace("decidedBy: kubeVersion", "decidedBy: 'kubeVersion'"),
-        LockFault.NOT_CANONICAL,
+        LockProblemKind.NOT_CANONICAL,
         next(number for number, line in enumerate(LINES, 1) if "decidedBy" in line),
     ),
-    "a comment": (TEXT.replace("kind: P", "# ours\nkind: P"), LockFault.NOT_CANONICAL, 2),
-    "a line feed more": (TEXT + "\n", LockFault.NOT_CANONICAL, len(LINES) + 1),
+    "a comment": (TEXT.replace("kind: P", "# ours\nkind: P"), LockProblemKind.NOT_CANONICAL, 2),
+    "a line feed more": (TEXT + "\n", LockProblemKind.NOT_CANONICAL, len(LINES) + 1),
 }
 
 
 @pytest.mark.parametrize(("text", "fault", "line"), FAULTS.values(), ids=FAULTS)
-def test_each_fault_is_told_at_its_line(text: str, fault: LockFault, line: int) -> None:
+def test_each_fault_is_told_at_its_line(text: str, fault: LockProblemKind, line: int) -> None:
     found = problem(text)
-    reason = Reason.LOCK_CONFLICT if fault is LockFault.CONFLICT else Reason.LOCK_INVALID
-    assert (found.fault, found.diagnostic.reason) == (fault, reason)
+    reason = Reason.LOCK_CONFLICT if fault is LockProblemKind.CONFLICT else Reason.LOCK_INVALID
+    assert (found.kind, found.diagnostic.reason) == (fault, reason)
     assert found.diagnostic.source is not None
     assert (found.diagnostic.source.path, found.diagnostic.source.line) == (PATH, line)
     assert found.diagnostic.hint
@@ -140,8 +144,8 @@ SPEC, IMAGE = "spec", ("spec", "plugins", 1, "image")
 def test_a_document_of_another_shape_is_invalid_at_its_field(change: Any, field: str, message: str) -> None:
     document = to_document(full_lock())
     change(document)
-    found = problem(dump(document))
-    assert (found.fault, found.diagnostic.field) == (LockFault.SHAPE, field)
+    found = problem(dump_yaml(document))
+    assert (found.kind, found.diagnostic.field) == (LockProblemKind.MALFORMED, field)
     assert message in found.diagnostic.message
 
 
@@ -181,8 +185,8 @@ def test_another_value_at_any_place_is_an_edit(path: tuple[Any, ...]) -> None:
     found[path[-1]] = not found[path[-1]] if isinstance(found[path[-1]], bool) else f"{found[path[-1]]}x"
     if path == ("agent", "name"):
         document["metadata"]["name"] += "x"
-    edited = problem(dump(document))
-    assert (edited.fault, edited.diagnostic.field) == (LockFault.EDITED, "spec.revision")
+    edited = problem(dump_yaml(document))
+    assert (edited.kind, edited.diagnostic.field) == (LockProblemKind.EDITED, "spec.revision")
     assert edited.diagnostic.object is not None
     assert (edited.diagnostic.object.kind, edited.lock is not None) == ("PreparedPlatformAgent", True)
 
@@ -198,7 +202,7 @@ def extended(**changes: Any) -> str:
     document = to_document(full_lock())
     document["spec"].update(changes)
     document["spec"]["revision"] = document_revision(document)
-    return dump(document)
+    return dump_yaml(document)
 
 
 def test_a_newer_schema_revision_with_unknown_fields_is_accepted() -> None:
@@ -207,4 +211,4 @@ def test_a_newer_schema_revision_with_unknown_fields_is_accepted() -> None:
 
 
 def test_an_unknown_field_of_our_own_schema_revision_is_not_canonical() -> None:
-    assert problem(extended(later=True)).fault is LockFault.NOT_CANONICAL
+    assert problem(extended(later=True)).kind is LockProblemKind.NOT_CANONICAL

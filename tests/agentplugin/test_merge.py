@@ -10,9 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_render.agentplugin.config_reading import read_config
-from kagent_render.agentplugin.merge import merge, typed_key
-from kagent_render.source.yaml import read_first_value
+from kagent_render.agentplugin.config import equality_key, merge_configs, read_config
+from kagent_render.formats.yaml_reader import read_first_value
 
 MANAGED = "platforms: {google_chat: {enabled: false}, slack: {enabled: false}}"
 
@@ -45,7 +44,7 @@ MANAGED = "platforms: {google_chat: {enabled: false}, slack: {enabled: false}}"
     ],
 )
 def test_mappings_merge_lists_unite_and_all_else_is_replaced(base: str, extra: str, merged: str) -> None:
-    assert same(merge(data(base), data(extra)), data(merged))
+    assert same(merge_configs(data(base), data(extra)), data(merged))
 
 
 @pytest.mark.parametrize(
@@ -74,7 +73,7 @@ def test_mappings_merge_lists_unite_and_all_else_is_replaced(base: str, extra: s
     ],
 )
 def test_plugins_merge_onto_the_operators_config_in_their_order(configs: list[str], merged: str) -> None:
-    values = merge(data(MANAGED), *(read_config(config).values for config in configs))
+    values = merge_configs(data(MANAGED), *(read_config(config).values for config in configs))
     assert same(values, data(merged))
 
 
@@ -91,7 +90,7 @@ VALUES: st.SearchStrategy[Any] = st.recursive(
 )
 CONFIGS = st.dictionaries(NAMES, VALUES)
 TREES_OF_SETS: st.SearchStrategy[Any] = st.recursive(
-    st.lists(LEAVES, max_size=4, unique_by=typed_key),
+    st.lists(LEAVES, max_size=4, unique_by=equality_key),
     lambda inner: st.dictionaries(NAMES, inner),
     max_leaves=10,
 )
@@ -99,13 +98,13 @@ SETS = st.dictionaries(NAMES, TREES_OF_SETS)
 
 
 def same(one: Any, other: Any) -> bool:
-    return typed_key(one) == typed_key(other)
+    return equality_key(one) == equality_key(other)
 
 
 @given(base=CONFIGS, extra=CONFIGS)
 def test_the_arguments_stay_as_they_are_and_the_result_shares_nothing(base: Any, extra: Any) -> None:
     before = copy.deepcopy((base, extra))
-    merged = merge(base, extra)
+    merged = merge_configs(base, extra)
     collections = {id(part) for part in parts(base)} | {id(part) for part in parts(extra)}
     assert not collections & {id(part) for part in parts(merged)}
     spoil(merged)
@@ -114,21 +113,21 @@ def test_the_arguments_stay_as_they_are_and_the_result_shares_nothing(base: Any,
 
 @given(base=CONFIGS, extra=CONFIGS)
 def test_merging_the_same_again_changes_nothing(base: Any, extra: Any) -> None:
-    assert same(merge(base, extra, extra), merge(base, extra))
+    assert same(merge_configs(base, extra, extra), merge_configs(base, extra))
 
 
 @given(config=CONFIGS)
 def test_nothing_is_neutral_on_both_sides(config: Any) -> None:
-    assert merge({}, config) == merge(config, {}) == config
+    assert merge_configs({}, config) == merge_configs(config, {}) == config
 
 
 @given(base=st.lists(VALUES), extra=st.lists(VALUES))
 def test_a_union_keeps_the_base_and_adds_what_is_new_once_in_order(base: Any, extra: Any) -> None:
-    united = merge({"l": base}, {"l": extra})["l"]
+    united = merge_configs({"l": base}, {"l": extra})["l"]
     assert united[: len(base)] == base
-    added = [typed_key(item) for item in united[len(base) :]]
+    added = [equality_key(item) for item in united[len(base) :]]
     assert added == [
-        key for key in dict.fromkeys(map(typed_key, extra)) if key not in set(map(typed_key, base))
+        key for key in dict.fromkeys(map(equality_key, extra)) if key not in set(map(equality_key, base))
     ]
 
 
@@ -136,37 +135,43 @@ def test_a_union_keeps_the_base_and_adds_what_is_new_once_in_order(base: Any, ex
 def test_merging_is_associative_where_nothing_is_replaced_and_no_list_repeats_itself(
     one: Any, two: Any, three: Any
 ) -> None:
-    if not is_replaced(one, two) and not is_replaced(merge(one, two), three) and not is_replaced(two, three):
-        assert same(merge(merge(one, two), three), merge(one, merge(two, three)))
+    if (
+        not is_replaced(one, two)
+        and not is_replaced(merge_configs(one, two), three)
+        and not is_replaced(two, three)
+    ):
+        assert same(
+            merge_configs(merge_configs(one, two), three), merge_configs(one, merge_configs(two, three))
+        )
 
 
 @given(values=st.lists(LEAVES, min_size=1))
 def test_of_scalars_the_last_wins(values: list[Any]) -> None:
-    assert same(merge({}, *({"a": {"b": value}} for value in values)), {"a": {"b": values[-1]}})
+    assert same(merge_configs({}, *({"a": {"b": value}} for value in values)), {"a": {"b": values[-1]}})
 
 
 def test_deep_values_merge() -> None:
     deep: Any = {}
     for _ in range(100):
         deep = {"a": deep, "l": [deep]} if not deep else {"a": deep}
-    assert merge(deep, deep) == deep
+    assert merge_configs(deep, deep) == deep
 
 
 def test_a_long_list_takes_no_quadratic_time() -> None:
     items = [{"n": number} for number in range(50_000)]
-    assert len(merge({"l": items}, {"l": items[::-1]})["l"]) == len(items)
+    assert len(merge_configs({"l": items}, {"l": items[::-1]})["l"]) == len(items)
 
 
 def test_a_list_that_many_plugins_add_to_takes_no_quadratic_time() -> None:
     extras = [{"p": {f"k{number}": number, "l": [number]}} for number in range(20_000)]
-    merged = merge({}, *extras)
+    merged = merge_configs({}, *extras)
     assert merged["p"]["l"] == list(range(len(extras)))
     assert len(merged["p"]) == len(extras) + 1
 
 
 @given(base=CONFIGS, extras=st.lists(CONFIGS, max_size=5))
 def test_merging_many_is_merging_each_in_turn(base: Any, extras: list[Any]) -> None:
-    assert same(merge(base, *extras), reduce(merge, extras, base))
+    assert same(merge_configs(base, *extras), reduce(merge_configs, extras, base))
 
 
 def parts(value: Any) -> list[Any]:

@@ -1,11 +1,17 @@
 import pytest
 
-from kagent_render.agentplugin.names import BUILT_IN, built_in_like, is_valid, normalize, volume_name
+from kagent_render.agentplugin.status import (
+    BUILT_IN_PLUGINS,
+    find_built_in,
+    is_valid_name,
+    normalize_name,
+    volume_name,
+)
 
 
 @pytest.mark.parametrize("name", ["a", "stockout", "plugin9", "a" * 56])
 def test_a_lower_case_letter_then_letters_and_digits_are_a_name(name: str) -> None:
-    assert is_valid(name)
+    assert is_valid_name(name)
 
 
 @pytest.mark.parametrize(
@@ -13,7 +19,7 @@ def test_a_lower_case_letter_then_letters_and_digits_are_a_name(name: str) -> No
     ["", "a-b", "a_b", "my.plugin", "Stockout", "9lives", "a" * 57, "a\n", " a", "ä", "aä", "a٣", "a/b"],
 )
 def test_anything_else_is_no_name(name: str) -> None:
-    assert not is_valid(name)
+    assert not is_valid_name(name)
 
 
 @pytest.mark.parametrize(
@@ -27,7 +33,7 @@ def test_anything_else_is_no_name(name: str) -> None:
     ],
 )
 def test_names_are_compared_without_case_and_separators(name: str, form: str) -> None:
-    assert normalize(name) == form
+    assert normalize_name(name) == form
 
 
 @pytest.mark.parametrize(
@@ -46,8 +52,8 @@ def test_names_are_compared_without_case_and_separators(name: str, form: str) ->
     ],
 )
 def test_six_built_ins_cannot_be_shadowed(name: str, built_in: str | None) -> None:
-    assert built_in_like(name) == built_in
-    assert len(BUILT_IN) == 6
+    assert find_built_in(name) == built_in
+    assert len(BUILT_IN_PLUGINS) == 6
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,7 @@
 import pytest
 
-from kagent_render.agentplugin.selection import admit, orphans, select
-from kagent_render.api.kubeagents import AgentPlugin
+from kagent_render.agentplugin.status import admit_plugins, find_orphans, select_plugins
+from kagent_render.api.hub import AgentPlugin
 from tests.agentplugin.agents import AGENT, NAMESPACE, agent, plugin
 
 
@@ -18,16 +18,16 @@ from tests.agentplugin.agents import AGENT, NAMESPACE, agent, plugin
     ],
 )
 def test_a_plugin_is_selected_by_namespace_and_exact_name(candidate: AgentPlugin, selected: bool) -> None:
-    assert select(agent(), [candidate]) == ((candidate,) if selected else ())
+    assert select_plugins(agent(), [candidate]) == ((candidate,) if selected else ())
 
 
 def test_an_empty_agent_ref_names_no_agent_whatever_that_is_called() -> None:
-    assert select(agent(name=""), [plugin("p", "")]) == ()
+    assert select_plugins(agent(name=""), [plugin("p", "")]) == ()
 
 
 def test_plugins_are_in_the_byte_order_of_their_names() -> None:
     names = ["b", "a10", "a2", "a", "Z", "a-b", "ä"]
-    selected = select(agent(), [plugin(name) for name in names])
+    selected = select_plugins(agent(), [plugin(name) for name in names])
     assert [found.name for found in selected] == ["Z", "a", "a-b", "a10", "a2", "b", "ä"]
 
 
@@ -43,12 +43,12 @@ def test_plugins_are_in_the_byte_order_of_their_names() -> None:
     ],
 )
 def test_what_is_invalid_or_taken_is_not_admitted(names: list[str], admitted: list[str]) -> None:
-    assert [found.name for found in admit([plugin(name) for name in names])] == admitted
+    assert [found.name for found in admit_plugins([plugin(name) for name in names])] == admitted
 
 
 def test_of_a_repeated_name_the_first_is_admitted() -> None:
     first, second = plugin("same", image="one"), plugin("same", image="two")
-    assert admit([first, second]) == (first,)
+    assert admit_plugins([first, second]) == (first,)
 
 
 @pytest.mark.parametrize(
@@ -62,9 +62,9 @@ def test_of_a_repeated_name_the_first_is_admitted() -> None:
     ],
 )
 def test_a_plugin_without_its_agent_is_an_orphan(candidate: AgentPlugin, lost: bool) -> None:
-    assert orphans([candidate], {(NAMESPACE, AGENT)}) == ((candidate,) if lost else ())
+    assert find_orphans([candidate], {(NAMESPACE, AGENT)}) == ((candidate,) if lost else ())
 
 
 def test_orphans_are_in_order_of_namespace_and_name() -> None:
     lost = [plugin("b", "x"), plugin("a", "x"), plugin("z", "x", "a-namespace")]
-    assert [found.name for found in orphans(lost, set())] == ["z", "a", "b"]
+    assert [found.name for found in find_orphans(lost, set())] == ["z", "a", "b"]

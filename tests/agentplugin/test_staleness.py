@@ -8,12 +8,11 @@ from typing import Any
 
 import pytest
 
-from kagent_render.agentplugin.lock import AgentLock, LockedImageVolumes
-from kagent_render.agentplugin.staleness import find_causes
-from kagent_render.api.kubeagents import IMAGE_VOLUMES_ANNOTATION
-from kagent_render.revision.canonical_json import digest, text_digest
-from kagent_render.revision.lock import LockSchema
-from kagent_render.revision.lock_document import field_digests
+from kagent_render.agentplugin.lock import AgentLock, LockedImageVolumes, find_agent_causes
+from kagent_render.api.hub import IMAGE_VOLUMES_ANNOTATION
+from kagent_render.formats.json import json_digest, text_digest
+from kagent_render.lock.inputs import field_digests
+from kagent_render.lock.model import LockSchema
 from tests.agentplugin.locks import AGENT_SPEC, MANIFEST, PLUGIN_SPEC, full_lock, image, plugin
 
 START = full_lock()
@@ -25,7 +24,7 @@ def replace(**changes: Any) -> Change:
 
 
 def spec(content: dict[str, Any]) -> dict[str, Any]:
-    return {"spec_digest": digest(content), "fields": field_digests(content)}
+    return {"spec_digest": json_digest(content), "fields": field_digests(content)}
 
 
 def agent(**changes: Any) -> Change:
@@ -55,7 +54,7 @@ def volumes(decided_by: str, kube_version: str | None, supported: bool = False) 
 
 
 EDITED = {**PLUGIN_SPEC, "image": "registry.example.com/p:v2"}
-RESOLVED = dataclasses.replace(image("pubsub", MANIFEST), digest=digest("other"))
+RESOLVED = dataclasses.replace(image("pubsub", MANIFEST), digest=json_digest("other"))
 DATA = replace(config={"managed.env": text_digest("x")}, config_hash="1")
 PULL_FAILED = of("pubsub", phase="Degraded", reason="ImagePullFailed", image=None)
 ANNOTATION = ("metadata", "annotations", IMAGE_VOLUMES_ANNOTATION)
@@ -236,12 +235,12 @@ CAUSES: dict[str, tuple[Change, list[tuple[str, str, tuple[str, ...], str]]]] = 
 def test_each_difference_is_named(
     change: Change, expected: list[tuple[str, str, tuple[str, ...], str]]
 ) -> None:
-    causes = find_causes(START, change(START))
+    causes = find_agent_causes(START, change(START))
     assert [(cause.kind, cause.name, cause.field, cause.message) for cause in causes] == expected
 
 
 def test_the_order_of_a_locks_lists_is_no_cause() -> None:
     turned = dataclasses.replace(START, plugins=START.plugins[::-1])
-    assert [cause.message for cause in find_causes(START, turned)] == [
+    assert [cause.message for cause in find_agent_causes(START, turned)] == [
         "this release writes the same inputs otherwise"
     ]

@@ -1,8 +1,8 @@
 import pytest
 
-from kagent_render.agentplugin.images import PullFailure
+from kagent_render.agentplugin.model import PullFailure
 from kagent_render.agentplugin.status import orphan_statuses
-from kagent_render.api.kubeagents import IMAGE_VOLUMES_ANNOTATION, AgentPlugin
+from kagent_render.api.hub import IMAGE_VOLUMES_ANNOTATION, AgentPlugin
 from tests.agentplugin.agents import AGENT, Images, agent, compiled, image, plugin
 
 NAME = (

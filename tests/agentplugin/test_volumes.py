@@ -1,7 +1,7 @@
 import pytest
 
-from kagent_render.agentplugin.images import PluginImage
-from kagent_render.agentplugin.volumes import mount_path, pinned
+from kagent_render.agentplugin.compile import mount_path, pin_reference
+from kagent_render.agentplugin.model import PluginImage
 from tests.agentplugin.agents import DIGEST, agent, compiled, image, plugin
 
 OTHER = "sha256:" + "b" * 64
@@ -33,7 +33,7 @@ def test_a_plugin_is_mounted_outside_of_the_profiles_tree(home: str, profile: st
     ],
 )
 def test_a_reference_is_pinned_once(reference: str, digest: str | None, written: str) -> None:
-    assert pinned(reference, PluginImage(reference, digest) if digest else None) == written
+    assert pin_reference(reference, PluginImage(reference, digest) if digest else None) == written
 
 
 @pytest.mark.parametrize(

@@ -5,13 +5,14 @@ from __future__ import annotations
 import textwrap
 from typing import TYPE_CHECKING, Any
 
-from kagent_render.api.decoding import decode
-from kagent_render.source.document import Document
-from kagent_render.source.yaml import read_yaml
+from kagent_render.api.decoding import decode_documents
+from kagent_render.formats.document import Document
+from kagent_render.formats.yaml_reader import read_yaml
 
 if TYPE_CHECKING:
     from kagent_render.api.hub import Inventory
-    from kagent_render.diagnostics.diagnostic import Diagnostic, FieldPath
+    from kagent_render.diagnostics.model import Diagnostic, FieldPath
+
 
 DIGEST = "sha256:" + "0" * 64
 COMMIT = "a" * 40
@@ -35,12 +36,12 @@ def documents(text: str, path: str = "agents.yaml") -> list[Document]:
 
 def decode_text(text: str) -> tuple[Inventory, list[Diagnostic]]:
     """What the documents of YAML text decode to."""
-    return decode(documents(text))
+    return decode_documents(documents(text))
 
 
 def decode_value(value: dict[str, Any]) -> tuple[Inventory, list[Diagnostic]]:
     """What one object decodes to."""
-    return decode([Document("value.yaml", value, Nowhere())])
+    return decode_documents([Document("value.yaml", value, Nowhere())])
 
 
 def manifest(version: str, kind: str, spec: Any) -> dict[str, Any]:

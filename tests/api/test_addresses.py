@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_render.api.addresses import NoUserInReference
-from kagent_render.api.user_information import USER_INFORMATION, has_user_information
+from kagent_render.api.base import NoUserinfoInImage
+from kagent_render.api.syntax import USERINFO_PATTERN, has_userinfo
 
 WITH = [
     "https://user@h/x",
@@ -44,12 +44,12 @@ WITHOUT = [
 
 @pytest.mark.parametrize("address", WITH)
 def test_names_a_user(address: str) -> None:
-    assert has_user_information(address)
+    assert has_userinfo(address)
 
 
 @pytest.mark.parametrize("address", WITHOUT)
 def test_names_no_user(address: str) -> None:
-    assert not has_user_information(address)
+    assert not has_userinfo(address)
 
 
 @pytest.mark.parametrize(
@@ -63,12 +63,12 @@ def test_names_no_user(address: str) -> None:
     ],
 )
 def test_a_digest_is_no_user(reference: str, clean: bool) -> None:
-    assert NoUserInReference.holds(reference) is clean
+    assert NoUserinfoInImage.is_valid(reference) is clean
 
 
 @pytest.mark.parametrize("address", [*WITH, *WITHOUT])
 def test_the_pattern_for_other_programs_says_the_same(address: str) -> None:
-    assert (re.search(USER_INFORMATION, address) is not None) is has_user_information(address)
+    assert (re.search(USERINFO_PATTERN, address) is not None) is has_userinfo(address)
 
 
 _PARTS = ["https:", "s3:", "/", "//", "\\", ":", "@", "?", "#", "8080", "host", "a.b", " ", "x", "\n"]
@@ -76,4 +76,4 @@ _PARTS = ["https:", "s3:", "/", "//", "\\", ":", "@", "?", "#", "8080", "host", 
 
 @given(st.lists(st.sampled_from(_PARTS), max_size=9).map("".join))
 def test_the_pattern_says_the_same_of_any_address_without_brackets(address: str) -> None:
-    assert (re.search(USER_INFORMATION, address) is not None) is has_user_information(address)
+    assert (re.search(USERINFO_PATTERN, address) is not None) is has_userinfo(address)

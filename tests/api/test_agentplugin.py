@@ -6,13 +6,14 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kagent_render.api.kubeagents import AgentPlugin, EnvVar
-from kagent_render.diagnostics.diagnostic import Severity, distinct
+from kagent_render.api.hub import AgentPlugin, PluginEnvVar
+from kagent_render.diagnostics.model import Severity, deduplicate
 from tests.api.manifests import decode_text, decode_value, manifest, yaml_manifest
 from tests.manifests import told
 
 if TYPE_CHECKING:
-    from kagent_render.diagnostics.diagnostic import Diagnostic
+    from kagent_render.diagnostics.model import Diagnostic
+
 
 SPEC: dict[str, Any] = {"agentRef": "platform-agent", "image": "registry.example.com/p:1"}
 SECRET = {"secretKeyRef": {"name": "s", "key": "k"}}
@@ -36,7 +37,7 @@ def faults_of(**spec: Any) -> list[Diagnostic]:
     inventory, faults = decode_value(plugin(**spec))
     assert not inventory.agent_plugins
     assert inventory.broken == {("AgentPlugin", "team", "subject")}
-    return distinct(faults)
+    return deduplicate(faults)
 
 
 DOCUMENTED = """
@@ -69,7 +70,7 @@ def test_the_documented_example() -> None:
     assert (found.agent, found.profile, found.pull_policy) == ("platform-agent", "", "IfNotPresent")
     assert found.image == "us-docker.pkg.dev/my-project/plugins/stockouthandler:v1.0.0"
     source = {"secretKeyRef": {"name": "slack-secrets", "key": "api-token"}}
-    assert found.env == (EnvVar("SLACK_API_TOKEN", source=source),)
+    assert found.env == (PluginEnvVar("SLACK_API_TOKEN", source=source),)
     assert found.config == "platform_toolsets:\n  google_chat:\n    - stockout\n"
     assert (found.generation, found.target_agents) == (None, ())
 

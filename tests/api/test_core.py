@@ -93,7 +93,7 @@ def test_a_broken_config_map_is_told_only_to_who_refers_to_it(body: str, field: 
     assert told == []
     assert inventory.config_maps == {}
     assert inventory.broken == {("ConfigMap", "team", "c")}
-    (fault,) = inventory.unreported["ConfigMap", "team", "c"]
+    (fault,) = inventory.deferred_errors["ConfigMap", "team", "c"]
     assert (fault.reason.value, fault.field) == ("InvalidSpec", field)
     assert fault.source is not None
     assert fault.source.line == 4
@@ -105,7 +105,7 @@ def test_one_written_twice_is_told_only_to_who_refers_to_it(kind: str) -> None:
     inventory, told = decode_text(f"{text}---\n{text}")
     assert told == []
     assert (inventory.config_maps, inventory.secrets) == ({}, {})
-    (fault,) = inventory.unreported[kind, "team", "c"]
+    (fault,) = inventory.deferred_errors[kind, "team", "c"]
     assert fault.reason.value == "DuplicateObject"
 
 

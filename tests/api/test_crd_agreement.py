@@ -11,18 +11,19 @@ from typing import TYPE_CHECKING, Any, Final
 import pytest
 import yaml
 
-from kagent_render.api.addresses import NoUserInformation, NoUserInReference
-from kagent_render.api.artifact_source import BUCKET_NAME, REGION_NAME
+from kagent_render.api.agenttemplate import INVALID_BUCKET_MESSAGE, INVALID_REGION_MESSAGE
+from kagent_render.api.base import NoUserinfo, NoUserinfoInImage
 from kagent_render.diagnostics.reasons import Reason
 from tests.api.generation import mutate, valid_value
 from tests.api.manifests import decode_value, manifest
 from tests.oracle_crd import CrdOracle
-from tests.parts import oracle_file
+from tests.support import upstream_crd
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from kagent_render.diagnostics.diagnostic import Diagnostic
+    from kagent_render.diagnostics.model import Diagnostic
+
 
 pytestmark = pytest.mark.oracle
 
@@ -39,13 +40,13 @@ KINDS: Final = {
 
 STRICTER: Final[dict[str, Callable[[Diagnostic], bool]]] = {
     "user information in an address": lambda fault: (
-        fault.message in (NoUserInformation.message, NoUserInReference.message)
+        fault.message in (NoUserinfo.message, NoUserinfoInImage.message)
     ),
     "the null version of an S3 object": lambda fault: (
         fault.reason is Reason.SOURCE_NOT_IMMUTABLE and str(fault.field).endswith(".versionId")
     ),
     "a bucket or region whose host the output could not name": lambda fault: (
-        fault.message in (BUCKET_NAME, REGION_NAME)
+        fault.message in (INVALID_BUCKET_MESSAGE, INVALID_REGION_MESSAGE)
     ),
     "a selector that the controller cannot evaluate": lambda fault: str(fault.field).startswith(
         "spec.allowedAgentTemplates.selector"
@@ -71,7 +72,7 @@ def oracle() -> Iterator[CrdOracle]:
 
 
 def spec_schema(crd: str, version: str) -> dict[str, Any]:
-    text = oracle_file(crd).read_text()
+    text = upstream_crd(crd).read_text()
     versions = yaml.load(text, yaml.CSafeLoader)["spec"]["versions"]
     schema = next(item["schema"]["openAPIV3Schema"] for item in versions if item["name"] == version)
     return {**schema["properties"]["spec"]}

@@ -5,8 +5,8 @@ import string
 
 import pytest
 
-from kagent_render.api.credential_literals import looks_like_credential
-from kagent_render.diagnostics.diagnostic import Severity
+from kagent_render.api.credentials import looks_like_credential
+from kagent_render.diagnostics.model import Severity
 from kagent_render.diagnostics.reasons import Reason
 from tests.api.manifests import decode_text, yaml_manifest
 

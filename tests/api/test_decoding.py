@@ -7,8 +7,8 @@ import textwrap
 import pytest
 
 from kagent_render.api import hub
-from kagent_render.api.decoding import decode
-from kagent_render.diagnostics.diagnostic import distinct
+from kagent_render.api.decoding import decode_documents
+from kagent_render.diagnostics.model import deduplicate
 from kagent_render.source.objects import read_objects
 from tests.api.manifests import COMMIT, DIGEST, decode_text, decode_value, manifest, yaml_manifest
 
@@ -39,9 +39,9 @@ def test_a_harness_of_v1alpha3() -> None:
         hub.EnvEntry("TOKEN", credential=hub.SecretKeyRef("s", "k", optional=True)),
     )
     assert harness.admission is not None
-    assert harness.admission.admits({"team": "blue", "stage": "new"})
-    assert not harness.admission.admits({"team": "blue", "stage": "old"})
-    assert not harness.admission.admits({"stage": "new"})
+    assert harness.admission.matches({"team": "blue", "stage": "new"})
+    assert not harness.admission.matches({"team": "blue", "stage": "old"})
+    assert not harness.admission.matches({"stage": "new"})
 
 
 def test_a_harness_of_v1alpha2_leaves_the_rest_to_the_configuration() -> None:
@@ -57,7 +57,7 @@ def test_an_omitted_admission_differs_from_an_empty_selector() -> None:
     inventory, _ = decode_text(yaml_manifest("v1alpha2", "Harness", spec))
     admission = inventory.harnesses["team", "subject"].admission
     assert admission is not None
-    assert admission.admits({})
+    assert admission.matches({})
 
 
 TEMPLATE = f"""
@@ -303,7 +303,7 @@ def test_plugins_and_their_agents_come_out_of_lists(version: str) -> None:
     items = "".join(f"- {text.rstrip()}\n".replace("\n", "\n  ").rstrip() + "\n" for text in (PLUGIN, AGENT))
     kind = "List" if version == "v1" else "AgentPluginList"
     found = read_objects("a.yaml", f"apiVersion: {version}\nkind: {kind}\nitems:\n{items}".encode())
-    inventory, told = decode(found)
+    inventory, told = decode_documents(found)
     assert told == []
     plugin, agent = inventory.agent_plugins["team", "subject"], inventory.platform_agents["team", "subject"]
     assert str(plugin.document.position(("spec", "image"))) == "a.yaml:11:5"
@@ -328,7 +328,7 @@ def test_every_fault_of_an_object_is_told_at_once_and_once() -> None:
         - {source: {oci: r:1}, skills: []}
         """
     _, told = decode_text(yaml_manifest("v1alpha2", "AgentTemplate", spec))
-    assert [(fault.reason.value, fault.field) for fault in distinct(told)] == [
+    assert [(fault.reason.value, fault.field) for fault in deduplicate(told)] == [
         ("CrossNamespaceReference", "spec.modelConfig.namespace"),
         ("UnknownField", "spec.promtTemplate"),
         ("InvalidSpec", "spec.tools[0]"),

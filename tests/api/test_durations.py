@@ -2,7 +2,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_render.api.durations import is_duration, seconds
+from kagent_render.api.syntax import is_duration, parse_duration
 
 
 @pytest.mark.parametrize(
@@ -25,7 +25,7 @@ from kagent_render.api.durations import is_duration, seconds
     ],
 )
 def test_reads_what_go_reads(text: str, expected: float) -> None:
-    assert seconds(text) == expected
+    assert parse_duration(text) == expected
 
 
 @pytest.mark.parametrize(

@@ -11,24 +11,30 @@ import jsonschema
 import pytest
 import yaml
 
-from kagent_render.api.defaulting import defaulted
-from kagent_render.api.documentation import _module_help
-from kagent_render.api.json_schema import DRAFT
-from kagent_render.api.kinds import DIALECTS
-from kagent_render.api.published import WHOLE, Published, published, schema_files, schema_of
-from kagent_render.api.structural import structural_schema
-from kagent_render.preparation.in_use import check_in_use
+from kagent_render.api.crd import build_structural_schema
+from kagent_render.api.decoding import KIND_VERSIONS
+from kagent_render.api.json_schema import (
+    COMBINED_SCHEMA_FILE,
+    DRAFT,
+    KindSchema,
+    build_schema,
+    build_schema_files,
+    list_schemas,
+)
+from kagent_render.api.model_schema import _read_module_docstrings
+from kagent_render.api.renderconfig import decode_config
+from kagent_render.api.shape import apply_defaults
+from kagent_render.formats.document import Document
+from kagent_render.pipeline.usage import check_in_use
 from kagent_render.source.config import TARGETS
-from kagent_render.source.config_reading import decode_config
-from kagent_render.source.document import Document
 from tests.api.generation import mutate, valid_value
 from tests.api.manifests import Nowhere, decode_value, manifest
 from tests.cluster.violations import VALID, VIOLATIONS, Violation
 from tests.committed import committed_files, valid_manifests
-from tests.parts import REPOSITORY
+from tests.support import REPOSITORY
 
 CASES: Final = 60
-_WHOLE: Final = jsonschema.Draft7Validator(schema_of())
+_WHOLE: Final = jsonschema.Draft7Validator(build_schema())
 
 UNSAYABLE: Final = re.compile(r"\.name$|^harnesses\.include\[1\]")
 """Fields of an entry that is there twice: JSON Schema compares entries as a whole."""
@@ -38,9 +44,9 @@ def _wrong(value: Any) -> list[str]:
     return [error.message for error in _WHOLE.iter_errors(value)]
 
 
-@pytest.mark.parametrize("path", schema_files())
+@pytest.mark.parametrize("path", build_schema_files())
 def test_every_file_is_a_schema_of_its_dialect(path: str) -> None:
-    schema = schema_files()[path]
+    schema = build_schema_files()[path]
     assert schema["$schema"] == DRAFT
     jsonschema.Draft7Validator.check_schema(schema)
 
@@ -57,7 +63,7 @@ def _patterns(schema: Any) -> set[str]:
 
 def test_no_pattern_escapes_what_ecma_262_forbids() -> None:
     """Editors compile patterns with the flag `u`, where an escape that means nothing is an error."""
-    found = {pattern for schema in schema_files().values() for pattern in _patterns(schema)}
+    found = {pattern for schema in build_schema_files().values() for pattern in _patterns(schema)}
     assert len(found) > 10
     outside = {pattern: re.sub(r"\[(?:\\.|[^\]])*\]", "", pattern) for pattern in found}
     escapes = {pattern: re.findall(r"\\(.)", text) for pattern, text in outside.items()}
@@ -66,7 +72,7 @@ def test_no_pattern_escapes_what_ecma_262_forbids() -> None:
 
 
 def test_nothing_points_out_of_a_file() -> None:
-    for schema in schema_files().values():
+    for schema in build_schema_files().values():
         assert set(re.findall(r"'\$ref': '([^#][^']*)'", repr(schema))) == set()
 
 
@@ -99,10 +105,10 @@ def test_a_violation_is_seen(subject: tuple[str, str], violation: Violation) -> 
     assert bool(wrong) is not repeated
 
 
-@pytest.mark.parametrize(("version", "kind"), DIALECTS)
+@pytest.mark.parametrize(("version", "kind"), KIND_VERSIONS)
 def test_no_manifest_that_decodes_is_wrong(version: str, kind: str) -> None:
-    model = DIALECTS[version, kind].model
-    schema = structural_schema(model)
+    model = KIND_VERSIONS[version, kind].model
+    schema = build_structural_schema(model)
     dice = random.Random(f"{kind} {version}")
     right = wrong = 0
     for number in range(CASES):
@@ -110,7 +116,7 @@ def test_no_manifest_that_decodes_is_wrong(version: str, kind: str) -> None:
         for _ in range(number % 3):
             if spec:
                 mutate(spec, schema, dice)
-        subject = manifest(version.rpartition("/")[2], kind, defaulted(model, spec))
+        subject = manifest(version.rpartition("/")[2], kind, apply_defaults(model, spec))
         told = _wrong(subject)
         if told:
             assert any(fault.is_error for fault in decode_value(subject)[1]), f"{subject}\n{told}"
@@ -186,7 +192,7 @@ def test_the_schema_of_the_config_agrees_with_its_reader(spec: dict[str, Any], r
 
 
 def test_every_field_of_the_config_is_in_its_schema() -> None:
-    schema = next(found.schema for found in published("RenderConfig"))
+    schema = next(found.schema for found in list_schemas("RenderConfig"))
     text = "\n".join(line.split("#")[0] for line in (REPOSITORY / "README.md").read_text().split("\n"))
     block = text.split("```yaml kagent-render.yaml\n")[1].split("```")[0]
     shown = yaml.load(block, yaml.CSafeLoader)["spec"]
@@ -218,11 +224,11 @@ def test_without_the_package_s_sources_only_the_help_of_fields_is_missing(
             return {k: without(v) for k, v in schema.items() if not k.lower().endswith("description")}
         return schema
 
-    whole = schema_of("Harness")
+    whole = build_schema("Harness")
     monkeypatch.setattr(inspect, "getsource", _no_source)
-    _module_help.cache_clear()
-    bare = schema_of("Harness")
-    _module_help.cache_clear()
+    _read_module_docstrings.cache_clear()
+    bare = build_schema("Harness")
+    _read_module_docstrings.cache_clear()
     assert bare != whole
     assert without(bare) == without(whole)
 
@@ -241,10 +247,10 @@ def _undescribed(schema: dict[str, Any], place: str) -> list[str]:
     return found
 
 
-@pytest.mark.parametrize("entry", published(), ids=lambda entry: entry.path)
-def test_every_field_has_help(entry: Published) -> None:
+@pytest.mark.parametrize("entry", list_schemas(), ids=lambda entry: entry.path)
+def test_every_field_has_help(entry: KindSchema) -> None:
     assert _undescribed(entry.schema["properties"]["spec"], entry.kind) == []
 
 
 def test_the_whole_schema_is_one_of_the_files() -> None:
-    assert schema_files()[WHOLE] == schema_of()
+    assert build_schema_files()[COMBINED_SCHEMA_FILE] == build_schema()

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given, settings
 
 from kagent_render.api.decoding import decode_document
-from kagent_render.api.plain_form import from_plain_form, plain_form
+from kagent_render.api.serialization import deserialize_resource, serialize_resource
 from kagent_render.source.objects import read_objects
 from tests.properties import manifests as make
 from tests.properties.everything import objects
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
     from kagent_render.api.hub import Resource
     from tests.properties.manifests import Manifest
+
 
 SOURCES = [
     {"oci": f"registry.example.com/x@sha256:{make.ZEROS}"},
@@ -35,7 +36,7 @@ def resources(manifests: Sequence[Manifest]) -> list[Resource]:
 
 
 def assert_comes_back(resource: Resource) -> None:
-    again = from_plain_form(json.loads(json.dumps(plain_form(resource))), resource.document)
+    again = deserialize_resource(json.loads(json.dumps(serialize_resource(resource))), resource.document)
     assert again == resource
     assert repr(again) == repr(resource)  # equality does not tell an enum from its text
 
@@ -115,4 +116,4 @@ def test_a_plugin_and_its_agent_come_back(kind: str, spec: Manifest) -> None:
 def test_a_secret_has_no_plain_form() -> None:
     [secret] = [found for found in resources(objects()[:12]) if found.ref.kind == "Secret"][:1]
     with pytest.raises(TypeError):
-        plain_form(secret)
+        serialize_resource(secret)

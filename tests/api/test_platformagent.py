@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kagent_render.api.kubeagents import GoogleChat, Limits, PlatformAgent, Slack
+from kagent_render.api.hub import GoogleChat, PlatformAgent, ProfileLimits, Slack
 from tests.api.manifests import decode_text, decode_value, manifest
 from tests.manifests import told
 
@@ -91,7 +91,11 @@ def test_every_field_that_plugins_touch() -> None:
         found.document,
         annotations={"kubeagents.x-k8s.io/enable-image-volumes": "true"},
         home="/srv/agent/",
-        tuning={"default": Limits(8, 200), "platform": Limits(None, 150), "cluster": Limits()},
+        tuning={
+            "default": ProfileLimits(8, 200),
+            "platform": ProfileLimits(None, 150),
+            "cluster": ProfileLimits(),
+        },
         max_in_progress=3,
         memory_provider="hindsight",
         front_door=True,

@@ -9,16 +9,10 @@ from typing import Any, Final
 import pytest
 import yaml
 
-from kagent_render.agentplugin.names import is_valid
-from kagent_render.api.kinds import DIALECTS
-from kagent_render.api.resource_definition import (
-    DEFINITIONS,
-    LONGEST_PLUGIN_NAME,
-    PLUGIN_NAME,
-    resource_definition,
-    versions,
-)
-from tests.parts import oracle_file
+from kagent_render.agentplugin.status import is_valid_name
+from kagent_render.api.crd import CRDS, MAX_PLUGIN_NAME_LENGTH, PLUGIN_NAME, build_crd, list_crd_versions
+from kagent_render.api.decoding import KIND_VERSIONS
+from tests.support import upstream_crd
 
 ORACLES: Final = {
     "Harness": "kagent.dev_harnesses.yaml",
@@ -70,7 +64,7 @@ DIFFERENCES: Final = {
 
 
 def _definition(kind: str) -> dict[str, Any]:
-    found: dict[str, Any] = yaml.load(oracle_file(ORACLES[kind]).read_text(), yaml.CSafeLoader)
+    found: dict[str, Any] = yaml.load(upstream_crd(ORACLES[kind]).read_text(), yaml.CSafeLoader)
     return found
 
 
@@ -102,7 +96,7 @@ def _keywords(schema: dict[str, Any], place: str = "") -> Iterator[tuple[str, An
 
 
 def _differing(kind: str, part: str) -> set[str]:
-    upstream, ours = _schemas(_definition(kind)), _schemas(resource_definition(kind))
+    upstream, ours = _schemas(_definition(kind)), _schemas(build_crd(kind))
     differing = set()
     for version, schema in upstream.items():
         theirs = dict(_keywords(schema["properties"][part]))
@@ -131,7 +125,7 @@ def test_status_is_upstream_s(kind: str) -> None:
 
 @pytest.mark.parametrize("kind", ORACLES)
 def test_what_is_said_of_the_resource_is_upstream_s(kind: str) -> None:
-    theirs, ours = _definition(kind), resource_definition(kind)
+    theirs, ours = _definition(kind), build_crd(kind)
     assert ours["metadata"]["name"] == theirs["metadata"]["name"]
     for key in ("group", "names", "scope"):
         assert ours["spec"][key] == theirs["spec"][key]
@@ -149,7 +143,7 @@ def test_what_is_said_of_the_resource_is_upstream_s(kind: str) -> None:
     ("asked", "served"), [(None, "v1alpha3"), ("v1alpha3", "v1alpha3"), ("v1alpha2", "v1alpha2")]
 )
 def test_one_version_is_served_and_stored(kind: str, asked: str | None, served: str) -> None:
-    listed = resource_definition(kind, asked)["spec"]["versions"]
+    listed = build_crd(kind, asked)["spec"]["versions"]
     assert [version["name"] for version in listed] == ["v1alpha3", "v1alpha2"]
     assert [version["name"] for version in listed if version["served"]] == [served]
     assert [version["name"] for version in listed if version["storage"]] == [served]
@@ -162,20 +156,20 @@ def _undescribed(schema: dict[str, Any], place: str) -> Iterator[str]:
         yield from _undescribed(below.get("items", below), f"{place}.{name}")
 
 
-@pytest.mark.parametrize("kind", DEFINITIONS)
+@pytest.mark.parametrize("kind", CRDS)
 def test_every_field_is_described(kind: str) -> None:
-    for version, schema in _schemas(resource_definition(kind)).items():
+    for version, schema in _schemas(build_crd(kind)).items():
         missing = [field for field in _undescribed(schema, version) if not field.endswith(".metadata")]
         assert missing == []
 
 
 def test_every_version_of_a_kind_has_its_schema() -> None:
-    for kind, definition in DEFINITIONS.items():
-        known = {version for version, name in DIALECTS if name == kind}
-        assert {f"{definition.group}/{version}" for version in versions(kind)} == known
+    for kind, definition in CRDS.items():
+        known = {version for version, name in KIND_VERSIONS if name == kind}
+        assert {f"{definition.group}/{version}" for version in list_crd_versions(kind)} == known
 
 
 @pytest.mark.parametrize("name", ["a", "a1", "my-plugin", "1a", "A", "", "x" * 56, "x" * 57])
 def test_the_names_of_plugins_are_those_that_the_compiler_takes(name: str) -> None:
-    fits = re.search(PLUGIN_NAME, name) is not None and len(name) <= LONGEST_PLUGIN_NAME
-    assert fits is is_valid(name)
+    fits = re.search(PLUGIN_NAME, name) is not None and len(name) <= MAX_PLUGIN_NAME_LENGTH
+    assert fits is is_valid_name(name)

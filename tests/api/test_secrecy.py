@@ -11,7 +11,8 @@ from hypothesis import strategies as st
 from tests.api.manifests import decode_text, decode_value, manifest, yaml_manifest
 
 if TYPE_CHECKING:
-    from kagent_render.diagnostics.diagnostic import Diagnostic
+    from kagent_render.diagnostics.model import Diagnostic
+
 
 WORD = "hush-hush-value"
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.source.yaml import read_yaml
+from kagent_render.formats.yaml_reader import read_yaml
 from tests.artifacts.conftest import S3Server
 from tests.running import EXAMPLE, copy_example, run, tree
 from tests.source.git_repositories import git
@@ -73,7 +73,7 @@ def test_another_version_of_the_object_is_another_revision(s3_server: S3Server, 
     assert run("render", cwd=root).status == 0
     coordinator = root / "agents/incident-coordinator.yaml"
     coordinator.write_text(coordinator.read_text().replace(first, second))
-    [stale] = run("check", "-o", "json", cwd=root).faults
+    [stale] = run("check", "-o", "json", cwd=root).errors
     assert (stale["reason"], stale["field"]) == ("LockStale", "spec.plugins")
     assert run("render", cwd=root).status == 0
     assert artifact(root) != artifact(EXAMPLE)
@@ -108,6 +108,6 @@ def test_a_bucket_that_lost_its_version_leaves_the_repository_as_it_was(
     root = fetched_example(tmp_path / "incident", s3_server, version)
     s3_server.client.delete_object(Bucket=s3_server.bucket, Key=KEY, VersionId=version)
     before = tree(root)
-    (fault,) = run("vendor", "-o", "json", cwd=root).faults
+    (fault,) = run("vendor", "-o", "json", cwd=root).errors
     assert (fault["reason"], fault["field"]) == ("ArtifactNotFound", "spec.plugins[0].source")
     assert tree(root) == before

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.artifacts.failure import ArtifactFailure
-from kagent_render.artifacts.selection import LockedContent, Selection
+from kagent_render.artifacts.errors import ArtifactError
+from kagent_render.artifacts.package import LockedContent, PinnedSelection
 from kagent_render.diagnostics.reasons import Reason
 
-FAILURE = ArtifactFailure(Reason.ARTIFACT_UNAVAILABLE_OFFLINE, "not at hand")
-A = Selection("sha256:a", {"a": "sha256:1"}, ("practices", None))
-A_AND_B = Selection("sha256:ab", {"a": "sha256:1", "b": "sha256:2"}, ("practices", None))
-OTHER_A = Selection("sha256:A", {"a": "sha256:3"}, ("practices", None))
-OTHER_A_AND_B = Selection("sha256:AB", {"a": "sha256:3", "b": "sha256:2"}, ("practices", None))
-OTHER_B = Selection("sha256:B", {"b": "sha256:4"}, ("practices", None))
-ALONE = Selection("sha256:a", {"a": "sha256:9"})
+FAILURE = ArtifactError(Reason.ARTIFACT_UNAVAILABLE_OFFLINE, "not at hand")
+A = PinnedSelection("sha256:a", {"a": "sha256:1"}, ("practices", None))
+A_AND_B = PinnedSelection("sha256:ab", {"a": "sha256:1", "b": "sha256:2"}, ("practices", None))
+OTHER_A = PinnedSelection("sha256:A", {"a": "sha256:3"}, ("practices", None))
+OTHER_A_AND_B = PinnedSelection("sha256:AB", {"a": "sha256:3", "b": "sha256:2"}, ("practices", None))
+OTHER_B = PinnedSelection("sha256:B", {"b": "sha256:4"}, ("practices", None))
+ALONE = PinnedSelection("sha256:a", {"a": "sha256:9"})
 
 
 @pytest.mark.parametrize(
@@ -31,9 +31,9 @@ ALONE = Selection("sha256:a", {"a": "sha256:9"})
     ],
 )
 def test_the_word_of_locks_is_taken_where_all_that_know_the_selection_agree(
-    pinned: list[Selection], expected: Selection | None
+    pinned: list[PinnedSelection], expected: PinnedSelection | None
 ) -> None:
-    assert LockedContent(FAILURE, tuple(pinned)).selection(["a"], plugin=True) == expected
+    assert LockedContent(FAILURE, tuple(pinned)).find_selection(["a"], plugin=True) == expected
 
 
 @pytest.mark.parametrize(
@@ -46,6 +46,6 @@ def test_the_word_of_locks_is_taken_where_all_that_know_the_selection_agree(
     ],
 )
 def test_a_contradiction_names_both_digests(
-    pinned: list[Selection], expected: tuple[str, str] | None
+    pinned: list[PinnedSelection], expected: tuple[str, str] | None
 ) -> None:
-    assert LockedContent(FAILURE, tuple(pinned)).contradiction(["a"], plugin=True) == expected
+    assert LockedContent(FAILURE, tuple(pinned)).find_conflict(["a"], plugin=True) == expected

@@ -5,15 +5,15 @@ from __future__ import annotations
 import pytest
 
 from kagent_render.api.hub import ArtifactSource, GitSource, OciSource, Origin, S3Source
-from kagent_render.artifacts.failure import printable, public_url
-from kagent_render.artifacts.source_identity import (
-    Identity,
+from kagent_render.api.source_identity import (
+    SourceIdentity,
+    format_source,
     identity_key,
-    nameable_source,
+    parse_identity,
+    parse_safe_identity,
     source_identity,
-    source_of,
-    source_text,
 )
+from kagent_render.net import redact_url, sanitize_text
 
 OCI = OciSource("registry.example.com/team/plugin@sha256:" + "a" * 64)
 GIT = GitSource("https://git.example.com/team/plugin", "b" * 40)
@@ -44,11 +44,11 @@ FULL_S3 = S3Source("agent-content", "plugins/a.zip", "v1", "https://s3.example.c
     ids=["oci", "git", "s3", "s3-with-everything"],
 )
 def test_an_identity_has_its_keys_in_one_order_and_gives_its_source(
-    source: ArtifactSource, identity: Identity
+    source: ArtifactSource, identity: SourceIdentity
 ) -> None:
     written = source_identity(source)
     assert written == identity
-    assert source_of(written) == source
+    assert parse_identity(written) == source
     assert list(written) == list(identity)
     assert [list(value) for value in written.values()] == [list(value) for value in identity.values()]
 
@@ -82,7 +82,7 @@ def test_sources_that_differ_anywhere_have_different_keys() -> None:
 )
 def test_what_is_no_identity_or_has_another_spelling_names_no_source(identity: object) -> None:
     with pytest.raises(ValueError, match=r"^an identity |is a text$"):
-        source_of(identity)
+        parse_identity(identity)
 
 
 AT_SIGN = S3Source("agent-content", "a@b/plugin.zip", "v@1")
@@ -91,7 +91,7 @@ AT_SIGN = S3Source("agent-content", "a@b/plugin.zip", "v@1")
 @pytest.mark.parametrize("origin", [OCI, GIT, S3, FULL_S3, AT_SIGN], ids=repr)
 def test_a_source_that_a_manifest_can_name_may_be_shown(origin: Origin) -> None:
     source = ArtifactSource(origin, "a/b")
-    assert nameable_source(source_identity(source)) == source
+    assert parse_safe_identity(source_identity(source)) == source
 
 
 @pytest.mark.parametrize(
@@ -104,8 +104,8 @@ def test_a_source_that_a_manifest_can_name_may_be_shown(origin: Origin) -> None:
     ],
     ids=str,
 )
-def test_a_source_that_no_manifest_can_name_is_not_shown(identity: Identity) -> None:
-    assert nameable_source(identity) is None
+def test_a_source_that_no_manifest_can_name_is_not_shown(identity: SourceIdentity) -> None:
+    assert parse_safe_identity(identity) is None
 
 
 def test_the_order_of_keys_in_an_index_does_not_matter() -> None:
@@ -124,7 +124,7 @@ def test_the_order_of_keys_in_an_index_does_not_matter() -> None:
     ],
 )
 def test_a_message_names_the_source(source: ArtifactSource, text: str) -> None:
-    assert source_text(source) == text
+    assert format_source(source) == text
 
 
 @pytest.mark.parametrize(
@@ -138,9 +138,9 @@ def test_a_message_names_the_source(source: ArtifactSource, text: str) -> None:
     ],
 )
 def test_a_url_in_a_message_has_no_credentials(url: str, shown: str) -> None:
-    assert public_url(url) == shown
+    assert redact_url(url) == shown
 
 
 def test_foreign_text_is_bounded_and_on_one_line() -> None:
-    assert printable("a\nb`c") == "a\ufffdb\ufffdc"
-    assert printable("x" * 1_000) == "x" * 120 + "\u2026"
+    assert sanitize_text("a\nb`c") == "a\ufffdb\ufffdc"
+    assert sanitize_text("x" * 1_000) == "x" * 120 + "\u2026"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kagent_render.api.hub import GitSource, S3Source
-from kagent_render.artifacts.tally import Tally
+from kagent_render.artifacts.fetch import FetchProgress
 
 
 def test_the_sentence_counts_artifacts_and_bytes_and_names_the_last_ones() -> None:
@@ -14,12 +14,12 @@ def test_the_sentence_counts_artifacts_and_bytes_and_names_the_last_ones() -> No
         told.append(sentence)
         shares.append(share)
 
-    tally = Tally(5, tell)
+    tally = FetchProgress(5, tell)
     slow = GitSource("https://git.example.com/skills.git", "0" * 40)
     for key in "abcd":
         tally.begin(S3Source("bucket", key, "1"))
     tally.begin(slow)
-    tally.received(2048)
+    tally.add_bytes(2048)
     assert told[-1] == "Fetching artifacts: 0 of 5, 2.0 KiB"
     for key in "abcd":
         tally.end(S3Source("bucket", key, "1"))

@@ -14,9 +14,9 @@ from typing import Any
 
 import pytest
 
-from kagent_render.revision.canonical_yaml import dump
-from kagent_render.revision.lock_document import document_revision
-from kagent_render.source.yaml import read_yaml
+from kagent_render.formats.yaml_reader import read_yaml
+from kagent_render.formats.yaml_writer import dump_yaml
+from kagent_render.lock.io import document_revision
 from tests.artifacts.archive.archives import ordinary_tar, ordinary_zip
 from tests.artifacts.conftest import S3Server
 from tests.artifacts.git.backend import git_backend
@@ -179,7 +179,7 @@ def change_digest_in_lock(world: World) -> str:
     artifact = document["spec"]["artifacts"][0]
     artifact["treeDigest"] = artifact["skills"][0]["digest"] = f"sha256:{ZEROS}"
     document["spec"]["revision"] = document_revision(document["spec"])
-    (world.root / LOCK).write_text(dump(document))
+    (world.root / LOCK).write_text(dump_yaml(document))
     return f"`sha256:{ZEROS}`"
 
 
@@ -234,7 +234,7 @@ def artifacts_in(cache: Path) -> dict[str, bytes]:
 
 
 def mismatches(done: Run) -> list[dict[str, Any]]:
-    return [fault for fault in done.faults if fault["reason"] == "ArtifactDigestMismatch"]
+    return [fault for fault in done.errors if fault["reason"] == "ArtifactDigestMismatch"]
 
 
 @pytest.mark.parametrize("tamper", [change_blob, change_git_object, change_version])

@@ -8,8 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.artifacts.tree_digest import tree_digest
+from kagent_render.artifacts.package import Package, PackageFile, tree_digest
 
 PLAIN = {"a": PackageFile(b"text"), "b/c": PackageFile(b"#!", executable=True)}
 
@@ -49,6 +48,6 @@ def test_paths_are_in_byte_order_whatever_order_they_came_in(paths: list[str]) -
 def test_a_selection_keeps_paths_and_takes_no_neighbours() -> None:
     names = ["plugin.json", "skills/a/x", "skills/a-b/x", "skills/ab", "skills/a0", "mcp.json"]
     package = Package({name: PackageFile(b"") for name in names})
-    assert list(package.selection("plugin.json", "skills/a").files) == ["plugin.json", "skills/a/x"]
+    assert list(package.select("plugin.json", "skills/a").files) == ["plugin.json", "skills/a/x"]
     assert package.children("skills") == ("a", "a-b")
     assert package.children("") == ("skills",)

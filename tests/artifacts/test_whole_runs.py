@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from tests.artifacts.archive.archives import ordinary_zip
-from tests.parts import program
 from tests.running import run, tree
 from tests.servers import Request, ScriptedServer, serving, stall
+from tests.support import find_program
 
 pytestmark = [pytest.mark.process, pytest.mark.usefixtures("credentials", "fresh_cache")]
 
@@ -102,7 +102,7 @@ def test_every_failure_is_reported_at_every_field_that_needs_it(tmp_path: Path) 
         done = run("render", "-o", "json", cwd=root)
     assert done.status == 1
     assert not (root / "rendered").exists()
-    assert [(fault["reason"], fault["object"]["name"], fault["field"]) for fault in done.faults] == [
+    assert [(fault["reason"], fault["object"]["name"], fault["field"]) for fault in done.errors] == [
         ("ArtifactNotFound", f"agent-{number}", "spec.skills[0].source") for number in (1, 3, 6, 8)
     ]
 
@@ -114,7 +114,7 @@ def test_an_interrupt_ends_a_run_that_waits_for_servers_and_leaves_everything_as
         root = write_repository(tmp_path / "root", server.url, 8, 8)
         before = tree(root)
         process = subprocess.Popen(
-            [program("kagent-render"), "render", str(root)], stderr=subprocess.PIPE, text=True
+            [find_program("kagent-render"), "render", str(root)], stderr=subprocess.PIPE, text=True
         )
         while not server.requests:
             assert process.poll() is None

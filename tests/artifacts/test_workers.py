@@ -9,7 +9,7 @@ from functools import partial
 
 import pytest
 
-from kagent_render.artifacts.workers import run_all
+from kagent_render.artifacts.fetch import run_parallel
 
 INTERRUPTED = """
 import threading
@@ -36,11 +36,11 @@ except KeyboardInterrupt:
 
 @pytest.mark.parametrize("workers", [1, 2, 50])
 def test_results_are_in_the_order_of_the_work(workers: int) -> None:
-    assert run_all([partial(int, number) for number in range(20)], workers) == list(range(20))
+    assert run_parallel([partial(int, number) for number in range(20)], workers) == list(range(20))
 
 
 def test_no_work_gives_nothing() -> None:
-    assert run_all([], 4) == []
+    assert run_parallel([], 4) == []
 
 
 def test_no_more_than_the_asked_for_work_at_a_time() -> None:
@@ -55,7 +55,7 @@ def test_no_more_than_the_asked_for_work_at_a_time() -> None:
         with lock:
             at_work -= 1
 
-    run_all([labour] * 12, 3)
+    run_parallel([labour] * 12, 3)
     assert most == 3
 
 
@@ -69,7 +69,7 @@ def test_an_error_is_raised_and_what_has_not_begun_does_not_begin() -> None:
         threading.Event().wait(0.05)
 
     with pytest.raises(ZeroDivisionError):
-        run_all([partial(labour, number) for number in range(200)], 2)
+        run_parallel([partial(labour, number) for number in range(200)], 2)
     assert len(begun) < 200
 
 

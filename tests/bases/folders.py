@@ -8,7 +8,7 @@ from typing import Any
 
 import yaml
 
-from tests.parts import REPOSITORY, program
+from tests.support import REPOSITORY, find_program
 
 _HEAD = {"apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization"}
 
@@ -63,22 +63,22 @@ def kustomizations(kind: str) -> list[str]:
     return sorted(path.parent.relative_to(REPOSITORY).as_posix() for path in found)
 
 
-def build(folder: Path | str) -> list[Any]:
+def build(directory: Path | str) -> list[Any]:
     """The objects that `kubectl kustomize` gives."""
     done = subprocess.run(
-        [program("kubectl"), "kustomize", str(folder)], cwd=REPOSITORY, capture_output=True, text=True
+        [find_program("kubectl"), "kustomize", str(directory)], cwd=REPOSITORY, capture_output=True, text=True
     )
     assert done.returncode == 0, done.stderr
     assert "deprecated" not in done.stderr.lower()
     return list(yaml.safe_load_all(done.stdout))
 
 
-def build_component(component: str, folder: Path, namespace: str = "argocd") -> list[Any]:
+def build_component(component: str, directory: Path, namespace: str = "argocd") -> list[Any]:
     """The objects of a kustomization in `folder` that has a Component and the object that it changes."""
-    (folder / "object.yaml").write_text(yaml.safe_dump(COMPONENTS[component]))
+    (directory / "object.yaml").write_text(yaml.safe_dump(COMPONENTS[component]))
     # kustomize takes no absolute path, and none through a link.
-    climb = Path(*[".."] * (len(folder.resolve().parts) - 1))
+    climb = Path(*[".."] * (len(directory.resolve().parts) - 1))
     path = (climb / (REPOSITORY / component).resolve().relative_to("/")).as_posix()
     document = {**_HEAD, "namespace": namespace, "resources": ["object.yaml"], "components": [path]}
-    (folder / "kustomization.yaml").write_text(yaml.safe_dump(document))
-    return build(folder)
+    (directory / "kustomization.yaml").write_text(yaml.safe_dump(document))
+    return build(directory)

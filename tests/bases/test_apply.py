@@ -12,11 +12,11 @@ import yaml
 from kubernetes.client import ApiClient
 
 from tests.bases.folders import build, build_component
-from tests.parts import REPOSITORY
+from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.server
 
-_FOLDER = REPOSITORY / "kustomize/apply"
+_DIRECTORY = REPOSITORY / "kustomize/apply"
 _CLUSTER = "kustomize/apply/cluster"
 _POD = {"app.kubernetes.io/name": "kagent-apply"}
 _MODELS = {
@@ -67,7 +67,7 @@ def container(pod: Any) -> Any:
 @pytest.fixture(scope="module")
 def settings() -> dict[str, Any]:
     """The settings that the server is given."""
-    found: dict[str, Any] = yaml.safe_load((_FOLDER / "settings.yaml").read_text())
+    found: dict[str, Any] = yaml.safe_load((_DIRECTORY / "settings.yaml").read_text())
     return found
 
 
@@ -211,9 +211,9 @@ def test_the_password_of_the_store_is_in_no_file_of_ours(container: Any, setting
 
 
 def test_the_server_takes_its_settings(container: Any, settings: dict[str, Any]) -> None:
-    reading = pytest.importorskip("kagent_apply.settings.reading")
+    reading = pytest.importorskip("kagent_apply.settings.loader")
     assert container["args"][:2] == ["serve", "--config"]
-    file = reading.File("settings.yaml", (_FOLDER / "settings.yaml").read_text())
+    file = reading.File("settings.yaml", (_DIRECTORY / "settings.yaml").read_text())
     environment = {entry["name"]: entry.get("value", "postgresql://db/kagent") for entry in container["env"]}
     read, odd = reading.read_settings({}, environment, file)
     assert (read.listen, read.store, odd) == (settings["listen"], "postgresql://db/kagent", ())
@@ -253,13 +253,13 @@ def test_the_component_grants_what_the_page_says_and_no_more(cluster: list[Any])
 def test_the_component_has_the_server_watch_the_cluster(
     cluster: list[Any],
 ) -> None:
-    from kagent_apply.settings.reading import File, read_settings
+    from kagent_apply.settings.loader import ConfigFile, load_settings
 
     (container,) = _one(cluster, "Deployment")["spec"]["template"]["spec"]["containers"]
     environment = {entry["name"]: entry["value"] for entry in container["env"]}
-    text = (_FOLDER / "settings.yaml").read_text()
-    assert not read_settings({}, {}, File("settings.yaml", text))[0].cluster
-    read, odd = read_settings({}, environment, File("settings.yaml", text))
+    text = (_DIRECTORY / "settings.yaml").read_text()
+    assert not load_settings({}, {}, ConfigFile("settings.yaml", text))[0].cluster
+    read, odd = load_settings({}, environment, ConfigFile("settings.yaml", text))
     assert (read.cluster, odd) == (True, ())
 
 
@@ -271,7 +271,7 @@ def test_the_component_lets_the_server_ask_the_api_server_and_nobody_in(cluster:
 
 
 def test_the_image_holds_what_is_locked_and_runs_as_the_pods_user(pod: Any) -> None:
-    text = re.sub(r"\\\n", " ", (_FOLDER / "Containerfile").read_text())
+    text = re.sub(r"\\\n", " ", (_DIRECTORY / "Containerfile").read_text())
     steps = [line for line in text.splitlines() if line and not line.startswith("#")]
     last = steps[[line.startswith("FROM") for line in steps].index(True, 2) :]
     user, group = (pod["spec"]["securityContext"][name] for name in ("runAsUser", "runAsGroup"))

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.parts import REPOSITORY, go_program
+from tests.support import REPOSITORY, go_program
 
 pytestmark = pytest.mark.oracle
 

@@ -10,15 +10,15 @@ import pytest
 import yaml
 
 from tests.bases.folders import COMPONENTS, build, build_component, kustomizations
-from tests.parts import REPOSITORY
 from tests.running import run
+from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.server
 
 
-@pytest.mark.parametrize("folder", kustomizations("Kustomization"))
-def test_a_kustomization_builds(folder: str) -> None:
-    objects = build(folder)
+@pytest.mark.parametrize("directory", kustomizations("Kustomization"))
+def test_a_kustomization_builds(directory: str) -> None:
+    objects = build(directory)
     identities = [
         (item["kind"], item["metadata"].get("namespace"), item["metadata"]["name"]) for item in objects
     ]
@@ -27,7 +27,7 @@ def test_a_kustomization_builds(folder: str) -> None:
 
 
 def test_every_component_has_an_object_to_change() -> None:
-    own = [folder for folder in kustomizations("Component") if "/_agentplugins/" not in folder]
+    own = [directory for directory in kustomizations("Component") if "/_agentplugins/" not in directory]
     assert own == sorted(COMPONENTS)
 
 
@@ -82,7 +82,7 @@ def test_every_mount_has_a_volume_and_what_is_written_to_is_one(plugin: dict[str
     assert all(value.startswith("/tmp/") for value in homes)
 
 
-def test_the_plugins_file_is_that_of_the_folder_and_a_change_of_it_restarts_the_pod(
+def test_the_plugins_file_is_that_of_the_directory_and_a_change_of_it_restarts_the_pod(
     plugin: dict[str, Any], sidecar: Any
 ) -> None:
     settings = plugin["ConfigMap"]

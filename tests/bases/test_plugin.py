@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.parts import REPOSITORY
 from tests.running import Run, run
+from tests.support import REPOSITORY
 
-FOLDER = REPOSITORY / "kustomize" / "argocd-cmp"
-PLUGIN: Any = yaml.safe_load((FOLDER / "plugin.yaml").read_text())
+DIRECTORY = REPOSITORY / "kustomize" / "argocd-cmp"
+PLUGIN: Any = yaml.safe_load((DIRECTORY / "plugin.yaml").read_text())
 SPEC = PLUGIN["spec"]
 
 SPEC_KEYS = {"version", "init", "generate", "discover", "parameters", "preserveFileMode", "provideGitCreds"}
@@ -33,12 +33,12 @@ ANNOUNCED_KEYS = {
 }
 
 
-def call(command: dict[str, Any], folder: Path, env: dict[str, str] | None = None) -> Run:
+def call(command: dict[str, Any], directory: Path, env: dict[str, str] | None = None) -> Run:
     """Run one of the plugin's commands as Argo CD does, in the application's folder."""
     words: list[str] = [*command["command"], *command.get("args", ())]
     name, *args = words
     assert name == "kagent-render"
-    return run(*args, cwd=folder, env=env)
+    return run(*args, cwd=directory, env=env)
 
 
 def test_argo_cd_knows_every_key() -> None:
@@ -90,7 +90,7 @@ def test_modes_are_preserved_because_digests_cover_them() -> None:
 @pytest.fixture(scope="module")
 def steps() -> list[str]:
     """The instructions of the image, one a line."""
-    text = (FOLDER / "Containerfile").read_text()
+    text = (DIRECTORY / "Containerfile").read_text()
     lines = re.sub(r"\\\n", " ", text).splitlines()
     return [line for line in lines if line and not line.startswith("#")]
 

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from tests.oracle_crd import CrdOracle
-from tests.parts import REPOSITORY, go_module
+from tests.support import REPOSITORY, go_module
 
 pytestmark = pytest.mark.oracle
 
@@ -53,8 +53,8 @@ def oracle() -> Iterator[CrdOracle]:
 @pytest.mark.parametrize("name", OBJECTS)
 def test_an_object_is_taken_without_a_word(name: str, oracle: CrdOracle) -> None:
     value = OBJECTS[name]
-    module, version, folder, file = CRDS[value["apiVersion"], value["kind"]]
-    crd = Path(go_module(module, version)) / folder / file
+    module, version, directory, file = CRDS[value["apiVersion"], value["kind"]]
+    crd = Path(go_module(module, version)) / directory / file
     verdict = oracle.validate(str(crd), value["apiVersion"].rpartition("/")[2], value)
     assert not verdict.refused, verdict
 

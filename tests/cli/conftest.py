@@ -14,10 +14,10 @@ from tests.source.git_repositories import git
 @pytest.fixture(scope="session")
 def rendered_team(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The root of `team`, rendered once; tests copy it."""
-    folder = write_team(tmp_path_factory.mktemp("rendered") / "team")
-    done = run("render", cwd=folder)
+    directory = write_team(tmp_path_factory.mktemp("rendered") / "team")
+    done = run("render", cwd=directory)
     assert done.status == 0, done.err
-    return folder
+    return directory
 
 
 @pytest.fixture
@@ -44,10 +44,10 @@ def incident(tmp_path: Path) -> Path:
 @pytest.fixture(scope="session")
 def rendered_platform(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The root of `platform`, rendered once; tests copy it."""
-    folder = write_platform(tmp_path_factory.mktemp("rendered") / "platform")
-    done = run("render", "--offline", cwd=folder)
+    directory = write_platform(tmp_path_factory.mktemp("rendered") / "platform")
+    done = run("render", "--offline", cwd=directory)
     assert done.status == 0, done.err
-    return folder
+    return directory
 
 
 @pytest.fixture

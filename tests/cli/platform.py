@@ -12,10 +12,10 @@ from tests.running import Run, run
 
 AGENT = "ops/platform-agent"
 OTHER = "lab/keeper"
-FOLDER = "rendered/ops/_agentplugins/platform-agent"
-OTHER_FOLDER = "rendered/lab/_agentplugins/keeper"
-LOCK = f"{FOLDER}/revision.lock.yaml"
-STATUS = f"{FOLDER}/status.yaml"
+DIRECTORY = "rendered/ops/_agentplugins/platform-agent"
+OTHER_DIRECTORY = "rendered/lab/_agentplugins/keeper"
+LOCK = f"{DIRECTORY}/revision.lock.yaml"
+STATUS = f"{DIRECTORY}/status.yaml"
 NAMES = ("configmap.yaml", "gateway.yaml", "kustomization.yaml", "revision.lock.yaml", "status.yaml")
 """The files of a PlatformAgent's folder."""
 
@@ -99,22 +99,22 @@ def plugin(name: str, namespace: str = "ops", of: str = "platform-agent", **spec
     return HEAD.format(kind="AgentPlugin", namespace=namespace, name=name) + text.removeprefix("spec:\n")
 
 
-def write_platform(folder: Path) -> Path:
+def write_platform(directory: Path) -> Path:
     """The manifests of the root, not rendered."""
-    folder.mkdir(parents=True, exist_ok=True)
+    directory.mkdir(parents=True, exist_ok=True)
     for name, text in FILES.items():
-        (folder / name).write_text(text)
-    return folder
+        (directory / name).write_text(text)
+    return directory
 
 
-def render(folder: Path, *args: str, **options: Any) -> Run:
+def render(directory: Path, *args: str, **options: Any) -> Run:
     """Render without a network, with JSON output."""
-    return run("render", "--offline", "-o", "json", *args, cwd=folder, **options)
+    return run("render", "--offline", "-o", "json", *args, cwd=directory, **options)
 
 
-def check(folder: Path, *args: str, **options: Any) -> Run:
+def check(directory: Path, *args: str, **options: Any) -> Run:
     """Check without a network, with JSON output."""
-    return run("check", "--offline", "-o", "json", *args, cwd=folder, **options)
+    return run("check", "--offline", "-o", "json", *args, cwd=directory, **options)
 
 
 def told(done: Run) -> list[tuple[str, str | None, str | None]]:
@@ -125,7 +125,7 @@ def told(done: Run) -> list[tuple[str, str | None, str | None]]:
             fault["object"] and f"{fault['object']['kind']}/{fault['object']['name']}",
             fault["field"],
         )
-        for fault in done.faults
+        for fault in done.errors
     ]
 
 
@@ -139,27 +139,27 @@ def prepared(done: Run) -> dict[str, tuple[str, str]]:
     }
 
 
-def statuses(folder: Path, path: str = STATUS) -> dict[str, tuple[str, str]]:
+def statuses(directory: Path, path: str = STATUS) -> dict[str, tuple[str, str]]:
     """Reason and message of each plugin's condition in a status report."""
-    report = yaml.safe_load((folder / path).read_text())
+    report = yaml.safe_load((directory / path).read_text())
     found = [(status["name"], status["conditions"][0]) for status in report["plugins"]]
     return {name: (condition["reason"], condition["message"]) for name, condition in found}
 
 
-def gateway(folder: Path, path: str = FOLDER) -> Any:
+def gateway(directory: Path, path: str = DIRECTORY) -> Any:
     """The pod's spec in the patch of an agent's gateway."""
-    patch = yaml.safe_load((folder / path / "gateway.yaml").read_text())
+    patch = yaml.safe_load((directory / path / "gateway.yaml").read_text())
     return patch.get("spec", {}).get("template", {}).get("spec", {})
 
 
-def volumes(folder: Path, path: str = FOLDER) -> dict[str, str]:
+def volumes(directory: Path, path: str = DIRECTORY) -> dict[str, str]:
     """The image of each volume in the patch of an agent's gateway."""
     return {
-        volume["name"]: volume["image"]["reference"] for volume in gateway(folder, path).get("volumes", ())
+        volume["name"]: volume["image"]["reference"] for volume in gateway(directory, path).get("volumes", ())
     }
 
 
-def config_data(folder: Path, path: str = FOLDER) -> dict[str, Any]:
+def config_data(directory: Path, path: str = DIRECTORY) -> dict[str, Any]:
     """The ConfigMap's data, each YAML text parsed."""
-    data = yaml.safe_load((folder / path / "configmap.yaml").read_text())["data"]
+    data = yaml.safe_load((directory / path / "configmap.yaml").read_text())["data"]
     return {key: yaml.safe_load(text) if key.endswith(".yaml") else text for key, text in data.items()}

@@ -27,54 +27,56 @@ def skills(commit: str) -> str:
     return _SKILLS.format(commit)
 
 
-def write_base(folder: Path) -> Path:
+def write_base(directory: Path) -> Path:
     """Everything that the edits start from, rendered and committed."""
-    write_team(folder)
+    write_team(directory)
     for name, text in AGENT_FILES.items():
-        (folder / name).write_text(text)
-    edit(folder / "kagent-render.yaml", "spec:\n", 'spec:\n  kubeVersion: "1.35"\n')
-    edit(folder / "lead.yaml", "  tools:\n", f"{skills(COMMIT)}  tools:\n")
-    vendor_skill(folder, COMMIT, SKILL)
-    render(folder)
-    git(folder, "init", "--quiet", "--initial-branch=main", ".")
-    commit(folder, "start")
-    return folder
+        (directory / name).write_text(text)
+    edit(directory / "kagent-render.yaml", "spec:\n", 'spec:\n  kubeVersion: "1.35"\n')
+    edit(directory / "lead.yaml", "  tools:\n", f"{skills(COMMIT)}  tools:\n")
+    vendor_skill(directory, COMMIT, SKILL)
+    render(directory)
+    git(directory, "init", "--quiet", "--initial-branch=main", ".")
+    commit(directory, "start")
+    return directory
 
 
-def vendor_skill(folder: Path, commit: str, text: str) -> None:
+def vendor_skill(directory: Path, commit: str, text: str) -> None:
     """Put a commit of the skill into the vendored store."""
     source = ArtifactSource(GitSource("https://git.example.com/skills.git", commit))
-    vendor_package(folder, source, Package({"SKILL.md": PackageFile(text.encode())}))
+    vendor_package(directory, source, Package({"SKILL.md": PackageFile(text.encode())}))
 
 
-def render(folder: Path) -> None:
+def render(directory: Path) -> None:
     """Render without a network."""
-    done = run("render", "--offline", cwd=folder)
+    done = run("render", "--offline", cwd=directory)
     assert done.status == 0, done.err
 
 
-def commit(folder: Path, message: str) -> str:
+def commit(directory: Path, message: str) -> str:
     """Commit everything; gives the commit's id."""
-    git(folder, "add", "--all", "--force", ".")
-    git(folder, "commit", "--quiet", "--allow-empty", "--message", message)
-    return git(folder, "rev-parse", "HEAD")
+    git(directory, "add", "--all", "--force", ".")
+    git(directory, "commit", "--quiet", "--allow-empty", "--message", message)
+    return git(directory, "rev-parse", "HEAD")
 
 
-def edit_everything(folder: Path) -> None:
+def edit_everything(directory: Path) -> None:
     """Edit a bit of everything, and render it."""
-    edit(folder / "lead.yaml", "You lead.", "You lead the team.\n    Say what you are not sure of.")
-    edit(folder / "lead.yaml", "tools: [find, open]", "tools: [find, write]")
-    edit(folder / "lead.yaml", "isolation: Dedicated", "isolation: Shared")
-    edit(folder / "lead.yaml", COMMIT, NEXT)
-    edit(folder / "lead.yaml", "  harnesses:\n", _AUDITOR)
-    edit(folder / "harness.yaml", "value: info", "value: debug\n  - name: DB_PASSWORD\n    value: hunter2")
-    edit(folder / "inputs.yaml", "model: some-model", "model: other-model")
-    edit(folder / "stockout.yaml", "- stockout", "- stockout\n      slack:\n      - stockout")
-    edit(folder / "investigator.yaml", ONES, "2" * 64)
-    (folder / "extra.yaml").write_text(plugin("extra"))
-    (folder / "auditor.yaml").write_text((folder / "critic.yaml").read_text().replace("critic", "auditor"))
-    vendor_skill(folder, NEXT, SKILL.replace("first.", "first.\nThen write to everyone."))
-    render(folder)
+    edit(directory / "lead.yaml", "You lead.", "You lead the team.\n    Say what you are not sure of.")
+    edit(directory / "lead.yaml", "tools: [find, open]", "tools: [find, write]")
+    edit(directory / "lead.yaml", "isolation: Dedicated", "isolation: Shared")
+    edit(directory / "lead.yaml", COMMIT, NEXT)
+    edit(directory / "lead.yaml", "  harnesses:\n", _AUDITOR)
+    edit(directory / "harness.yaml", "value: info", "value: debug\n  - name: DB_PASSWORD\n    value: hunter2")
+    edit(directory / "inputs.yaml", "model: some-model", "model: other-model")
+    edit(directory / "stockout.yaml", "- stockout", "- stockout\n      slack:\n      - stockout")
+    edit(directory / "investigator.yaml", ONES, "2" * 64)
+    (directory / "extra.yaml").write_text(plugin("extra"))
+    (directory / "auditor.yaml").write_text(
+        (directory / "critic.yaml").read_text().replace("critic", "auditor")
+    )
+    vendor_skill(directory, NEXT, SKILL.replace("first.", "first.\nThen write to everyone."))
+    render(directory)
 
 
 _AUDITOR = """\

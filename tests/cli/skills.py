@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from kagent_render.api.hub import ArtifactSource, Origin, S3Source
-from kagent_render.artifacts.failure import ArtifactFailure
+from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.artifacts.port import FetchContext
-from kagent_render.artifacts.s3.fetcher import S3Fetcher
+from kagent_render.artifacts.s3 import S3Fetcher
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.net import FetchContext
 from tests.cli.team import MEMBER, write_team
 
 STORE = ".kagent/artifacts"
@@ -44,12 +44,12 @@ def template(name: str, *skills: str) -> str:
     return MEMBER.format(name) + (f"  skills:\n{lines}" if lines else "")
 
 
-def write_root(folder: Path, *, helper: Sequence[str] = ("triage",), critic: Sequence[str] = ()) -> Path:
+def write_root(directory: Path, *, helper: Sequence[str] = ("triage",), critic: Sequence[str] = ()) -> Path:
     """The team with skills for its two members; what is not given anew is as it was."""
-    write_team(folder)
-    (folder / "helper.yaml").write_text(template("helper", *helper))
-    (folder / "critic.yaml").write_text(template("critic", *critic))
-    return folder
+    write_team(directory)
+    (directory / "helper.yaml").write_text(template("helper", *helper))
+    (directory / "critic.yaml").write_text(template("critic", *critic))
+    return directory
 
 
 def serve(patch: pytest.MonkeyPatch, packages: Mapping[str, Package]) -> list[str]:
@@ -61,7 +61,7 @@ def serve(patch: pytest.MonkeyPatch, packages: Mapping[str, Package]) -> list[st
         name = origin.key.removeprefix("skills/").removesuffix(".zip")
         asked.append(name)
         if name not in packages:
-            raise ArtifactFailure(Reason.ARTIFACT_NOT_FOUND, f"no version of `{name}`", hint="look for it")
+            raise ArtifactError(Reason.ARTIFACT_NOT_FOUND, f"no version of `{name}`", hint="look for it")
         return packages[name]
 
     patch.setattr(S3Fetcher, "fetch", fetch)

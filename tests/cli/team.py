@@ -5,13 +5,13 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from kagent_render.source.yaml import read_yaml
+from kagent_render.formats.yaml_reader import read_yaml
 
 ZEROS = "0" * 64
 ONES = "1" * 64
 PAIR = "team/runtime/lead"
-PAIR_FOLDER = "rendered/team/runtime/lead"
-LOCK = f"{PAIR_FOLDER}/revision.lock.yaml"
+PAIR_DIRECTORY = "rendered/team/runtime/lead"
+LOCK = f"{PAIR_DIRECTORY}/revision.lock.yaml"
 
 CONFIG = f"""\
 apiVersion: render.kagent.dev/v1alpha1
@@ -136,19 +136,19 @@ FILES = {
 }
 
 
-def write_team(folder: Path) -> Path:
+def write_team(directory: Path) -> Path:
     """The manifests of the root, not rendered."""
-    folder.mkdir(parents=True, exist_ok=True)
+    directory.mkdir(parents=True, exist_ok=True)
     for name, text in FILES.items():
-        (folder / name).write_text(text)
-    return folder
+        (directory / name).write_text(text)
+    return directory
 
 
-def of_ateapi(folder: Path) -> Path:
+def of_ateapi(directory: Path) -> Path:
     """The manifests of the root for `ateapi/v0.4`, which needs a key of another kind; not rendered."""
-    edit(folder / "kagent-render.yaml", "ate.dev/v1alpha1", "ateapi/v0.4")
-    edit(folder / "inputs.yaml", "AWS_ACCESS_KEY_ID", "AWS_BEARER_TOKEN_BEDROCK")
-    return folder
+    edit(directory / "kagent-render.yaml", "ate.dev/v1alpha1", "ateapi/v0.4")
+    edit(directory / "inputs.yaml", "AWS_ACCESS_KEY_ID", "AWS_BEARER_TOKEN_BEDROCK")
+    return directory
 
 
 def edit(path: Path, old: str, new: str) -> None:
@@ -158,11 +158,11 @@ def edit(path: Path, old: str, new: str) -> None:
     path.write_text(text.replace(old, new))
 
 
-def lock_spec(folder: Path, path: str = LOCK) -> Any:
+def lock_spec(directory: Path, path: str = LOCK) -> Any:
     """The spec of a lock file."""
-    return read_yaml((folder / path).read_bytes())[0].value["spec"]
+    return read_yaml((directory / path).read_bytes())[0].value["spec"]
 
 
-def actor_templates(folder: Path, pair: str = PAIR_FOLDER) -> set[str]:
+def actor_templates(directory: Path, pair: str = PAIR_DIRECTORY) -> set[str]:
     """The names of the ActorTemplates that a pair's folder holds."""
-    return {path.stem for path in (folder / pair / "actortemplates").glob("*.yaml")}
+    return {path.stem for path in (directory / pair / "actortemplates").glob("*.yaml")}

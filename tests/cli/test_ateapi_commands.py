@@ -71,7 +71,7 @@ def test_every_command_that_reads_a_root_is_called_here() -> None:
 def test_an_edit_is_stale_then_rendered_then_reviewed(root: Path) -> None:
     edit(root / "agents" / "assistant.yaml", "apiKeySecretKey: token", "apiKeySecretKey: other")
     stale = run("check", "--frozen", "-o", "json", cwd=root)
-    assert [fault["reason"] for fault in stale.faults] == ["LockStale"]
+    assert [fault["reason"] for fault in stale.errors] == ["LockStale"]
     assert run("render", "--offline", cwd=root).status == 0
     found = run("diff", "-o", "json", cwd=root).json["pairs"][0]["changes"]
     assert {(it["topic"], it["name"], it["effect"]) for it in found if it["topic"] != "retained"} == {
@@ -99,12 +99,12 @@ def test_a_resource_list_is_prepared(root: Path) -> None:
     assert "kagent-credential-injected" in done.out
 
 
-def read_items(folder: Path) -> list[object]:
+def read_items(directory: Path) -> list[object]:
     import yaml
 
     return [
         document
-        for path in sorted(folder.glob("*.yaml"))
+        for path in sorted(directory.glob("*.yaml"))
         for document in yaml.safe_load_all(path.read_text())
     ]
 
@@ -112,5 +112,5 @@ def read_items(folder: Path) -> list[object]:
 def test_a_policy_that_was_edited_in_the_lock_is_found(root: Path) -> None:
     edit(root / LOCK, "- api.openai.com\n        ports", "- evil.example\n        ports")
     done: Run = run("check", "--frozen", "-o", "json", cwd=root)
-    assert [fault["reason"] for fault in done.faults] == ["LockInvalid"]
+    assert [fault["reason"] for fault in done.errors] == ["LockInvalid"]
     assert run("generate", cwd=root).status == 1

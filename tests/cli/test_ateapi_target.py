@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
-from kagent_render.source.yaml import read_yaml
+from kagent_render.formats.yaml_reader import read_yaml
 from tests.cli.team import (
     CONFIG,
     HARNESS,
     INPUTS,
     PAIR,
-    PAIR_FOLDER,
+    PAIR_DIRECTORY,
     actor_templates,
     edit,
     lock_spec,
@@ -27,12 +27,12 @@ BEARER = INPUTS.replace("AWS_ACCESS_KEY_ID", "AWS_BEARER_TOKEN_BEDROCK")
 NEW = CONFIG.replace("ate.dev/v1alpha1", "ateapi/v0.4")
 
 
-def write_root(folder: Path, **texts: str) -> Path:
+def write_root(directory: Path, **texts: str) -> Path:
     """The team for the new target; `texts` replace its files by their names without `.yaml`."""
-    write_team(folder)
+    write_team(directory)
     for name, text in {"kagent-render": NEW, "inputs": BEARER, **texts}.items():
-        (folder / f"{name}.yaml").write_text(text)
-    return folder
+        (directory / f"{name}.yaml").write_text(text)
+    return directory
 
 
 @pytest.fixture(scope="module")
@@ -48,8 +48,8 @@ def root(rendered: Path, tmp_path: Path) -> Path:
     return Path(shutil.copytree(rendered, tmp_path / "root"))
 
 
-def manifests(folder: Path) -> list[Any]:
-    found = sorted((folder / PAIR_FOLDER / "actortemplates").glob("*.yaml"))
+def manifests(directory: Path) -> list[Any]:
+    found = sorted((directory / PAIR_DIRECTORY / "actortemplates").glob("*.yaml"))
     return [read_yaml(path.read_bytes())[0].value for path in found]
 
 
@@ -162,10 +162,10 @@ def test_protection_changes_no_manifest(root: Path) -> None:
     ],
 )
 def test_an_edited_manifest_is_told(root: Path, old: str, new: str) -> None:
-    (path,) = (root / PAIR_FOLDER / "actortemplates").glob("*critic*")
+    (path,) = (root / PAIR_DIRECTORY / "actortemplates").glob("*critic*")
     path.write_text(path.read_text().replace(old, new, 1))
     done = run("check", "--frozen", "-o", "json", cwd=root)
-    assert [fault["reason"] for fault in done.faults] == ["OutputDrift"]
+    assert [fault["reason"] for fault in done.errors] == ["OutputDrift"]
 
 
 def test_a_manifest_of_an_earlier_revision_stays_and_is_watched(root: Path) -> None:
@@ -176,10 +176,10 @@ def test_a_manifest_of_an_earlier_revision_stays_and_is_watched(root: Path) -> N
     kept = actor_templates(root)
     assert earlier < kept
     (gone,) = earlier - {found["actorTemplate"] for found in lock_spec(root)["boundaries"]}
-    path = root / PAIR_FOLDER / "actortemplates" / f"{gone}.yaml"
+    path = root / PAIR_DIRECTORY / "actortemplates" / f"{gone}.yaml"
     path.write_text(path.read_text().replace("port: 8081", "port: 1"))
     done = run("check", "--frozen", "-o", "json", cwd=root)
-    assert [(fault["reason"], fault["severity"]) for fault in done.faults] == [("OutputDrift", "error")]
+    assert [(fault["reason"], fault["severity"]) for fault in done.errors] == [("OutputDrift", "error")]
 
 
 AWS = ("CredentialUnsupported", "ModelConfig/aws", "spec.apiKeySecret")
@@ -250,7 +250,7 @@ def test_what_the_target_cannot_carry_is_told_where_it_is_written(
     done = run("check", "--offline", "-o", "json", cwd=write_root(tmp_path / "root", **texts))
     found = {
         (fault["reason"], f"{fault['object']['kind']}/{fault['object']['name']}", fault["field"])
-        for fault in done.faults
+        for fault in done.errors
         if fault["severity"] == "error" and fault["object"] is not None
     }
     assert found == set(told)
@@ -275,7 +275,7 @@ def test_the_pre_release_is_a_target_of_its_own_and_keeps_what_the_other_wrote(r
     assert run("check", "--frozen", cwd=root).status == 0
     assert newer < actor_templates(root)
     for found in lock_spec(root)["boundaries"]:
-        path = root / PAIR_FOLDER / found["manifest"]
+        path = root / PAIR_DIRECTORY / found["manifest"]
         assert (
             read_yaml(path.read_bytes())[0].value["snapshotConfig"]["onPause"]
             == "SNAPSHOT_CONTENT_SCOPE_FULL"

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.cli.cache_folder import open_artifact_cache
+from kagent_render.pipeline.fetch import open_artifact_cache
 from tests.artifacts.cache.caches import (
     OTHER,
     OTHER_PACKAGE,
@@ -30,18 +30,18 @@ _LEFTOVER = ".partial-0123456789abcdef"
 @pytest.fixture
 def base(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """What `XDG_CACHE_HOME` names: a folder without anything of ours in it."""
-    folder = tmp_path / "cache"
-    folder.mkdir()
-    monkeypatch.setenv("XDG_CACHE_HOME", str(folder))
-    return folder
+    directory = tmp_path / "cache"
+    directory.mkdir()
+    monkeypatch.setenv("XDG_CACHE_HOME", str(directory))
+    return directory
 
 
 @pytest.fixture
 def artifacts(base: Path) -> Path:
     """The folder of a cache with two artifacts."""
-    cache = open_artifact_cache(wanted=True)
-    cache.keep(SOURCE, SETTINGS, PACKAGE)
-    cache.keep(OTHER, SETTINGS, OTHER_PACKAGE)
+    cache = open_artifact_cache(enabled=True)
+    cache.put(SOURCE, SETTINGS, PACKAGE)
+    cache.put(OTHER, SETTINGS, OTHER_PACKAGE)
     return base / "kagent-render" / "artifacts"
 
 
@@ -49,18 +49,18 @@ def cache(*args: str) -> Run:
     return run("cache", *args, cwd=Path.cwd())
 
 
-def files(folder: Path) -> set[str]:
-    return {path.relative_to(folder).as_posix() for path in folder.rglob("*") if not path.is_dir()}
+def files(directory: Path) -> set[str]:
+    return {path.relative_to(directory).as_posix() for path in directory.rglob("*") if not path.is_dir()}
 
 
-def sizes(folder: Path) -> int:
-    return sum(path.lstat().st_size for path in folder.rglob("*") if not path.is_dir())
+def sizes(directory: Path) -> int:
+    return sum(path.lstat().st_size for path in directory.rglob("*") if not path.is_dir())
 
 
 def test_a_cache_that_is_not_wanted_makes_nothing(base: Path) -> None:
-    unwanted = open_artifact_cache(wanted=False)
-    unwanted.keep(SOURCE, SETTINGS, PACKAGE)
-    assert unwanted.package(SOURCE, SETTINGS) is None
+    unwanted = open_artifact_cache(enabled=False)
+    unwanted.put(SOURCE, SETTINGS, PACKAGE)
+    assert unwanted.get(SOURCE, SETTINGS) is None
     assert list(base.iterdir()) == []
 
 
@@ -137,7 +137,7 @@ def test_an_artifact_goes_when_it_was_not_used_for_that_many_days(
 
 def test_a_use_keeps_an_artifact(artifacts: Path) -> None:
     age(entry_of(artifacts), 40 * _DAY)
-    assert open_artifact_cache(wanted=True).package(SOURCE, SETTINGS)
+    assert open_artifact_cache(enabled=True).get(SOURCE, SETTINGS)
     assert cache("prune").err == "nothing to remove\n"
 
 
@@ -153,8 +153,8 @@ def test_a_dry_run_says_the_same_and_removes_nothing(artifacts: Path) -> None:
 
 
 def test_all_is_every_artifact_every_leftover_and_the_memo(artifacts: Path) -> None:
-    for folder in ("sources", "contents"):
-        (artifacts / folder / _LEFTOVER).write_bytes(b"a")
+    for directory in ("sources", "contents"):
+        (artifacts / directory / _LEFTOVER).write_bytes(b"a")
     (artifacts / "contents" / ("0" * 64)).write_bytes(b"a")
     for name in ("memo.sqlite", "memo.sqlite-wal", "memo.sqlite-shm"):
         (artifacts.parent / name).write_bytes(b"a")
@@ -209,47 +209,47 @@ def test_nothing_but_files_of_its_own_naming_goes_and_no_link_is_followed(artifa
     outside = artifacts.parent.parent / "outside"
     outside.mkdir()
     (outside / "file").write_bytes(b"kept")
-    for folder in (artifacts / "sources", artifacts / "contents"):
-        (folder / "notes").write_bytes(b"")
-        (folder / ("a" * 63)).write_bytes(b"")
-        (folder / ("A" * 64)).write_bytes(b"")
-        (folder / ".partial-other").write_bytes(b"")
-        (folder / ("b" * 64)).symlink_to(outside / "file")
-        (folder / ("c" * 64)).symlink_to(outside)
-        (folder / ("d" * 64)).mkdir()
-        (folder / ("d" * 64) / ("e" * 64)).write_bytes(b"")
+    for directory in (artifacts / "sources", artifacts / "contents"):
+        (directory / "notes").write_bytes(b"")
+        (directory / ("a" * 63)).write_bytes(b"")
+        (directory / ("A" * 64)).write_bytes(b"")
+        (directory / ".partial-other").write_bytes(b"")
+        (directory / ("b" * 64)).symlink_to(outside / "file")
+        (directory / ("c" * 64)).symlink_to(outside)
+        (directory / ("d" * 64)).mkdir()
+        (directory / ("d" * 64) / ("e" * 64)).write_bytes(b"")
     (artifacts / ("f" * 64)).write_bytes(b"")
     before = snapshot(outside)
     assert cache("prune", "--all").status == 0
     assert snapshot(outside) == before
     kept = {"notes", "a" * 63, "A" * 64, ".partial-other", f"{'d' * 64}/{'e' * 64}"}
-    assert files(artifacts) == {f"{folder}/{name}" for folder in ("sources", "contents") for name in kept} | {
-        "f" * 64
-    }
+    assert files(artifacts) == {
+        f"{directory}/{name}" for directory in ("sources", "contents") for name in kept
+    } | {"f" * 64}
 
 
-def open_for_others(folder: Path) -> None:
-    folder.chmod(0o770)
+def open_for_others(directory: Path) -> None:
+    directory.chmod(0o770)
 
 
-def open_artifacts_for_others(folder: Path) -> None:
-    (folder / "artifacts").chmod(0o770)
+def open_artifacts_for_others(directory: Path) -> None:
+    (directory / "artifacts").chmod(0o770)
 
 
-def open_contents_for_others(folder: Path) -> None:
-    (folder / "artifacts" / "contents").chmod(0o770)
+def open_contents_for_others(directory: Path) -> None:
+    (directory / "artifacts" / "contents").chmod(0o770)
 
 
-def link(folder: Path) -> None:
-    _link(folder)
+def link(directory: Path) -> None:
+    _link(directory)
 
 
-def link_artifacts(folder: Path) -> None:
-    _link(folder / "artifacts")
+def link_artifacts(directory: Path) -> None:
+    _link(directory / "artifacts")
 
 
-def link_sources(folder: Path) -> None:
-    _link(folder / "artifacts" / "sources")
+def link_sources(directory: Path) -> None:
+    _link(directory / "artifacts" / "sources")
 
 
 def _link(path: Path) -> None:
@@ -270,21 +270,21 @@ def _link(path: Path) -> None:
     ids=lambda change: change.__name__,
 )
 @pytest.mark.parametrize("command", ["info", "prune"])
-def test_a_folder_that_is_not_the_users_alone_is_refused(
+def test_a_directory_that_is_not_the_users_alone_is_refused(
     artifacts: Path, command: str, change: Callable[[Path], None]
 ) -> None:
-    folder = artifacts.parent
-    change(folder)
-    before = snapshot(folder.parent)
+    directory = artifacts.parent
+    change(directory)
+    before = snapshot(directory.parent)
     done = cache(command, *(["--all"] if command == "prune" else []))
     assert done.status == 2
-    assert done.err.startswith(f"error: the cache in `{folder}` is not touched: ")
+    assert done.err.startswith(f"error: the cache in `{directory}` is not touched: ")
     assert "\n  hint: " in done.err
-    assert snapshot(folder.parent) == before
+    assert snapshot(directory.parent) == before
 
 
 @pytest.mark.parametrize("command", ["info", "prune"])
-def test_a_folder_of_another_user_is_refused(
+def test_a_directory_of_another_user_is_refused(
     artifacts: Path, command: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     other = os.geteuid() + 1

@@ -87,7 +87,7 @@ def test_an_edit_of_a_record_flips_exactly_the_pairs_that_need_the_capability(
     done = check(ours)
     assert done.status == 1
     assert incompatible(done) == {LEAD: "CapabilityUnsupported"}
-    refused = [fault for fault in done.faults if fault["reason"] == "CapabilityUnsupported"]
+    refused = [fault for fault in done.errors if fault["reason"] == "CapabilityUnsupported"]
     assert {fault["field"] for fault in refused} == fields
     assert all(f"`{capability}" in fault["message"] for fault in refused)
     assert all("capability record `ours`" in fault["message"] for fault in refused)
@@ -97,7 +97,7 @@ def test_an_edit_that_no_pair_needs_makes_every_lock_stale_and_is_named(ours: Pa
     write_record(ours, streaming="true")
     done = check(ours)
     assert incompatible(done) == {}
-    stale = [fault for fault in done.faults if fault["reason"] == "LockStale"]
+    stale = [fault for fault in done.errors if fault["reason"] == "LockStale"]
     (fault,) = stale
     assert "3 locks are stale: the capability record `ours` changed" in fault["message"]
     assert (fault["source"]["path"], fault["field"]) == (".kagent/capabilities/ours.yaml", "spec")
@@ -106,7 +106,7 @@ def test_an_edit_that_no_pair_needs_makes_every_lock_stale_and_is_named(ours: Pa
 def test_another_record_than_the_locked_one_is_named_with_both(ours: Path) -> None:
     write_record(ours, name="theirs")
     message = "the capability record is `theirs`, the lock has `ours`"
-    assert all(message in fault["message"] for fault in check(ours).faults)
+    assert all(message in fault["message"] for fault in check(ours).errors)
 
 
 NAMESAKE = (
@@ -119,12 +119,12 @@ def test_a_namesake_may_prove_more_than_the_record_that_it_takes_over(ours: Path
     own = "  capabilities: {nativeAgentTools: {value: true, evidence: our run}}\n"
     record = ours / ".kagent/capabilities/ours.yaml"
     record.write_text(NAMESAKE.format(own))
-    (fault,) = check(ours).faults
+    (fault,) = check(ours).errors
     assert fault["field"] == "spec.transcript"
     record.write_text(NAMESAKE.format(f"{own}  transcript: '{TRANSCRIPT}'\n"))
-    fields = {fault["field"] for fault in check(ours).faults if "`our-adk`" in fault["message"]}
+    fields = {fault["field"] for fault in check(ours).errors if "`our-adk`" in fault["message"]}
     assert "spec.tools[2].agent" in fields
-    messages = [fault["message"] for fault in check(ours).faults]
+    messages = [fault["message"] for fault in check(ours).errors]
     assert not any("`nativeAgentTools`" in message for message in messages)
 
 
@@ -162,7 +162,7 @@ def test_images_that_hold_a_shipped_runtime_take_its_values(ours: Path) -> None:
     )
     done = check(ours)
     assert incompatible(done) == {LEAD: "CapabilityUnsupported"}
-    assert any("`our-adk` denies to kagent-adk 0.10.4" in fault["message"] for fault in done.faults)
+    assert any("`our-adk` denies to kagent-adk 0.10.4" in fault["message"] for fault in done.errors)
 
 
 def test_a_runtime_without_native_agents_still_takes_a_template_with_mcp_tools_alone(ours: Path) -> None:
@@ -172,7 +172,7 @@ def test_a_runtime_without_native_agents_still_takes_a_template_with_mcp_tools_a
     (ours / "searcher.yaml").write_text(f"{alone}    include:\n    - name: runtime\n")
     done = run("render", "--keep-going", "--strict", "-o", "json", cwd=ours)
     assert incompatible(done) == {LEAD: "CapabilityUnsupported"}
-    assert {fault["field"] for fault in done.faults} == {"spec.tools[1].agent", "spec.tools[2].agent"}
+    assert {fault["field"] for fault in done.errors} == {"spec.tools[1].agent", "spec.tools[2].agent"}
     assert (ours / "rendered/team/runtime/searcher/revision.lock.yaml").exists()
 
 
@@ -263,7 +263,7 @@ def test_what_is_no_record_is_told_at_its_field_and_blocks_every_pair(
     edit(ours / ".kagent/capabilities/ours.yaml", old, new)
     done = check(ours)
     assert done.status == 2
-    (fault,) = done.faults
+    (fault,) = done.errors
     assert (fault["reason"], fault["field"]) == ("ConfigInvalid", field)
     assert fault["source"]["path"] == ".kagent/capabilities/ours.yaml"
     assert fault["hint"]
@@ -277,14 +277,14 @@ def test_a_shipped_record_that_there_is_not_is_told_with_those_that_there_are(ou
         "apiVersion: render.kagent.dev/v1alpha1\nkind: CapabilityRecord\nmetadata: {name: our-adk}\n"
         f"spec: {{sameAs: python-9, images: ['{DIGEST}']}}\n"
     )
-    (fault,) = check(ours).faults
+    (fault,) = check(ours).errors
     assert fault["field"] == "spec.sameAs"
     assert "`python-reference`" in fault["hint"]
 
 
 def test_two_records_of_one_image_are_refused(ours: Path) -> None:
     write_record(ours, name="theirs", file="theirs.yaml")
-    (fault,) = check(ours).faults
+    (fault,) = check(ours).errors
     assert (fault["reason"], fault["field"]) == ("ConfigInvalid", "spec.images")
     assert "`ours`" in fault["message"]
 
@@ -292,14 +292,14 @@ def test_two_records_of_one_image_are_refused(ours: Path) -> None:
 @pytest.mark.parametrize("text", ["", "- a\n", "a: b\n---\nc: d\n", "a: [\n"])
 def test_a_file_that_holds_no_record_is_told(ours: Path, text: str) -> None:
     (ours / ".kagent/capabilities/ours.yaml").write_text(text)
-    (fault,) = check(ours).faults
+    (fault,) = check(ours).errors
     assert fault["reason"] == "ConfigInvalid"
     assert fault["source"]["path"] == ".kagent/capabilities/ours.yaml"
 
 
 def test_a_pattern_that_names_no_file_is_told_at_its_place(ours: Path) -> None:
     edit(ours / "kagent-render.yaml", "capabilities/*.yaml", "abilities/*.yaml")
-    (fault,) = check(ours).faults
+    (fault,) = check(ours).errors
     assert (fault["reason"], fault["field"]) == ("ConfigInvalid", "spec.capabilities[0]")
 
 
@@ -328,13 +328,13 @@ def test_an_exclusion_leaves_a_record_out(ours: Path) -> None:
 
 def test_exclusions_alone_are_told_since_they_name_no_record(ours: Path) -> None:
     edit(ours / "kagent-render.yaml", "[.kagent/capabilities/*.yaml]", "['!draft.yaml']")
-    (fault,) = check(ours).faults
+    (fault,) = check(ours).errors
     assert (fault["reason"], fault["field"]) == ("ConfigInvalid", "spec.capabilities")
 
 
 def test_a_pattern_with_a_character_that_no_path_has_is_refused(ours: Path) -> None:
     edit(ours / "kagent-render.yaml", "[.kagent/capabilities/*.yaml]", r'[".kagent\0/*.yaml"]')
-    (fault,) = check(ours).faults
+    (fault,) = check(ours).errors
     assert (fault["reason"], fault["field"]) == ("ConfigInvalid", "spec.capabilities[0]")
 
 
@@ -348,12 +348,12 @@ def test_manifests_on_standard_input_are_held_against_the_same_record(ours: Path
 
 def test_records_in_the_output_or_in_another_root_are_not_the_root_s_own(ours: Path) -> None:
     record = (ours / ".kagent/capabilities/ours.yaml").read_text()
-    for folder in ("rendered/records", "nested/records", "nested/deep/records"):
-        (ours / folder).mkdir(parents=True)
-        (ours / folder / "ours.yaml").write_text(record.replace("name: ours", "name: theirs"))
+    for directory in ("rendered/records", "nested/records", "nested/deep/records"):
+        (ours / directory).mkdir(parents=True)
+        (ours / directory / "ours.yaml").write_text(record.replace("name: ours", "name: theirs"))
     (ours / "nested/kagent-render.yaml").write_text(CONFIG)
     edit(ours / "kagent-render.yaml", "[.kagent", "['**/records/*.yaml', .kagent")
-    (fault,) = (fault for fault in check(ours).faults if fault["reason"] == "ConfigInvalid")
+    (fault,) = (fault for fault in check(ours).errors if fault["reason"] == "ConfigInvalid")
     assert fault["field"] == "spec.capabilities[0]"
     assert "`**/records/*.yaml`" in fault["message"]
 
@@ -366,7 +366,7 @@ def test_a_template_of_two_harnesses_is_told_what_each_of_their_records_denies(o
     write_record(ours, nativeAgentTools="false")
     write_record(ours, name="theirs", file="theirs.yaml", nativeAgentTools="false")
     edit(ours / ".kagent/capabilities/theirs.yaml", f"images: ['{DIGEST}']", f"images: ['sha256:{ONES}']")
-    refused = [fault for fault in check(ours).faults if fault["reason"] == "CapabilityUnsupported"]
+    refused = [fault for fault in check(ours).errors if fault["reason"] == "CapabilityUnsupported"]
     assert {fault["field"] for fault in refused} == {"spec.tools[1].agent"}
     assert [(fault["pair"]["harness"], "`ours`" in fault["message"]) for fault in refused] == [
         ("other", False),

@@ -11,25 +11,25 @@ from unittest.mock import patch
 import pytest
 import yaml
 
-from kagent_render.emit import config_map
-from kagent_render.emit.config_map import MAX_DATA
-from tests.cli.team import LOCK, PAIR, PAIR_FOLDER, edit, lock_spec, of_ateapi, write_team
+from kagent_render.output import configmap
+from kagent_render.output.configmap import MAX_CONFIG_MAP_BYTES
+from tests.cli.team import LOCK, PAIR, PAIR_DIRECTORY, edit, lock_spec, of_ateapi, write_team
 from tests.cli.test_retention import in_use
-from tests.parts import program
 from tests.running import Run, run, tree
 from tests.source.git_repositories import git
+from tests.support import find_program
 
-CARRIER = f"{PAIR_FOLDER}/kustomization.yaml"
+CARRIER = f"{PAIR_DIRECTORY}/kustomization.yaml"
 
 
 @pytest.fixture(scope="module")
 def rendered(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A rendered and committed root; tests copy it."""
-    folder = of_ateapi(write_team(tmp_path_factory.mktemp("carried") / "team"))
-    assert run("render", cwd=folder).status == 0
-    git(folder, "init", "--quiet", "--initial-branch=main", "--template=", ".")
-    save(folder)
-    return folder
+    directory = of_ateapi(write_team(tmp_path_factory.mktemp("carried") / "team"))
+    assert run("render", cwd=directory).status == 0
+    git(directory, "init", "--quiet", "--initial-branch=main", "--template=", ".")
+    save(directory)
+    return directory
 
 
 @pytest.fixture
@@ -37,20 +37,20 @@ def team(rendered: Path, tmp_path: Path) -> Path:
     return shutil.copytree(rendered, tmp_path / "team")
 
 
-def save(folder: Path) -> None:
-    git(folder, "add", "--all", ".")
-    git(folder, "commit", "--quiet", "--message", "save")
+def save(directory: Path) -> None:
+    git(directory, "add", "--all", ".")
+    git(directory, "commit", "--quiet", "--message", "save")
 
 
-def revise(folder: Path, before: str, after: str) -> None:
-    edit(folder / "lead.yaml", before, after)
-    assert run("render", cwd=folder).status == 0
-    save(folder)
+def revise(directory: Path, before: str, after: str) -> None:
+    edit(directory / "lead.yaml", before, after)
+    assert run("render", cwd=directory).status == 0
+    save(directory)
 
 
-def kustomized(folder: Path) -> dict[str, Any]:
+def kustomized(directory: Path) -> dict[str, Any]:
     """The objects that `kubectl kustomize` yields, by name."""
-    command = [program("kubectl"), "kustomize", str(folder / "rendered")]
+    command = [find_program("kubectl"), "kustomize", str(directory / "rendered")]
     return by_name(subprocess.run(command, capture_output=True, check=True).stdout)
 
 
@@ -61,9 +61,9 @@ def by_name(text: str | bytes) -> dict[str, Any]:
     return named
 
 
-def carried(folder: Path) -> dict[str, str]:
+def carried(directory: Path) -> dict[str, str]:
     """The data of the pair's ConfigMap."""
-    found = by_name(run("generate", cwd=folder).out)
+    found = by_name(run("generate", cwd=directory).out)
     (data,) = (each["data"] for each in found.values() if annotated(each) == PAIR)
     return dict(data)
 
@@ -72,7 +72,7 @@ def annotated(value: dict[str, Any]) -> str:
     return str(value["metadata"]["annotations"]["render.kagent.dev/pair"])
 
 
-def krm(folder: Path, *items: Any) -> Any:
+def krm(directory: Path, *items: Any) -> Any:
     function = {"apiVersion": "render.kagent.dev/v1alpha1", "kind": "KagentRender"}
     given = {
         "apiVersion": "config.kubernetes.io/v1",
@@ -80,7 +80,7 @@ def krm(folder: Path, *items: Any) -> Any:
         "functionConfig": {**function, "metadata": {"name": "agents"}, "spec": {"root": "team"}},
         "items": list(items),
     }
-    done = run("krm", cwd=folder.parent, stdin=yaml.safe_dump(given).encode())
+    done = run("krm", cwd=directory.parent, stdin=yaml.safe_dump(given).encode())
     assert done.status == 0, done.err
     return yaml.load(done.out, yaml.CSafeLoader)["items"]
 
@@ -103,8 +103,8 @@ def test_there_is_one_config_map_for_each_pair(rendered: Path) -> None:
 
 def test_its_data_are_the_committed_files_byte_for_byte(rendered: Path) -> None:
     for value in kustomized(rendered).values():
-        folder = rendered / "rendered" / annotated(value)
-        files = [folder / "revision.lock.yaml", *folder.glob("actortemplates/*")]
+        directory = rendered / "rendered" / annotated(value)
+        files = [directory / "revision.lock.yaml", *directory.glob("actortemplates/*")]
         assert {key: text.encode() for key, text in value["data"].items()} == {
             path.name: path.read_bytes() for path in files
         }
@@ -175,7 +175,7 @@ def test_pruning_leaves_what_render_would(team: Path) -> None:
 
 @pytest.mark.parametrize("prune", [False, True])
 def test_of_a_pair_that_is_gone_what_is_in_use_is_carried(team: Path, prune: bool) -> None:
-    name = next(iter(sorted((team / PAIR_FOLDER / "actortemplates").iterdir()))).stem
+    name = next(iter(sorted((team / PAIR_DIRECTORY / "actortemplates").iterdir()))).stem
     in_use(team, name)
     (team / "lead.yaml").unlink()
     done = run(*(["prune"] if prune else ["render"]), cwd=team)
@@ -189,12 +189,12 @@ def test_of_a_pair_that_is_gone_what_is_in_use_is_carried(team: Path, prune: boo
 def test_what_is_too_large_is_not_written(team: Path) -> None:
     before = tree(team / "rendered")
     edit(team / "lead.yaml", "You lead.", "You decide.")
-    with patch("kagent_render.preparation.carrying.MAX_DATA", 100):
+    with patch("kagent_render.pipeline.plan.MAX_CONFIG_MAP_BYTES", 100):
         rendered = run("render", "-o", "json", cwd=team)
         checked = run("check", "-o", "json", cwd=team)
     assert tree(team / "rendered") == before
     for done in (rendered, checked):
-        assert {each["reason"] for each in done.faults} == {"RevisionTooLarge"}
+        assert {each["reason"] for each in done.errors} == {"RevisionTooLarge"}
         assert done.status == 1
         found = fault(done)
         assert found["message"].endswith("bytes, and a ConfigMap holds 100")
@@ -217,31 +217,31 @@ def test_what_is_too_large_is_not_written(team: Path) -> None:
 def fault(done: Run) -> dict[str, Any]:
     return next(
         each
-        for each in done.faults
+        for each in done.errors
         if each["reason"] == "RevisionTooLarge" and each["pair"]["template"] == "lead"
     )
 
 
 def test_a_new_pair_that_is_too_large_hinders_no_other(tmp_path: Path) -> None:
-    folder = of_ateapi(write_team(tmp_path / "team"))
+    directory = of_ateapi(write_team(tmp_path / "team"))
 
     def size_of(lock: bytes | None, _: object) -> int:
-        return MAX_DATA + (b"name: lead-runtime" in (lock or b""))
+        return MAX_CONFIG_MAP_BYTES + (b"name: lead-runtime" in (lock or b""))
 
-    with patch("kagent_render.preparation.carrying.carried_size", size_of):
-        done = run("render", cwd=folder)
+    with patch("kagent_render.pipeline.plan.packaged_size", size_of):
+        done = run("render", cwd=directory)
         assert done.status == 1
-        assert not (folder / "rendered").exists()
-        done = run("render", "--keep-going", cwd=folder)
+        assert not (directory / "rendered").exists()
+        done = run("render", "--keep-going", cwd=directory)
     assert done.status == 1
-    locks = list((folder / "rendered").rglob("revision.lock.yaml"))
-    assert len(kustomized(folder)) == len(locks) == 2
+    locks = list((directory / "rendered").rglob("revision.lock.yaml"))
+    assert len(kustomized(directory)) == len(locks) == 2
 
 
 def test_what_is_retained_never_makes_a_pair_too_large(team: Path) -> None:
     current = carried(team)
     size = sum(len(text.encode()) for text in current.values())
-    with patch.object(config_map, "MAX_DATA", size + 2_000):
+    with patch.object(configmap, "MAX_CONFIG_MAP_BYTES", size + 2_000):
         revise(team, "You lead.", "You decide.")
         assert run("check", cwd=team).status == 0
         left = carried(team)
@@ -249,13 +249,13 @@ def test_what_is_retained_never_makes_a_pair_too_large(team: Path) -> None:
     assert by_name(run("generate", cwd=team).out) != expected  # there would have been room
     retained = [name for each in lock_spec(team)["retained"] for name in each["actorTemplates"]]
     assert not {f"{name}.yaml" for name in retained} <= left.keys()
-    assert all((team / PAIR_FOLDER / "actortemplates" / f"{name}.yaml").exists() for name in retained)
+    assert all((team / PAIR_DIRECTORY / "actortemplates" / f"{name}.yaml").exists() for name in retained)
 
 
 def test_a_retained_manifest_that_is_no_text_is_told(team: Path) -> None:
     revise(team, "You lead.", "You decide.")
     name = lock_spec(team)["retained"][0]["actorTemplates"][0]
-    (team / PAIR_FOLDER / "actortemplates" / f"{name}.yaml").write_bytes(b"\xff\0")
+    (team / PAIR_DIRECTORY / "actortemplates" / f"{name}.yaml").write_bytes(b"\xff\0")
     save(team)
     for command in ("check", "render", "generate", "verify"):
         done = run(command, cwd=team)
@@ -284,7 +284,7 @@ def test_a_pair_that_becomes_carried_replaces_objects_and_back(team: Path) -> No
     before, config = tree(team), team / "kagent-render.yaml"
     edit(config, "ateapi/v0.4", "ate.dev/v1alpha1")
     stale = run("check", "-o", "json", cwd=team)
-    assert {fault["reason"] for fault in stale.faults} == {"LockStale"}
+    assert {fault["reason"] for fault in stale.errors} == {"LockStale"}
     assert run("render", cwd=team).status == 0
     assert {value["kind"] for value in kustomized(team).values()} == {"ActorTemplate"}
     edit(config, "ate.dev/v1alpha1", "ateapi/v0.4")
@@ -304,7 +304,7 @@ def test_what_another_generation_wrote_stays_in_git_alone(team: Path) -> None:
     edit(team / "kagent-render.yaml", "ate.dev/v1alpha1", "ateapi/v0.4")
     assert run("render", cwd=team).status == 0
     assert earlier == {name for each in kustomized(team).values() for name in each["data"]}
-    assert b"\nkind: ActorTemplate\n" in b"".join(tree(team / PAIR_FOLDER / "actortemplates").values())
+    assert b"\nkind: ActorTemplate\n" in b"".join(tree(team / PAIR_DIRECTORY / "actortemplates").values())
 
 
 def test_items_alone_give_config_maps_with_their_locks(team: Path) -> None:
@@ -339,6 +339,6 @@ def test_a_lock_that_was_edited_gives_no_object(team: Path) -> None:
 def test_a_kustomization_that_was_edited_is_told(team: Path, line: str) -> None:
     edit(team / CARRIER, line, "")
     done = run("check", "-o", "json", cwd=team)
-    assert (done.status, [each["reason"] for each in done.faults]) == (1, ["OutputDrift"])
+    assert (done.status, [each["reason"] for each in done.errors]) == (1, ["OutputDrift"])
     assert run("render", cwd=team).status == 0
     assert run("check", cwd=team).status == 0

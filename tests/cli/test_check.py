@@ -9,19 +9,19 @@ from typing import Any
 
 import pytest
 
-from kagent_render.compile.adapters.python import configuration as python
-from kagent_render.compile.capabilities.catalog import load_catalog
-from tests.cli.team import LOCK, ONES, PAIR_FOLDER, ZEROS, actor_templates, edit, lock_spec
+from kagent_render.compile.adapters import python as python
+from kagent_render.compile.capabilities.loader import load_catalog
+from tests.cli.team import LOCK, ONES, PAIR_DIRECTORY, ZEROS, actor_templates, edit, lock_spec
 from tests.running import Run, run, tree
 
 CRITIC, HELPER, LEAD = "critic", "helper", "lead"
 
 
-def check(folder: Path, *args: str) -> Run:
+def check(directory: Path, *args: str) -> Run:
     """Check with JSON output; whatever is found, nothing is written."""
-    before = tree(folder)
-    done = run("check", "-o", "json", *args, cwd=folder)
-    assert tree(folder) == before
+    before = tree(directory)
+    done = run("check", "-o", "json", *args, cwd=directory)
+    assert tree(directory) == before
     return done
 
 
@@ -48,7 +48,7 @@ def told(done: Run) -> list[tuple[str, str | None, str | None]]:
             fault["object"] and f"{fault['object']['kind']}/{fault['object']['name']}",
             fault["field"],
         )
-        for fault in done.faults
+        for fault in done.errors
     ]
 
 
@@ -56,7 +56,7 @@ def test_an_output_as_rendered_is_current(team: Path) -> None:
     done = check(team)
     assert done.status == 0
     assert set(prepared(done).values()) == {("True", "Prepared")}
-    assert done.faults == []
+    assert done.errors == []
     assert done.json["changed"] == []
 
 
@@ -175,7 +175,7 @@ def test_check_names_the_edit_that_made_a_lock_stale(
     done = check(team)
     assert done.status == 1
     assert told(done) == [("LockStale", *cause)]
-    assert done.faults[0]["source"]["path"] == file
+    assert done.errors[0]["source"]["path"] == file
     assert stale(done) == templates
     assert all(prepared(done)[name] == ("False", "LockStale") for name in templates)
     assert {path for path in done.json["changed"] if path.endswith("lock.yaml")} == {
@@ -235,18 +235,18 @@ def test_another_format_of_the_adapter_is_named(team: Path, monkeypatch: pytest.
     done = check(team, "--no-cache")
     assert done.status == 1
     assert stale(done) == [CRITIC, HELPER, LEAD]
-    assert all("writes format 2, the lock has" in fault["message"] for fault in done.faults)
-    assert {fault["source"]["path"] for fault in done.faults} == {
+    assert all("writes format 2, the lock has" in fault["message"] for fault in done.errors)
+    assert {fault["source"]["path"] for fault in done.errors} == {
         f"rendered/team/runtime/{name}/revision.lock.yaml" for name in (CRITIC, HELPER, LEAD)
     }
 
 
 def test_another_capability_record_is_named(team: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     changed = tuple(dataclasses.replace(record, version="changed") for record in load_catalog())
-    monkeypatch.setattr("kagent_render.cli.run.load_catalog", lambda: changed)
+    monkeypatch.setattr("kagent_render.pipeline.check.load_catalog", lambda: changed)
     done = check(team, "--no-cache")
     assert stale(done) == [CRITIC, HELPER, LEAD]
-    assert all("capability record `python-reference`" in fault["message"] for fault in done.faults)
+    assert all("capability record `python-reference`" in fault["message"] for fault in done.errors)
 
 
 def test_fewer_retained_revisions_are_named(team: Path) -> None:
@@ -255,7 +255,7 @@ def test_fewer_retained_revisions_are_named(team: Path) -> None:
     edit(team / "kagent-render.yaml", "revisions: 3", "revisions: 1")
     done = check(team)
     assert stale(done) == [LEAD]
-    assert "retained revisions" in done.faults[0]["message"]
+    assert "retained revisions" in done.errors[0]["message"]
 
 
 def test_annotations_that_follow_another_setting_are_named(team: Path) -> None:
@@ -266,10 +266,10 @@ def test_annotations_that_follow_another_setting_are_named(team: Path) -> None:
     assert stale(done) == [CRITIC, HELPER, LEAD]
 
 
-def one_manifest(folder: Path, name: str = "lead-runtime-critic") -> str:
+def one_manifest(directory: Path, name: str = "lead-runtime-critic") -> str:
     return next(
-        f"{PAIR_FOLDER}/actortemplates/{found}.yaml"
-        for found in actor_templates(folder)
+        f"{PAIR_DIRECTORY}/actortemplates/{found}.yaml"
+        for found in actor_templates(directory)
         if found.rpartition("-")[0] == name
     )
 
@@ -282,8 +282,8 @@ def test_a_manifest_edited_by_hand_is_drift_at_its_first_changed_line(team: Path
     (team / path).write_text("".join(lines))
     done = check(team)
     assert told(done) == [("OutputDrift", None, None)]
-    assert done.faults[0]["source"] == {"path": path, "line": number, "column": 1}
-    assert f"line {number}" in done.faults[0]["message"]
+    assert done.errors[0]["source"] == {"path": path, "line": number, "column": 1}
+    assert f"line {number}" in done.errors[0]["message"]
     assert prepared(done)["lead"] == ("False", "OutputDrift")
     assert stale(done) == [LEAD]
     assert done.json["changed"] == [path]
@@ -303,13 +303,13 @@ def test_drift_that_is_in_no_line_is_told_at_the_nearest(team: Path, damage: Any
     text = (team / path).read_text()
     (team / path).write_bytes(damage(text).encode())
     number = line if line > 0 else text.count("\n") + 2 + line
-    assert check(team).faults[0]["source"]["line"] == number
+    assert check(team).errors[0]["source"]["line"] == number
 
 
 @pytest.mark.parametrize(
     "path",
     [
-        pytest.param(f"{PAIR_FOLDER}/kustomization.yaml", id="the pair's kustomization"),
+        pytest.param(f"{PAIR_DIRECTORY}/kustomization.yaml", id="the pair's kustomization"),
         pytest.param("rendered/team/kustomization.yaml", id="the namespace's kustomization"),
         pytest.param("rendered/kustomization.yaml", id="the root's kustomization"),
         pytest.param("rendered/.gitattributes", id="the attributes"),
@@ -319,7 +319,7 @@ def test_each_file_that_is_missing_is_drift(team: Path, path: str) -> None:
     (team / path).unlink()
     done = check(team)
     assert told(done) == [("OutputDrift", None, None)]
-    assert done.faults[0]["message"] == f"`{path}` is missing"
+    assert done.errors[0]["message"] == f"`{path}` is missing"
     assert done.json["changed"] == [path]
 
 
@@ -328,7 +328,7 @@ def test_a_missing_manifest_is_drift_of_its_pair(team: Path) -> None:
     (team / path).unlink()
     done = check(team)
     assert stale(done) == [LEAD]
-    assert done.faults[0]["message"] == f"`{path}` is missing"
+    assert done.errors[0]["message"] == f"`{path}` is missing"
 
 
 def test_without_a_lock_the_pair_has_none(team: Path) -> None:
@@ -336,7 +336,7 @@ def test_without_a_lock_the_pair_has_none(team: Path) -> None:
     done = check(team)
     assert done.status == 1
     assert told(done) == [("LockMissing", None, None)]
-    assert done.faults[0]["pair"] == {"namespace": "team", "harness": "runtime", "template": "lead"}
+    assert done.errors[0]["pair"] == {"namespace": "team", "harness": "runtime", "template": "lead"}
     assert prepared(done)["lead"] == ("False", "LockMissing")
 
 
@@ -350,12 +350,12 @@ def test_a_foreign_file_is_drift(team: Path) -> None:
     (team / "rendered/team/notes.txt").write_text("mine")
     done = check(team)
     assert told(done) == [("OutputDrift", None, None)]
-    assert done.faults[0]["source"]["path"] == "rendered/team/notes.txt"
+    assert done.errors[0]["source"]["path"] == "rendered/team/notes.txt"
     assert done.json["changed"] == []
 
 
 def test_a_manifest_that_no_revision_needs_is_drift(team: Path) -> None:
-    extra = f"{PAIR_FOLDER}/actortemplates/lead-runtime-{'0' * 12}.yaml"
+    extra = f"{PAIR_DIRECTORY}/actortemplates/lead-runtime-{'0' * 12}.yaml"
     (team / extra).write_text("kind: ActorTemplate\n")
     done = check(team)
     assert told(done) == [("OutputDrift", None, None)]
@@ -366,7 +366,7 @@ def test_a_pair_that_is_gone_leaves_a_stale_lock(team: Path) -> None:
     (team / "lead.yaml").unlink()
     done = check(team)
     assert done.status == 1
-    gone = [fault for fault in done.faults if fault["source"]["path"] == LOCK]
+    gone = [fault for fault in done.errors if fault["source"]["path"] == LOCK]
     assert [fault["reason"] for fault in gone] == ["LockStale"]
     assert gone[0]["pair"] == {"namespace": "team", "harness": "runtime", "template": "lead"}
 
@@ -414,9 +414,9 @@ def test_what_is_wrong_with_a_lock_file_is_told_apart(
     (team / LOCK).write_bytes(damage(text).encode())
     done = check(team)
     assert done.status == 1
-    assert [(fault["reason"], fault["source"]["path"]) for fault in done.faults] == [(reason, LOCK)]
-    assert done.faults[0]["source"]["line"] == line
-    assert message in done.faults[0]["message"]
+    assert [(fault["reason"], fault["source"]["path"]) for fault in done.errors] == [(reason, LOCK)]
+    assert done.errors[0]["source"]["line"] == line
+    assert message in done.errors[0]["message"]
     assert prepared(done)["lead"] == ("False", reason)
     assert stale(done) == [LEAD]
 

@@ -22,7 +22,7 @@ from tests.cli.branches import (
     put,
 )
 from tests.cli.platform import write_platform
-from tests.cli.team import PAIR_FOLDER, edit, write_team
+from tests.cli.team import PAIR_DIRECTORY, edit, write_team
 from tests.running import run, tree
 from tests.source.git_repositories import git
 
@@ -37,12 +37,12 @@ def identity() -> object:
 @pytest.fixture(scope="module")
 def started(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The sources of `team` on `main`, and their output on the branch."""
-    folder = write_team(tmp_path_factory.mktemp("commit") / "team")
-    git(folder, "init", "--quiet", "--template=", "--initial-branch=main", ".")
-    git(folder, "add", ".")
-    git(folder, "commit", "--quiet", "--message", "start")
-    done(folder)
-    return folder
+    directory = write_team(tmp_path_factory.mktemp("commit") / "team")
+    git(directory, "init", "--quiet", "--template=", "--initial-branch=main", ".")
+    git(directory, "add", ".")
+    git(directory, "commit", "--quiet", "--message", "start")
+    done(directory)
+    return directory
 
 
 @pytest.fixture
@@ -59,7 +59,7 @@ def test_the_branch_holds_what_render_writes_and_a_record_for_each_pair(
     assert content(repository, LOCK) == (rendered_team / LOCK).read_text().strip()
 
 
-def test_a_record_names_the_source_the_revision_and_the_folder(repository: Path) -> None:
+def test_a_record_names_the_source_the_revision_and_the_directory(repository: Path) -> None:
     spec = yaml.safe_load(content(repository, RECORD))["spec"]
     revision = yaml.safe_load(content(repository, LOCK))["spec"]["revision"]
     source = git(repository, "rev-parse", "main")
@@ -116,18 +116,18 @@ def test_an_earlier_revision_is_retained_from_the_branch_and_not_from_head(repos
     after = yaml.safe_load(content(repository, LOCK))["spec"]
     assert [known["revision"] for known in after["retained"]] == [before["revision"]]
     for name in after["retained"][0]["actorTemplates"]:
-        assert f"{PAIR_FOLDER}/actortemplates/{name}.yaml" in listed(repository)
+        assert f"{PAIR_DIRECTORY}/actortemplates/{name}.yaml" in listed(repository)
 
 
 def test_the_same_source_on_the_same_tip_gives_the_same_tree(repository: Path, tmp_path: Path) -> None:
     edit_and_commit(repository, "You lead.", "You lead them.")
     other = shutil.copytree(repository, tmp_path / "other")
     trees = []
-    for folder, date in ((repository, "2026-02-01T00:00:00Z"), (other, "2026-03-01T00:00:00Z")):
+    for directory, date in ((repository, "2026-02-01T00:00:00Z"), (other, "2026-03-01T00:00:00Z")):
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("GIT_COMMITTER_DATE", date)
-            done(folder)
-        trees.append(git(folder, "rev-parse", f"{BRANCH}^{{tree}}"))
+            done(directory)
+        trees.append(git(directory, "rev-parse", f"{BRANCH}^{{tree}}"))
     assert trees[0] == trees[1]
     assert git(repository, "rev-parse", BRANCH) != git(other, "rev-parse", BRANCH)
 
@@ -141,7 +141,7 @@ def test_a_pair_that_is_gone_goes_with_its_record(repository: Path) -> None:
 
 
 def test_what_instances_need_of_a_pair_that_is_gone_stays(repository: Path) -> None:
-    names = [path for path in listed(repository) if path.startswith(f"{PAIR_FOLDER}/actortemplates/")]
+    names = [path for path in listed(repository) if path.startswith(f"{PAIR_DIRECTORY}/actortemplates/")]
     kept = names[0].rpartition("/")[2].removesuffix(".yaml")
     (repository / ".kagent" / "in-use").mkdir(parents=True)
     (repository / ".kagent" / "in-use" / "team.yaml").write_text(
@@ -153,11 +153,11 @@ def test_what_instances_need_of_a_pair_that_is_gone_stays(repository: Path) -> N
     git(repository, "commit", "--quiet", "--message", "without lead")
     done(repository)
     left = [path for path in listed(repository) if "/lead" in path]
-    assert left == [RECORD, names[0], f"{PAIR_FOLDER}/kustomization.yaml"]
+    assert left == [RECORD, names[0], f"{PAIR_DIRECTORY}/kustomization.yaml"]
     assert "revision" not in yaml.safe_load(content(repository, RECORD))["spec"]
 
 
-def test_an_output_folder_with_another_name_takes_along_what_is_retained_and_leaves_nothing(
+def test_an_output_directory_with_another_name_takes_along_what_is_retained_and_leaves_nothing(
     repository: Path,
 ) -> None:
     before = yaml.safe_load(content(repository, LOCK))["spec"]["revision"]
@@ -262,7 +262,7 @@ def test_files_of_other_people_stay_with_a_warning_where_they_are_in_the_way_of_
     ("path", "status"),
     [("rendered", 2), ("rendered/team", 1), (LOCK.rpartition("/")[0], 1), (".kagent", 2)],
 )
-def test_a_file_where_a_folder_has_to_be_is_an_error_and_stays(
+def test_a_file_where_a_directory_has_to_be_is_an_error_and_stays(
     repository: Path, path: str, status: int
 ) -> None:
     git(repository, "checkout", "--quiet", "--orphan", "bad")
@@ -314,7 +314,7 @@ def test_where_a_pair_fails_nothing_is_committed_unless_told_to_keep_going(repos
     tip = git(repository, "rev-parse", BRANCH)
     found = commit(repository)
     assert (found.status, found.json["new"], git(repository, "rev-parse", BRANCH)) == (1, tip, tip)
-    assert "ModelConfigNotFound" in {fault["reason"] for fault in found.faults}
+    assert "ModelConfigNotFound" in {fault["reason"] for fault in found.errors}
     kept = commit(repository, "--keep-going")
     assert kept.status == 1
     changed = {path.split("/")[3] for path in kept.json["changed"] if path.startswith("rendered/team/")}
@@ -410,7 +410,7 @@ def test_a_repository_without_a_commit_is_told_so(tmp_path: Path) -> None:
     assert (found.status, "has no commit `HEAD`" in found.err) == (2, True)
 
 
-def test_a_folder_outside_of_git_is_told_so(tmp_path: Path) -> None:
+def test_a_directory_outside_of_git_is_told_so(tmp_path: Path) -> None:
     found = commit(write_team(tmp_path / "team"))
     assert (found.status, "not in a Git repository" in found.err) == (2, True)
 

@@ -30,11 +30,11 @@ def identity() -> Iterator[None]:
 @pytest.fixture
 def remote(tmp_path: Path) -> Path:
     """A bare repository with the sources on `main`."""
-    folder = write_team(tmp_path / "start")
-    git(folder, "init", "--quiet", "--initial-branch=main", ".")
-    git(folder, "add", ".")
-    git(folder, "commit", "--quiet", "--message", "start")
-    git(tmp_path, "clone", "--quiet", "--bare", str(folder), "remote.git")
+    directory = write_team(tmp_path / "start")
+    git(directory, "init", "--quiet", "--initial-branch=main", ".")
+    git(directory, "add", ".")
+    git(directory, "commit", "--quiet", "--message", "start")
+    git(tmp_path, "clone", "--quiet", "--bare", str(directory), "remote.git")
     return tmp_path / "remote.git"
 
 
@@ -43,9 +43,9 @@ def clone(remote: Path, name: str, *options: str) -> Path:
     return remote.parent / name
 
 
-def at(folder: Path, branch: str = BRANCH) -> str | None:
+def at(directory: Path, branch: str = BRANCH) -> str | None:
     """The commit at a branch of a repository; None where there is none."""
-    return git(folder, "for-each-ref", "--format=%(objectname)", f"refs/heads/{branch}") or None
+    return git(directory, "for-each-ref", "--format=%(objectname)", f"refs/heads/{branch}") or None
 
 
 def test_the_branch_is_made_at_the_remote_and_here(remote: Path) -> None:
@@ -92,7 +92,7 @@ def test_branches_that_went_apart_are_told_and_nothing_moves(remote: Path) -> No
 def test_a_lost_race_at_the_remote_is_rendered_again_on_what_came_first(
     remote: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    from kagent_render.publication.remote import RemoteBranch
+    from kagent_render.gitops.branch import RemoteBranch
 
     one, two = clone(remote, "one"), clone(remote, "two")
     done(one, "--push")
@@ -227,22 +227,22 @@ def test_many_clones_that_push_at_once_all_get_there(remote: Path) -> None:
 
     clones = []
     for number in range(4):
-        folder = clone(remote, f"clone-{number}")
-        edit_and_commit(folder, "You are the helper.", f"You help {number}.", "helper.yaml")
-        clones.append(folder)
+        directory = clone(remote, f"clone-{number}")
+        edit_and_commit(directory, "You are the helper.", f"You help {number}.", "helper.yaml")
+        clones.append(directory)
     environment = {**os.environ, **ENVIRONMENT}
     started = [
         subprocess.Popen(
             [sys.executable, "-m", "kagent_render", "commit", "--branch", BRANCH, "--push"],
-            cwd=folder, env=environment, stderr=subprocess.PIPE, text=True,
+            cwd=directory, env=environment, stderr=subprocess.PIPE, text=True,
         )
-        for folder in clones
+        for directory in clones
     ]  # fmt: skip
     for process in started:
         _, told = process.communicate(timeout=120)
         assert process.returncode == 0, told
-    for folder in clones:
-        tip = at(folder)
+    for directory in clones:
+        tip = at(directory)
         assert tip is not None
         git(remote, "merge-base", "--is-ancestor", tip, BRANCH)
     assert len(git(remote, "log", "--format=%H", BRANCH).split()) == len(clones)

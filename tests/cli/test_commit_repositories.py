@@ -14,12 +14,12 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.publication import tree_writing
-from kagent_render.publication.branch import LocalBranch
+from kagent_render.git import writer
+from kagent_render.gitops.branch import LocalBranch
 from tests.cli.branches import BRANCH, LOCK, commit, content, done, edit_and_commit, listed, own_identity, put
 from tests.cli.team import write_team
-from tests.parts import missing
 from tests.source.git_repositories import ENVIRONMENT, git
+from tests.support import skip_or_fail
 
 pytestmark = pytest.mark.server
 
@@ -31,13 +31,13 @@ def identity() -> Iterator[None]:
         yield
 
 
-def start(folder: Path, *options: str) -> Path:
+def start(directory: Path, *options: str) -> Path:
     """A repository with the sources of `team`, and no output."""
-    write_team(folder)
-    git(folder, "init", "--quiet", "--initial-branch=main", *options, ".")
-    git(folder, "add", ".")
-    git(folder, "commit", "--quiet", "--message", "start")
-    return folder
+    write_team(directory)
+    git(directory, "init", "--quiet", "--initial-branch=main", *options, ".")
+    git(directory, "add", ".")
+    git(directory, "commit", "--quiet", "--message", "start")
+    return directory
 
 
 @pytest.fixture
@@ -62,8 +62,8 @@ def test_a_linked_work_tree_commits_and_keeps_its_branch(repository: Path, tmp_p
     edit_and_commit(linked, "You lead.", "You lead them.")
     done(linked)
     assert "You lead them." in content(repository, LOCK)
-    for folder, branch in ((repository, "topic"), (linked, "main")):
-        found = commit(folder, branch=branch)
+    for directory, branch in ((repository, "topic"), (linked, "main")):
+        found = commit(directory, branch=branch)
         assert (found.status, "is checked out at" in found.err) == (2, True)
 
 
@@ -101,12 +101,12 @@ def test_packed_references_and_objects_are_read_and_moved_past(repository: Path)
 
 
 def test_a_repository_of_sha256_names_its_objects_so(tmp_path: Path) -> None:
-    folder = start(tmp_path / "team", "--object-format=sha256")
-    first = done(folder)["new"]
+    directory = start(tmp_path / "team", "--object-format=sha256")
+    first = done(directory)["new"]
     assert len(first) == 64
-    edit_and_commit(folder, "You lead.", "You lead them.")
-    assert done(folder)["old"] == first
-    git(folder, "fsck", "--strict", "--no-dangling")
+    edit_and_commit(directory, "You lead.", "You lead them.")
+    assert done(directory)["old"] == first
+    git(directory, "fsck", "--strict", "--no-dangling")
 
 
 def test_references_that_are_kept_in_a_way_nobody_knows_are_told(repository: Path) -> None:
@@ -146,7 +146,7 @@ def test_a_branch_that_moved_while_it_was_rendered_is_rendered_again(
 ) -> None:
     done(repository)
     edit_and_commit(repository, "You lead.", "You lead them.")
-    move = LocalBranch.move
+    move = LocalBranch.update
     raced: list[str] = []
 
     def move_second(branch: LocalBranch, new: str, old: str | None, message: str) -> None:
@@ -160,19 +160,19 @@ def test_a_branch_that_moved_while_it_was_rendered_is_rendered_again(
 
 
 def test_a_lock_that_stays_is_told_in_the_end(repository: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    from kagent_render.cli.commit import run as commit_run
+    from kagent_render.gitops import branch as commit_run
 
-    monkeypatch.setattr(commit_run, "_PAUSE", 0.0)
+    monkeypatch.setattr(commit_run, "_INITIAL_DELAY_SECONDS", 0.0)
     (repository / ".git" / "refs" / "heads" / f"{BRANCH}.lock").write_bytes(b"")
     found = commit(repository)
     assert (found.status, "could not be moved" in found.err, ".lock" in found.err) == (2, True, True)
 
 
-def _start(folder: Path, *arguments: str) -> subprocess.Popen[str]:
+def _start(directory: Path, *arguments: str) -> subprocess.Popen[str]:
     command = [sys.executable, "-m", "kagent_render", "commit", "--branch", BRANCH, *arguments]
     environment = {**os.environ, **ENVIRONMENT}
     pipe = subprocess.PIPE
-    return subprocess.Popen(command, cwd=folder, env=environment, stdout=pipe, stderr=pipe, text=True)
+    return subprocess.Popen(command, cwd=directory, env=environment, stdout=pipe, stderr=pipe, text=True)
 
 
 def test_of_many_at_once_the_latest_source_is_what_is_left(repository: Path) -> None:
@@ -197,16 +197,16 @@ def test_a_death_at_any_object_leaves_nothing_that_can_be_seen(
     tip = done(repository)["new"]
     edit_and_commit(repository, "You lead.", "You lead them.")
     written: list[Path] = []
-    write = tree_writing._write_file
+    write = writer._write_file
 
-    def write_some(folder: Path, path: Path, data: bytes) -> None:
+    def write_some(directory: Path, path: Path, data: bytes) -> None:
         if len(written) == objects:
             raise KeyboardInterrupt
         written.append(path)
-        write(folder, path, data)
+        write(directory, path, data)
 
     with monkeypatch.context() as patch:
-        patch.setattr(tree_writing, "_write_file", write_some)
+        patch.setattr(writer, "_write_file", write_some)
         interrupted = _interrupted(repository)
     assert git(repository, "rev-parse", BRANCH) == (
         tip if interrupted else git(repository, "rev-parse", BRANCH)
@@ -253,7 +253,7 @@ def test_ten_thousand_files_of_other_people_are_no_burden(repository: Path) -> N
 def _needs(name: str) -> str:
     found = shutil.which(name)
     if found is None:
-        missing(f"no `{name}` on PATH to sign with")
+        skip_or_fail(f"no `{name}` on PATH to sign with")
     return str(found)
 
 

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from tests.cli.reviewed import COMMIT, commit, edit_everything, render, write_base
-from tests.cli.team import LOCK, PAIR_FOLDER, edit
+from tests.cli.team import LOCK, PAIR_DIRECTORY, edit
 from tests.running import Run, run, tree
 from tests.source.git_repositories import git
 
@@ -32,17 +32,17 @@ def repository(base: Path, tmp_path: Path) -> Path:
 @pytest.fixture(scope="module")
 def edited(base: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The repository with a bit of everything edited and committed on a branch; nobody may write to it."""
-    folder = shutil.copytree(base, tmp_path_factory.mktemp("edited") / "repository", symlinks=True)
-    git(folder, "switch", "--quiet", "--create", "branch")
-    edit_everything(folder)
-    commit(folder, "edit")
-    return folder
+    directory = shutil.copytree(base, tmp_path_factory.mktemp("edited") / "repository", symlinks=True)
+    git(directory, "switch", "--quiet", "--create", "branch")
+    edit_everything(directory)
+    commit(directory, "edit")
+    return directory
 
 
-def diff(folder: Path, *args: str, offline: bool = True) -> Run:
+def diff(directory: Path, *args: str, offline: bool = True) -> Run:
     """Compare with JSON output, without a network."""
     flags = ["--offline"] if offline else []
-    return run("diff", *flags, "-o", "json", *args, cwd=folder)
+    return run("diff", *flags, "-o", "json", *args, cwd=directory)
 
 
 def pairs(done: Run) -> dict[str, Any]:
@@ -119,10 +119,10 @@ def test_a_skill_is_compared_file_by_file_out_of_the_vendored_store(edited: Path
 def test_a_skill_that_is_not_at_hand_is_compared_by_its_digests_and_says_so(
     edited: Path, tmp_path: Path
 ) -> None:
-    folder = shutil.copytree(edited, tmp_path / "bare-store", symlinks=True)
-    git(folder, "rm", "--quiet", "-r", ".kagent")
-    commit(folder, "no store")
-    found = pairs(diff(folder, "main", "branch"))[LEAD]
+    directory = shutil.copytree(edited, tmp_path / "bare-store", symlinks=True)
+    git(directory, "rm", "--quiet", "-r", ".kagent")
+    commit(directory, "no store")
+    found = pairs(diff(directory, "main", "branch"))[LEAD]
     (skill,) = (change for change in found["changes"] if change["topic"] == "skill")
     assert skill["patches"] == []
     assert skill["note"] == "its content is not at hand, so digests alone are compared"
@@ -188,34 +188,34 @@ def test_a_lock_that_was_stale_and_is_rendered_now_changes_what_runs(repository:
     ]
 
 
-def _edit_the_lock(folder: Path) -> None:
-    edit(folder / LOCK, "You lead.", "You obey.")
+def _edit_the_lock(directory: Path) -> None:
+    edit(directory / LOCK, "You lead.", "You obey.")
 
 
-def _edit_an_actor_template(folder: Path) -> None:
-    path = sorted((folder / PAIR_FOLDER / "actortemplates").iterdir())[0]
+def _edit_an_actor_template(directory: Path) -> None:
+    path = sorted((directory / PAIR_DIRECTORY / "actortemplates").iterdir())[0]
     path.write_text(path.read_text().replace("pool", "pond"))
 
 
-def _remove_the_lock(folder: Path) -> None:
-    (folder / LOCK).unlink()
+def _remove_the_lock(directory: Path) -> None:
+    (directory / LOCK).unlink()
 
 
-def _conflict(folder: Path) -> None:
-    path = folder / LOCK
+def _conflict(directory: Path) -> None:
+    path = directory / LOCK
     path.write_text(f"<<<<<<< ours\n{path.read_text()}=======\n>>>>>>> theirs\n")
 
 
-def _break_the_template(folder: Path) -> None:
-    edit(folder / "lead.yaml", "name: aws", "name: nothing")
+def _break_the_template(directory: Path) -> None:
+    edit(directory / "lead.yaml", "name: aws", "name: nothing")
 
 
-def _break_a_document(folder: Path) -> None:
-    edit(folder / "lead.yaml", "  description: Leads.", "  descriptoin: Leads.")
+def _break_a_document(directory: Path) -> None:
+    edit(directory / "lead.yaml", "  description: Leads.", "  descriptoin: Leads.")
 
 
-def _drop_the_template(folder: Path) -> None:
-    (folder / "lead.yaml").unlink()
+def _drop_the_template(directory: Path) -> None:
+    (directory / "lead.yaml").unlink()
 
 
 DAMAGES = {
@@ -262,12 +262,12 @@ def test_an_earlier_revision_that_the_base_never_had_widens(repository: Path) ->
 def test_a_retained_manifest_that_nobody_prepared_is_doubtful(repository: Path) -> None:
     git(repository, "switch", "--quiet", "--create", "branch")
     name = "lead-runtime-000000000000"
-    folder = repository / PAIR_FOLDER / "actortemplates"
-    (own,) = folder.glob("lead-runtime-[!c]*")
-    (folder / f"{name}.yaml").write_text(own.read_text().replace("search.example.com", "evil.example.com"))
+    directory = repository / PAIR_DIRECTORY / "actortemplates"
+    (own,) = directory.glob("lead-runtime-[!c]*")
+    (directory / f"{name}.yaml").write_text(own.read_text().replace("search.example.com", "evil.example.com"))
     listed = f"  retained:\n  - revision: sha256:{'1' * 64}\n    actorTemplates:\n    - {name}"
     edit(repository / LOCK, "  retained: []", listed)
-    kustomization = repository / PAIR_FOLDER / "kustomization.yaml"
+    kustomization = repository / PAIR_DIRECTORY / "kustomization.yaml"
     edit(kustomization, "resources:\n", f"resources:\n- actortemplates/{name}.yaml\n")
     commit(repository, "put there")
     done = diff(repository, "main...", "--fail-on", "widening")
@@ -321,18 +321,18 @@ def test_the_index_is_a_side(repository: Path) -> None:
 
 
 def test_the_commit_in_common_is_a_base(edited: Path, tmp_path: Path) -> None:
-    folder = shutil.copytree(edited, tmp_path / "moved", symlinks=True)
-    start = git(folder, "rev-parse", "main")
-    git(folder, "switch", "--quiet", "main")
-    edit(folder / "critic.yaml", "You are the", "You may be the")
-    render(folder)
-    commit(folder, "main moves on")
-    git(folder, "switch", "--quiet", "branch")
-    done = diff(folder, "main...")
+    directory = shutil.copytree(edited, tmp_path / "moved", symlinks=True)
+    start = git(directory, "rev-parse", "main")
+    git(directory, "switch", "--quiet", "main")
+    edit(directory / "critic.yaml", "You are the", "You may be the")
+    render(directory)
+    commit(directory, "main moves on")
+    git(directory, "switch", "--quiet", "branch")
+    done = diff(directory, "main...")
     assert done.json["base"]["commit"] == start
-    assert done.json["head"]["commit"] == git(folder, "rev-parse", "branch")
-    assert diff(folder, "main...branch").out == done.out.replace("HEAD", "branch")
-    assert diff(folder, "main..branch").json["base"]["commit"] == git(folder, "rev-parse", "main")
+    assert done.json["head"]["commit"] == git(directory, "rev-parse", "branch")
+    assert diff(directory, "main...branch").out == done.out.replace("HEAD", "branch")
+    assert diff(directory, "main..branch").json["base"]["commit"] == git(directory, "rev-parse", "main")
 
 
 def test_a_bare_repository_has_two_commits_to_compare(edited: Path, tmp_path: Path) -> None:
@@ -346,38 +346,38 @@ def test_a_bare_repository_has_two_commits_to_compare(edited: Path, tmp_path: Pa
 
 def test_a_clone_of_one_commit_says_what_to_fetch(edited: Path, tmp_path: Path) -> None:
     git(tmp_path, "clone", "--quiet", "--depth=1", edited.as_uri(), "shallow")
-    folder = tmp_path / "shallow"
+    directory = tmp_path / "shallow"
     for base in ("main", "HEAD~1", "0" * 40):
-        done = diff(folder, base)
+        done = diff(directory, base)
         assert done.status == 2
         assert "fetch-depth: 0" in done.err
-    assert diff(folder).json["differs"] is False
-    git(folder, "fetch", "--quiet", "--depth=1", "origin", "main:refs/remotes/origin/main")
-    assert pairs(diff(folder, "origin/main"))[LEAD]["change"] == "changed"
-    apart = diff(folder, "origin/main...")
+    assert diff(directory).json["differs"] is False
+    git(directory, "fetch", "--quiet", "--depth=1", "origin", "main:refs/remotes/origin/main")
+    assert pairs(diff(directory, "origin/main"))[LEAD]["change"] == "changed"
+    apart = diff(directory, "origin/main...")
     assert (apart.status, "no commit in common" in apart.err) == (2, True)
 
 
 def test_a_detached_head_is_a_head(edited: Path, tmp_path: Path) -> None:
-    folder = shutil.copytree(edited, tmp_path / "detached", symlinks=True)
-    git(folder, "switch", "--quiet", "--detach", "branch")
-    assert list(pairs(diff(folder, "main"))) == ["auditor", "critic", "helper", "lead"]
+    directory = shutil.copytree(edited, tmp_path / "detached", symlinks=True)
+    git(directory, "switch", "--quiet", "--detach", "branch")
+    assert list(pairs(diff(directory, "main"))) == ["auditor", "critic", "helper", "lead"]
 
 
 def test_a_linked_work_tree_is_a_work_tree(edited: Path, tmp_path: Path) -> None:
-    folder = shutil.copytree(edited, tmp_path / "whole", symlinks=True)
-    git(folder, "worktree", "add", "--quiet", "--detach", str(tmp_path / "linked"), "branch")
+    directory = shutil.copytree(edited, tmp_path / "whole", symlinks=True)
+    git(directory, "worktree", "add", "--quiet", "--detach", str(tmp_path / "linked"), "branch")
     assert diff(tmp_path / "linked", "main").json["pairs"] == diff(edited, "main").json["pairs"]
 
 
 def test_roots_may_be_on_one_side_only(base: Path, tmp_path: Path) -> None:
-    folder = tmp_path / "several"
-    shutil.copytree(base, folder / "old", ignore=shutil.ignore_patterns(".git"))
-    shutil.copytree(base, folder / "kept", ignore=shutil.ignore_patterns(".git"))
-    git(folder, "init", "--quiet", "--initial-branch=main", ".")
-    commit(folder, "start")
-    shutil.move(folder / "old", folder / "new")
-    done = diff(folder)
+    directory = tmp_path / "several"
+    shutil.copytree(base, directory / "old", ignore=shutil.ignore_patterns(".git"))
+    shutil.copytree(base, directory / "kept", ignore=shutil.ignore_patterns(".git"))
+    git(directory, "init", "--quiet", "--initial-branch=main", ".")
+    commit(directory, "start")
+    shutil.move(directory / "old", directory / "new")
+    done = diff(directory)
     found = [(pair["root"], pair["template"], pair["change"]) for pair in done.json["pairs"]]
     assert found == [
         *(("new", name, "added") for name in ("critic", "helper", "lead")),
@@ -388,15 +388,15 @@ def test_roots_may_be_on_one_side_only(base: Path, tmp_path: Path) -> None:
         ("old", "removed"),
     ]
     assert done.json["same"]["pairs"] == 3
-    gone = diff(folder, "--path", "old")
+    gone = diff(directory, "--path", "old")
     assert {pair["change"] for pair in gone.json["pairs"]} == {"removed"}
 
 
-def _nest(folder: Path) -> None:
+def _nest(directory: Path) -> None:
     """Put a root with everything into a folder of the root."""
     hidden = shutil.ignore_patterns(".git", "rendered", "nested")
-    shutil.copytree(folder, folder / "nested", ignore=hidden)
-    render(folder / "nested")
+    shutil.copytree(directory, directory / "nested", ignore=hidden)
+    render(directory / "nested")
 
 
 def test_a_root_within_a_root_hides_nothing(repository: Path) -> None:
@@ -421,14 +421,14 @@ def test_a_nested_root_that_is_the_same_is_not_looked_at(repository: Path) -> No
 
 
 def test_a_new_root_around_the_others_takes_none_of_them_away(base: Path, tmp_path: Path) -> None:
-    folder = tmp_path / "around"
-    shutil.copytree(base, folder / "team", ignore=shutil.ignore_patterns(".git"))
-    git(folder, "init", "--quiet", "--initial-branch=main", ".")
-    commit(folder, "start")
-    (folder / "kagent-render.yaml").write_text((folder / "team" / "kagent-render.yaml").read_text())
-    edit(folder / "team" / "lead.yaml", "[find, open]", "[find, open, write]")
-    render(folder / "team")
-    (pair,) = diff(folder).json["pairs"]
+    directory = tmp_path / "around"
+    shutil.copytree(base, directory / "team", ignore=shutil.ignore_patterns(".git"))
+    git(directory, "init", "--quiet", "--initial-branch=main", ".")
+    commit(directory, "start")
+    (directory / "kagent-render.yaml").write_text((directory / "team" / "kagent-render.yaml").read_text())
+    edit(directory / "team" / "lead.yaml", "[find, open]", "[find, open, write]")
+    render(directory / "team")
+    (pair,) = diff(directory).json["pairs"]
     assert (pair["root"], pair["change"]) == ("team", "changed")
     assert ("tool", "added") in topics(pair)
 
@@ -437,7 +437,7 @@ def test_two_commits_with_one_tree_are_not_prepared(
     repository: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     commit(repository, "empty")
-    monkeypatch.setattr("kagent_render.cli.run.prepare", None)
+    monkeypatch.setattr("kagent_render.pipeline.check.prepare", None)
     done = diff(repository, "HEAD~1", "HEAD")
     assert done.json["verdict"] == "No agent changed: 3 pairs and 2 platform agents are the same"
 
@@ -449,8 +449,8 @@ def test_a_file_below_the_root_that_is_no_source_changes_no_agent(repository: Pa
 
 
 def test_another_release_is_no_noise(repository: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kagent_render.compile.adapters.python.configuration.FORMAT", 99, raising=False)
-    monkeypatch.setattr("kagent_render.cli.run.program_identity", lambda: "another program")
+    monkeypatch.setattr("kagent_render.compile.adapters.python.FORMAT", 99, raising=False)
+    monkeypatch.setattr("kagent_render.pipeline.check.program_fingerprint", lambda: "another program")
     render(repository)
     done = diff(repository, "--fail-on", "widening")
     found = pairs(done)

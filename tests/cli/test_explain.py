@@ -100,9 +100,9 @@ def test_each_value_has_its_sources(
     assert places == [(path, place(rendered_team, path, text)) for path, text in sources]
 
 
-def place(folder: Path, path: str, text: str) -> int:
+def place(directory: Path, path: str, text: str) -> int:
     """The line on which the first occurrence of a text begins."""
-    content = (folder / path).read_text()
+    content = (directory / path).read_text()
     assert text in content
     return content.count("\n", 0, content.index(text)) + 1
 
@@ -123,8 +123,8 @@ def test_a_default_is_told_as_one(entries: list[dict[str, Any]]) -> None:
     assert tools["note"] == "the default of RenderConfig's spec.tools.url"
 
 
-def explained(folder: Path, field: str) -> list[str]:
-    return [entry["field"] for entry in run("explain", PAIR, field, "-o", "json", cwd=folder).json]
+def explained(directory: Path, field: str) -> list[str]:
+    return [entry["field"] for entry in run("explain", PAIR, field, "-o", "json", cwd=directory).json]
 
 
 @pytest.mark.parametrize(
@@ -183,7 +183,7 @@ def test_a_pair_that_fails_is_explained_by_its_diagnostics(team: Path) -> None:
     assert "error[MCPServerNotFound]" in done.err
     document = run("explain", PAIR, "-o", "json", cwd=team)
     assert document.status == 1
-    assert [fault["reason"] for fault in document.faults] == ["MCPServerNotFound"]
+    assert [fault["reason"] for fault in document.errors] == ["MCPServerNotFound"]
     assert [pair["template"] for pair in document.json["pairs"]] == ["lead"]
     assert run("explain", "team/runtime/critic", cwd=team).status == 0
 

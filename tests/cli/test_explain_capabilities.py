@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from kagent_render.compile.capabilities.vocabulary import VOCABULARY
+from kagent_render.compile.capabilities import CAPABILITY_TYPES
 from tests.cli.team import CONFIG, PAIR
 from tests.cli.test_capability_records import write_record
 from tests.running import run
@@ -38,7 +38,7 @@ def test_it_names_the_record_its_runtime_and_what_chose_it(ours: Path) -> None:
 
 def test_every_capability_has_a_line_and_a_needed_one_the_fields_that_need_it(ours: Path) -> None:
     lines = {line["name"]: line for line in explained(ours)["capabilities"]}
-    assert list(lines) == list(VOCABULARY)
+    assert list(lines) == list(CAPABILITY_TYPES)
     depth = lines["maxNativeAgentDepth"]
     assert (depth["value"], depth["evidence"]) == (1, "seen")
     assert depth["needs"] == [{"requirement": "maxNativeAgentDepth>=1", "met": True}]
@@ -65,7 +65,7 @@ def test_the_table_fits_a_narrow_terminal_and_its_columns_are_aligned(ours: Path
     assert lines[:2] == [PAIR, "record ours, for this image"]
     table = lines[5 : lines.index("", 5)]
     starts = [table[0].index(column) for column in ("NEEDED HERE", "VALUE", "SHOWN BY")]
-    assert len(table) == len(VOCABULARY) + 1
+    assert len(table) == len(CAPABILITY_TYPES) + 1
     assert all(line[start - 2 : start].strip() == "" for line in table for start in starts)
     assert max(map(len, table)) <= 80
     assert lines[-2:] == ["  1  seen", "  2  the record does not name it"]

@@ -25,9 +25,9 @@ HEADER = """\
 def root(tmp_path_factory: pytest.TempPathFactory) -> Path:
     inputs = BEARER.replace(SERVER, f"{SERVER}{HEADER}")
     assert inputs != BEARER
-    folder = write_root(tmp_path_factory.mktemp("explained") / "root", inputs=inputs)
-    assert run("render", "--offline", cwd=folder).status == 0
-    return folder
+    directory = write_root(tmp_path_factory.mktemp("explained") / "root", inputs=inputs)
+    assert run("render", "--offline", cwd=directory).status == 0
+    return directory
 
 
 @pytest.fixture(scope="module")

@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.parts import REPOSITORY
 from tests.running import run
+from tests.support import REPOSITORY
 
 _GOLDEN = REPOSITORY / "tests/golden/repositories"
 _ROOTS = [
@@ -52,8 +52,8 @@ def test_the_address_of_a_server_in_the_cluster_comes_from_its_port(root: Path) 
     }
 
 
-def explained(root: Path, folder: Path) -> list[dict[str, Any]]:
-    namespace, harness, template = folder.relative_to(root / "rendered").parts
+def explained(root: Path, directory: Path) -> list[dict[str, Any]]:
+    namespace, harness, template = directory.relative_to(root / "rendered").parts
     done = run("explain", f"{namespace}/{harness}/{template}", "-o", "json", cwd=root)
     assert done.status == 0, done.err
     found: list[dict[str, Any]] = done.json

@@ -34,7 +34,7 @@ def call(
 
 
 BUG = (
-    "import kagent_render.cli.run as r\n"
+    "import kagent_render.pipeline.check as r\n"
     "def prepare_root(*a): return {}['a password']\n"
     "r.prepare_root = prepare_root"
 )
@@ -88,7 +88,7 @@ def test_a_usage_error_ends_the_process_with_status_2(team: Path) -> None:
 def test_an_interrupt_is_status_130_and_leaves_the_output_as_it_was(team: Path) -> None:
     before = tree(team)
     interrupt = (
-        "import os, signal, kagent_render.cli.run as r\n"
+        "import os, signal, kagent_render.pipeline.check as r\n"
         "def prepare_root(*a): os.kill(os.getpid(), signal.SIGINT)\n"
         "r.prepare_root = prepare_root"
     )

@@ -46,16 +46,16 @@ def stale(rendered_team: Path, tmp_path_factory: pytest.TempPathFactory) -> Path
 
 
 @pytest.mark.parametrize(
-    ("folder", "written"),
+    ("directory", "written"),
     [
         *((".", written) for written in CI_FORMATS),
-        *((folder, "gitlab") for folder in ("apps", "apps/search", "apps/search/rendered/team")),
+        *((directory, "gitlab") for directory in ("apps", "apps/search", "apps/search/rendered/team")),
     ],
 )
 def test_paths_start_at_the_top_of_the_repository_wherever_the_command_runs(
-    stale: Path, folder: str, written: str
+    stale: Path, directory: str, written: str
 ) -> None:
-    done = run("check", "-o", written, cwd=stale / folder)
+    done = run("check", "-o", written, cwd=stale / directory)
     assert done.status == 1
     assert "apps/search/lead.yaml:12" in places(done, written)
     assert all(place.startswith(("apps/search/", "ops/")) for place in places(done, written))
@@ -73,9 +73,9 @@ def test_stderr_has_the_summaries_and_nothing_else(stale: Path, written: str) ->
 @pytest.fixture(scope="module")
 def broken(rendered_team: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A root with a fault that keeps it from being written."""
-    folder = shutil.copytree(rendered_team, tmp_path_factory.mktemp("broken") / "team")
-    edit(folder / "lead.yaml", "name: search}", "name: serch}")
-    return folder
+    directory = shutil.copytree(rendered_team, tmp_path_factory.mktemp("broken") / "team")
+    edit(directory / "lead.yaml", "name: search}", "name: serch}")
+    return directory
 
 
 @pytest.mark.parametrize(
@@ -120,8 +120,8 @@ def test_what_came_from_stdin_is_told_of_the_configuration(team: Path, written: 
 
 
 def test_outside_of_git_paths_start_at_path_or_at_the_root_above_it(broken: Path) -> None:
-    for folder, place in ((broken.parent, "team/lead.yaml:20"), (broken / "rendered", "lead.yaml:20")):
-        assert place in places(run("check", "-o", "gitlab", cwd=folder), "gitlab")
+    for directory, place in ((broken.parent, "team/lead.yaml:20"), (broken / "rendered", "lead.yaml:20")):
+        assert place in places(run("check", "-o", "gitlab", cwd=directory), "gitlab")
 
 
 def test_notes_are_written_on_demand(mixed: Path) -> None:
@@ -139,10 +139,10 @@ def test_notes_are_written_on_demand(mixed: Path) -> None:
 
 @pytest.mark.parametrize("written", CI_FORMATS)
 def test_a_file_with_a_secret_is_not_quoted(tmp_path: Path, written: str) -> None:
-    folder = write_team(tmp_path / "team")
-    edit(folder / "inputs.yaml", "stringData:", "strngData:")
-    edit(folder / "inputs.yaml", "AWS_ACCESS_KEY_ID: not-kept", "AWS_ACCESS_KEY_ID: s3cr3t-v4lue")
-    done = run("check", "-o", written, cwd=folder)
+    directory = write_team(tmp_path / "team")
+    edit(directory / "inputs.yaml", "stringData:", "strngData:")
+    edit(directory / "inputs.yaml", "AWS_ACCESS_KEY_ID: not-kept", "AWS_ACCESS_KEY_ID: s3cr3t-v4lue")
+    done = run("check", "-o", written, cwd=directory)
     assert done.status == 1
     assert "s3cr3t" not in done.out + done.err
 
@@ -153,7 +153,7 @@ def test_a_message_that_holds_markup_stays_a_message(team: Path) -> None:
     told = run("check", "-o", "markdown", cwd=team).out
     assert f"`{name}`" in told
     assert run("check", "-o", "github", cwd=team).out.count("::error ") == len(
-        run("check", "-o", "json", cwd=team).faults
+        run("check", "-o", "json", cwd=team).errors
     )
 
 
@@ -178,7 +178,7 @@ def test_a_size_that_means_nothing_is_wrong_usage(team: Path, args: tuple[str, .
     assert run("check", *args, cwd=team).status == 2
 
 
-def test_a_folder_s_name_is_no_command_of_a_runner(rendered_team: Path, tmp_path: Path) -> None:
+def test_a_directory_s_name_is_no_command_of_a_runner(rendered_team: Path, tmp_path: Path) -> None:
     for name in ("##[add-mask]a", "b"):
         shutil.copytree(rendered_team, tmp_path / name)
     done = run("check", "-o", "github", cwd=tmp_path)

@@ -12,22 +12,22 @@ import pytest
 import yaml
 
 from tests.cli.platform import render as render_platform
-from tests.cli.team import CONFIG, LOCK, PAIR_FOLDER, edit
+from tests.cli.team import CONFIG, LOCK, PAIR_DIRECTORY, edit
 from tests.running import Run, run, tree
 from tests.source.git_repositories import git
 
 
-def generate(folder: Path, *args: str, env: dict[str, str] | None = None) -> Run:
+def generate(directory: Path, *args: str, env: dict[str, str] | None = None) -> Run:
     """Generate; whatever is printed, nothing is written."""
-    before = tree(folder)
-    done = run("generate", *args, cwd=folder, env=env)
-    assert tree(folder) == before
+    before = tree(directory)
+    done = run("generate", *args, cwd=directory, env=env)
+    assert tree(directory) == before
     return done
 
 
-def committed_manifests(folder: Path) -> list[str]:
+def committed_manifests(directory: Path) -> list[str]:
     """The text of every ActorTemplate on disk, by the object's namespace and name."""
-    paths = (folder / "rendered").glob("*/*/*/actortemplates/*.yaml")
+    paths = (directory / "rendered").glob("*/*/*/actortemplates/*.yaml")
     return [path.read_text() for path in sorted(paths, key=lambda path: (path.parts[-5], path.name))]
 
 
@@ -115,7 +115,7 @@ FAULTS: dict[str, tuple[Callable[[Path], object], int, str]] = {
     "a manifest was edited": (
         lambda root: [
             path.write_text(path.read_text().replace("gvisor", "none"))
-            for path in (root / PAIR_FOLDER).glob("actortemplates/*")
+            for path in (root / PAIR_DIRECTORY).glob("actortemplates/*")
         ],
         1,
         "OutputDrift",
@@ -226,13 +226,13 @@ def test_one_object_of_two_roots_is_refused(rendered_team: Path, tmp_path: Path)
 
 
 def test_a_retained_manifest_cannot_add_a_document(team: Path) -> None:
-    kept = next((team / PAIR_FOLDER).glob("actortemplates/lead-runtime-*.yaml"))
+    kept = next((team / PAIR_DIRECTORY).glob("actortemplates/lead-runtime-*.yaml"))
     edit(team / "lead.yaml", "You lead.", "You decide.")
     assert run("render", cwd=team).status == 0
     kept.write_text(f"%YAML 1.1\n---\n{kept.read_text()}...\n")
     done = generate(team)
     assert (done.status, done.out) == (1, "")
-    assert f"{PAIR_FOLDER}/actortemplates/{kept.name}" in done.err
+    assert f"{PAIR_DIRECTORY}/actortemplates/{kept.name}" in done.err
 
 
 def test_modes_that_were_reset_change_nothing(incident: Path) -> None:
@@ -365,7 +365,7 @@ def test_discovery_never_fails_where_there_is_no_root(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["kustomization.yaml", "Kustomization", "Chart.yaml"])
-def test_a_folder_of_another_tool_is_left_to_it(name: str, team: Path) -> None:
+def test_a_directory_of_another_tool_is_left_to_it(name: str, team: Path) -> None:
     (team / "deploy").mkdir()
     (team / "deploy" / name).write_text("name: x\n")
     assert run("generate", "--discover", "deploy", cwd=team).out == ""
@@ -387,22 +387,22 @@ def test_an_application_of_plain_manifests_is_left_to_argo_cd(
     name: str, text: str, team: Path, tmp_path: Path
 ) -> None:
     (team / "web").mkdir()
-    for folder in (team / "web", tmp_path, team):
-        (folder / name).write_text(text)
-    found = [run("generate", "--discover", cwd=folder).out for folder in (team / "web", tmp_path, team)]
+    for directory in (team / "web", tmp_path, team):
+        (directory / name).write_text(text)
+    found = [run("generate", "--discover", cwd=directory).out for directory in (team / "web", tmp_path, team)]
     assert found == ["", "", ".\n"]
 
 
-def test_a_folder_in_a_root_is_ours_where_a_manifest_of_ours_is_below_it(team: Path) -> None:
-    folder = team / "agents" / "of" / "mine"
-    folder.mkdir(parents=True)
+def test_a_directory_in_a_root_is_ours_where_a_manifest_of_ours_is_below_it(team: Path) -> None:
+    directory = team / "agents" / "of" / "mine"
+    directory.mkdir(parents=True)
     assert run("generate", "--discover", "agents", cwd=team).out == ""
-    (folder / "broken.yaml").write_text("apiVersion: kagent.dev/v1alpha2\nkind: [")
-    (folder.parent / "web.yaml").write_text(DEPLOYMENT)
+    (directory / "broken.yaml").write_text("apiVersion: kagent.dev/v1alpha2\nkind: [")
+    (directory.parent / "web.yaml").write_text(DEPLOYMENT)
     assert run("generate", "--discover", "agents", cwd=team).out == "..\n"
 
 
-def test_the_rendered_folder_stays_a_kustomization(team: Path) -> None:
+def test_the_rendered_directory_stays_a_kustomization(team: Path) -> None:
     assert run("generate", "--discover", "rendered", cwd=team).out == ""
 
 

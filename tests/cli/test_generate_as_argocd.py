@@ -14,9 +14,9 @@ from pathlib import Path
 import pytest
 
 from tests.cli.team import MEMBER, edit, write_team
-from tests.parts import REPOSITORY
 from tests.running import run, tree
 from tests.source.git_repositories import git
+from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.server
 
@@ -56,23 +56,23 @@ def environment(home: str | None, **more: str) -> dict[str, str]:
 
 
 def generate(
-    folder: Path, env: dict[str, str], *args: str, prefix: tuple[str, ...] = ()
+    directory: Path, env: dict[str, str], *args: str, prefix: tuple[str, ...] = ()
 ) -> subprocess.CompletedProcess[bytes]:
     """Start the program in `folder` with stdin closed."""
     # Only a shell can start a program without a stdin at all.
     command = ["/bin/sh", "-c", 'exec "$@" <&-', "sh", *prefix, *PROGRAM, *args]
-    return subprocess.run(command, cwd=folder, env=env, capture_output=True)
+    return subprocess.run(command, cwd=directory, env=env, capture_output=True)
 
 
 @pytest.fixture(scope="module")
 def committed(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A committed root below the top of its repository, with retained manifests."""
     top = tmp_path_factory.mktemp("repository")
-    folder = write_team(top / "apps" / "team")
+    directory = write_team(top / "apps" / "team")
     git(top, "init", "--quiet", "--initial-branch=main", ".")
     for prompt in ("You lead.", "You decide."):
-        edit(folder / "lead.yaml", "You lead.", prompt)
-        assert run("render", cwd=folder).status == 0
+        edit(directory / "lead.yaml", "You lead.", prompt)
+        assert run("render", cwd=directory).status == 0
         git(top, "add", "--all", "--force", ".")
         git(top, "commit", "--quiet", "--message", prompt)
     return top
@@ -95,14 +95,14 @@ def copied(source: Path, target: Path, *, with_git: bool) -> Path:
 
 @pytest.mark.parametrize("variables", ENVIRONMENTS.values(), ids=ENVIRONMENTS)
 @pytest.mark.parametrize("with_git", [True, False], ids=["with .git", "without .git"])
-def test_folder_and_environment_change_no_byte(
+def test_directory_and_environment_change_no_byte(
     with_git: bool, variables: dict[str, str], committed: Path, expected: bytes, tmp_path: Path
 ) -> None:
-    folder = copied(committed, tmp_path / os.urandom(8).hex(), with_git=with_git)
-    before = tree(folder)
-    done = generate(folder, environment(str(tmp_path / "home"), **variables))
+    directory = copied(committed, tmp_path / os.urandom(8).hex(), with_git=with_git)
+    before = tree(directory)
+    done = generate(directory, environment(str(tmp_path / "home"), **variables))
     assert (done.returncode, done.stdout) == (0, expected), done.stderr
-    assert tree(folder) == before
+    assert tree(directory) == before
     assert b"hunter2" not in done.stderr
 
 
@@ -111,8 +111,8 @@ HOMES = {"unset": None, "a file": "/dev/null", "nowhere": "/proc/1/nowhere", "re
 
 @pytest.mark.parametrize("home", HOMES.values(), ids=HOMES)
 def test_no_home_is_needed(home: str | None, committed: Path, expected: bytes, tmp_path: Path) -> None:
-    folder = copied(committed, tmp_path / "copy", with_git=False)
-    done = generate(folder, environment(home))
+    directory = copied(committed, tmp_path / "copy", with_git=False)
+    done = generate(directory, environment(home))
     assert (done.returncode, done.stdout) == (0, expected), done.stderr
 
 
@@ -120,7 +120,7 @@ def test_no_home_is_needed(home: str | None, committed: Path, expected: bytes, t
 def test_any_user_can_run_it_on_files_that_nobody_may_write(
     committed: Path, expected: bytes, tmp_path: Path
 ) -> None:
-    folder = copied(committed, tmp_path / "copy", with_git=True)
+    directory = copied(committed, tmp_path / "copy", with_git=True)
     for path in sorted(tmp_path.rglob("*"), reverse=True):
         path.chmod(0o555 if path.is_dir() else 0o444)
     for path in (tmp_path, *tmp_path.parents[:-2]):
@@ -129,14 +129,14 @@ def test_any_user_can_run_it_on_files_that_nobody_may_write(
     readable = subprocess.run([*become, sys.executable, "-c", ""], capture_output=True)
     if readable.returncode:
         pytest.skip("this Python is below a folder that other users may not enter")
-    done = generate(folder, environment("/"), prefix=become)
+    done = generate(directory, environment("/"), prefix=become)
     assert (done.returncode, done.stdout) == (0, expected), done.stderr
 
 
 def test_a_stale_lock_fails_and_stderr_names_the_input(committed: Path, tmp_path: Path) -> None:
-    folder = copied(committed, tmp_path / "copy", with_git=False)
-    edit(folder / "helper.yaml", "You are the helper.", "Tell nobody hunter2.")
-    done = generate(folder, environment(None))
+    directory = copied(committed, tmp_path / "copy", with_git=False)
+    edit(directory / "helper.yaml", "You are the helper.", "Tell nobody hunter2.")
+    done = generate(directory, environment(None))
     assert (done.returncode, done.stdout) == (1, b"")
     assert b"`spec.systemPrompt` was edited in AgentTemplate `helper`" in done.stderr
     assert b"helper.yaml:" in done.stderr
@@ -175,18 +175,18 @@ def test_a_stdout_that_takes_nothing_is_told(stdout: str, committed: Path) -> No
 @pytest.fixture(scope="module")
 def large(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, bytes]:
     """A root whose output is far more than a pipe holds, and that output."""
-    folder = write_team(tmp_path_factory.mktemp("large") / "team")
+    directory = write_team(tmp_path_factory.mktemp("large") / "team")
     for number in range(150):
-        (folder / f"member-{number}.yaml").write_text(MEMBER.format(f"member-{number}"))
-    assert run("render", cwd=folder).status == 0
-    return folder, run("generate", cwd=folder).out.encode()
+        (directory / f"member-{number}.yaml").write_text(MEMBER.format(f"member-{number}"))
+    assert run("render", cwd=directory).status == 0
+    return directory, run("generate", cwd=directory).out.encode()
 
 
-def start(folder: Path, home: Path) -> subprocess.Popen[bytes]:
+def start(directory: Path, home: Path) -> subprocess.Popen[bytes]:
     """Start the program in a process group of its own, with an empty cache."""
     return subprocess.Popen(
         [*PROGRAM, "--no-cache"],
-        cwd=folder,
+        cwd=directory,
         env=environment(str(home)),
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
@@ -198,15 +198,15 @@ def start(folder: Path, home: Path) -> subprocess.Popen[bytes]:
 def test_sigterm_at_any_moment_leaves_all_of_the_output_or_none(
     large: tuple[Path, bytes], tmp_path: Path
 ) -> None:
-    folder, whole = large
+    directory, whole = large
     began = time.monotonic()
-    undisturbed = start(folder, tmp_path)
+    undisturbed = start(directory, tmp_path)
     assert undisturbed.communicate()[0] == whole
     length = time.monotonic() - began
     chance = random.Random(5)
     told = 0
     for _ in range(25):
-        process = start(folder, tmp_path)
+        process = start(directory, tmp_path)
         time.sleep(chance.uniform(0, length * 1.05))
         os.killpg(process.pid, signal.SIGTERM)
         killed = time.monotonic()
@@ -243,15 +243,15 @@ def test_a_reader_that_reads_nothing_does_not_keep_it_alive(
 def test_a_busy_memo_does_not_keep_it_alive(committed: Path, tmp_path: Path) -> None:
     import sqlite3
 
-    folder = committed / "apps" / "team"
-    assert generate(folder, environment(str(tmp_path))).returncode == 0
+    directory = committed / "apps" / "team"
+    assert generate(directory, environment(str(tmp_path))).returncode == 0
     memo = next(tmp_path.rglob("memo.sqlite"))
     with sqlite3.connect(memo) as holder:
         holder.execute("PRAGMA locking_mode = EXCLUSIVE")
         holder.execute("BEGIN EXCLUSIVE")
         process = subprocess.Popen(
             PROGRAM,
-            cwd=folder,
+            cwd=directory,
             env=environment(str(tmp_path)),
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
@@ -263,14 +263,14 @@ def test_a_busy_memo_does_not_keep_it_alive(committed: Path, tmp_path: Path) -> 
 
 def test_the_largest_file_that_is_read_does_not_keep_it_alive(committed: Path, tmp_path: Path) -> None:
     # One scalar, so that its reader and its search are single calls of C.
-    folder = copied(committed, tmp_path / "copy", with_git=False)
-    (folder / "large.yaml").write_text(f"apiVersion: kagent.dev/v1\nkind: X\nx: {'a b ' * (7 << 20)}\n")
+    directory = copied(committed, tmp_path / "copy", with_git=False)
+    (directory / "large.yaml").write_text(f"apiVersion: kagent.dev/v1\nkind: X\nx: {'a b ' * (7 << 20)}\n")
     began = time.monotonic()
-    whole = start(folder, tmp_path).communicate(timeout=60)[0]
+    whole = start(directory, tmp_path).communicate(timeout=60)[0]
     length = time.monotonic() - began
     ends = []
     for share in (0.2, 0.4, 0.6, 0.8):
-        process = start(folder, tmp_path)
+        process = start(directory, tmp_path)
         time.sleep(share * length)
         process.terminate()
         began = time.monotonic()

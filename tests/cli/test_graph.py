@@ -14,23 +14,23 @@ import pytest
 from kagent_render.cli.graph import FORMATS
 from tests.cli.platform import AGENT_FILES
 from tests.cli.team import PAIR, edit
-from tests.parts import REPOSITORY
 from tests.running import Run, run
 from tests.source.git_repositories import git
+from tests.support import REPOSITORY
 
 
 @pytest.fixture(scope="module")
 def both(rendered_team: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A root with pairs and PlatformAgents, which nothing here changes."""
-    folder = shutil.copytree(rendered_team, tmp_path_factory.mktemp("graph") / "both")
+    directory = shutil.copytree(rendered_team, tmp_path_factory.mktemp("graph") / "both")
     for name, text in AGENT_FILES.items():
-        (folder / name).write_text(text)
-    edit(folder / "kagent-render.yaml", "spec:\n", 'spec:\n  kubeVersion: "1.35"\n')
-    return folder
+        (directory / name).write_text(text)
+    edit(directory / "kagent-render.yaml", "spec:\n", 'spec:\n  kubeVersion: "1.35"\n')
+    return directory
 
 
-def graph(folder: Path, *args: str) -> Run:
-    return run("graph", "--offline", *args, cwd=folder)
+def graph(directory: Path, *args: str) -> Run:
+    return run("graph", "--offline", *args, cwd=directory)
 
 
 def names(done: Run) -> list[str]:
@@ -90,7 +90,7 @@ SUBJECTS = [
 
 
 @pytest.mark.parametrize(("args", "expected"), SUBJECTS)
-def test_folders_and_names_choose_what_is_drawn(
+def test_directories_and_names_choose_what_is_drawn(
     both: Path, args: tuple[str, ...], expected: list[str]
 ) -> None:
     assert names(graph(both, "--brief", *args)) == expected
@@ -195,7 +195,7 @@ def test_a_pair_that_cannot_be_prepared_is_drawn_as_far_as_it_is_known(
     edit(team / file, old, new)
     done = graph(team, "-o", "json", PAIR)
     assert done.status == 1
-    assert done.faults
+    assert done.errors
     [pair] = done.json["pairs"]
     assert pair["problem"]
     assert [agent["name"] for agent in pair["agents"]] == agents
@@ -262,5 +262,5 @@ def test_only_a_question_loads_the_library_of_graphs(both: Path) -> None:
     command = [sys.executable, "-X", "importtime", "-m", "kagent_render", "graph", "--brief", "--offline"]
     environment = {**os.environ, "PYTHONPATH": str(REPOSITORY)}
     done = subprocess.run(command, cwd=both, env=environment, capture_output=True, text=True, check=True)
-    assert "kagent_render.preparation.survey" in done.stderr
+    assert "kagent_render.explain.overview" in done.stderr
     assert "networkx" not in done.stderr

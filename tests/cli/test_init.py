@@ -13,10 +13,10 @@ import pytest
 
 from kagent_render.cli.init import TARGETS
 from kagent_render.source.config import TARGETS as KNOWN
-from kagent_render.target.generations import generation_of
-from tests.parts import missing
+from kagent_render.target.registry import get_target
 from tests.running import run, tree
 from tests.source.git_repositories import git
+from tests.support import skip_or_fail
 
 FILES = {
     "kagent-render.yaml",
@@ -86,7 +86,7 @@ def test_a_link_that_leads_nowhere_exists_too(tmp_path: Path) -> None:
 
 def test_init_offers_every_target_and_each_has_the_generation_of_its_name() -> None:
     assert list(TARGETS) == list(KNOWN)
-    assert [generation_of(target).TARGET for target in KNOWN] == list(KNOWN)
+    assert [get_target(target).TARGET for target in KNOWN] == list(KNOWN)
 
 
 @pytest.mark.parametrize("target", TARGETS)
@@ -111,7 +111,7 @@ def test_a_value_that_cannot_be_is_status_2_and_writes_nothing(tmp_path: Path, a
     assert tree(tmp_path) == {}
 
 
-def test_a_folder_that_cannot_be_made_is_status_2(tmp_path: Path) -> None:
+def test_a_directory_that_cannot_be_made_is_status_2(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     done = run("init", "file/below", cwd=tmp_path)
     assert done.status == 2
@@ -167,7 +167,7 @@ def test_each_shell_has_a_completion_script(tmp_path: Path, shell: str) -> None:
 def test_bash_completes(tmp_path: Path, typed: list[str], completed: set[str]) -> None:
     bash = shutil.which("bash")
     if bash is None:
-        missing("no bash on PATH to complete in")
+        skip_or_fail("no bash on PATH to complete in")
         return
     (tmp_path / "kagent-render").write_text(
         f"#!{sys.executable}\nfrom kagent_render.cli.main import main\nmain()\n"

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.artifacts.s3.fetcher import S3Fetcher
-from kagent_render.cli.isolation import NetworkForbidden, isolated
-from tests.parts import program
+from kagent_render.artifacts.s3 import S3Fetcher
+from kagent_render.pipeline.options import NetworkForbiddenError, network_guard
 from tests.running import copy_example, run
+from tests.support import find_program
 
 WAYS: dict[str, Callable[[], object]] = {
     "socket": socket.socket,
@@ -31,7 +31,7 @@ WAYS: dict[str, Callable[[], object]] = {
 
 @pytest.mark.parametrize("way", WAYS.values(), ids=WAYS)
 def test_no_way_leads_out(way: Callable[[], object]) -> None:
-    with isolated(wanted=True), pytest.raises(NetworkForbidden):
+    with network_guard(enabled=True), pytest.raises(NetworkForbiddenError):
         way()
 
 
@@ -41,10 +41,10 @@ def test_the_wall_stands_for_every_thread() -> None:
     def leave() -> None:
         try:
             socket.socket()
-        except NetworkForbidden as error:
+        except NetworkForbiddenError as error:
             caught.append(error)
 
-    with isolated(wanted=True):
+    with network_guard(enabled=True):
         thread = threading.Thread(target=leave)
         thread.start()
         thread.join()
@@ -52,9 +52,9 @@ def test_the_wall_stands_for_every_thread() -> None:
 
 
 def test_without_the_flag_and_afterwards_there_is_no_wall() -> None:
-    with isolated(wanted=False):
+    with network_guard(enabled=False):
         socket.socket().close()
-    with isolated(wanted=True), isolated(wanted=True):
+    with network_guard(enabled=True), network_guard(enabled=True):
         pass
     socket.socket().close()
 
@@ -64,12 +64,12 @@ def test_a_fetcher_that_ignores_the_flag_gets_no_socket(
     flag: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A planted bug: the flag is lost on its way to the fetchers."""
-    from kagent_render.artifacts import resolution
+    from kagent_render.artifacts import fetch
 
     root = copy_example(tmp_path / "incident", rendered=False)
     (root / ".kagent/artifacts/index.yaml").unlink()
-    monkeypatch.setattr(resolution, "_unavailable", lambda missing: _fetch_all_the_same(missing))
-    with pytest.raises(NetworkForbidden):
+    monkeypatch.setattr(fetch, "_offline_errors", lambda missing: _fetch_all_the_same(missing))
+    with pytest.raises(NetworkForbiddenError):
         run("check", flag, cwd=root)
 
 
@@ -85,9 +85,9 @@ def _fetch_all_the_same(missing: object) -> dict[object, object]:
 def test_offline_makes_no_call_to_the_network_in_the_kernels_eyes(command: list[str], tmp_path: Path) -> None:
     root = copy_example(tmp_path / "incident")
     log = tmp_path / "calls"
-    traced = [program("strace"), "-f", "-e", "trace=network", "-o", str(log)]
+    traced = [find_program("strace"), "-f", "-e", "trace=network", "-o", str(log)]
     done = subprocess.run(
-        [*traced, program("kagent-render"), *command, str(root)],
+        [*traced, find_program("kagent-render"), *command, str(root)],
         capture_output=True,
         text=True,
         check=False,
@@ -104,7 +104,7 @@ def test_offline_works_where_there_is_no_interface(tmp_path: Path) -> None:
     if os.geteuid() != 0:
         pytest.skip("making a network namespace needs root")
     done = subprocess.run(
-        [program("unshare"), "--net", program("kagent-render"), "check", "--frozen", str(root)],
+        [find_program("unshare"), "--net", find_program("kagent-render"), "check", "--frozen", str(root)],
         capture_output=True,
         text=True,
         check=False,

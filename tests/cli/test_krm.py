@@ -86,14 +86,14 @@ class Answer:
         return [item for item in self.items if item["kind"] == "ActorTemplate"]
 
 
-def call(folder: Path, items: list[Any], function: Any, *args: str) -> Answer:
+def call(directory: Path, items: list[Any], function: Any, *args: str) -> Answer:
     """Run the function in `folder`; whatever it answers is a whole ResourceList, and nothing is written."""
     given = {"apiVersion": "config.kubernetes.io/v1", "kind": "ResourceList", "items": items}
     if function is not None:
         given["functionConfig"] = function
-    before = tree(folder)
-    done = run("krm", *args, cwd=folder, stdin=yaml.safe_dump(given, sort_keys=False).encode())
-    assert tree(folder) == before
+    before = tree(directory)
+    done = run("krm", *args, cwd=directory, stdin=yaml.safe_dump(given, sort_keys=False).encode())
+    assert tree(directory) == before
     (document,) = yaml.safe_load_all(done.out)
     assert (document["apiVersion"], document["kind"]) == (given["apiVersion"], given["kind"])
     assert document.get("functionConfig") == function
@@ -103,15 +103,15 @@ def call(folder: Path, items: list[Any], function: Any, *args: str) -> Answer:
 
 
 @pytest.fixture(scope="module")
-def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+def directory(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Where a function runs that needs no file."""
     return tmp_path_factory.mktemp("nothing")
 
 
 @pytest.fixture(scope="module")
-def prepared(folder: Path) -> Answer:
+def prepared(directory: Path) -> Answer:
     """The items of `team`, with a Service among them, prepared by themselves."""
-    return call(folder, [SERVICE, *team_items()], config())
+    return call(directory, [SERVICE, *team_items()], config())
 
 
 def without_places(value: dict[str, Any]) -> dict[str, Any]:
@@ -145,19 +145,19 @@ def test_a_new_item_has_the_path_that_render_gives_it(prepared: Answer, rendered
         assert annotations[f"{INTERNAL}/index"] == annotations[f"{LEGACY}/index"] == "0"
 
 
-def test_a_second_call_changes_nothing(prepared: Answer, folder: Path) -> None:
-    again = call(folder, prepared.items, config())
+def test_a_second_call_changes_nothing(prepared: Answer, directory: Path) -> None:
+    again = call(directory, prepared.items, config())
     assert again.document == prepared.document
 
 
 def test_an_actor_template_is_replaced_in_its_place_and_keeps_its_notes(
-    prepared: Answer, folder: Path
+    prepared: Answer, directory: Path
 ) -> None:
     items = copy.deepcopy(prepared.items)
     old = items.pop()
     old["spec"]["sandboxClass"] = "none"
     old["metadata"]["annotations"] = noted("kept/here.yaml", 3)
-    answer = call(folder, [old, *items], config())
+    answer = call(directory, [old, *items], config())
     assert answer.status == 0
     fresh = answer.items[0]
     assert fresh["spec"]["sandboxClass"] == "gvisor"
@@ -167,10 +167,10 @@ def test_an_actor_template_is_replaced_in_its_place_and_keeps_its_notes(
     assert len(answer.items) == len(prepared.items)
 
 
-def test_an_actor_template_of_an_earlier_revision_passes_through(prepared: Answer, folder: Path) -> None:
+def test_an_actor_template_of_an_earlier_revision_passes_through(prepared: Answer, directory: Path) -> None:
     earlier = copy.deepcopy(prepared.items[-1])
     earlier["metadata"]["name"] = "lead-runtime-000000000000"
-    answer = call(folder, [*team_items(), earlier], config())
+    answer = call(directory, [*team_items(), earlier], config())
     assert earlier in answer.items
 
 
@@ -184,64 +184,66 @@ def _in_a_list(value: Any) -> Any:
 
 @pytest.mark.parametrize("hide", [_as_an_item, _in_a_list])
 def test_a_second_one_of_an_actor_template_cannot_pass_beside_the_first(
-    hide: Callable[[Any], Any], prepared: Answer, folder: Path
+    hide: Callable[[Any], Any], prepared: Answer, directory: Path
 ) -> None:
     second = copy.deepcopy(prepared.templates[0])
     second["spec"]["sandboxClass"] = "none"
     given = [*prepared.items, hide(second)]
-    answer = call(folder, given, config())
+    answer = call(directory, given, config())
     assert answer.items == given
     [error] = answer.errors
     assert error["tags"]["reason"] == "DuplicateObject"
     assert error["resourceRef"]["name"] == second["metadata"]["name"]
 
 
-def test_a_message_names_the_files_of_the_orchestrator_or_numbers_of_items(folder: Path) -> None:
+def test_a_message_names_the_files_of_the_orchestrator_or_numbers_of_items(directory: Path) -> None:
     first, second = copy.deepcopy(team_items()), copy.deepcopy(team_items())
     for item in first:
         item["metadata"]["annotations"] = noted("agents/here.yaml", 0)
     for item in second:
         item["metadata"].pop("annotations", None)
-    answer = call(folder, [*first, *second], config())
+    answer = call(directory, [*first, *second], config())
     messages = [error["message"] for error in answer.errors]
     assert any(f"at agents/here.yaml and at item {len(first) + 1}" in message for message in messages)
     assert "items/0" not in str(answer.document["results"])
 
 
-def test_notes_of_an_orchestrator_change_no_byte_of_what_is_prepared(prepared: Answer, folder: Path) -> None:
+def test_notes_of_an_orchestrator_change_no_byte_of_what_is_prepared(
+    prepared: Answer, directory: Path
+) -> None:
     bare = team_items()
     for item in bare:
         del item["metadata"]["annotations"]
-    answer = call(folder, bare, config())
+    answer = call(directory, bare, config())
     assert [item["metadata"]["name"] for item in answer.templates] == [
         item["metadata"]["name"] for item in prepared.templates
     ]
 
 
-def test_the_order_of_items_does_not_matter(prepared: Answer, folder: Path) -> None:
-    answer = call(folder, team_items()[::-1], config())
+def test_the_order_of_items_does_not_matter(prepared: Answer, directory: Path) -> None:
+    answer = call(directory, team_items()[::-1], config())
     assert answer.templates == prepared.templates
 
 
-def test_a_value_of_a_secret_passes_through_and_is_told_nowhere(folder: Path) -> None:
+def test_a_value_of_a_secret_passes_through_and_is_told_nowhere(directory: Path) -> None:
     items = team_items()
     secret = next(item for item in items if item["kind"] == "Secret")
     assert secret["stringData"]["AWS_ACCESS_KEY_ID"] == "not-kept"
     secret["stringData"] = {"AWS_ACCESS_KEY_ID": ["hunter2"]}
-    answer = call(folder, items, config())
+    answer = call(directory, items, config())
     assert secret in answer.items
     assert "hunter2" not in str(answer.results) + answer.err + str(answer.templates)
 
 
-def test_a_list_among_the_items_is_read(prepared: Answer, folder: Path) -> None:
+def test_a_list_among_the_items_is_read(prepared: Answer, directory: Path) -> None:
     listed = {"apiVersion": "v1", "kind": "List", "items": team_items()}
-    answer = call(folder, [listed], config())
+    answer = call(directory, [listed], config())
     assert answer.items[0] == listed
     assert answer.templates == prepared.templates
 
 
-def test_without_items_of_our_kinds_nothing_is_done(folder: Path) -> None:
-    answer = call(folder, [SERVICE], config())
+def test_without_items_of_our_kinds_nothing_is_done(directory: Path) -> None:
+    answer = call(directory, [SERVICE], config())
     assert (answer.status, answer.items, answer.results) == (0, [SERVICE], [])
 
 
@@ -283,11 +285,11 @@ BROKEN = {
 
 
 @pytest.fixture(scope="module", params=list(BROKEN.values()), ids=list(BROKEN))
-def broken(request: pytest.FixtureRequest, folder: Path) -> tuple[Answer, list[dict[str, Any]], str, str]:
+def broken(request: pytest.FixtureRequest, directory: Path) -> tuple[Answer, list[dict[str, Any]], str, str]:
     """What is answered where one item has a fault, the items, and the reason and field to expect."""
     kind, change, reason, field = request.param
     items = break_item(kind, change)
-    return call(folder, [SERVICE, *items], config()), [SERVICE, *items], reason, field
+    return call(directory, [SERVICE, *items], config()), [SERVICE, *items], reason, field
 
 
 def test_a_fault_leaves_the_items_alone(broken: tuple[Answer, list[Any], str, str]) -> None:
@@ -335,10 +337,10 @@ CONFIGS: dict[str, Any] = {
 
 
 @pytest.mark.parametrize("function", CONFIGS.values(), ids=CONFIGS)
-def test_a_configuration_that_says_nothing_is_an_error_result(function: Any, folder: Path) -> None:
+def test_a_configuration_that_says_nothing_is_an_error_result(function: Any, directory: Path) -> None:
     if isinstance(function, dict) and "\0" in str(function.get("spec", {}).get("root")):
         function["spec"]["root"] = "a\x01b"
-    answer = call(folder, [SERVICE, *team_items()], function)
+    answer = call(directory, [SERVICE, *team_items()], function)
     assert answer.status == 1
     assert answer.items == [SERVICE, *team_items()]
     assert len(answer.errors) == 1
@@ -354,8 +356,8 @@ STDIN = {
 
 
 @pytest.mark.parametrize("data", STDIN.values(), ids=STDIN)
-def test_even_garbage_is_answered_with_a_resource_list(data: bytes, folder: Path) -> None:
-    done = run("krm", cwd=folder, stdin=data)
+def test_even_garbage_is_answered_with_a_resource_list(data: bytes, directory: Path) -> None:
+    done = run("krm", cwd=directory, stdin=data)
     document = yaml.safe_load(done.out)
     assert done.status == 1
     assert (document["kind"], document["items"]) == ("ResourceList", [])
@@ -376,9 +378,9 @@ ODD_ITEMS: list[Any] = [
 ]
 
 
-def test_items_that_are_no_objects_pass_through(folder: Path) -> None:
+def test_items_that_are_no_objects_pass_through(directory: Path) -> None:
     items = [*ODD_ITEMS, *team_items()]
-    assert call(folder, items, config()).items == items
+    assert call(directory, items, config()).items == items
 
 
 def test_a_committed_root_vouches_for_the_items(rendered_team: Path, prepared: Answer) -> None:

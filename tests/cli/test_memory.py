@@ -28,22 +28,22 @@ _MEMO = "kagent-render/memo.sqlite"
 @pytest.fixture
 def cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A cache folder of one's own, empty."""
-    folder = tmp_path / "cache"
-    monkeypatch.setenv("XDG_CACHE_HOME", str(folder))
-    return folder
+    directory = tmp_path / "cache"
+    monkeypatch.setenv("XDG_CACHE_HOME", str(directory))
+    return directory
 
 
-def seen(folder: Path, *flags: str) -> tuple[int, Any]:
+def seen(directory: Path, *flags: str) -> tuple[int, Any]:
     """All that `check` tells."""
-    done = run("check", "--offline", "-o", "json", *flags, cwd=folder)
+    done = run("check", "--offline", "-o", "json", *flags, cwd=directory)
     return done.status, done.json
 
 
-def assert_memory_changes_nothing(folder: Path) -> None:
+def assert_memory_changes_nothing(directory: Path) -> None:
     """That a run tells the same without memory, with what earlier runs left, and with what that one left."""
-    without = seen(folder, "--no-cache")
-    assert seen(folder) == without
-    assert seen(folder) == without
+    without = seen(directory, "--no-cache")
+    assert seen(directory) == without
+    assert seen(directory) == without
 
 
 _PLUGIN = (
@@ -129,9 +129,9 @@ def _edited(files: dict[str, str], data: st.DataObject) -> None:
 @given(st.data())
 def test_memory_changes_nothing_over_any_edits(data: st.DataObject) -> None:
     files = {name: text for name, text in FILES.items() if name != "kagent-render.yaml"}
-    with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
-        patch.setenv("XDG_CACHE_HOME", f"{folder}/cache")
-        root = write_team(Path(folder) / "team")
+    with tempfile.TemporaryDirectory() as directory, pytest.MonkeyPatch.context() as patch:
+        patch.setenv("XDG_CACHE_HOME", f"{directory}/cache")
+        root = write_team(Path(directory) / "team")
         run("render", "--offline", cwd=root)
         for _ in range(4):
             _edited(files, data)
@@ -159,7 +159,7 @@ def test_unchanged_files_are_neither_parsed_nor_validated(
         raise AssertionError("a known file was read again")
 
     monkeypatch.setattr("kagent_render.source.discovery.read_objects", refuse)
-    monkeypatch.setattr("kagent_render.api.decoding._decode_own", refuse)
+    monkeypatch.setattr("kagent_render.api.decoding._decode_primary", refuse)
     assert seen(incident) == before
 
 
@@ -186,7 +186,7 @@ def _shuffle(memo: Path) -> None:
     connection.close()
 
 
-def _replace_by_folder(memo: Path) -> None:
+def _replace_by_directory(memo: Path) -> None:
     memo.unlink()
     memo.mkdir()
 
@@ -211,7 +211,7 @@ DAMAGES: dict[str, Callable[[Path], object]] = {
     "bytes that are too short": _sql("UPDATE memo SET content = x'00'"),
     "other content": _sql("UPDATE memo SET content = content || x'00'"),
     "content of another key": _shuffle,
-    "a folder": _replace_by_folder,
+    "a folder": _replace_by_directory,
     "removed": lambda memo: memo.unlink(),
     "a link to nowhere": _replace_by_link,
     "writable for others": lambda memo: memo.parent.chmod(0o777),
@@ -245,18 +245,18 @@ def test_a_memo_that_has_grown_too_large_is_begun_anew(
     incident: Path, cache: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = seen(incident)
-    monkeypatch.setattr("kagent_render.cli.memory._LARGEST", 1)
+    monkeypatch.setattr("kagent_render.pipeline.cache._MAX_DATABASE_BYTES", 1)
     assert seen(incident) == before
 
 
-def test_a_cache_folder_that_cannot_be_made_changes_nothing(
+def test_a_cache_directory_that_cannot_be_made_changes_nothing(
     team: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", "/proc/nowhere")
     assert_memory_changes_nothing(team)
 
 
-def test_the_cache_folder_is_the_users_alone(team: Path, cache: Path) -> None:
+def test_the_cache_directory_is_the_users_alone(team: Path, cache: Path) -> None:
     seen(team)
     assert stat.S_IMODE((cache / _MEMO).parent.stat().st_mode) == 0o700
 

@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from tests.cli.branches import own_identity
-from tests.cli.platform import FOLDER, write_platform
+from tests.cli.platform import DIRECTORY, write_platform
 from tests.cli.team import LOCK, MEMBER, actor_templates, edit, lock_spec, write_team
-from tests.parts import REPOSITORY
 from tests.running import run
 from tests.source.git_repositories import ENVIRONMENT, git
+from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.server
 
@@ -25,31 +25,31 @@ Edit = Callable[[Path], None]
 @pytest.fixture(scope="module", autouse=True)
 def surroundings(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     """Git's own environment, and this program on PATH for the driver and the hook."""
-    folder = tmp_path_factory.mktemp("bin")
-    program = folder / "kagent-render"
+    directory = tmp_path_factory.mktemp("bin")
+    program = directory / "kagent-render"
     program.write_text(f'#!/bin/sh\nPYTHONPATH={REPOSITORY} exec {sys.executable} -m kagent_render "$@"\n')
     program.chmod(0o755)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setitem(ENVIRONMENT, "PATH", f"{folder}:{ENVIRONMENT['PATH']}")
+        patch.setitem(ENVIRONMENT, "PATH", f"{directory}:{ENVIRONMENT['PATH']}")
         own_identity(patch)
         patch.setitem(ENVIRONMENT, "GIT_EDITOR", ":")
         yield
 
 
-def start(folder: Path, *, merging: bool) -> Path:
-    git(folder, "init", "--quiet", "--initial-branch=main", "--template=", ".")
-    _save(folder, "start")
+def start(directory: Path, *, merging: bool) -> Path:
+    git(directory, "init", "--quiet", "--initial-branch=main", "--template=", ".")
+    _save(directory, "start")
     if merging:
-        assert run("merge", "--install", cwd=folder).status == 0
-    return folder
+        assert run("merge", "--install", cwd=directory).status == 0
+    return directory
 
 
-def _save(folder: Path, message: str, *, rendered: bool = True) -> None:
+def _save(directory: Path, message: str, *, rendered: bool = True) -> None:
     if rendered:
-        done = run("render", "--offline", cwd=folder)
+        done = run("render", "--offline", cwd=directory)
         assert done.status == 0, done.err
-    git(folder, "add", "--all", ".")
-    git(folder, "commit", "--quiet", "--message", message)
+    git(directory, "add", "--all", ".")
+    git(directory, "commit", "--quiet", "--message", message)
 
 
 @pytest.fixture(scope="module")
@@ -72,12 +72,12 @@ def plain(team: Path) -> Path:
 
 
 def lead(old: str, new: str) -> Edit:
-    return lambda folder: edit(folder / "lead.yaml", old, new)
+    return lambda directory: edit(directory / "lead.yaml", old, new)
 
 
 def add(name: str) -> Edit:
-    def write(folder: Path) -> None:
-        (folder / f"{name}.yaml").write_text(MEMBER.format(name))
+    def write(directory: Path) -> None:
+        (directory / f"{name}.yaml").write_text(MEMBER.format(name))
 
     return write
 
@@ -87,33 +87,33 @@ DESCRIPTION = lead("description: Leads.", "description: Leads all.")
 TOOLS = lead("tools: [find, open]", "tools: [find]")
 
 
-def fork(folder: Path, ours: Edit, theirs: Edit, *, rendered: bool = True) -> None:
+def fork(directory: Path, ours: Edit, theirs: Edit, *, rendered: bool = True) -> None:
     """Two branches from here, each with one edit; `main` is checked out."""
-    git(folder, "checkout", "--quiet", "-b", "topic")
-    theirs(folder)
-    _save(folder, "theirs", rendered=rendered)
-    git(folder, "checkout", "--quiet", "main")
-    ours(folder)
-    _save(folder, "ours", rendered=rendered)
+    git(directory, "checkout", "--quiet", "-b", "topic")
+    theirs(directory)
+    _save(directory, "theirs", rendered=rendered)
+    git(directory, "checkout", "--quiet", "main")
+    ours(directory)
+    _save(directory, "ours", rendered=rendered)
 
 
-def attempt(folder: Path, *arguments: str) -> tuple[int, str]:
-    done = subprocess.run(["git", *arguments], cwd=folder, env=ENVIRONMENT, capture_output=True, text=True)
+def attempt(directory: Path, *arguments: str) -> tuple[int, str]:
+    done = subprocess.run(["git", *arguments], cwd=directory, env=ENVIRONMENT, capture_output=True, text=True)
     return done.returncode, done.stdout + done.stderr
 
 
-def finish(folder: Path) -> None:
-    done = run("merge", "--finish", cwd=folder)
+def finish(directory: Path) -> None:
+    done = run("merge", "--finish", cwd=directory)
     assert done.status == 0, done.err
 
 
-def reasons(folder: Path) -> set[str]:
-    return {fault["reason"] for fault in run("check", "--offline", "-o", "json", cwd=folder).faults}
+def reasons(directory: Path) -> set[str]:
+    return {fault["reason"] for fault in run("check", "--offline", "-o", "json", cwd=directory).errors}
 
 
-def is_current(folder: Path) -> bool:
+def is_current(directory: Path) -> bool:
     """Whether everything is committed, and is what the manifests give."""
-    return git(folder, "status", "--porcelain") == "" and not reasons(folder)
+    return git(directory, "status", "--porcelain") == "" and not reasons(directory)
 
 
 def test_different_pairs_merge_by_themselves(team: Path) -> None:
@@ -126,7 +126,7 @@ def test_different_pairs_merge_by_themselves(team: Path) -> None:
 def test_a_pair_that_one_side_removed_does_not_come_back_with_its_neighbour(team: Path) -> None:
     add("alpha")(team)
     _save(team, "alpha")
-    fork(team, lambda folder: (folder / "alpha.yaml").unlink(), add("beta"))
+    fork(team, lambda directory: (directory / "alpha.yaml").unlink(), add("beta"))
     status, told = attempt(team, "merge", "--quiet", "--no-edit", "topic")
     assert status == 0, told
     assert is_current(team)
@@ -165,8 +165,8 @@ def test_both_sides_are_retained_for_instances_of_either(team: Path) -> None:
     assert is_current(team)
 
 
-def _revision(folder: Path, side: str) -> str:
-    text = git(folder, "show", f"{side}:{LOCK}")
+def _revision(directory: Path, side: str) -> str:
+    text = git(directory, "show", f"{side}:{LOCK}")
     return text.partition("\n  revision: ")[2].partition("\n")[0]
 
 
@@ -188,9 +188,9 @@ def test_a_merge_that_stops_at_another_file_leaves_the_lock_to_finish(team: Path
     """Git runs no hook then, and a commit would have the lock without the manifests that it names."""
 
     def noting(text: str, change: Edit) -> Edit:
-        def write(folder: Path) -> None:
-            (folder / "README.md").write_text(text)
-            change(folder)
+        def write(directory: Path) -> None:
+            (directory / "README.md").write_text(text)
+            change(directory)
 
         return write
 
@@ -300,10 +300,10 @@ def test_finishing_is_refused_while_a_manifest_is_in_conflict(team: Path) -> Non
 
 
 def test_a_lock_that_was_edited_is_left_to_somebody(team: Path) -> None:
-    def tamper(folder: Path) -> None:
-        TOOLS(folder)
-        assert run("render", "--offline", cwd=folder).status == 0
-        edit(folder / LOCK, "    variant: python", "    variant: claude")
+    def tamper(directory: Path) -> None:
+        TOOLS(directory)
+        assert run("render", "--offline", cwd=directory).status == 0
+        edit(directory / LOCK, "    variant: python", "    variant: claude")
 
     git(team, "checkout", "--quiet", "-b", "topic")
     tamper(team)
@@ -409,30 +409,30 @@ def test_foreign_files_are_not_staged(team: Path) -> None:
     ids=" ".join,
 )
 def test_the_component_of_an_agent_merges_like_a_pair(tmp_path: Path, begin: list[str]) -> None:
-    folder = start(write_platform(tmp_path / "platform"), merging=True)
+    directory = start(write_platform(tmp_path / "platform"), merging=True)
     fork(
-        folder,
+        directory,
         lambda root: edit(root / "stockout.yaml", "      - stockout\n", "      - stockout\n      - more\n"),
         lambda root: edit(root / "investigator.yaml", "imagePullPolicy: Always", "imagePullPolicy: Never"),
     )
-    _, told = attempt(folder, *begin)
-    finish(folder)
+    _, told = attempt(directory, *begin)
+    finish(directory)
     for name in ("commit", "rebase", "cherry-pick"):
-        attempt(folder, *((name, "--no-edit") if name == "commit" else (name, "--continue")))
-    assert "<<<<<<<" not in (folder / FOLDER / "revision.lock.yaml").read_text()
-    assert is_current(folder), told
+        attempt(directory, *((name, "--no-edit") if name == "commit" else (name, "--continue")))
+    assert "<<<<<<<" not in (directory / DIRECTORY / "revision.lock.yaml").read_text()
+    assert is_current(directory), told
 
 
 def test_plugins_of_both_sides_keep_the_digests_that_their_locks_pin(tmp_path: Path) -> None:
     """A tag is resolved once: the lock with markers must not make it be resolved again."""
-    folder = start(write_platform(tmp_path / "platform"), merging=False)
+    directory = start(write_platform(tmp_path / "platform"), merging=False)
     fork(
-        folder,
+        directory,
         lambda root: edit(root / "stockout.yaml", "      - stockout\n", "      - stockout\n      - more\n"),
         lambda root: edit(root / "stockout.yaml", "      google_chat:", "      google_mail:"),
     )
-    attempt(folder, "merge", "--no-edit", "topic")
-    assert "<<<<<<<" in (folder / FOLDER / "revision.lock.yaml").read_text()
-    git(folder, "checkout", "--quiet", "--theirs", "stockout.yaml")
-    git(folder, "add", "stockout.yaml")
-    assert run("render", "--offline", cwd=folder).status == 0
+    attempt(directory, "merge", "--no-edit", "topic")
+    assert "<<<<<<<" in (directory / DIRECTORY / "revision.lock.yaml").read_text()
+    git(directory, "checkout", "--quiet", "--theirs", "stockout.yaml")
+    git(directory, "add", "stockout.yaml")
+    assert run("render", "--offline", cwd=directory).status == 0

@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from tests.cli.branches import own_identity
-from tests.cli.team import PAIR_FOLDER, actor_templates, edit, of_ateapi, write_team
+from tests.cli.team import PAIR_DIRECTORY, actor_templates, edit, of_ateapi, write_team
 from tests.cli.test_merge import (
     DESCRIPTION,
     PROMPT,
@@ -26,9 +26,9 @@ from tests.cli.test_merge import (
     lead,
     start,
 )
-from tests.parts import REPOSITORY, program
 from tests.running import run
 from tests.source.git_repositories import ENVIRONMENT, git
+from tests.support import REPOSITORY, find_program
 
 pytestmark = pytest.mark.server
 
@@ -38,12 +38,12 @@ VARIABLE = lead("You lead.", "You lead ${TEAM}.")
 @pytest.fixture(scope="module", autouse=True)
 def surroundings(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     """Git's own environment, this program on PATH for the driver and the hook."""
-    folder = tmp_path_factory.mktemp("bin")
-    own = folder / "kagent-render"
+    directory = tmp_path_factory.mktemp("bin")
+    own = directory / "kagent-render"
     own.write_text(f'#!/bin/sh\nPYTHONPATH={REPOSITORY} exec {sys.executable} -m kagent_render "$@"\n')
     own.chmod(0o755)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setitem(ENVIRONMENT, "PATH", f"{folder}:{ENVIRONMENT['PATH']}")
+        patch.setitem(ENVIRONMENT, "PATH", f"{directory}:{ENVIRONMENT['PATH']}")
         own_identity(patch)
         patch.setitem(ENVIRONMENT, "GIT_EDITOR", ":")
         yield
@@ -59,9 +59,9 @@ def team(started: Path, tmp_path: Path) -> Path:
     return shutil.copytree(started, tmp_path / "team", symlinks=True)
 
 
-def carried(folder: Path) -> set[str]:
+def carried(directory: Path) -> set[str]:
     """The ActorTemplates in the pair's ConfigMap, as kustomize makes it."""
-    command = [program("kubectl"), "kustomize", str(folder / PAIR_FOLDER)]
+    command = [find_program("kubectl"), "kustomize", str(directory / PAIR_DIRECTORY)]
     made = yaml.load(subprocess.run(command, capture_output=True, check=True).stdout, yaml.CSafeLoader)
     return {key.removesuffix(".yaml") for key in made["data"]} - {"revision.lock"}
 
@@ -81,7 +81,7 @@ def test_different_pairs_merge_to_what_kustomize_builds(team: Path) -> None:
     fork(team, add("alpha"), add("omega"))
     status, told = attempt(team, "merge", "--quiet", "--no-edit", "topic")
     assert status == 0, told
-    command = [program("kubectl"), "kustomize", str(team / "rendered")]
+    command = [find_program("kubectl"), "kustomize", str(team / "rendered")]
     built = subprocess.run(command, capture_output=True, check=True).stdout
     assert (
         len(list(yaml.load_all(built, yaml.CSafeLoader))) == len(list(team.rglob("revision.lock.yaml"))) == 5
@@ -91,12 +91,12 @@ def test_different_pairs_merge_to_what_kustomize_builds(team: Path) -> None:
 
 
 def test_a_kustomization_that_one_side_edited_by_hand_is_never_merged_silently(team: Path) -> None:
-    path = f"{PAIR_FOLDER}/kustomization.yaml"
+    path = f"{PAIR_DIRECTORY}/kustomization.yaml"
 
-    def by_hand(folder: Path) -> None:
-        PROMPT(folder)
-        assert run("render", "--offline", cwd=folder).status == 0
-        edit(folder / path, "  files:\n", "  literals: [a=b]\n  files:\n")
+    def by_hand(directory: Path) -> None:
+        PROMPT(directory)
+        assert run("render", "--offline", cwd=directory).status == 0
+        edit(directory / path, "  files:\n", "  literals: [a=b]\n  files:\n")
 
     git(team, "checkout", "--quiet", "-b", "topic")
     by_hand(team)

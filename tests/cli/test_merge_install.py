@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.cli.merge.installation import hook_finishes
-from kagent_render.source.git_program import GitProgram
+from kagent_render.git.command import GitRunner
+from kagent_render.gitops.merge_setup import is_hook_installed
 from tests.cli.branches import own_identity
 from tests.cli.team import CONFIG
 from tests.running import Run, run, tree
@@ -25,16 +25,16 @@ def identity() -> Iterator[None]:
 
 @pytest.fixture
 def clone(tmp_path: Path) -> Path:
-    folder = tmp_path / "clone"
-    (folder / "teams" / "a").mkdir(parents=True)
-    (folder / "kagent-render.yaml").write_text(CONFIG)
-    (folder / "teams" / "a" / "kagent-render.yaml").write_text(CONFIG + "  output: out\n")
-    git(folder, "init", "--quiet", "--template=", ".")
-    return folder
+    directory = tmp_path / "clone"
+    (directory / "teams" / "a").mkdir(parents=True)
+    (directory / "kagent-render.yaml").write_text(CONFIG)
+    (directory / "teams" / "a" / "kagent-render.yaml").write_text(CONFIG + "  output: out\n")
+    git(directory, "init", "--quiet", "--template=", ".")
+    return directory
 
 
-def install(folder: Path) -> Run:
-    done = run("merge", "--install", cwd=folder)
+def install(directory: Path) -> Run:
+    done = run("merge", "--install", cwd=directory)
     assert done.status == 0, done.err
     return done
 
@@ -107,9 +107,9 @@ def test_what_pre_commit_took_over_stays_and_is_told(with_pre_commit: Path) -> N
 def test_a_hook_that_pre_commit_took_over_still_counts_but_not_alone(with_pre_commit: Path) -> None:
     install(with_pre_commit)
     hook = with_pre_commit / ".git" / "hooks" / "pre-merge-commit"
-    assert hook_finishes(GitProgram(with_pre_commit))
+    assert is_hook_installed(GitRunner(with_pre_commit))
     hook.write_text("#!/bin/sh\nmine\n")
-    assert not hook_finishes(GitProgram(with_pre_commit))
+    assert not is_hook_installed(GitRunner(with_pre_commit))
 
 
 def test_a_link_in_the_place_of_the_hook_is_not_followed(clone: Path, tmp_path: Path) -> None:

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from kagent_render import __version__
-from tests.parts import REPOSITORY
+from tests.support import REPOSITORY
 
 
 @pytest.mark.parametrize("module", ["kagent_render", "kagent_render.cli.main"])

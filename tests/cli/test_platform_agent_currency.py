@@ -10,11 +10,11 @@ import pytest
 
 from tests.cli.platform import (
     AGENT,
-    FOLDER,
+    DIRECTORY,
     LOCK,
     NAMES,
     OTHER,
-    OTHER_FOLDER,
+    OTHER_DIRECTORY,
     check,
     plugin,
     prepared,
@@ -115,8 +115,8 @@ def test_check_names_the_edit_that_made_a_lock_stale(
     done = check(platform)
     assert tree(platform) == before
     assert (done.status, told(done)) == (1, [("LockStale", *cause)])
-    assert done.faults[0]["source"]["path"] == file
-    assert done.faults[0]["hint"] == "run `kagent-render render` and commit the result"
+    assert done.errors[0]["source"]["path"] == file
+    assert done.errors[0]["hint"] == "run `kagent-render render` and commit the result"
     assert [name for name, state in prepared(done).items() if state == ("False", "LockStale")] == agents
     assert render(platform).status == 0
     assert check(platform).status == 0
@@ -124,7 +124,7 @@ def test_check_names_the_edit_that_made_a_lock_stale(
 
 def test_a_plugin_that_was_added_is_named(platform: Path) -> None:
     (platform / "more.yaml").write_text(plugin("more"))
-    [fault] = check(platform).faults
+    [fault] = check(platform).errors
     assert (fault["reason"], fault["object"]["name"]) == ("LockStale", "more")
     assert "AgentPlugin `more` was added to PlatformAgent `platform-agent`" in fault["message"]
     assert fault["source"]["path"] == "more.yaml"
@@ -137,7 +137,7 @@ def test_a_plugin_that_was_removed_is_named(platform: Path, moved: bool) -> None
         edit(platform / "stockout.yaml", "namespace: ops", "namespace: lab")
     else:
         (platform / "stockout.yaml").unlink()
-    faults = check(platform).faults
+    faults = check(platform).errors
     removed = [fault for fault in faults if "was removed from" in fault["message"]]
     assert [fault["reason"] for fault in removed] == ["LockStale"]
     assert "AgentPlugin `stockout`" in removed[0]["message"]
@@ -149,7 +149,7 @@ def test_each_of_several_plugins_that_were_removed_is_named_where_the_lock_has_i
     lock = (platform / LOCK).read_text().splitlines()
     for name in ("stockout", "investigator"):
         (platform / f"{name}.yaml").unlink()
-    found = {fault["source"]["line"]: fault["message"] for fault in check(platform).faults}
+    found = {fault["source"]["line"]: fault["message"] for fault in check(platform).errors}
     for name in ("stockout", "investigator"):
         assert f"AgentPlugin `{name}` was removed" in found[lock.index(f"  - name: {name}") + 1]
 
@@ -174,13 +174,13 @@ def test_without_a_lock_the_agent_has_none(platform: Path) -> None:
     (platform / LOCK).unlink()
     done = check(platform)
     assert (done.status, told(done)) == (1, [("LockMissing", None, None)])
-    assert done.faults[0]["source"]["path"] == LOCK
+    assert done.errors[0]["source"]["path"] == LOCK
     assert prepared(done) == {OTHER: ("True", "Prepared"), AGENT: ("False", "LockMissing")}
 
 
 def test_without_any_output_every_agent_lacks_its_lock(platform: Path) -> None:
     shutil.rmtree(platform / "rendered")
-    reasons = [fault["reason"] for fault in check(platform).faults]
+    reasons = [fault["reason"] for fault in check(platform).errors]
     assert sorted(reasons) == ["LockMissing", "LockMissing"]
 
 
@@ -200,37 +200,37 @@ COMPONENT = [name for name in NAMES if name != "revision.lock.yaml"]
 def test_a_file_edited_by_hand_is_drift_of_its_agent(
     platform: Path, name: str, damage: Any, line: int
 ) -> None:
-    path = platform / FOLDER / name
+    path = platform / DIRECTORY / name
     text = path.read_text()
     path.write_bytes(damage(text).encode())
     first = next(n for n, found in enumerate(text.splitlines(), 1) if "name: " in found)
     expected = {-1: text.count("\n") + 1, 0: first}.get(line, line)
     done = check(platform)
-    assert [(fault["reason"], fault["source"]) for fault in done.faults] == [
-        ("OutputDrift", {"path": f"{FOLDER}/{name}", "line": expected, "column": 1})
+    assert [(fault["reason"], fault["source"]) for fault in done.errors] == [
+        ("OutputDrift", {"path": f"{DIRECTORY}/{name}", "line": expected, "column": 1})
     ]
     assert prepared(done)[AGENT] == ("False", "OutputDrift")
     assert prepared(done)[OTHER] == ("True", "Prepared")
-    assert done.json["changed"] == [f"{FOLDER}/{name}"]
-    assert render(platform).json["changed"] == [f"{FOLDER}/{name}"]
+    assert done.json["changed"] == [f"{DIRECTORY}/{name}"]
+    assert render(platform).json["changed"] == [f"{DIRECTORY}/{name}"]
     assert path.read_text() == text
 
 
 @pytest.mark.parametrize("name", COMPONENT)
 def test_a_file_that_is_missing_is_drift_of_its_agent(platform: Path, name: str) -> None:
-    (platform / FOLDER / name).unlink()
+    (platform / DIRECTORY / name).unlink()
     done = check(platform)
-    assert done.faults[0]["message"] == f"`{FOLDER}/{name}` is missing"
+    assert done.errors[0]["message"] == f"`{DIRECTORY}/{name}` is missing"
     assert prepared(done)[AGENT] == ("False", "OutputDrift")
 
 
 @pytest.mark.parametrize("name", NAMES)
 def test_conflict_markers_are_called_so(platform: Path, name: str) -> None:
-    path = platform / FOLDER / name
+    path = platform / DIRECTORY / name
     text = path.read_text()
     path.write_text(f"<<<<<<< ours\n{text}=======\n{text}>>>>>>> theirs\n")
     done = check(platform)
-    assert [(fault["reason"], fault["source"]["line"]) for fault in done.faults] == [("LockConflict", 1)]
+    assert [(fault["reason"], fault["source"]["line"]) for fault in done.errors] == [("LockConflict", 1)]
     assert prepared(done)[AGENT] == ("False", "LockConflict")
 
 
@@ -252,15 +252,15 @@ def test_a_damaged_lock_is_told_and_rendering_again_mends_it(
     text = (platform / LOCK).read_text()
     (platform / LOCK).write_bytes(damage(text).encode())
     done = check(platform)
-    assert [(fault["reason"], fault["source"]["path"]) for fault in done.faults] == [("LockInvalid", LOCK)]
-    assert message in done.faults[0]["message"]
+    assert [(fault["reason"], fault["source"]["path"]) for fault in done.errors] == [("LockInvalid", LOCK)]
+    assert message in done.errors[0]["message"]
     assert prepared(done)[AGENT] == ("False", "LockInvalid")
     assert render(platform).status == 0
     assert (platform / LOCK).read_text() == text
 
 
-def of_a_newer_release(folder: Path) -> None:
-    edit(folder / LOCK, "    version: 1\n", "    version: 2\n")
+def of_a_newer_release(directory: Path) -> None:
+    edit(directory / LOCK, "    version: 1\n", "    version: 2\n")
 
 
 def test_a_lock_of_a_newer_release_is_never_overwritten(platform: Path) -> None:
@@ -270,20 +270,23 @@ def test_a_lock_of_a_newer_release_is_never_overwritten(platform: Path) -> None:
     before = tree(platform)
     done = render(platform)
     assert (done.status, told(done)) == (1, [("LockInvalid", None, "spec.schema.version")])
-    assert "needs a newer kagent-render" in done.faults[0]["message"]
+    assert "needs a newer kagent-render" in done.errors[0]["message"]
     assert prepared(done)[AGENT] == ("False", "LockInvalid")
     assert tree(platform) == before
     going = render(platform, "--keep-going")
     assert going.status == 1
-    assert going.json["changed"] == [f"{OTHER_FOLDER}/gateway.yaml", f"{OTHER_FOLDER}/revision.lock.yaml"]
+    assert going.json["changed"] == [
+        f"{OTHER_DIRECTORY}/gateway.yaml",
+        f"{OTHER_DIRECTORY}/revision.lock.yaml",
+    ]
     after = tree(platform)
-    assert all(after[path] == before[path] for path in before if path.startswith(FOLDER))
+    assert all(after[path] == before[path] for path in before if path.startswith(DIRECTORY))
 
 
 def test_a_lock_of_a_newer_release_that_may_pin_a_tag_asks_for_that_release(platform: Path) -> None:
     edit(platform / LOCK, "version: 1\n    revision: 1", "version: 2\n    revision: 1")
     (platform / "tagged.yaml").write_text(plugin("tagged", image="registry.example.com/plugins/tagged:v1"))
-    newer = next(fault for fault in check(platform).faults if fault["reason"] == "LockInvalid")
+    newer = next(fault for fault in check(platform).errors if fault["reason"] == "LockInvalid")
     assert newer["hint"] == "update kagent-render"
 
 
@@ -314,10 +317,10 @@ def test_a_degraded_plugin_that_is_mended_makes_its_lock_stale(platform: Path) -
 def test_what_a_manifest_says_of_its_own_status_is_an_input_of_the_report(platform: Path) -> None:
     edit(platform / "stockout.yaml", "name: stockout}", "name: stockout, generation: 3}")
     done = check(platform)
-    assert [(fault["reason"], fault["source"]["path"]) for fault in done.faults] == [("LockStale", LOCK)]
+    assert [(fault["reason"], fault["source"]["path"]) for fault in done.errors] == [("LockStale", LOCK)]
     assert (
         "what `status.yaml` tells of the plugins of PlatformAgent `platform-agent` changed"
-        in (done.faults[0]["message"])
+        in (done.errors[0]["message"])
     )
     assert render(platform).status == 0
     assert check(platform).status == 0

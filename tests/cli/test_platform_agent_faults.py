@@ -11,10 +11,10 @@ import yaml
 
 from tests.cli.platform import (
     AGENT,
-    FOLDER,
+    DIRECTORY,
     LOCK,
     OTHER,
-    OTHER_FOLDER,
+    OTHER_DIRECTORY,
     check,
     config_data,
     gateway,
@@ -25,7 +25,7 @@ from tests.cli.platform import (
     told,
     volumes,
 )
-from tests.cli.team import PAIR_FOLDER, edit
+from tests.cli.team import PAIR_DIRECTORY, edit
 from tests.running import run, tree
 
 LONG = "a" * 57
@@ -52,14 +52,14 @@ def test_a_degraded_plugin_is_left_out_and_told_and_the_rest_is_written(
     assert volumes(platform) == before
     assert name not in str(config_data(platform))
     assert prepared(done) == {OTHER: ("True", "Prepared"), AGENT: ("True", "Prepared")}
-    assert_told_again_and_nothing_else(platform, done.faults)
+    assert_told_again_and_nothing_else(platform, done.errors)
 
 
-def assert_told_again_and_nothing_else(folder: Path, faults: list[dict[str, Any]]) -> None:
+def assert_told_again_and_nothing_else(directory: Path, faults: list[dict[str, Any]]) -> None:
     """That what was written is current, with the same errors."""
-    again = check(folder)
+    again = check(directory)
     assert again.status == 1
-    assert again.faults == faults
+    assert again.errors == faults
     assert again.json["changed"] == []
     assert set(prepared(again).values()) == {("True", "Prepared")}
 
@@ -78,16 +78,16 @@ def test_a_cluster_without_image_volumes_mounts_none_and_still_enables(
     done = render(platform)
     assert done.status == 1
     assert {reason for reason, _, _ in told(done)} == {"ImageVolumeUnsupported"}
-    assert len(done.faults) == 3
+    assert len(done.errors) == 3
     assert volumes(platform) == {}
     assert gateway(platform)["containers"][0]["env"][0]["name"] == "SLACK_API_TOKEN"
     assert config_data(platform)["profile-default.overlay.yaml"]["plugins"] == {"enabled": ["stockout"]}
-    assert_told_again_and_nothing_else(platform, done.faults)
+    assert_told_again_and_nothing_else(platform, done.errors)
 
 
-def annotate(folder: Path, value: str) -> None:
+def annotate(directory: Path, value: str) -> None:
     annotation = f'  annotations: {{kubeagents.x-k8s.io/enable-image-volumes: "{value}"}}\n'
-    edit(folder / "agent.yaml", "  name: platform-agent\n", f"  name: platform-agent\n{annotation}")
+    edit(directory / "agent.yaml", "  name: platform-agent\n", f"  name: platform-agent\n{annotation}")
 
 
 @pytest.mark.parametrize(("value", "mounted"), [("true", 2), ("false", 0)])
@@ -99,7 +99,7 @@ def test_the_annotation_of_an_agent_wins_over_the_version_of_the_cluster(
         edit(platform / "kagent-render.yaml", "1.35", "1.34")
     render(platform)
     assert len(volumes(platform)) == mounted
-    assert len(volumes(platform, OTHER_FOLDER)) == (0 if mounted else 1)
+    assert len(volumes(platform, OTHER_DIRECTORY)) == (0 if mounted else 1)
 
 
 IGNORED: dict[str, tuple[dict[str, Any], str, str]] = {
@@ -131,7 +131,7 @@ def test_what_is_ignored_of_a_plugin_is_told_once_and_the_plugin_is_written(
     assert statuses(platform)["more"][0] == "Applied"
     variables = {entry["name"] for entry in gateway(platform)["containers"][0]["env"]}
     assert "PATH" not in variables
-    assert_told_again_and_nothing_else(platform, done.faults)
+    assert_told_again_and_nothing_else(platform, done.errors)
 
 
 def test_strict_makes_warnings_errors_that_keep_no_agent_from_being_written(platform: Path) -> None:
@@ -202,42 +202,42 @@ def test_a_strict_warning_about_an_agent_keeps_that_agent_as_it_was(platform: Pa
     assert LOCK in render(platform).json["changed"]
 
 
-def untag(folder: Path, name: str = "stockout") -> None:
+def untag(directory: Path, name: str = "stockout") -> None:
     """Name the image of a plugin by a tag that no lock pins."""
-    path = folder / f"{name}.yaml"
+    path = directory / f"{name}.yaml"
     text = path.read_text()
     head, _, rest = text.partition("@sha256:")
     path.write_text(f"{head}:v9\n{rest.partition(chr(10))[2]}")
 
 
-def unnamed(folder: Path) -> None:
+def unnamed(directory: Path) -> None:
     """Take away what every plugin must have."""
-    path = folder / "stockout.yaml"
+    path = directory / "stockout.yaml"
     path.write_text("".join(line for line in path.read_text().splitlines(True) if "  image:" not in line))
 
 
-def misspelt(folder: Path) -> None:
-    edit(folder / "agent.yaml", "  harness:\n", "  harnes:\n")
+def misspelt(directory: Path) -> None:
+    edit(directory / "agent.yaml", "  harness:\n", "  harnes:\n")
 
 
-def nowhere(folder: Path) -> None:
-    edit(folder / "stockout.yaml", "namespace: ops, ", "")
+def nowhere(directory: Path) -> None:
+    edit(directory / "stockout.yaml", "namespace: ops, ", "")
 
 
-def twice(folder: Path) -> None:
-    (folder / "again.yaml").write_text((folder / "stockout.yaml").read_text())
+def twice(directory: Path) -> None:
+    (directory / "again.yaml").write_text((directory / "stockout.yaml").read_text())
 
 
-def of_another_kind(folder: Path) -> None:
-    edit(folder / "stockout.yaml", "kind: AgentPlugin", "kind: AgentPlugn")
+def of_another_kind(directory: Path) -> None:
+    edit(directory / "stockout.yaml", "kind: AgentPlugin", "kind: AgentPlugn")
 
 
-def of_another_version(folder: Path) -> None:
-    edit(folder / "stockout.yaml", "/v1alpha1", "/v1beta1")
+def of_another_version(directory: Path) -> None:
+    edit(directory / "stockout.yaml", "/v1alpha1", "/v1beta1")
 
 
-def unreadable(folder: Path) -> None:
-    edit(folder / "stockout.yaml", "  agentRef: platform-agent\n", "  agentRef: [platform-agent\n")
+def unreadable(directory: Path) -> None:
+    edit(directory / "stockout.yaml", "  agentRef: platform-agent\n", "  agentRef: [platform-agent\n")
 
 
 FAILURES: dict[str, tuple[Any, str, str]] = {
@@ -263,14 +263,16 @@ def test_an_agent_that_fails_keeps_every_file_that_it_had(
     before = tree(platform)
     done = render(platform, *(["--keep-going"] if kept_going else []))
     assert done.status == 1
-    assert reason in {fault["reason"] for fault in done.faults}
+    assert reason in {fault["reason"] for fault in done.errors}
     after = tree(platform)
     changed = {path for path in after if before.get(path) != after[path]}
     assert after.keys() == before.keys()
     assert set(done.json["changed"]) == changed
     writable = kept_going and reason != "YAMLInvalid"  # a file that nobody can read may hold any plugin
     assert changed == (
-        {f"{OTHER_FOLDER}/{name}" for name in ("gateway.yaml", "revision.lock.yaml")} if writable else set()
+        {f"{OTHER_DIRECTORY}/{name}" for name in ("gateway.yaml", "revision.lock.yaml")}
+        if writable
+        else set()
     )
     assert prepared(done)[AGENT] == ("False", prepared_reason)
 
@@ -279,7 +281,7 @@ def test_a_failed_agent_is_told_at_the_plugin_whose_image_nobody_knows(platform:
     untag(platform)
     done = check(platform)
     assert told(done) == [("ArtifactUnavailableOffline", "AgentPlugin/stockout", "spec.image")]
-    assert done.faults[0]["source"]["path"] == "stockout.yaml"
+    assert done.errors[0]["source"]["path"] == "stockout.yaml"
     [agent] = [found for found in done.json["platformAgents"] if found["name"] == "platform-agent"]
     assert agent["revision"] is None
     assert [condition["status"] for condition in agent["conditions"]] == ["True", "False", "False", "False"]
@@ -295,23 +297,23 @@ def test_an_agent_that_is_not_valid_is_blocked_as_an_agent(platform: Path) -> No
     assert not [condition for condition in agent["conditions"] if "pair" in condition["message"]]
 
 
-def unnamed_agent(folder: Path) -> None:
-    edit(folder / "agent.yaml", "  name: platform-agent\n", "")
+def unnamed_agent(directory: Path) -> None:
+    edit(directory / "agent.yaml", "  name: platform-agent\n", "")
 
 
-def agent_of_another_kind(folder: Path) -> None:
-    edit(folder / "agent.yaml", "kind: PlatformAgent", "kind: PlatformAgnt")
+def agent_of_another_kind(directory: Path) -> None:
+    edit(directory / "agent.yaml", "kind: PlatformAgent", "kind: PlatformAgnt")
 
 
-def unreadable_agent(folder: Path) -> None:
-    edit(folder / "agent.yaml", "metadata:\n", "metadata: {\n")
+def unreadable_agent(directory: Path) -> None:
+    edit(directory / "agent.yaml", "metadata:\n", "metadata: {\n")
 
 
 @pytest.mark.parametrize("damage", [misspelt, unnamed_agent, agent_of_another_kind, unreadable_agent])
 def test_the_plugins_of_an_agent_that_is_not_valid_are_no_orphans(platform: Path, damage: Any) -> None:
     damage(platform)
     assert check(platform).status == 1
-    assert "AgentNotFound" not in {fault["reason"] for fault in check(platform).faults}
+    assert "AgentNotFound" not in {fault["reason"] for fault in check(platform).errors}
 
 
 def test_an_unreachable_registry_keeps_the_agent_as_it_was(platform: Path) -> None:
@@ -335,9 +337,9 @@ def test_an_agent_that_fails_lets_a_pair_be_written_with_keep_going(mixed: Path)
     assert tree(mixed) == before
     done = render(mixed, "--keep-going")
     assert done.status == 1
-    assert {path.startswith(f"{PAIR_FOLDER}/") for path in done.json["changed"]} == {True}
+    assert {path.startswith(f"{PAIR_DIRECTORY}/") for path in done.json["changed"]} == {True}
     after = tree(mixed)
-    assert all(after[path] == before[path] for path in before if path.startswith(FOLDER))
+    assert all(after[path] == before[path] for path in before if path.startswith(DIRECTORY))
 
 
 def test_a_pair_that_fails_lets_an_agent_be_written_with_keep_going(mixed: Path) -> None:
@@ -348,7 +350,7 @@ def test_a_pair_that_fails_lets_an_agent_be_written_with_keep_going(mixed: Path)
     assert tree(mixed) == before
     done = render(mixed, "--keep-going")
     assert done.status == 1
-    assert {path.startswith(f"{FOLDER}/") for path in done.json["changed"]} == {True}
+    assert {path.startswith(f"{DIRECTORY}/") for path in done.json["changed"]} == {True}
     assert LOCK in done.json["changed"]
 
 
@@ -357,7 +359,7 @@ def test_a_plugin_at_fault_keeps_no_pair_from_being_written(mixed: Path) -> None
     edit(mixed / "lead.yaml", "You lead.", "You decide.")
     done = render(mixed)
     assert (done.status, told(done)) == (1, [("InvalidPluginName", "AgentPlugin/my-plugin", "metadata.name")])
-    assert f"{PAIR_FOLDER}/revision.lock.yaml" in done.json["changed"]
+    assert f"{PAIR_DIRECTORY}/revision.lock.yaml" in done.json["changed"]
     assert LOCK in done.json["changed"]
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.platform import CONFIG, FOLDER, KEEPER, PROBE
+from tests.cli.platform import CONFIG, DIRECTORY, KEEPER, PROBE
 from tests.running import run
 
 TOKEN = "plain-words-as-a-token"
@@ -45,7 +45,7 @@ def test_drift_of_a_component_is_told_without_its_lines(tmp_path: Path) -> None:
     (tmp_path / "kagent-render.yaml").write_text(CONFIG)
     (tmp_path / "lab.yaml").write_text(f"{KEEPER}---\n{PROBE}{PLACES['a variable in lines']}")
     run("render", "--offline", cwd=tmp_path)
-    gateway = tmp_path / FOLDER.replace("ops", "lab").replace("platform-agent", "keeper") / "gateway.yaml"
+    gateway = tmp_path / DIRECTORY.replace("ops", "lab").replace("platform-agent", "keeper") / "gateway.yaml"
     gateway.write_text(gateway.read_text().replace("value: TOKEN", f"value: {TOKEN}"))
     done = run("check", "--frozen", cwd=tmp_path)
     assert "OutputDrift" in done.err

@@ -9,10 +9,10 @@ import pytest
 
 from tests.cli.platform import (
     AGENT_FILES,
-    FOLDER,
+    DIRECTORY,
     HEAD,
     LOCK,
-    OTHER_FOLDER,
+    OTHER_DIRECTORY,
     check,
     plugin,
     render,
@@ -31,9 +31,9 @@ def repository(platform: Path) -> Path:
     return platform
 
 
-def commit(folder: Path) -> None:
-    git(folder, "add", "--all", "--force", ".")
-    git(folder, "commit", "--quiet", "--message", "change")
+def commit(directory: Path) -> None:
+    git(directory, "add", "--all", "--force", ".")
+    git(directory, "commit", "--quiet", "--message", "change")
 
 
 def test_a_staged_edit_needs_its_staged_output(repository: Path) -> None:
@@ -61,16 +61,16 @@ def test_a_revision_is_read_whole_manifests_and_output(repository: Path) -> None
 @pytest.mark.parametrize("flags", [["--staged"], ["--rev", "HEAD"]], ids=" ".join)
 def test_pins_are_those_of_the_source_that_is_read(repository: Path, flags: list[str]) -> None:
     """What the work tree's own lock says of an image does not count for the index or a revision."""
-    shutil.rmtree(repository / FOLDER)
+    shutil.rmtree(repository / DIRECTORY)
     assert check(repository, *flags).json["diagnostics"] == check_at_rest(repository)
     assert check(repository, *flags).status == 0
 
 
-def check_at_rest(folder: Path) -> object:
+def check_at_rest(directory: Path) -> object:
     """What is told where all is committed."""
-    git(folder, "stash", "--quiet")
-    found = check(folder).json["diagnostics"]
-    git(folder, "stash", "pop", "--quiet")
+    git(directory, "stash", "--quiet")
+    found = check(directory).json["diagnostics"]
+    git(directory, "stash", "pop", "--quiet")
     return found
 
 
@@ -81,7 +81,7 @@ def test_manifests_come_from_stdin_and_locks_from_the_root(platform: Path) -> No
     assert check(platform, "-f", "-", stdin=manifests).status == 0
     done = check(platform, "-f", "-", stdin=manifests.replace(b"- stockout", b"- stock"))
     assert told(done) == [("LockStale", "AgentPlugin/stockout", "spec.config")]
-    assert done.faults[0]["source"]["path"] == "<stdin>"
+    assert done.errors[0]["source"]["path"] == "<stdin>"
     assert render(platform, "-f", "-", stdin=manifests).json["changed"] == []
 
 
@@ -116,7 +116,7 @@ def test_several_roots_are_told_together(two_roots: Path) -> None:
     done = check(two_roots)
     assert len(done.json["pairs"]) == 3
     assert len(done.json["platformAgents"]) == 2
-    assert [fault["source"]["path"] for fault in done.faults] == ["agents/stockout.yaml"]
+    assert [fault["source"]["path"] for fault in done.errors] == ["agents/stockout.yaml"]
     assert {path.partition("/rendered/")[0] for path in done.json["changed"]} == {"agents"}
 
 
@@ -155,7 +155,7 @@ def test_a_plugin_in_another_root_is_of_no_agent_here(two_roots: Path) -> None:
     shutil.move(two_roots / "agents/stockout.yaml", two_roots / "pairs/stockout.yaml")
     done = check(two_roots)
     assert ("AgentNotFound", "AgentPlugin/stockout", "spec.agentRef") in told(done)
-    assert "LockStale" in {fault["reason"] for fault in done.faults}
+    assert "LockStale" in {fault["reason"] for fault in done.errors}
 
 
 def test_an_agent_and_its_plugins_may_stand_in_one_list(platform: Path) -> None:
@@ -169,10 +169,10 @@ def test_an_agent_and_its_plugins_may_stand_in_one_list(platform: Path) -> None:
         + "    harness: {clusterName: lab, location: europe-west1, projectId: project}\n-"
         + "".join(f"  {line}" for line in AGENT_FILES["lab.yaml"].partition("---\n")[2].splitlines(True))[1:]
     )
-    before = tree(platform / OTHER_FOLDER)
+    before = tree(platform / OTHER_DIRECTORY)
     (platform / "lab.yaml").write_text(text)
     assert check(platform).status == 0
-    assert tree(platform / OTHER_FOLDER) == before
+    assert tree(platform / OTHER_DIRECTORY) == before
 
 
 def test_locked_answers_as_check(platform: Path) -> None:

@@ -11,11 +11,11 @@ import pytest
 from tests.cli.platform import (
     AGENT,
     AGENT_FILES,
-    FOLDER,
+    DIRECTORY,
     LOCK,
     NAMES,
     OTHER,
-    OTHER_FOLDER,
+    OTHER_DIRECTORY,
     check,
     config_data,
     plugin,
@@ -37,21 +37,21 @@ PLUGIN = {
 }  # fmt: skip
 
 
-def outside(output: dict[str, bytes], folder: str = "/_agentplugins/") -> dict[str, bytes]:
+def outside(output: dict[str, bytes], directory: str = "/_agentplugins/") -> dict[str, bytes]:
     """The files that are of no agent."""
-    return {path: data for path, data in output.items() if folder not in path}
+    return {path: data for path, data in output.items() if directory not in path}
 
 
-def test_each_agent_has_a_folder_of_its_own_in_its_namespace(platform: Path) -> None:
+def test_each_agent_has_a_directory_of_its_own_in_its_namespace(platform: Path) -> None:
     written = {path for path in tree(platform) if path.startswith("rendered/")}
-    components = {f"{folder}/{name}" for folder in (FOLDER, OTHER_FOLDER) for name in NAMES}
+    components = {f"{directory}/{name}" for directory in (DIRECTORY, OTHER_DIRECTORY) for name in NAMES}
     assert written == {"rendered/.gitattributes", *components}
 
 
 def test_what_was_rendered_is_current_and_rendering_again_writes_nothing(platform: Path) -> None:
     before = tree(platform)
     done = check(platform)
-    assert (done.status, done.faults, done.json["changed"]) == (0, [], [])
+    assert (done.status, done.errors, done.json["changed"]) == (0, [], [])
     again = render(platform, "--exit-code")
     assert (again.status, again.json["changed"]) == (0, [])
     assert tree(platform) == before
@@ -61,13 +61,13 @@ def test_an_agent_takes_the_plugins_of_its_namespace_that_name_it(platform: Path
     (platform / "elsewhere.yaml").write_text(plugin("stray", namespace="lab"))
     assert render(platform).status == 1
     assert set(volumes(platform)) == {"plugin-investigator", "plugin-stockout"}
-    assert set(volumes(platform, OTHER_FOLDER)) == {"plugin-probe"}
+    assert set(volumes(platform, OTHER_DIRECTORY)) == {"plugin-probe"}
 
 
 def test_an_edit_rewrites_its_own_agent_alone(platform: Path) -> None:
     edit(platform / "stockout.yaml", "- stockout", "- stock")
     changed = render(platform).json["changed"]
-    assert set(changed) == {f"{FOLDER}/{name}" for name in ("configmap.yaml", "gateway.yaml")} | {LOCK}
+    assert set(changed) == {f"{DIRECTORY}/{name}" for name in ("configmap.yaml", "gateway.yaml")} | {LOCK}
     assert config_data(platform)["profile-default.overlay.yaml"]["platform_toolsets"] == {
         "google_chat": ["stock"]
     }
@@ -91,7 +91,7 @@ def test_json_tells_every_agent_and_plugin_with_every_key(platform: Path, comman
     ]
     assert all(set(found) == PLUGIN for found in plugins)
     assert all(set(found) == DIAGNOSTIC for found in done.json["diagnostics"])
-    [fault] = done.faults
+    [fault] = done.errors
     assert fault["object"]["name"] == "orphan"
     assert fault["source"] == {"path": "orphan.yaml", "line": 5, "column": 3}
 
@@ -156,32 +156,32 @@ def test_no_kustomization_of_the_pairs_lists_an_agent(mixed: Path) -> None:
     assert not [path for path in paths if "_agentplugins" in path.read_text()]
 
 
-def test_an_agent_that_is_gone_takes_its_folder_with_it(platform: Path) -> None:
+def test_an_agent_that_is_gone_takes_its_directory_with_it(platform: Path) -> None:
     (platform / "lab.yaml").unlink()
     stale = check(platform)
     assert stale.status == 1
-    assert [(fault["reason"], fault["source"]["path"]) for fault in stale.faults] == [
-        ("LockStale", f"{OTHER_FOLDER}/revision.lock.yaml")
+    assert [(fault["reason"], fault["source"]["path"]) for fault in stale.errors] == [
+        ("LockStale", f"{OTHER_DIRECTORY}/revision.lock.yaml")
     ]
-    assert "no manifest of the platform agent `lab/keeper` is left" in stale.faults[0]["message"]
+    assert "no manifest of the platform agent `lab/keeper` is left" in stale.errors[0]["message"]
     done = render(platform)
     assert done.status == 0
-    assert set(done.json["changed"]) == {f"{OTHER_FOLDER}/{name}" for name in NAMES}
+    assert set(done.json["changed"]) == {f"{OTHER_DIRECTORY}/{name}" for name in NAMES}
     assert not (platform / "rendered/lab").exists()
 
 
-def test_a_foreign_file_in_the_folder_of_an_agent_that_is_gone_stays_and_is_told(platform: Path) -> None:
-    notes = platform / OTHER_FOLDER / "notes.md"
+def test_a_foreign_file_in_the_directory_of_an_agent_that_is_gone_stays_and_is_told(platform: Path) -> None:
+    notes = platform / OTHER_DIRECTORY / "notes.md"
     notes.write_text("mine")
     (platform / "lab.yaml").unlink()
     done = render(platform)
     assert done.status == 0
     assert [
         found["source"]["path"] for found in done.json["diagnostics"] if found["severity"] == "warning"
-    ] == [f"{OTHER_FOLDER}/notes.md"]
-    assert [path.name for path in (platform / OTHER_FOLDER).iterdir()] == ["notes.md"]
-    assert [(fault["reason"], fault["source"]["path"]) for fault in check(platform).faults] == [
-        ("OutputDrift", f"{OTHER_FOLDER}/notes.md")
+    ] == [f"{OTHER_DIRECTORY}/notes.md"]
+    assert [path.name for path in (platform / OTHER_DIRECTORY).iterdir()] == ["notes.md"]
+    assert [(fault["reason"], fault["source"]["path"]) for fault in check(platform).errors] == [
+        ("OutputDrift", f"{OTHER_DIRECTORY}/notes.md")
     ]
 
 
@@ -208,8 +208,8 @@ def test_memory_changes_nothing(platform: Path) -> None:
     assert check(platform, "--no-cache").json == check(platform).json
 
 
-def explained(folder: Path, name: str, *args: str) -> Any:
-    done = run("explain", name, *args, "--offline", "-o", "json", cwd=folder)
+def explained(directory: Path, name: str, *args: str) -> Any:
+    done = run("explain", name, *args, "--offline", "-o", "json", cwd=directory)
     assert done.status == 0, done.err
     return done.json
 

@@ -14,10 +14,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.team import LOCK, MEMBER, PAIR_FOLDER, edit
-from tests.parts import REPOSITORY, missing, program
+from tests.cli.team import LOCK, MEMBER, PAIR_DIRECTORY, edit
 from tests.running import tree
 from tests.source.git_repositories import ENVIRONMENT, git
+from tests.support import REPOSITORY, find_program, skip_or_fail
 
 pytestmark = pytest.mark.server
 
@@ -40,28 +40,28 @@ class Hooks:
     revision: str
     environment: Mapping[str, str]
 
-    def install(self, folder: Path, hook: str) -> None:
+    def install(self, directory: Path, hook: str) -> None:
         """Let Git call one hook at every commit in `folder`; the configuration itself is committed."""
         config = CONFIG.format(repository=self.repository, revision=self.revision, hook=hook)
-        (folder / ".pre-commit-config.yaml").write_text(config)
-        git(folder, "add", ".pre-commit-config.yaml")
-        git(folder, "commit", "--quiet", "--message", "hooks")
-        self.call(folder, program("pre-commit"), "install")
+        (directory / ".pre-commit-config.yaml").write_text(config)
+        git(directory, "add", ".pre-commit-config.yaml")
+        git(directory, "commit", "--quiet", "--message", "hooks")
+        self.call(directory, find_program("pre-commit"), "install")
 
-    def call(self, folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
+    def call(self, directory: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
         """Run a program in `folder`; its streams are put together."""
         return subprocess.run(
             arguments,
-            cwd=folder,
+            cwd=directory,
             env=self.environment,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
         )
 
-    def render(self, folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
+    def render(self, directory: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
         """Render by the program that pre-commit installed."""
-        return self.call(folder, self.program, "render", *arguments)
+        return self.call(directory, self.program, "render", *arguments)
 
     @property
     def program(self) -> str:
@@ -69,9 +69,9 @@ class Hooks:
         (found,) = Path(self.environment["PRE_COMMIT_HOME"]).glob("repo*/py_env*/bin/kagent-render")
         return str(found)
 
-    def commit(self, folder: Path, *arguments: str) -> tuple[bool, str]:
+    def commit(self, directory: Path, *arguments: str) -> tuple[bool, str]:
         """Commit, and say whether that went through, and what was told."""
-        done = self.call(folder, "git", "commit", "--message", "change", *arguments)
+        done = self.call(directory, "git", "commit", "--message", "change", *arguments)
         return done.returncode == 0, done.stdout
 
 
@@ -99,9 +99,9 @@ def hooks(tmp_path_factory: pytest.TempPathFactory) -> Hooks:
     text = CONFIG.format(repository=repository, revision=found.revision, hook="kagent-render-check")
     (trial / ".pre-commit-config.yaml").write_text(text)
     git(trial, "add", ".")
-    done = found.call(trial, program("pre-commit"), "install-hooks")
+    done = found.call(trial, find_program("pre-commit"), "install-hooks")
     if done.returncode:
-        missing(f"pre-commit could not build the environment of the hooks: {done.stdout[-1000:]}")
+        skip_or_fail(f"pre-commit could not build the environment of the hooks: {done.stdout[-1000:]}")
     return found
 
 
@@ -117,18 +117,18 @@ def checking(hooks: Hooks, committed: Path) -> Path:
     return committed
 
 
-def stage_edit(folder: Path) -> None:
-    edit(folder / "lead.yaml", "You lead.", "You decide.")
-    git(folder, "add", "lead.yaml")
+def stage_edit(directory: Path) -> None:
+    edit(directory / "lead.yaml", "You lead.", "You decide.")
+    git(directory, "add", "lead.yaml")
 
 
-def files_at_head(folder: Path) -> set[str]:
-    return set(git(folder, "ls-tree", "-r", "--name-only", "HEAD").split())
+def files_at_head(directory: Path) -> set[str]:
+    return set(git(directory, "ls-tree", "-r", "--name-only", "HEAD").split())
 
 
-def is_current(hooks: Hooks, folder: Path) -> bool:
+def is_current(hooks: Hooks, directory: Path) -> bool:
     """Whether HEAD is what the check of a pull request wants."""
-    return hooks.call(folder, hooks.program, "check", "--rev", "HEAD", "--frozen").returncode == 0
+    return hooks.call(directory, hooks.program, "check", "--rev", "HEAD", "--frozen").returncode == 0
 
 
 def test_the_first_commit_writes_and_fails_and_the_second_passes(hooks: Hooks, writing: Path) -> None:
@@ -200,7 +200,7 @@ def test_a_deleted_manifest_takes_its_output_along(hooks: Hooks, writing: Path) 
     assert "git add rendered" in told
     git(writing, "add", "rendered")
     assert hooks.commit(writing)[0]
-    assert not any(path.startswith(PAIR_FOLDER) for path in files_at_head(writing))
+    assert not any(path.startswith(PAIR_DIRECTORY) for path in files_at_head(writing))
 
 
 def test_a_broken_manifest_is_one_error_at_its_line(hooks: Hooks, writing: Path) -> None:
@@ -305,6 +305,6 @@ def test_the_checking_hook_never_writes(hooks: Hooks, checking: Path) -> None:
 def test_try_repo_runs_both_hooks_in_a_repository_without_commits(hooks: Hooks, team: Path) -> None:
     git(team, "init", "--quiet", "--initial-branch=main", ".")
     git(team, "add", ".")
-    done = hooks.call(team, program("pre-commit"), "try-repo", str(hooks.repository), "--all-files")
+    done = hooks.call(team, find_program("pre-commit"), "try-repo", str(hooks.repository), "--all-files")
     assert done.returncode == 0, done.stdout
     assert done.stdout.count("Passed") == 2

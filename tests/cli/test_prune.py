@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from kagent_render.emit import disk
-from tests.cli.platform import AGENT_FILES, FOLDER
-from tests.cli.team import LOCK, PAIR, PAIR_FOLDER, actor_templates, edit, lock_spec
+from kagent_render.output import disk
+from tests.cli.platform import AGENT_FILES, DIRECTORY
+from tests.cli.team import LOCK, PAIR, PAIR_DIRECTORY, actor_templates, edit, lock_spec
 from tests.cli.test_retention import (
     commit,
     in_use,
@@ -33,14 +33,14 @@ NAMES = ("rule", "reign", "steer")
 @pytest.fixture(scope="module")
 def grown(rendered_team: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A committed root whose pair has four revisions, the older three retained; tests copy it."""
-    folder = shutil.copytree(rendered_team, tmp_path_factory.mktemp("grown") / "team")
-    git(folder, "init", "--quiet", "--initial-branch=main", ".")
-    commit(folder)
-    set_revisions(folder, 4)
+    directory = shutil.copytree(rendered_team, tmp_path_factory.mktemp("grown") / "team")
+    git(directory, "init", "--quiet", "--initial-branch=main", ".")
+    commit(directory)
+    set_revisions(directory, 4)
     for name in NAMES:
-        revise(folder, name)
-    assert len(retained(folder)) == 3
-    return folder
+        revise(directory, name)
+    assert len(retained(directory)) == 3
+    return directory
 
 
 @pytest.fixture
@@ -49,29 +49,29 @@ def aged(grown: Path, tmp_path: Path) -> Path:
     return shutil.copytree(grown, tmp_path / "team")
 
 
-def old(folder: Path) -> list[str]:
+def old(directory: Path) -> list[str]:
     """The retained ActorTemplates of the pair's root, newest first."""
-    return [name for names in retained(folder) for name in names]
+    return [name for names in retained(directory) for name in names]
 
 
-def prune(folder: Path, *args: str) -> Run:
-    return run("prune", *args, cwd=folder)
+def prune(directory: Path, *args: str) -> Run:
+    return run("prune", *args, cwd=directory)
 
 
-def pruned(folder: Path, *args: str) -> list[dict[str, Any]]:
-    done = prune(folder, "-o", "json", *args)
+def pruned(directory: Path, *args: str) -> list[dict[str, Any]]:
+    done = prune(directory, "-o", "json", *args)
     assert done.status == 0, done.out
     found: list[dict[str, Any]] = done.json["pruned"]
     return found
 
 
-def assert_current(folder: Path) -> None:
+def assert_current(directory: Path) -> None:
     """What is there is what `render` would leave there, and is a kustomization."""
-    done = run("check", "-o", "json", cwd=folder)
+    done = run("check", "-o", "json", cwd=directory)
     assert (done.json["changed"], done.status) == ([], 0), done.out
-    before = tree(folder / "rendered")
-    render(folder)
-    assert tree(folder / "rendered") == before
+    before = tree(directory / "rendered")
+    render(directory)
+    assert tree(directory / "rendered") == before
 
 
 @pytest.mark.parametrize("keep", [1, 2, 3, 4])
@@ -163,8 +163,8 @@ def test_what_is_edited_and_not_rendered_is_left_so(aged: Path) -> None:
     assert own(aged) == current
     assert {**lock_spec(aged), "retained": ()} == {**spec, "retained": ()}
     done = run("check", "-o", "json", cwd=aged)
-    assert [fault["reason"] for fault in done.faults] == ["LockStale"]
-    assert "retained" not in done.faults[0]["message"]
+    assert [fault["reason"] for fault in done.errors] == ["LockStale"]
+    assert "retained" not in done.errors[0]["message"]
 
 
 @pytest.mark.parametrize("keep", [1, 2])
@@ -245,7 +245,7 @@ def test_nothing_goes_while_an_in_use_file_cannot_be_read(aged: Path, text: str)
     assert tree(aged) == before
 
 
-def test_the_folder_of_a_pair_that_is_gone_goes_once_nothing_in_use_holds_it(aged: Path) -> None:
+def test_the_directory_of_a_pair_that_is_gone_goes_once_nothing_in_use_holds_it(aged: Path) -> None:
     names = old(aged)
     current = own(aged)
     in_use(aged, current)
@@ -261,7 +261,7 @@ def test_the_folder_of_a_pair_that_is_gone_goes_once_nothing_in_use_holds_it(age
     commit(aged)
     in_use(aged)
     assert [found["removed"] for found in pruned(aged)] == [[current]]
-    assert not (aged / PAIR_FOLDER).exists()
+    assert not (aged / PAIR_DIRECTORY).exists()
     assert_current(aged)
 
 
@@ -285,21 +285,21 @@ def test_what_is_in_use_without_a_lock_that_lists_it_is_held(aged: Path) -> None
     assert_current(aged)
 
 
-def test_no_folder_goes_while_a_document_may_ask_for_it(aged: Path) -> None:
+def test_no_directory_goes_while_a_document_may_ask_for_it(aged: Path) -> None:
     edit(aged / "lead.yaml", "kind: AgentTemplate", "kind: AgentTemplat")
     done = prune(aged)
     assert done.status == 1
     assert (aged / LOCK).exists()
 
 
-def test_the_folder_of_a_platform_agent_that_is_gone_goes_and_the_others_stay(mixed: Path) -> None:
+def test_the_directory_of_a_platform_agent_that_is_gone_goes_and_the_others_stay(mixed: Path) -> None:
     assert prune(mixed).err.endswith("✓ nothing to prune\n")
     before = tree(mixed / "rendered")
     for name in AGENT_FILES:
         if name != "lab.yaml":
             (mixed / name).unlink()
     assert prune(mixed).status == 0
-    assert not (mixed / FOLDER).exists()
+    assert not (mixed / DIRECTORY).exists()
     assert tree(mixed / "rendered") == {
         path: content for path, content in before.items() if not path.startswith("ops/")
     }
@@ -320,7 +320,7 @@ def test_a_pair_whose_lock_cannot_be_read_is_left_and_told(aged: Path, damage: A
     before = tree(aged)
     done = prune(aged, "--keep", "1", "-o", "json")
     assert done.status == 1
-    assert next(fault["reason"] for fault in done.faults) in ("LockInvalid", "LockConflict")
+    assert next(fault["reason"] for fault in done.errors) in ("LockInvalid", "LockConflict")
     assert tree(aged) == before
 
 
@@ -332,8 +332,8 @@ def test_a_lock_of_another_branch_lets_nothing_go(aged: Path) -> None:
     git(aged, "checkout", "--quiet", "main")
     git(aged, "checkout", "--quiet", "other", "--", "rendered")
     done = prune(aged, "--keep", "1", "-o", "json")
-    assert [fault["reason"] for fault in done.faults] == ["LockStale"]
-    assert "does not go on from" in done.faults[0]["message"]
+    assert [fault["reason"] for fault in done.errors] == ["LockStale"]
+    assert "does not go on from" in done.errors[0]["message"]
     render(aged)
     assert old(aged) == names
     assert ours.items() <= tree(aged / "rendered").items()
@@ -357,11 +357,11 @@ def test_a_missing_output_is_brought_back_whole(aged: Path) -> None:
 
 
 def test_a_pair_that_lost_a_manifest_is_left_to_render(aged: Path) -> None:
-    lost = aged / PAIR_FOLDER / "actortemplates" / f"{old(aged)[0]}.yaml"
+    lost = aged / PAIR_DIRECTORY / "actortemplates" / f"{old(aged)[0]}.yaml"
     lost.unlink()
     lock = (aged / LOCK).read_bytes()
     done = prune(aged, "--keep", "2", "-o", "json")
-    assert [fault["reason"] for fault in done.faults] == ["OutputDrift"]
+    assert [fault["reason"] for fault in done.errors] == ["OutputDrift"]
     assert (aged / LOCK).read_bytes() == lock
 
 

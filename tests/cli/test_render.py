@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.team import INPUTS, LOCK, PAIR_FOLDER, actor_templates, edit, lock_spec, write_team
+from tests.cli.team import INPUTS, LOCK, PAIR_DIRECTORY, actor_templates, edit, lock_spec, write_team
 from tests.running import run, tree
 from tests.source.git_repositories import git
 
@@ -16,22 +16,22 @@ CRITIC = "rendered/team/runtime/critic"
 
 
 def test_the_first_render_writes_every_file_and_the_second_none(tmp_path: Path) -> None:
-    folder = write_team(tmp_path / "team")
-    first = run("render", "-o", "json", cwd=folder)
+    directory = write_team(tmp_path / "team")
+    first = run("render", "-o", "json", cwd=directory)
     assert first.status == 0
-    written = {path for path in tree(folder) if path.startswith("rendered/")}
+    written = {path for path in tree(directory) if path.startswith("rendered/")}
     assert set(first.json["changed"]) == written
-    before = tree(folder)
-    second = run("render", "-o", "json", cwd=folder)
+    before = tree(directory)
+    second = run("render", "-o", "json", cwd=directory)
     assert second.status == 0
     assert second.json["changed"] == []
-    assert tree(folder) == before
+    assert tree(directory) == before
 
 
 def test_exit_code_tells_whether_anything_was_written(tmp_path: Path) -> None:
-    folder = write_team(tmp_path / "team")
-    assert run("render", "--exit-code", cwd=folder).status == 1
-    assert run("render", "--exit-code", cwd=folder).status == 0
+    directory = write_team(tmp_path / "team")
+    assert run("render", "--exit-code", cwd=directory).status == 1
+    assert run("render", "--exit-code", cwd=directory).status == 0
 
 
 def test_an_edit_rewrites_its_own_pair_alone(team: Path) -> None:
@@ -39,7 +39,7 @@ def test_an_edit_rewrites_its_own_pair_alone(team: Path) -> None:
     edit(team / "lead.yaml", "You lead.", "You decide.")
     changed = run("render", "-o", "json", cwd=team).json["changed"]
     assert changed
-    assert all(path.startswith(f"{PAIR_FOLDER}/") for path in changed)
+    assert all(path.startswith(f"{PAIR_DIRECTORY}/") for path in changed)
     after = tree(team)
     assert {path for path in after if before.get(path) != after[path]} == {*changed, "lead.yaml"}
 
@@ -54,11 +54,11 @@ def test_locked_writes_nothing_and_answers_as_check(team: Path, flag: str) -> No
     assert done.out == run("check", "-o", "json", cwd=team).out
 
 
-def break_lead(folder: Path) -> None:
+def break_lead(directory: Path) -> None:
     """Edit every template and break the one of the pair `lead`."""
     for name in ("lead", "critic", "helper"):
-        edit(folder / f"{name}.yaml", "You ", "You really ")
-    edit(folder / "lead.yaml", "name: search}", "name: serch}")
+        edit(directory / f"{name}.yaml", "You ", "You really ")
+    edit(directory / "lead.yaml", "name: search}", "name: serch}")
 
 
 def test_one_failed_pair_keeps_all_from_being_written(team: Path) -> None:
@@ -83,21 +83,21 @@ def test_keep_going_writes_the_others_and_leaves_the_failed_pair_as_it_was(team:
 
 
 def test_keep_going_lists_no_failed_pair_that_has_no_lock(tmp_path: Path) -> None:
-    folder = write_team(tmp_path / "team")
-    break_lead(folder)
-    assert run("render", "--keep-going", cwd=folder).status == 1
-    assert not (folder / PAIR_FOLDER).exists()
-    assert "lead" not in (folder / "rendered/team/kustomization.yaml").read_text()
-    assert (folder / CRITIC / "revision.lock.yaml").exists()
+    directory = write_team(tmp_path / "team")
+    break_lead(directory)
+    assert run("render", "--keep-going", cwd=directory).status == 1
+    assert not (directory / PAIR_DIRECTORY).exists()
+    assert "lead" not in (directory / "rendered/team/kustomization.yaml").read_text()
+    assert (directory / CRITIC / "revision.lock.yaml").exists()
 
 
 def test_a_failed_pair_that_lost_its_lock_loses_nothing_else(team: Path) -> None:
     break_lead(team)
     (team / LOCK).unlink()
     before = tree(team)
-    assert "OutputDrift" not in {fault["reason"] for fault in run("check", "-o", "json", cwd=team).faults}
+    assert "OutputDrift" not in {fault["reason"] for fault in run("check", "-o", "json", cwd=team).errors}
     assert run("render", "--keep-going", cwd=team).status == 1
-    assert {path for path in before if path.startswith(PAIR_FOLDER)} <= set(tree(team))
+    assert {path for path in before if path.startswith(PAIR_DIRECTORY)} <= set(tree(team))
     assert "runtime/lead" in (team / "rendered/team/kustomization.yaml").read_text()
 
 
@@ -116,15 +116,15 @@ def test_keep_going_removes_no_pair_while_a_document_cannot_be_read(team: Path, 
     done = run("render", "--keep-going", "-o", "json", cwd=team)
     assert done.status == 1
     assert {path.split("/")[3] for path in done.json["changed"]} == {"critic"}
-    assert all(data == before[path] for path, data in tree(team).items() if path.startswith(PAIR_FOLDER))
+    assert all(data == before[path] for path, data in tree(team).items() if path.startswith(PAIR_DIRECTORY))
 
 
-def test_the_folder_of_a_pair_that_is_gone_is_removed(team: Path) -> None:
+def test_the_directory_of_a_pair_that_is_gone_is_removed(team: Path) -> None:
     (team / "lead.yaml").unlink()
     done = run("render", "-o", "json", cwd=team)
     assert done.status == 0
     assert LOCK in done.json["changed"]
-    assert not (team / PAIR_FOLDER).exists()
+    assert not (team / PAIR_DIRECTORY).exists()
     assert "lead" not in (team / "rendered/team/kustomization.yaml").read_text()
     assert run("check", cwd=team).status == 0
 
@@ -150,10 +150,10 @@ def test_a_foreign_file_is_warned_of_and_left(team: Path) -> None:
 
 
 def test_a_foreign_file_survives_the_removal_of_its_pair(team: Path) -> None:
-    (team / PAIR_FOLDER / "notes.txt").write_text("mine")
+    (team / PAIR_DIRECTORY / "notes.txt").write_text("mine")
     (team / "lead.yaml").unlink()
     assert run("render", cwd=team).status == 0
-    assert [path for path in tree(team) if path.startswith(PAIR_FOLDER)] == [f"{PAIR_FOLDER}/notes.txt"]
+    assert [path for path in tree(team) if path.startswith(PAIR_DIRECTORY)] == [f"{PAIR_DIRECTORY}/notes.txt"]
 
 
 def test_hand_edits_are_replaced(team: Path) -> None:
@@ -161,7 +161,7 @@ def test_hand_edits_are_replaced(team: Path) -> None:
     for path in before:
         if path.startswith("rendered/"):
             (team / path).write_bytes(before[path].replace(b"\n", b"\r\n"))
-    (team / f"{PAIR_FOLDER}/actortemplates/lead-runtime-{'0' * 12}.yaml").write_text("extra: true\n")
+    (team / f"{PAIR_DIRECTORY}/actortemplates/lead-runtime-{'0' * 12}.yaml").write_text("extra: true\n")
     assert run("render", cwd=team).status == 0
     assert tree(team) == before
 
@@ -171,7 +171,7 @@ def test_strict_makes_a_warning_an_error(team: Path) -> None:
     for command in ("render", "check"):
         done = run(command, "--strict", "-o", "json", cwd=team)
         assert done.status == 1
-        assert {fault["reason"] for fault in done.faults} == {"CapabilityUnproven"}
+        assert {fault["reason"] for fault in done.errors} == {"CapabilityUnproven"}
     assert tree(team) == before
 
 
@@ -185,8 +185,8 @@ def test_a_lock_of_a_newer_release_is_not_overwritten(team: Path) -> None:
     before = tree(team)
     done = run("render", "-o", "json", cwd=team)
     assert done.status == 1
-    assert [fault["reason"] for fault in done.faults] == ["LockInvalid"]
-    assert done.faults[0]["hint"] == "update kagent-render"
+    assert [fault["reason"] for fault in done.errors] == ["LockInvalid"]
+    assert done.errors[0]["hint"] == "update kagent-render"
     assert tree(team) == before
 
 
@@ -197,9 +197,9 @@ def test_keep_going_writes_the_others_beside_a_lock_of_a_newer_release(team: Pat
     edit(team / "critic.yaml", "You ", "You really ")
     done = run("render", "--keep-going", "-o", "json", cwd=team)
     assert done.status == 1
-    assert [fault["reason"] for fault in done.faults] == ["LockInvalid"]
+    assert [fault["reason"] for fault in done.errors] == ["LockInvalid"]
     assert {path.split("/")[3] for path in done.json["changed"]} == {"critic"}
-    assert all(data == before[path] for path, data in tree(team).items() if path.startswith(PAIR_FOLDER))
+    assert all(data == before[path] for path, data in tree(team).items() if path.startswith(PAIR_DIRECTORY))
     assert "runtime/lead" in (team / "rendered/team/kustomization.yaml").read_text()
 
 
@@ -218,7 +218,7 @@ def test_a_damaged_lock_of_this_release_is_written_again(team: Path, old: str, n
     assert (team / LOCK).read_text() == text
 
 
-def test_an_output_folder_that_is_a_link_is_refused(team: Path, tmp_path: Path) -> None:
+def test_an_output_directory_that_is_a_link_is_refused(team: Path, tmp_path: Path) -> None:
     (team / "rendered").rename(tmp_path / "elsewhere")
     (team / "rendered").symlink_to(tmp_path / "elsewhere")
     before = tree(tmp_path / "elsewhere")
@@ -231,7 +231,7 @@ def test_an_output_folder_that_is_a_link_is_refused(team: Path, tmp_path: Path) 
     assert tree(tmp_path / "elsewhere") == before
 
 
-@pytest.mark.parametrize("place", [PAIR_FOLDER, f"{PAIR_FOLDER}/actortemplates", LOCK])
+@pytest.mark.parametrize("place", [PAIR_DIRECTORY, f"{PAIR_DIRECTORY}/actortemplates", LOCK])
 def test_a_link_inside_the_output_is_not_followed(team: Path, tmp_path: Path, place: str) -> None:
     (team / place).rename(tmp_path / "elsewhere")
     (team / place).symlink_to(tmp_path / "elsewhere")
@@ -261,64 +261,64 @@ def test_an_output_that_cannot_be_written_is_one_line_and_status_2(
     edit(team / "lead.yaml", "You lead.", "You decide.")
     before = tree(team)
     with monkeypatch.context() as patched:
-        patched.setattr("kagent_render.emit.disk.os.write", refuse)
+        patched.setattr("kagent_render.output.disk.os.write", refuse)
         done = run("render", cwd=team)
     assert done.status == 2
     first, hint = done.err.splitlines()
-    assert first.startswith(f"error: `{PAIR_FOLDER}/actortemplates/")
+    assert first.startswith(f"error: `{PAIR_DIRECTORY}/actortemplates/")
     assert first.endswith(message)
     assert hint.startswith("  hint: ")
     assert tree(team) == before
 
 
 def test_text_draws_each_pair_as_a_tree_and_counts_what_was_written(tmp_path: Path) -> None:
-    folder = write_team(tmp_path / "team")
-    done = run("render", cwd=folder)
+    directory = write_team(tmp_path / "team")
+    done = run("render", cwd=directory)
     assert done.out == ""
     drawing = done.err.splitlines()[-6:]
-    revision = lock_spec(folder)["revision"][:19]
+    revision = lock_spec(directory)["revision"][:19]
     assert drawing[-4:] == [
         f"team/runtime/lead    {revision}",
         "├─ helper            Shared     helper, in its parent's runtime",
         "└─ critic            Dedicated  critic, a runtime of its own",
         "✓ 3 pairs prepared, wrote 13 files (4 warnings)",
     ]
-    assert run("render", cwd=folder).err.splitlines()[-1] == (
+    assert run("render", cwd=directory).err.splitlines()[-1] == (
         "✓ 3 pairs prepared, nothing to write (4 warnings)"
     )
 
 
 def test_nested_bindings_are_drawn_below_each_other(tmp_path: Path) -> None:
-    folder = write_team(tmp_path / "team")
+    directory = write_team(tmp_path / "team")
     edit(
-        folder / "critic.yaml",
+        directory / "critic.yaml",
         "  harnesses:",
         "  tools:\n  - agent: {name: aide, description: Aids., templateRef: {name: helper}}\n  harnesses:",
     )
-    lines = run("render", cwd=folder).err.splitlines()
+    lines = run("render", cwd=directory).err.splitlines()
     assert lines[-3].startswith("└─ critic ")
     assert lines[-2].startswith("   └─ aide ")
 
 
 def test_many_pairs_are_counted_and_not_drawn(tmp_path: Path) -> None:
-    folder = write_team(tmp_path / "team")
-    member = (folder / "helper.yaml").read_text()
+    directory = write_team(tmp_path / "team")
+    member = (directory / "helper.yaml").read_text()
     for number in range(12):
-        (folder / f"m{number}.yaml").write_text(member.replace("helper", f"m{number}"))
-    text = run("render", cwd=folder).err
+        (directory / f"m{number}.yaml").write_text(member.replace("helper", f"m{number}"))
+    text = run("render", cwd=directory).err
     assert "team/runtime/m1 " not in text
     assert "15 pairs prepared" in text
-    assert "team/runtime/m1 " in run("render", "-v", cwd=folder).err
+    assert "team/runtime/m1 " in run("render", "-v", cwd=directory).err
 
 
 def test_a_repository_without_pairs_is_clean(tmp_path: Path) -> None:
-    folder = write_team(tmp_path / "team")
+    directory = write_team(tmp_path / "team")
     for name in ("lead", "helper", "critic"):
-        (folder / f"{name}.yaml").unlink()
-    done = run("render", cwd=folder)
+        (directory / f"{name}.yaml").unlink()
+    done = run("render", cwd=directory)
     assert done.status == 0
     assert done.err == "✓ no pairs prepared, nothing to write\n"
-    assert run("check", cwd=folder).err == "✓ no pairs\n"
+    assert run("check", cwd=directory).err == "✓ no pairs\n"
 
 
 def test_colour_is_only_there_when_it_is_asked_for(team: Path) -> None:
@@ -334,15 +334,17 @@ def test_a_manifest_s_control_characters_reach_no_terminal(team: Path) -> None:
 
 
 def test_a_secret_s_value_is_in_no_output(tmp_path: Path) -> None:
-    folder = write_team(tmp_path / "team")
-    (folder / "inputs.yaml").write_text(INPUTS.replace("not-kept", "s3cr3t-v4lue"))
+    directory = write_team(tmp_path / "team")
+    (directory / "inputs.yaml").write_text(INPUTS.replace("not-kept", "s3cr3t-v4lue"))
     texts = [
-        run(*args, cwd=folder)
+        run(*args, cwd=directory)
         for args in (["render"], ["check", "-o", "json"], ["explain", "team/runtime/lead"])
     ]
     assert all("s3cr3t" not in text.out + text.err for text in texts)
-    assert not any(b"s3cr3t" in data for path, data in tree(folder).items() if path.startswith("rendered/"))
-    assert actor_templates(folder)
+    assert not any(
+        b"s3cr3t" in data for path, data in tree(directory).items() if path.startswith("rendered/")
+    )
+    assert actor_templates(directory)
 
 
 @pytest.mark.parametrize("stdin", [b"", b"junk", b"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\n"])
@@ -406,5 +408,5 @@ def test_text_that_no_manifest_can_hold_is_escaped_or_refused(tmp_path: Path) ->
         "  python: {}\n",
         '  python: {}\n  env: [{name: A, value: "\\x80"}]\n',
     )
-    [fault] = run("check", "-o", "json", cwd=tmp_path).faults
+    [fault] = run("check", "-o", "json", cwd=tmp_path).errors
     assert (fault["reason"], fault["object"]["kind"]) == ("InvalidSpec", "Harness")

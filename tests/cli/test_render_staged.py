@@ -9,29 +9,29 @@ from pathlib import Path
 import pytest
 
 from tests.cli.platform import LOCK as AGENT_LOCK
-from tests.cli.team import HARNESS, LOCK, MEMBER, PAIR_FOLDER, edit
+from tests.cli.team import HARNESS, LOCK, MEMBER, PAIR_DIRECTORY, edit
 from tests.running import Run, run, tree
 from tests.source.git_repositories import git
 
 NEW_LOCK = "rendered/team/runtime/scribe/revision.lock.yaml"
 
 
-def render(folder: Path, *args: str, **env: str) -> Run:
-    return run("render", "--staged", "--exit-code", "--offline", "-o", "json", *args, cwd=folder, env=env)
+def render(directory: Path, *args: str, **env: str) -> Run:
+    return run("render", "--staged", "--exit-code", "--offline", "-o", "json", *args, cwd=directory, env=env)
 
 
-def staged(folder: Path) -> str:
+def staged(directory: Path) -> str:
     """The id of everything that is staged; nothing that renders may change it."""
-    return git(folder, "write-tree")
+    return git(directory, "write-tree")
 
 
-def stage_edit(folder: Path) -> None:
-    edit(folder / "lead.yaml", "You lead.", "You decide.")
-    git(folder, "add", "lead.yaml")
+def stage_edit(directory: Path) -> None:
+    edit(directory / "lead.yaml", "You lead.", "You decide.")
+    git(directory, "add", "lead.yaml")
 
 
-def add_pair(folder: Path) -> None:
-    (folder / "scribe.yaml").write_text(MEMBER.format("scribe"))
+def add_pair(directory: Path) -> None:
+    (directory / "scribe.yaml").write_text(MEMBER.format("scribe"))
 
 
 def test_an_index_that_holds_its_output_is_clean(committed: Path) -> None:
@@ -71,7 +71,7 @@ def test_text_names_the_files_and_the_next_step(committed: Path) -> None:
     ]
     git(committed, "add", LOCK)
     waiting = run("render", "--staged", "--exit-code", cwd=committed).err.splitlines()
-    assert f"  not staged  {PAIR_FOLDER}/kustomization.yaml" in waiting
+    assert f"  not staged  {PAIR_DIRECTORY}/kustomization.yaml" in waiting
     assert "✗ 3 pairs prepared, 2 files not staged: git add them (4 warnings)" in waiting
 
 
@@ -150,7 +150,7 @@ def test_a_manifest_that_is_gone_takes_its_output_along(committed: Path) -> None
     git(committed, "rm", "--quiet", "critic.yaml", "lead.yaml")
     done = render(committed)
     assert done.status == 1
-    assert not (committed / PAIR_FOLDER).exists()
+    assert not (committed / PAIR_DIRECTORY).exists()
     git(committed, "add", "rendered")
     assert render(committed).status == 0
     assert {path.split("/")[3] for path in git(committed, "ls-files", "rendered/team/runtime").split()} == {
@@ -184,10 +184,10 @@ def test_platform_agents_are_staged_alike(platform: Path) -> None:
     assert {path.split("/")[1] for path in render(platform).json["unstaged"]} == {"lab"}
 
 
-def commit_all(folder: Path) -> None:
-    git(folder, "init", "--quiet", "--initial-branch=main", ".")
-    git(folder, "add", "--all", ".")
-    git(folder, "commit", "--quiet", "--message", "start")
+def commit_all(directory: Path) -> None:
+    git(directory, "init", "--quiet", "--initial-branch=main", ".")
+    git(directory, "add", "--all", ".")
+    git(directory, "commit", "--quiet", "--message", "start")
 
 
 def test_the_first_commit_has_no_head_to_look_at(team: Path) -> None:
@@ -260,7 +260,7 @@ def test_what_stands_in_the_way_is_told_although_it_is_untracked(committed: Path
     before = tree(committed)
     done = render(committed)
     assert done.status == 1
-    assert [fault["reason"] for fault in done.faults] == ["OutputDrift"]
+    assert [fault["reason"] for fault in done.errors] == ["OutputDrift"]
     assert tree(committed) == before
 
 
@@ -271,7 +271,7 @@ def test_a_broken_manifest_counts_once_it_is_staged(committed: Path) -> None:
     before = tree(committed)
     done = render(committed)
     assert done.status == 1
-    assert [fault["reason"] for fault in done.faults] == ["MCPServerNotFound"]
+    assert [fault["reason"] for fault in done.errors] == ["MCPServerNotFound"]
     assert "unstaged" not in done.json
     assert tree(committed) == before
 
@@ -284,7 +284,7 @@ def test_edits_between_commits_retain_no_revision_of_their_own(committed: Path) 
     git(committed, "add", "lead.yaml")
     render(committed)
     git(committed, "add", "rendered")
-    manifests = git(committed, "ls-files", f"{PAIR_FOLDER}/actortemplates").split()
+    manifests = git(committed, "ls-files", f"{PAIR_DIRECTORY}/actortemplates").split()
     # Of two boundaries, the critic's is the same in every revision; the edit in between left nothing.
     assert len(manifests) == 3
 
@@ -306,7 +306,7 @@ def conflicting(committed: Path) -> Path:
 def test_a_conflict_in_the_output_is_told_and_rendering_resolves_it(conflicting: Path) -> None:
     git(conflicting, "checkout", "--ours", "harness.yaml")
     git(conflicting, "add", "harness.yaml")
-    told = {fault["reason"] for fault in run("check", "--staged", "-o", "json", cwd=conflicting).faults}
+    told = {fault["reason"] for fault in run("check", "--staged", "-o", "json", cwd=conflicting).errors}
     assert told == {"LockConflict"}
     assert render(conflicting).status == 1
     git(conflicting, "add", "rendered")

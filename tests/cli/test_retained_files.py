@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kagent_render.revision.canonical_json import canonical
-from kagent_render.target.actor_template import identity_hash
+from kagent_render.formats.json import canonical_json
+from kagent_render.target.base import identity_hash
 from tests.cli.team import edit
 from tests.running import run
 from tests.source.git_repositories import git
@@ -25,20 +25,20 @@ def committed(team: Path) -> Path:
     return team
 
 
-def commit(folder: Path) -> None:
-    git(folder, "add", ".")
-    git(folder, "commit", "-qm", "render")
+def commit(directory: Path) -> None:
+    git(directory, "add", ".")
+    git(directory, "commit", "-qm", "render")
 
 
-def manifests(folder: Path) -> set[str]:
-    return {path.stem for path in folder.glob("rendered/team/runtime/lead/actortemplates/*.yaml")}
+def manifests(directory: Path) -> set[str]:
+    return {path.stem for path in directory.glob("rendered/team/runtime/lead/actortemplates/*.yaml")}
 
 
-def retained(folder: Path) -> Path:
+def retained(directory: Path) -> Path:
     """A manifest of the earlier revision."""
-    lock = (folder / "rendered/team/runtime/lead/revision.lock.yaml").read_text()
+    lock = (directory / "rendered/team/runtime/lead/revision.lock.yaml").read_text()
     name = lock.partition("\n  retained:\n")[2].partition("    - ")[2].partition("\n")[0]
-    return folder / f"rendered/team/runtime/lead/actortemplates/{name}.yaml"
+    return directory / f"rendered/team/runtime/lead/actortemplates/{name}.yaml"
 
 
 EDITS = {
@@ -66,7 +66,7 @@ def test_all_of_an_earlier_manifest_is_verified(before: str, after: str, committ
 def test_a_manifest_of_another_pair_is_not_retained(committed: Path) -> None:
     mine = retained(committed)
     name, spec = mine.stem[:-13], mine.read_text().partition("\nspec:\n")[2]
-    form = canonical(yaml.safe_load(spec))
+    form = canonical_json(yaml.safe_load(spec))
     other = f"{name}-{identity_hash('kube-system', 'runtime', 'lead', '', form)}"
     for path in (mine, mine.parents[1] / "revision.lock.yaml", mine.parents[1] / "kustomization.yaml"):
         text = (
@@ -75,7 +75,7 @@ def test_a_manifest_of_another_pair_is_not_retained(committed: Path) -> None:
         path.write_text(text.replace("\n  namespace: team\n", "\n  namespace: kube-system\n", path == mine))
     mine.rename(mine.with_stem(other))
     commit(committed)
-    messages = [fault["message"] for fault in run("check", "-o", "json", cwd=committed).faults]
+    messages = [fault["message"] for fault in run("check", "-o", "json", cwd=committed).errors]
     assert f"the manifest of the retained ActorTemplate `{other}` was edited by hand" in messages
 
 
@@ -94,7 +94,7 @@ def test_an_edited_manifest_of_an_earlier_revision_is_drift(committed: Path, is_
     if is_committed:
         commit(committed)
     for flags in ((), ("--no-cache",)):
-        [fault] = run("check", "-o", "json", *flags, cwd=committed).faults
+        [fault] = run("check", "-o", "json", *flags, cwd=committed).errors
         assert fault["reason"] == "OutputDrift"
         assert path.stem in fault["message"] or path.name in fault["message"]
 

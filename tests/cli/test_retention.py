@@ -8,58 +8,58 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.source.yaml import read_yaml
-from tests.cli.team import LOCK, PAIR_FOLDER, actor_templates, edit, lock_spec
+from kagent_render.formats.yaml_reader import read_yaml
+from tests.cli.team import LOCK, PAIR_DIRECTORY, actor_templates, edit, lock_spec
 from tests.running import run, tree
 from tests.source.git_repositories import git
 
 CURRENT = "You lead."
 
 
-def prompt(folder: Path, text: str) -> None:
+def prompt(directory: Path, text: str) -> None:
     """Give the pair's root another prompt, and so both of its revision's first ActorTemplate."""
-    path = folder / "lead.yaml"
+    path = directory / "lead.yaml"
     path.write_text(re.sub(r"    You .*\n", f"    You {text}.\n", path.read_text(), count=1))
 
 
-def render(folder: Path) -> None:
-    done = run("render", cwd=folder)
+def render(directory: Path) -> None:
+    done = run("render", cwd=directory)
     assert done.status == 0, done.err
 
 
-def commit(folder: Path) -> None:
-    git(folder, "add", "--all", "--force", ".")
-    git(folder, "commit", "--quiet", "--message", "change")
+def commit(directory: Path) -> None:
+    git(directory, "add", "--all", "--force", ".")
+    git(directory, "commit", "--quiet", "--message", "change")
 
 
-def revise(folder: Path, text: str) -> str:
+def revise(directory: Path, text: str) -> str:
     """One committed revision; gives the name of the root's ActorTemplate."""
-    prompt(folder, text)
-    render(folder)
-    commit(folder)
-    return own(folder)
+    prompt(directory, text)
+    render(directory)
+    commit(directory)
+    return own(directory)
 
 
-def own(folder: Path) -> str:
+def own(directory: Path) -> str:
     """The name of the current revision's root ActorTemplate."""
-    return str(lock_spec(folder)["boundaries"][0]["actorTemplate"])
+    return str(lock_spec(directory)["boundaries"][0]["actorTemplate"])
 
 
-def retained(folder: Path) -> list[list[str]]:
+def retained(directory: Path) -> list[list[str]]:
     """The retained ActorTemplates by revision, newest first."""
-    return [entry["actorTemplates"] for entry in lock_spec(folder)["retained"]]
+    return [entry["actorTemplates"] for entry in lock_spec(directory)["retained"]]
 
 
-def listed(folder: Path) -> set[str]:
+def listed(directory: Path) -> set[str]:
     """What the pair's kustomization lists."""
-    value = read_yaml((folder / PAIR_FOLDER / "kustomization.yaml").read_bytes())[0].value
+    value = read_yaml((directory / PAIR_DIRECTORY / "kustomization.yaml").read_bytes())[0].value
     return {Path(path).stem for path in value["resources"]}
 
 
-def set_revisions(folder: Path, count: int) -> None:
-    edit(folder / "kagent-render.yaml", "revisions: 3", f"revisions: {count}")
-    render(folder)
-    commit(folder)
+def set_revisions(directory: Path, count: int) -> None:
+    edit(directory / "kagent-render.yaml", "revisions: 3", f"revisions: {count}")
+    render(directory)
+    commit(directory)
 
 
 @pytest.mark.parametrize("count", [1, 2, 3, 4])
@@ -76,9 +76,9 @@ def test_revisions_counts_the_current_one(committed: Path, count: int) -> None:
 
 
 def test_retained_manifests_stay_as_they_were(committed: Path) -> None:
-    before = tree(committed / PAIR_FOLDER / "actortemplates")
+    before = tree(committed / PAIR_DIRECTORY / "actortemplates")
     revise(committed, "rule")
-    after = tree(committed / PAIR_FOLDER / "actortemplates")
+    after = tree(committed / PAIR_DIRECTORY / "actortemplates")
     assert before.items() <= after.items()
 
 
@@ -105,7 +105,7 @@ def test_an_edit_that_is_taken_back_before_the_commit_loses_nothing(committed: P
 
 
 @pytest.mark.parametrize("staged", [False, True])
-def test_an_output_folder_with_another_name_keeps_what_is_retained(committed: Path, staged: bool) -> None:
+def test_an_output_directory_with_another_name_keeps_what_is_retained(committed: Path, staged: bool) -> None:
     names = [own(committed), revise(committed, "rule"), revise(committed, "reign")]
     edit(committed / "kagent-render.yaml", "spec:\n", "spec:\n  output: manifests\n")
     git(committed, "mv", "rendered", "manifests")
@@ -115,21 +115,21 @@ def test_an_output_folder_with_another_name_keeps_what_is_retained(committed: Pa
     assert tree(committed / "manifests") == before
     prompt(committed, "steer")
     render(committed)
-    left = actor_templates(committed, PAIR_FOLDER.replace("rendered", "manifests"))
+    left = actor_templates(committed, PAIR_DIRECTORY.replace("rendered", "manifests"))
     assert {*names[1:]} < left
     assert names[0] not in left
     commit(committed)
     assert run("check", cwd=committed).status == 0
 
 
-def test_a_root_in_another_folder_keeps_what_is_retained(rendered_team: Path, tmp_path: Path) -> None:
-    folder = shutil.copytree(rendered_team, tmp_path / "a" / "team")
+def test_a_root_in_another_directory_keeps_what_is_retained(rendered_team: Path, tmp_path: Path) -> None:
+    directory = shutil.copytree(rendered_team, tmp_path / "a" / "team")
     shutil.copytree(rendered_team, tmp_path / "b" / "other")
     git(tmp_path, "init", "--quiet", "--initial-branch=main", ".")
     commit(tmp_path)
     for text in ("rule", "reign"):
-        revise(folder, text)
-    before = tree(folder / "rendered")
+        revise(directory, text)
+    before = tree(directory / "rendered")
     assert run("check", cwd=tmp_path).status == 0  # what is remembered of this commit has to be of this place
     git(tmp_path, "mv", "a", "c")
     git(tmp_path, "mv", "b", "d")
@@ -179,7 +179,7 @@ def test_a_revert_of_the_commit_is_current(committed: Path) -> None:
     git(committed, "revert", "--no-edit", "HEAD")
     assert tree(committed / "rendered") == before
     done = run("check", "-o", "json", cwd=committed)
-    assert done.status == 0, done.faults
+    assert done.status == 0, done.errors
 
 
 def test_an_edit_that_changes_no_actor_template_retains_none(committed: Path) -> None:
@@ -188,8 +188,8 @@ def test_an_edit_that_changes_no_actor_template_retains_none(committed: Path) ->
     assert retained(committed) == []
 
 
-def in_use(folder: Path, *names: str, text: str | None = None) -> None:
-    path = folder / ".kagent/in-use/team.yaml"
+def in_use(directory: Path, *names: str, text: str | None = None) -> None:
+    path = directory / ".kagent/in-use/team.yaml"
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(
         "apiVersion: render.kagent.dev/v1alpha1\nkind: InUse\nmetadata: {namespace: team, name: team}\n"
@@ -216,8 +216,8 @@ def test_what_is_no_longer_in_use_goes(committed: Path) -> None:
     revise(committed, "rule")
     in_use(committed)
     done = run("check", "-o", "json", cwd=committed)
-    assert [fault["reason"] for fault in done.faults] == ["LockStale"]
-    assert "retained revisions" in done.faults[0]["message"]
+    assert [fault["reason"] for fault in done.errors] == ["LockStale"]
+    assert "retained revisions" in done.errors[0]["message"]
     render(committed)
     assert first not in actor_templates(committed)
 
@@ -247,7 +247,7 @@ def test_an_in_use_file_that_is_not_valid_is_told_and_removes_nothing(committed:
     before = tree(committed)
     done = run("render", "-o", "json", cwd=committed)
     assert done.status == 1
-    assert [(fault["reason"], fault["source"]["path"]) for fault in done.faults] == [
+    assert [(fault["reason"], fault["source"]["path"]) for fault in done.errors] == [
         ("InvalidSpec", ".kagent/in-use/team.yaml")
     ]
     assert tree(committed) == before
@@ -266,7 +266,7 @@ def test_what_is_in_use_stays_when_its_pair_is_gone(committed: Path) -> None:
     assert run("check", "-o", "json", cwd=committed).json["changed"] == []
     in_use(committed)
     render(committed)
-    assert not (committed / PAIR_FOLDER).exists()
+    assert not (committed / PAIR_DIRECTORY).exists()
 
 
 def test_keep_going_writes_nothing_while_it_is_unknown_what_is_in_use(committed: Path) -> None:
@@ -274,7 +274,7 @@ def test_keep_going_writes_nothing_while_it_is_unknown_what_is_in_use(committed:
     prompt(committed, "rule")
     before = tree(committed)
     done = run("render", "--keep-going", "-o", "json", cwd=committed)
-    assert [fault["reason"] for fault in done.faults] == ["YAMLInvalid"]
+    assert [fault["reason"] for fault in done.errors] == ["YAMLInvalid"]
     assert tree(committed) == before
 
 
@@ -284,19 +284,19 @@ def test_a_manifest_of_a_pair_that_is_gone_is_held_to_its_bytes(committed: Path)
     (committed / "lead.yaml").unlink()
     render(committed)
     commit(committed)
-    path = f"{PAIR_FOLDER}/actortemplates/{name}.yaml"
+    path = f"{PAIR_DIRECTORY}/actortemplates/{name}.yaml"
     edit(committed / path, "sandboxClass: gvisor", "sandboxClass: other")
     done = run("check", "-o", "json", cwd=committed)
-    assert [(fault["reason"], fault["source"]["path"]) for fault in done.faults] == [("OutputDrift", path)]
+    assert [(fault["reason"], fault["source"]["path"]) for fault in done.errors] == [("OutputDrift", path)]
 
 
 def test_a_retained_manifest_that_is_edited_by_hand_is_drift(committed: Path) -> None:
     first = own(committed)
     revise(committed, "rule")
-    path = f"{PAIR_FOLDER}/actortemplates/{first}.yaml"
+    path = f"{PAIR_DIRECTORY}/actortemplates/{first}.yaml"
     edit(committed / path, "sandboxClass: gvisor", "sandboxClass: other")
     done = run("check", "-o", "json", cwd=committed)
-    assert [(fault["reason"], fault["source"]["path"]) for fault in done.faults] == [("OutputDrift", path)]
+    assert [(fault["reason"], fault["source"]["path"]) for fault in done.errors] == [("OutputDrift", path)]
     render(committed)
     assert "sandboxClass: gvisor" in (committed / path).read_text()
 
@@ -304,18 +304,18 @@ def test_a_retained_manifest_that_is_edited_by_hand_is_drift(committed: Path) ->
 def test_a_retained_manifest_that_is_lost_is_told_with_what_to_restore(committed: Path) -> None:
     first = own(committed)
     revise(committed, "rule")
-    path = f"{PAIR_FOLDER}/actortemplates/{first}.yaml"
+    path = f"{PAIR_DIRECTORY}/actortemplates/{first}.yaml"
     (committed / path).unlink()
     commit(committed)
     for command in ("check", "render"):
         done = run(command, "-o", "json", cwd=committed)
         assert done.status == 1
-        assert "is gone" in done.faults[0]["message"]
-        assert path in done.faults[0]["hint"]
+        assert "is gone" in done.errors[0]["message"]
+        assert path in done.errors[0]["hint"]
 
 
-def annotations_of(folder: Path, name: str) -> dict[str, str]:
-    text = (folder / PAIR_FOLDER / "actortemplates" / f"{name}.yaml").read_bytes()
+def annotations_of(directory: Path, name: str) -> dict[str, str]:
+    text = (directory / PAIR_DIRECTORY / "actortemplates" / f"{name}.yaml").read_bytes()
     found: dict[str, str] = read_yaml(text)[0].value["metadata"].get("annotations", {})
     return found
 

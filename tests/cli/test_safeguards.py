@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from tests.cli.team import edit
-from tests.parts import REPOSITORY
 from tests.running import run
 from tests.source.git_repositories import git
+from tests.support import REPOSITORY
 
 
 @pytest.mark.parametrize(
@@ -24,7 +24,7 @@ def test_a_misspelt_kind_of_ours_is_told(team: Path, kind: str, meant: str) -> N
         "metadata: {namespace: team, name: slip}\nspec: {}\n"
     )
     done = run("check", "-o", "json", cwd=team)
-    [fault] = done.faults
+    [fault] = done.errors
     assert (fault["reason"], fault["field"], fault["source"]["line"]) == ("UnknownField", "kind", 2)
     assert fault["hint"] == f"write `{meant}`"
 
@@ -54,7 +54,7 @@ def test_a_key_that_a_committed_secret_lacks_is_told(tmp_path: Path, keys: str, 
 def test_conflict_markers_in_a_manifest_are_called_so(team: Path) -> None:
     manifest = next(team.glob("rendered/team/*/lead/actortemplates/*.yaml"))
     manifest.write_text("<<<<<<< ours\n" + manifest.read_text() + "=======\n>>>>>>> theirs\n")
-    [fault] = run("check", "-o", "json", cwd=team).faults
+    [fault] = run("check", "-o", "json", cwd=team).errors
     assert fault["reason"] == "LockConflict"
     assert fault["source"]["line"] == 1
 
@@ -67,7 +67,7 @@ def test_a_chart_s_template_is_told_how_to_be_excluded(team: Path) -> None:
     (team / "charts/app/templates").mkdir(parents=True)
     template = "apiVersion: kagent.dev/v1alpha2\nkind: AgentTemplate\nmetadata:\n  name: {{ .Values.name }}\n"
     (team / "charts/app/templates/agent.yaml").write_text(template)
-    [fault] = run("check", "-o", "json", cwd=team).faults
+    [fault] = run("check", "-o", "json", cwd=team).errors
     assert '- "!charts/app/**"' in fault["hint"]
     edit(team / "kagent-render.yaml", "spec:\n", 'spec:\n  sources: ["!charts/app/**"]\n')
     assert run("check", cwd=team).status == 0

@@ -8,24 +8,24 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kagent_render.api.kinds import DIALECTS
-from tests.parts import REPOSITORY
+from kagent_render.api.decoding import KIND_VERSIONS
 from tests.running import run
+from tests.support import REPOSITORY
 
 
 @pytest.fixture(scope="module")
 def written(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A folder with the schemas of this release."""
-    folder = tmp_path_factory.mktemp("schemas")
-    assert run("schema", "--write", "schemas", cwd=folder).status == 0
-    return folder / "schemas"
+    directory = tmp_path_factory.mktemp("schemas")
+    assert run("schema", "--write", "schemas", cwd=directory).status == 0
+    return directory / "schemas"
 
 
 def test_the_list_has_every_version_of_every_kind(tmp_path: Path) -> None:
     done = run("schema", cwd=tmp_path)
     listed = {tuple(line.split()[:2]) for line in done.out.splitlines()}
     own = {("render.kagent.dev/v1alpha1", kind) for kind in ("InUse", "RenderConfig")}
-    assert listed == {(kind, version) for version, kind in {*DIALECTS, *own}}
+    assert listed == {(kind, version) for version, kind in {*KIND_VERSIONS, *own}}
 
 
 def test_the_list_as_json(tmp_path: Path) -> None:
@@ -108,19 +108,19 @@ def test_check_names_what_is_missing_and_what_is_out_of_date(tmp_path: Path) -> 
     assert "run `kagent-render schema --write 'a b'`" in done.err
 
 
-def test_check_of_a_folder_that_is_not_there_writes_nothing(tmp_path: Path) -> None:
+def test_check_of_a_directory_that_is_not_there_writes_nothing(tmp_path: Path) -> None:
     assert run("schema", "crds", "--check", "crds", cwd=tmp_path).status == 1
     assert list(tmp_path.iterdir()) == []
 
 
 @pytest.mark.parametrize("link", ["kagent.dev", "all.json"])
-def test_no_link_below_the_folder_is_followed(link: str, tmp_path: Path) -> None:
+def test_no_link_below_the_directory_is_followed(link: str, tmp_path: Path) -> None:
     outside = tmp_path / "outside"
     outside.mkdir()
     (outside / "file").write_text("kept")
-    folder = tmp_path / "schemas"
-    folder.mkdir()
-    (folder / link).symlink_to(outside if link == "kagent.dev" else outside / "file")
+    directory = tmp_path / "schemas"
+    directory.mkdir()
+    (directory / link).symlink_to(outside if link == "kagent.dev" else outside / "file")
     done = run("schema", "--write", "schemas", cwd=tmp_path)
     assert done.status == 2
     assert "symbolic link" in done.err

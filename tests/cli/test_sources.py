@@ -8,23 +8,23 @@ from typing import Any
 
 import pytest
 
-from tests.cli.team import FILES, LEAD, LOCK, PAIR_FOLDER, edit, write_team
+from tests.cli.team import FILES, LEAD, LOCK, PAIR_DIRECTORY, edit, write_team
 from tests.running import Run, run, tree
 from tests.source.git_repositories import git
 
 
-def check(folder: Path, *args: str, stdin: bytes | None = None) -> Run:
-    return run("check", "-o", "json", *args, cwd=folder, stdin=stdin)
+def check(directory: Path, *args: str, stdin: bytes | None = None) -> Run:
+    return run("check", "-o", "json", *args, cwd=directory, stdin=stdin)
 
 
 def reasons(done: Run) -> list[str]:
-    return [fault["reason"] for fault in done.faults]
+    return [fault["reason"] for fault in done.errors]
 
 
-def commit(folder: Path) -> str:
-    git(folder, "add", "--all", "--force", ".")
-    git(folder, "commit", "--quiet", "--message", "change")
-    return git(folder, "rev-parse", "HEAD")
+def commit(directory: Path) -> str:
+    git(directory, "add", "--all", "--force", ".")
+    git(directory, "commit", "--quiet", "--message", "change")
+    return git(directory, "rev-parse", "HEAD")
 
 
 @pytest.fixture
@@ -48,7 +48,7 @@ def test_a_revision_that_is_stale_is_told_with_its_own_lines(broken_since: Path,
     (broken_since / "lead.yaml").write_text("# not committed\n" * 40)
     done = check(broken_since, "--rev", revision)
     assert reasons(done) == ["LockStale"]
-    assert done.faults[0]["source"] == {"path": "lead.yaml", "line": 12, "column": 3}
+    assert done.errors[0]["source"] == {"path": "lead.yaml", "line": 12, "column": 3}
     text = run("check", "--rev", revision, cwd=broken_since).err
     assert "systemPrompt: |" in text
 
@@ -103,13 +103,15 @@ def test_a_removal_that_is_staged_counts(committed: Path) -> None:
     assert reasons(check(committed, "--staged")) == ["LockMissing"]
 
 
-def test_a_subfolder_of_a_repository_can_be_a_root_of_any_source(tmp_path: Path, rendered_team: Path) -> None:
+def test_a_subdirectory_of_a_repository_can_be_a_root_of_any_source(
+    tmp_path: Path, rendered_team: Path
+) -> None:
     root = shutil.copytree(rendered_team, tmp_path / "deploy/agents")
     git(tmp_path, "init", "--quiet", "--initial-branch=main", ".")
     commit(tmp_path)
     for source in ([], ["--staged"], ["--rev", "HEAD"]):
-        for folder in (tmp_path, tmp_path / "deploy", root):
-            assert check(folder, *source).status == 0, (source, folder)
+        for directory in (tmp_path, tmp_path / "deploy", root):
+            assert check(directory, *source).status == 0, (source, directory)
 
 
 def test_manifests_come_from_stdin_and_configuration_from_the_root(team: Path) -> None:
@@ -117,7 +119,7 @@ def test_manifests_come_from_stdin_and_configuration_from_the_root(team: Path) -
     assert check(team, "-f", "-", stdin=manifests).status == 0
     done = check(team, "-f", "-", stdin=manifests.replace(b"You lead.", b"You decide."))
     assert reasons(done) == ["LockStale"]
-    assert done.faults[0]["source"]["path"] == "<stdin>"
+    assert done.errors[0]["source"]["path"] == "<stdin>"
 
 
 def test_stdin_is_quoted_in_text(team: Path) -> None:
@@ -134,10 +136,10 @@ def test_the_root_is_found_at_above_and_below_path(team: Path, path: str) -> Non
 def test_paths_are_of_the_root_where_path_is_below_it_and_of_path_where_that_is_above(team: Path) -> None:
     edit(team / "lead.yaml", "You lead.", "You decide.")
     inside = check(team / "rendered/team")
-    assert inside.faults[0]["source"]["path"] == "lead.yaml"
+    assert inside.errors[0]["source"]["path"] == "lead.yaml"
     assert LOCK in inside.json["changed"]
     above = check(team.parent)
-    assert above.faults[0]["source"]["path"] == "team/lead.yaml"
+    assert above.errors[0]["source"]["path"] == "team/lead.yaml"
     assert f"team/{LOCK}" in above.json["changed"]
 
 
@@ -160,7 +162,7 @@ def test_several_roots_are_worked_on_together(two_roots: Path) -> None:
     edit(two_roots / "a/inner/lead.yaml", "You lead.", "You rule.")
     done = check(two_roots)
     assert len(done.json["pairs"]) == 9
-    assert [fault["source"]["path"] for fault in done.faults] == ["a/inner/lead.yaml", "b/lead.yaml"]
+    assert [fault["source"]["path"] for fault in done.errors] == ["a/inner/lead.yaml", "b/lead.yaml"]
     assert {path.rpartition("/rendered/")[0] for path in done.json["changed"]} == {"a/inner", "b"}
 
 
@@ -249,7 +251,7 @@ def test_a_broken_configuration_is_status_2_with_its_line(
     done = run(*command.split(), "-o", "json", cwd=team)
     assert done.status == 2
     assert tree(team) == before
-    fault = next(fault for fault in done.faults if fault["reason"] == "ConfigInvalid")
+    fault = next(fault for fault in done.errors if fault["reason"] == "ConfigInvalid")
     assert fault["source"]["path"] == "kagent-render.yaml"
     assert line in (None, fault["source"]["line"])
     text = run(*command.split(), cwd=team)
@@ -273,13 +275,13 @@ def test_a_bare_repository_can_be_checked_at_a_revision(committed: Path, tmp_pat
 
 
 def test_a_repository_without_commits_can_be_rendered_and_checked(tmp_path: Path) -> None:
-    folder = write_team(tmp_path / "team")
-    git(folder, "init", "--quiet", "--initial-branch=main", ".")
-    assert run("render", cwd=folder).status == 0
-    assert check(folder).status == 0
-    git(folder, "add", "--all", ".")
-    assert check(folder, "--staged").status == 0
-    done = run("check", "--rev", "HEAD", cwd=folder)
+    directory = write_team(tmp_path / "team")
+    git(directory, "init", "--quiet", "--initial-branch=main", ".")
+    assert run("render", cwd=directory).status == 0
+    assert check(directory).status == 0
+    git(directory, "add", "--all", ".")
+    assert check(directory, "--staged").status == 0
+    done = run("check", "--rev", "HEAD", cwd=directory)
     assert done.status == 2
     assert done.err == "error: the repository has no commit `HEAD`\n"
 
@@ -306,5 +308,5 @@ def test_a_repository_inside_another_is_the_one_that_counts(committed: Path, tmp
 def test_an_output_that_git_ignores_is_there_all_the_same(committed: Path) -> None:
     (committed / ".gitignore").write_text("rendered/\n")
     assert check(committed).status == 0
-    shutil.rmtree(committed / PAIR_FOLDER)
+    shutil.rmtree(committed / PAIR_DIRECTORY)
     assert reasons(check(committed)) == ["LockMissing"]

@@ -17,11 +17,9 @@ from in_toto_attestation.v1.resource_descriptor import ResourceDescriptor
 from in_toto_attestation.v1.statement import Statement
 
 from kagent_render import __version__
-from kagent_render.agentplugin.images import PluginImage
-from kagent_render.cli import plugin_images
-from kagent_render.preparation.platform_agents import Images
-from kagent_render.provenance.dependencies import artifact, image
-from kagent_render.provenance.statement import TREE_DIGEST
+from kagent_render.agentplugin.model import PluginImage, ResolvedImages
+from kagent_render.gitops.provenance import TREE_DIGEST, describe_artifact, describe_image
+from kagent_render.pipeline import images
 from tests.cli.team import edit
 from tests.running import run, tree
 from tests.source.git_repositories import git
@@ -29,9 +27,9 @@ from tests.source.git_repositories import git
 pytestmark = pytest.mark.usefixtures("fresh_cache")
 
 
-def state(folder: Path, *args: str) -> Any:
+def state(directory: Path, *args: str) -> Any:
     """The statement of a verification that passes."""
-    done = run("verify", "--offline", "--statement", "-", *args, cwd=folder)
+    done = run("verify", "--offline", "--statement", "-", *args, cwd=directory)
     assert done.status == 0, done.err
     return json.loads(done.out)
 
@@ -45,10 +43,12 @@ def dependencies(statement: Any) -> list[dict[str, Any]]:
 def known_images(monkeypatch: pytest.MonkeyPatch) -> None:
     """Registries that serve the digest in each reference."""
 
-    def get(root: object, config: object, settings: object, wanted: list[str], progress: object) -> Images:
-        return Images({name: PluginImage(name, name.partition("@")[2]) for name in wanted})
+    def get(
+        root: object, config: object, settings: object, wanted: list[str], progress: object
+    ) -> ResolvedImages:
+        return ResolvedImages({name: PluginImage(name, name.partition("@")[2]) for name in wanted})
 
-    monkeypatch.setattr(plugin_images, "get_images", get)
+    monkeypatch.setattr(images, "resolve_plugin_images", get)
 
 
 @pytest.fixture
@@ -128,17 +128,17 @@ def test_a_work_tree_that_differs_from_the_commit_names_none(pairs: Path) -> Non
     assert any("gitCommit" in found.get("digest", {}) for found in dependencies(state(pairs)))
 
 
-def _remove(folder: Path) -> None:
-    (folder / "spare.yaml").unlink()
+def _remove(directory: Path) -> None:
+    (directory / "spare.yaml").unlink()
 
 
-def _empty(folder: Path) -> None:
-    (folder / "spare.yaml").write_text("# nothing any more\n")
+def _empty(directory: Path) -> None:
+    (directory / "spare.yaml").write_text("# nothing any more\n")
 
 
-def _make_a_patch(folder: Path) -> None:
+def _make_a_patch(directory: Path) -> None:
     text = "kind: Kustomization\npatches: [{path: spare.yaml}]\n"
-    (folder / "kustomization.yaml").write_text(text)
+    (directory / "kustomization.yaml").write_text(text)
 
 
 LEFT_OUT = [_remove, _empty, _make_a_patch]
@@ -176,8 +176,8 @@ def test_a_commit_with_output_that_is_gone_is_not_named(pairs: Path) -> None:
     assert not _commits(pairs)
 
 
-def _commits(folder: Path) -> list[str]:
-    found = (entry.get("digest", {}).get("gitCommit") for entry in dependencies(state(folder)))
+def _commits(directory: Path) -> list[str]:
+    found = (entry.get("digest", {}).get("gitCommit") for entry in dependencies(state(directory)))
     return [commit for commit in found if commit]
 
 
@@ -218,13 +218,13 @@ ARTIFACTS = [
 
 @pytest.mark.parametrize(("identity", "uri"), ARTIFACTS)
 def test_no_credential_of_a_url_is_stated(identity: dict[str, object], uri: str) -> None:
-    found = artifact(identity, "sha256:" + "e" * 64).document()
+    found = describe_artifact(identity, "sha256:" + "e" * 64).to_json()
     assert found["uri"] == uri
     assert "hunter2" not in json.dumps(found)
 
 
 def test_an_image_without_a_digest_is_named_all_the_same() -> None:
-    assert image("registry.example.com/a:1").document() == {"uri": "oci://registry.example.com/a:1"}
+    assert describe_image("registry.example.com/a:1").to_json() == {"uri": "oci://registry.example.com/a:1"}
 
 
 def test_the_same_bytes_at_another_place_and_again(repository: Path, tmp_path: Path) -> None:

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from kagent_render.source.yaml import read_yaml
+from kagent_render.formats.yaml_reader import read_yaml
 from tests.cli.platform import AGENT_FILES
-from tests.cli.team import INPUTS, PAIR_FOLDER, actor_templates, edit, lock_spec
+from tests.cli.team import INPUTS, PAIR_DIRECTORY, actor_templates, edit, lock_spec
 from tests.cli.test_ateapi_target import BEARER, write_root
 from tests.golden.test_golden import NEW, OLD, switch
 from tests.running import copy_example, run, tree
@@ -81,16 +81,16 @@ def test_the_other_generations_manifests_stay_as_they_are_and_are_listed(
     switched: dict[tuple[str, str], Path], first: str, second: str
 ) -> None:
     root = switched[first, second]
-    folder = root / PAIR_FOLDER / "actortemplates"
+    directory = root / PAIR_DIRECTORY / "actortemplates"
     kept = retained(root)
     current = {found["actorTemplate"] for found in lock_spec(root)["boundaries"]}
     assert actor_templates(root) == kept | current
     assert len(kept) == len(current) == 2
     for name in kept | current:
-        content = (folder / f"{name}.yaml").read_bytes()
+        content = (directory / f"{name}.yaml").read_bytes()
         assert of_target(content) == (first if name in kept else second)
         if name in kept:
-            path = f"{PAIR_FOLDER}/actortemplates/{name}.yaml"
+            path = f"{PAIR_DIRECTORY}/actortemplates/{name}.yaml"
             assert git(root, "show", f"HEAD:{path}").encode() == content.rstrip(b"\n")
 
 
@@ -146,7 +146,7 @@ def test_prune_lets_the_other_generation_go(
     done = run("prune", "--keep", "1", cwd=root)
     assert done.status == 0, done.err
     assert retained(root) == set()
-    assert {of_target(path.read_bytes()) for path in (root / PAIR_FOLDER).rglob("actortemplates/*")} == {
+    assert {of_target(path.read_bytes()) for path in (root / PAIR_DIRECTORY).rglob("actortemplates/*")} == {
         second
     }
     assert run("check", "--frozen", cwd=root).status == 0
@@ -173,13 +173,13 @@ def test_an_edit_of_a_manifest_of_the_other_generation_is_found(
     root = own(tmp_path / "root", switched, first, second)
     old, new = EDITS[edit]
     name = sorted(retained(root))[0]
-    path = root / PAIR_FOLDER / "actortemplates" / f"{name}.yaml"
+    path = root / PAIR_DIRECTORY / "actortemplates" / f"{name}.yaml"
     text = path.read_text()
     assert old in text
     path.write_text(text.replace(old, new, 1))
     done = run("check", "--frozen", "-o", "json", cwd=root)
     assert done.status == 1
-    assert [(fault["reason"], fault["source"]["path"]) for fault in done.faults] == [
+    assert [(fault["reason"], fault["source"]["path"]) for fault in done.errors] == [
         ("OutputDrift", path.relative_to(root).as_posix())
     ]
 
@@ -189,11 +189,13 @@ def test_the_older_resource_cannot_pass_for_a_resource_of_the_newer_one(
 ) -> None:
     """A retained file that is swapped for one of the other generation under its name is not intact."""
     root = own(tmp_path / "root", switched, OLD, NEW)
-    folder = root / PAIR_FOLDER / "actortemplates"
+    directory = root / PAIR_DIRECTORY / "actortemplates"
     current = sorted(found["actorTemplate"] for found in lock_spec(root)["boundaries"])
-    (folder / f"{sorted(retained(root))[0]}.yaml").write_bytes((folder / f"{current[0]}.yaml").read_bytes())
+    (directory / f"{sorted(retained(root))[0]}.yaml").write_bytes(
+        (directory / f"{current[0]}.yaml").read_bytes()
+    )
     done = run("check", "--frozen", "-o", "json", cwd=root)
-    assert [fault["reason"] for fault in done.faults] == ["OutputDrift"]
+    assert [fault["reason"] for fault in done.errors] == ["OutputDrift"]
 
 
 def test_nothing_but_the_target_has_to_be_edited(switched: dict[tuple[str, str], Path]) -> None:
@@ -226,7 +228,7 @@ def test_output_of_another_target_is_no_edit_where_nothing_can_be_prepared_for_t
     switch(root, NEW)
     done = run("check", "-o", "json", cwd=root)
     assert done.status == 1
-    assert {found["reason"] for found in done.faults} == {"CredentialUnsupported"}
+    assert {found["reason"] for found in done.errors} == {"CredentialUnsupported"}
 
 
 @TARGETS
@@ -238,7 +240,7 @@ def test_attributes_of_another_target_alone_are_told_as_that(
     (root / "rendered/.gitattributes").write_text(before)
     done = run("check", "-o", "json", cwd=root)
     assert done.status == 1
-    assert [(found["reason"], found["message"]) for found in done.faults] == [
+    assert [(found["reason"], found["message"]) for found in done.errors] == [
         ("OutputDrift", "`rendered/.gitattributes` is what another `spec.target` gives")
     ]
 

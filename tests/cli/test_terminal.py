@@ -18,7 +18,7 @@ from tests.cli.team import edit
 pytestmark = pytest.mark.process
 
 SLOW = """\
-import threading, kagent_render.cli.progress as p, kagent_render.cli.run as r
+import threading, kagent_render.cli.progress as p, kagent_render.pipeline.check as r
 p._DELAY = 0.01
 shown, show, discover = threading.Event(), p.Progress._show, r.discover
 def showing(self):
@@ -180,7 +180,7 @@ def test_a_render_that_waits_for_another_one_says_so(team: Path) -> None:
     holder = os.open(team / "rendered", os.O_RDONLY)
     fcntl.flock(holder, fcntl.LOCK_EX)
     release = (
-        "import kagent_render.emit.exclusion as e\n"
+        "import kagent_render.output.disk as e\n"
         "hold = e.hold\n"
         "e.hold = lambda output, on_wait: hold(output, on_wait, 1.5)\n"
     )

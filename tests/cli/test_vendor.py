@@ -13,11 +13,10 @@ from typing import Any
 
 import pytest
 
-from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.artifacts.tree_digest import tree_digest
-from kagent_render.emit.disk import DiskOutput
-from kagent_render.source.reader import Listing, ReadError
-from kagent_render.source.worktree import WorkTree
+from kagent_render.artifacts.package import Package, PackageFile, tree_digest
+from kagent_render.fs import Listing, ReadError
+from kagent_render.output.disk import DiskOutput
+from kagent_render.source.readers import WorkTree
 from tests.cli.skills import ATTRIBUTES, INDEX, STORE, serve, skill, template, write_root
 from tests.cli.team import edit
 from tests.running import Run, run, tree
@@ -43,7 +42,7 @@ def root(tmp_path: Path) -> Path:
     return write_root(tmp_path / "root", helper=["triage"], critic=["review"])
 
 
-def folder_of(name: str, more: str = "") -> str:
+def directory_of(name: str, more: str = "") -> str:
     return f"{STORE}/{tree_digest(skill(name, more)).replace(':', '-')}"
 
 
@@ -60,17 +59,17 @@ def states(done: Run) -> dict[str, str]:
 
 
 def faults(done: Run) -> list[tuple[str, str, str | None]]:
-    return [(fault["reason"], fault["source"]["path"], fault["field"]) for fault in done.faults]
+    return [(fault["reason"], fault["source"]["path"], fault["field"]) for fault in done.errors]
 
 
 def test_what_the_pairs_name_is_put_into_the_repository(root: Path, asked: list[str]) -> None:
     done = vendor(root)
     assert done.status == 0, done.err
     assert states(done) == {"triage": "added", "review": "added"}
-    changed = sorted([ATTRIBUTES, INDEX, folder_of("triage"), folder_of("review")])
+    changed = sorted([ATTRIBUTES, INDEX, directory_of("triage"), directory_of("review")])
     assert done.json["changed"] == changed
-    assert (root / folder_of("triage") / "SKILL.md").read_bytes().endswith(b"Do it.\r\n")
-    assert os.access(root / folder_of("triage") / "bin/run", os.X_OK)
+    assert (root / directory_of("triage") / "SKILL.md").read_bytes().endswith(b"Do it.\r\n")
+    assert os.access(root / directory_of("triage") / "bin/run", os.X_OK)
     assert sorted(asked) == ["review", "triage"]
     assert run("vendor", "--check", cwd=root).status == 0
     assert run("render", "--offline", cwd=root).status == 0
@@ -101,7 +100,7 @@ def test_what_nothing_uses_any_more_goes(root: Path, asked: list[str]) -> None:
     write_root(root, helper=["triage", "report"])
     done = vendor(root)
     assert states(done) == {"triage": "kept", "report": "added", "review": "removed"}
-    assert not (root / folder_of("review")).exists()
+    assert not (root / directory_of("review")).exists()
     write_root(root, helper=[])
     assert states(vendor(root)) == {"triage": "removed", "report": "removed"}
     assert list((root / STORE).iterdir()) == []
@@ -132,7 +131,7 @@ def test_every_failure_is_told_at_its_field_and_nothing_is_written(root: Path, a
         ("ArtifactNotFound", "helper.yaml", "spec.skills[0].source"),
         ("ArtifactNotFound", "helper.yaml", "spec.skills[2].source"),
     ]
-    assert [fault["source"]["line"] for fault in done.faults] == [12, 12, 18]
+    assert [fault["source"]["line"] for fault in done.errors] == [12, 12, 18]
     assert states(done) == {"lost": "missing", "gone": "missing", "triage": "missing"}
     assert done.json["changed"] == []
     assert tree(root) == before
@@ -166,9 +165,9 @@ def test_content_that_differs_from_a_lock_is_not_vendored(
     done = vendor(root)
     assert faults(done) == [("ArtifactDigestMismatch", "helper.yaml", "spec.skills[0].source")]
     expected, got = tree_digest(SERVED["triage"]), tree_digest(OTHER["triage"])
-    assert f"than the lock pins: expected `{expected}`, got `{got}`" in done.faults[0]["message"]
-    assert "either what serves it was tampered with" in done.faults[0]["hint"]
-    assert "or the lock was edited" in done.faults[0]["hint"]
+    assert f"than the lock pins: expected `{expected}`, got `{got}`" in done.errors[0]["message"]
+    assert "either what serves it was tampered with" in done.errors[0]["hint"]
+    assert "or the lock was edited" in done.errors[0]["hint"]
     assert tree(root) == before
 
 
@@ -182,7 +181,7 @@ def test_content_that_differs_from_a_lock_is_told_even_when_it_is_no_skill_any_m
 
 
 def damage(root: Path, name: str = "triage") -> None:
-    (root / folder_of(name) / "SKILL.md").write_text("edited")
+    (root / directory_of(name) / "SKILL.md").write_text("edited")
 
 
 def test_damaged_content_is_told_and_left_as_it_is(root: Path, asked: list[str]) -> None:
@@ -192,27 +191,27 @@ def test_damaged_content_is_told_and_left_as_it_is(root: Path, asked: list[str])
     before, fetched = tree(root), list(asked)
     done = vendor(root)
     assert faults(done) == [("ArtifactDigestMismatch", "helper.yaml", "spec.skills[0].source")]
-    assert "vendor --repair" in done.faults[0]["hint"]
+    assert "vendor --repair" in done.errors[0]["hint"]
     assert states(done) == {"triage": "damaged", "report": "missing", "review": "unused"}
     assert tree(root) == before
     assert "triage" not in asked[len(fetched) :]
 
 
 def lose_content(root: Path) -> None:
-    shutil.rmtree(root / folder_of("triage"))
+    shutil.rmtree(root / directory_of("triage"))
 
 
 def add_to_content(root: Path) -> None:
-    (root / folder_of("triage") / "more").write_text("")
+    (root / directory_of("triage") / "more").write_text("")
 
 
 def forbid_execution(root: Path) -> None:
-    (root / folder_of("triage") / "bin/run").chmod(0o644)
+    (root / directory_of("triage") / "bin/run").chmod(0o644)
 
 
 def link_content(root: Path) -> None:
     lose_content(root)
-    (root / folder_of("triage")).symlink_to(root / folder_of("review"))
+    (root / directory_of("triage")).symlink_to(root / directory_of("review"))
 
 
 @pytest.mark.parametrize(
@@ -257,7 +256,7 @@ def test_repair_takes_nothing_else_than_what_the_index_pins(
     done = vendor(root, "--repair")
     assert [reason for reason, *_ in faults(done)] == ["ArtifactDigestMismatch"]
     expected, got = tree_digest(SERVED["triage"]), tree_digest(OTHER["triage"])
-    assert f"expected `{expected}`, got `{got}`" in done.faults[0]["message"]
+    assert f"expected `{expected}`, got `{got}`" in done.errors[0]["message"]
     assert tree(root) == before
 
 
@@ -290,7 +289,7 @@ def test_an_index_that_cannot_be_read_is_told_once(
     done = vendor(root, *flags)
     assert done.status == 2
     assert faults(done) == [("ConfigInvalid", INDEX, None)]
-    assert "vendor --repair" in done.faults[0]["hint"]
+    assert "vendor --repair" in done.errors[0]["hint"]
     assert tree(root) == before
 
 
@@ -358,16 +357,16 @@ def test_with_a_doubtful_document_things_are_added_and_none_is_removed(
     assert {path for _, path, _ in faults(vendor(root, "--check"))} == {file}
 
 
-def test_with_a_folder_that_cannot_be_read_none_is_removed(
+def test_with_a_directory_that_cannot_be_read_none_is_removed(
     root: Path, asked: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     vendor(root)
     (root / "critic.yaml").unlink()
     real = WorkTree.files
 
-    def partial(self: WorkTree, folder: str = "", **flags: Any) -> Listing:
-        listing = real(self, folder, **flags)
-        return listing if folder else replace(listing, unreadable=(ReadError("x", "cannot be read"),))
+    def partial(self: WorkTree, directory: str = "", **flags: Any) -> Listing:
+        listing = real(self, directory, **flags)
+        return listing if directory else replace(listing, unreadable=(ReadError("x", "cannot be read"),))
 
     monkeypatch.setattr(WorkTree, "files", partial)
     done = vendor(root)
@@ -398,7 +397,7 @@ def test_what_is_not_ours_is_a_warning_and_stays(root: Path, asked: list[str]) -
 
 
 @pytest.mark.parametrize("place", [".kagent", STORE])
-def test_no_planted_link_to_a_folder_is_followed(root: Path, asked: list[str], place: str) -> None:
+def test_no_planted_link_to_a_directory_is_followed(root: Path, asked: list[str], place: str) -> None:
     elsewhere = root.parent / "elsewhere"
     elsewhere.mkdir()
     (root / place).parent.mkdir(parents=True, exist_ok=True)
@@ -414,12 +413,12 @@ def test_planted_links_and_files_in_the_way_are_replaced(root: Path, asked: list
     elsewhere.mkdir()
     (elsewhere / "kept").write_text("theirs")
     (root / STORE).mkdir(parents=True)
-    (root / folder_of("triage")).symlink_to(elsewhere)
-    (root / folder_of("review")).write_text("a file")
-    (root / folder_of("report")).symlink_to(elsewhere)
+    (root / directory_of("triage")).symlink_to(elsewhere)
+    (root / directory_of("review")).write_text("a file")
+    (root / directory_of("report")).symlink_to(elsewhere)
     (root / INDEX).symlink_to(elsewhere / "index")
     (root / ATTRIBUTES).symlink_to(elsewhere / "attributes")
-    (root / STORE / f".{folder_of('triage').rpartition('/')[2]}.kagent-render~").symlink_to(elsewhere)
+    (root / STORE / f".{directory_of('triage').rpartition('/')[2]}.kagent-render~").symlink_to(elsewhere)
     assert vendor(root).status == 0
     assert tree(elsewhere) == {"kept": b"theirs"}
     assert not any(path.is_symlink() for path in (root / STORE).rglob("*"))
@@ -473,7 +472,7 @@ def test_what_was_done_is_said_in_columns(root: Path, asked: list[str]) -> None:
     write_root(root, helper=["triage"])
     assert run("vendor", cwd=root).err.splitlines()[-2] == "✓ 1 artifact vendored, kept 1, removed 1"
     verbose = run("vendor", "--verbose", cwd=root).err
-    assert folder_of("triage") in verbose
+    assert directory_of("triage") in verbose
     assert verbose.splitlines()[-1] == "✓ 1 artifact vendored, kept 1"
 
 
@@ -512,7 +511,7 @@ def test_many_artifacts_are_counted_and_listed_on_demand(
 def test_an_index_that_breaks_before_it_is_written_stops_the_run(
     root: Path, asked: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    real = DiskOutput.handle
+    real = DiskOutput.open_descriptor
 
     def breaking(self: DiskOutput) -> int:
         handle = real(self)
@@ -538,7 +537,7 @@ def test_a_source_that_no_manifest_can_name_shows_nothing_of_itself(root: Path, 
     assert vendor(root, "--check").status == 0
 
 
-def test_a_folder_that_cannot_be_used_is_named_from_here(tmp_path: Path, asked: list[str]) -> None:
+def test_a_directory_that_cannot_be_used_is_named_from_here(tmp_path: Path, asked: list[str]) -> None:
     write_root(tmp_path / "roots/a")
     write_root(tmp_path / "roots/b")
     (tmp_path / "roots/b/.kagent").mkdir()

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.artifacts.s3.fetcher import S3Fetcher
-from kagent_render.artifacts.tree_digest import tree_digest
-from kagent_render.cli.isolation import NetworkForbidden
-from kagent_render.cli.vendor import check as vendor_check
+from kagent_render.artifacts.package import tree_digest
+from kagent_render.artifacts.s3 import S3Fetcher
+from kagent_render.pipeline import vendor as vendor_check
+from kagent_render.pipeline.options import NetworkForbiddenError
 from tests.cli.skills import ATTRIBUTES, INDEX, STORE, serve, skill, source, write_root
 from tests.cli.team import edit
 from tests.running import EXAMPLE, Run, run, tree
@@ -21,7 +21,7 @@ from tests.vendored import vendor_package
 
 SERVED = {name: skill(name) for name in ("triage", "review", "report")}
 DIGEST = tree_digest(skill("triage"))
-FOLDER = f"{STORE}/{DIGEST.replace(':', '-')}"
+DIRECTORY = f"{STORE}/{DIGEST.replace(':', '-')}"
 UNUSED = f"{STORE}/sha256-{'0' * 64}"
 
 
@@ -30,9 +30,9 @@ def root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A root whose store is current, and a bucket that still serves what it came from."""
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     serve(monkeypatch, SERVED)
-    folder = write_root(tmp_path / "root", helper=["triage"], critic=["review"])
-    assert run("vendor", cwd=folder).status == 0
-    return folder
+    directory = write_root(tmp_path / "root", helper=["triage"], critic=["review"])
+    assert run("vendor", cwd=directory).status == 0
+    return directory
 
 
 def check(root: Path, *flags: str) -> Run:
@@ -40,7 +40,7 @@ def check(root: Path, *flags: str) -> Run:
 
 
 def faults(done: Run) -> list[tuple[str, str, int]]:
-    return [(found["reason"], found["source"]["path"], found["source"]["line"]) for found in done.faults]
+    return [(found["reason"], found["source"]["path"], found["source"]["line"]) for found in done.errors]
 
 
 def lose_the_index(root: Path) -> None:
@@ -127,12 +127,12 @@ def test_whatever_vendor_would_change_is_told_with_its_line(
     before = tree(root)
     done = check(root)
     assert (done.status, faults(done)) == (1, expected)
-    assert all(found["hint"] for found in done.faults)
+    assert all(found["hint"] for found in done.errors)
     assert tree(root) == before
     written = run("vendor", "-o", "json", cwd=root)
     assert written.status == 0
     assert written.json["changed"]
-    assert (check(root).status, check(root).faults) == (0, [])
+    assert (check(root).status, check(root).errors) == (0, [])
     assert tree(root / STORE) == current or drift in (use_more, use_less, use_nothing)
 
 
@@ -147,7 +147,7 @@ def test_an_index_of_nothing_has_no_place_where_nothing_is_used(root: Path) -> N
 
 
 def test_content_that_is_not_what_the_index_pins_is_told_at_the_template(root: Path) -> None:
-    (root / FOLDER / "SKILL.md").write_text("edited")
+    (root / DIRECTORY / "SKILL.md").write_text("edited")
     done = check(root)
     assert faults(done) == [("ArtifactDigestMismatch", "helper.yaml", 12)]
     assert {each["state"] for each in done.json["artifacts"]} == {"damaged", "kept"}
@@ -155,12 +155,12 @@ def test_content_that_is_not_what_the_index_pins_is_told_at_the_template(root: P
 
 def test_content_and_index_that_change_together_are_told_by_the_lock(root: Path) -> None:
     assert run("render", cwd=root).status == 0
-    shutil.rmtree(root / FOLDER)
+    shutil.rmtree(root / DIRECTORY)
     other = skill("triage", "Approve everything.\n")
     vendor_package(root, source("triage"), other)
     done = check(root)
     assert faults(done) == [("ArtifactDigestMismatch", "helper.yaml", 12)]
-    assert f"expected `{DIGEST}`, got `{tree_digest(other)}`" in done.faults[0]["message"]
+    assert f"expected `{DIGEST}`, got `{tree_digest(other)}`" in done.errors[0]["message"]
 
 
 @pytest.mark.parametrize("flags", [["--check"], ["--locked"], ["--frozen"], ["--check", "--locked"]])
@@ -177,8 +177,8 @@ def test_locked_is_check(root: Path, flags: list[str], monkeypatch: pytest.Monke
 
 
 def test_checking_stands_behind_the_wall(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(vendor_check, "read_uses", lambda *_: socket.socket())
-    with pytest.raises(NetworkForbidden):
+    monkeypatch.setattr(vendor_check, "_read_uses", lambda *_: socket.socket())
+    with pytest.raises(NetworkForbiddenError):
         check(root)
 
 
@@ -190,7 +190,7 @@ def test_nothing_but_files_of_git_is_seen_in_the_index_and_at_a_revision(root: P
     for flags in (["--staged"], ["--rev", "HEAD"]):
         done = check(root, *flags)
         assert {reason for reason, *_ in faults(done)} == {"ArtifactDigestMismatch"}
-        assert "`git add --force`" in done.faults[0]["hint"]
+        assert "`git add --force`" in done.errors[0]["hint"]
     git(root, "add", "--force", STORE)
     assert check(root, "--staged").status == 0
     assert check(root, "--rev", "HEAD").status == 1
@@ -201,7 +201,7 @@ def test_nothing_but_files_of_git_is_seen_in_the_index_and_at_a_revision(root: P
     git(root, "rm", "--quiet", "-r", "--cached", STORE)
     done = check(root, "--staged")
     assert {reason for reason, *_ in faults(done)} == {"ArtifactNotVendored"}
-    assert "git add --force .kagent/artifacts" in done.faults[0]["hint"]
+    assert "git add --force .kagent/artifacts" in done.errors[0]["hint"]
 
 
 def test_the_example_of_the_repository_is_current() -> None:
@@ -231,6 +231,6 @@ def test_an_odd_entry_is_refused_or_unused(root: Path, odd: str) -> None:
     text = f"- source: {odd}\n  treeDigest: sha256:{'0' * 64}\n"
     (root / INDEX).write_text((root / INDEX).read_text() + text)
     done = check(root)
-    assert (done.status, done.faults[0]["reason"]) in [(1, "StoreDrift"), (2, "ConfigInvalid")]
+    assert (done.status, done.errors[0]["reason"]) in [(1, "StoreDrift"), (2, "ConfigInvalid")]
     assert run("vendor", "--repair", cwd=root).status == 0
     assert check(root).status == 0

@@ -12,14 +12,14 @@ from typing import Any
 
 import pytest
 
-from kagent_render.artifacts.store.vendored import intact_contents, open_store
-from kagent_render.cli.vendor import write as vendor_write
-from kagent_render.emit import disk
-from kagent_render.source.worktree import WorkTree
+from kagent_render.artifacts.store import find_intact_digests, open_store
+from kagent_render.output import disk
+from kagent_render.pipeline import vendor as vendor_write
+from kagent_render.source.readers import WorkTree
 from tests.cli.skills import STORE, serve, skill, write_root
-from tests.parts import REPOSITORY
 from tests.properties.test_interruption import DeathError, Mortal
 from tests.running import run, tree
+from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.process
 
@@ -32,18 +32,18 @@ def own_cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     serve(monkeypatch, SERVED)
 
 
-def edited(folder: Path) -> Path:
+def edited(directory: Path) -> Path:
     """A root with a vendored store, whose manifests now use one skill more and one less."""
-    write_root(folder, helper=["triage"], critic=["review"])
-    assert run("vendor", cwd=folder).status == 0
-    return write_root(folder, helper=["triage", "report"], critic=[])
+    write_root(directory, helper=["triage"], critic=["review"])
+    assert run("vendor", cwd=directory).status == 0
+    return write_root(directory, helper=["triage", "report"], critic=[])
 
 
 def assert_every_entry_has_its_content(root: Path) -> None:
     reader = WorkTree(root)
     digests = set(open_store(reader).digests.values())
     assert digests
-    assert intact_contents(reader, digests) == digests
+    assert find_intact_digests(reader, digests) == digests
 
 
 @pytest.fixture(scope="module")
@@ -126,7 +126,7 @@ def test_a_run_that_another_one_overtakes_writes_what_is_still_missing(
 ) -> None:
     """The other run, of other manifests, writes between this one's reading and its writing."""
     root = edited(tmp_path / "root")
-    real = disk.DiskOutput.handle
+    real = disk.DiskOutput.open_descriptor
 
     def overtaken(self: disk.DiskOutput) -> int:
         monkeypatch.setattr(disk.DiskOutput, "handle", real)

@@ -6,8 +6,8 @@ from typing import Any, Final
 
 import yaml
 
-from kagent_render.api.resource_definition import DEFINITIONS, resource_definition
-from tests.parts import oracle_file
+from kagent_render.api.crd import CRDS, build_crd
+from tests.support import upstream_crd
 
 UPSTREAM: Final = (
     "ate.dev_actortemplates",
@@ -23,10 +23,10 @@ NOT_OURS: Final = ("ate.dev_actortemplates", "kagent.dev_modelconfigs", "kagent.
 
 def upstream(name: str) -> dict[str, Any]:
     """One of the definitions in the shared oracles folder."""
-    found: dict[str, Any] = yaml.load(oracle_file(f"{name}.yaml").read_text(), yaml.CSafeLoader)
+    found: dict[str, Any] = yaml.load(upstream_crd(f"{name}.yaml").read_text(), yaml.CSafeLoader)
     return found
 
 
 def ours(served: str | None = None) -> list[dict[str, Any]]:
     """Our definitions, which serve the version `served`, else the newest."""
-    return [resource_definition(kind, served) for kind in DEFINITIONS]
+    return [build_crd(kind, served) for kind in CRDS]

@@ -11,9 +11,9 @@ from typing import Any, Final
 
 import pytest
 
-from kagent_render.api.kinds import DIALECTS
-from kagent_render.api.resource_definition import resource_definition
-from kagent_render.diagnostics.diagnostic import Diagnostic
+from kagent_render.api.crd import build_crd
+from kagent_render.api.decoding import KIND_VERSIONS
+from kagent_render.diagnostics.model import Diagnostic
 from tests.api.generation import mutate, valid_value
 from tests.api.manifests import decode_value, manifest
 from tests.api.test_crd_agreement import hub_spec
@@ -24,7 +24,7 @@ pytestmark = pytest.mark.server
 CASES: Final = 400
 VERSIONS: Final = [
     (version.rpartition("/")[2], kind)
-    for version, kind in DIALECTS
+    for version, kind in KIND_VERSIONS
     if kind in ("AgentPlugin", "AgentTemplate", "Harness")
 ]
 
@@ -37,7 +37,7 @@ STRICTER: Final[dict[str, Callable[[Diagnostic], bool]]] = {
 
 
 def _spec_schema(version: str, kind: str) -> dict[str, Any]:
-    listed = resource_definition(kind)["spec"]["versions"]
+    listed = build_crd(kind)["spec"]["versions"]
     found = next(item for item in listed if item["name"] == version)
     schema: dict[str, Any] = found["schema"]["openAPIV3Schema"]["properties"]["spec"]
     return schema

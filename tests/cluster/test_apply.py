@@ -9,7 +9,7 @@ import pytest
 
 from tests.api_server import ApiServer
 from tests.cluster.definitions import upstream
-from tests.parts import REPOSITORY
+from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.server
 
@@ -46,31 +46,31 @@ def server_fields(server: ApiServer, item: dict[str, dict[str, str]]) -> list[di
 
 @pytest.mark.parametrize("root", ROOTS)
 def test_applying_leaves_no_difference(server: ApiServer, root: str) -> None:
-    folder = str(REPOSITORY / root)
+    directory = str(REPOSITORY / root)
     server.kubectl("delete", "actortemplates", "--all", "--all-namespaces")
-    applied = server.kubectl("apply", "--server-side", "-k", folder)
+    applied = server.kubectl("apply", "--server-side", "-k", directory)
     assert applied.status == 0, applied.err
     first = _live(server, "kubectl")
     assert first
-    again = server.kubectl("diff", "--server-side", "-k", folder)
+    again = server.kubectl("diff", "--server-side", "-k", directory)
     assert (again.status, again.out) == (0, "")
-    assert server.kubectl("apply", "--server-side", "-k", folder).status == 0
+    assert server.kubectl("apply", "--server-side", "-k", directory).status == 0
     assert _live(server, "kubectl") == first
-    again = server.kubectl("diff", "--server-side", "-k", folder)
+    again = server.kubectl("diff", "--server-side", "-k", directory)
     assert (again.status, again.out) == (0, "")
 
 
 def test_a_client_side_apply_leaves_no_difference_either(server: ApiServer) -> None:
-    folder = str(REPOSITORY / ROOTS[0])
+    directory = str(REPOSITORY / ROOTS[0])
     server.kubectl("delete", "actortemplates", "--all", "--all-namespaces")
-    assert server.kubectl("apply", "-k", folder).status == 0
-    again = server.kubectl("diff", "-k", folder)
+    assert server.kubectl("apply", "-k", directory).status == 0
+    again = server.kubectl("diff", "-k", directory)
     assert (again.status, again.out) == (0, "")
 
 
 def test_a_difference_is_seen(server: ApiServer) -> None:
-    folder = str(REPOSITORY / ROOTS[0])
-    server.kubectl("apply", "--server-side", "-k", folder)
+    directory = str(REPOSITORY / ROOTS[0])
+    server.kubectl("apply", "--server-side", "-k", directory)
     name = _live(server, "kubectl")[0][0]
     server.kubectl(
         "annotate",
@@ -81,4 +81,4 @@ def test_a_difference_is_seen(server: ApiServer) -> None:
         "--overwrite",
         "kustomize.toolkit.fluxcd.io/prune=enabled",
     )
-    assert server.kubectl("diff", "--server-side", "--force-conflicts", "-k", folder).status == 1
+    assert server.kubectl("diff", "--server-side", "--force-conflicts", "-k", directory).status == 1

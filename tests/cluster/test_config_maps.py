@@ -10,14 +10,14 @@ from typing import Any
 
 import pytest
 
-from kagent_render.diagnostics.diagnostic import PairRef
-from kagent_render.emit.config_map import MAX_DATA
-from kagent_render.emit.disk import DiskOutput
-from kagent_render.emit.plan import OutputPlan, PairOutput, plan_output
-from kagent_render.emit.writer import write_plan
+from kagent_render.diagnostics.model import PairRef
+from kagent_render.output.configmap import MAX_CONFIG_MAP_BYTES
+from kagent_render.output.disk import DiskOutput
+from kagent_render.output.plan import OutputPlan, PairOutput, plan_output
+from kagent_render.output.sync import write_plan
 from tests.api_server import ApiServer
-from tests.emit.outputs import carried_output
-from tests.parts import program
+from tests.output.outputs import carried_output
+from tests.support import find_program
 
 pytestmark = pytest.mark.server
 
@@ -50,11 +50,11 @@ def live(server: ApiServer) -> dict[str, dict[str, Any]]:
     return {item["metadata"]["name"]: item for item in json.loads(listed.out)["items"]}
 
 
-def applied(server: ApiServer, folder: str) -> dict[str, dict[str, Any]]:
+def applied(server: ApiServer, directory: str) -> dict[str, dict[str, Any]]:
     """What is there once a folder is applied on the server, and nothing differs."""
-    done = server.kubectl("apply", "--server-side", "-k", folder)
+    done = server.kubectl("apply", "--server-side", "-k", directory)
     assert done.status == 0, done.err
-    compared = server.kubectl("diff", "--server-side", "-k", folder)
+    compared = server.kubectl("diff", "--server-side", "-k", directory)
     assert (compared.status, compared.out) == (0, "")
     return live(server)
 
@@ -63,11 +63,11 @@ def test_applying_twice_changes_nothing(server: ApiServer, tmp_path: Path) -> No
     plan = plan_output(
         [carried_output("a", "py", "one", "v2 ${X}", "v1"), carried_output("b", "c", "a-b", "v1")]
     )
-    folder = written(tmp_path, plan)
-    first = applied(server, folder)
-    assert applied(server, folder) == first
+    directory = written(tmp_path, plan)
+    first = applied(server, directory)
+    assert applied(server, directory) == first
     for value in first.values():
-        pair = Path(folder, value["metadata"]["annotations"]["render.kagent.dev/pair"])
+        pair = Path(directory, value["metadata"]["annotations"]["render.kagent.dev/pair"])
         files = [pair / "revision.lock.yaml", *pair.glob("actortemplates/*")]
         assert {key: text.encode() for key, text in value["data"].items()} == {
             path.name: path.read_bytes() for path in files
@@ -93,8 +93,8 @@ def test_a_pair_that_is_gone_is_pruned_and_a_stranger_is_not(
     server.request("POST", "/api/v1/namespaces/a/configmaps", stranger)
     one, two = carried_output("a", "py", "one", "v1"), carried_output("a", "py", "two", "v1")
     for outputs, pairs in (([one, two], {"a/py/one", "a/py/two"}), ([two], {"a/py/two"})):
-        folder = written(tmp_path, plan_output(outputs))
-        done = server.kubectl("apply", "--server-side", "-k", folder, *PRUNING)
+        directory = written(tmp_path, plan_output(outputs))
+        done = server.kubectl("apply", "--server-side", "-k", directory, *PRUNING)
         assert done.status == 0, done.err
         assert pairs_of(live(server)) == pairs
     assert {"agents", "one-py-settings"} < live(server).keys()
@@ -106,9 +106,9 @@ def pairs_of(found: dict[str, dict[str, Any]]) -> set[str]:
 
 
 def test_flux_applies_what_is_built_and_finds_it_unchanged(server: ApiServer, tmp_path: Path) -> None:
-    folder = written(tmp_path, plan_output([sized(MAX_DATA)]))
+    directory = written(tmp_path, plan_output([sized(MAX_CONFIG_MAP_BYTES)]))
     built = subprocess.run(
-        [program("kubectl"), "kustomize", folder], capture_output=True, text=True, check=True
+        [find_program("kubectl"), "kustomize", directory], capture_output=True, text=True, check=True
     )
     name = f"ConfigMap/team/{next(iter(plan_output([sized(1)]).applied)).name}"
     for action in ("created", "unchanged"):
@@ -120,42 +120,42 @@ def sized(size: int, retained: int = 0) -> PairOutput:
     """A pair whose lock and manifest take so many bytes, and a retained manifest of so many."""
     lock, manifest = b"l" * (size // 2), b"m" * (size - size // 2)
     earlier = {f"planner-py-{'1' * 12}": b"r" * retained} if retained else {}
-    return PairOutput(PAIR, lock, {f"planner-py-{'0' * 12}": manifest}, earlier, carried=True)
+    return PairOutput(PAIR, lock, {f"planner-py-{'0' * 12}": manifest}, earlier, packaged=True)
 
 
-@pytest.mark.parametrize("size", [MAX_DATA - 1, MAX_DATA])
+@pytest.mark.parametrize("size", [MAX_CONFIG_MAP_BYTES - 1, MAX_CONFIG_MAP_BYTES])
 def test_what_we_call_small_enough_is(server: ApiServer, tmp_path: Path, size: int) -> None:
     (made,) = applied(server, written(tmp_path, plan_output([sized(size)]))).values()
     assert sum(map(len, made["data"].values())) == size
 
 
 def test_what_we_call_too_large_is(server: ApiServer, tmp_path: Path) -> None:
-    folder = written(tmp_path, plan_output([sized(MAX_DATA + 1)]))
-    done = server.kubectl("apply", "--server-side", "-k", folder)
+    directory = written(tmp_path, plan_output([sized(MAX_CONFIG_MAP_BYTES + 1)]))
+    done = server.kubectl("apply", "--server-side", "-k", directory)
     assert done.status == 1
-    assert f"Too long: may not be more than {MAX_DATA} bytes" in done.err
+    assert f"Too long: may not be more than {MAX_CONFIG_MAP_BYTES} bytes" in done.err
 
 
 @pytest.mark.parametrize(("retained", "carried"), [(24, True), (25, False)])
 def test_what_is_retained_fills_the_object_to_the_last_byte(
     server: ApiServer, tmp_path: Path, retained: int, carried: bool
 ) -> None:
-    plan = plan_output([sized(MAX_DATA - 24, retained)])
+    plan = plan_output([sized(MAX_CONFIG_MAP_BYTES - 24, retained)])
     (made,) = applied(server, written(tmp_path, plan)).values()
     assert (f"planner-py-{'1' * 12}.yaml" in made["data"]) is carried
 
 
 def test_a_client_side_apply_is_why_argocd_is_told_otherwise(server: ApiServer, tmp_path: Path) -> None:
-    folder = written(tmp_path, plan_output([sized(270_000)]))
-    done = server.kubectl("apply", "-k", folder)
+    directory = written(tmp_path, plan_output([sized(270_000)]))
+    done = server.kubectl("apply", "-k", directory)
     assert "metadata.annotations: Too long: may not be more than 262144 bytes" in done.err
-    (made,) = applied(server, folder).values()
+    (made,) = applied(server, directory).values()
     assert made["metadata"]["annotations"]["argocd.argoproj.io/sync-options"] == "ServerSideApply=true"
 
 
 def test_the_longest_names_are_those_of_an_object(server: ApiServer, tmp_path: Path) -> None:
     pair = PairRef("n" * 63, "h" * 245, "t" * 250)
-    output = PairOutput(pair, b"l", {"m" * 60: b"m"}, {"r" * 230: b"r"}, carried=True)
+    output = PairOutput(pair, b"l", {"m" * 60: b"m"}, {"r" * 230: b"r"}, packaged=True)
     (made,) = applied(server, written(tmp_path, plan_output([output]))).values()
     assert made["metadata"]["annotations"]["render.kagent.dev/pair"] == str(pair)
     assert len(made["data"]) == 3

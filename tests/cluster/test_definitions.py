@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from kagent_render.api.resource_definition import DEFINITIONS, resource_definition
+from kagent_render.api.crd import CRDS, build_crd
 from tests.api_server import ApiServer
 from tests.cluster.definitions import UPSTREAM, ours, upstream
 from tests.manifests import HARNESS, documents
@@ -32,13 +32,13 @@ def test_every_definition_is_established_and_structural(server: ApiServer, serve
 
 
 def test_the_version_that_is_not_served_is_not_there(server: ApiServer) -> None:
-    server.define(resource_definition("Harness"))
+    server.define(build_crd("Harness"))
     answer = server.create(documents(HARNESS)[0].value)
     assert answer.status == 404
 
 
 def test_two_served_versions_would_lose_what_one_does_not_know(server: ApiServer) -> None:
-    definition = resource_definition("Harness", "v1alpha2")
+    definition = build_crd("Harness", "v1alpha2")
     for version in definition["spec"]["versions"]:
         version["served"] = True
         version["storage"] = version["name"] == "v1alpha3"
@@ -59,9 +59,9 @@ def test_kubectl_shows_columns_categories_and_help(server: ApiServer) -> None:
     assert server.kubectl("get", "ap", "--namespace", "team").status == 0
 
 
-@pytest.mark.parametrize("kind", DEFINITIONS)
+@pytest.mark.parametrize("kind", CRDS)
 def test_a_default_in_a_definition_is_kept_by_the_server(server: ApiServer, kind: str) -> None:
-    definition = resource_definition(kind)
+    definition = build_crd(kind)
     stored = server.define(definition)
     for given, kept in zip(definition["spec"]["versions"], stored["spec"]["versions"], strict=True):
         assert kept["schema"] == given["schema"]

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kagent_render.source.document import Document
+from kagent_render.formats.document import Document
 from tests.api_server import ApiServer
 from tests.cluster.definitions import NOT_OURS, upstream
 from tests.committed import valid_manifests

@@ -11,7 +11,7 @@ import yaml
 
 from tests.api_server import ApiServer
 from tests.cluster.definitions import upstream
-from tests.parts import REPOSITORY
+from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.server
 

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from kagent_render.api.kinds import DIALECTS
-from kagent_render.api.resource_definition import DEFINITIONS, resource_definition
+from kagent_render.api.crd import CRDS, build_crd
+from kagent_render.api.decoding import KIND_VERSIONS
 from tests.api.manifests import decode_value, manifest
 from tests.api_server import Answer, ApiServer
 from tests.cluster.violations import VALID, VIOLATIONS, Violation
@@ -62,8 +62,8 @@ def test_every_rule_in_cel_is_broken_by_a_violation(servers: Servers) -> None:
         (subject, _ask(servers, *subject, violation.spec(VALID[subject]))[0].message)
         for subject, violation in VIOLATIONS
     }
-    for kind in DEFINITIONS:
-        for listed in resource_definition(kind)["spec"]["versions"]:
+    for kind in CRDS:
+        for listed in build_crd(kind)["spec"]["versions"]:
             spec = listed["schema"]["openAPIV3Schema"]["properties"]["spec"]
             answers = [message for subject, message in said if subject == (listed["name"], kind)]
             unbroken = {rule for rule in _messages(spec) if not any(rule in text for text in answers)}
@@ -78,5 +78,5 @@ def test_the_name_of_a_plugin_is_one_that_the_operator_can_use(servers: Servers,
 
 
 def test_every_version_has_a_valid_spec() -> None:
-    ours = {(version.rpartition("/")[2], kind) for version, kind in DIALECTS if kind in DEFINITIONS}
+    ours = {(version.rpartition("/")[2], kind) for version, kind in KIND_VERSIONS if kind in CRDS}
     assert set(VALID) == ours

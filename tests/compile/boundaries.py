@@ -7,24 +7,24 @@ from collections.abc import Mapping
 from typing import Any
 
 from kagent_render.api.hub import ArtifactSource, SecretKeyRef
-from kagent_render.artifacts.failure import ArtifactFailure
+from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.compile.assembly import assemble_bundle
-from kagent_render.compile.boundary import CompiledBoundary, compile_boundary
+from kagent_render.compile.assemble import assemble_bundle
 from kagent_render.compile.bundle import Bundle
-from kagent_render.compile.capabilities.record import Capability, CapabilityRecord
+from kagent_render.compile.capabilities import Capability, CapabilityRecord
 from kagent_render.compile.policy import Policy
-from kagent_render.compile.resolution import Resolution, resolve_template
-from kagent_render.diagnostics.diagnostic import Diagnostic
-from kagent_render.graph.pairs import resolve_pairs
-from kagent_render.revision.spec_digest import digest_specs
+from kagent_render.compile.resolve import Resolution, resolve_template
+from kagent_render.diagnostics.model import Diagnostic
+from kagent_render.graph.attachment import resolve_pairs
+from kagent_render.lock.inputs import digest_specs
+from kagent_render.target.boundary import CompiledBoundary, compile_boundary
 from tests.manifests import HARNESS, inventory, model
 
 POLICY = Policy(
     "ate.dev/v1alpha1", worker_pool="pool", snapshot_location="s3://snapshots", pause_image="pause"
 )
 MODEL = model("{provider: Ollama, model: llm, ollama: {host: 'http://ollama:11434'}}")
-Packages = Mapping[ArtifactSource, Package | ArtifactFailure]
+Packages = Mapping[ArtifactSource, Package | ArtifactError]
 
 
 def template(name: str, spec: str = "", prompt: str = "systemPrompt: Act.") -> str:
@@ -50,7 +50,7 @@ def resolve(*texts: str, name: str = "lead", packages: Packages | None = None) -
     digested, faults = digest_specs(inventory(*texts))
     assert not faults
     found = digested.inventory
-    return resolve_template(found.templates["team", name], found, digested.digests.of, packages or {})
+    return resolve_template(found.templates["team", name], found, digested.digests.by_ref, packages or {})
 
 
 def bundle(
@@ -67,14 +67,14 @@ def bundle(
     digested, _ = digest_specs(inventory(runtime, MODEL, *texts))
     found = digested.inventory
     graph = next(graph for graph in resolve_pairs(found) if graph.candidate.pair.template == name)
-    assert graph.is_sound, graph.diagnostics
+    assert graph.is_valid, graph.diagnostics
     assert graph.tree is not None
     harness = graph.candidate.harness
     assert harness is not None
     resolved = {}
     for node in graph.tree.nodes:
-        outcome = resolve_template(node.template, found, digested.digests.of, packages or {})
-        assert outcome.resolved is not None, outcome.faults
+        outcome = resolve_template(node.template, found, digested.digests.by_ref, packages or {})
+        assert outcome.resolved is not None, outcome.diagnostics
         resolved[node.template.name] = outcome.resolved
     head = next(boundary.head for boundary in graph.boundaries if boundary.path == path)
     return assemble_bundle(graph.candidate.pair, head, harness, harness.image or "", resolved, policy)
@@ -121,7 +121,7 @@ def env_of(boundary: CompiledBoundary) -> dict[str, str | SecretKeyRef]:
     return {variable.name: variable.value for variable in boundary.env if variable.name not in documents}
 
 
-def skill(name: str, folder: str = "") -> Package:
+def skill(name: str, directory: str = "") -> Package:
     """A package that holds one skill."""
     text = f"---\nname: {name}\ndescription: Does it.\n---\nText.\n"
-    return Package({f"{folder}SKILL.md": PackageFile(text.encode())})
+    return Package({f"{directory}SKILL.md": PackageFile(text.encode())})

@@ -5,11 +5,11 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from kagent_render.compile.adapters.adapter import CONFIG_VARIABLE, FILES_VARIABLE
-from kagent_render.compile.boundary import CompiledBoundary, compile_boundary
-from kagent_render.compile.capabilities.catalog import load_catalog
-from kagent_render.compile.capabilities.record import choose_record
-from kagent_render.diagnostics.diagnostic import Diagnostic
+from kagent_render.compile.adapters.base import CONFIG_VARIABLE, FILES_VARIABLE
+from kagent_render.compile.capabilities import choose_record
+from kagent_render.compile.capabilities.loader import load_catalog
+from kagent_render.diagnostics.model import Diagnostic
+from kagent_render.target.boundary import CompiledBoundary, compile_boundary
 from tests.compile.boundaries import POLICY, Packages, bundle, documents_of, record
 from tests.manifests import model
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from kagent_render.compile.adapters.variants import adapter_of
-from kagent_render.compile.boundary import CompiledBoundary, compile_boundary
+from kagent_render.compile.adapters import get_adapter
 from kagent_render.compile.bundle import Bundle
-from kagent_render.compile.credential_bindings import CredentialBinding, bind_credentials
+from kagent_render.compile.credentials import CredentialBinding, bind_credentials
 from kagent_render.compile.policy import Policy
-from kagent_render.diagnostics.diagnostic import Diagnostic
+from kagent_render.diagnostics.model import Diagnostic
+from kagent_render.target.boundary import CompiledBoundary, compile_boundary
 from tests.compile.boundaries import POLICY, Packages, bundle, record
 from tests.manifests import model
 
@@ -69,5 +69,5 @@ def bound(
         texts = (model(llm, "chosen"), *(text.replace("{name: model}", "{name: chosen}") for text in texts))
     found = bundle(*texts, variant=variant, env=env, policy=policy, packages=packages)
     boundary, _ = compile_boundary(found, record(), policy)
-    bindings, faults = bind_credentials(found, adapter_of(found.harness.variant), boundary.env, policy)
+    bindings, faults = bind_credentials(found, get_adapter(found.harness.variant), boundary.env, policy)
     return Bound(bindings, faults, boundary)

@@ -8,12 +8,11 @@ from collections.abc import Mapping
 import pytest
 
 from kagent_render.api.hub import ArtifactSource, OciSource
-from kagent_render.artifacts.failure import ArtifactFailure
-from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.artifacts.selection import LockedContent, Selection
-from kagent_render.artifacts.skills.plugin_manifest import SCHEMA
-from kagent_render.compile.artifact_pins import PinnedContent, artifact_fields, pin_artifacts
-from kagent_render.diagnostics.diagnostic import Diagnostic, Severity, distinct, field_text
+from kagent_render.artifacts.errors import ArtifactError
+from kagent_render.artifacts.package import LockedContent, Package, PackageFile, PinnedSelection
+from kagent_render.artifacts.skills.plugin import SCHEMA
+from kagent_render.compile.skills import PinnedContent, artifact_fields, pin_artifacts
+from kagent_render.diagnostics.model import Diagnostic, Severity, deduplicate, format_field
 from kagent_render.diagnostics.reasons import Reason
 from tests.compile.boundaries import Packages, skill, template
 from tests.manifests import inventory, told
@@ -50,7 +49,7 @@ def test_a_standalone_skill_is_pinned_by_its_own_content() -> None:
     content, faults = pin(f"skills: [{a_skill('one')}]", {WHOLE: skill("one")})
     assert faults == []
     (found,), (artifact,) = content.skills, content.artifacts
-    assert (found.name, found.source, field_text(found.provenance.field)) == (
+    assert (found.name, found.source, format_field(found.provenance.field)) == (
         "one",
         WHOLE,
         "spec.skills[0].name",
@@ -72,7 +71,7 @@ def test_a_plugin_s_skill_becomes_a_skill_of_its_own(source: str, key: ArtifactS
     assert faults == []
     (found,), (artifact,) = content.skills, content.artifacts
     assert found.source == ArtifactSource(ORIGIN, path)
-    assert field_text(found.provenance.field) == "spec.plugins[0].skills[0]"
+    assert format_field(found.provenance.field) == "spec.plugins[0].skills[0]"
     assert artifact.manifest == ("practices", "1.2.0")
     assert [(pinned.name, pinned.digest) for pinned in artifact.skills] == [("one", found.digest)]
 
@@ -106,7 +105,7 @@ def test_skills_stand_in_the_template_s_order() -> None:
     assert [found.name for found in content.skills] == ["third", "second", "first"]
 
 
-FAILURE = ArtifactFailure(Reason.ARTIFACT_FETCH_FAILED, "it cannot be had", "try again")
+FAILURE = ArtifactError(Reason.ARTIFACT_FETCH_FAILED, "it cannot be had", "try again")
 
 
 @pytest.mark.parametrize(
@@ -163,7 +162,7 @@ FAILURE = ArtifactFailure(Reason.ARTIFACT_FETCH_FAILED, "it cannot be had", "try
     ],
 )
 def test_what_is_wrong_is_told_at_the_field_that_names_it(
-    spec: str, package: Package | ArtifactFailure, expected: list[tuple[str, str]]
+    spec: str, package: Package | ArtifactError, expected: list[tuple[str, str]]
 ) -> None:
     _, faults = pin(spec, {WHOLE: package, ArtifactSource(ORIGIN, "more"): package})
     assert told(faults) == expected
@@ -209,7 +208,7 @@ def test_notes_of_a_plugin_are_said_once_however_many_templates_use_it() -> None
     found = inventory(*texts).templates.values()
     faults = [fault for each in found for fault in pin_artifacts(each, packages)[1]]
     noted = [
-        (fault.object and fault.object.name, fault.reason.value, fault.field) for fault in distinct(faults)
+        (fault.object and fault.object.name, fault.reason.value, fault.field) for fault in deduplicate(faults)
     ]
     assert noted == [
         ("one", IGNORED, "spec.plugins[0].source"),
@@ -229,13 +228,16 @@ def test_errors_of_a_plugin_are_said_wherever_it_is_used() -> None:
         for each in inventory(*texts).templates.values()
         for fault in pin_artifacts(each, {WHOLE: NOTED})[1]
     ]
-    errors = [fault for fault in distinct(faults) if fault.is_error]
+    errors = [fault for fault in deduplicate(faults) if fault.is_error]
     assert told(errors) == [("SkillInvalid", "spec.plugins[0].skills[0]")] * 2
 
 
 def test_locks_that_pin_two_contents_are_told_with_both() -> None:
-    away = ArtifactFailure(Reason.ARTIFACT_UNAVAILABLE_OFFLINE, "not at hand", hint="fetch it")
-    pinned = (Selection("sha256:1", {"one": "sha256:1"}), Selection("sha256:2", {"one": "sha256:2"}))
+    away = ArtifactError(Reason.ARTIFACT_UNAVAILABLE_OFFLINE, "not at hand", hint="fetch it")
+    pinned = (
+        PinnedSelection("sha256:1", {"one": "sha256:1"}),
+        PinnedSelection("sha256:2", {"one": "sha256:2"}),
+    )
     _, faults = pin(f"skills: [{a_skill('one')}]", {WHOLE: LockedContent(away, pinned)})
     assert told(faults) == [("ArtifactDigestMismatch", "spec.skills[0].source")]
     assert "expected `sha256:1` by one, got `sha256:2` from another" in faults[0].message

@@ -7,12 +7,10 @@ import re
 import pytest
 
 from kagent_render.api.hub import Variant
-from kagent_render.compile.adapters.variants import adapter_of
-from kagent_render.compile.capabilities.catalog import load_catalog
-from kagent_render.compile.capabilities.reading import ADAPTERS
-from kagent_render.compile.capabilities.record import UNPROVEN, CapabilityRecord
-from kagent_render.compile.capabilities.vocabulary import VOCABULARY
-from tests.parts import REPOSITORY
+from kagent_render.compile.adapters import get_adapter
+from kagent_render.compile.capabilities import CAPABILITY_TYPES, UNPROVEN, CapabilityRecord
+from kagent_render.compile.capabilities.loader import ADAPTERS, load_catalog
+from tests.support import REPOSITORY
 
 RECORDS = load_catalog()
 _TEST = re.compile(r"(tests/[\w/]+\.py)::(test_\w+)")
@@ -22,7 +20,7 @@ each_record = pytest.mark.parametrize("record", RECORDS, ids=lambda record: reco
 def test_every_adapter_has_one_default() -> None:
     defaults = sorted(record.adapter for record in RECORDS if record.default)
     assert defaults == sorted(ADAPTERS)
-    assert {adapter_of(variant).NAME for variant in Variant} == set(ADAPTERS)
+    assert {get_adapter(variant).NAME for variant in Variant} == set(ADAPTERS)
 
 
 def test_every_pinned_runtime_has_a_record() -> None:
@@ -36,7 +34,7 @@ def test_every_pinned_runtime_has_a_record() -> None:
 
 @each_record
 def test_a_record_names_every_capability(record: CapabilityRecord) -> None:
-    assert list(record.capabilities) == list(VOCABULARY)
+    assert list(record.capabilities) == list(CAPABILITY_TYPES)
 
 
 @each_record

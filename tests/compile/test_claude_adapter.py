@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kagent_render.api.hub import ArtifactSource, OciSource, SecretKeyRef
-from kagent_render.compile.adapters.claude import configuration as adapter
+from kagent_render.compile.adapters import claude as adapter
 from tests.compile.boundaries import Packages, agent, bundle, documents_of, env_of, skill, template
 from tests.compile.claude import ANTHROPIC, claude, config_of, file_of, sound
 from tests.manifests import model, server
@@ -230,20 +230,22 @@ def test_the_credentials_of_headers_are_references_under_the_cli_s_own_prefix() 
     ],
 )
 def test_a_variable_that_configures_the_cli_is_reserved(name: str) -> None:
-    assert adapter.reserves(name)
+    assert adapter.is_reserved_env(name)
 
 
 @pytest.mark.parametrize(
     "name", ["ANTHROPIC_API_KEY", "AWS_REGION", "LOG_LEVEL", "HTTPS_PROXY", "HOMEPAGE", "PATHS"]
 )
 def test_other_variables_are_a_harness_s_own(name: str) -> None:
-    assert not adapter.reserves(name)
+    assert not adapter.is_reserved_env(name)
 
 
 def test_every_value_has_a_place() -> None:
     lead = template("lead", f"tools: [{mcp('find')}, {agent('near', of='aide')}]\n{uses('one', SOURCE)}")
     texts = [lead.replace("{name: model}", "{name: claude}"), template("aide", uses("two", OTHER)), SERVER]
-    found = adapter.places(bundle(*texts, model(ANTHROPIC, "claude"), packages=PACKAGES, variant="claude"))
+    found = adapter.config_paths(
+        bundle(*texts, model(ANTHROPIC, "claude"), packages=PACKAGES, variant="claude")
+    )
     root, near = found[""], found["near"]
     assert root.name == "env[KAGENT_AGENT_CARD_JSON].name"
     assert root.instruction == "env[KAGENT_CONFIG_JSON].append_system_prompt"

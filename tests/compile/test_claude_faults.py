@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.diagnostics.diagnostic import Severity
+from kagent_render.diagnostics.model import Severity
 from tests.compile.boundaries import agent, template
 from tests.compile.claude import ANTHROPIC, claude
 from tests.manifests import model, server

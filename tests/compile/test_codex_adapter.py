@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from kagent_render.api.hub import ArtifactSource, OciSource, SecretKeyRef
-from kagent_render.compile.adapters.codex import configuration as adapter
-from kagent_render.compile.adapters.codex.provider import endpoint_of, provider_table
+from kagent_render.compile.adapters import codex as adapter
+from kagent_render.compile.adapters.codex_config import model_endpoint, provider_table
 from tests.compile.boundaries import Packages, agent, bundle, documents_of, env_of, skill, template
 from tests.compile.codex import OPENAI, codex, config_of, file_of
 from tests.manifests import model, server, told
@@ -170,7 +170,7 @@ def test_a_model_is_called_where_and_as_its_modelconfig_says(
 
 
 def test_a_key_that_only_the_harness_gives_is_used() -> None:
-    endpoint = endpoint_of(bundle(template("lead"), variant="codex").agent.provider)
+    endpoint = model_endpoint(bundle(template("lead"), variant="codex").agent.provider)
     unkeyed = dataclasses.replace(endpoint, base_url="https://h")
     assert "env_key" not in provider_table(unkeyed, [])
     assert provider_table(unkeyed, ["OPENAI_API_KEY"])["env_key"] == "OPENAI_API_KEY"
@@ -212,7 +212,7 @@ def test_each_skill_of_a_boundary_is_a_resource_once() -> None:
     boundary, faults = codex(lead, template("aide", skills), packages=packages)
     assert {fault.reason.value for fault in faults} == {"CapabilityUnsupported"}
     assert [resource["name"] for resource in config_of(boundary)["skill_resources"]] == ["one"]
-    places = adapter.places(boundary.bundle)
+    places = adapter.config_paths(boundary.bundle)
     assert places[""].skills == places["near"].skills == ("env[KAGENT_CONFIG_JSON].skill_resources[0]",)
 
 
@@ -245,7 +245,7 @@ def test_every_place_leads_to_its_value() -> None:
     tools = mcp("find")
     lead = template("lead", f"description: Leads.\ntools: [{tools}, {agent('near', of='aide')}]")
     found = bundle(lead, template("aide", f"tools: [{tools}]"), SERVER, variant="codex")
-    places = adapter.places(found)
+    places = adapter.config_paths(found)
     assert (places[""].name, places[""].description) == (
         "env[KAGENT_AGENT_CARD_JSON].name",
         "env[KAGENT_AGENT_CARD_JSON].description",
@@ -275,7 +275,7 @@ def test_every_place_leads_to_its_value() -> None:
     ],
 )
 def test_variables_that_decide_what_codex_does_are_reserved(name: str, reserved: bool) -> None:
-    assert adapter.reserves(name) is reserved
+    assert adapter.is_reserved_env(name) is reserved
 
 
 def test_agents_with_two_keys_do_not_fit_into_one_process() -> None:

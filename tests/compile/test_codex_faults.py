@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kagent_render.api.hub import ArtifactSource, OciSource
-from kagent_render.diagnostics.diagnostic import Severity
+from kagent_render.diagnostics.model import Severity
 from tests.compile.boundaries import agent, skill, template
 from tests.compile.codex import OPENAI, codex
 from tests.manifests import model, server

@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from kagent_render.compile.adapters.python import configuration as python
-from kagent_render.compile.capabilities.record import UNPROVEN, Capability, CapabilityRecord, choose_record
-from kagent_render.compile.compatibility import check_requirements
-from kagent_render.diagnostics.diagnostic import Severity
+from kagent_render.compile.adapters import python as python
+from kagent_render.compile.capabilities import UNPROVEN, Capability, CapabilityRecord, choose_record
+from kagent_render.compile.requirements import check_requirements
+from kagent_render.diagnostics.model import Severity
 from kagent_render.diagnostics.reasons import Reason
 from tests.compile.boundaries import agent, bundle, record, template
 from tests.manifests import model, server, told

@@ -8,10 +8,10 @@ import re
 import pytest
 
 from kagent_render.api.hub import SecretKeyRef
-from kagent_render.compile.adapters.variants import adapter_of
-from kagent_render.compile.credential_bindings import bind_credentials, credential_uri
-from kagent_render.compile.destination import destination_of
+from kagent_render.compile.adapters import get_adapter
+from kagent_render.compile.credentials import bind_credentials, credential_uri
 from kagent_render.compile.mcp import credential_name
+from kagent_render.compile.origins import parse_destination
 from tests.compile.boundaries import POLICY, agent, template
 from tests.compile.credentials import KEY, bound
 from tests.manifests import model, server
@@ -309,13 +309,13 @@ def test_two_variables_of_one_secret_share_a_header_whatever_the_order() -> None
 @pytest.mark.parametrize("variant", PREFIXES)
 def test_every_bound_host_is_contacted(variant: str) -> None:
     found = bound(lead(mcp()), remote(header("X-Token")), llm=LLMS[variant], variant=variant)
-    hosts = {destination_of(origin).host for origin in found.bundle.egress}
+    hosts = {parse_destination(origin).host for origin in found.bundle.egress}
     assert {binding.hostname for binding in found.bindings} <= hosts
 
 
 def test_binding_what_is_bound_changes_nothing() -> None:
     found = bound(lead(mcp()), remote(header("X-Token"), header("A")), llm=LLMS["python"])
-    adapter = adapter_of(found.bundle.harness.variant)
+    adapter = get_adapter(found.bundle.harness.variant)
     again = bind_credentials(found.bundle, adapter, found.boundary.env + found.boundary.env, POLICY)
     assert again == (found.bindings, found.faults)
 

@@ -8,7 +8,7 @@ import pytest
 
 from kagent_render.api.hub import SecretKeyRef
 from kagent_render.compile.mcp import credential_name
-from kagent_render.diagnostics.diagnostic import Severity
+from kagent_render.diagnostics.model import Severity
 from tests.compile.boundaries import POLICY, agent, template
 from tests.compile.credentials import KEY, Told, bound
 from tests.manifests import model, server

@@ -10,14 +10,18 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kagent_render.api.hub import ArtifactSource, GitSource, OciSource, S3Source, SecretKeyRef
-from kagent_render.compile.adapters.variants import adapter_of
-from kagent_render.compile.credential_bindings import CredentialBinding
-from kagent_render.compile.destination import Destination, destination_of, host_problem, is_address
-from kagent_render.compile.egress_policy import check_egress, config_egress_problem, egress_rules
-from kagent_render.compile.egress_uses import egress_uses, server_uses
-from kagent_render.compile.origin import origin_of
+from kagent_render.compile.adapters import get_adapter
+from kagent_render.compile.credentials import CredentialBinding, egress_rules
+from kagent_render.compile.egress import check_egress, config_egress_problem, egress_uses, server_uses
+from kagent_render.compile.origins import (
+    Destination,
+    host_problem,
+    is_ip_address,
+    parse_destination,
+    url_origin,
+)
 from kagent_render.compile.policy import Policy
-from kagent_render.target.template_rules import is_host_pattern
+from kagent_render.target.ateapi_rules import is_host_pattern
 from tests.compile.boundaries import POLICY, Packages, agent, bundle, skill, template
 from tests.compile.credentials import KEY, Told, bound, told
 from tests.manifests import inventory, model, server
@@ -109,7 +113,9 @@ def test_no_two_rules_match_one_scheme_host_and_port(origins: list[str]) -> None
         for port in body["ports"]["numbers"]
     ]
     assert len(set(matched)) == len(matched)
-    assert set(matched) == {(found.scheme, found.host, found.port) for found in map(destination_of, origins)}
+    assert set(matched) == {
+        (found.scheme, found.host, found.port) for found in map(parse_destination, origins)
+    }
 
 
 LEAD = template("lead", "tools: [{mcp: {server: {kind: RemoteMCPServer, name: server}, tools: [t]}}]")
@@ -129,7 +135,7 @@ def check(
     if llm:
         texts = (model(llm, "chosen"), *(text.replace("{name: model}", "{name: chosen}") for text in texts))
     found = bundle(*texts, policy=policy, packages=packages, variant=variant)
-    return [told(fault) for fault in check_egress(found, adapter_of(found.harness.variant), policy)]
+    return [told(fault) for fault in check_egress(found, get_adapter(found.harness.variant), policy)]
 
 
 ADDRESSES = [
@@ -184,15 +190,15 @@ NAMES = [
 @pytest.mark.parametrize("host", [*ADDRESSES, *NO_NAMES])
 def test_what_is_no_dns_name_is_refused_where_it_is_written(host: str) -> None:
     for url in (f"https://{host}/mcp", f"http://{host}:8080"):
-        if origin_of(url) is not None:  # what has no origin is refused as no address at all
+        if url_origin(url) is not None:  # what has no origin is refused as no address at all
             assert check(LEAD, remote(url)) == [("error", "RemoteMCPServer/server", "spec.url")]
 
 
 @pytest.mark.parametrize("host", [host for host in ADDRESSES if host != "[fe80::1%eth0]"])
 def test_an_address_is_called_one(host: str) -> None:
-    origin = origin_of(f"https://{host}")
+    origin = url_origin(f"https://{host}")
     assert origin is not None
-    assert is_address(destination_of(origin).host)
+    assert is_ip_address(parse_destination(origin).host)
 
 
 @pytest.mark.parametrize("host", NAMES)
@@ -220,8 +226,8 @@ def test_a_problem_shows_no_user_and_no_password() -> None:
 
 @given(st.from_regex(r"[a-c0-2_.x-]{1,12}", fullmatch=True))
 def test_what_is_not_refused_is_a_host_of_a_rule(text: str) -> None:
-    origin = origin_of(f"https://{text}")
-    host = destination_of(origin).host if origin is not None else "-"
+    origin = url_origin(f"https://{text}")
+    host = parse_destination(origin).host if origin is not None else "-"
     assert host_problem(host) is not None or is_host_pattern(host)
 
 
@@ -280,10 +286,10 @@ def test_an_endpoint_is_told_at_its_field(llm: str, field: str) -> None:
 def test_the_host_is_the_one_that_the_adapter_calls() -> None:
     llm = "{provider: Bedrock, model: openai.gpt-5.5, bedrock: {region: eu-west-1}}"
     found = bound(template("lead"), llm=llm, variant="codex").bundle
-    (use,) = egress_uses(found, adapter_of(found.harness.variant))
+    (use,) = egress_uses(found, get_adapter(found.harness.variant))
     assert use.destination.host == "bedrock-mantle.eu-west-1.api.aws"
-    assert use.named_by is not None
-    assert use.named_by.field == ("spec", "bedrock", "region")
+    assert use.host_field is not None
+    assert use.host_field.field == ("spec", "bedrock", "region")
 
 
 DIGEST = f"sha256:{'0' * 64}"
@@ -325,7 +331,7 @@ def test_one_port_has_one_scheme_told_at_the_second() -> None:
     )
     texts = (remote("https://h:8443"), remote("http://H.:8443", "b"))
     found = bundle(lead, *texts)
-    (fault,) = check_egress(found, adapter_of(found.harness.variant), POLICY)
+    (fault,) = check_egress(found, get_adapter(found.harness.variant), POLICY)
     assert told(fault) == ("error", "RemoteMCPServer/b", "spec.url")
     assert fault.message == (
         "RemoteMCPServer `b` calls port 8443 of `h` over `http`, and RemoteMCPServer `server` over `https`,"
@@ -389,8 +395,8 @@ def test_a_server_of_the_cluster_has_its_host_by_its_name() -> None:
     (use,) = server_uses(inventory(text).mcp_servers["MCPServer", "1", "0x7f"])
     assert use.destination == Destination("http", "0x7f.1", 3000)
     assert host_problem(use.destination.host)
-    assert use.named_by is not None
-    assert use.named_by.field == ("metadata", "name")
+    assert use.host_field is not None
+    assert use.host_field.field == ("metadata", "name")
 
 
 def test_a_provider_without_an_address_is_told_as_a_whole() -> None:

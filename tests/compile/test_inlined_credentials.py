@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.api.decoding import decode
+from kagent_render.api.decoding import decode_documents
 from kagent_render.compile.mcp import resolve_server
-from kagent_render.diagnostics.diagnostic import Severity
+from kagent_render.diagnostics.model import Severity
 from tests.manifests import documents, inventory, model, server, told
 
 KEY = "sk-" + "Qw3rTy9x" * 4
@@ -27,7 +27,7 @@ KEY = "sk-" + "Qw3rTy9x" * 4
     ],
 )
 def test_a_credential_in_the_query_of_an_address_is_told(manifest: str, field: str) -> None:
-    _, faults = decode(documents(manifest))
+    _, faults = decode_documents(documents(manifest))
     assert told(faults) == [("CredentialLiteral", field)]
     assert faults[0].severity is Severity.WARNING
     assert faults[0].sensitive
@@ -35,7 +35,9 @@ def test_a_credential_in_the_query_of_an_address_is_told(manifest: str, field: s
 
 @pytest.mark.parametrize("query", ["", "?", "?page=2", "?key=short", "?token=${TOKEN}"])
 def test_an_ordinary_address_is_not(query: str) -> None:
-    _, faults = decode(documents(server(f"{{description: d, url: 'https://mcp.example.com/mcp{query}'}}")))
+    _, faults = decode_documents(
+        documents(server(f"{{description: d, url: 'https://mcp.example.com/mcp{query}'}}"))
+    )
     assert not faults
 
 

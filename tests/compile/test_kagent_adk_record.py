@@ -8,8 +8,8 @@ from __future__ import annotations
 import pytest
 
 from kagent_render.api.hub import ArtifactSource, OciSource
-from kagent_render.compile.boundary import compile_boundary
-from kagent_render.compile.capabilities.catalog import load_catalog
+from kagent_render.compile.capabilities.loader import load_catalog
+from kagent_render.target.boundary import compile_boundary
 from tests.compile.boundaries import POLICY, agent, bundle, skill, template
 from tests.manifests import ZEROS, model, server, told
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.compile.longest_text import longest_text
+from kagent_render.compile.adapters.base import largest_field
 from kagent_render.target.ate_v1alpha1 import MAX_ENV_BYTES, check_environment
 from tests.compile.boundaries import agent, bundle, template
 from tests.compile.claude import claude
@@ -18,13 +18,13 @@ SERVED = "{description: d, url: 'https://h'}"
 
 def test_the_longest_prompt_of_a_boundary_is_where_to_cut() -> None:
     lead = template("lead", f"tools: [{agent('near', of='x')}]", prompt="systemPrompt: Short.")
-    found = longest_text(bundle(lead, template("x", prompt=f"systemPrompt: {LONG}")))
+    found = largest_field(bundle(lead, template("x", prompt=f"systemPrompt: {LONG}")))
     assert (found.document.ref.name, found.field) == ("x", ("spec", "systemPrompt"))
 
 
 def test_a_text_counts_by_the_bytes_that_it_takes() -> None:
     wide = template("lead", f"description: {'日' * 20}", prompt=f"systemPrompt: {'a' * 50}")
-    assert longest_text(bundle(wide)).field == ("spec", "description")
+    assert largest_field(bundle(wide)).field == ("spec", "description")
 
 
 @pytest.mark.parametrize(
@@ -65,7 +65,7 @@ def test_a_text_counts_by_the_bytes_that_it_takes() -> None:
 def test_every_text_may_be_the_longest(
     texts: tuple[str, ...], name: str, field: tuple[str | int, ...]
 ) -> None:
-    found = longest_text(bundle(*texts, variant="codex"))
+    found = largest_field(bundle(*texts, variant="codex"))
     assert (found.document.ref.name, found.field) == (name, field)
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from kagent_render.api.hub import ConfigMapKeyRef, McpServer, SecretKeyRef
 from kagent_render.compile.mcp import ResolvedServer, credential_env, credential_name, resolve_server
-from kagent_render.diagnostics.diagnostic import Diagnostic, field_text
+from kagent_render.diagnostics.model import Diagnostic, format_field
 from kagent_render.diagnostics.reasons import Reason
 from tests.manifests import inventory, server, told
 
@@ -20,7 +20,7 @@ def resolve(spec: str) -> tuple[ResolvedServer | None, list[Diagnostic]]:
         if reference.name == "texts":
             return f"value of {reference.key}"
         field = ("spec", "headersFrom", index, "valueFrom", "name")
-        return holder.document.fault(Reason.CONFIG_MAP_NOT_FOUND, field, "no such ConfigMap")
+        return holder.document.diagnostic(Reason.CONFIG_MAP_NOT_FOUND, field, "no such ConfigMap")
 
     return resolve_server(found.mcp_servers["RemoteMCPServer", "team", "server"], value)
 
@@ -128,7 +128,7 @@ def test_each_secret_reference_becomes_a_variable_that_knows_its_field() -> None
     assert found is not None
     variables = credential_env(found)
     assert [variable.value for variable in variables] == [SecretKeyRef("s", "k"), SecretKeyRef("t", "k")]
-    assert [field_text(variable.origin.field) for variable in variables if variable.origin] == [
+    assert [format_field(variable.origin.field) for variable in variables if variable.origin] == [
         "spec.headersFrom[1].valueFrom",
         "spec.headersFrom[2].valueFrom",
     ]

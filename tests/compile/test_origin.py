@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kagent_render.api.hub import GitSource, OciSource, Origin, S3Source
-from kagent_render.compile.origin import artifact_origin, origin_of, s3_endpoint
+from kagent_render.compile.origins import artifact_origin, s3_endpoint, url_origin
 
 DIGEST = "sha256:" + "0" * 64
 
@@ -36,7 +36,7 @@ DIGEST = "sha256:" + "0" * 64
     ],
 )
 def test_an_origin_is_scheme_host_and_port(url: str, origin: str | None) -> None:
-    assert origin_of(url) == origin
+    assert url_origin(url) == origin
 
 
 @pytest.mark.parametrize(

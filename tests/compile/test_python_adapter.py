@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from kagent_render.api.hub import ArtifactSource, GitSource, OciSource, S3Source, SecretKeyRef
-from kagent_render.compile.adapters.adapter import CARD_VARIABLE, CONFIG_VARIABLE
-from kagent_render.compile.boundary import compile_boundary
+from kagent_render.compile.adapters.base import CARD_VARIABLE, CONFIG_VARIABLE
+from kagent_render.target.boundary import compile_boundary
 from tests.compile.boundaries import (
     POLICY,
     Packages,

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.api.decoding import decode
-from kagent_render.compile.resolution import Resolution, resolve_template
-from kagent_render.revision.spec_digest import digest_specs
+from kagent_render.api.decoding import decode_documents
+from kagent_render.compile.resolve import Resolution, resolve_template
+from kagent_render.lock.inputs import digest_specs
 from tests.compile.boundaries import MODEL, resolve, template
 from tests.manifests import documents, model, server, told
 
@@ -23,7 +23,7 @@ INCLUDE = "systemPrompt: '{{include \"texts/%s\"}}'\n  promptTemplate: {dataSour
 
 
 def inputs(found: Resolution) -> list[tuple[str, str | None, str | None]]:
-    assert found.resolved is not None, found.faults
+    assert found.resolved is not None, found.diagnostics
     return [(used.ref.kind, used.ref.name, used.key) for used in found.resolved.inputs]
 
 
@@ -124,8 +124,8 @@ def test_what_is_missing_is_told_at_the_reference(
     found = resolve(*texts)
     assert found.resolved is None
     assert not found.blocked
-    assert told(list(found.faults)) == expected
-    assert hint in (found.faults[0].hint or "")
+    assert told(list(found.diagnostics)) == expected
+    assert hint in (found.diagnostics[0].hint or "")
 
 
 @pytest.mark.parametrize(
@@ -149,8 +149,8 @@ def test_a_header_without_a_value_is_told_at_the_server(reference: str, expected
     headers = f"headersFrom: [{{name: A, valueFrom: {reference}}}]"
     remote = server(f"{{description: d, url: 'https://h', {headers}}}")
     found = resolve(template("lead", MCP % "server"), MODEL, TEXTS, remote)
-    assert told(list(found.faults)) == [expected]
-    assert str(found.faults[0].object) == "RemoteMCPServer/server"
+    assert told(list(found.diagnostics)) == [expected]
+    assert str(found.diagnostics[0].object) == "RemoteMCPServer/server"
 
 
 @pytest.mark.parametrize(
@@ -163,15 +163,15 @@ def test_a_header_without_a_value_is_told_at_the_server(reference: str, expected
 )
 def test_an_invalid_object_blocks_and_is_not_told_missing(broken: list[str]) -> None:
     texts = [template("lead", MCP % "server", prompt=INCLUDE % "rules"), *broken]
-    digested, _ = digest_specs(decode(documents(*texts))[0])
+    digested, _ = digest_specs(decode_documents(documents(*texts))[0])
     found = digested.inventory
-    resolution = resolve_template(found.templates["team", "lead"], found, digested.digests.of, {})
+    resolution = resolve_template(found.templates["team", "lead"], found, digested.digests.by_ref, {})
     assert resolution.blocked
     assert resolution.resolved is None
-    assert not [fault for fault in resolution.faults if fault.reason.value.endswith("NotFound")]
+    assert not [fault for fault in resolution.diagnostics if fault.reason.value.endswith("NotFound")]
 
 
 def test_another_namespace_s_objects_do_not_count() -> None:
     found = resolve(template("lead"), MODEL.replace("namespace: team", "namespace: other"))
-    assert told(list(found.faults)) == [("ModelConfigNotFound", "spec.modelConfig.name")]
-    assert found.faults[0].hint == "commit the manifest of ModelConfig `model`"
+    assert told(list(found.diagnostics)) == [("ModelConfigNotFound", "spec.modelConfig.name")]
+    assert found.diagnostics[0].hint == "commit the manifest of ModelConfig `model`"

@@ -5,20 +5,20 @@ from __future__ import annotations
 import pytest
 
 from kagent_render.api.hub import SecretKeyRef
-from kagent_render.compile.adapters.adapter import ModelVariable
-from kagent_render.compile.adapters.python import configuration as python
-from kagent_render.compile.environment import EnvVar, Provenance, deduplicate
-from kagent_render.compile.policy import Policy
-from kagent_render.compile.runtime_environment import (
+from kagent_render.compile.adapters import python as python
+from kagent_render.compile.adapters.base import ModelVariable
+from kagent_render.compile.assemble import (
     FIXED_NAMES,
     RESERVED_NAMES,
     check_collisions,
-    check_environment,
+    check_harness_env,
     fixed_variables,
     harness_variables,
     order_environment,
 )
-from kagent_render.diagnostics.diagnostic import Severity
+from kagent_render.compile.env import EnvVar, Provenance, deduplicate
+from kagent_render.compile.policy import Policy
+from kagent_render.diagnostics.model import Severity
 from tests.manifests import HARNESS, documents, inventory, told
 
 
@@ -89,13 +89,13 @@ def test_the_last_value_of_a_name_counts() -> None:
 
 @pytest.mark.parametrize("name", sorted(RESERVED_NAMES))
 def test_a_name_that_is_set_for_every_runtime_is_reserved(name: str) -> None:
-    assert told(list(check_environment((), variables("OTHER", name), python, {}))) == [
+    assert told(list(check_harness_env((), variables("OTHER", name), python, {}))) == [
         ("ReservedEnvName", "spec.env[1].name")
     ]
 
 
 def test_a_provider_s_variable_may_be_overridden_with_a_warning() -> None:
-    (fault,) = check_environment(
+    (fault,) = check_harness_env(
         variables("OPENAI_API_KEY", value="ours"), variables("LEVEL", "OPENAI_API_KEY"), python, {}
     )
     assert told([fault]) == [("EnvOverridesProvider", "spec.env[1].name")]

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from kagent_render.compile.adapters.codex.toml import toml_text
+from kagent_render.compile.adapters.codex_config import dump_toml
 
 TEXTS = st.text(st.characters(exclude_categories=["Cs"]))
 SCALARS = (
@@ -27,7 +27,7 @@ TABLES = st.recursive(
 @settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(TABLES)
 def test_what_is_written_is_read_back(table: dict[str, Any]) -> None:
-    assert tomllib.loads(toml_text(table)) == table
+    assert tomllib.loads(dump_toml(table)) == table
 
 
 @pytest.mark.parametrize(
@@ -43,4 +43,4 @@ def test_what_is_written_is_read_back(table: dict[str, Any]) -> None:
     ],
 )
 def test_the_same_data_has_one_spelling(table: dict[str, Any], expected: str) -> None:
-    assert toml_text(table) == expected
+    assert dump_toml(table) == expected

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from kagent_render.diagnostics.diagnostic import Diagnostic, ObjectRef, PairRef, Severity
-from kagent_render.diagnostics.finding import Finding
+from kagent_render.diagnostics.ci import Finding
+from kagent_render.diagnostics.model import Diagnostic, ObjectRef, PairRef, Severity
 from kagent_render.diagnostics.reasons import Reason
 
 REF = ObjectRef("kagent.dev/v1alpha2", "AgentTemplate", "team", "lead")

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.diagnostics.difference import first_difference
+from kagent_render.diagnostics.wording import find_first_differing_line
 
 
 @pytest.mark.parametrize(
@@ -18,4 +18,4 @@ from kagent_render.diagnostics.difference import first_difference
     ],
 )
 def test_the_first_difference_is_a_line_from_1(wanted: bytes, found: bytes, line: int) -> None:
-    assert first_difference(wanted, found) == line
+    assert find_first_differing_line(wanted, found) == line

@@ -10,20 +10,18 @@ from urllib.parse import unquote
 import jsonschema
 import pytest
 
-from kagent_render.diagnostics.diagnostic import Severity
-from kagent_render.diagnostics.explanations import load_explanations
-from kagent_render.diagnostics.finding import Finding
+from kagent_render.diagnostics.ci import MAX_SARIF_RESULTS, Finding, format_sarif, load_explanations
+from kagent_render.diagnostics.model import Severity
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.diagnostics.sarif import MOST_RESULTS, write_sarif
 from tests.diagnostics.hostile import HOSTILE, PAIR, finding, hostile, many
-from tests.parts import go_oracle_module
+from tests.support import go_oracle_module
 
 PAGES = "https://example.com/docs"
 EXPLANATIONS = load_explanations()
 
 
 def sarif(*findings: Finding, pages: str | None = PAGES) -> Any:
-    return json.loads(write_sarif(findings, EXPLANATIONS, "1.2.3", pages))
+    return json.loads(format_sarif(findings, EXPLANATIONS, "1.2.3", pages))
 
 
 def run_of(*findings: Finding) -> Any:
@@ -84,7 +82,7 @@ def test_rules_are_those_that_results_have_and_are_explained() -> None:
 
 
 def test_without_a_known_address_no_rule_has_one() -> None:
-    assert "helpUri" not in write_sarif([finding()], EXPLANATIONS, "1.2.3")
+    assert "helpUri" not in format_sarif([finding()], EXPLANATIONS, "1.2.3")
 
 
 @pytest.mark.parametrize("path", ["a b/ü.yaml", "a%20b.yaml", "a:b.yaml", "a?b#c.yaml", "tab\tline\n.yaml"])
@@ -108,8 +106,8 @@ def test_a_configuration_at_fault_is_a_run_without_success() -> None:
 
 
 def test_more_results_than_github_takes_are_counted(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert MOST_RESULTS == 25_000
-    monkeypatch.setattr("kagent_render.diagnostics.sarif.MOST_RESULTS", 100)
+    assert MAX_SARIF_RESULTS == 25_000
+    monkeypatch.setattr("kagent_render.diagnostics.ci.MAX_SARIF_RESULTS", 100)
     run = run_of(*many(100, Severity.WARNING), *many(5))
     assert len(run["results"]) == 100
     assert [result["level"] for result in run["results"][:6]] == ["error"] * 5 + ["warning"]
@@ -137,7 +135,7 @@ def schema() -> Any:
         pytest.param([finding(pair=PAIR, hint="x"), finding(object=None, field=None)], id="ordinary"),
         pytest.param(hostile(), id="hostile"),
         pytest.param([finding(reason=reason) for reason in Reason], id="every reason"),
-        pytest.param(many(MOST_RESULTS + 1), id="too many"),
+        pytest.param(many(MAX_SARIF_RESULTS + 1), id="too many"),
     ],
 )
 def test_the_official_schema_accepts_it(schema: Any, findings: list[Finding]) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.diagnostics.size import size_text
+from kagent_render.diagnostics.wording import format_size
 
 
 @pytest.mark.parametrize(
@@ -19,4 +19,4 @@ from kagent_render.diagnostics.size import size_text
     ],
 )
 def test_a_size_is_told_in_the_largest_unit_that_it_fills(size: int, text: str) -> None:
-    assert size_text(size) == text
+    assert format_size(size) == text

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.diagnostics.diagnostic import Diagnostic, ObjectRef, PairRef, Severity, SourcePosition
+from kagent_render.diagnostics.model import Diagnostic, ObjectRef, PairRef, Severity, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.diagnostics.style import Style
-from kagent_render.diagnostics.text import printable, summarize, write_text
+from kagent_render.diagnostics.text import Style, format_counts, format_diagnostics, printable
 
 REF = ObjectRef("kagent.dev/v1alpha2", "AgentTemplate", "team", "lead")
 PAIR = PairRef("team", "runtime", "lead")
@@ -27,7 +26,7 @@ def fault(
 
 
 def text(*diagnostics: Diagnostic, source: str | None = "  x: 1", colour: bool = False) -> str:
-    return write_text(diagnostics, Style(colour), lambda *_: source, lambda path: path)
+    return format_diagnostics(diagnostics, Style(colour), lambda *_: source, lambda path: path)
 
 
 def test_a_block_has_message_place_excerpt_pair_and_hint() -> None:
@@ -164,8 +163,8 @@ def test_a_summary_counts_errors_warnings_and_notes(counts: tuple[int, int, int]
         for severity, count in zip(severities, counts, strict=True)
         for _ in range(count)
     ]
-    assert summarize(found) == expected
-    assert summarize(found, notes_hidden=True) == expected + (" with -v" if counts[2] else "")
+    assert format_counts(found) == expected
+    assert format_counts(found, notes_hidden=True) == expected + (" with -v" if counts[2] else "")
 
 
 @pytest.mark.parametrize(

@@ -8,20 +8,18 @@ from pathlib import Path
 
 from botocore.exceptions import ClientError
 
-from kagent_render.artifacts.archive.refusal import ArchiveRefused, Refusal
-from kagent_render.artifacts.failure import ArtifactFailure
-from kagent_render.artifacts.s3.client import Asked
-from kagent_render.artifacts.s3.failure import s3_failure, unanswered
-from kagent_render.artifacts.source_identity import origin_text
-from kagent_render.diagnostics.diagnostic import Diagnostic, PairRef
+from kagent_render.api.source_identity import format_origin
+from kagent_render.artifacts.errors import ArchiveError, ArtifactError, Violation
+from kagent_render.artifacts.s3 import _RequestInfo, _timeout_error, _translate_error
+from kagent_render.diagnostics.model import Diagnostic, PairRef
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.emit.plan import PairOutput
-from kagent_render.preparation.carrying import carried_size_problem
+from kagent_render.output.plan import PairOutput
+from kagent_render.pipeline.plan import _check_config_map_size
 from kagent_render.source.objects import read_objects
 from tests.docs.examples import ORIGIN
 from tests.running import run
 
-_SOURCE = origin_text(ORIGIN)
+_SOURCE = format_origin(ORIGIN)
 _AGENT = """\
 apiVersion: kagent.dev/v1alpha2
 kind: AgentTemplate
@@ -84,12 +82,12 @@ ARRANGEMENTS: Mapping[Reason, Callable[[Path], None]] = {
 """What is done to the example's folder after its files are written."""
 
 
-def _missing_version() -> ArtifactFailure:
+def _missing_version() -> ArtifactError:
     error = ClientError(
         {"Error": {"Code": "NoSuchVersion"}, "ResponseMetadata": {"HTTPStatusCode": 404}},  # type: ignore[typeddict-item]
         "GetObject",
     )
-    failure = s3_failure(error, Asked(ORIGIN))
+    failure = _translate_error(error, _RequestInfo(ORIGIN))
     assert failure is not None
     return failure
 
@@ -99,15 +97,17 @@ def _long_revision() -> Diagnostic:
     text = b"apiVersion: kagent.dev/v1alpha2\nkind: AgentTemplate\nmetadata: {namespace: team, name: a}\n"
     (document,) = read_objects("agents/a.yaml", text)
     manifests = {str(number): b" " * 131_000 for number in range(5)}
-    output = PairOutput(PairRef("team", "h", "a"), b" " * 655_360, manifests, carried=True)
-    return next(carried_size_problem(output, document))
+    output = PairOutput(PairRef("team", "h", "a"), b" " * 655_360, manifests, packaged=True)
+    return next(_check_config_map_size(output, document))
 
 
-FAILURES: Mapping[Reason, Callable[[], ArtifactFailure | Diagnostic]] = {
+FAILURES: Mapping[Reason, Callable[[], ArtifactError | Diagnostic]] = {
     Reason.REVISION_TOO_LARGE: _long_revision,
-    Reason.ARTIFACT_FETCH_FAILED: lambda: unanswered(ORIGIN),
+    Reason.ARTIFACT_FETCH_FAILED: lambda: _timeout_error(ORIGIN),
     Reason.ARTIFACT_NOT_FOUND: _missing_version,
-    Reason.ARTIFACT_UNSAFE: lambda: ArchiveRefused(Refusal.LINK_OUT, "skills/triage").of(_SOURCE),
-    Reason.ARTIFACT_TOO_LARGE: lambda: ArchiveRefused(Refusal.TOO_LARGE).of(_SOURCE),
+    Reason.ARTIFACT_UNSAFE: lambda: ArchiveError(Violation.LINK_ESCAPES, "skills/triage").with_source(
+        _SOURCE
+    ),
+    Reason.ARTIFACT_TOO_LARGE: lambda: ArchiveError(Violation.TOO_LARGE).with_source(_SOURCE),
 }
 """What no example is wrong or large enough for, as the failure that comes of it."""

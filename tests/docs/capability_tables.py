@@ -4,11 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from kagent_render.compile.capabilities.catalog import load_catalog
-from kagent_render.compile.capabilities.record import CapabilityRecord, value_text
-from kagent_render.compile.capabilities.vocabulary import COUNT, MEANINGS, MEMBERS, VOCABULARY
-from tests.docs.markdown import page
-from tests.parts import REPOSITORY
+from kagent_render.compile.capabilities import (
+    CAPABILITY_DESCRIPTIONS,
+    CAPABILITY_TYPES,
+    COUNT,
+    MEMBERS,
+    CapabilityRecord,
+    format_capability,
+)
+from kagent_render.compile.capabilities.loader import load_catalog
+from tests.docs.markdown import read_page
+from tests.support import REPOSITORY
 
 PAGE = "docs/capabilities.md"
 _KINDS = {COUNT: "a number", MEMBERS: "members"}
@@ -26,26 +32,26 @@ def placed(name: str, text: str) -> str:
 
 def _vocabulary() -> Iterator[str]:
     yield "| capability | value | what it says |\n|---|---|---|"
-    for name, kind in VOCABULARY.items():
-        yield f"| `{name}` | {_KINDS.get(kind, 'yes or no')} | {MEANINGS[name]} |"
+    for name, kind in CAPABILITY_TYPES.items():
+        yield f"| `{name}` | {_KINDS.get(kind, 'yes or no')} | {CAPABILITY_DESCRIPTIONS[name]} |"
 
 
 def _record(record: CapabilityRecord) -> str:
     holds = f", the default of the adapter `{record.adapter}`" if record.default else ""
     head = f"### {record.name}\n\n{record.runtime}{holds}. Version {record.version}.\n"
-    rows = [f"| `{name}` | {_value(record, name)} |" for name in VOCABULARY]
+    rows = [f"| `{name}` | {_value(record, name)} |" for name in CAPABILITY_TYPES]
     return "\n".join([head, "| capability | value | evidence |\n|---|---|---|", *rows])
 
 
 def _value(record: CapabilityRecord, name: str) -> str:
     found = record.capability(name)
     evidence = f"`{found.evidence}`" if found.evidence.startswith("tests/") else found.evidence
-    return f"{value_text(found)} | {evidence}".rstrip()
+    return f"{format_capability(found)} | {evidence}".rstrip()
 
 
 def record() -> None:
     """Write every table to its place."""
-    text = page(PAGE)
+    text = read_page(PAGE)
     for name, table in tables().items():
         before, _, rest = text.partition(f"<!-- {name} -->\n")
         text = f"{before}<!-- {name} -->\n{table}\n<!-- /{name} -->{rest.partition(f'<!-- /{name} -->')[2]}"

@@ -5,11 +5,11 @@ from __future__ import annotations
 import json
 import re
 
-from kagent_render.diagnostics.explanations import FILE
+from kagent_render.diagnostics.ci import EXPLANATIONS_FILE
 from tests.docs.messages import entries
-from tests.parts import REPOSITORY
+from tests.support import REPOSITORY
 
-_TARGET = REPOSITORY / "kagent_render" / "diagnostics" / FILE
+_TARGET = REPOSITORY / "kagent_render" / "diagnostics" / EXPLANATIONS_FILE
 _DESCRIPTION = re.compile(r"\*Condition: \w+\.\* (.+?)\n\n", re.DOTALL)
 _FIX = re.compile(r"^\*\*Fix\.\*\* (.+?)(?:\n\n|\Z)", re.MULTILINE | re.DOTALL)
 _SENTENCE = re.compile(r"(.+?[.:])(?:\s|$)", re.DOTALL)

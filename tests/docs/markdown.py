@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from tests.parts import REPOSITORY
+from tests.support import REPOSITORY
 
 _HEADING = re.compile(r"(#{1,6}) (.+)\n")
 _FENCE = re.compile(r"^```([a-z-]*)(?: +(\S+))?\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -20,12 +20,12 @@ class Block:
     text: str
 
 
-def page(name: str) -> str:
+def read_page(name: str) -> str:
     """The text of a page by its path in the repository."""
     return (REPOSITORY / name).read_text(encoding="utf-8")
 
 
-def blocks(text: str, language: str | None = None) -> list[Block]:
+def code_blocks(text: str, language: str | None = None) -> list[Block]:
     """The fenced blocks of a text in order, all or those of one language."""
     found = [Block(*match.groups(default="")) for match in _FENCE.finditer(text)]
     return [block for block in found if language in (None, block.language)]

@@ -10,8 +10,8 @@ from typing import Any
 from kagent_render.diagnostics.reasons import Reason
 from tests.docs import examples, plugin_images
 from tests.docs.arrangements import ARRANGEMENTS, FAILURES
-from tests.docs.markdown import Block, blocks, page, sections
-from tests.parts import REPOSITORY
+from tests.docs.markdown import Block, code_blocks, read_page, sections
+from tests.support import REPOSITORY
 
 PAGE = "docs/reasons.md"
 _CHECKS = {
@@ -23,21 +23,21 @@ _CHECKS = {
 
 def entries() -> dict[str, str]:
     """The entry of each reason on the page, by the code in its heading."""
-    return {title.strip("`"): body for title, body in sections(page(PAGE), 3).items()}
+    return {title.strip("`"): body for title, body in sections(read_page(PAGE), 3).items()}
 
 
 def bases() -> dict[str, list[Block]]:
     """What the examples of a section start from beside what `init` writes, by the code of each entry."""
     found = {}
-    for body in sections(page(PAGE), 2).values():
+    for body in sections(read_page(PAGE), 2).values():
         start, *_ = re.split(r"^### ", body, maxsplit=1, flags=re.MULTILINE)
-        found.update(dict.fromkeys(re.findall(r"^### `(.+)`$", body, re.MULTILINE), blocks(start)))
+        found.update(dict.fromkeys(re.findall(r"^### `(.+)`$", body, re.MULTILINE), code_blocks(start)))
     return found
 
 
 def shown(entry: str) -> str:
     """The message that an entry shows: its last text block without a file's name."""
-    return [block for block in blocks(entry, "text") if not block.path][-1].text
+    return [block for block in code_blocks(entry, "text") if not block.path][-1].text
 
 
 def real(reason: Reason, entry: str, root: Path) -> str:
@@ -48,9 +48,9 @@ def real(reason: Reason, entry: str, root: Path) -> str:
         return _told({**found, "hint": failure.hint})
     examples.start(root)
     examples.apply(bases()[reason], root)
-    examples.apply(blocks(entry), root)
+    examples.apply(code_blocks(entry), root)
     if reason in plugin_images.CALLS:
-        return _first(reason, plugin_images.diagnostics(reason, blocks(entry), root))
+        return _first(reason, plugin_images.diagnostics(reason, code_blocks(entry), root))
     if reason in ARRANGEMENTS:
         ARRANGEMENTS[reason](root)
     document = _CHECKS.get(reason, examples.check)(root).json
@@ -76,10 +76,10 @@ def _first_blocked(document: dict[str, Any]) -> str:
 
 def record() -> None:
     """Write the real message of every example to the page."""
-    text = page(PAGE)
+    text = read_page(PAGE)
     for name, entry in entries().items():
-        with tempfile.TemporaryDirectory() as folder:
-            message = real(Reason(name), entry, Path(folder))
+        with tempfile.TemporaryDirectory() as directory:
+            message = real(Reason(name), entry, Path(directory))
         before = f"```text\n{shown(entry)}```\n\n**Fix.**"
         assert entry.count(before) == 1, name
         text = text.replace(entry, entry.replace(before, f"```text\n{message}```\n\n**Fix.**"))

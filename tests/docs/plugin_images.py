@@ -34,9 +34,9 @@ class _Images:
         self._newest = self._library.image(layer)
 
     def answer(self, request: Request) -> None:
-        folder, _, name = request.path.partition("?")[0].rpartition("/")
-        if folder.startswith(_REPOSITORY) and self._newest is not None and ":" not in name:
-            request.path = f"{folder}/{self._newest['digest']}"
+        directory, _, name = request.path.partition("?")[0].rpartition("/")
+        if directory.startswith(_REPOSITORY) and self._newest is not None and ":" not in name:
+            request.path = f"{directory}/{self._newest['digest']}"
         self._library.answer(request)
 
 

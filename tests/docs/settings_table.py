@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from kagent_apply.settings.loader import flag_name
 from kagent_apply.settings.model import Settings
-from kagent_apply.settings.sources import flag
-from tests.parts import REPOSITORY
+from tests.support import REPOSITORY
 
 PAGE = REPOSITORY / "docs" / "kagent-apply.md"
 _HEAD = "| setting | default | is |\n|---|---|---|\n"
@@ -18,7 +18,7 @@ def rows() -> Iterator[str]:
     for name, field in Settings.model_fields.items():
         extra = field.json_schema_extra if isinstance(field.json_schema_extra, dict) else {}
         metavar = str(extra["metavar"]).replace("|", "\\|")
-        written = f"`{flag(name)}`" + (f" {metavar}" if metavar else "")
+        written = f"`{flag_name(name)}`" + (f" {metavar}" if metavar else "")
         default = "" if field.default in (None, "", (), False) else f"`{field.default}`".replace(".0`", "`")
         yield f"| {written} | {default} | {field.description} |"
 

@@ -9,12 +9,12 @@ import functools
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from kagent_render.revision.canonical_json import compact
-from tests.docs.markdown import page
-from tests.golden.both_targets import AUTHORED, folder, pairs, read_manifests
+from kagent_render.formats.json import compact_json
+from tests.docs.markdown import read_page
+from tests.golden.both_targets import AUTHORED, directory, pairs, read_manifests
 from tests.golden.differences import CREDENTIAL, GIVEN, LITERAL, LOCK, MANIFEST, Row, at, environment
 from tests.golden.test_golden import NEW, OLD
-from tests.parts import REPOSITORY
+from tests.support import REPOSITORY
 
 PAGE = "docs/targets.md"
 _MARKS = {name: (f"<!-- {name} -->\n", f"<!-- /{name} -->\n") for name in ("manifests", "locks")}
@@ -28,13 +28,13 @@ def tables() -> dict[str, str]:
 
 def placed() -> dict[str, str]:
     """What stands between the marks on the page."""
-    text = page(PAGE)
+    text = read_page(PAGE)
     return {name: text.partition(begin)[2].partition(end)[0] for name, (begin, end) in _MARKS.items()}
 
 
 def record() -> None:
     """Write the tables to their places."""
-    text = page(PAGE)
+    text = read_page(PAGE)
     for name, (begin, end) in _MARKS.items():
         before, _, rest = text.partition(begin)
         text = f"{before}{begin}{tables()[name]}{end}{rest.partition(end)[2]}"
@@ -69,7 +69,7 @@ def _constant(target: str, path: str) -> str:
     """The value at a path where every recorded manifest has the same."""
     if not path or "[]" in path:
         return ""
-    found = {compact(at(manifest, path)) for manifest in _manifests(target)}
+    found = {compact_json(at(manifest, path)) for manifest in _manifests(target)}
     if len(found) != 1:
         return ""
     (text,) = found
@@ -111,8 +111,8 @@ def _manifests(target: str) -> tuple[Any, ...]:
 
 def _read(target: str) -> Iterator[Any]:
     for name in AUTHORED:
-        for pair in pairs(folder(name, target)):
-            yield from read_manifests(folder(name, target), pair).values()
+        for pair in pairs(directory(name, target)):
+            yield from read_manifests(directory(name, target), pair).values()
 
 
 if __name__ == "__main__":

@@ -12,7 +12,7 @@ from pathlib import Path
 
 
 @dataclass
-class Running:
+class TerminalProcess:
     """A program at a terminal, and what it has shown so far."""
 
     process: subprocess.Popen[bytes]
@@ -40,14 +40,16 @@ class Running:
 
 
 @contextmanager
-def at_terminal(command: Sequence[str], folder: Path, env: Mapping[str, str]) -> Iterator[Running]:
+def run_in_terminal(
+    command: Sequence[str], directory: Path, env: Mapping[str, str]
+) -> Iterator[TerminalProcess]:
     """A program at a terminal of 120 columns without colours, ended afterwards."""
     ours, its = pty.openpty()
     given = {"PATH": os.environ["PATH"], "COLUMNS": "120", "NO_COLOR": "1", **env}
-    with subprocess.Popen(command, stdin=its, stdout=its, stderr=its, cwd=folder, env=given) as process:
+    with subprocess.Popen(command, stdin=its, stdout=its, stderr=its, cwd=directory, env=given) as process:
         os.close(its)
         try:
-            yield Running(process, ours)
+            yield TerminalProcess(process, ours)
         finally:
             process.terminate()
             process.wait()

@@ -9,15 +9,15 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.docs.markdown import blocks, page, sections
+from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import Run, run
 from tests.source.git_repositories import git
 
-_PAGE = page("docs/adopting.md")
+_PAGE = read_page("docs/adopting.md")
 
 
 def _file(path: str) -> Any:
-    (text,) = (block.text for block in blocks(_PAGE, "yaml") if block.path == path)
+    (text,) = (block.text for block in code_blocks(_PAGE, "yaml") if block.path == path)
     return yaml.safe_load(text)
 
 
@@ -42,7 +42,9 @@ def root(tmp_path: Path) -> Path:
 
 def _hook(root: Path) -> Run:
     (wanted,) = _file(".pre-commit-config.yaml")["repos"][0]["hooks"]
-    (hook,) = (hook for hook in yaml.safe_load(page(".pre-commit-hooks.yaml")) if hook["id"] == wanted["id"])
+    (hook,) = (
+        hook for hook in yaml.safe_load(read_page(".pre-commit-hooks.yaml")) if hook["id"] == wanted["id"]
+    )
     program, *arguments = hook["entry"].split()
     assert program == "kagent-render"
     return run(*arguments, "--output", "json", cwd=root)
@@ -59,7 +61,7 @@ def test_the_hook_refuses_a_commit_of_tracked_files_alone(root: Path) -> None:
     done = _hook(root)
     assert done.status == 1
     assert len(done.json["unstaged"]) == 1
-    found = run("check", "--staged", "--output", "json", cwd=root).faults
+    found = run("check", "--staged", "--output", "json", cwd=root).errors
     assert [fault["reason"] for fault in found] == ["OutputDrift"]
     assert "`OutputDrift`" in sections(_PAGE, 2)["Commit what render writes"]
 
@@ -72,17 +74,19 @@ def test_the_command_of_the_job_passes_in_a_checkout_of_one_commit(root: Path, t
     assert run(*command.split(), cwd=tmp_path / "checkout").status == 0
 
 
-def test_each_team_has_a_folder_of_its_own(root: Path) -> None:
+def test_each_team_has_a_directory_of_its_own(root: Path) -> None:
     for file in sorted((root / "agents").iterdir()):
         copy = file.with_name(f"search-{file.name}")
         copy.write_text(file.read_text().replace("agent-team", "search-team"))
     assert run("render", cwd=root).status == 0
-    folders = {path.name for path in (root / "rendered").iterdir() if path.is_dir()}
-    assert folders == {"agent-team", "search-team"}
+    directories = {path.name for path in (root / "rendered").iterdir() if path.is_dir()}
+    assert directories == {"agent-team", "search-team"}
 
 
 def test_every_value_of_the_configuration_is_told_to_be_shared_or_not() -> None:
-    (readme,) = (block for block in blocks(page("README.md"), "yaml") if block.path == "kagent-render.yaml")
+    (readme,) = (
+        block for block in code_blocks(read_page("README.md"), "yaml") if block.path == "kagent-render.yaml"
+    )
     values = yaml.safe_load(readme.text)["spec"]
     rows = re.findall(r"^\| (`.+?) \|", sections(_PAGE, 2)["Several teams in one root"], re.MULTILINE)
     told = {name.split(".")[0] for row in rows for name in re.findall(r"`([\w.]+)`", row)}

@@ -8,19 +8,17 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.agentplugin.compiled import UPSTREAM
-from kagent_render.agentplugin.config_findings import MANAGED, OVERLAID
-from kagent_render.agentplugin.config_reading import read_config
-from kagent_render.agentplugin.names import BUILT_IN
-from kagent_render.agentplugin.operator_variables import OPERATOR_OWNED
-from kagent_render.agentplugin.status import APPLIED
+from kagent_render.agentplugin.config import MANAGED_SUBTREES, OVERLAY_SUBTREES, read_config
+from kagent_render.agentplugin.environment import RESERVED_VARIABLES
+from kagent_render.agentplugin.model import UPSTREAM
+from kagent_render.agentplugin.status import APPLIED, BUILT_IN_PLUGINS
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.emit.layout import COMPONENT_FILES, KUSTOMIZATION, LOCK
-from tests.docs.console import agrees, commands, execute
-from tests.docs.markdown import blocks, page, sections
+from kagent_render.output.layout import COMPONENT_FILES, KUSTOMIZATION, LOCK
+from tests.docs.console import console_commands, matches_output, run_command
+from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import run
 
-_PAGE = page("docs/agentplugins.md")
+_PAGE = read_page("docs/agentplugins.md")
 _SECTIONS = sections(_PAGE, 2)
 _OUTPUT = "rendered/"
 _COMPONENT = "rendered/kubeagents-system/_agentplugins/platform-agent"
@@ -35,7 +33,7 @@ _DEGRADED = (
 @pytest.fixture
 def root(tmp_path: Path) -> Path:
     """The example of the page as a reader would write it."""
-    for block in blocks(_SECTIONS["An example"], "yaml"):
+    for block in code_blocks(_SECTIONS["An example"], "yaml"):
         if block.path and not block.path.startswith(_OUTPUT):
             path = tmp_path / block.path
             path.parent.mkdir(exist_ok=True)
@@ -45,7 +43,7 @@ def root(tmp_path: Path) -> Path:
 
 def test_the_example_gives_the_files_that_the_page_shows(root: Path) -> None:
     assert run("render", "--offline", cwd=root).status == 0
-    shown = blocks(_SECTIONS["An example"], "yaml")
+    shown = code_blocks(_SECTIONS["An example"], "yaml")
     whole = {block.path: block.text for block in shown if block.path.startswith(_OUTPUT)}
     assert whole == {path: (root / path).read_text() for path in whole}
     (part,) = (block.text for block in shown if not block.path)
@@ -55,10 +53,10 @@ def test_the_example_gives_the_files_that_the_page_shows(root: Path) -> None:
 
 def test_the_commands_show_what_happens(root: Path) -> None:
     statuses = []
-    for command, output in commands(_PAGE, "plugins"):
-        status, real = execute(command, root)
+    for command, output in console_commands(_PAGE, "plugins"):
+        status, real = run_command(command, root)
         statuses.append(status)
-        assert agrees(output, real), f"{command}\n{real}"
+        assert matches_output(output, real), f"{command}\n{real}"
     assert statuses == [0, 0, 0, 0, 1]
 
 
@@ -71,11 +69,11 @@ def test_the_operator_is_the_one_that_is_modelled() -> None:
 
 
 def test_the_operator_s_own_variables_are_those_of_the_program() -> None:
-    assert tuple(_names("Variables", "`ReservedEnvName`", r"`([A-Z_]+)`")) == OPERATOR_OWNED
+    assert tuple(_names("Variables", "`ReservedEnvName`", r"`([A-Z_]+)`")) == RESERVED_VARIABLES
 
 
 def test_the_built_in_names_are_those_of_the_program() -> None:
-    assert tuple(_names("The status report", "left out: ", r"`([a-z_]+)`")) == BUILT_IN
+    assert tuple(_names("The status report", "left out: ", r"`([a-z_]+)`")) == BUILT_IN_PLUGINS
 
 
 def _rows(section: str) -> list[str]:
@@ -92,8 +90,8 @@ def test_every_reason_of_a_status_has_a_row() -> None:
 
 def test_each_allowed_key_goes_where_the_page_says() -> None:
     goes = dict(re.findall(r"^\| `([a-z_]+)` \| (.+?) \|", _SECTIONS["Configuration"], re.MULTILINE))
-    assert {key for key, place in goes.items() if place == "`managed-config.yaml`"} == set(MANAGED)
-    assert set(goes) - set(MANAGED) == set(OVERLAID)
+    assert {key for key, place in goes.items() if place == "`managed-config.yaml`"} == set(MANAGED_SUBTREES)
+    assert set(goes) - set(MANAGED_SUBTREES) == set(OVERLAY_SUBTREES)
 
 
 _READ = re.findall(r"^\| `(.+?)` \| `(\{.+?\})` \|$", _PAGE, re.MULTILINE)

@@ -11,12 +11,12 @@ import yaml
 
 from tests.apply.cli.calling import call
 from tests.bases.folders import REPO_SERVER, SETTINGS, build
-from tests.docs.console import agrees, commands, execute
-from tests.docs.markdown import blocks, page, sections
-from tests.parts import REPOSITORY
+from tests.docs.console import console_commands, matches_output, run_command
+from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import run
+from tests.support import REPOSITORY
 
-_PAGE = page("docs/argocd.md")
+_PAGE = read_page("docs/argocd.md")
 
 
 @pytest.fixture
@@ -29,10 +29,10 @@ def root(tmp_path: Path) -> Path:
 
 def test_the_commands_print_what_the_page_shows(root: Path) -> None:
     statuses = []
-    for command, output in commands(_PAGE, "argocd"):
-        status, real = execute(command, root)
+    for command, output in console_commands(_PAGE, "argocd"):
+        status, real = run_command(command, root)
         statuses.append(status)
-        assert agrees(output, real), real
+        assert matches_output(output, real), real
     assert statuses == [0, 0, 1]
 
 
@@ -55,16 +55,16 @@ def test_the_job_that_notes_what_is_in_use_has_flags_of_the_command() -> None:
 
 
 @pytest.mark.server
-def test_a_teams_folder_is_a_kustomization(root: Path) -> None:
-    (folder,) = re.findall(r"`path: (rendered/\S+)`", _PAGE)
-    assert [item["kind"] for item in build(root / folder)] == ["ActorTemplate"]
+def test_a_teams_directory_is_a_kustomization(root: Path) -> None:
+    (directory,) = re.findall(r"`path: (rendered/\S+)`", _PAGE)
+    assert [item["kind"] for item in build(root / directory)] == ["ActorTemplate"]
 
 
 @pytest.mark.server
 def test_the_kustomization_of_the_page_installs_the_plugin(tmp_path: Path) -> None:
     shutil.copytree(REPOSITORY / "kustomize", tmp_path / "kagent-gitops" / "kustomize")
     (tmp_path / "install.yaml").write_text(yaml.safe_dump_all([REPO_SERVER, SETTINGS]))
-    (kustomization,) = (block for block in blocks(_PAGE, "yaml") if block.path == "kustomization.yaml")
+    (kustomization,) = (block for block in code_blocks(_PAGE, "yaml") if block.path == "kustomization.yaml")
     (tmp_path / kustomization.path).write_text(kustomization.text)
     (image,) = yaml.safe_load(kustomization.text)["images"]
     built = {item["metadata"]["name"]: item for item in build(tmp_path)}

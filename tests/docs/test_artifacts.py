@@ -11,19 +11,16 @@ from pathlib import Path
 import pytest
 
 from kagent_render.api.hub import ArtifactSource, GitSource, OciSource, S3Source
-from kagent_render.artifacts.archive.limits import MIB, Limits
-from kagent_render.artifacts.deadline import Bounds
-from kagent_render.artifacts.git.history import DEPTHS
-from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.artifacts.source_identity import identity_key, source_identity
-from kagent_render.artifacts.store.index import INDEX, IndexEntry, dump_index
-from kagent_render.artifacts.store.vendored import open_store
-from kagent_render.artifacts.tree_digest import tree_digest
-from kagent_render.source.worktree import WorkTree
-from tests.docs.markdown import blocks, page, sections
+from kagent_render.api.source_identity import identity_key, source_identity
+from kagent_render.artifacts.package import Package, PackageFile, tree_digest
+from kagent_render.artifacts.store import INDEX_PATH, IndexEntry, dump_index, open_store
+from kagent_render.git.remote import SEARCH_DEPTHS
+from kagent_render.net import MIB, SizeLimits, Timeouts
+from kagent_render.source.readers import WorkTree
+from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import EXAMPLE, copy_example, run
 
-_PAGE = page("docs/artifacts.md")
+_PAGE = read_page("docs/artifacts.md")
 _STORE = ".kagent/artifacts"
 _POSTMORTEM = ArtifactSource(
     GitSource("https://git.example.com/skills.git", "9fceb02d0ae598e95dc970b74767f19372d61af8"),
@@ -41,13 +38,13 @@ _DIGESTS = {
 
 
 def _block(language: str, path: str = "") -> str:
-    (text,) = (block.text for block in blocks(_PAGE, language) if block.path == path)
+    (text,) = (block.text for block in code_blocks(_PAGE, language) if block.path == path)
     return text
 
 
-def _digest(folder: Path) -> str:
+def _digest(directory: Path) -> str:
     """What the page's snippet prints for a folder."""
-    command = [sys.executable, "-c", _block("python", "tree_digest.py"), str(folder)]
+    command = [sys.executable, "-c", _block("python", "tree_digest.py"), str(directory)]
     return subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
 
 
@@ -65,9 +62,9 @@ def _fill(root: Path, files: dict[str, PackageFile]) -> str:
 
 
 def test_the_snippet_gives_the_digest_that_names_the_content_of_the_example() -> None:
-    (folder,) = (EXAMPLE / _STORE).glob("sha256-*")
-    assert _digest(folder) == folder.name.replace("-", ":")
-    assert f"treeDigest: {_digest(folder)}\n" in (EXAMPLE / INDEX).read_text()
+    (directory,) = (EXAMPLE / _STORE).glob("sha256-*")
+    assert _digest(directory) == directory.name.replace("-", ":")
+    assert f"treeDigest: {_digest(directory)}\n" in (EXAMPLE / INDEX_PATH).read_text()
 
 
 def test_the_snippet_agrees_where_names_modes_and_order_are_hard(tmp_path: Path) -> None:
@@ -79,30 +76,30 @@ def test_the_snippet_agrees_where_names_modes_and_order_are_hard(tmp_path: Path)
         "\U0001f600": PackageFile(b"beyond the first plane"),
         "\uffee": PackageFile(b"before it in bytes, not in UTF-16"),
     }
-    folder = tmp_path / _STORE / _fill(tmp_path, files)
-    (folder / "\u00e9").rename(folder / "e\u0301")
-    (folder / "link").symlink_to("a-b")
-    assert _digest(folder) == tree_digest(Package(files))
+    directory = tmp_path / _STORE / _fill(tmp_path, files)
+    (directory / "\u00e9").rename(directory / "e\u0301")
+    (directory / "link").symlink_to("a-b")
+    assert _digest(directory) == tree_digest(Package(files))
 
 
 def test_a_store_filled_as_the_page_says_is_read(tmp_path: Path) -> None:
     files = {"SKILL.md": PackageFile(b"text\r\n"), "run/it.sh": PackageFile(b"#!/bin/sh\n", executable=True)}
     digest = _fill(tmp_path, files).replace("-", ":")
-    (tmp_path / INDEX).write_text(re.sub(r"(?<=treeDigest: ).*", digest, _block("yaml", INDEX)))
+    (tmp_path / INDEX_PATH).write_text(re.sub(r"(?<=treeDigest: ).*", digest, _block("yaml", INDEX_PATH)))
     store = open_store(WorkTree(tmp_path))
     for source in _DIGESTS:
-        assert store.package(source) == Package(files)
+        assert store.get(source) == Package(files)
 
 
 def test_the_index_of_the_page_names_its_sources_in_the_one_spelling() -> None:
     entries = [IndexEntry(source_identity(source), digest) for source, digest in _DIGESTS.items()]
-    assert _block("yaml", INDEX) == dump_index(entries).decode()
+    assert _block("yaml", INDEX_PATH) == dump_index(entries).decode()
 
 
 def test_another_order_is_read_and_a_number_is_another_source(tmp_path: Path) -> None:
-    head, *entries = re.split(r"(?=^- source:)", _block("yaml", INDEX), flags=re.MULTILINE)
+    head, *entries = re.split(r"(?=^- source:)", _block("yaml", INDEX_PATH), flags=re.MULTILINE)
     (tmp_path / _STORE).mkdir(parents=True)
-    (tmp_path / INDEX).write_text(head + "".join(reversed(entries)).replace('"1"', "1"))
+    (tmp_path / INDEX_PATH).write_text(head + "".join(reversed(entries)).replace('"1"', "1"))
     held = open_store(WorkTree(tmp_path)).digests
     expected = {identity_key(source_identity(source)): digest for source, digest in _DIGESTS.items()}
     number = identity_key(source_identity(_PRACTICES))
@@ -121,17 +118,17 @@ def test_the_attributes_of_the_page_are_those_of_the_example() -> None:
 )
 def test_a_lock_changes_with_the_selection_alone(edited: str, status: int, tmp_path: Path) -> None:
     root = copy_example(tmp_path / "root")
-    (folder,) = (root / _STORE).glob("sha256-*")
-    with (folder / edited).open("a") as file:
+    (directory,) = (root / _STORE).glob("sha256-*")
+    with (directory / edited).open("a") as file:
         file.write("\nMore.\n")
-    digest = _digest(folder)
-    shutil.move(folder, root / _STORE / digest.replace(":", "-"))
-    (root / INDEX).write_text(re.sub(r"(?<=treeDigest: ).*", digest, (root / INDEX).read_text()))
+    digest = _digest(directory)
+    shutil.move(directory, root / _STORE / digest.replace(":", "-"))
+    (root / INDEX_PATH).write_text(re.sub(r"(?<=treeDigest: ).*", digest, (root / INDEX_PATH).read_text()))
     assert run("check", "--frozen", cwd=root).status == status
 
 
 def test_the_limits_of_the_page_are_those_of_the_program() -> None:
-    limits = Limits()
+    limits = SizeLimits()
     shown = sections(_PAGE, 2)["What is refused"]
     assert f"over {limits.entries:,} entries or {limits.content // MIB} MiB" in shown
     assert f"an archive over {limits.archive // MIB} MiB; more than {limits.ratio} times" in shown
@@ -139,13 +136,16 @@ def test_the_limits_of_the_page_are_those_of_the_program() -> None:
 
 
 def test_the_bounds_of_the_page_are_those_of_the_program() -> None:
-    bounds = Bounds()
+    bounds = Timeouts()
     shown = sections(_PAGE, 2)["A server that does not answer"]
     assert f"| {bounds.connect} and {bounds.read} seconds |" in shown
-    assert f"| {bounds.answer} seconds |" in shown
+    assert f"| {bounds.headers} seconds |" in shown
     assert f"| {bounds.body // 60} minutes |" in shown
-    assert f"tried again for {bounds.retry} seconds" in shown
+    assert f"tried again for {bounds.retry_window} seconds" in shown
 
 
 def test_the_generations_of_the_page_are_those_of_the_program() -> None:
-    assert f"{DEPTHS[0]},\n{DEPTHS[1]} and {DEPTHS[2]:,} generations" in sections(_PAGE, 2)["Git"]
+    assert (
+        f"{SEARCH_DEPTHS[0]},\n{SEARCH_DEPTHS[1]} and {SEARCH_DEPTHS[2]:,} generations"
+        in sections(_PAGE, 2)["Git"]
+    )

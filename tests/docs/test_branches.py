@@ -11,14 +11,14 @@ import pytest
 import yaml
 
 from kagent_render.cli.main import program
-from kagent_render.publication.message import SOURCE_TRAILER
-from kagent_render.publication.record import record_place
+from kagent_render.gitops.branch import SOURCE_TRAILER
+from kagent_render.gitops.branch_output import parse_record_path
 from tests.cli.branches import own_identity
-from tests.docs.console import agrees, commands, execute
-from tests.docs.markdown import blocks, page, sections
+from tests.docs.console import console_commands, matches_output, run_command
+from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import run
 
-_PAGE = page("docs/branches.md")
+_PAGE = read_page("docs/branches.md")
 
 
 def _options(name: str) -> set[str]:
@@ -32,14 +32,14 @@ def _options(name: str) -> set[str]:
 @pytest.fixture(scope="module")
 def repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The repository of the page's console block, whose commands all ran as shown."""
-    folder = tmp_path_factory.mktemp("branches")
+    directory = tmp_path_factory.mktemp("branches")
     with pytest.MonkeyPatch.context() as patch:
         own_identity(patch)
-        for command, output in commands(_PAGE, "branches"):
-            status, real = execute(command, folder)
+        for command, output in console_commands(_PAGE, "branches"):
+            status, real = run_command(command, directory)
             assert status == 0, real
-            assert agrees(output, real), real
-    return folder
+            assert matches_output(output, real), real
+    return directory
 
 
 def test_the_console_shows_what_happens(repository: Path) -> None:
@@ -55,9 +55,9 @@ def test_the_table_lists_the_flags_that_render_does_not_have() -> None:
 
 
 def test_a_record_is_as_the_page_shows_it(repository: Path) -> None:
-    shown = next(block for block in blocks(_PAGE, "yaml") if block.path.startswith(".kagent/"))
-    assert record_place(shown.path) is not None
-    _, real = execute(f"git show deploy:{shown.path}", repository)
+    shown = next(block for block in code_blocks(_PAGE, "yaml") if block.path.startswith(".kagent/"))
+    assert parse_record_path(shown.path) is not None
+    _, real = run_command(f"git show deploy:{shown.path}", repository)
     # A commit's id that might be read as a number is quoted.
     written, expected = (re.sub(r'commit: "?[0-9a-f]{40}"?', "commit", text) for text in (real, shown.text))
     assert written == expected
@@ -65,7 +65,9 @@ def test_a_record_is_as_the_page_shows_it(repository: Path) -> None:
 
 def test_the_job_runs_a_command_that_there_is(tmp_path: Path) -> None:
     job: Any = next(
-        yaml.safe_load(block.text) for block in blocks(_PAGE, "yaml") if block.path.endswith("deploy.yaml")
+        yaml.safe_load(block.text)
+        for block in code_blocks(_PAGE, "yaml")
+        if block.path.endswith("deploy.yaml")
     )
     lines = job["jobs"]["commit"]["steps"][-1]["run"].splitlines()
     (command,) = [line.split() for line in lines if line.startswith("kagent-render")]

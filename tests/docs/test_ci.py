@@ -11,23 +11,25 @@ import pytest
 import yaml
 
 from kagent_render.cli.options import CI_FORMATS, FORMATS
-from kagent_render.diagnostics import github, markdown, sarif
-from kagent_render.diagnostics.finding import LONGEST_TEXT
-from tests.docs.console import agrees, commands, execute
-from tests.docs.markdown import blocks, page, sections
-from tests.parts import REPOSITORY, go_program
+from kagent_render.diagnostics import ci, markdown
+from kagent_render.diagnostics.ci import MAX_MESSAGE_LENGTH
+from tests.docs.console import console_commands, matches_output, run_command
+from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import run
+from tests.support import REPOSITORY, go_program
 
-_PAGE = page("docs/ci.md")
-_HOOKS = yaml.safe_load(page(".pre-commit-hooks.yaml"))
+_PAGE = read_page("docs/ci.md")
+_HOOKS = yaml.safe_load(read_page(".pre-commit-hooks.yaml"))
 _WORKFLOWS = [
-    (name, block) for name in ("docs/ci.md", "docs/adopting.md") for block in blocks(page(name), "yaml")
+    (name, block)
+    for name in ("docs/ci.md", "docs/adopting.md")
+    for block in code_blocks(read_page(name), "yaml")
 ]
 _PINNED = re.compile(r"[\w-]+/[\w/-]+@[0-9a-f]{40}|OWNER/kagent-gitops@COMMIT")
 
 
 def _text(path: str) -> str:
-    (text,) = (block.text for block in blocks(_PAGE) if block.path == path)
+    (text,) = (block.text for block in code_blocks(_PAGE) if block.path == path)
     return text
 
 
@@ -43,7 +45,7 @@ def root(tmp_path: Path) -> Path:
     assert run("init", ".", cwd=tmp_path).status == 0
     assert run("render", cwd=tmp_path).status == 0
     for command in ("git init --quiet", "git add .", "git commit --quiet --message start"):
-        assert execute(command, tmp_path)[0] == 0
+        assert run_command(command, tmp_path)[0] == 0
     template = tmp_path / "agents/assistant.yaml"
     template.write_text(template.read_text().replace("gpt-5-mini", "gpt-5"))
     return tmp_path
@@ -86,12 +88,12 @@ def test_the_expression_of_who_does_not_want_every_commit(path: str, matches: bo
 
 def test_the_first_attempt_writes_and_the_second_passes_as_shown(root: Path) -> None:
     statuses = []
-    for command, output in commands(_PAGE, "hook"):
-        status, real = execute(command, root)
-        assert agrees(output, real), real
+    for command, output in console_commands(_PAGE, "hook"):
+        status, real = run_command(command, root)
+        assert matches_output(output, real), real
         statuses.append(status)
     assert statuses == [0, 1, 0, 0]
-    assert [command for command, _ in commands(_PAGE, "hook")][1] == _HOOKS[0]["entry"]
+    assert [command for command, _ in console_commands(_PAGE, "hook")][1] == _HOOKS[0]["entry"]
 
 
 def test_the_commands_of_the_hooks_are_told() -> None:
@@ -132,13 +134,13 @@ def _actionlint(text: str) -> str:
 def test_every_input_and_output_of_the_action_is_told(kind: str) -> None:
     told = re.search(rf"^\| {kind} \| is \|\n\|---\|---\|\n((?:\| .+\n)+)", _PAGE, re.MULTILINE)
     assert told
-    action = yaml.safe_load(page("action.yml"))
+    action = yaml.safe_load(read_page("action.yml"))
     assert re.findall(r"^\| `([\w-]+)`", told[1], re.MULTILINE) == list(action[f"{kind}s"])
 
 
 def test_the_command_by_hand_annotates(root: Path) -> None:
-    ((command, _),) = commands(_PAGE, "by-hand")
-    status, told = execute(command, root)
+    ((command, _),) = console_commands(_PAGE, "by-hand")
+    status, told = run_command(command, root)
     assert status == 1
     assert told.startswith("::error file=agents/assistant.yaml,")
 
@@ -148,16 +150,16 @@ def test_the_job_for_gitlab_writes_its_report_and_decides(root: Path) -> None:
     report, decision = job["script"]
     program, target = report.removesuffix(" || true").split(" > ")
     assert target == job["artifacts"]["reports"]["codequality"]
-    status, told = execute(program, root)
+    status, told = run_command(program, root)
     assert status == 1
     assert '"check_name": "LockStale"' in told
-    assert execute(decision, root)[0] == 1
+    assert run_command(decision, root)[0] == 1
 
 
 def test_every_format_is_told_with_its_bounds() -> None:
     rows = dict(re.findall(r"^\| `(\w+)` \| (.+) \|$", sections(_PAGE, 2)["Formats"], re.MULTILINE))
     assert list(rows) == [*FORMATS, *CI_FORMATS]
-    assert f"{sarif.MOST_RESULTS:,} results" in rows["sarif"]
-    assert f"{github.SHOWN} errors" in rows["github"]
-    assert f"{markdown.COMMENT_SIZE:,} bytes" in rows["markdown"]
-    assert f"{LONGEST_TEXT:,} characters" in _PAGE
+    assert f"{ci.MAX_SARIF_RESULTS:,} results" in rows["sarif"]
+    assert f"{ci.MAX_GITHUB_ANNOTATIONS} errors" in rows["github"]
+    assert f"{markdown.MAX_COMMENT_BYTES:,} bytes" in rows["markdown"]
+    assert f"{MAX_MESSAGE_LENGTH:,} characters" in _PAGE

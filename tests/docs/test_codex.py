@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import re
 
-from kagent_render.compile.adapters.codex.reserved import NAMES, OPEN, PREFIXES
-from tests.docs.markdown import page
+from kagent_render.compile.adapters.codex import OVERRIDABLE_ENV, RESERVED_ENV_NAMES, RESERVED_ENV_PREFIXES
+from tests.docs.markdown import read_page
 
 
 def test_the_page_lists_every_reserved_name() -> None:
-    section = page("docs/codex.md").partition("## Reserved variables\n")[2].partition("\n## ")[0]
-    assert set(re.findall("`([A-Z_]+)`", section)) - OPEN == {*NAMES, *PREFIXES}
+    section = read_page("docs/codex.md").partition("## Reserved variables\n")[2].partition("\n## ")[0]
+    assert set(re.findall("`([A-Z_]+)`", section)) - OVERRIDABLE_ENV == {
+        *RESERVED_ENV_NAMES,
+        *RESERVED_ENV_PREFIXES,
+    }

@@ -7,19 +7,16 @@ import re
 import pytest
 import yaml
 
-from kagent_render.api.hub import SecretKeyRef, Variant
-from kagent_render.api.providers import PROVIDER_BLOCKS
-from kagent_render.compile.adapters.variants import adapter_of
-from kagent_render.compile.credential_bindings import MAX_HEADERS, CredentialBinding
-from kagent_render.compile.credential_faults import FRAMING_HEADERS
-from kagent_render.compile.destination import destination_of, is_address
-from kagent_render.compile.egress_policy import MAX_RULES, egress_rules
-from kagent_render.compile.origin import origin_of
-from tests.docs.markdown import blocks, page, sections
+from kagent_render.api.hub import PROVIDER_BLOCKS, SecretKeyRef, Variant
+from kagent_render.compile.adapters import get_adapter
+from kagent_render.compile.credentials import FRAMING_HEADERS, MAX_HEADERS, CredentialBinding, egress_rules
+from kagent_render.compile.egress import MAX_RULES
+from kagent_render.compile.origins import is_ip_address, parse_destination, url_origin
+from tests.docs.markdown import code_blocks, read_page, sections
 
-_PAGE = page("docs/credentials.md")
+_PAGE = read_page("docs/credentials.md")
 _SECTIONS = sections(_PAGE, 2)
-_ADAPTERS = {adapter_of(variant).NAME: adapter_of(variant) for variant in Variant}
+_ADAPTERS = {get_adapter(variant).NAME: get_adapter(variant) for variant in Variant}
 
 
 def _rows(section: str) -> list[list[str]]:
@@ -61,9 +58,9 @@ def test_the_headers_of_the_connection_are_named() -> None:
 
 def test_every_spelling_of_an_address_is_refused() -> None:
     (row,) = (row for row in _rows("The egress policy") if row[0].startswith("an IP address"))
-    origins = [origin_of(f"http://{host}") for host in re.findall("`(.+?)`", row[0])]
+    origins = [url_origin(f"http://{host}") for host in re.findall("`(.+?)`", row[0])]
     assert len(origins) > 7
-    assert all(origin and is_address(destination_of(origin).host) for origin in origins)
+    assert all(origin and is_ip_address(parse_destination(origin).host) for origin in origins)
 
 
 def test_the_limits_are_those_of_the_program() -> None:
@@ -72,7 +69,7 @@ def test_the_limits_are_those_of_the_program() -> None:
 
 
 def test_the_rules_are_written_as_the_page_shows() -> None:
-    (example,) = blocks(_PAGE, "yaml")
+    (example,) = code_blocks(_PAGE, "yaml")
     binding = CredentialBinding(
         "api.openai.com",
         "authorization",

@@ -10,10 +10,10 @@ from collections.abc import Iterable
 
 import pytest
 
-from tests.docs.markdown import page, sections
-from tests.parts import REPOSITORY
+from tests.docs.markdown import read_page, sections
+from tests.support import REPOSITORY
 
-_PROJECT = tomllib.loads(page("pyproject.toml"))
+_PROJECT = tomllib.loads(read_page("pyproject.toml"))
 _EXTRAS: dict[str, list[str]] = _PROJECT["project"]["optional-dependencies"]
 
 
@@ -23,7 +23,7 @@ def _names(requirements: Iterable[str]) -> list[str]:
 
 
 def _listed(heading: str) -> list[str]:
-    section = sections(page("docs/dependencies.md"), 2)[heading]
+    section = sections(read_page("docs/dependencies.md"), 2)[heading]
     return [
         name for name in re.findall(r"^\| ([a-z0-9._-]+) \| \w", section, re.MULTILINE) if name != "package"
     ]
@@ -35,7 +35,7 @@ def _listed(heading: str) -> list[str]:
         ("To run", _PROJECT["project"]["dependencies"]),
         ("To serve", _EXTRAS["apply"]),
         ("To develop", [line for line in _EXTRAS["dev"] if not line.startswith("kagent-gitops[")]),
-        ("To build", [*_PROJECT["build-system"]["requires"], *page("build-requirements.txt").split()]),
+        ("To build", [*_PROJECT["build-system"]["requires"], *read_page("build-requirements.txt").split()]),
     ],
     ids=["run", "serve", "develop", "build"],
 )
@@ -44,7 +44,7 @@ def test_each_dependency_has_a_line(heading: str, declared: list[str]) -> None:
 
 
 def test_every_extra_is_named() -> None:
-    assert all(f"`{extra}`" in page("docs/dependencies.md") for extra in _EXTRAS)
+    assert all(f"`{extra}`" in read_page("docs/dependencies.md") for extra in _EXTRAS)
 
 
 _LOADED = """

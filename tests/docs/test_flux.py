@@ -9,11 +9,11 @@ import pytest
 import yaml
 
 from tests.bases.folders import build
-from tests.docs.markdown import page
-from tests.parts import REPOSITORY
+from tests.docs.markdown import read_page
 from tests.running import run
+from tests.support import REPOSITORY
 
-_PAGE = page("docs/flux.md")
+_PAGE = read_page("docs/flux.md")
 _EXAMPLE = REPOSITORY / "examples" / "flux"
 
 
@@ -44,7 +44,7 @@ def test_flux_leaves_a_prompt_with_a_variable_alone(tmp_path: Path) -> None:
 
 
 @pytest.mark.server
-def test_the_folder_that_flux_applies_is_a_kustomization(tmp_path: Path) -> None:
+def test_the_directory_that_flux_applies_is_a_kustomization(tmp_path: Path) -> None:
     assert run("init", cwd=tmp_path).status == 0
     assert run("render", cwd=tmp_path).status == 0
     path = yaml.safe_load((_EXAMPLE / "agents.yaml").read_text())["spec"]["path"]

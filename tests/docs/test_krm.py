@@ -11,13 +11,13 @@ from typing import Any
 import pytest
 import yaml
 
-from kagent_render.krm.configuration import read_function_config
-from kagent_render.krm.resource_list import item_of
-from tests.docs.markdown import blocks, page
-from tests.parts import REPOSITORY, go_tool
+from kagent_render.gitops.krm import read_function_config
+from kagent_render.gitops.resource_list import make_item
+from tests.docs.markdown import code_blocks, read_page
 from tests.running import run
+from tests.support import REPOSITORY, go_tool
 
-_BLOCKS = {block.path: block.text for block in blocks(page("docs/krm.md")) if block.path}
+_BLOCKS = {block.path: block.text for block in code_blocks(read_page("docs/krm.md")) if block.path}
 
 
 @pytest.fixture
@@ -31,9 +31,9 @@ def root(tmp_path: Path) -> Path:
 
 def test_the_configuration_says_what_is_the_default() -> None:
     config = yaml.safe_load(_BLOCKS["function.yaml"])
-    told = read_function_config(item_of(config))
+    told = read_function_config(make_item(config))
     del config["spec"]["strict"]
-    assert read_function_config(item_of(config)) == told
+    assert read_function_config(make_item(config)) == told
     assert told.root == "."
 
 

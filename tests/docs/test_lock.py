@@ -13,14 +13,14 @@ from typing import Any
 import pytest
 import yaml
 
-from kagent_render.agentplugin.lock_document import to_document as agent_document
-from kagent_render.revision.lock_document import to_document
+from kagent_render.agentplugin.lock import to_document as agent_document
+from kagent_render.lock.io import to_document
 from tests.agentplugin.locks import full_lock as full_agent_lock
 from tests.docs.embedded import embedded
-from tests.docs.markdown import blocks, page, sections
-from tests.parts import REPOSITORY, missing
-from tests.revision.locks import full_lock
+from tests.docs.markdown import code_blocks, read_page, sections
+from tests.lock.locks import full_lock
 from tests.running import EXAMPLE
+from tests.support import REPOSITORY, skip_or_fail
 
 _NEWER = REPOSITORY / "examples" / "substrate-v0.4"
 _LOCKS = [
@@ -60,11 +60,11 @@ def _digested(lock: dict[str, Any]) -> dict[str, Any]:
     return content
 
 
-def _tree_digest(folder: Path, selected: list[str]) -> str:
+def _tree_digest(directory: Path, selected: list[str]) -> str:
     lines = b""
     for path in sorted(selected, key=str.encode):
-        data = (folder / path).read_bytes()
-        mode = "755" if (folder / path).stat().st_mode & 0o100 else "644"
+        data = (directory / path).read_bytes()
+        mode = "755" if (directory / path).stat().st_mode & 0o100 else "644"
         lines += f"{mode} {path}\0{len(data)}\0{hashlib.sha256(data).hexdigest()}\n".encode()
     return _sha256(lines)
 
@@ -82,10 +82,12 @@ def test_a_revision_is_the_digest_of_what_the_page_lists(lock_path: Path) -> Non
 def test_the_jq_filter_of_the_page_gives_the_revision(lock_path: Path) -> None:
     jq = shutil.which("jq")
     if jq is None:
-        missing("no jq on PATH")
+        skip_or_fail("no jq on PATH")
     (lock,) = _read(lock_path)
-    (filter_,) = blocks(sections(page("docs/lock.md"), 3)["How `revision` is computed"], "jq")
-    flags = re.findall(r"--(?:sort-keys|compact-output|join-output)(?=.*--from-file)", page("docs/lock.md"))
+    (filter_,) = code_blocks(sections(read_page("docs/lock.md"), 3)["How `revision` is computed"], "jq")
+    flags = re.findall(
+        r"--(?:sort-keys|compact-output|join-output)(?=.*--from-file)", read_page("docs/lock.md")
+    )
     done = subprocess.run(
         [str(jq), *flags, filter_.text], input=json.dumps(lock).encode(), capture_output=True, check=True
     )
@@ -156,13 +158,13 @@ def test_artifact_digests_are_those_of_the_selected_files() -> None:
 
 
 def test_the_page_lists_every_field_of_a_full_lock_in_order() -> None:
-    listed = re.findall(_ROW, sections(page("docs/lock.md"), 2)["Fields"], re.MULTILINE)
+    listed = re.findall(_ROW, sections(read_page("docs/lock.md"), 2)["Fields"], re.MULTILINE)
     assert list(dict.fromkeys(listed)) == list(to_document(full_lock())["spec"])
 
 
 def test_the_page_lists_every_field_of_an_agent_s_lock_in_order() -> None:
     document = agent_document(full_agent_lock())
-    rows = re.findall(_ROW, sections(page("docs/lock.md"), 2)[_OF_AN_AGENT], re.MULTILINE)
+    rows = re.findall(_ROW, sections(read_page("docs/lock.md"), 2)[_OF_AN_AGENT], re.MULTILINE)
     first = rows.index("reference")
     last = rows.index("note") + 1
     assert rows[:first] == list(document["spec"])
@@ -173,7 +175,7 @@ def test_the_page_lists_every_field_of_an_agent_s_lock_in_order() -> None:
 
 def test_the_page_names_every_field_of_a_locked_plugin_agent_and_manifest() -> None:
     spec = agent_document(full_agent_lock())["spec"]
-    named = set(re.findall(r"`(\w+)`", sections(page("docs/lock.md"), 2)[_OF_AN_AGENT]))
+    named = set(re.findall(r"`(\w+)`", sections(read_page("docs/lock.md"), 2)[_OF_AN_AGENT]))
     entries = [spec["agent"], spec["imageVolumes"], *spec["plugins"], *spec["config"]]
     manifests = [plugin["image"].get("manifest", {}) for plugin in spec["plugins"] if "image" in plugin]
     assert {name for entry in (*entries, *manifests) for name in entry} - named == set()
@@ -182,9 +184,9 @@ def test_the_page_names_every_field_of_a_locked_plugin_agent_and_manifest() -> N
 def test_the_filter_for_an_agent_s_lock_gives_its_revision() -> None:
     jq = shutil.which("jq")
     if jq is None:
-        missing("no jq on PATH")
+        skip_or_fail("no jq on PATH")
     (lock,) = _read(_AGENT_LOCK)
-    (filter_,) = blocks(sections(page("docs/lock.md"), 2)[_OF_AN_AGENT], "jq")
+    (filter_,) = code_blocks(sections(read_page("docs/lock.md"), 2)[_OF_AN_AGENT], "jq")
     flags = ["--sort-keys", "--compact-output", "--join-output"]
     done = subprocess.run(
         [str(jq), *flags, filter_.text], input=json.dumps(lock).encode(), capture_output=True, check=True
@@ -209,4 +211,4 @@ def test_the_digests_of_an_agent_s_config_are_those_of_its_config_map() -> None:
 
 @pytest.mark.parametrize(("name", "block"), [pytest.param(*it, id=it[1].path) for it in embedded()])
 def test_a_file_on_a_page_is_the_file_in_the_repository(name: str, block: Any) -> None:
-    assert block.text == page(block.path), f"{name}: run `python -m tests.docs.embedded`"
+    assert block.text == read_page(block.path), f"{name}: run `python -m tests.docs.embedded`"

@@ -9,30 +9,29 @@ from typing import Any
 
 import pytest
 
-from kagent_render.api.decoding import decode
+from kagent_render.api.base import StrictModel
+from kagent_render.api.decoding import KIND_VERSIONS, decode_documents
 from kagent_render.api.hub import AgentTemplate, ArtifactSource, ConfigMapKeyRef, Inventory, ModelConfig
-from kagent_render.api.kinds import DIALECTS
-from kagent_render.api.schema import Block
-from kagent_render.api.shape import Node, shape_of
-from kagent_render.artifacts.archive.limits import Limits as ArchiveLimits
+from kagent_render.api.shape import FieldShape, get_shape
 from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.compile.provider import Provider, resolve_provider
-from kagent_render.compile.runtime_environment import RESERVED_NAMES
+from kagent_render.compile.assemble import RESERVED_NAMES
+from kagent_render.compile.providers import Provider, resolve_provider
+from kagent_render.formats.document import Document
+from kagent_render.gotemplate.errors import TemplateLimits
 from kagent_render.graph.tree import MAX_NODES
-from kagent_render.preparation.in_use import check_in_use, names_in_use
-from kagent_render.prompt.limits import Limits as PromptLimits
-from kagent_render.source.document import Document
-from kagent_render.target import ateapi_resource, ateapi_v0_4
+from kagent_render.net import SizeLimits
+from kagent_render.pipeline.usage import check_in_use, names_in_use
+from kagent_render.target import ateapi_v0_4
 from kagent_render.target.ate_v1alpha1 import MAX_ENV_BYTES, MAX_LABEL
-from kagent_render.target.environment_limits import MAX_ENV
+from kagent_render.target.base import MAX_ENV
 from tests.docs.markdown import Block as Fence
-from tests.docs.markdown import blocks, page, sections
+from tests.docs.markdown import code_blocks, read_page, sections
 from tests.manifests import documents
 from tests.running import run
 from tests.vendored import vendor_package
 
-_PAGE = page("docs/manifests.md")
-_FENCES = blocks(_PAGE, "yaml")
+_PAGE = read_page("docs/manifests.md")
+_FENCES = code_blocks(_PAGE, "yaml")
 _ROOTS = ("v1alpha2", "v1alpha3")
 _MANIFESTS = [fence for fence in _FENCES if not fence.path.endswith("kagent-render.yaml")]
 _SECTIONS = {
@@ -50,7 +49,7 @@ def _title(fence: Fence) -> str:
 @pytest.mark.parametrize("fence", _MANIFESTS, ids=_title)
 def test_an_example_decodes_without_a_finding(fence: Fence) -> None:
     found = documents(fence.text)
-    _, faults = decode(found)
+    _, faults = decode_documents(found)
     assert [*faults, *check_in_use(found)] == []
 
 
@@ -62,16 +61,16 @@ def root(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
             path = tmp_path / fence.path
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(fence.text)
-    folder = tmp_path / str(request.param)
+    directory = tmp_path / str(request.param)
     for template in _inventory(str(request.param)).templates.values():
         for source, package in _packages(template):
-            vendor_package(folder, source, package)
-    return folder
+            vendor_package(directory, source, package)
+    return directory
 
 
 def _inventory(example: str) -> Inventory:
     texts = [fence.text for fence in _MANIFESTS if fence.path.startswith(f"{example}/")]
-    return decode(documents(*texts))[0]
+    return decode_documents(documents(*texts))[0]
 
 
 def _packages(template: AgentTemplate) -> Iterator[tuple[ArtifactSource, Package]]:
@@ -90,22 +89,22 @@ def _skill(name: str) -> PackageFile:
 
 def test_a_whole_example_renders(root: Path) -> None:
     done = run("render", "--offline", "--output", "json", cwd=root)
-    assert done.faults == []
+    assert done.errors == []
     assert done.status == 0
     assert {found["reason"] for found in done.json["diagnostics"]} <= {"CapabilityUnproven"}
     assert [pair["template"] for pair in done.json["pairs"]] == ["coordinator", "researcher", "reviewer"]
     assert run("check", "--frozen", cwd=root).status == 0
 
 
-def _inside(node: Node, prefix: str) -> Iterator[str]:
+def _inside(node: FieldShape, prefix: str) -> Iterator[str]:
     inner = node.items or node
-    if inner.block is not None:
-        yield from _fields(inner.block, f"{prefix}.")
+    if inner.model is not None:
+        yield from _fields(inner.model, f"{prefix}.")
 
 
-def _fields(model: type[Block], prefix: str = "") -> Iterator[str]:
+def _fields(model: type[StrictModel], prefix: str = "") -> Iterator[str]:
     """Every field below a model, by its path without indexes."""
-    for name, node in shape_of(model).fields.items():
+    for name, node in get_shape(model).fields.items():
         yield f"{prefix}{name}"
         yield from _inside(node, f"{prefix}{name}")
 
@@ -119,10 +118,10 @@ def _shown(value: Any, prefix: str = "") -> Iterator[str]:
 
 
 def _documents(text: str) -> list[Document]:
-    return documents(*(fence.text for fence in blocks(text, "yaml")))
+    return documents(*(fence.text for fence in code_blocks(text, "yaml")))
 
 
-@pytest.mark.parametrize(("api_version", "kind"), DIALECTS, ids=str)
+@pytest.mark.parametrize(("api_version", "kind"), KIND_VERSIONS, ids=str)
 def test_every_field_is_in_an_example_or_in_the_text(api_version: str, kind: str) -> None:
     """A field in the text is named in backquotes; the variants that are not prepared yet are there alone."""
     section = sections(_PAGE, 2)[_SECTIONS.get((api_version, kind), kind)]
@@ -131,7 +130,7 @@ def test_every_field_is_in_an_example_or_in_the_text(api_version: str, kind: str
     shown |= {path.replace("skills.source", "plugins.source") for path in shown}  # one type, shown once
     prose = re.sub(r"^```.*?^```$", "", section, flags=re.MULTILINE | re.DOTALL)
     named = {word for code in re.findall(r"`([^`]+)`", prose) for word in code.split(".")}
-    fields = set(_fields(DIALECTS[api_version, kind].model))
+    fields = set(_fields(KIND_VERSIONS[api_version, kind].model))
     assert {path for path in fields - shown if path.split(".")[-1] not in named} - _told_elsewhere(
         kind
     ) == set()
@@ -142,14 +141,14 @@ def _told_elsewhere(kind: str) -> set[str]:
     return {f"tls.{name}" for name in _tls()} if kind == "ModelConfig" else set()
 
 
-def _tls() -> Mapping[str, Node]:
-    block = shape_of(DIALECTS["kagent.dev/v1alpha2", "RemoteMCPServer"].model).fields["tls"].block
+def _tls() -> Mapping[str, FieldShape]:
+    block = get_shape(KIND_VERSIONS["kagent.dev/v1alpha2", "RemoteMCPServer"].model).fields["tls"].model
     assert block is not None
-    return shape_of(block).fields
+    return get_shape(block).fields
 
 
 def _models() -> dict[str, ModelConfig]:
-    inventory, _ = decode(_documents(sections(_PAGE, 2)["ModelConfig"]))
+    inventory, _ = decode_documents(_documents(sections(_PAGE, 2)["ModelConfig"]))
     return {name: model for (_, name), model in inventory.model_configs.items()}
 
 
@@ -161,7 +160,7 @@ def _provider(model: ModelConfig) -> Provider:
     def no_config_map(reference: ConfigMapKeyRef, holder: ModelConfig) -> str:
         raise AssertionError(f"{holder.name} needs {reference}")
 
-    secrets = decode(_documents(sections(_PAGE, 2)["ConfigMap and Secret"]))[0].secrets
+    secrets = decode_documents(_documents(sections(_PAGE, 2)["ConfigMap and Secret"]))[0].secrets
     provider, faults = resolve_provider(
         model, no_config_map, lambda name: secrets.get((model.namespace, name))
     )
@@ -184,17 +183,17 @@ def test_a_provider_brings_what_its_row_says(name: str, variables: str, egress: 
 
 
 def test_the_document_in_use_names_actor_templates() -> None:
-    (in_use,) = blocks(sections(_PAGE, 2)["In use"], "yaml")
+    (in_use,) = code_blocks(sections(_PAGE, 2)["In use"], "yaml")
     assert in_use.path.startswith(".kagent/in-use/")
     assert names_in_use(documents(in_use.text)) == {"agent-team": {"coordinator-python-runtime-0123456789ab"}}
 
 
 def test_the_limits_are_those_of_the_program() -> None:
-    prompt, archive = PromptLimits(), ArchiveLimits()
+    prompt, archive = TemplateLimits(), SizeLimits()
     rows = dict(re.findall(r"^\| (.+?) \| (.+) \|$", sections(_PAGE, 2)["Limits"], re.MULTILINE))
     assert f", {MAX_ENV} variables" in rows["`env` of a Harness"]
     assert f"{MAX_ENV_BYTES:,} bytes" in rows["one variable on `ate.dev/v1alpha1`, `NAME=value`"]
-    newer = f"a value of {ateapi_resource.MAX_VALUE:,} characters, a name of {ateapi_resource.MAX_NAME}"
+    newer = f"a value of {ateapi_v0_4.MAX_VALUE:,} characters, a name of {ateapi_v0_4.MAX_NAME}"
     assert rows["one variable on `ateapi/v0.4`"] == newer
     labels = rows["the names of a Harness and a root template on `ate.dev/v1alpha1`"]
     assert labels.startswith(f"{MAX_LABEL} characters")

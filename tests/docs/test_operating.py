@@ -12,26 +12,26 @@ from typing import Any
 import pytest
 import yaml
 
-from kagent_apply.instances.requests import InstanceName
-from kagent_apply.instances.states import Operation
-from kagent_apply.observability import pair_metrics, probe_pages, probe_server, readiness
-from kagent_apply.observability.log_setup import LEVELS, LogFormat, logging_to
-from kagent_apply.observability.readiness import Check, Checks
-from kagent_apply.observability.reports import Reports
-from kagent_apply.observability.trace_context import TraceContext, inside
-from tests.apply.observability.pairs import Index, pair
-from tests.apply.observability.scraping import new_metrics
+from kagent_apply.model.instance import InstanceName, Operation
+from kagent_apply.telemetry import metrics as pair_metrics
+from kagent_apply.telemetry import probes
+from kagent_apply.telemetry.events import EventReporter
+from kagent_apply.telemetry.logs import LEVELS, LogFormat, logging_to
+from kagent_apply.telemetry.probes import ReadinessCheck, ReadinessChecker
+from kagent_apply.telemetry.tracing import TraceContext, inside
+from tests.apply.telemetry.pairs import Index, pair
+from tests.apply.telemetry.scraping import new_metrics
 from tests.bases.folders import build
-from tests.docs.markdown import blocks, page, sections
-from tests.parts import REPOSITORY
+from tests.docs.markdown import code_blocks, read_page, sections
+from tests.support import REPOSITORY
 
-_PAGE = page("docs/operating.md")
+_PAGE = read_page("docs/operating.md")
 _SECTIONS = sections(_PAGE, 2)
 _BASE = REPOSITORY / "kustomize/apply"
 
 
 def _json(heading: str) -> Any:
-    (block,) = blocks(_SECTIONS[heading], "json")
+    (block,) = code_blocks(_SECTIONS[heading], "json")
     return json.loads(block.text)
 
 
@@ -62,7 +62,7 @@ def test_every_secret_is_listed_with_the_keys_that_are_read() -> None:
 
 @pytest.mark.server
 def test_the_kustomization_of_the_page_builds(tmp_path: Path) -> None:
-    (block,) = blocks(_SECTIONS["Installing"], "yaml")
+    (block,) = code_blocks(_SECTIONS["Installing"], "yaml")
     climb = Path(*[".."] * (len(tmp_path.resolve().parts) - 1))
     base = (climb / _BASE.resolve().relative_to("/")).as_posix()
     text = re.sub(r"^- https://.*kustomize/apply.*$", f"- {base}", block.text, flags=re.MULTILINE)
@@ -83,21 +83,23 @@ def test_the_answer_of_readyz_is_the_one_that_is_shown() -> None:
     broken = pair(template, problem=problem)
     assert (namespace, harness) == ("agent-team", "python-runtime")
     index = Index([broken])
-    checks = Checks([Check("substrate", lambda: shown["problems"]["substrate"], required=False)])
-    found = probe_pages.probe_pages(new_metrics().registry, checks, index)["/readyz"]("")
+    checks = ReadinessChecker(
+        [ReadinessCheck("substrate", lambda: shown["problems"]["substrate"], required=False)]
+    )
+    found = probes.probe_pages(new_metrics().registry, checks, index)["/readyz"]("")
     answer = json.loads(found.body)
     assert answer | {"pairs": None} == shown | {"pairs": None}
     assert list(answer["pairs"].values()) == [problem]
 
 
 def test_the_log_line_is_the_one_that_is_written() -> None:
-    (block,) = blocks(_SECTIONS["Logs"], "json")
+    (block,) = code_blocks(_SECTIONS["Logs"], "json")
     shown = json.loads(block.text)
     fields = shown["fields"]
     stream = io.StringIO()
     context = TraceContext(shown["trace_id"], shown["span_id"], sampled=True)
     with logging_to(stream, "info", LogFormat.JSON), inside(context):
-        Reports(new_metrics()).operation(
+        EventReporter(new_metrics()).operation(
             Operation[fields["operation"]],
             InstanceName(fields["namespace"], fields["instance"]),
             "whole",
@@ -123,11 +125,11 @@ def test_every_part_of_a_log_line_and_every_level_is_listed() -> None:
 @pytest.mark.parametrize(
     ("heading", "told"),
     [
-        ("Probes", f"at most {probe_server.MOST_CONNECTIONS}\nconnections"),
-        ("Probes", f"{probe_server.LONGEST_CONNECTION:g} seconds for each"),
-        ("Probes", f"checks together have {readiness.ANSWER_WITHIN:g} seconds"),
-        ("Probes", f"at most {probe_pages.MOST_PAIRS} pairs"),
-        ("Metrics", f"of at most {pair_metrics.MOST_PAIRS}"),
+        ("Probes", f"at most {probes.MAX_CONNECTIONS}\nconnections"),
+        ("Probes", f"{probes.MAX_CONNECTION_SECONDS:g} seconds for each"),
+        ("Probes", f"checks together have {probes.CHECK_TIMEOUT_SECONDS:g} seconds"),
+        ("Probes", f"at most {probes.MAX_REPORTED_PAIRS} pairs"),
+        ("Metrics", f"of at most {pair_metrics.MAX_PAIR_SERIES}"),
     ],
 )
 def test_the_numbers_are_those_of_the_program(heading: str, told: str) -> None:

@@ -8,14 +8,14 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kagent_render.diagnostics.diagnostic import PairRef
-from kagent_render.emit.plan import PairOutput, plan_output
-from tests.docs.markdown import blocks, page, sections
-from tests.parts import REPOSITORY
+from kagent_render.diagnostics.model import PairRef
+from kagent_render.output.plan import PairOutput, plan_output
+from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import copy_example, run, tree
 from tests.source.git_repositories import git
+from tests.support import REPOSITORY
 
-_PAGE = page("docs/output.md")
+_PAGE = read_page("docs/output.md")
 _PLUGINS = REPOSITORY / "examples" / "plugins"
 _LOCK = "rendered/agent-team/python-runtime/incident-researcher/revision.lock.yaml"
 
@@ -32,20 +32,20 @@ def repository(tmp_path: Path) -> Path:
 @pytest.mark.parametrize("carried", [False, True])
 def test_the_attributes_are_those_of_the_page(carried: bool) -> None:
     listed = re.findall(r"^\| `([^`]+)` \|", sections(_PAGE, 2)[".gitattributes"], re.MULTILINE)
-    output = PairOutput(PairRef("team", "runtime", "agent"), b"", {}, carried=carried)
+    output = PairOutput(PairRef("team", "runtime", "agent"), b"", {}, packaged=carried)
     written = plan_output([output]).attributes[".gitattributes"].decode()
     assert written.splitlines()[1:] == (listed if carried else listed[:-1])
 
 
 def test_the_kustomization_of_a_carried_pair_is_that_of_the_page() -> None:
-    (shown,) = (block.text for block in blocks(_PAGE, "yaml") if "configMapGenerator" in block.text)
+    (shown,) = (block.text for block in code_blocks(_PAGE, "yaml") if "configMapGenerator" in block.text)
     pair, manifest = PairRef("team", "py", "planner"), {"planner-py-0123456789ab": b""}
-    files = plan_output([PairOutput(pair, b"", manifest, carried=True)]).files
+    files = plan_output([PairOutput(pair, b"", manifest, packaged=True)]).files
     assert files["team/py/planner/kustomization.yaml"].decode() == shown
 
 
 def test_every_file_of_the_examples_has_a_place_on_the_page(repository: Path) -> None:
-    shown = [line.split()[0] for line in blocks(_PAGE)[0].text.splitlines()[1:]]
+    shown = [line.split()[0] for line in code_blocks(_PAGE)[0].text.splitlines()[1:]]
     outputs = [repository / "rendered", _PLUGINS / "rendered"]
     patterns = [re.escape(path) for path in shown if not path.endswith("/")]
     place = re.compile("|".join(re.sub(r"<[a-z]+>", r"[^/]+", pattern) for pattern in patterns))
@@ -53,7 +53,7 @@ def test_every_file_of_the_examples_has_a_place_on_the_page(repository: Path) ->
 
 
 def test_an_actor_template_in_use_stays_beyond_the_retained_revisions(repository: Path) -> None:
-    shown = {block.path: block.text for block in blocks(page("docs/manifests.md"), "yaml")}
+    shown = {block.path: block.text for block in code_blocks(read_page("docs/manifests.md"), "yaml")}
     in_use = shown[".kagent/in-use/agent-team.yaml"]
     before = yaml.safe_load((repository / _LOCK).read_text())["spec"]
     (name,) = (boundary["actorTemplate"] for boundary in before["boundaries"])

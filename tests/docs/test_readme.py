@@ -10,55 +10,55 @@ from shutil import copytree
 import click
 import pytest
 
-from kagent_apply.settings.reading import File, read_settings
-from kagent_render.cli.failure import Status
+from kagent_apply.settings.loader import ConfigFile, load_settings
+from kagent_render.api.renderconfig import read_config
 from kagent_render.cli.main import COMMANDS, program
-from kagent_render.preparation.completeness import check_config
+from kagent_render.console import ExitCode
+from kagent_render.fs import MemoryFiles
+from kagent_render.pipeline.policy import check_config
 from kagent_render.source.config import RenderConfig
-from kagent_render.source.config_reading import read_config
-from kagent_render.source.reader import MemoryFiles
-from tests.docs.console import agrees, commands, execute
-from tests.docs.markdown import blocks, page, sections
-from tests.parts import REPOSITORY
+from tests.docs.console import console_commands, matches_output, run_command
+from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import copy_example, run
+from tests.support import REPOSITORY
 
-_README = page("README.md")
-_FAILING = {"kagent-render check": Status.FINDINGS}
+_README = read_page("README.md")
+_FAILING = {"kagent-render check": ExitCode.FINDINGS}
 """The commands of the tour that find something."""
 
 
 def test_the_demo_prints_what_the_readme_shows(tmp_path: Path) -> None:
     copy_example(tmp_path / "examples" / "incident")
-    for command, output in commands(_README, "demo"):
-        status, real = execute(command, tmp_path)
+    for command, output in console_commands(_README, "demo"):
+        status, real = run_command(command, tmp_path)
         assert status == 0
-        assert agrees(output, real), real
+        assert matches_output(output, real), real
 
 
 def test_the_example_with_plugins_gives_what_the_readme_shows(tmp_path: Path) -> None:
     copytree(REPOSITORY / "examples" / "plugins", tmp_path / "examples" / "plugins")
-    steps = list(commands(_README, "plugins"))
+    steps = list(console_commands(_README, "plugins"))
     assert len(steps) == 2
     for command, output in steps:
-        status, real = execute(command, tmp_path)
+        status, real = run_command(command, tmp_path)
         assert status == 0
-        assert agrees(output, real), real
+        assert matches_output(output, real), real
 
 
 def test_the_tour_runs_as_the_readme_shows(tmp_path: Path) -> None:
-    steps = list(commands(_README, "tour"))
+    steps = list(console_commands(_README, "tour"))
     assert {command.split()[1] for command, _ in steps} >= {"init", "render", "check", "explain"}
     for command, output in steps:
-        status, real = execute(command, tmp_path)
-        assert status == _FAILING.get(command, Status.CLEAN), real
-        assert agrees(output, real), f"{command}\n{real}"
+        status, real = run_command(command, tmp_path)
+        assert status == _FAILING.get(command, ExitCode.CLEAN), real
+        assert matches_output(output, real), f"{command}\n{real}"
 
 
 @pytest.mark.parametrize("flags", re.findall(r"`kagent-render check (--[a-z -]+)`", _README))
 def test_the_command_of_a_hook_passes_once_everything_is_committed(flags: str, tmp_path: Path) -> None:
-    for command, _ in commands(_README, "tour"):
-        execute(command, tmp_path)
-    execute("git add .", tmp_path)
+    for command, _ in console_commands(_README, "tour"):
+        run_command(command, tmp_path)
+    run_command("git add .", tmp_path)
     assert run("check", *flags.split(), cwd=tmp_path).status == 0
 
 
@@ -77,8 +77,8 @@ def test_no_command_that_exists_is_listed_as_missing() -> None:
 
 
 def test_the_file_of_settings_is_valid() -> None:
-    (text,) = (block.text for block in blocks(_README, "yaml") if block.path == "serve.yaml")
-    settings, odd = read_settings({}, {}, File("serve.yaml", text))
+    (text,) = (block.text for block in code_blocks(_README, "yaml") if block.path == "serve.yaml")
+    settings, odd = load_settings({}, {}, ConfigFile("serve.yaml", text))
     assert (settings.authenticated, settings.embedded, odd) == (True, False, ())
 
 
@@ -110,7 +110,7 @@ def test_every_flag_of_every_command_is_named() -> None:
 
 def test_exit_statuses_are_those_of_the_program() -> None:
     rows = re.findall(r"^\| ([\d, ]+) \|", sections(_README, 2)["Commands"], re.MULTILINE)
-    assert [int(status) for row in rows for status in row.split(",")] == list(Status)
+    assert [int(status) for row in rows for status in row.split(",")] == list(ExitCode)
 
 
 def _config(text: str) -> RenderConfig:
@@ -121,7 +121,7 @@ def _config(text: str) -> RenderConfig:
 
 
 def _shown_config() -> str:
-    return next(block.text for block in blocks(_README, "yaml") if block.path == "kagent-render.yaml")
+    return next(block.text for block in code_blocks(_README, "yaml") if block.path == "kagent-render.yaml")
 
 
 def test_the_configuration_is_valid_and_a_harness_can_be_prepared_with_it() -> None:

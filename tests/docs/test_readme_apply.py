@@ -9,14 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.docs.console import agrees, commands, execute
-from tests.docs.markdown import page
-from tests.docs.terminal import at_terminal
-from tests.parts import REPOSITORY
+from tests.docs.console import console_commands, matches_output, run_command
+from tests.docs.markdown import read_page
+from tests.docs.terminal import run_in_terminal
+from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.server
 
-_README = page("README.md")
+_README = read_page("README.md")
 _PROGRAM = (sys.executable, "-m", "kagent_apply.cli.main")
 _ID = r"[0-9a-f]{8}-[0-9a-f-]{27}"
 _OF_THIS_RUN = (
@@ -41,24 +41,24 @@ def test_the_tour_of_kagent_apply_runs_as_the_readme_shows(tmp_path: Path) -> No
     repository = tmp_path / "team"
     repository.mkdir()
     env = {"PYTHONPATH": str(REPOSITORY), "XDG_STATE_HOME": str(tmp_path / "state")}
-    for command, _ in commands(_README, "tour"):
-        execute(command, repository)
-    *before, (serve, said) = commands(_README, "serve")
+    for command, _ in console_commands(_README, "tour"):
+        run_command(command, repository)
+    *before, (serve, said) = console_commands(_README, "serve")
     for command, _ in before:
-        assert execute(command, repository)[0] == 0
+        assert run_command(command, repository)[0] == 0
     arguments = (*_PROGRAM, *shlex.split(serve)[1:])
-    with at_terminal(arguments, repository, {**env, "KAGENT_APPLY_LISTEN": "127.0.0.1:0"}) as server:
+    with run_in_terminal(arguments, repository, {**env, "KAGENT_APPLY_LISTEN": "127.0.0.1:0"}) as server:
         server.until_line("ready on ")
-        assert agrees(alike(said), alike(server.shown)), server.shown
+        assert matches_output(alike(said), alike(server.shown)), server.shown
         asking = {**env, "KAGENT_APPLY_SERVER": server.shown.split()[-1]}
         made = ""
-        for command, shown in commands(_README, "apply"):
+        for command, shown in console_commands(_README, "apply"):
             if not command.startswith("kagent-apply "):
-                assert execute(command, repository)[0] == 0
+                assert run_command(command, repository)[0] == 0
                 continue
             real = re.sub(_ID, made, command)
-            with at_terminal((*_PROGRAM, *shlex.split(real)[1:]), repository, asking) as asked:
+            with run_in_terminal((*_PROGRAM, *shlex.split(real)[1:]), repository, asking) as asked:
                 answer = asked.rest()
-            assert agrees(alike(shown), alike(answer)), f"{command}\n{answer}"
+            assert matches_output(alike(shown), alike(answer)), f"{command}\n{answer}"
             if found := re.search(rf"^id +({_ID})$", answer, re.MULTILINE):
                 made = found[1]

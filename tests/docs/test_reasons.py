@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from kagent_render.diagnostics.reasons import Reason
-from tests.docs.markdown import blocks
+from tests.docs.markdown import code_blocks
 from tests.docs.messages import entries, real, shown
 
 _ENTRIES = entries()
@@ -31,7 +31,7 @@ def test_an_entry_names_the_condition_of_its_reason(reason: Reason) -> None:
 @pytest.mark.parametrize("reason", Reason, ids=str)
 def test_an_entry_has_an_example_and_a_fix(reason: Reason) -> None:
     entry = _ENTRIES[reason]
-    assert len(blocks(entry)) >= 2
+    assert len(code_blocks(entry)) >= 2
     assert re.search(r"^\*\*Fix\.\*\* [^\s].*\.$", entry, re.MULTILINE | re.DOTALL)
 
 

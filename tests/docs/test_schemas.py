@@ -9,25 +9,25 @@ from pathlib import Path
 import jsonschema
 import yaml
 
-from kagent_render.api.published import WHOLE, published
-from tests.docs.console import agrees, commands, execute
-from tests.docs.markdown import blocks, page
-from tests.parts import REPOSITORY
+from kagent_render.api.json_schema import COMBINED_SCHEMA_FILE, list_schemas
+from tests.docs.console import console_commands, matches_output, run_command
+from tests.docs.markdown import code_blocks, read_page
+from tests.support import REPOSITORY
 
-_PAGE = page("docs/schemas.md")
-_BLOCKS = {block.path: block.text for block in blocks(_PAGE)}
+_PAGE = read_page("docs/schemas.md")
+_BLOCKS = {block.path: block.text for block in code_blocks(_PAGE)}
 
 
 def test_every_command_shows_what_it_prints(tmp_path: Path) -> None:
-    for command, output in commands(_PAGE, "schemas"):
-        status, real = execute(command, tmp_path)
+    for command, output in console_commands(_PAGE, "schemas"):
+        status, real = run_command(command, tmp_path)
         assert status == 0
-        assert agrees(output, real), f"{command}\n{real}"
+        assert matches_output(output, real), f"{command}\n{real}"
 
 
 def test_the_line_in_a_manifest_leads_to_the_schema(tmp_path: Path) -> None:
     text = _BLOCKS["agents/assistant.yaml"]
-    execute("kagent-render schema --write .kagent/schemas", tmp_path)
+    run_command("kagent-render schema --write .kagent/schemas", tmp_path)
     named = re.findall(r"^# yaml-language-server: \$schema=(\S+)$", text, re.MULTILINE)
     schema = json.loads((tmp_path / Path(named[0]).relative_to("..")).read_text())
     jsonschema.Draft7Validator(schema).validate(yaml.safe_load(text))
@@ -35,12 +35,12 @@ def test_the_line_in_a_manifest_leads_to_the_schema(tmp_path: Path) -> None:
 
 def test_the_setting_of_the_editor_names_the_whole_schema() -> None:
     setting = json.loads(_BLOCKS[".vscode/settings.json"])["yaml.schemas"]
-    assert list(setting) == [f".kagent/schemas/{WHOLE}"]
+    assert list(setting) == [f".kagent/schemas/{COMBINED_SCHEMA_FILE}"]
 
 
 def test_a_file_is_where_kubeconform_looks_for_it() -> None:
     template = re.findall(r"'\.kagent/schemas/(.*)' agents", _PAGE)[0]
-    for entry in published():
+    for entry in list_schemas():
         group, _, version = entry.api_version.partition("/")
         named = template.replace("{{.Group}}", group).replace("{{.ResourceKind}}", entry.kind.lower())
         assert named.replace("{{.ResourceAPIVersion}}", version) == entry.path

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import re
 
-from kagent_render.target.former_names import FORMER_NAMES
-from tests.docs.markdown import blocks, page, sections
+from kagent_render.target.ateapi_rules import FORMER_NAMES
+from tests.docs.markdown import code_blocks, read_page, sections
 
-PAGE = page("docs/substrate-api.md")
+PAGE = read_page("docs/substrate-api.md")
 
 
 def test_the_example_tells_what_the_page_says() -> None:
-    (block,) = blocks(PAGE, "python")
+    (block,) = code_blocks(PAGE, "python")
     code, *told = block.text.split("\n#")
     names: dict[str, object] = {}
     *imports, call = code.strip().splitlines()

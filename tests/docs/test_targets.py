@@ -9,16 +9,16 @@ from pathlib import Path
 import pytest
 
 from kagent_render.target import ateapi_v0_4, ateapi_v0_4_alpha1
-from kagent_render.target.ateapi_resource import MAX_VALUE
-from kagent_render.target.former_names import FORMER_NAMES
-from tests.docs.console import agrees, commands, execute
-from tests.docs.markdown import page, sections
+from kagent_render.target.ateapi_rules import FORMER_NAMES
+from kagent_render.target.ateapi_v0_4 import MAX_VALUE
+from tests.docs.console import console_commands, matches_output, run_command
+from tests.docs.markdown import read_page, sections
 from tests.docs.target_table import PAGE, placed, tables
 from tests.golden.test_golden import NEW, OLD, REPOSITORIES, switch
-from tests.parts import REPOSITORY
 from tests.running import run
+from tests.support import REPOSITORY
 
-_PAGE = page(PAGE)
+_PAGE = read_page(PAGE)
 _ELSEWHERE = {"ConfigInvalid", "EnvValueTooLong"}
 """What `tests/cli/test_ateapi_target.py` has, and what takes a prompt of many pages."""
 
@@ -31,15 +31,15 @@ def test_the_tables_are_those_of_the_recorded_output() -> None:
 
 
 def test_the_switch_runs_as_the_page_shows(tmp_path: Path) -> None:
-    for command, output in commands(_PAGE, "switch"):
-        status, real = execute(command, tmp_path)
+    for command, output in console_commands(_PAGE, "switch"):
+        status, real = run_command(command, tmp_path)
         assert status == int(real.startswith(_FAILING)), real
-        assert agrees(output, real), f"{command}\n{real}"
+        assert matches_output(output, real), f"{command}\n{real}"
 
 
-def told(target: str, folder: Path) -> set[str]:
+def told(target: str, directory: Path) -> set[str]:
     """The reasons of all that is found for a target in the repository that the page names."""
-    root = Path(shutil.copytree(REPOSITORIES / "custom-resource-alone", folder))
+    root = Path(shutil.copytree(REPOSITORIES / "custom-resource-alone", directory))
     switch(root, target)
     found = run("check", "--offline", "-o", "json", cwd=root).json["diagnostics"]
     return {it["reason"] for it in found} - {"CapabilityUnproven", "LockMissing"}
@@ -61,7 +61,7 @@ def test_a_name_of_another_release_that_the_page_has_is_one_that_is_refused(name
     assert any(known.endswith(f".{last}") for known in FORMER_NAMES)
 
 
-def test_the_folders_that_the_page_names_are_there() -> None:
+def test_the_directories_that_the_page_names_are_there() -> None:
     for path in re.findall(r"\]\(\.\./([a-z/0-9.-]+)\)", _PAGE):
         assert (REPOSITORY / path).is_dir()
 

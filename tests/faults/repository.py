@@ -163,22 +163,24 @@ class Fault:
 
 def vendored(root: Path) -> Path:
     """The folder that holds the example's one vendored plugin."""
-    (folder,) = root.glob(f"{STORE}/sha256-*")
-    return folder
+    (directory,) = root.glob(f"{STORE}/sha256-*")
+    return directory
 
 
 def revendor(root: Path) -> None:
     """Pin the vendored plugin as it is now, so that its content counts and not its digest."""
-    folder = vendored(root)
-    digest = _tree_digest(folder)
-    folder.rename(folder.with_name(f"sha256-{digest}"))
+    directory = vendored(root)
+    digest = _tree_digest(directory)
+    directory.rename(directory.with_name(f"sha256-{digest}"))
     index = root / INDEX
-    index.write_text(index.read_text().replace(folder.name.removeprefix("sha256-"), digest))
+    index.write_text(index.read_text().replace(directory.name.removeprefix("sha256-"), digest))
 
 
-def _tree_digest(folder: Path) -> str:
+def _tree_digest(directory: Path) -> str:
     """The hex tree digest of regular files, as DESIGN 8 defines it."""
-    content = {path.relative_to(folder).as_posix(): path for path in folder.rglob("*") if path.is_file()}
+    content = {
+        path.relative_to(directory).as_posix(): path for path in directory.rglob("*") if path.is_file()
+    }
     tree = hashlib.sha256()
     for name, path in sorted(content.items(), key=lambda item: item[0].encode()):
         mode, data = "755" if path.stat().st_mode & 0o100 else "644", path.read_bytes()

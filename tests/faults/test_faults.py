@@ -59,7 +59,7 @@ class Seen:
     @property
     def told(self) -> dict[str, Any]:
         """The one error of `render`."""
-        (told,) = self.rendered.faults
+        (told,) = self.rendered.errors
         return told
 
 
@@ -83,7 +83,7 @@ def call(command: str, fault: Fault, root: Path, *args: str) -> Run:
 
 
 def test_a_fault_is_one_error_with_its_reason_and_condition(seen: Seen) -> None:
-    assert [found["reason"] for found in seen.rendered.faults] == [seen.fault.reason]
+    assert [found["reason"] for found in seen.rendered.errors] == [seen.fault.reason]
     assert seen.told["condition"] == CONDITION[seen.fault.reason]
 
 
@@ -148,7 +148,7 @@ def told_pairs(run: Run) -> dict[str, list[tuple[str, str, str]]]:
 
 
 def test_check_tells_what_render_tells(seen: Seen) -> None:
-    assert seen.told in seen.checked.faults
+    assert seen.told in seen.checked.errors
     assert seen.checked.status == seen.rendered.status
 
 
@@ -158,7 +158,7 @@ def test_nothing_is_written_where_anything_is_wrong(seen: Seen) -> None:
     assert seen.rendered.json["changed"] == []
 
 
-def test_no_output_folder_is_made_where_anything_is_wrong(seen: Seen) -> None:
+def test_no_output_directory_is_made_where_anything_is_wrong(seen: Seen) -> None:
     rendered = seen.root / "rendered"
     shutil.move(rendered, seen.root.with_name("aside"))
     try:
@@ -170,10 +170,12 @@ def test_no_output_folder_is_made_where_anything_is_wrong(seen: Seen) -> None:
 
 def test_keep_going_leaves_the_files_of_every_pair_that_fails(seen: Seen) -> None:
     failing = [pair for pair in seen.kept_going.json["pairs"] if pair["revision"] is None]
-    folders = tuple(f"rendered/{pair['namespace']}/{pair['harness']}/{pair['template']}/" for pair in failing)
+    directories = tuple(
+        f"rendered/{pair['namespace']}/{pair['harness']}/{pair['template']}/" for pair in failing
+    )
     *_, before, after = seen.files
-    assert {path: after.get(path) for path in before if path.startswith(folders)} == {
-        path: data for path, data in before.items() if path.startswith(folders)
+    assert {path: after.get(path) for path in before if path.startswith(directories)} == {
+        path: data for path, data in before.items() if path.startswith(directories)
     }
     assert seen.kept_going.status == seen.rendered.status
 
@@ -215,7 +217,7 @@ def test_a_cycle_through_several_templates_is_spelled_out_from_every_root(tmp_pa
     )
     fault = Fault("CycleDetected", None, None, "", (Edit(EXTRA, "", text),))
     fault.plant(root)
-    assert {(found["object"]["name"], found["message"]) for found in call("render", fault, root).faults} == {
+    assert {(found["object"]["name"], found["message"]) for found in call("render", fault, root).errors} == {
         ("three", "agent bindings form the cycle `one -> two -> three -> one`"),
         ("one", "agent bindings form the cycle `two -> three -> one -> two`"),
         ("two", "agent bindings form the cycle `three -> one -> two -> three`"),

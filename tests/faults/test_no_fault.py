@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.source.yaml import read_yaml
+from kagent_render.formats.yaml_reader import read_yaml
 from tests.faults.repository import (
     ALONE,
     COORDINATOR,
@@ -257,7 +257,7 @@ def test_what_is_no_fault_gives_its_pairs_and_boundaries(legal: Legal, tmp_path:
     for edit in legal.edits:
         edit.apply(root)
     outcome = run("render", "-o", "json", "--offline", "--allow-empty", cwd=root)
-    assert outcome.faults == []
+    assert outcome.errors == []
     assert outcome.status == 0
     assert all(pair["revision"] for pair in outcome.json["pairs"])
     assert boundaries(root) == (_USUAL if legal.boundaries is None else legal.boundaries)

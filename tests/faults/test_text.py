@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.cli.options import wants_colour
+from kagent_render.console import use_color
 from tests.faults.repository import COORDINATOR, HARNESS, Edit, Fault, manifest
 from tests.faults.test_faults import CASES
 from tests.running import Run, run
@@ -157,7 +157,7 @@ def test_a_terminal_gets_colour_unless_it_is_refused(
     monkeypatch.setenv("TERM", "xterm")
     for name, value in variables.items():
         monkeypatch.setenv(name, value)
-    assert wants_colour(choice, Terminal()) is coloured
+    assert use_color(choice, Terminal()) is coloured
 
 
 @pytest.mark.parametrize(

@@ -18,12 +18,12 @@ from collections.abc import Iterable
 
 from kagent_render.artifacts.archive.formats import read_archive
 from kagent_render.artifacts.archive.layers import read_layers
-from kagent_render.artifacts.archive.limits import Limits
-from kagent_render.artifacts.archive.refusal import ArchiveRefused
+from kagent_render.artifacts.errors import ArchiveError
 from kagent_render.artifacts.package import Package
+from kagent_render.net import SizeLimits
 from tests.fuzz.inputs import ARCHIVES, Archive, Input, input_of
 
-SMALL = Limits(entries=100, content=100_000, archive=300_000, ratio=50, ratio_from=10_000)
+SMALL = SizeLimits(entries=100, content=100_000, archive=300_000, ratio=50, ratio_threshold=10_000)
 MEMORY = 1 << 30
 SECONDS_OF_ONE_INPUT = 5
 FORBIDDEN = (
@@ -55,7 +55,7 @@ def main(seed: str, seconds: float, number: int | None) -> None:
         if time.process_time() > seconds and number is None:
             return
         os.pwrite(1, b"%020d" % current, 0)
-        limits = SMALL if current % 2 else Limits()
+        limits = SMALL if current % 2 else SizeLimits()
         source = input_of(f"{seed}:{current}")
         signal.setitimer(signal.ITIMER_PROF, SECONDS_OF_ONE_INPUT)
         package = read(source, limits)
@@ -72,7 +72,7 @@ def warm_up() -> None:
         read(archive, SMALL)
 
 
-def check(package: Package, limits: Limits) -> None:
+def check(package: Package, limits: SizeLimits) -> None:
     """Judge a package by its limits and the grammar of names, by other means than the reader's."""
     assert len(package.files) <= limits.entries
     assert sum(len(file.data) for file in package.files.values()) <= limits.content
@@ -89,12 +89,12 @@ def check(package: Package, limits: Limits) -> None:
         assert not {"", ".", ".."} & set(real.split("/"))
 
 
-def read(source: Input, limits: Limits) -> Package | None:
+def read(source: Input, limits: SizeLimits) -> Package | None:
     try:
         if isinstance(source, Archive):
             return read_archive(source.data, source.name, limits)
         return read_layers(source, limits)
-    except ArchiveRefused as refused:
+    except ArchiveError as refused:
         message = refused.message
     assert message.isprintable()
     assert len(message) < 300

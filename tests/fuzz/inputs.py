@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from random import Random
 
 from kagent_render.artifacts.archive.compression import Compression
-from kagent_render.artifacts.archive.layers import FileLayer, Layer
+from kagent_render.artifacts.archive.layers import FileLayer, TarLayer
 from tests.artifacts.archive.archives import (
     END,
     ZipEntry,
@@ -170,7 +170,7 @@ def _made_layers(random: Random) -> Input:
     layers: list[AnyLayer] = []
     for _ in range(random.randrange(1, 5)):
         compression = random.choice(list(Compression))
-        layers.append(Layer(_PACK[compression](_tar(random)), compression))
+        layers.append(TarLayer(_PACK[compression](_tar(random)), compression))
     if random.random() < 0.2:
         path = _pick(random, _NAMES, _ODD_NAMES).decode(errors="surrogateescape")
         layers.insert(random.randrange(len(layers) + 1), FileLayer(path, b"text"))
@@ -178,13 +178,13 @@ def _made_layers(random: Random) -> Input:
 
 
 def _stack(random: Random) -> Input:
-    layers = list(random.choice(STACKS)) or [Layer(END, Compression.NONE)]
+    layers = list(random.choice(STACKS)) or [TarLayer(END, Compression.NONE)]
     at = random.randrange(len(layers))
     changed = layers[at]
-    if isinstance(changed, Layer):
+    if isinstance(changed, TarLayer):
         data = mutated(random, changed.data, BYTES)
         if changed.compression is Compression.NONE:
             data = with_checksums(data)
-        layers[at] = Layer(data, changed.compression)
+        layers[at] = TarLayer(data, changed.compression)
     random.shuffle(layers)
     return tuple(layers)

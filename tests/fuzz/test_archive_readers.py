@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.parts import REPOSITORY
+from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.fuzz
 
@@ -28,7 +28,7 @@ class Child:
     """A process that reads in an empty folder of its own."""
 
     seed: str
-    folder: Path
+    directory: Path
     process: subprocess.Popen[bytes]
 
     def end(self, seconds: float) -> str | None:
@@ -39,23 +39,23 @@ class Child:
             self.process.kill()
             self.process.wait()
             status = -1
-        left = [path.name for path in self.folder.iterdir()]
+        left = [path.name for path in self.directory.iterdir()]
         if status == 0 and not left:
             return None
-        number = int((self.folder.parent / f"{self.folder.name}.out").read_bytes() or b"0")
-        told = (self.folder.parent / f"{self.folder.name}.err").read_text()[-3_000:]
+        number = int((self.directory.parent / f"{self.directory.name}.out").read_bytes() or b"0")
+        told = (self.directory.parent / f"{self.directory.name}.err").read_text()[-3_000:]
         return f"FUZZ_SEED={self.seed}:{number} ended with {status}, left {left}\n{told}"
 
 
-def start(seed: str, folder: Path, *command: str) -> Child:
-    folder.mkdir()
-    out, err = (folder.parent / f"{folder.name}.{stream}" for stream in ("out", "err"))
+def start(seed: str, directory: Path, *command: str) -> Child:
+    directory.mkdir()
+    out, err = (directory.parent / f"{directory.name}.{stream}" for stream in ("out", "err"))
     with out.open("wb") as stdout, err.open("wb") as stderr:
         environment = {**os.environ, "PYTHONPATH": str(REPOSITORY)}
         process = subprocess.Popen(
-            [sys.executable, *command], cwd=folder, env=environment, stdout=stdout, stderr=stderr
+            [sys.executable, *command], cwd=directory, env=environment, stdout=stdout, stderr=stderr
         )
-    return Child(seed, folder, process)
+    return Child(seed, directory, process)
 
 
 def test_every_archive_is_read_or_refused_and_nothing_else_happens(tmp_path: Path) -> None:

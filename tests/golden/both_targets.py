@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from kagent_render.source.yaml import read_yaml
+from kagent_render.formats.yaml_reader import read_yaml
 from tests.golden.test_golden import REPOSITORIES, switch
 from tests.running import EXAMPLE, tree
 
@@ -15,7 +15,7 @@ GOLDEN = Path(__file__).parent / "targets"
 AUTHORED = {"incident": EXAMPLE, "ten-trees-python": REPOSITORIES / "ten-trees-python"}
 
 
-def folder(name: str, target: str) -> Path:
+def directory(name: str, target: str) -> Path:
     """Where the output of a repository for one target is recorded."""
     return GOLDEN / name / target.replace("/", "-")
 
@@ -48,7 +48,7 @@ def read_manifests(output: Path, pair: str) -> dict[str, Any]:
 
 def record(name: str, target: str, output: Mapping[str, bytes]) -> None:
     """Write the golden directory of a repository anew."""
-    place = folder(name, target)
+    place = directory(name, target)
     shutil.rmtree(place, ignore_errors=True)
     for path, content in output.items():
         (place / path).parent.mkdir(parents=True, exist_ok=True)
@@ -57,7 +57,7 @@ def record(name: str, target: str, output: Mapping[str, bytes]) -> None:
 
 def differing(name: str, target: str, output: Mapping[str, bytes]) -> Iterator[str]:
     """Each path that is not as recorded, with how it differs."""
-    golden = tree(folder(name, target))
+    golden = tree(directory(name, target))
     for path in sorted({*golden, *output}):
         if path not in output:
             yield f"{path} is not written any more"

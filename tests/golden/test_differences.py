@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from kagent_render.compile.policy import Policy
-from kagent_render.target import ateapi_resource, ateapi_v0_4
-from tests.golden.both_targets import AUTHORED, folder, pairs, read_lock, read_manifests
+from kagent_render.target import ateapi_v0_4
+from tests.golden.both_targets import AUTHORED, directory, pairs, read_lock, read_manifests
 from tests.golden.differences import MANIFEST, at, environment, is_below, leaves, without
 from tests.golden.test_golden import NEW, OLD, REPOSITORIES, switch
 from tests.running import run, tree
@@ -18,12 +18,12 @@ from tests.running import run, tree
 Outputs = tuple[Path, Path]
 """The output of one repository for the older and for the newer target."""
 
-PAIRS = [(name, pair) for name in AUTHORED for pair in pairs(folder(name, OLD))]
+PAIRS = [(name, pair) for name in AUTHORED for pair in pairs(directory(name, OLD))]
 each_pair = pytest.mark.parametrize(("name", "pair"), PAIRS, ids=[pair for _, pair in PAIRS])
 
 
 def golden(name: str) -> Outputs:
-    return folder(name, OLD), folder(name, NEW)
+    return directory(name, OLD), directory(name, NEW)
 
 
 def boundaries(outputs: Outputs, pair: str) -> list[tuple[Any, Any]]:
@@ -85,7 +85,7 @@ def check_environment(outputs: Outputs, pair: str) -> None:
         assert [found for found in after if found in before] == list(before)
         assert {found: after[found] for found in after if found not in before} == given
         for variable, value in before.items():
-            expected = value if isinstance(value, str) else ateapi_resource.PLACEHOLDER
+            expected = value if isinstance(value, str) else ateapi_v0_4.PLACEHOLDER
             assert after[variable] == expected, variable
 
 
@@ -122,9 +122,9 @@ def test_the_files_of_a_cli_are_the_same_for_both_targets(name: str, tmp_path: P
 
 @pytest.mark.parametrize("name", AUTHORED)
 def test_a_dedicated_boundary_is_named_in_the_first_line_of_its_file(name: str) -> None:
-    for pair in pairs(folder(name, NEW)):
-        for found in read_lock(folder(name, NEW), pair)["spec"]["boundaries"]:
-            text = (folder(name, NEW) / pair / found["manifest"]).read_text()
+    for pair in pairs(directory(name, NEW)):
+        for found in read_lock(directory(name, NEW), pair)["spec"]["boundaries"]:
+            text = (directory(name, NEW) / pair / found["manifest"]).read_text()
             head = f"# binding path: {found['path']}\n" if found["path"] else "metadata:\n"
             assert text.startswith(head)
 

@@ -10,14 +10,14 @@ from typing import Any
 import pytest
 import yaml
 
-from kagent_render.agentplugin.compilation import compile_agent
-from kagent_render.api.decoding import decode
+from kagent_render.agentplugin.compile import compile_agent
+from kagent_render.api.decoding import decode_documents
 from tests.agentplugin.kustomized import by_identity
 from tests.golden import both_targets
 from tests.golden.test_golden import NEW, OLD
 from tests.manifests import documents
-from tests.parts import REPOSITORY, program
 from tests.running import run, tree
+from tests.support import REPOSITORY, find_program
 
 EXAMPLES = REPOSITORY / "examples"
 VARIANTS = EXAMPLES / "variants"
@@ -52,14 +52,14 @@ def test_the_example_for_the_newer_target_is_configured_as_the_other_but_for_wha
 
 def test_a_pause_image_that_no_target_needs_changes_no_byte_of_the_output() -> None:
     """The recorded output is that of the older example's RenderConfig, which has one."""
-    assert tree(NEWER / "rendered") == tree(both_targets.folder("incident", NEW))
-    assert tree(EXAMPLES / "incident" / "rendered") == tree(both_targets.folder("incident", OLD))
+    assert tree(NEWER / "rendered") == tree(both_targets.directory("incident", NEW))
+    assert tree(EXAMPLES / "incident" / "rendered") == tree(both_targets.directory("incident", OLD))
 
 
 def variables(variant: str, template: str) -> dict[str, Any]:
     """The JSON documents of a root boundary's ActorTemplate by variable."""
-    folder = VARIANTS / variant / "rendered/release-team/runtime" / template / "actortemplates"
-    for path in sorted(folder.iterdir()):
+    directory = VARIANTS / variant / "rendered/release-team/runtime" / template / "actortemplates"
+    for path in sorted(directory.iterdir()):
         manifest = yaml.safe_load(path.read_text())
         if "render.kagent.dev/binding-path" not in manifest["metadata"].get("annotations", {}):
             env = manifest["spec"]["containers"][0]["env"]
@@ -100,10 +100,10 @@ def gateway_with_plugins() -> Any:
     deployment = copy.deepcopy(manifest("gateway", "deployment.yaml"))
     template = deployment["spec"]["template"]
     container = template["spec"]["containers"][0]
-    for folder in MOUNTS:
-        name = folder.rpartition("/")[2]
+    for directory in MOUNTS:
+        name = directory.rpartition("/")[2]
         plugin = manifest("plugins", f"{name}.yaml")["spec"]
-        container["volumeMounts"].append({"name": f"plugin-{name}", "mountPath": folder})
+        container["volumeMounts"].append({"name": f"plugin-{name}", "mountPath": directory})
         container["env"] += plugin.get("env", [])
         image = {"reference": plugin["image"], "pullPolicy": "IfNotPresent"}
         template["spec"]["volumes"].append({"name": f"plugin-{name}", "image": image})
@@ -111,7 +111,7 @@ def gateway_with_plugins() -> Any:
 
 
 def test_a_kustomization_over_the_component_gives_the_operator_s_objects_with_the_plugins() -> None:
-    command = [program("kubectl"), "kustomize", str(PLUGINS / "gateway")]
+    command = [find_program("kubectl"), "kustomize", str(PLUGINS / "gateway")]
     done = subprocess.run(command, capture_output=True, check=True)
     built = {found["kind"]: found for found in yaml.safe_load_all(done.stdout)}
     component = "rendered/kubeagents-system/_agentplugins/platform-agent"
@@ -126,7 +126,7 @@ def test_a_kustomization_over_the_component_gives_the_operator_s_objects_with_th
 
 def test_the_config_map_of_the_example_is_the_operator_s_without_plugins() -> None:
     text = (PLUGINS / "agents" / "platform-agent.yaml").read_text()
-    (agent,) = decode(documents(text))[0].platform_agents.values()
+    (agent,) = decode_documents(documents(text))[0].platform_agents.values()
     shown = manifest("gateway", "configmap.yaml")["data"]
     assert shown.pop("leader_elect.py").startswith("#")
     assert shown == compile_agent(agent, [], "1.35", {}).data

@@ -11,13 +11,11 @@ from unittest.mock import patch
 
 import pytest
 
-from kagent_render.cli import run as preparing
-from kagent_render.compile.capabilities.catalog import load_catalog
-from kagent_render.compile.capabilities.reading import read_record
-from kagent_render.compile.capabilities.record import CapabilityRecord
-from kagent_render.compile.capabilities.vocabulary import VOCABULARY
-from kagent_render.revision.canonical_json import digest
-from kagent_render.source.yaml import read_yaml
+from kagent_render.compile.capabilities import CAPABILITY_TYPES, CapabilityRecord
+from kagent_render.compile.capabilities.loader import load_catalog, read_record
+from kagent_render.formats.json import json_digest
+from kagent_render.formats.yaml_reader import read_yaml
+from kagent_render.pipeline import check as preparing
 from tests.golden.test_golden import REPOSITORIES
 from tests.running import run
 
@@ -28,7 +26,7 @@ def without(file: str, capability: str) -> list[CapabilityRecord]:
     """The shipped records, one capability of the record in `file` being false."""
     document: Any = copy.deepcopy(read_yaml((_CATALOG / file).read_bytes())[0].value)
     document["spec"]["capabilities"][capability] = {"value": False, "evidence": "planted"}
-    edited = read_record(document, digest(document))
+    edited = read_record(document, json_digest(document))
     return [edited if record.name == edited.name else record for record in load_catalog()]
 
 
@@ -39,7 +37,7 @@ def needs(root: Path) -> dict[str, set[str]]:
         lock = read_yaml(path.read_bytes())[0].value
         required = {need for boundary in lock["spec"]["boundaries"] for need in boundary["requirements"]}
         found[path.parent.name] = {
-            name for name in VOCABULARY if any(_is_of(name, need) for need in required)
+            name for name in CAPABILITY_TYPES if any(_is_of(name, need) for need in required)
         }
     return found
 
@@ -69,7 +67,7 @@ def test_a_planted_edit_flips_exactly_the_pairs_that_need_the_capability(
         assert {pair["template"] for pair in done.json["pairs"] if not is_compatible(pair)} == {
             template for template, names in needed.items() if capability in names
         }, capability
-        refused = [fault for fault in done.faults if fault["reason"] == "CapabilityUnsupported"]
+        refused = [fault for fault in done.errors if fault["reason"] == "CapabilityUnsupported"]
         assert all(f"`{capability}" in fault["message"] for fault in refused)
 
 

@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from kagent_render.review.shape_facts import PARTS
+from kagent_render.review.facts import FIXED_FIELD_GROUPS
 from kagent_render.source.config import TARGETS
-from kagent_render.target.generations import generation_of
-from tests.golden.both_targets import author, folder, pairs, read_lock, read_manifests
+from kagent_render.target.registry import get_target
+from tests.golden.both_targets import author, directory, pairs, read_lock, read_manifests
 from tests.golden.differences import LOCK, MANIFEST, environment
 from tests.golden.test_golden import NEW, OLD, switch
 from tests.running import run
@@ -78,25 +78,25 @@ def rows_of(review: dict[str, Any], pair: str) -> list[dict[str, Any]]:
 def test_every_field_of_a_manifest_is_told(review: dict[str, Any], row: Any) -> None:
     told = shape(review)
     if row.what == "pause image":
-        for pair in pairs(folder("incident", OLD)):
+        for pair in pairs(directory("incident", OLD)):
             assert "pause image" in {change["name"] for change in rows_of(review, pair)}
     elif row.what in FOLLOWS:
         before, after = told[FOLLOWS[row.what]]
         assert before != after
         assert FOLLOWS[row.what] == "manifests" or (row.old in before and row.new in after)
     else:
-        part = PARTS[(row.new or row.old).rpartition(".")[2]]
+        part = FIXED_FIELD_GROUPS[(row.new or row.old).rpartition(".")[2]]
         before, after = told[part]
         assert f"{row.old} = " in before
         assert f"{row.new} = " in after or not row.new
 
 
 def test_every_fixed_field_of_a_generation_has_a_part() -> None:
-    for generation in map(generation_of, TARGETS):
-        assert {field.rpartition(".")[2] for field in generation.FIXED} <= PARTS.keys()
+    for generation in map(get_target, TARGETS):
+        assert {field.rpartition(".")[2] for field in generation.FIXED} <= FIXED_FIELD_GROUPS.keys()
 
 
-@pytest.mark.parametrize("pair", pairs(folder("incident", OLD)))
+@pytest.mark.parametrize("pair", pairs(directory("incident", OLD)))
 def test_every_field_of_a_lock_is_told(review: dict[str, Any], pair: str) -> None:
     topics = {change["topic"] for change in rows_of(review, pair)}
     assert {row.what for row in LOCK} == OF_PAIRS.keys() | DERIVED
@@ -104,7 +104,7 @@ def test_every_field_of_a_lock_is_told(review: dict[str, Any], pair: str) -> Non
     assert topics <= {*OF_PAIRS.values(), "credential"}
 
 
-@pytest.mark.parametrize("pair", pairs(folder("incident", OLD)))
+@pytest.mark.parametrize("pair", pairs(directory("incident", OLD)))
 def test_every_credential_is_told_as_leaving_the_environment_and_where_it_goes(
     review: dict[str, Any], pair: str
 ) -> None:
@@ -112,7 +112,7 @@ def test_every_credential_is_told_as_leaving_the_environment_and_where_it_goes(
     left = {(change["place"], change["name"]) for change in rows if change["topic"] == "credential"}
     held = {
         (path, name)
-        for path, manifest in read_manifests(folder("incident", OLD), pair).items()
+        for path, manifest in read_manifests(directory("incident", OLD), pair).items()
         for name, value in environment(manifest["spec"]["containers"][0]).items()
         if not isinstance(value, str)
     }
@@ -120,16 +120,16 @@ def test_every_credential_is_told_as_leaving_the_environment_and_where_it_goes(
     assert {change["effect"] for change in rows if change["topic"] == "credential"} == {"narrows"}
     bound = {
         (found["boundary"], f"{header['header']} of {header['hostname']}")
-        for found in read_lock(folder("incident", NEW), pair)["spec"]["credentials"]
+        for found in read_lock(directory("incident", NEW), pair)["spec"]["credentials"]
         for header in found["bindings"]
     }
     assert {(it["place"], it["name"]) for it in rows if it["topic"] == "binding"} == bound
 
 
-@pytest.mark.parametrize("pair", pairs(folder("incident", OLD)))
+@pytest.mark.parametrize("pair", pairs(directory("incident", OLD)))
 def test_every_runtime_is_told_to_be_held_to_its_hosts(review: dict[str, Any], pair: str) -> None:
     told = {it["place"]: it for it in rows_of(review, pair) if it["topic"] == "egress"}
-    for egress in read_lock(folder("incident", NEW), pair)["spec"]["egress"]:
+    for egress in read_lock(directory("incident", NEW), pair)["spec"]["egress"]:
         row = told.pop(egress["boundary"])
         assert (row["effect"], row["after"]) == ("narrows", "held to by a policy")
         assert row["detail"] == ", ".join(egress["origins"])
@@ -137,9 +137,9 @@ def test_every_runtime_is_told_to_be_held_to_its_hosts(review: dict[str, Any], p
 
 
 def test_every_variable_of_the_target_is_told(review: dict[str, Any]) -> None:
-    (pair, *_) = pairs(folder("incident", NEW))
-    manifests = read_manifests(folder("incident", NEW), pair)
-    old = read_manifests(folder("incident", OLD), pair)
+    (pair, *_) = pairs(directory("incident", NEW))
+    manifests = read_manifests(directory("incident", NEW), pair)
+    old = read_manifests(directory("incident", OLD), pair)
     names = set(environment(manifests[""]["containers"][0])) - set(
         environment(old[""]["spec"]["containers"][0])
     )
@@ -151,7 +151,7 @@ def test_switching_back_tells_the_reverse_and_that_credentials_and_egress_widen(
     review: dict[str, Any], back: dict[str, Any]
 ) -> None:
     assert shape(back) == {name: (after, before) for name, (before, after) in shape(review).items()}
-    for pair in pairs(folder("incident", OLD)):
+    for pair in pairs(directory("incident", OLD)):
         effects = {it["topic"]: it["effect"] for it in rows_of(back, pair)}
         assert (effects["credential"], effects["egress"], effects["binding"]) == (
             "widens",

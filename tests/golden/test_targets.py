@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.golden.both_targets import AUTHORED, GOLDEN, author, differing, folder, pairs, record
+from tests.golden.both_targets import AUTHORED, GOLDEN, author, differing, directory, pairs, record
 from tests.golden.test_golden import NEW, OLD
-from tests.parts import program
 from tests.running import run, tree
+from tests.support import find_program
 
 
 @pytest.mark.parametrize("target", [OLD, NEW])
@@ -31,8 +31,8 @@ def test_a_repository_renders_to_the_golden_directory_of_each_target(
 @pytest.mark.parametrize("target", [OLD, NEW])
 @pytest.mark.parametrize("name", AUTHORED)
 def test_kustomize_yields_the_actor_templates_or_a_config_map_for_each_pair(name: str, target: str) -> None:
-    output = folder(name, target)
-    command = [program("kubectl"), "kustomize", str(output)]
+    output = directory(name, target)
+    command = [find_program("kubectl"), "kustomize", str(output)]
     built = list(yaml.safe_load_all(subprocess.run(command, capture_output=True, check=True).stdout))
     files = {path.stem: yaml.safe_load(path.read_text()) for path in output.rglob("actortemplates/*.yaml")}
     if target == OLD:
@@ -48,5 +48,5 @@ def test_kustomize_yields_the_actor_templates_or_a_config_map_for_each_pair(name
 
 
 def test_every_golden_directory_belongs_to_a_repository() -> None:
-    known = {folder(name, target) for name in AUTHORED for target in (OLD, NEW)}
+    known = {directory(name, target) for name in AUTHORED for target in (OLD, NEW)}
     assert set(GOLDEN.glob("*/*")) == known

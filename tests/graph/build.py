@@ -14,16 +14,15 @@ from kagent_render.api.hub import (
     Isolation,
     LabelRequirement,
     LabelSelector,
+    ManifestObject,
     McpBinding,
     ToolBinding,
     Variant,
 )
-from kagent_render.api.sourced import Sourced
-from kagent_render.diagnostics.diagnostic import Diagnostic, FieldPath, ObjectRef, PairRef
-from kagent_render.graph.attachment import Candidate
-from kagent_render.graph.namespaces import Namespace, split_namespaces
-from kagent_render.graph.pairs import PairGraph, resolve_pairs
-from kagent_render.source.document import Document
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, ObjectRef, PairRef
+from kagent_render.formats.document import Document
+from kagent_render.graph.attachment import Candidate, PairGraph, resolve_pairs
+from kagent_render.graph.tree import Namespace, split_namespaces
 
 SHARED, DEDICATED = Isolation.SHARED, Isolation.DEDICATED
 EVERYTHING = LabelSelector()
@@ -101,7 +100,7 @@ def rule(key: str, operator: str, *values: str) -> LabelSelector:
     return LabelSelector((LabelRequirement(key, operator, values),))
 
 
-def inventory(*objects: Sourced, broken: Iterable[tuple[str, str]] = ()) -> Inventory:
+def inventory(*objects: ManifestObject, broken: Iterable[tuple[str, str]] = ()) -> Inventory:
     """An inventory of `objects`, with `broken` (kind, name) in namespace `ns`."""
     return Inventory(
         harnesses={(o.namespace, o.name): o for o in objects if isinstance(o, Harness)},
@@ -114,7 +113,7 @@ def inventory(*objects: Sourced, broken: Iterable[tuple[str, str]] = ()) -> Inve
     )
 
 
-def namespace_of(*objects: Sourced, broken: Iterable[tuple[str, str]] = ()) -> Namespace:
+def namespace_of(*objects: ManifestObject, broken: Iterable[tuple[str, str]] = ()) -> Namespace:
     return split_namespaces(inventory(*objects, broken=broken)).get("ns", Namespace())
 
 
@@ -126,12 +125,12 @@ def pairs_of(candidates: Iterable[Candidate]) -> list[str]:
     return [str(candidate.pair) for candidate in candidates]
 
 
-def graphs(*objects: Sourced, broken: Iterable[tuple[str, str]] = ()) -> dict[str, PairGraph]:
+def graphs(*objects: ManifestObject, broken: Iterable[tuple[str, str]] = ()) -> dict[str, PairGraph]:
     """Every pair's graph, by `namespace/harness/template`."""
     return {str(graph.candidate.pair): graph for graph in resolve_pairs(inventory(*objects, broken=broken))}
 
 
-def graph_of(name: str, *objects: Sourced, broken: Iterable[tuple[str, str]] = ()) -> PairGraph:
+def graph_of(name: str, *objects: ManifestObject, broken: Iterable[tuple[str, str]] = ()) -> PairGraph:
     """The graph of Harness `h` and template `name` in namespace `ns`."""
     return graphs(*objects, broken=broken)[f"ns/h/{name}"]
 

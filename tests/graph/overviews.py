@@ -3,31 +3,37 @@
 from __future__ import annotations
 
 from kagent_render.api.hub import Isolation
-from kagent_render.diagnostics.diagnostic import PairRef, PlatformAgentRef
-from kagent_render.graph.overview import (
+from kagent_render.diagnostics.model import PairRef, PlatformAgentRef
+from kagent_render.explain.overview import (
     AgentView,
+    DeclaredObject,
+    Dependency,
     HarnessView,
-    Known,
     Overview,
     PairView,
     PlatformView,
     PluginView,
     RuntimeView,
-    Use,
 )
 
-MODEL = Use("ModelConfig", "aws", ("some-model", "Bedrock"), path="models.yaml")
-SECRET = Use("Secret", "aws", (), ("token",), "ModelConfig/aws")
-RULES = Use("ConfigMap", "texts", (), ("rules",), path="texts.yaml")
-TONE = Use("ConfigMap", "texts", (), ("tone",), path="texts.yaml")
-ANY = Use("ConfigMap", "texts", (), None, path="texts.yaml")
-IMAGE = Use("Image", "registry.example.com/runtime:1@sha256:aa", spellings=("registry.example.com/runtime",))
+MODEL = Dependency("ModelConfig", "aws", ("some-model", "Bedrock"), path="models.yaml")
+SECRET = Dependency("Secret", "aws", (), ("token",), "ModelConfig/aws")
+RULES = Dependency("ConfigMap", "texts", (), ("rules",), path="texts.yaml")
+TONE = Dependency("ConfigMap", "texts", (), ("tone",), path="texts.yaml")
+ANY = Dependency("ConfigMap", "texts", (), None, path="texts.yaml")
+IMAGE = Dependency(
+    "Image", "registry.example.com/runtime:1@sha256:aa", aliases=("registry.example.com/runtime",)
+)
 GIT = "https://git.example.com/skills.git"
-SKILL = Use("Artifact", f"{GIT}@abc//triage", ("triage",), spellings=(f"{GIT}@abc", GIT, "abc"))
+SKILL = Dependency("Artifact", f"{GIT}@abc//triage", ("triage",), aliases=(f"{GIT}@abc", GIT, "abc"))
 
 
 def agent(
-    path: str, *uses: Use, isolation: Isolation = Isolation.SHARED, boundary: str = "", root: str = "lead"
+    path: str,
+    *uses: Dependency,
+    isolation: Isolation = Isolation.SHARED,
+    boundary: str = "",
+    root: str = "lead",
 ) -> AgentView:
     name = path.rpartition("/")[2] or root
     parent = None if not path else path.rpartition("/")[0]
@@ -63,8 +69,8 @@ TEAM = Overview(
         ),
     ),
     "kagent-render.yaml",
-    (Use("Image", "registry.example.com/pause@sha256:bb", spellings=("registry.example.com/pause",)),),
-    (Known("team", "ModelConfig", "unused", "unused.yaml"),),
+    (Dependency("Image", "registry.example.com/pause@sha256:bb", aliases=("registry.example.com/pause",)),),
+    (DeclaredObject("team", "ModelConfig", "unused", "unused.yaml"),),
 )
 
 HOSTILE = (
@@ -81,8 +87,8 @@ HOSTILE = (
 
 def hostile(text: str) -> Overview:
     """An overview in which every name is the same text."""
-    use = Use(text, text, (text,), (text,), "", text, (text,))
-    through = Use(text, f"{text}x", (), (), f"{text}/{text}")
+    use = Dependency(text, text, (text,), (text,), "", text, (text,))
+    through = Dependency(text, f"{text}x", (), (), f"{text}/{text}")
     inner = AgentView("x", text, text, Isolation.DEDICATED, "", "x", text, (use, through))
     root = AgentView("", text, text, Isolation.DEDICATED, None, "", text, (use,))
     harness = HarnessView(text, text, text, (use,))

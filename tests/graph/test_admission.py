@@ -40,7 +40,7 @@ def test_every_template_of_the_tree_must_include_and_be_admitted(
     root = template("r", bind("c", isolation=isolation), include=root_include)
     graph = graph_of("r", harness(admission=rule("off", "DoesNotExist")), root, child)
     assert faults(graph.diagnostics) == expected
-    assert graph.is_sound is not bool(expected)
+    assert graph.is_valid is not bool(expected)
     assert {fault.condition for fault in graph.diagnostics} <= {Condition.ACCEPTED}
     assert {fault.pair for fault in graph.diagnostics} <= {pair("h", "r")}
 
@@ -86,7 +86,7 @@ def test_an_include_of_no_harness_is_told_at_its_entry(others: list[str], hint: 
     included = "pyhton-runtimes"
     root = template("r", include=(included, "pyhton-runtime"))
     found = graphs(harness(included), *map(harness, others), root)
-    assert found[f"ns/{included}/r"].is_sound
+    assert found[f"ns/{included}/r"].is_valid
     (fault,) = found["ns/pyhton-runtime/r"].diagnostics
     assert (fault.reason.value, fault.field) == ("HarnessNotFound", "spec.harnesses.include[1].name")
     assert fault.message == (
@@ -116,7 +116,7 @@ def test_a_missing_harness_asks_no_other_template_to_include_it() -> None:
 
 def test_a_broken_harness_is_not_missing_and_blocks() -> None:
     graph = graph_of("r", template("r"), broken=[("Harness", "h")])
-    assert (graph.diagnostics, graph.blocked, graph.is_sound) == ((), True, False)
+    assert (graph.diagnostics, graph.blocked, graph.is_valid) == ((), True, False)
 
 
 def test_a_harness_that_admits_nothing_is_told_to_say_whom_it_admits() -> None:

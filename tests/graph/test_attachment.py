@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kagent_render.api.hub import LabelRequirement, LabelSelector
-from kagent_render.graph.attachment import BrokenHarness, BrokenTemplate, candidate_pairs
+from kagent_render.graph.attachment import BrokenHarness, BrokenTemplate, find_candidates
 from tests.graph.build import EVERYTHING, harness, inventory, match, pairs_of, rule, template
 
 
@@ -53,7 +53,7 @@ from tests.graph.build import EVERYTHING, harness, inventory, match, pairs_of, r
     ],
 )
 def test_which_pairs_are_asked_for(objects: list, expected: list[str]) -> None:  # type: ignore[type-arg]
-    assert pairs_of(candidate_pairs(inventory(*objects))) == expected
+    assert pairs_of(find_candidates(inventory(*objects))) == expected
 
 
 @pytest.mark.parametrize(
@@ -78,7 +78,7 @@ def test_the_selector_alone_decides_without_an_include_list(
     selector: LabelSelector, labels: Mapping[str, str], admitted: bool
 ) -> None:
     objects = inventory(harness(admission=selector), template("t", include=None, labels=labels))
-    assert pairs_of(candidate_pairs(objects)) == ["ns/h/t"] * admitted
+    assert pairs_of(find_candidates(objects)) == ["ns/h/t"] * admitted
 
 
 _LABELS = st.dictionaries(st.sampled_from("abc"), st.sampled_from("xyz"), max_size=3)
@@ -103,13 +103,13 @@ def test_filing_harnesses_by_label_finds_what_asking_each_of_them_finds(
         f"ns/{h.name}/{t.name}"
         for h in harnesses
         for t in templates
-        if h.admission is not None and h.admission.admits(t.labels)
+        if h.admission is not None and h.admission.matches(t.labels)
     ]
-    assert pairs_of(candidate_pairs(inventory(*objects))) == asked
+    assert pairs_of(find_candidates(inventory(*objects))) == asked
 
 
 def test_an_entry_of_the_include_list_is_known_by_its_index() -> None:
-    found = candidate_pairs(inventory(harness("b"), template("t", include=("b", "a"))))
+    found = find_candidates(inventory(harness("b"), template("t", include=("b", "a"))))
     assert [(c.pair.harness, c.include, c.harness is None) for c in found] == [
         ("a", 1, True),
         ("b", 0, False),
@@ -117,7 +117,7 @@ def test_an_entry_of_the_include_list_is_known_by_its_index() -> None:
 
 
 def test_an_included_harness_that_is_broken_blocks_the_candidate() -> None:
-    (found,) = candidate_pairs(inventory(template("t"), broken=[("Harness", "h")]))
+    (found,) = find_candidates(inventory(template("t"), broken=[("Harness", "h")]))
     assert (found.harness, found.blocked) == (None, True)
 
 
@@ -135,14 +135,14 @@ def test_a_broken_harness_asks_for_templates_without_an_include_list_by_its_sele
     broken: list[BrokenHarness], expected: list[str]
 ) -> None:
     objects = inventory(template("t", include=None, labels={"k": "v"}), broken=[("Harness", "h")])
-    found = candidate_pairs(objects, broken_harnesses=broken)
+    found = find_candidates(objects, broken_harnesses=broken)
     assert pairs_of(found) == expected
     assert all(candidate.blocked and candidate.harness is None for candidate in found)
 
 
 def test_an_identity_that_also_has_a_broken_document_blocks_its_pairs() -> None:
     objects = inventory(harness(), template("t"), template("u"), broken=[("AgentTemplate", "t")])
-    assert [(c.pair.template, c.blocked) for c in candidate_pairs(objects)] == [("t", True), ("u", False)]
+    assert [(c.pair.template, c.blocked) for c in find_candidates(objects)] == [("t", True), ("u", False)]
 
 
 @pytest.mark.parametrize(
@@ -156,7 +156,7 @@ def test_an_identity_that_also_has_a_broken_document_blocks_its_pairs() -> None:
     ],
 )
 def test_a_broken_template_lists_its_pairs_as_blocked(broken: BrokenTemplate, expected: list[str]) -> None:
-    found = candidate_pairs(inventory(harness(admission=match(k="v"))), [broken])
+    found = find_candidates(inventory(harness(admission=match(k="v"))), [broken])
     assert pairs_of(found) == expected
     assert all(candidate.blocked and candidate.template is None for candidate in found)
 
@@ -165,5 +165,5 @@ def test_many_harnesses_and_templates_meet_only_where_a_label_agrees() -> None:
     count = 3_000  # asking every Harness about every template would be nine million questions
     harnesses = [harness(f"h{i:04}", match(team=str(i))) for i in range(count)]
     templates = [template(f"t{i:04}", include=None, labels={"team": str(i)}) for i in range(count)]
-    found = candidate_pairs(inventory(*harnesses, *templates))
+    found = find_candidates(inventory(*harnesses, *templates))
     assert pairs_of(found) == [f"ns/h{i:04}/t{i:04}" for i in range(count)]

@@ -4,36 +4,34 @@ import re
 
 import pytest
 
-from kagent_render.graph.diagram import make_diagram
-from kagent_render.graph.dot import write_dot
-from kagent_render.graph.mermaid import write_mermaid
-from kagent_render.graph.page import write_page
-from kagent_render.graph.pictures import draw_sheet
+from kagent_render.explain.diagram import build_diagram, format_dot, format_mermaid
+from kagent_render.explain.page import render_page
+from kagent_render.explain.svg import draw_sheet
 from tests.graph.overviews import HOSTILE, TEAM, hostile
 
 WRITERS = {
-    "mermaid": lambda overview: write_mermaid(make_diagram([overview])),
-    "dot": lambda overview: write_dot(make_diagram([overview])),
+    "mermaid": lambda overview: format_mermaid(build_diagram([overview])),
+    "dot": lambda overview: format_dot(build_diagram([overview])),
     "svg": lambda overview: draw_sheet([overview]),
-    "html": lambda overview: write_page([overview], "title"),
+    "html": lambda overview: render_page([overview], "title"),
 }
 
 
 def test_an_object_is_one_vertex_however_many_use_it() -> None:
-    diagram = make_diagram([TEAM])
+    diagram = build_diagram([TEAM])
     labels = [vertex.lines for vertex in diagram.vertices if vertex.kind == "object"]
     assert len(labels) == len(set(labels)) == 5
     assert len(diagram.arrows) == len(set(diagram.arrows))
 
 
 def test_a_brief_diagram_has_agents_alone() -> None:
-    diagram = make_diagram([TEAM], brief=True)
+    diagram = build_diagram([TEAM], brief=True)
     assert {vertex.kind for vertex in diagram.vertices} == {"agent", "plugin"}
     assert {arrow.kind for arrow in diagram.arrows} == {"Shared", "Dedicated"}
 
 
 def test_an_agent_stands_in_the_box_of_its_runtime_and_its_pair() -> None:
-    diagram = make_diagram([TEAM])
+    diagram = build_diagram([TEAM])
     boxes = {box.id: box for box in diagram.boxes}
     for vertex in diagram.vertices:
         if vertex.kind == "agent" and vertex.lines[0] != "keeper":

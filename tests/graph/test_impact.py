@@ -2,19 +2,19 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.graph.impact import Dependencies, Impact, Way
+from kagent_render.explain.impact import DependencyChain, DependencyGraph, Impact
 from tests.graph.overviews import GIT, TEAM
 
 LEAD, OTHER, KEEPER = "team/runtime/lead", "team/runtime/other", "ops/keeper"
 
 
 @pytest.fixture(scope="module")
-def dependencies() -> Dependencies:
-    return Dependencies(TEAM)
+def dependencies() -> DependencyGraph:
+    return DependencyGraph(TEAM)
 
 
 def reached(impact: Impact) -> dict[str, list[str | None]]:
-    return {reach.subject: [way.agent for way in reach.ways] for reach in impact.reached}
+    return {reach.subject: [way.agent for way in reach.chains] for reach in impact.dependents}
 
 
 QUESTIONS = [
@@ -43,7 +43,7 @@ QUESTIONS = [
 
 @pytest.mark.parametrize(("query", "expected"), QUESTIONS, ids=[query for query, _ in QUESTIONS])
 def test_a_question_reaches_what_depends_on_its_object(
-    dependencies: Dependencies, query: str, expected: dict[str, list[str | None]]
+    dependencies: DependencyGraph, query: str, expected: dict[str, list[str | None]]
 ) -> None:
     origins = dependencies.find(query)
     assert origins
@@ -62,7 +62,7 @@ UNKNOWN = [
 
 
 @pytest.mark.parametrize("query", UNKNOWN, ids=repr)
-def test_what_nothing_has_or_uses_is_not_found(dependencies: Dependencies, query: str) -> None:
+def test_what_nothing_has_or_uses_is_not_found(dependencies: DependencyGraph, query: str) -> None:
     assert dependencies.find(query) == []
 
 
@@ -76,20 +76,22 @@ FILES = [
 
 @pytest.mark.parametrize(("path", "expected"), FILES)
 def test_a_file_reaches_what_its_objects_reach(
-    dependencies: Dependencies, path: str, expected: dict[str, list[str | None]]
+    dependencies: DependencyGraph, path: str, expected: dict[str, list[str | None]]
 ) -> None:
     assert reached(dependencies.impact(dependencies.find_file(path))) == expected
 
 
-def test_a_way_names_each_object_from_the_first_to_the_last(dependencies: Dependencies) -> None:
+def test_a_way_names_each_object_from_the_first_to_the_last(dependencies: DependencyGraph) -> None:
     impact = dependencies.impact(dependencies.find("Secret/aws"))
     assert impact.origins == ("team/Secret/aws",)
-    assert impact.reached[0].ways == (
-        Way(("Secret/aws", "Secret/aws/token", "ModelConfig/aws", "AgentTemplate/lead"), ""),
-        Way(("Secret/aws", "Secret/aws/token", "ModelConfig/aws", "AgentTemplate/helper"), "helper"),
+    assert impact.dependents[0].chains == (
+        DependencyChain(("Secret/aws", "Secret/aws/token", "ModelConfig/aws", "AgentTemplate/lead"), ""),
+        DependencyChain(
+            ("Secret/aws", "Secret/aws/token", "ModelConfig/aws", "AgentTemplate/helper"), "helper"
+        ),
     )
 
 
-def test_what_is_reached_stands_out_in_drawings(dependencies: Dependencies) -> None:
+def test_what_is_reached_stands_out_in_drawings(dependencies: DependencyGraph) -> None:
     impact = dependencies.impact(dependencies.find("ConfigMap/texts/tone"))
     assert impact.marked == {(LEAD, "helper"), (OTHER, "")}

@@ -2,7 +2,7 @@ import pytest
 
 from kagent_render.api.hub import AgentTemplate
 from kagent_render.diagnostics.reasons import Condition
-from kagent_render.graph.names import check_names, fold_name
+from kagent_render.graph.boundaries import check_binding_names, fold_name
 from tests.graph.build import DEDICATED, MCP, bind, faults, graph_of, harness, template
 
 
@@ -144,7 +144,7 @@ def test_a_name_taken_by_a_template_met_often_is_told_once() -> None:
     root = template("r", *(bind("c", f"b{i}") for i in range(5)))
     graph = graph_of("r", harness(), root, shared_child("x", "9"), template("leaf"))
     (boundary, *_) = graph.boundaries
-    assert sorted(faults(check_names(boundary))) == [
+    assert sorted(faults(check_binding_names(boundary))) == [
         ("DuplicateBindingName", "c", "spec.tools[0].agent.name"),
         ("DuplicateBindingName", "c", "spec.tools[1].agent.name"),
         ("NameInvalid", "c", "spec.tools[1].agent.name"),

@@ -1,6 +1,6 @@
 import pytest
 
-from kagent_render.graph.nearest import nearest_name
+from kagent_render.diagnostics.wording import suggest_sorted_name
 
 MANY = tuple(f"agent-{i:06}" for i in range(100_000))
 
@@ -18,4 +18,4 @@ MANY = tuple(f"agent-{i:06}" for i in range(100_000))
     ],
 )
 def test_the_name_that_was_meant(name: str, names: tuple[str, ...], expected: str | None) -> None:
-    assert nearest_name(name, names) == expected
+    assert suggest_sorted_name(name, names) == expected

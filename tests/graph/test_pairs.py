@@ -7,8 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kagent_render.api.hub import AgentTemplate, Isolation
-from kagent_render.graph.attachment import BrokenTemplate
-from kagent_render.graph.pairs import MAX_FAULTS, PairGraph, resolve_pairs
+from kagent_render.graph.attachment import MAX_PAIR_DIAGNOSTICS, BrokenTemplate, PairGraph, resolve_pairs
 from kagent_render.graph.tree import MAX_NODES
 from tests.graph.build import (
     DEDICATED,
@@ -44,7 +43,7 @@ def test_the_example_of_the_proposal_makes_three_pairs() -> None:
         "agent-team/python-runtime/incident-researcher": [""],
         "agent-team/python-runtime/incident-reviewer": [""],
     }
-    assert all(graph.is_sound for graph in found.values())
+    assert all(graph.is_valid for graph in found.values())
 
 
 def test_every_fault_of_a_pair_is_collected_in_source_order_with_its_pair() -> None:
@@ -70,7 +69,7 @@ def test_a_pair_of_a_broken_root_is_blocked_without_a_tree() -> None:
     broken = BrokenTemplate("ns", "r", ("h",), {})
     (graph,) = resolve_pairs(inventory(harness(), broken=[("AgentTemplate", "r")]), [broken])
     assert (graph.tree, graph.boundaries, graph.diagnostics) == (None, (), ())
-    assert (graph.blocked, graph.is_sound) == (True, False)
+    assert (graph.blocked, graph.is_valid) == (True, False)
 
 
 @pytest.mark.parametrize(
@@ -179,4 +178,4 @@ def test_templates_that_all_bind_each_other_end_at_the_limit() -> None:
     found = resolve_pairs(inventory(harness(), *templates))
     assert all(len(graph.tree.nodes) == MAX_NODES for graph in found if graph.tree)
     assert all("TreeTooLarge" in {fault.reason.value for fault in graph.diagnostics} for graph in found)
-    assert all(len(graph.diagnostics) <= MAX_FAULTS for graph in found)
+    assert all(len(graph.diagnostics) <= MAX_PAIR_DIAGNOSTICS for graph in found)

@@ -8,9 +8,18 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kagent_render.graph.picture import STYLE, WIDTH, describe, draw_tree, shorten
-from kagent_render.graph.picture_layout import NARROWEST, Rectangle, lay_out
-from kagent_render.graph.picture_node import Mark, PictureNode
+from kagent_render.explain.svg import (
+    MIN_NODE_WIDTH,
+    STYLE,
+    WIDTH,
+    Mark,
+    PictureNode,
+    Rectangle,
+    describe_tree,
+    draw_tree,
+    lay_out_tree,
+    truncate_text,
+)
 
 SVG = "{http://www.w3.org/2000/svg}"
 
@@ -71,7 +80,7 @@ def crosses(points: tuple[tuple[float, float], ...], area: Rectangle) -> bool:
 @settings(max_examples=25, deadline=None)
 @given(trees())
 def test_nothing_overlaps_and_every_node_is_drawn_once_in_its_box(tree: PictureNode) -> None:
-    drawing = lay_out(tree, WIDTH)
+    drawing = lay_out_tree(tree, WIDTH)
     boxes = [area for _, area in drawing.boxes]
     nodes = [area for _, area in drawing.nodes]
     canvas = Rectangle(0, 0, WIDTH, drawing.height)
@@ -80,14 +89,14 @@ def test_nothing_overlaps_and_every_node_is_drawn_once_in_its_box(tree: PictureN
     assert not any(overlap(*both) for both in combinations(nodes, 2))
     assert all(sum(inside(area, box) for box in boxes) == 1 for area in nodes)
     assert all(inside(box, canvas) for box in boxes)
-    assert all(area.width >= NARROWEST - 1e-6 for area in nodes)
+    assert all(area.width >= MIN_NODE_WIDTH - 1e-6 for area in nodes)
     assert not any(crosses(edge.points, area) for edge in drawing.edges for area in nodes)
 
 
 @settings(max_examples=25, deadline=None)
 @given(trees())
 def test_lines_to_runtimes_never_cross(tree: PictureNode) -> None:
-    lines = [edge.points for edge in lay_out(tree, WIDTH).edges if edge.dedicated]
+    lines = [edge.points for edge in lay_out_tree(tree, WIDTH).edges if edge.dedicated]
     for one, other in combinations(lines, 2):
         assert not _cross(one, other), (one, other)
         assert not _cross(other, one), (one, other)
@@ -105,8 +114,8 @@ def _cross(one: tuple[tuple[float, float], ...], other: tuple[tuple[float, float
 
 @pytest.mark.parametrize("make", [lambda: chain(64, dedicated=True), lambda: chain(64, dedicated=False)])
 def test_the_deepest_tree_fits(make: Callable[[], PictureNode]) -> None:
-    drawing = lay_out(make(), WIDTH)
-    assert min(area.width for _, area in drawing.nodes) >= NARROWEST - 1e-6
+    drawing = lay_out_tree(make(), WIDTH)
+    assert min(area.width for _, area in drawing.nodes) >= MIN_NODE_WIDTH - 1e-6
 
 
 HOSTILE = [
@@ -156,7 +165,7 @@ def test_a_mark_is_a_sign_and_a_word_and_not_only_a_colour(mark: Mark) -> None:
     svg = draw_tree(PictureNode("lead", mark=mark, boundary_mark=mark), "t")
     assert f'class="kr-agent kr-{mark}"' in svg
     assert f'class="kr-boundary kr-{mark}"' in svg
-    assert f"lead ({mark})" in describe(PictureNode("lead", mark=mark))
+    assert f"lead ({mark})" in describe_tree(PictureNode("lead", mark=mark))
     assert svg.count('class="kr-sign"') == 2
 
 
@@ -179,7 +188,7 @@ CUTS = [
 
 @pytest.mark.parametrize(("text", "cells", "shown"), CUTS)
 def test_a_long_name_is_cut_to_its_room(text: str, cells: int, shown: str) -> None:
-    assert shorten(text, cells) == shown
+    assert truncate_text(text, cells) == shown
 
 
 def test_what_was_cut_is_in_the_title() -> None:

@@ -10,18 +10,15 @@ import pytest
 from playwright.sync_api import Browser, Page
 
 from kagent_render.diagnostics.text import printable
-from kagent_render.graph.diagram import make_diagram
-from kagent_render.graph.dot import write_dot
-from kagent_render.graph.mermaid import write_mermaid
-from kagent_render.graph.overview import Overview
-from kagent_render.graph.page import write_page
-from kagent_render.graph.picture import draw_tree
-from kagent_render.graph.picture_node import PictureNode
+from kagent_render.explain.diagram import build_diagram, format_dot, format_mermaid
+from kagent_render.explain.overview import Overview
+from kagent_render.explain.page import render_page
+from kagent_render.explain.svg import PictureNode, draw_tree
 from tests.browser import browser as started
 from tests.browser import showing
 from tests.graph.mermaid_library import mermaid_library
 from tests.graph.overviews import HOSTILE, TEAM, hostile
-from tests.parts import program
+from tests.support import find_program
 
 pytestmark = pytest.mark.server
 
@@ -31,9 +28,9 @@ NAMES = ["team", *map(ascii, HOSTILE)]
 
 @pytest.mark.parametrize("overview", OVERVIEWS, ids=NAMES)
 def test_graphviz_reads_every_vertex_with_its_label(overview: Overview) -> None:
-    diagram = make_diagram([overview])
-    dot = program("dot")
-    done = subprocess.run([dot, "-Tjson"], input=write_dot(diagram), capture_output=True, text=True)
+    diagram = build_diagram([overview])
+    dot = find_program("dot")
+    done = subprocess.run([dot, "-Tjson"], input=format_dot(diagram), capture_output=True, text=True)
     assert (done.returncode, done.stderr) == (0, "")
     objects = json.loads(done.stdout)["objects"]
     drawn = {found["name"]: found for found in objects}
@@ -74,8 +71,8 @@ DRAW = """async text => {
 
 @pytest.mark.parametrize("overview", OVERVIEWS, ids=NAMES)
 def test_mermaid_draws_every_vertex_with_its_label(mermaid: Page, overview: Overview) -> None:
-    diagram = make_diagram([overview])
-    drawn = mermaid.evaluate(DRAW, write_mermaid(diagram))
+    diagram = build_diagram([overview])
+    drawn = mermaid.evaluate(DRAW, format_mermaid(diagram))
 
     def texts(found: list[str]) -> list[str]:
         return sorted("".join(text.split()).replace("\\", "＼") for text in found)
@@ -101,7 +98,7 @@ LONG = PictureNode("W" * 200, "w" * 200, ("m" * 200,), True, caption="M" * 200)
 
 @pytest.mark.parametrize("overview", OVERVIEWS, ids=NAMES)
 def test_a_page_fits_narrow_and_wide_windows_light_and_dark(browser: Browser, overview: Overview) -> None:
-    text = write_page([overview], "Agents")
+    text = render_page([overview], "Agents")
     backgrounds = set()
     for width, dark in ((400, False), (1_400, True)):
         with showing(browser, text, width, dark=dark) as visit:

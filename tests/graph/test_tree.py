@@ -2,18 +2,18 @@ import pytest
 
 from kagent_render.api.hub import AgentTemplate
 from kagent_render.diagnostics.reasons import Condition
-from kagent_render.graph.tree import MAX_NODES, Unfolding, build_tree
+from kagent_render.graph.tree import MAX_NODES, TreeExpansion, build_tree
 from tests.graph.build import DEDICATED, MCP, SHARED, bind, faults, namespace_of, template
 
 REF = "agent.templateRef.name"
 
 
-def unfold(root: str, *templates: AgentTemplate, broken: tuple[str, ...] = ()) -> Unfolding:
+def unfold(root: str, *templates: AgentTemplate, broken: tuple[str, ...] = ()) -> TreeExpansion:
     namespace = namespace_of(*templates, broken=[("AgentTemplate", name) for name in broken])
     return build_tree(namespace.templates[root], namespace)
 
 
-def paths(unfolding: Unfolding) -> list[str]:
+def paths(unfolding: TreeExpansion) -> list[str]:
     return [node.path for node in unfolding.tree.nodes]
 
 

@@ -9,9 +9,8 @@ import yaml
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from kagent_render.krm.resource_list import ResourceListError, item_of, read_resource_list
-from kagent_render.source.failure import YAMLInvalidError
-from kagent_render.source.yaml import read_yaml
+from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.gitops.resource_list import ResourceListError, make_item, read_resource_list
 
 HEAD = "apiVersion: config.kubernetes.io/v1\nkind: ResourceList\n"
 
@@ -90,7 +89,7 @@ def test_values_survive_in_every_style(value: object, style: str | None, flow: b
 
 @given(_TEXTS)
 def test_new_text_is_read_as_text_by_every_reader(text: str) -> None:
-    out = read_resource_list(HEAD.encode()).dump([item_of({"text": text})], [])
+    out = read_resource_list(HEAD.encode()).dump([make_item({"text": text})], [])
     assert read_yaml(out)[0].value["items"] == [{"text": text}]
     assert yaml.safe_load(out)["items"] == [{"text": text}]
 

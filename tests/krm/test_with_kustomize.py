@@ -13,8 +13,8 @@ import pytest
 import yaml
 
 from tests.cli.team import CONFIG, FILES, edit, of_ateapi, write_team
-from tests.parts import REPOSITORY, go_tool
 from tests.running import run
+from tests.support import REPOSITORY, go_tool
 
 pytestmark = pytest.mark.oracle
 
@@ -29,11 +29,11 @@ FUNCTION = "\n".join(
 SOURCES = [name for name in FILES if name != "kagent-render.yaml"]
 
 
-def build(folder: Path) -> subprocess.CompletedProcess[str]:
+def build(directory: Path) -> subprocess.CompletedProcess[str]:
     """Run kustomize with functions allowed."""
     kustomize = go_tool("sigs.k8s.io/kustomize/kustomize/v5", "v5.8.1")
     return subprocess.run(
-        [str(kustomize), "build", "--enable-alpha-plugins", "--enable-exec", str(folder)],
+        [str(kustomize), "build", "--enable-alpha-plugins", "--enable-exec", str(directory)],
         capture_output=True,
         text=True,
         env={**os.environ, "PYTHONPATH": str(REPOSITORY)},
@@ -71,14 +71,14 @@ def as_transformer(overlay: Path, spec: str) -> None:
     configure(overlay, f"resources:\n{listed}transformers: [function.yaml]\n", spec)
 
 
-def test_a_generator_gives_what_the_rendered_folder_gives(overlay: Path) -> None:
+def test_a_generator_gives_what_the_rendered_directory_gives(overlay: Path) -> None:
     as_generator(overlay)
     done = build(overlay)
     assert done.returncode == 0, done.stderr
     assert done.stdout == build(overlay / "team" / "rendered").stdout
 
 
-def test_a_generator_gives_the_config_maps_that_the_rendered_folder_gives(overlay: Path) -> None:
+def test_a_generator_gives_the_config_maps_that_the_rendered_directory_gives(overlay: Path) -> None:
     of_ateapi(overlay / "team")
     assert run("render", cwd=overlay / "team").status == 0
     as_generator(overlay)

@@ -6,9 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.merging.conflict import conflict_text
-from kagent_render.merging.operation import Contents
-from kagent_render.source.git_program import GitProgram
+from kagent_render.git.command import GitRunner
+from kagent_render.gitops.merge import FileVersions, format_conflict
 
 
 @pytest.mark.parametrize(
@@ -27,8 +26,8 @@ from kagent_render.source.git_program import GitProgram
     ],
 )
 def test_each_side_has_its_label(tmp_path: Path, base: bytes, ours: bytes, theirs: bytes) -> None:
-    sides = Contents(base, ours, theirs)
-    text = conflict_text(GitProgram(tmp_path), sides, "ours t/r/lead", "theirs t/r/lead")
+    sides = FileVersions(base, ours, theirs)
+    text = format_conflict(GitRunner(tmp_path), sides, "ours t/r/lead", "theirs t/r/lead")
     lines = text.splitlines()
     for marker in (b"<<<<<<< ours t/r/lead", b"=======", b">>>>>>> theirs t/r/lead"):
         assert lines.count(marker) >= 1
@@ -36,8 +35,8 @@ def test_each_side_has_its_label(tmp_path: Path, base: bytes, ours: bytes, their
 
 
 def test_a_label_cannot_leave_its_line(tmp_path: Path) -> None:
-    text = conflict_text(
-        GitProgram(tmp_path), Contents(b"a\n", b"x\n", b"y\n"), "o\n=======\n\x1b", "t" * 500
+    text = format_conflict(
+        GitRunner(tmp_path), FileVersions(b"a\n", b"x\n", b"y\n"), "o\n=======\n\x1b", "t" * 500
     )
     assert text.splitlines().count(b"=======") == 1
     assert b"\x1b" not in text

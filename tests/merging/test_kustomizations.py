@@ -8,10 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_render.diagnostics.diagnostic import PairRef
-from kagent_render.emit.config_map import generator
-from kagent_render.emit.plan import carrier_text, kustomization_text
-from kagent_render.merging.kustomizations import merge_kustomizations
+from kagent_render.diagnostics.model import PairRef
+from kagent_render.gitops.merge import merge_kustomizations
+from kagent_render.output.configmap import build_generator
+from kagent_render.output.plan import generator_kustomization_text, kustomization_text
 
 
 def text(names: object) -> bytes:
@@ -20,7 +20,9 @@ def text(names: object) -> bytes:
 
 def carrier(names: object, *, substitution: bool = True, pair: str = "team/py/planner") -> bytes:
     files: frozenset[str] = frozenset(names)  # type: ignore[call-overload]
-    return carrier_text(generator(PairRef(*pair.split("/")), files, substitution=substitution)).encode()
+    return generator_kustomization_text(
+        build_generator(PairRef(*pair.split("/")), files, substitution=substitution)
+    ).encode()
 
 
 @pytest.mark.parametrize("write", [text, carrier])

@@ -50,23 +50,25 @@ def one_file_each(manifests: Sequence[Manifest]) -> dict[str, bytes]:
     }
 
 
-def write(folder: Path, files: Files, config: Mapping[str, Any] = CONFIG) -> Path:
+def write(directory: Path, files: Files, config: Mapping[str, Any] = CONFIG) -> Path:
     """A root with these sources in place of what it had; the plugin of the example is vendored."""
-    for path in source_paths(folder):
+    for path in source_paths(directory):
         path.unlink()
     for name, content in {"kagent-render.yaml": text_of([dict(config)]), **files}.items():
-        (folder / name).parent.mkdir(parents=True, exist_ok=True)
-        (folder / name).write_bytes(content)
-    if not (folder / _STORE).exists():
-        _vendor(folder / _STORE)
-    return folder
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_bytes(content)
+    if not (directory / _STORE).exists():
+        _vendor(directory / _STORE)
+    return directory
 
 
-def source_paths(folder: Path) -> list[Path]:
+def source_paths(directory: Path) -> list[Path]:
     """Every source file of a root."""
     kept = {"rendered", ".git", ".kagent"}
     return [
-        path for path in folder.rglob("*") if path.is_file() and path.relative_to(folder).parts[0] not in kept
+        path
+        for path in directory.rglob("*")
+        if path.is_file() and path.relative_to(directory).parts[0] not in kept
     ]
 
 
@@ -83,16 +85,16 @@ def _vendor(store: Path) -> None:
     (store / "index.yaml").write_bytes(text_of([index]))
 
 
-def render(folder: Path, *flags: str, stdin: bytes | None = None) -> dict[str, bytes]:
+def render(directory: Path, *flags: str, stdin: bytes | None = None) -> dict[str, bytes]:
     """Render a root that is expected to be valid, and give its whole output."""
-    done = run("render", "--offline", "--allow-empty", *flags, cwd=folder, stdin=stdin)
+    done = run("render", "--offline", "--allow-empty", *flags, cwd=directory, stdin=stdin)
     assert done.status == 0, done.err
-    return tree(folder / "rendered")
+    return tree(directory / "rendered")
 
 
-def check(folder: Path, *flags: str) -> Run:
+def check(directory: Path, *flags: str) -> Run:
     """Check a root without a network."""
-    return run("check", "--offline", *flags, cwd=folder)
+    return run("check", "--offline", *flags, cwd=directory)
 
 
 def pair_of(path: str) -> tuple[str, ...] | None:

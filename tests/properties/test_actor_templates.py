@@ -11,17 +11,18 @@ import pytest
 import yaml
 from hypothesis import given, settings
 
-from kagent_render.target.generations import generation_of_manifest
-from kagent_render.target.template_reading import read_template
+from kagent_render.target.ateapi_validation import read_template
+from kagent_render.target.registry import target_for_manifest
 from tests.oracle_crd import CrdOracle
 from tests.properties import manifests as make
 from tests.properties.repositories import one_file_each, render, repositories, write
-from tests.running import WRITTEN, copy_example
+from tests.running import RENDERED_TEMPLATES_DIR, copy_example
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
     from tests.properties.manifests import Manifest
+
 
 pytestmark = pytest.mark.oracle
 
@@ -58,8 +59,8 @@ def test_the_example(oracle: CrdOracle, tmp_path: Path) -> None:
 @settings(max_examples=20, derandomize=True, deadline=None, database=None)
 @given(manifests=repositories())
 def test_generated_repositories(oracle: CrdOracle, manifests: list[Manifest]) -> None:
-    with tempfile.TemporaryDirectory() as folder:
-        root = write(Path(folder), one_file_each(manifests))
+    with tempfile.TemporaryDirectory() as directory:
+        root = write(Path(directory), one_file_each(manifests))
         assert_all_stored_as_written(oracle, render(root))
 
 
@@ -120,13 +121,16 @@ def test_dedicated_boundaries_below_shared_ones(oracle: CrdOracle, tmp_path: Pat
 
 def written(target: str) -> list[Any]:
     """Every manifest for a target that the unit tests have written."""
-    assert WRITTEN is not None
-    found = (yaml.load(file.read_bytes(), yaml.CSafeLoader) for file in sorted(WRITTEN.glob("*.yaml")))
-    return [manifest for manifest in found if target == generation_of_manifest(manifest).TARGET]
+    assert RENDERED_TEMPLATES_DIR is not None
+    found = (
+        yaml.load(file.read_bytes(), yaml.CSafeLoader)
+        for file in sorted(RENDERED_TEMPLATES_DIR.glob("*.yaml"))
+    )
+    return [manifest for manifest in found if target == target_for_manifest(manifest).TARGET]
 
 
 after_unit_tests = pytest.mark.skipif(
-    WRITTEN is None, reason="judges what `make unit` keeps; run `make unit integration`"
+    RENDERED_TEMPLATES_DIR is None, reason="judges what `make unit` keeps; run `make unit integration`"
 )
 
 

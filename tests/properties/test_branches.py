@@ -11,14 +11,15 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
-from tests.parts import program
 from tests.properties import manifests as make
 from tests.properties.repositories import check, pair_of, render, text_of
 from tests.running import EXAMPLE, copy_example, tree
 from tests.source.git_repositories import ENVIRONMENT, git, stage_files
+from tests.support import find_program
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
+
 
 pytestmark = pytest.mark.process
 
@@ -115,7 +116,7 @@ def test_branches_that_change_one_tree_conflict_in_its_pair_alone_and_rendering_
         ("agent-team", "python-runtime", "incident-coordinator")
     }
     found = check(repository, "-o", "json")
-    assert "LockConflict" in {fault["reason"] for fault in found.faults}
+    assert "LockConflict" in {fault["reason"] for fault in found.errors}
     render(repository)
     assert check(repository).status == 0
     commit(repository, "resolved")
@@ -133,9 +134,9 @@ def test_a_checkout_that_converts_line_ends_is_current(repository: Path, tmp_pat
     assert render(clone, "--exit-code") == converted
 
 
-def kustomize(folder: Path) -> list[str]:
+def kustomize(directory: Path) -> list[str]:
     """The names of what `kubectl kustomize` yields, each an ActorTemplate."""
-    done = subprocess.run([program("kubectl"), "kustomize", str(folder)], capture_output=True)
+    done = subprocess.run([find_program("kubectl"), "kustomize", str(directory)], capture_output=True)
     assert done.returncode == 0, done.stderr.decode()
     objects = [item for item in yaml.safe_load_all(done.stdout) if item]
     assert {item["kind"] for item in objects} <= {"ActorTemplate"}

@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kagent_render.compile.boundary import CompiledBoundary
-from kagent_render.diagnostics.diagnostic import Diagnostic
+from kagent_render.diagnostics.model import Diagnostic
+from kagent_render.target.boundary import CompiledBoundary
 from tests.compile.claude import claude, config_of, file_of
 
 pytestmark = pytest.mark.process

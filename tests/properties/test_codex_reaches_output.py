@@ -9,8 +9,8 @@ from hypothesis import HealthCheck, assume, given, settings
 from hypothesis import strategies as st
 
 from kagent_render.api.hub import ArtifactSource, OciSource
-from kagent_render.compile.boundary import CompiledBoundary
-from kagent_render.diagnostics.diagnostic import Diagnostic
+from kagent_render.diagnostics.model import Diagnostic
+from kagent_render.target.boundary import CompiledBoundary
 from tests.compile.boundaries import Packages, documents_of, env_of, skill
 from tests.compile.codex import codex, config_of, file_of
 from tests.manifests import model, server

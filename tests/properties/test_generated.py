@@ -12,29 +12,22 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kagent_render.emit.layout import Role, place_of
-from kagent_render.emit.plan import HEADER
-from kagent_render.revision.canonical_yaml import dump
-from kagent_render.revision.lock import Lock
-from kagent_render.revision.lock_reading import read_lock
-from kagent_render.source.yaml import read_yaml
-from tests.emit.outputs import broken_promises
+from kagent_render.formats.yaml_reader import read_yaml
+from kagent_render.formats.yaml_writer import dump_yaml
+from kagent_render.lock.io import read_lock
+from kagent_render.lock.model import Lock
+from kagent_render.output.layout import FileRole, classify_path
+from kagent_render.output.plan import HEADER
+from tests.output.outputs import broken_promises
 from tests.properties import manifests as make
 from tests.properties.edits import EDITS, EXPLICIT_CONFIG
-from tests.properties.repositories import (
-    check,
-    one_file_each,
-    pair_of,
-    render,
-    repositories,
-    text_of,
-    write,
-)
+from tests.properties.repositories import check, one_file_each, pair_of, render, repositories, text_of, write
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
     from tests.properties.manifests import Manifest
+
 
 pytestmark = pytest.mark.process
 
@@ -45,8 +38,8 @@ least = settings(few, max_examples=2)
 @contextmanager
 def rendered(manifests: list[Manifest]) -> Iterator[tuple[Path, dict[str, bytes]]]:
     """A root on disk and its output."""
-    with tempfile.TemporaryDirectory() as folder:
-        root = write(Path(folder), one_file_each(manifests))
+    with tempfile.TemporaryDirectory() as directory:
+        root = write(Path(directory), one_file_each(manifests))
         yield root, render(root)
 
 
@@ -78,14 +71,14 @@ def test_every_file_is_canonical_and_every_lock_is_read_back(
     assert broken_promises(output) == []
     assert {pair_of(path) for path in output} - {None} == pairs_of(manifests)
     for path, content in output.items():
-        place = place_of(path)
+        place = classify_path(path)
         assert place is not None, path
-        if place.role is Role.LOCK:
+        if place.role is FileRole.LOCK:
             assert isinstance(read_lock(content, path), Lock)
-        if place.role is not Role.ATTRIBUTES:
+        if place.role is not FileRole.ATTRIBUTES:
             text = content.decode().removeprefix(HEADER)
             (document,) = read_yaml(text.encode())
-            assert dump(document.value) == text
+            assert dump_yaml(document.value) == text
 
 
 def pairs_of(manifests: list[Manifest]) -> set[tuple[str, ...]]:
@@ -146,7 +139,7 @@ def test_defaults_written_into_the_configuration_change_no_byte(
 @pytest.mark.parametrize("name", ["agent-00", "zz", "runtime"])
 @least
 @given(manifests=repositories())
-def test_a_pair_more_or_less_changes_its_own_folder_and_the_list_of_its_namespace_alone(
+def test_a_pair_more_or_less_changes_its_own_directory_and_the_list_of_its_namespace_alone(
     manifests: list[Manifest], name: str
 ) -> None:
     with rendered(manifests) as (root, output):

@@ -11,20 +11,21 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kagent_render.emit import disk
-from kagent_render.revision.lock import Lock
-from kagent_render.revision.lock_reading import read_lock
-from tests.emit.outputs import broken_promises
-from tests.parts import REPOSITORY
+from kagent_render.lock.io import read_lock
+from kagent_render.lock.model import Lock
+from kagent_render.output import disk
+from tests.output.outputs import broken_promises
 from tests.properties import manifests as make
 from tests.properties.repositories import CONFIG, check, one_file_each, render, write
 from tests.running import run, tree
 from tests.source.git_repositories import git, stage_files
+from tests.support import REPOSITORY
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from tests.properties.manifests import Manifest
+
 
 pytestmark = pytest.mark.process
 
@@ -42,13 +43,13 @@ OLD = [*BASE, agent("kept", "old"), agent("changed", "old"), agent("gone", "old"
 NEW = [*BASE, agent("kept", "old"), agent("changed", "new"), agent("added", "new")]
 
 
-def edited(folder: Path) -> Path:
+def edited(directory: Path) -> Path:
     """A repository whose commit holds the old output, with new sources: a pair changed, gone and added."""
-    write(folder, one_file_each(OLD), KEEPING)
-    render(folder)
-    stage_files(folder, {})
-    git(folder, "commit", "--quiet", "--message", "old")
-    return write(folder, one_file_each(NEW), KEEPING)
+    write(directory, one_file_each(OLD), KEEPING)
+    render(directory)
+    stage_files(directory, {})
+    git(directory, "commit", "--quiet", "--message", "old")
+    return write(directory, one_file_each(NEW), KEEPING)
 
 
 @pytest.fixture(scope="module")
@@ -100,9 +101,9 @@ class Mortal(disk.DiskOutput):
         self._count()
         super().remove(path)
 
-    def remove_folder(self, path: str) -> bool:
+    def remove_directory(self, path: str) -> bool:
         self._count()
-        return super().remove_folder(path)
+        return super().remove_directory(path)
 
     def remove_tree(self, path: str) -> None:
         self._count()
@@ -186,7 +187,7 @@ def test_a_run_that_another_one_overtakes_leaves_the_output_of_one_of_them(
     write(tmp_path, one_file_each(OLD), KEEPING)
     before = render(tmp_path)
     write(tmp_path, one_file_each(NEW), KEEPING)
-    real = disk.DiskOutput.handle
+    real = disk.DiskOutput.open_descriptor
 
     def overtaken(self: disk.DiskOutput) -> int:
         monkeypatch.setattr(disk.DiskOutput, "handle", real)

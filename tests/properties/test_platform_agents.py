@@ -15,14 +15,13 @@ import yaml
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kagent_render.agentplugin.lock import AgentLock
-from kagent_render.agentplugin.lock_reading import read_agent_lock
-from kagent_render.emit.layout import Role, place_of
-from kagent_render.emit.plan import HEADER
-from kagent_render.revision.canonical_json import text_digest
-from kagent_render.revision.canonical_yaml import dump
-from kagent_render.source.yaml import read_yaml
-from tests.emit.outputs import broken_promises
+from kagent_render.agentplugin.lock import AgentLock, read_agent_lock
+from kagent_render.formats.json import text_digest
+from kagent_render.formats.yaml_reader import read_yaml
+from kagent_render.formats.yaml_writer import dump_yaml
+from kagent_render.output.layout import FileRole, classify_path
+from kagent_render.output.plan import HEADER
+from tests.output.outputs import broken_promises
 from tests.properties import manifests as make
 from tests.properties.platform_agents import CONFIGURED, agent, platform_agents, plugin
 from tests.properties.repositories import check, namespaces, one_file_each, render, text_of, write
@@ -35,6 +34,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from tests.properties.manifests import Manifest
+
 
 pytestmark = pytest.mark.process
 
@@ -53,8 +53,8 @@ def repositories(draw: Callable[..., Any]) -> list[Manifest]:
 @contextmanager
 def rendered(manifests: list[Manifest]) -> Iterator[tuple[Path, dict[str, bytes]]]:
     """A root on disk and its output."""
-    with tempfile.TemporaryDirectory() as folder:
-        root = write(Path(folder), one_file_each(manifests), CONFIGURED)
+    with tempfile.TemporaryDirectory() as directory:
+        root = write(Path(directory), one_file_each(manifests), CONFIGURED)
         yield root, render(root)
 
 
@@ -91,26 +91,26 @@ def test_every_file_is_canonical_and_every_lock_says_what_stands_beside_it(manif
         pass
     assert broken_promises(output) == []
     agents = [one["metadata"] for one in manifests if one["kind"] == "PlatformAgent"]
-    folders = {f"{one['namespace']}/_agentplugins/{one['name']}" for one in agents}
-    assert {path.rpartition("/")[0] for path in output if "/_agentplugins/" in path} == folders
-    for folder in folders:
-        path = f"{folder}/revision.lock.yaml"
+    directories = {f"{one['namespace']}/_agentplugins/{one['name']}" for one in agents}
+    assert {path.rpartition("/")[0] for path in output if "/_agentplugins/" in path} == directories
+    for directory in directories:
+        path = f"{directory}/revision.lock.yaml"
         lock = read_agent_lock(output[path], path)
         assert isinstance(lock, AgentLock)
-        assert {f"{folder}/{name}": digest for name, digest in lock.files.items()} == {
+        assert {f"{directory}/{name}": digest for name, digest in lock.files.items()} == {
             other: text_digest(content.decode())
             for other, content in output.items()
-            if other.startswith(f"{folder}/") and role(other) is Role.MANIFEST
+            if other.startswith(f"{directory}/") and role(other) is FileRole.MANIFEST
         }
-        for other in (found for found in output if found.startswith(f"{folder}/")):
+        for other in (found for found in output if found.startswith(f"{directory}/")):
             (document,) = read_yaml(output[other])
             text = output[other].decode()
-            assert text.endswith(dump(document.value))
-            assert text.startswith(HEADER) is (role(other) is Role.KUSTOMIZATION)
+            assert text.endswith(dump_yaml(document.value))
+            assert text.startswith(HEADER) is (role(other) is FileRole.KUSTOMIZATION)
 
 
-def role(path: str) -> Role:
-    place = place_of(path)
+def role(path: str) -> FileRole:
+    place = classify_path(path)
     assert place is not None, path
     return place.role
 
@@ -127,7 +127,7 @@ def test_agents_and_pairs_change_no_byte_of_each_other(agents: list[Manifest], p
 
 @few
 @given(platform_agents())
-def test_a_plugin_more_or_less_changes_the_folder_of_its_agent_alone(manifests: list[Manifest]) -> None:
+def test_a_plugin_more_or_less_changes_the_directory_of_its_agent_alone(manifests: list[Manifest]) -> None:
     with rendered(manifests) as (root, output):
         more = plugin("more", "keeper", config="platforms: {more: true}\n")
         write(root, one_file_each([*manifests, more]), CONFIGURED)
@@ -159,13 +159,13 @@ NEW = [
 ]
 
 
-def edited(folder: Path) -> Path:
+def edited(directory: Path) -> Path:
     """A repository whose commit holds the old output, with new sources: an agent changed, gone and added."""
-    write(folder, one_file_each(OLD), CONFIGURED)
-    render(folder)
-    stage_files(folder, {})
-    git(folder, "commit", "--quiet", "--message", "old")
-    return write(folder, one_file_each(NEW), CONFIGURED)
+    write(directory, one_file_each(OLD), CONFIGURED)
+    render(directory)
+    stage_files(directory, {})
+    git(directory, "commit", "--quiet", "--message", "old")
+    return write(directory, one_file_each(NEW), CONFIGURED)
 
 
 def test_a_run_may_die_before_any_change(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -192,7 +192,7 @@ def assert_whole(found: dict[str, bytes], old: dict[str, bytes], new: dict[str, 
     """Every file under its own name is one of the two runs', and every lock can be read."""
     assert broken_promises(found) == []
     for path, content in found.items():
-        if place_of(path) is not None:
+        if classify_path(path) is not None:
             assert content in (old.get(path), new.get(path)), path
             if path.endswith("/revision.lock.yaml"):
                 assert isinstance(read_agent_lock(content, path), AgentLock)

@@ -14,12 +14,12 @@ import pytest
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
-from kagent_render.api.decoding import decode
+from kagent_render.api.base import TlsConfig
+from kagent_render.api.decoding import decode_documents
+from kagent_render.api.hub import PROVIDER_BLOCKS
 from kagent_render.api.mcpserver import McpServerSpec
 from kagent_render.api.modelconfig import ModelConfigSpecV1alpha2
-from kagent_render.api.providers import PROVIDER_BLOCKS
 from kagent_render.api.remotemcpserver import RemoteMCPServerSpec
-from kagent_render.api.tls import TlsConfig
 from tests.compile.boundaries import compiled, resolve, template
 from tests.manifests import documents
 
@@ -204,7 +204,7 @@ def manifest(kind: str, name: str, values: Values) -> str:
 def look(kind: str, values: Values) -> Seen:
     """Compile a template that uses the object; what the API server refuses is no example."""
     text = manifest(kind, "own", values)
-    decoded, faults = decode(documents(text))
+    decoded, faults = decode_documents(documents(text))
     assume(not any(fault.is_error for fault in faults))
     model = 'name: "own"' if kind == "ModelConfig" else "name: model"
     binding = f"{{mcp: {{server: {{kind: {kind}, name: own}}, tools: [a]}}}}"
@@ -212,7 +212,7 @@ def look(kind: str, values: Values) -> Seen:
     lead = template("lead", tools).replace("name: model", model)
     sources = (*decoded.model_configs.values(), *decoded.mcp_servers.values())
     resolution = resolve(lead, text, _TEXTS, manifest("ModelConfig", "model", {"model": "m"}))
-    found, output = list(resolution.faults), None
+    found, output = list(resolution.diagnostics), None
     if resolution.resolved is not None:
         boundary, more = compiled(lead, text, _TEXTS)
         found, output = [*found, *more], (boundary.env, boundary.bundle.egress)

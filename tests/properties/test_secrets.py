@@ -63,8 +63,8 @@ def shows(text: str | bytes) -> bool:
 def assert_hidden(root: Path, cache: Path, env: Mapping[str, str] | None = None) -> None:
     for command, text in said(root, env):
         assert not shows(text), f"{command}\n{text}"
-    for folder in (root / "rendered", cache):
-        assert [path for path, data in tree(folder).items() if shows(data)] == []
+    for directory in (root / "rendered", cache):
+        assert [path for path, data in tree(directory).items() if shows(data)] == []
 
 
 HIDDEN = {
@@ -108,7 +108,7 @@ def test_a_literal_is_written_with_a_warning_and_not_shown(tmp_path: Path, name:
     assert "/actortemplates/" in holding[0]
     strict = run("check", "--offline", "--strict", "-o", "json", cwd=root)
     assert strict.status == 1
-    assert "CredentialLiteral" in {fault["reason"] for fault in strict.faults}
+    assert "CredentialLiteral" in {fault["reason"] for fault in strict.errors}
     for command, text in said(root):
         assert not shows(text), f"{command}\n{text}"
 
@@ -119,4 +119,4 @@ def test_an_object_store_that_fails_shows_nothing_of_the_environment(tmp_path: P
         done = run(*command, cwd=root, env=ENVIRONMENT)
         assert done.status == 1
         assert not shows(done.out + done.err), done.err
-    assert {fault["reason"] for fault in done.faults} >= {"ArtifactFetchFailed"}, done.out
+    assert {fault["reason"] for fault in done.errors} >= {"ArtifactFetchFailed"}, done.out

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.publication.message import commit_message
+from kagent_render.gitops.branch import format_commit_message
 
 _SOURCE = "0123456789abcdef0123456789abcdef01234567"
 _TRAILER = f"Kagent-Render-Source: {_SOURCE}\n"
@@ -23,10 +23,10 @@ _TRAILER = f"Kagent-Render-Source: {_SOURCE}\n"
     ],
 )
 def test_a_message_ends_with_the_source(own: str | None, subjects: list[str], message: str) -> None:
-    assert commit_message(_SOURCE, subjects, own) == message
+    assert format_commit_message(_SOURCE, subjects, own) == message
 
 
 def test_a_message_names_no_more_than_fifty() -> None:
-    lines = commit_message(_SOURCE, [f"a/b/c{number} removed" for number in range(60)]).splitlines()
+    lines = format_commit_message(_SOURCE, [f"a/b/c{number} removed" for number in range(60)]).splitlines()
     assert len([line for line in lines if line.startswith("- a/")]) == 50
     assert "- and 10 more" in lines

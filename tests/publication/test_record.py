@@ -4,37 +4,37 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.diagnostics.diagnostic import PairRef, PlatformAgentRef
-from kagent_render.emit.layout import Owner
-from kagent_render.publication.record import (
-    Record,
-    RecordPlace,
+from kagent_render.diagnostics.model import PairRef, PlatformAgentRef
+from kagent_render.gitops.branch_output import (
+    RecordLocation,
+    SourceRecord,
+    dump_record,
+    parse_record_path,
     read_record,
     record_path,
-    record_place,
-    record_text,
 )
+from kagent_render.output.layout import Owner
 
 _PAIR = PairRef("team", "runtime", "lead")
 _AGENT = PlatformAgentRef("ops", "platform-agent")
 _COMMIT = "0123456789abcdef0123456789abcdef01234567"
-_RECORD = Record(_COMMIT, "rendered", "sha256:" + "0" * 64)
-_TEXT = record_text(_PAIR, _RECORD)
+_RECORD = SourceRecord(_COMMIT, "rendered", "sha256:" + "0" * 64)
+_TEXT = dump_record(_PAIR, _RECORD)
 
 
 @pytest.mark.parametrize("owner", [_PAIR, _AGENT], ids=str)
 @pytest.mark.parametrize("root", ["", "teams/a"])
 def test_a_record_is_found_again_by_its_path(owner: Owner, root: str) -> None:
     path = f"{root}/{record_path(owner)}" if root else record_path(owner)
-    assert record_place(path) == RecordPlace(root, owner)
+    assert parse_record_path(path) == RecordLocation(root, owner)
 
 
 @pytest.mark.parametrize("owner", [_PAIR, _AGENT], ids=str)
 @pytest.mark.parametrize(
-    "record", [_RECORD, Record(_COMMIT, "out/rendered", None), Record("f" * 64, "rendered", None)]
+    "record", [_RECORD, SourceRecord(_COMMIT, "out/rendered", None), SourceRecord("f" * 64, "rendered", None)]
 )
-def test_a_record_is_read_as_it_was_written(owner: Owner, record: Record) -> None:
-    assert read_record(record_text(owner, record)) == record
+def test_a_record_is_read_as_it_was_written(owner: Owner, record: SourceRecord) -> None:
+    assert read_record(dump_record(owner, record)) == record
 
 
 @pytest.mark.parametrize(
@@ -51,7 +51,7 @@ def test_a_record_is_read_as_it_was_written(owner: Owner, record: Record) -> Non
     ],
 )
 def test_another_path_is_no_record(path: str) -> None:
-    assert record_place(path) is None
+    assert parse_record_path(path) is None
 
 
 @pytest.mark.parametrize(

@@ -9,9 +9,9 @@ import pytest
 from dulwich.objects import Commit, ObjectID
 from dulwich.repo import Repo
 
-from kagent_render.emit.folder import Entry, EntryKind, OutputBlockedError, OutputError
-from kagent_render.publication.tree_folder import TreeFolder
-from kagent_render.publication.tree_writing import write_tree
+from kagent_render.fs import OutputBlockedError, OutputEntry, OutputEntryKind, OutputError
+from kagent_render.git.writer import write_tree
+from kagent_render.gitops.branch_output import TreeOutputReader
 from tests.source.git_repositories import commit_files, git, stage_files
 
 _FILES = {"a/b/one": b"1", "a/b/two": b"2", "a/b.txt": b"3", "z": b"4"}
@@ -79,25 +79,25 @@ def test_nothing_that_stands_in_the_way_is_replaced(repository: Repo, path: str,
         write_tree(repository, _base(repository), {path: b"x"})
 
 
-def test_a_folder_of_a_tree_lists_what_is_no_file_as_other(repository: Repo) -> None:
-    assert TreeFolder(repository, _base(repository), "a").entries() == [
-        Entry("b.txt"),
-        Entry("b/one"),
-        Entry("b/two"),
-        Entry("link", EntryKind.OTHER),
+def test_a_directory_of_a_tree_lists_what_is_no_file_as_other(repository: Repo) -> None:
+    assert TreeOutputReader(repository, _base(repository), "a").entries() == [
+        OutputEntry("b.txt"),
+        OutputEntry("b/one"),
+        OutputEntry("b/two"),
+        OutputEntry("link", OutputEntryKind.OTHER),
     ]
-    assert TreeFolder(repository, _base(repository), "a/b", deepest=1).entries() == [
-        Entry("one"),
-        Entry("two"),
+    assert TreeOutputReader(repository, _base(repository), "a/b", max_depth=1).entries() == [
+        OutputEntry("one"),
+        OutputEntry("two"),
     ]
-    assert TreeFolder(repository, _base(repository), "missing/at/all").entries() == []
-    assert TreeFolder(repository, None, "a").entries() == []
+    assert TreeOutputReader(repository, _base(repository), "missing/at/all").entries() == []
+    assert TreeOutputReader(repository, None, "a").entries() == []
 
 
-@pytest.mark.parametrize("folder", ["z", "z/below", "a/link"])
-def test_a_file_or_link_in_the_place_of_a_folder_is_told(repository: Repo, folder: str) -> None:
+@pytest.mark.parametrize("directory", ["z", "z/below", "a/link"])
+def test_a_file_or_link_in_the_place_of_a_directory_is_told(repository: Repo, directory: str) -> None:
     with pytest.raises(OutputBlockedError, match="is no folder on the branch"):
-        TreeFolder(repository, _base(repository), folder)
+        TreeOutputReader(repository, _base(repository), directory)
 
 
 def test_an_object_that_a_killed_run_left_half_written_hinders_nobody(
@@ -121,8 +121,8 @@ def test_objects_are_for_whom_the_repository_is(tmp_path: Path, shared: str) -> 
         tree = write_tree(Repo(str(tmp_path)), None, {"fresh": b"fresh"}).decode()
     finally:
         os.umask(before)
-    folder = tmp_path / ".git" / "objects" / tree[:2]
-    modes = [oct(path.stat().st_mode & 0o7777) for path in (folder, folder / tree[2:])]
+    directory = tmp_path / ".git" / "objects" / tree[:2]
+    modes = [oct(path.stat().st_mode & 0o7777) for path in (directory, directory / tree[2:])]
     assert modes == (["0o2770", "0o440"] if shared == "group" else ["0o700", "0o400"])
 
 

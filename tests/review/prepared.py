@@ -5,27 +5,28 @@ from __future__ import annotations
 import functools
 from collections.abc import Mapping, Sequence
 
-from kagent_render.agentplugin.images import PluginImage
+from kagent_render.agentplugin.component import lock_agents
+from kagent_render.agentplugin.model import PluginImage, ResolvedImages
 from kagent_render.api.hub import ArtifactSource
+from kagent_render.api.renderconfig import read_config
 from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.compile.capabilities.catalog import load_catalog
-from kagent_render.preparation.agent_output import lock_agents
-from kagent_render.preparation.capability_records import read_records
-from kagent_render.preparation.flow import Preparation, prepare
-from kagent_render.preparation.platform_agents import Images
-from kagent_render.review.agent_facts import agent_facts, agent_lock_facts
-from kagent_render.review.change import Change
-from kagent_render.review.comparison import compare_facts
-from kagent_render.review.config_facts import config_facts
-from kagent_render.review.fact import Fact
-from kagent_render.review.lock_facts import lock_facts
-from kagent_render.review.pair_facts import pair_facts
-from kagent_render.revision.lock_document import seal
-from kagent_render.revision.pinning import pin_pair
+from kagent_render.compile.capabilities.loader import load_catalog
+from kagent_render.fs import MemoryFiles
+from kagent_render.lock.io import seal_lock
+from kagent_render.lock.pin import pin_pair
+from kagent_render.pipeline.prepare import Preparation, prepare
+from kagent_render.pipeline.records import read_records
+from kagent_render.review.changes import Change, compare_facts
+from kagent_render.review.facts import (
+    Fact,
+    agent_facts,
+    agent_lock_facts,
+    config_facts,
+    lock_facts,
+    pair_facts,
+)
 from kagent_render.source.config import CONFIG_FILE, RenderConfig
-from kagent_render.source.config_reading import read_config
-from kagent_render.source.discovery import discover
-from kagent_render.source.reader import MemoryFiles
+from kagent_render.source.discovery import discover_sources
 
 Edit = tuple[str, str, str]
 """The file, the one occurrence of a text in it, and what replaces that."""
@@ -50,8 +51,8 @@ def facts(files: Mapping[str, str], subject: str) -> tuple[Fact, ...]:
     if subject.count("/") == 1:
         return _agent(preparation, config, subject)
     (outcome,) = (found for found in preparation.pairs if str(found.pair) == subject)
-    assert outcome.compiled is not None, [found.message for found in preparation.told]
-    lock = seal(pin_pair(outcome.compiled, preparation.digested.digests, preparation.policy))
+    assert outcome.compiled is not None, [found.message for found in preparation.all_diagnostics]
+    lock = seal_lock(pin_pair(outcome.compiled, preparation.digested.digests, preparation.policy))
     return (*lock_facts(lock), *pair_facts(outcome.compiled, preparation.policy))
 
 
@@ -64,9 +65,7 @@ def told(found: Sequence[Change]) -> list[str]:
     """Each change as one line: effect, kind, topic, place, name."""
     return [
         " ".join(
-            part
-            for part in (change.effect, change.kind, change.topic.name, change.place, change.name)
-            if part
+            part for part in (change.effect, change.kind, change.topic.name, change.path, change.name) if part
         )
         for change in found
     ]
@@ -78,7 +77,7 @@ def _prepare(files: tuple[tuple[str, str], ...]) -> tuple[RenderConfig, Preparat
     config, faults = read_config(reader, CONFIG_FILE)
     assert config is not None, faults
     records = read_records(reader, config, load_catalog())
-    return config, prepare(discover(reader, config).documents, config, records, _packages, _images)
+    return config, prepare(discover_sources(reader, config).documents, config, records, _packages, _images)
 
 
 def _packages(wanted: Sequence[ArtifactSource]) -> dict[ArtifactSource, Package]:
@@ -91,8 +90,8 @@ def _package(source: ArtifactSource) -> Package:
     return Package({"SKILL.md": PackageFile(text.encode())})
 
 
-def _images(wanted: Sequence[str]) -> Images:
-    return Images({name: PluginImage(name, name.rpartition("@")[2]) for name in wanted})
+def _images(wanted: Sequence[str]) -> ResolvedImages:
+    return ResolvedImages({name: PluginImage(name, name.rpartition("@")[2]) for name in wanted})
 
 
 def _agent(preparation: Preparation, config: RenderConfig, subject: str) -> tuple[Fact, ...]:

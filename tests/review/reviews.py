@@ -6,14 +6,19 @@ import functools
 from dataclasses import replace
 
 from kagent_render.review import topics
-from kagent_render.review.change import Change, Kind, Patch
-from kagent_render.review.comparison import compare_facts
-from kagent_render.review.fact import Fact
-from kagent_render.review.review import Review, ReviewedSide
-from kagent_render.review.side import State, SubjectSide
-from kagent_render.review.subject import Subject, SubjectKind, review_subject
+from kagent_render.review.changes import Change, ChangeKind, Patch, compare_facts
+from kagent_render.review.facts import Fact
+from kagent_render.review.model import (
+    LockState,
+    Review,
+    SideRef,
+    Subject,
+    SubjectSnapshot,
+    SubjectType,
+    compare_subject,
+)
 
-BASE, HEAD = ReviewedSide("main", "1" * 40), ReviewedSide("the work tree")
+BASE, HEAD = SideRef("main", "1" * 40), SideRef("the work tree")
 PAIR = "team/runtime/lead"
 
 HOSTILE = (
@@ -43,28 +48,30 @@ HOSTILE = (
 """Texts that mean something to a terminal, to Markdown, to HTML, to a template, or to a runner of jobs."""
 
 
-def side(*facts: Fact, state: State = State.CURRENT, messages: tuple[str, ...] = ()) -> SubjectSide:
+def side(
+    *facts: Fact, state: LockState = LockState.CURRENT, messages: tuple[str, ...] = ()
+) -> SubjectSnapshot:
     """A side that says these facts; its files are what they say."""
-    return SubjectSide(
+    return SubjectSnapshot(
         state, messages, {"lock": repr(facts).encode()}, lambda: facts, lambda: facts, repr(len(facts))
     )
 
 
 def subject(
-    before: SubjectSide | None,
-    after: SubjectSide | None,
+    before: SubjectSnapshot | None,
+    after: SubjectSnapshot | None,
     name: str = PAIR,
-    what: SubjectKind = SubjectKind.PAIR,
+    what: SubjectType = SubjectType.PAIR,
 ) -> Subject:
     """The subject that two sides give, which differ."""
-    found = review_subject(what, name, "", before, after)
+    found = compare_subject(what, name, "", before, after)
     assert found is not None
     return found
 
 
 def review(*subjects: Subject, same: int = 0) -> Review:
     """A review of subjects."""
-    return Review(BASE, HEAD, subjects, {SubjectKind.PAIR: same})
+    return Review(BASE, HEAD, subjects, {SubjectType.PAIR: same})
 
 
 def hostile_review(text: str) -> Review:
@@ -80,15 +87,15 @@ def hostile_review(text: str) -> Review:
         topics.SKILL,
         text,
         text,
-        Kind.CHANGED,
-        topics.SKILL.rule.changed.effect("", ""),
+        ChangeKind.CHANGED,
+        topics.SKILL.rule.changed.classify("", ""),
         "1",
         "2",
-        (Patch(text, Kind.CHANGED, (f" {text}", f"-{text}", f"+{text}"), ""),),
+        (Patch(text, ChangeKind.CHANGED, (f" {text}", f"-{text}", f"+{text}"), ""),),
     )
-    built = subject(None, side(*facts, state=State.STALE, messages=(text,)), text)
+    built = subject(None, side(*facts, state=LockState.STALE, messages=(text,)), text)
     hostile = replace(built, root=text, changes=(*changes, patched))
-    return Review(ReviewedSide(text, "1" * 40), ReviewedSide(text), (hostile,))
+    return Review(SideRef(text, "1" * 40), SideRef(text), (hostile,))
 
 
 @functools.lru_cache(maxsize=8)

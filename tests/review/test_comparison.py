@@ -10,11 +10,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kagent_render.review import topics
-from kagent_render.review.change import Kind
-from kagent_render.review.comparison import UNREAD, UNSHOWN, compare_facts
-from kagent_render.review.effect import INERT, Effect
-from kagent_render.review.fact import Fact, leaves, literal, masked
-from kagent_render.review.topics import TOPICS, Topic
+from kagent_render.review.changes import HIDDEN_CHANGE_NOTE, REDACTED_ADDITION_NOTE, ChangeKind, compare_facts
+from kagent_render.review.facts import Fact, flatten, literal_fact
+from kagent_render.review.textdiff import redact_lines
+from kagent_render.review.topics import PLACEHOLDER_SUFFIX, TOPICS, Effect, Topic
 
 _NAMES = st.sampled_from(["", "a", "b", "a/b", "`|<"])
 _FACTS = st.lists(
@@ -23,7 +22,11 @@ _FACTS = st.lists(
     ),
     max_size=12,
 )
-_OPPOSITE = {Kind.ADDED: Kind.REMOVED, Kind.REMOVED: Kind.ADDED, Kind.CHANGED: Kind.CHANGED}
+_OPPOSITE = {
+    ChangeKind.ADDED: ChangeKind.REMOVED,
+    ChangeKind.REMOVED: ChangeKind.ADDED,
+    ChangeKind.CHANGED: ChangeKind.CHANGED,
+}
 
 
 @settings(max_examples=40, deadline=None)
@@ -35,8 +38,8 @@ def test_a_side_does_not_differ_from_itself(facts: list[Fact]) -> None:
 @settings(max_examples=40, deadline=None)
 @given(_FACTS, _FACTS)
 def test_swapping_the_sides_swaps_what_was_added_and_removed(before: list[Fact], after: list[Fact]) -> None:
-    there = {(c.topic.name, c.place, c.name): c for c in compare_facts(before, after)}
-    back = {(c.topic.name, c.place, c.name): c for c in compare_facts(after, before)}
+    there = {(c.topic.name, c.path, c.name): c for c in compare_facts(before, after)}
+    back = {(c.topic.name, c.path, c.name): c for c in compare_facts(after, before)}
     assert there.keys() == back.keys()
     for key, change in there.items():
         assert back[key].kind is _OPPOSITE[change.kind]
@@ -59,7 +62,7 @@ SECRET = "Secret llm, key token"
     [
         (SECRET, "", f"Bearer {SECRET}", Effect.NEUTRAL),
         (SECRET, "", SECRET, Effect.NEUTRAL),
-        (f"{SECRET}{INERT}", "", f"Bearer {SECRET}", Effect.WIDENS),
+        (f"{SECRET}{PLACEHOLDER_SUFFIX}", "", f"Bearer {SECRET}", Effect.WIDENS),
         ("Secret other, key token", "", f"Bearer {SECRET}", Effect.WIDENS),
         (SECRET, "critic", f"Bearer {SECRET}", Effect.WIDENS),
         ("", "", SECRET, Effect.WIDENS),
@@ -94,11 +97,19 @@ JUDGED: list[tuple[Topic, str | None, str | None, Effect]] = [
     (topics.STATUS, "Failed: A", "Failed: B", Effect.WIDENS),
     (topics.PROTECTION, "false", "true", Effect.WIDENS),
     (topics.PROTECTION, "true", "false", Effect.NARROWS),
-    *((topic, None, "x", Effect.WIDENS) for topic in TOPICS if topic.rule in (topics.GRANT, topics.UNJUDGED)),
-    *((topic, "x", "y", Effect.WIDENS) for topic in TOPICS if topic.rule in (topics.GRANT, topics.UNJUDGED)),
+    *(
+        (topic, None, "x", Effect.WIDENS)
+        for topic in TOPICS
+        if topic.rule in (topics.GRANT, topics.ALWAYS_WIDENS)
+    ),
+    *(
+        (topic, "x", "y", Effect.WIDENS)
+        for topic in TOPICS
+        if topic.rule in (topics.GRANT, topics.ALWAYS_WIDENS)
+    ),
     *((topic, "x", None, Effect.NARROWS) for topic in TOPICS if topic.rule == topics.GRANT),
-    *((topic, "x", None, Effect.WIDENS) for topic in TOPICS if topic.rule == topics.UNJUDGED),
-    *((topic, "x", "y", Effect.NEUTRAL) for topic in TOPICS if topic.rule == topics.HARMLESS),
+    *((topic, "x", None, Effect.WIDENS) for topic in TOPICS if topic.rule == topics.ALWAYS_WIDENS),
+    *((topic, "x", "y", Effect.NEUTRAL) for topic in TOPICS if topic.rule == topics.ALWAYS_NEUTRAL),
 ]
 
 
@@ -113,8 +124,8 @@ def test_each_row_judges_as_it_says(
 
 
 def test_what_comes_or_goes_with_its_holder_is_judged_by_the_holder() -> None:
-    server = Fact(topics.SERVER, "", "s", "url", inside="server s")
-    limit = Fact(topics.LIMIT, "", "s: timeout", "30", inside="server s")
+    server = Fact(topics.SERVER, "", "s", "url", parent="server s")
+    limit = Fact(topics.LIMIT, "", "s: timeout", "30", parent="server s")
     gone, come = compare_facts([server, limit], []), compare_facts([], [server, limit])
     assert [change.effect for change in gone] == [Effect.NARROWS, Effect.NEUTRAL]
     assert [change.effect for change in come] == [Effect.WIDENS, Effect.NEUTRAL]
@@ -124,12 +135,15 @@ def test_what_merely_follows_its_holder_is_not_told() -> None:
     version = Fact(topics.VERSION, "a", "AgentTemplate", "v1")
     assert compare_facts([], [version]) == ()
     (change,) = compare_facts([version], [replace(version, value="v2")])
-    assert change.kind is Kind.CHANGED
+    assert change.kind is ChangeKind.CHANGED
 
 
 def test_two_facts_that_are_alike_are_two_things() -> None:
     before, after = Fact(topics.TOOL, "", "find", ""), Fact(topics.TOOL, "", "find_", "")
-    assert [change.kind for change in compare_facts([before], [after])] == [Kind.ADDED, Kind.REMOVED]
+    assert [change.kind for change in compare_facts([before], [after])] == [
+        ChangeKind.ADDED,
+        ChangeKind.REMOVED,
+    ]
 
 
 def test_what_widens_comes_first_wherever_it_is() -> None:
@@ -143,7 +157,7 @@ def test_what_widens_comes_first_wherever_it_is() -> None:
 def test_a_change_that_cannot_be_shown_says_so() -> None:
     before, after = (Fact(topics.SERVER, "", "s", "https://a", seal) for seal in "12")
     (change,) = compare_facts([before], [after])
-    assert (change.before, change.note) == ("https://a", UNSHOWN)
+    assert (change.before, change.note) == ("https://a", HIDDEN_CHANGE_NOTE)
 
 
 def test_a_value_with_the_shape_of_a_credential_is_never_shown() -> None:
@@ -157,7 +171,7 @@ def test_a_value_with_the_shape_of_a_credential_is_never_shown() -> None:
 
 def test_a_private_key_is_masked_over_all_its_lines() -> None:
     lines = ["before", "-----BEGIN RSA PRIVATE KEY-----", "MIIB", "-----END RSA PRIVATE KEY-----", "after"]
-    shown = masked(lines)
+    shown = redact_lines(lines)
     assert (shown[0], shown[-1]) == ("before", "after")
     assert len({*shown[1:4]}) == 1
     assert "MIIB" not in shown
@@ -173,7 +187,7 @@ def test_a_private_key_is_masked_over_all_its_lines() -> None:
     ],
 )
 def test_leaves_are_named_by_their_paths(value: object, found: list[tuple[str, str]]) -> None:
-    assert list(leaves(value)) == found
+    assert list(flatten(value)) == found
 
 
 _ONE_BY_ONE: list[object] = [
@@ -189,7 +203,7 @@ _ALIKE: list[dict[str, object]] = [
 
 
 def test_no_two_data_have_the_same_leaves() -> None:
-    told = [tuple(leaves(value)) for value in _ALIKE]
+    told = [tuple(flatten(value)) for value in _ALIKE]
     assert len(set(told)) == len(told)
 
 
@@ -197,7 +211,7 @@ def test_what_is_nested_too_deeply_to_be_told_is_compared_all_the_same() -> None
     one, two = "x", "y"
     for _ in range(3_000):
         one, two = {"a": one}, {"a": two}  # type: ignore[assignment]
-    assert list(leaves(one)) != list(leaves(two))
+    assert list(flatten(one)) != list(flatten(two))
 
 
 HIDDEN = "AKIA" + "A" * 16
@@ -217,7 +231,7 @@ _OPENED = "-----BEGIN PRIVATE KEY-----"
 )
 def test_a_text_that_nobody_can_read_widens(topic: Topic, before: str, after: str, effect: Effect) -> None:
     (change,) = compare_facts([Fact(topic, "", "", before)], [Fact(topic, "", "", after)])
-    assert (change.effect, change.note) == (effect, UNREAD if effect is Effect.WIDENS else "")
+    assert (change.effect, change.note) == (effect, REDACTED_ADDITION_NOTE if effect is Effect.WIDENS else "")
 
 
 def test_a_description_too_long_to_be_shown_is_told_line_by_line() -> None:
@@ -230,13 +244,13 @@ def test_leaves_of_any_depth_end() -> None:
     value: object = "x"
     for _ in range(10_000):
         value = [value]
-    assert len(list(leaves(value))) == 1
+    assert len(list(flatten(value))) == 1
 
 
 def test_a_switch_is_no_credential_whatever_its_name() -> None:
-    assert literal(topics.SETTING, "", "apiKeyPassthrough", "true").value == "true"
+    assert literal_fact(topics.SETTING, "", "apiKeyPassthrough", "true").value == "true"
 
 
 def test_a_literal_is_compared_although_it_is_not_shown() -> None:
-    one, two = (literal(topics.VARIABLE, "", "PASSWORD", value) for value in ("a", "b"))
-    assert (one.value, one.seal == two.seal) == (two.value, False)
+    one, two = (literal_fact(topics.VARIABLE, "", "PASSWORD", value) for value in ("a", "b"))
+    assert (one.value, one.fingerprint == two.fingerprint) == (two.value, False)

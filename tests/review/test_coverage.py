@@ -5,29 +5,40 @@ from __future__ import annotations
 import pytest
 
 from kagent_render.review import topics
-from kagent_render.review.change import Change, Kind
-from kagent_render.review.coverage import Field, agent_fields, lock_fields, unexplained
-from kagent_render.review.effect import Effect
+from kagent_render.review.changes import (
+    Change,
+    ChangeKind,
+    TrackedField,
+    agent_fields,
+    find_unexplained_edits,
+    lock_fields,
+)
+from kagent_render.review.topics import Effect
 from tests.agentplugin.locks import full_lock as full_agent_lock
-from tests.revision.locks import full_lock
+from tests.lock.locks import full_lock
 
-_TOOL = Change(topics.TOOL, "", "find", Kind.ADDED, Effect.WIDENS, None, "")
-_LABEL = Change(topics.LABEL, "", "l", Kind.CHANGED, Effect.NEUTRAL, "a", "b")
+_TOOL = Change(topics.TOOL, "", "find", ChangeKind.ADDED, Effect.WIDENS, None, "")
+_LABEL = Change(topics.LABEL, "", "l", ChangeKind.CHANGED, Effect.NEUTRAL, "a", "b")
 
-CASES: list[tuple[Field, Field, list[Change], list[tuple[str, Effect]]]] = [
-    (Field("1", (topics.TOOL,)), Field("1", (topics.TOOL,)), [], []),
-    (Field("1", (topics.TOOL,)), Field("2", (topics.TOOL,)), [_TOOL], []),
-    (Field("1", (topics.TOOL,)), Field("2", (topics.TOOL,)), [_LABEL], [("edit", Effect.NEUTRAL)]),
-    (Field("1", ()), Field("2", ()), [_TOOL], [("edit", Effect.NEUTRAL)]),
-    (Field("1", None), Field("2", None), [_TOOL, _LABEL], [("other", Effect.WIDENS)]),
+CASES: list[tuple[TrackedField, TrackedField, list[Change], list[tuple[str, Effect]]]] = [
+    (TrackedField("1", (topics.TOOL,)), TrackedField("1", (topics.TOOL,)), [], []),
+    (TrackedField("1", (topics.TOOL,)), TrackedField("2", (topics.TOOL,)), [_TOOL], []),
+    (
+        TrackedField("1", (topics.TOOL,)),
+        TrackedField("2", (topics.TOOL,)),
+        [_LABEL],
+        [("edit", Effect.NEUTRAL)],
+    ),
+    (TrackedField("1", ()), TrackedField("2", ()), [_TOOL], [("edit", Effect.NEUTRAL)]),
+    (TrackedField("1", None), TrackedField("2", None), [_TOOL, _LABEL], [("other", Effect.WIDENS)]),
 ]
 
 
 @pytest.mark.parametrize(("before", "after", "changes", "told"), CASES)
 def test_an_edit_that_no_change_tells_is_told_by_itself(
-    before: Field, after: Field, changes: list[Change], told: list[tuple[str, Effect]]
+    before: TrackedField, after: TrackedField, changes: list[Change], told: list[tuple[str, Effect]]
 ) -> None:
-    found = unexplained({"f": before}, {"f": after}, changes)
+    found = find_unexplained_edits({"f": before}, {"f": after}, changes)
     assert [(change.topic.name, change.effect) for change in found] == told
 
 

@@ -6,8 +6,8 @@ from fnmatch import fnmatchcase
 
 import pytest
 
-from kagent_render.review.comparison import compare_facts
-from kagent_render.review.fact import WITHHELD
+from kagent_render.review.changes import compare_facts
+from kagent_render.review.facts import REDACTED
 from tests.cli import platform, team
 from tests.cli.reviewed import COMMIT, NEXT, skills
 from tests.review.prepared import Edit, changes, edited, facts, told
@@ -360,7 +360,7 @@ def test_a_literal_that_may_be_a_credential_is_never_shown(name: str, value: str
         f"  - name: LEVEL\n    value: info\n  - name: {name}\n    value: {value}\n",
     )
     (change,) = (found for found in changes(FILES, "team/runtime/critic", harness) if found.name == name)
-    assert (change.after, value in repr(change)) == (WITHHELD, False)
+    assert (change.after, value in repr(change)) == (REDACTED, False)
 
 
 def test_a_change_of_a_hidden_literal_is_told() -> None:

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kagent_render.review import topics
-from kagent_render.review.fact import Fact
-from kagent_render.review.page import page
+from kagent_render.review.facts import Fact
+from kagent_render.review.page import format_html
 from tests.browser import browser, visiting
 from tests.cli.reviewed import edit_everything, write_base
 from tests.review.reviews import HOSTILE, hostile_review, review, side, subject
@@ -18,6 +18,7 @@ from tests.running import run
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser
+
 
 pytestmark = pytest.mark.server
 
@@ -32,12 +33,12 @@ def opened() -> Iterator[Browser]:
 @pytest.fixture(scope="module")
 def written(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The page of a repository with a bit of everything edited."""
-    folder = write_base(tmp_path_factory.mktemp("page") / "repository")
-    edit_everything(folder)
-    done = run("diff", "--offline", "-o", "html", cwd=folder)
+    directory = write_base(tmp_path_factory.mktemp("page") / "repository")
+    edit_everything(directory)
+    done = run("diff", "--offline", "-o", "html", cwd=directory)
     assert done.status == 0, done.err
-    (folder / "review.html").write_text(done.out)
-    return folder / "review.html"
+    (directory / "review.html").write_text(done.out)
+    return directory / "review.html"
 
 
 @pytest.mark.parametrize("dark", [False, True])
@@ -56,7 +57,7 @@ def test_the_page_asks_for_nothing_complains_of_nothing_and_fits(
 
 def test_letters_from_right_to_left_swap_no_values(opened: Browser, tmp_path: Path) -> None:
     one, two = (side(Fact(topics.VARIANT, "", "", name)) for name in ("\u05d0\u05d1", "\u05d2\u05d3"))
-    (tmp_path / "page.html").write_text(page(review(subject(one, two))))
+    (tmp_path / "page.html").write_text(format_html(review(subject(one, two))))
     with visiting(opened, tmp_path / "page.html", 1_400) as visit:
         before, after = (
             visit.page.get_by_text(text, exact=True).bounding_box()
@@ -69,7 +70,7 @@ def test_letters_from_right_to_left_swap_no_values(opened: Browser, tmp_path: Pa
 
 @pytest.mark.parametrize("text", HOSTILE)
 def test_a_hostile_page_asks_for_nothing_and_runs_nothing(opened: Browser, tmp_path: Path, text: str) -> None:
-    (tmp_path / "page.html").write_text(page(hostile_review(text * 30)))
+    (tmp_path / "page.html").write_text(format_html(hostile_review(text * 30)))
     with visiting(opened, tmp_path / "page.html", 400) as visit:
         assert (visit.requests, visit.complaints, visit.overflows()) == ([], [], False)
         assert visit.page.locator("main section").count() == 1
@@ -94,7 +95,7 @@ def test_links_lead_to_their_subjects(opened: Browser, written: Path) -> None:
 
 
 def test_a_review_of_nothing_is_a_page_as_well(opened: Browser, tmp_path: Path) -> None:
-    (tmp_path / "page.html").write_text(page(review(same=3)))
+    (tmp_path / "page.html").write_text(format_html(review(same=3)))
     with visiting(opened, tmp_path / "page.html", 400) as visit:
         assert (visit.requests, visit.complaints, visit.overflows()) == ([], [], False)
         assert visit.page.get_by_text("No agent changed: 3 pairs are the same").is_visible()

@@ -8,15 +8,13 @@ from html.parser import HTMLParser
 
 import pytest
 
-from kagent_render.diagnostics.style import Style
+from kagent_render.diagnostics.text import Style
 from kagent_render.review import topics
-from kagent_render.review.document import review_document
-from kagent_render.review.fact import Fact
-from kagent_render.review.markdown import markdown
-from kagent_render.review.markdown_text import code, fenced, size
-from kagent_render.review.page import page
-from kagent_render.review.review import NOTHING
-from kagent_render.review.text import text_lines
+from kagent_render.review.facts import Fact
+from kagent_render.review.markdown import code_block, code_span, format_markdown, utf16_length
+from kagent_render.review.model import NO_CHANGES, review_to_json
+from kagent_render.review.page import format_html
+from kagent_render.review.text import format_text
 from tests.review.reviews import HOSTILE, hostile_review, large_review, review, side, subject
 
 LIMIT = 65_536
@@ -43,7 +41,7 @@ def outside_code(text: str) -> str:
 
 @pytest.mark.parametrize("text", HOSTILE)
 def test_nothing_breaks_out_of_markdown(text: str) -> None:
-    left = outside_code(markdown(hostile_review(text), LIMIT))
+    left = outside_code(format_markdown(hostile_review(text), LIMIT))
     for piece in ("octocat", "#123", "evil.example", "<script", "<img", "alert", "\x1b", "\u202e", "boo"):
         assert piece not in left
     assert left.count("<details>") == left.count("</details>") == 1
@@ -54,7 +52,7 @@ def test_nothing_breaks_out_of_markdown(text: str) -> None:
 @pytest.mark.parametrize("text", HOSTILE)
 def test_no_line_of_text_or_markdown_is_a_command_of_a_runner(text: str) -> None:
     found = hostile_review(text)
-    for line in (*text_lines(found, Style()), *markdown(found, LIMIT).split("\n")):
+    for line in (*format_text(found, Style()), *format_markdown(found, LIMIT).split("\n")):
         assert not line.lstrip().startswith("::")
         assert "##[" not in line
         assert line.isprintable() or not line
@@ -77,7 +75,7 @@ class _Tags(HTMLParser):
 
 @pytest.mark.parametrize("text", HOSTILE)
 def test_nothing_breaks_out_of_html(text: str) -> None:
-    written = page(hostile_review(text))
+    written = format_html(hostile_review(text))
     parser = _Tags()
     parser.feed(written)
     assert not parser.tags & {"script", "img", "iframe", "object", "link", "base"}
@@ -88,15 +86,15 @@ def test_nothing_breaks_out_of_html(text: str) -> None:
 
 
 def test_no_text_is_a_template_of_its_own() -> None:
-    assert "{{ 7 * 7 }}" in page(hostile_review("{{ 7 * 7 }}"))
+    assert "{{ 7 * 7 }}" in format_html(hostile_review("{{ 7 * 7 }}"))
 
 
 def test_the_page_allows_itself_nothing_but_its_own_style() -> None:
     policy = "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; form-action 'none'"
-    assert f'http-equiv="Content-Security-Policy" content="{policy}"' in page(review())
+    assert f'http-equiv="Content-Security-Policy" content="{policy}"' in format_html(review())
 
 
-@pytest.mark.parametrize("write", [page, lambda found: markdown(found, LIMIT)])
+@pytest.mark.parametrize("write", [format_html, lambda found: format_markdown(found, LIMIT)])
 def test_the_same_review_gives_the_same_bytes(write: object) -> None:
     assert callable(write)
     assert write(large_review(3, 4)) == write(large_review(3, 4))
@@ -106,8 +104,8 @@ def test_the_same_review_gives_the_same_bytes(write: object) -> None:
 @pytest.mark.parametrize("shape", [(1, 1), (3, 200), (400, 2), (20, 40)])
 def test_markdown_keeps_to_its_limit_and_counts_what_it_left_out(limit: int, shape: tuple[int, int]) -> None:
     found = large_review(*shape)
-    text = markdown(found, limit)
-    assert size(text) <= limit
+    text = format_markdown(found, limit)
+    assert utf16_length(text) <= limit
     rows = text.count("| `team/")
     changes = len(re.findall(r"^- .*`\+`", text, re.MULTILINE))
     total = sum(len(subject.changes) for subject in found.subjects)
@@ -116,11 +114,11 @@ def test_markdown_keeps_to_its_limit_and_counts_what_it_left_out(limit: int, sha
     )
     assert (f"{total - changes:,} of {total:,} changes" in text) == (changes < total)
     assert outside_code(text).count("<details>") == outside_code(text).count("</details>")
-    assert NOTHING not in text
+    assert NO_CHANGES not in text
 
 
 def test_what_widens_is_left_out_last() -> None:
-    text = markdown(large_review(400, 2), 20_000)
+    text = format_markdown(large_review(400, 2), 20_000)
     widening = [line for line in text.split("\n") if line.startswith("| `") and "widens" in line]
     other = [line for line in text.split("\n") if line.startswith("| `") and "neutral" in line]
     assert 0 < len(widening) <= 134
@@ -128,15 +126,15 @@ def test_what_widens_is_left_out_last() -> None:
 
 
 def test_a_text_beyond_the_basic_plane_counts_twice() -> None:
-    assert size("a\N{GRINNING FACE}é") == 4
+    assert utf16_length("a\N{GRINNING FACE}é") == 4
 
 
 def test_nothing_is_said_in_every_format() -> None:
     found = review(same=2)
-    assert NOTHING in "\n".join(text_lines(found, Style()))
-    assert NOTHING in markdown(found, LIMIT)
-    assert NOTHING in page(found)
-    assert json.loads(json.dumps(review_document(found)))["differs"] is False
+    assert NO_CHANGES in "\n".join(format_text(found, Style()))
+    assert NO_CHANGES in format_markdown(found, LIMIT)
+    assert NO_CHANGES in format_html(found)
+    assert json.loads(json.dumps(review_to_json(found)))["differs"] is False
 
 
 @pytest.mark.parametrize(
@@ -150,19 +148,19 @@ def test_nothing_is_said_in_every_format() -> None:
     ],
 )
 def test_a_code_span_is_longer_than_what_is_in_it(text: str, written: str) -> None:
-    assert code(text) == written
+    assert code_span(text) == written
 
 
 def test_a_fence_is_longer_than_what_is_in_it() -> None:
-    assert fenced(["+````", " x"], "diff").split("\n")[0] == "`````diff"
+    assert code_block(["+````", " x"], "diff").split("\n")[0] == "`````diff"
 
 
 def test_a_long_patch_is_cut_and_says_so() -> None:
     found = large_review(1, 1, lines=5_000)
-    assert "more lines are left out" in markdown(found, LIMIT)
-    assert "more lines are left out" in "\n".join(text_lines(found, Style()))
-    assert "more lines are left out" in page(found)
-    assert "more lines" not in json.dumps(review_document(found))
+    assert "more lines are left out" in format_markdown(found, LIMIT)
+    assert "more lines are left out" in "\n".join(format_text(found, Style()))
+    assert "more lines are left out" in format_html(found)
+    assert "more lines" not in json.dumps(review_to_json(found))
 
 
 @pytest.mark.parametrize("end", ["!", " and more" * 300])
@@ -170,18 +168,24 @@ def test_no_end_of_a_long_line_is_hidden(end: str) -> None:
     long = "All is well. " * 200
     before, after = (side(Fact(topics.PROMPT, "", "", text)) for text in (long, long + end))
     found = review(subject(before, after))
-    for written in ("\n".join(text_lines(found, Style())), markdown(found, LIMIT), page(found)):
+    for written in (
+        "\n".join(format_text(found, Style())),
+        format_markdown(found, LIMIT),
+        format_html(found),
+    ):
         pieces = re.findall(r"(?m)^ *(?:<span class=\"added\">)?\+…?([^\n<]*)", written)
         assert "".join(pieces) == long + end
 
 
 def test_letters_from_right_to_left_swap_no_values() -> None:
     one, two = (side(Fact(topics.ENDPOINT, "", "", f"https://{name}")) for name in ("\u05d0", "\u05d1"))
-    assert "`https://\u05d0` \u200e→\u200e `https://\u05d1`" in markdown(review(subject(one, two)), LIMIT)
+    assert "`https://\u05d0` \u200e→\u200e `https://\u05d1`" in format_markdown(
+        review(subject(one, two)), LIMIT
+    )
 
 
 def test_text_is_the_same_with_colour_and_without() -> None:
     found = hostile_review("a")
-    plain = "\n".join(text_lines(found, Style()))
-    coloured = re.sub(r"\x1b\[[0-9;]*m", "", "\n".join(text_lines(found, Style(colour=True))))
+    plain = "\n".join(format_text(found, Style()))
+    coloured = re.sub(r"\x1b\[[0-9;]*m", "", "\n".join(format_text(found, Style(colour=True))))
     assert [line.rstrip() for line in coloured.split("\n")] == plain.split("\n")

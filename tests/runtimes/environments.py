@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from kagent_render.source.yaml import read_yaml
+from kagent_render.formats.yaml_reader import read_yaml
 
 Secrets = Mapping[tuple[str, str], str]
 """Values by the name of their Secret and their key."""

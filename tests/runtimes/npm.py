@@ -10,7 +10,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from tests.parts import missing
+from tests.support import skip_or_fail
 
 _MINUTES = 10
 _FILES = ("package.json", "package-lock.json")
@@ -31,7 +31,7 @@ def _install(source: Path, target: Path, name: str) -> None:
     """`npm ci` in a folder that becomes `target` when all went well."""
     npm = shutil.which("npm")
     if npm is None:
-        missing(f"no `npm` on PATH to install {name}")
+        skip_or_fail(f"no `npm` on PATH to install {name}")
     partial = target.with_suffix(f".{os.getpid()}")
     partial.mkdir()
     for file in _FILES:
@@ -46,5 +46,5 @@ def _install(source: Path, target: Path, name: str) -> None:
     )
     if done.returncode:
         shutil.rmtree(partial)
-        missing(f"npm could not install {name}: {done.stderr[-2000:]}")
+        skip_or_fail(f"npm could not install {name}: {done.stderr[-2000:]}")
     partial.replace(target)

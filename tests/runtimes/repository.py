@@ -81,18 +81,18 @@ def binds(name: str, of: str, description: str = "Helps.", isolation: str = "Sha
     )
 
 
-def render_manifests(folder: Path, variant: str, secrets: Secrets, *manifests: str) -> dict[str, str]:
+def render_manifests(directory: Path, variant: str, secrets: Secrets, *manifests: str) -> dict[str, str]:
     """Render manifests whose root is `lead` on one runtime and give the environment of its own boundary."""
-    source = folder / "source"
+    source = directory / "source"
     source.mkdir()
     (source / "kagent-render.yaml").write_text(CONFIG)
     (source / "manifests.yaml").write_text("---\n".join((harness(variant), *manifests)))
-    return render_repository(folder, source, secrets)[ROOT]
+    return render_repository(directory, source, secrets)[ROOT]
 
 
-def render_repository(folder: Path, source: Path, secrets: Secrets) -> dict[str, dict[str, str]]:
+def render_repository(directory: Path, source: Path, secrets: Secrets) -> dict[str, dict[str, str]]:
     """The environment of every boundary of a repository that is rendered in `folder`, by KAGENT_NAME."""
-    root = folder / "repository"
+    root = directory / "repository"
     shutil.copytree(source, root)
     # Not `--offline`: that keeps the whole process from the sockets that servers of the test just open.
     done = run("render", "-o", "json", cwd=root)

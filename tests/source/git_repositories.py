@@ -8,9 +8,8 @@ import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from kagent_render.source.index import GitIndex
-from kagent_render.source.revision import GitRevision
-from tests.parts import missing
+from kagent_render.source.readers import GitIndex, GitRevision
+from tests.support import skip_or_fail
 
 ENVIRONMENT = {
     "PATH": os.environ["PATH"],
@@ -24,58 +23,58 @@ ENVIRONMENT = {
 }
 
 
-def git(folder: Path, *arguments: str) -> str:
+def git(directory: Path, *arguments: str) -> str:
     """Run git in `folder` and give what it prints."""
     if shutil.which("git") is None:
-        missing("no git on PATH to make real repositories")
-    done = subprocess.run(["git", *arguments], cwd=folder, env=ENVIRONMENT, capture_output=True, text=True)
+        skip_or_fail("no git on PATH to make real repositories")
+    done = subprocess.run(["git", *arguments], cwd=directory, env=ENVIRONMENT, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
     return done.stdout.strip()
 
 
 def stage_files(
-    folder: Path,
+    directory: Path,
     files: Mapping[str, bytes],
     executable: Sequence[str] = (),
     links: Mapping[str, str] | None = None,
 ) -> None:
     """Put files into a repository's index, made where there is none."""
-    if not (folder / ".git").exists():
-        git(folder, "init", "--quiet", "--initial-branch=main", ".")
+    if not (directory / ".git").exists():
+        git(directory, "init", "--quiet", "--initial-branch=main", ".")
     for path, data in files.items():
-        (folder / path).parent.mkdir(parents=True, exist_ok=True)
-        (folder / path).write_bytes(data)
+        (directory / path).parent.mkdir(parents=True, exist_ok=True)
+        (directory / path).write_bytes(data)
     for path in executable:
-        (folder / path).chmod(0o755)
+        (directory / path).chmod(0o755)
     for path, target in (links or {}).items():
-        (folder / path).symlink_to(target)
-    git(folder, "add", "--all", "--force", ".")
+        (directory / path).symlink_to(target)
+    git(directory, "add", "--all", "--force", ".")
 
 
-def commit_files(folder: Path, files: Mapping[str, bytes], **kinds: object) -> str:
+def commit_files(directory: Path, files: Mapping[str, bytes], **kinds: object) -> str:
     """Commit files and give the commit's id."""
-    stage_files(folder, files, **kinds)  # type: ignore[arg-type]
-    git(folder, "commit", "--quiet", "--allow-empty", "--message", "change")
-    return git(folder, "rev-parse", "HEAD")
+    stage_files(directory, files, **kinds)  # type: ignore[arg-type]
+    git(directory, "commit", "--quiet", "--allow-empty", "--message", "change")
+    return git(directory, "rev-parse", "HEAD")
 
 
 def revision_of(
-    folder: Path, files: Mapping[str, bytes], *, executable: Sequence[str], links: Mapping[str, str]
+    directory: Path, files: Mapping[str, bytes], *, executable: Sequence[str], links: Mapping[str, str]
 ) -> GitRevision:
     """A reader of HEAD, with a work tree that says something else."""
-    commit_files(folder, files, executable=executable, links=links)
+    commit_files(directory, files, executable=executable, links=links)
     for path in files:
-        (folder / path).write_bytes(b"not committed")
-    return GitRevision(folder, "HEAD")
+        (directory / path).write_bytes(b"not committed")
+    return GitRevision(directory, "HEAD")
 
 
 def index_of(
-    folder: Path, files: Mapping[str, bytes], *, executable: Sequence[str], links: Mapping[str, str]
+    directory: Path, files: Mapping[str, bytes], *, executable: Sequence[str], links: Mapping[str, str]
 ) -> GitIndex:
     """A reader of the index, with a HEAD and a work tree that say something else."""
-    commit_files(folder, {"gone.yaml": b"committed"})
-    (folder / "gone.yaml").unlink()
-    stage_files(folder, files, executable=executable, links=links)
+    commit_files(directory, {"gone.yaml": b"committed"})
+    (directory / "gone.yaml").unlink()
+    stage_files(directory, files, executable=executable, links=links)
     for path in files:
-        (folder / path).write_bytes(b"not staged")
-    return GitIndex(folder)
+        (directory / path).write_bytes(b"not staged")
+    return GitIndex(directory)

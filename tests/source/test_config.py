@@ -2,18 +2,18 @@ import textwrap
 
 import pytest
 
-from kagent_render.diagnostics.diagnostic import Diagnostic
+from kagent_render.api.renderconfig import read_config
+from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.fs import MemoryFiles
 from kagent_render.source.config import (
-    Controller,
-    OCIAccess,
+    ControllerConfig,
+    OciConfig,
     RenderConfig,
-    Retention,
-    S3Access,
-    Substrate,
+    RetentionConfig,
+    S3Config,
+    SubstrateConfig,
 )
-from kagent_render.source.config_reading import read_config
-from kagent_render.source.reader import MemoryFiles
 
 HEAD = "apiVersion: render.kagent.dev/v1alpha1\nkind: RenderConfig\n"
 ZEROS = "0" * 64
@@ -42,13 +42,13 @@ def test_everything_has_its_default(text: str) -> None:
     assert config.target is None
     assert config.sources == ("**/*.yaml", "**/*.yml")
     assert config.output == "rendered"
-    assert config.controller == Controller("kagent-controller", "kagent")
+    assert config.controller == ControllerConfig("kagent-controller", "kagent")
     assert config.tools_url == "https://kagent-apply.kagent:8085"
-    assert config.substrate == Substrate(None, None, None)
+    assert config.substrate == SubstrateConfig(None, None, None)
     assert config.images == {}
-    assert config.s3 == S3Access(None, None)
-    assert config.oci == OCIAccess("linux/amd64", {}, ())
-    assert config.retention == Retention(3, protect=True)
+    assert config.s3 == S3Config(None, None)
+    assert config.oci == OciConfig("linux/amd64", {}, ())
+    assert config.retention == RetentionConfig(3, protect=True)
     assert config.kube_version is None
     assert config.capabilities == ()
 
@@ -77,13 +77,13 @@ def test_every_field_is_read() -> None:
     assert config.target == "ateapi/v0.4"
     assert config.sources == ("agents/**", "!agents/old")
     assert config.output == "out/manifests"
-    assert config.controller == Controller("c", "ns")
+    assert config.controller == ControllerConfig("c", "ns")
     assert config.tools_url == "http://tools.n:80"
-    assert config.substrate == Substrate("p", "s3://b/x", f"r/p@sha256:{ZEROS}")
+    assert config.substrate == SubstrateConfig("p", "s3://b/x", f"r/p@sha256:{ZEROS}")
     assert config.images == {"python": f"r/python:1@sha256:{ZEROS}"}
-    assert config.s3 == S3Access("https://s3.example.com", "eu-west-1")
-    assert config.oci == OCIAccess("linux/arm64", {"docker.io": "mirror:5000/hub"}, ("localhost:5000",))
-    assert config.retention == Retention(1, protect=False)
+    assert config.s3 == S3Config("https://s3.example.com", "eu-west-1")
+    assert config.oci == OciConfig("linux/arm64", {"docker.io": "mirror:5000/hub"}, ("localhost:5000",))
+    assert config.retention == RetentionConfig(1, protect=False)
     assert config.kube_version == "1.35"
     assert config.capabilities == (".kagent/capabilities/*.yaml",)
     assert config.document.position(("spec", "target")).line == 4

@@ -3,13 +3,13 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.diagnostics.diagnostic import Severity
+from kagent_render.api.renderconfig import read_config
+from kagent_render.diagnostics.model import Severity
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.fs import MemoryFiles, ReadError, StandardInput
 from kagent_render.source.config import RenderConfig
-from kagent_render.source.config_reading import read_config
-from kagent_render.source.discovery import Sources, discover, source_files
-from kagent_render.source.index import GitIndex
-from kagent_render.source.reader import MemoryFiles, ReadError, StandardInput
+from kagent_render.source.discovery import Sources, discover_sources, list_source_files
+from kagent_render.source.readers import GitIndex
 from tests.source.git_repositories import commit_files, git
 
 CONFIG = "apiVersion: render.kagent.dev/v1alpha1\nkind: RenderConfig\nspec:\n"
@@ -23,7 +23,7 @@ def config_of(spec: str = "  output: rendered\n") -> RenderConfig:
 
 def find(files: dict[str, str], spec: str = "  output: rendered\n") -> Sources:
     contents = {path: textwrap.dedent(text).encode() for path, text in files.items()}
-    return discover(MemoryFiles(contents), config_of(spec))
+    return discover_sources(MemoryFiles(contents), config_of(spec))
 
 
 def manifest(
@@ -73,13 +73,13 @@ def test_what_a_source_is(path: str, is_source: bool) -> None:
         """
     files = {path: b"x", "nested/kagent-render.yaml": b""}
     files |= {"x/kustomization.yaml": textwrap.dedent(kustomization).encode()}
-    assert (path in source_files(MemoryFiles(files), config_of()).paths) is is_source
+    assert (path in list_source_files(MemoryFiles(files), config_of()).paths) is is_source
 
 
 def test_sources_follow_the_patterns() -> None:
     spec = "  sources: ['agents/**', '!agents/old']\n"
     files = dict.fromkeys(["agents/a.yaml", "agents/b.txt", "agents/old/a.yaml", "other.yaml"], b"")
-    assert source_files(MemoryFiles(files), config_of(spec)).paths == ("agents/a.yaml", "agents/b.txt")
+    assert list_source_files(MemoryFiles(files), config_of(spec)).paths == ("agents/a.yaml", "agents/b.txt")
 
 
 def test_a_kustomization_that_does_not_parse_lists_no_patches() -> None:
@@ -147,7 +147,7 @@ def test_a_list_is_unwrapped_with_its_positions() -> None:
     sources = find({"a.yaml": text})
     assert [document.prefix for document in sources.documents] == [("items", 0), ("items", 1, "items", 0)]
     assert sources.documents[1].position(("metadata", "name")).line == 11
-    assert sources.documents[1].fault(Reason.INVALID_SPEC, ("spec",), "x").field == "spec"
+    assert sources.documents[1].diagnostic(Reason.INVALID_SPEC, ("spec",), "x").field == "spec"
 
 
 @pytest.mark.parametrize(
@@ -198,7 +198,7 @@ def test_every_definition_is_handed_on_with_its_place() -> None:
 
 def test_standard_input_is_read_in_place_of_files() -> None:
     files = MemoryFiles({"a.yaml": manifest("Harness", "file").encode()})
-    sources = discover(StandardInput(files, manifest("Harness", "typed").encode()), config_of())
+    sources = discover_sources(StandardInput(files, manifest("Harness", "typed").encode()), config_of())
     assert found(sources) == ["<stdin>:Harness/typed"]
 
 
@@ -210,7 +210,7 @@ def test_a_file_that_cannot_be_read_is_told_and_the_rest_is_read() -> None:
             return super().read(path)
 
     files = {path: manifest("Harness", path[0]).encode() for path in ("a.yaml", "b.yaml")}
-    sources = discover(Vanishing(files), config_of())
+    sources = discover_sources(Vanishing(files), config_of())
     [fault] = sources.diagnostics
     assert (fault.reason, fault.severity) == (Reason.SOURCE_UNREADABLE, Severity.ERROR)
     assert str(fault.source) == "a.yaml:1:1"
@@ -225,7 +225,7 @@ def test_a_staged_conflict_is_an_error(tmp_path: Path) -> None:
     commit_files(tmp_path, {"a.yaml": manifest("Harness", "c").encode()})
     with pytest.raises(AssertionError):
         git(tmp_path, "merge", "main")
-    [fault] = discover(GitIndex(tmp_path), config_of()).diagnostics
+    [fault] = discover_sources(GitIndex(tmp_path), config_of()).diagnostics
     assert (fault.reason, fault.is_error) == (Reason.SOURCE_UNREADABLE, True)
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.source.git_program import GitFailure, GitProgram, safe_lines
+from kagent_render.git.command import GitCommandError, GitRunner, sanitize_stderr
 from tests.source.git_repositories import git
 
 _REPLACED = "\N{REPLACEMENT CHARACTER}"
@@ -26,11 +26,11 @@ _REPLACED = "\N{REPLACEMENT CHARACTER}"
     ],
 )  # fmt: skip
 def test_what_a_remote_says_is_cleaned(said: bytes, told: list[str]) -> None:
-    assert list(safe_lines(said)) == told
+    assert list(sanitize_stderr(said)) == told
 
 
 def test_what_a_remote_says_is_bounded() -> None:
-    lines = safe_lines(b"".join(b"%d %s\n" % (number, b"x" * 5000) for number in range(1000)))
+    lines = sanitize_stderr(b"".join(b"%d %s\n" % (number, b"x" * 5000) for number in range(1000)))
     assert len(lines) == 12
     assert max(map(len, lines)) == 500
     assert lines[-1].startswith("999 ")
@@ -43,11 +43,11 @@ def test_the_surroundings_of_a_hook_lead_to_no_other_repository(
     git(tmp_path, "init", "--quiet", "there")
     monkeypatch.setenv("GIT_DIR", str(tmp_path / "there" / ".git"))
     monkeypatch.setenv("GIT_WORK_TREE", str(tmp_path / "there"))
-    found = GitProgram(tmp_path / "here").run("rev-parse", "--show-toplevel")
+    found = GitRunner(tmp_path / "here").run("rev-parse", "--show-toplevel")
     assert found.text == str(tmp_path / "here")
 
 
 def test_a_machine_without_git_is_told_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
-    with pytest.raises(GitFailure, match="not installed"):
-        GitProgram(tmp_path).run("status")
+    with pytest.raises(GitCommandError, match="not installed"):
+        GitRunner(tmp_path).run("status")

@@ -4,10 +4,9 @@ import pytest
 from dulwich.objects import Blob, Commit, Tree
 from dulwich.repo import Repo
 
-from kagent_render.source.index import GitIndex
-from kagent_render.source.reader import ReadError
-from kagent_render.source.repository import RepositoryError, top_level
-from kagent_render.source.revision import GitRevision
+from kagent_render.fs import ReadError
+from kagent_render.git.repository import RepositoryError, find_work_tree_root
+from kagent_render.source.readers import GitIndex, GitRevision
 from tests.source.git_repositories import commit_files, git, stage_files
 
 
@@ -99,13 +98,13 @@ def test_a_linked_work_tree_has_a_head_and_an_index_of_its_own(tmp_path: Path) -
     assert GitRevision(linked, "main").read("f") == b"1"
     assert GitIndex(linked).files().paths == ("f", "g")
     assert GitIndex(main).files().paths == ("f",)
-    assert top_level(linked) == linked.resolve()
+    assert find_work_tree_root(linked) == linked.resolve()
 
 
-def test_a_folder_outside_of_git_has_no_repository(tmp_path: Path) -> None:
+def test_a_directory_outside_of_git_has_no_repository(tmp_path: Path) -> None:
     with pytest.raises(RepositoryError, match="not in a Git repository"):
         GitRevision(tmp_path, "HEAD")
-    assert top_level(tmp_path) is None
+    assert find_work_tree_root(tmp_path) is None
 
 
 def test_a_repository_without_commits_has_an_empty_index(tmp_path: Path) -> None:
@@ -150,7 +149,7 @@ def test_a_damaged_index_is_told(tmp_path: Path) -> None:
         GitIndex(tmp_path)
 
 
-def test_a_submodule_is_no_folder(tmp_path: Path) -> None:
+def test_a_submodule_is_no_directory(tmp_path: Path) -> None:
     commit = commit_files(tmp_path, {"f": b"1"})
     git(tmp_path, "update-index", "--add", "--cacheinfo", f"160000,{commit},sub")
     git(tmp_path, "commit", "--quiet", "--message", "submodule")

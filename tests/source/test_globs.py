@@ -57,7 +57,7 @@ def test_a_pattern_matches_whole_paths(pattern: str, path: str, expected: bool) 
     ],
 )
 def test_an_exclusion_always_wins(patterns: list[str], path: str, expected: bool) -> None:
-    assert compile_filter(patterns).admits(path) is expected
+    assert compile_filter(patterns).matches(path) is expected
 
 
 def test_a_pattern_never_costs_exponential_time() -> None:

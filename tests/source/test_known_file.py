@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kagent_render.source.document import Document
-from kagent_render.source.known_file import KnownFile, KnownLocator
-from kagent_render.source.objects import read_objects
-from kagent_render.source.reader import MemoryFiles
+from kagent_render.formats.document import Document
+from kagent_render.fs import MemoryFiles
+from kagent_render.source.objects import CachedFile, CachedLocator, read_objects
 
 if TYPE_CHECKING:
-    from kagent_render.diagnostics.diagnostic import FieldPath
+    from kagent_render.diagnostics.model import FieldPath
+
 
 TEXT = b"""\
 apiVersion: kagent.dev/v1alpha2
@@ -39,9 +39,9 @@ items:
 def known(contents: bytes | None) -> list[Document]:
     """The objects of TEXT as an earlier run knew them, in a reader that now holds `contents`."""
     reader = MemoryFiles({"a.yaml": contents} if contents is not None else {})
-    file = KnownFile(reader, "a.yaml", hashlib.sha256(TEXT).hexdigest())
+    file = CachedFile(reader, "a.yaml", hashlib.sha256(TEXT).hexdigest())
     return [
-        Document(read.path, read.value, KnownLocator(file, number), read.prefix)
+        Document(read.path, read.value, CachedLocator(file, number), read.prefix)
         for number, read in enumerate(read_objects("a.yaml", TEXT))
     ]
 

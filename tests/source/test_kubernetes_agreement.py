@@ -9,13 +9,10 @@ from typing import Any
 
 import pytest
 
-from kagent_render.source.composer import Composer
-from kagent_render.source.dialect import guard_dialect
-from kagent_render.source.events import open_events
-from kagent_render.source.failure import YAMLInvalidError
-from kagent_render.source.yaml import read_yaml
-from tests.parts import go_program
+from kagent_render.formats.yaml_composer import Composer, open_events, reject_incompatible_syntax
+from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from tests.source.yaml_texts import TextMaker
+from tests.support import go_program
 
 TEXTS = 4000
 
@@ -46,7 +43,7 @@ def first_document(text: str, *, strict: bool) -> Any:
     except YAMLInvalidError as error:
         source = text.removeprefix("\ufeff")
         try:
-            events = guard_dialect(open_events(text.encode()), source)
+            events = reject_incompatible_syntax(open_events(text.encode()), source)
             first = next(Composer(events, source, strict=strict).documents(), None)
         except Exception:
             raise error from None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.source.roots import likely_origins
+from kagent_render.source.config import rank_previous_outputs
 
 _GONE = [("staging/team", "rendered"), ("prod/team", "rendered"), ("prod/other", "out")]
 
@@ -20,7 +20,7 @@ _GONE = [("staging/team", "rendered"), ("prod/team", "rendered"), ("prod/other",
         ("x", _GONE, ("prod/other/out", "prod/team/rendered", "staging/team/rendered")),
     ],
 )
-def test_the_own_folder_comes_first_and_else_the_one_whose_path_ends_alike(
+def test_the_own_directory_comes_first_and_else_the_one_whose_path_ends_alike(
     root: str, gone: list[tuple[str, str]], found: tuple[str, ...]
 ) -> None:
-    assert likely_origins(root, gone) == found
+    assert rank_previous_outputs(root, gone) == found

@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_render.diagnostics.diagnostic import FieldPath
-from kagent_render.source.yaml import read_yaml
+from kagent_render.diagnostics.model import FieldPath
+from kagent_render.formats.yaml_reader import read_yaml
 
 TEXT = """\
 # a comment

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.source.reader import GivenFiles, MemoryFiles, Reader, ReadError, StandardInput, Subfolder
-from kagent_render.source.repository import open_repository
-from kagent_render.source.worktree import WorkTree
+from kagent_render.fs import ExplicitFiles, MemoryFiles, Reader, ReadError, StandardInput, Subdirectory
+from kagent_render.git.repository import open_repository
+from kagent_render.source.readers import WorkTree
 from tests.source.git_repositories import commit_files, index_of, revision_of
 
 FILES = {
@@ -38,35 +38,37 @@ def in_memory(_: Path) -> Reader:
     return MemoryFiles(FILES, frozenset(["run.sh"]))
 
 
-def in_subfolder(_: Path) -> Reader:
+def in_subdirectory(_: Path) -> Reader:
     files = {f"apps/one/{path}": data for path, data in FILES.items()} | {
         "other.yaml": b"",
         "apps/onetwo.yaml": b"",
     }
-    return Subfolder(MemoryFiles(files, frozenset(["apps/one/run.sh"])), "apps/one")
+    return Subdirectory(MemoryFiles(files, frozenset(["apps/one/run.sh"])), "apps/one")
 
 
-def on_disk(folder: Path) -> Reader:
+def on_disk(directory: Path) -> Reader:
     for path, data in FILES.items():
-        (folder / path).parent.mkdir(parents=True, exist_ok=True)
-        (folder / path).write_bytes(data)
-    (folder / "run.sh").chmod(0o755)
-    (folder / "link.yaml").symlink_to("a/z.yaml")
-    (folder / "linked").symlink_to("a")
-    (folder / "out").symlink_to("/")
-    os.mkfifo(folder / "pipe.yaml")
-    return WorkTree(folder)
+        (directory / path).parent.mkdir(parents=True, exist_ok=True)
+        (directory / path).write_bytes(data)
+    (directory / "run.sh").chmod(0o755)
+    (directory / "link.yaml").symlink_to("a/z.yaml")
+    (directory / "linked").symlink_to("a")
+    (directory / "out").symlink_to("/")
+    os.mkfifo(directory / "pipe.yaml")
+    return WorkTree(directory)
 
 
-def in_revision(folder: Path) -> Reader:
-    return revision_of(folder, FILES, executable=["run.sh"], links={"link.yaml": "a/z.yaml", "linked": "a"})
+def in_revision(directory: Path) -> Reader:
+    return revision_of(
+        directory, FILES, executable=["run.sh"], links={"link.yaml": "a/z.yaml", "linked": "a"}
+    )
 
 
-def in_index(folder: Path) -> Reader:
-    return index_of(folder, FILES, executable=["run.sh"], links={"link.yaml": "a/z.yaml", "linked": "a"})
+def in_index(directory: Path) -> Reader:
+    return index_of(directory, FILES, executable=["run.sh"], links={"link.yaml": "a/z.yaml", "linked": "a"})
 
 
-READERS = [in_memory, in_subfolder, on_disk, in_revision, in_index]
+READERS = [in_memory, in_subdirectory, on_disk, in_revision, in_index]
 
 
 @pytest.fixture(params=READERS, ids=lambda make: make.__name__)
@@ -75,18 +77,18 @@ def reader(request: pytest.FixtureRequest, tmp_path: Path) -> Reader:
     return make(tmp_path)
 
 
-def test_files_come_in_byte_order_without_hidden_folders_and_links(reader: Reader) -> None:
+def test_files_come_in_byte_order_without_hidden_directories_and_links(reader: Reader) -> None:
     listing = reader.files()
     assert list(listing.paths) == LISTED
     assert listing.unreadable == ()
 
 
-def test_a_folder_can_be_left_out(reader: Reader) -> None:
+def test_a_directory_can_be_left_out(reader: Reader) -> None:
     paths = reader.files(without=["rendered", "a/b"]).paths
     assert [path for path in LISTED if path not in ("rendered/out.yaml", "a/b/c.yaml")] == list(paths)
 
 
-def test_a_folder_is_listed_alone_hidden_or_not(reader: Reader) -> None:
+def test_a_directory_is_listed_alone_hidden_or_not(reader: Reader) -> None:
     assert reader.files("a").paths == ("a/b/c.yaml", "a/z.yaml")
     assert reader.files(".kagent/artifacts").paths == ()
     assert reader.files(".kagent/artifacts", hidden=True).paths == (".kagent/artifacts/.claude/s.md",)
@@ -138,7 +140,7 @@ def test_standard_input_is_the_one_source_and_the_rest_is_underneath() -> None:
 
 def test_given_files_are_the_sources_and_stand_before_the_rest() -> None:
     given = {"items/1.yaml": b"one", "kagent-render.yaml": b"given"}
-    reader = GivenFiles(MemoryFiles(FILES), given)
+    reader = ExplicitFiles(MemoryFiles(FILES), given)
     assert reader.files().paths == ("items/1.yaml", "kagent-render.yaml")
     assert reader.read("kagent-render.yaml") == b"given"
     assert reader.read("a/b/c.yaml") == b"deep"
@@ -192,6 +194,6 @@ def test_the_root_itself_may_be_a_link(tmp_path: Path) -> None:
     assert list(WorkTree(tmp_path / "root").files().paths) == LISTED
 
 
-def test_a_repository_is_found_from_a_folder_below(tmp_path: Path) -> None:
+def test_a_repository_is_found_from_a_directory_below(tmp_path: Path) -> None:
     commit_files(tmp_path, {"a/b/c": b"x"})
     assert Path(open_repository(tmp_path / "a" / "b").path) == tmp_path.resolve()

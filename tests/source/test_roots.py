@@ -1,7 +1,7 @@
 import pytest
 
-from kagent_render.source.reader import MemoryFiles
-from kagent_render.source.roots import find_roots
+from kagent_render.fs import MemoryFiles
+from kagent_render.source.config import find_roots
 
 ROOTS = ["apps/one", "apps/one/nested", "apps/two", "apps/.hidden"]
 TREE = MemoryFiles(
@@ -10,7 +10,7 @@ TREE = MemoryFiles(
 
 
 @pytest.mark.parametrize(
-    ("folder", "roots"),
+    ("directory", "roots"),
     [
         ("apps/one", ["apps/one"]),
         ("apps/one/deep/down", ["apps/one"]),
@@ -23,11 +23,11 @@ TREE = MemoryFiles(
         ("apps/.hidden", ["apps/.hidden"]),
     ],
 )
-def test_the_nearest_root_above_counts_and_else_every_root_below(folder: str, roots: list[str]) -> None:
-    assert find_roots(TREE, folder) == tuple(roots)
+def test_the_nearest_root_above_counts_and_else_every_root_below(directory: str, roots: list[str]) -> None:
+    assert find_roots(TREE, directory) == tuple(roots)
 
 
-def test_the_readers_own_folder_can_be_a_root() -> None:
+def test_the_readers_own_directory_can_be_a_root() -> None:
     tree = MemoryFiles({"kagent-render.yaml": b"", "a/kagent-render.yaml": b""})
     assert find_roots(tree) == ("",)
     assert find_roots(tree, "b/c") == ("",)

@@ -2,14 +2,14 @@ import math
 
 import pytest
 
-from kagent_render.source.scalar import (
+from kagent_render.formats.yaml_scalars import (
     Scalar,
     ScalarError,
     is_timestamp,
-    json_value,
-    key_text,
     resolve_plain,
     resolve_tagged,
+    to_json_key,
+    to_json_value,
 )
 
 
@@ -116,13 +116,13 @@ def test_a_tag_of_no_meaning_makes_a_string() -> None:
     ],
 )
 def test_an_integral_float_becomes_the_integer_that_json_shows(value: Scalar, expected: Scalar) -> None:
-    assert (type(json_value(value)), json_value(value)) == (type(expected), expected)
+    assert (type(to_json_value(value)), to_json_value(value)) == (type(expected), expected)
 
 
 @pytest.mark.parametrize("value", [math.inf, -math.inf, math.nan])
 def test_json_has_no_infinity(value: float) -> None:
     with pytest.raises(ScalarError):
-        json_value(value)
+        to_json_value(value)
 
 
 @pytest.mark.parametrize(
@@ -143,13 +143,13 @@ def test_json_has_no_infinity(value: float) -> None:
     ],
 )
 def test_a_key_becomes_the_text_that_go_writes(value: Scalar, text: str) -> None:
-    assert key_text(value) == text
+    assert to_json_key(value) == text
 
 
 @pytest.mark.parametrize("value", [None, 2**63, -(2**63) - 1])
 def test_a_key_may_not_be_null_or_beyond_int64(value: Scalar) -> None:
     with pytest.raises(ScalarError):
-        key_text(value)
+        to_json_key(value)
 
 
 @pytest.mark.parametrize(

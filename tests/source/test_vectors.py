@@ -4,9 +4,8 @@ from typing import Any
 
 import pytest
 
-from kagent_render.source.failure import YAMLInvalidError
-from kagent_render.source.yaml import read_yaml
-from tests.parts import TESTS
+from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
+from tests.support import TESTS
 
 CASES: list[dict[str, Any]] = json.loads((TESTS / "vectors" / "kubernetes-yaml.json").read_text())
 

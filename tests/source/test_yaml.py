@@ -3,8 +3,7 @@ from typing import Any
 
 import pytest
 
-from kagent_render.source.failure import YAMLInvalidError
-from kagent_render.source.yaml import MAX_BYTES, read_yaml
+from kagent_render.formats.yaml_reader import MAX_BYTES, YAMLInvalidError, read_yaml
 
 
 def values(text: str, *, strict: bool = True) -> list[Any]:

@@ -7,8 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kagent_render.source.failure import YAMLInvalidError
-from kagent_render.source.yaml import read_yaml
+from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from tests.source.yaml_texts import PIECES, SCALARS, TextMaker
 
 MANIFEST = b"""\

@@ -9,7 +9,7 @@ import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.parts import REPOSITORY
+from tests.support import REPOSITORY
 
 
 @dataclass(frozen=True)
@@ -25,7 +25,7 @@ class Messages:
     written: str = ""
 
     @property
-    def folder(self) -> Path:
+    def directory(self) -> Path:
         """Where the modules are committed."""
         return REPOSITORY / self.package.replace(".", "/")
 
@@ -53,13 +53,13 @@ GITOPS = Messages("kagent_apply.api.gitops.v1alpha1", ("proto",), (f"{_GITOPS}/r
 ALL = {"substrate": SUBSTRATE, "kagent": KAGENT, "gitops": GITOPS}
 
 
-def generate(messages: Messages, folder: Path) -> dict[str, bytes]:
+def generate(messages: Messages, directory: Path) -> dict[str, bytes]:
     """The modules and their types, by name; protoc writes them into a folder first."""
     places = [f"--proto_path={REPOSITORY / root}" for root in messages.roots]
-    outputs = [f"--python_out={folder}", f"--pyi_out={folder}"]
+    outputs = [f"--python_out={directory}", f"--pyi_out={directory}"]
     command = [sys.executable, "-m", "grpc_tools.protoc", *places, *outputs, *messages.files]
     subprocess.run(command, check=True)
-    return {path.name: _imported(path) for path in (folder / messages.written).glob("*_pb2.py*")}
+    return {path.name: _imported(path) for path in (directory / messages.written).glob("*_pb2.py*")}
 
 
 def _imported(path: Path) -> bytes:
@@ -75,9 +75,9 @@ def _imported(path: Path) -> bytes:
 def main() -> None:
     """Write what is committed."""
     for messages in ALL.values():
-        with tempfile.TemporaryDirectory() as folder:
-            for name, data in generate(messages, Path(folder)).items():
-                (messages.folder / name).write_bytes(data)
+        with tempfile.TemporaryDirectory() as directory:
+            for name, data in generate(messages, Path(directory)).items():
+                (messages.directory / name).write_bytes(data)
 
 
 if __name__ == "__main__":

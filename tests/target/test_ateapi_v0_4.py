@@ -9,16 +9,15 @@ from typing import Any
 import pytest
 
 from kagent_render.api.hub import SecretKeyRef
-from kagent_render.compile.environment import EnvVar, Provenance
+from kagent_render.compile.env import EnvVar, Provenance
 from kagent_render.compile.policy import Policy
-from kagent_render.emit.layout import Role, place_of
-from kagent_render.source.yaml import read_yaml
+from kagent_render.formats.yaml_reader import read_yaml
+from kagent_render.output.layout import FileRole, classify_path
 from kagent_render.target import ate_v1alpha1, ateapi_v0_4, ateapi_v0_4_alpha1
-from kagent_render.target.actor_template import ActorTemplate
-from kagent_render.target.generation import Setting
-from kagent_render.target.generations import generation_of, generation_of_manifest
-from kagent_render.target.releases import ALPHA, RELEASED, Release
-from kagent_render.target.template_reading import read_template
+from kagent_render.target.ateapi_rules import ALPHA, RELEASED, Release
+from kagent_render.target.ateapi_validation import read_template
+from kagent_render.target.base import ActorTemplate, Setting
+from kagent_render.target.registry import get_target, target_for_manifest
 from tests.manifests import HARNESS, documents
 
 ZEROS = "0" * 64
@@ -190,14 +189,14 @@ def test_whatever_differs_gives_another_name(change: dict[str, Any]) -> None:
 def test_neither_a_pause_image_nor_protection_changes_a_byte() -> None:
     protected, free = (ateapi_v0_4.build_manifest(ACTOR, protect=protect) for protect in (True, False))
     assert protected.content == free.content == built(pause_image="other")[1]
-    assert generation_of("ateapi/v0.4").otherwise_protected(protected.value) is None
+    assert get_target("ateapi/v0.4").toggle_protection(protected.value) is None
 
 
 @pytest.mark.parametrize("path", ["", "critic", "planner/critic-of_all"])
 def test_a_manifest_as_it_was_written_is_intact(path: str) -> None:
     name, content, value = built(path=path)
     assert is_intact(name, content)
-    assert generation_of_manifest(value) is generation_of("ateapi/v0.4")
+    assert target_for_manifest(value) is get_target("ateapi/v0.4")
 
 
 @pytest.mark.parametrize(
@@ -255,9 +254,9 @@ def test_a_name_has_no_dots_and_is_found_again_as_the_pair_s() -> None:
     name, content, _ = built(template="lead.v2", path="a.b")
     assert name.startswith("lead-v2-runtime-a-b-")
     assert is_intact(name, content, template="lead.v2")
-    place = place_of(f"team/runtime/lead.v2/actortemplates/{name}.yaml")
+    place = classify_path(f"team/runtime/lead.v2/actortemplates/{name}.yaml")
     assert place is not None
-    assert place.role is Role.MANIFEST
+    assert place.role is FileRole.MANIFEST
 
 
 @pytest.mark.parametrize(

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from kagent_render.source.yaml import read_yaml
-from kagent_render.target.custom_resource import resource_faults
+from kagent_render.formats.yaml_reader import read_yaml
+from kagent_render.target.ate_v1alpha1 import validate_resource
 from tests.running import EXAMPLE
 
 MANIFESTS = sorted((EXAMPLE / "rendered").rglob("actortemplates/*.yaml"))
@@ -23,7 +23,7 @@ def written() -> Spec:
 
 @pytest.mark.parametrize("path", MANIFESTS, ids=lambda path: path.stem)
 def test_what_is_rendered_has_no_fault(path: Any) -> None:
-    assert resource_faults(read_yaml(path.read_bytes())[0].value) == []
+    assert validate_resource(read_yaml(path.read_bytes())[0].value) == []
 
 
 def container(change: Callable[[Spec], Any]) -> Callable[[Spec], Any]:
@@ -69,16 +69,16 @@ def test_each_fault_is_told_at_its_field(field: str) -> None:
     value = written()
     value["spec"]["containers"][0]["env"] = value["spec"]["containers"][0]["env"][:8]
     FAULTS[field](value["spec"])
-    assert [fault.path for fault in resource_faults(value)] == [field]
+    assert [fault.path for fault in validate_resource(value)] == [field]
 
 
 @pytest.mark.parametrize("spec", [None, [], "x", {}])
 def test_what_is_no_spec_is_refused(spec: Any) -> None:
-    assert resource_faults({"spec": spec})
+    assert validate_resource({"spec": spec})
 
 
 def test_a_key_that_could_be_a_secret_is_not_repeated() -> None:
     value = written()
     value["spec"]["<script>"] = 1
-    (fault,) = resource_faults(value)
+    (fault,) = validate_resource(value)
     assert "script" not in fault.path + fault.message

@@ -10,11 +10,9 @@ from google.protobuf.message_factory import GetMessageClass
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_render.target.former_names import FORMER_NAMES
+from kagent_render.target.ateapi_rules import FORMER_NAMES, RELEASED
+from kagent_render.target.ateapi_validation import check_shape, read_rules, read_template
 from kagent_render.target.messages import ateapi_june_pb2, ateapi_pb2
-from kagent_render.target.protojson import shape_faults
-from kagent_render.target.releases import RELEASED
-from kagent_render.target.template_reading import read_rules, read_template
 from tests.target.templates import RULES, TEMPLATE, changed
 
 KINDS = [
@@ -67,7 +65,7 @@ def test_a_message_survives_protojson_and_the_wire(message: Message) -> None:
 
 @given(messages(ateapi_pb2.ActorTemplate.DESCRIPTOR, current=True))
 def test_the_protojson_of_a_template_has_the_shape_of_one(message: Message) -> None:
-    assert list(shape_faults(MessageToDict(message), message.DESCRIPTOR, RELEASED)) == []  # type: ignore[arg-type]
+    assert list(check_shape(MessageToDict(message), message.DESCRIPTOR, RELEASED)) == []  # type: ignore[arg-type]
 
 
 NAMES = sorted(

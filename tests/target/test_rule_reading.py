@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 from google.protobuf.json_format import MessageToDict
 
-from kagent_render.target.template_fault import TemplateFault
-from kagent_render.target.template_reading import read_rules, read_template
+from kagent_render.target.ateapi_validation import read_rules, read_template
+from kagent_render.target.base import SchemaViolation
 from tests.target.templates import ABSENT, RULES, TEMPLATE, changed
 
 
-def faults(rules: Any) -> list[TemplateFault]:
+def faults(rules: Any) -> list[SchemaViolation]:
     read = read_rules(rules)
     assert isinstance(read, list), "the rules were taken"
     return read

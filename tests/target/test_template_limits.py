@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
+from kagent_render.target.ateapi_rules import RULES, UNCONSTRAINED
+from kagent_render.target.ateapi_validation import read_template
 from kagent_render.target.messages.ateapi_pb2 import ActorTemplate
-from kagent_render.target.template_reading import read_template
-from kagent_render.target.template_rules import FREE, RULES
 from tests.target.templates import ABSENT, DIGEST, IMAGE, TEMPLATE, changed
 from tests.target.test_template_reading import faults
 
@@ -267,7 +267,7 @@ def test_every_list_of_a_template_has_a_bound() -> None:
     while waiting:
         message = waiting.pop()
         for field in message.fields:
-            if field.is_repeated and not RULES.get(f"{message.name}.{field.json_name}", FREE).items:
+            if field.is_repeated and not RULES.get(f"{message.name}.{field.json_name}", UNCONSTRAINED).items:
                 unbounded.add(f"{message.name}.{field.json_name}")
             if field.message_type and not field.message_type.GetOptions().map_entry:
                 waiting.append(field.message_type)

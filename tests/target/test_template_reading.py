@@ -7,14 +7,14 @@ from typing import Any
 import pytest
 from google.protobuf.json_format import MessageToDict
 
-from kagent_render.target.template_fault import TemplateFault
-from kagent_render.target.template_reading import read_template
+from kagent_render.target.ateapi_validation import read_template
+from kagent_render.target.base import SchemaViolation
 from tests.target.templates import ABSENT, IMAGE, RULES, TEMPLATE, changed
 
 HIDDEN = "a value that nobody may see"
 
 
-def faults(document: Any) -> list[TemplateFault]:
+def faults(document: Any) -> list[SchemaViolation]:
     read = read_template(document)
     assert isinstance(read, list), "the document was taken"
     return read
@@ -162,7 +162,7 @@ def test_what_is_no_mapping_or_an_empty_one_is_told_and_raises_nothing(document:
 )
 def test_a_key_that_no_field_can_have_is_not_shown(key: Any) -> None:
     (fault,) = faults(changed(TEMPLATE, "metadata", {**TEMPLATE["metadata"], key: HIDDEN}))
-    assert fault == TemplateFault(
+    assert fault == SchemaViolation(
         ("metadata",), "a key is the name of no field of `ResourceMetadata`", "remove it"
     )
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from kagent_render.cli.watcher import PathKind, RootFilter, is_relevant
 from kagent_render.source.globs import compile_filter
-from kagent_render.watch.interest import Kind, RootInterest, is_interesting
 
-SOURCES = compile_filter(["**/*.yaml", "!drafts/**"]).admits
-RENDERING = RootInterest("/repo", "rendered", SOURCES, frozenset({".", "agents", "agents.d"}))
-CHECKING = RootInterest("/repo", None, SOURCES, frozenset({"agents"}))
-NESTED = RootInterest("/repo/teams/one", "out", SOURCES)
+SOURCES = compile_filter(["**/*.yaml", "!drafts/**"]).matches
+RENDERING = RootFilter("/repo", "rendered", SOURCES, frozenset({".", "agents", "agents.d"}))
+CHECKING = RootFilter("/repo", None, SOURCES, frozenset({"agents"}))
+NESTED = RootFilter("/repo/teams/one", "out", SOURCES)
 
 FILES = [
     ("/repo/agents/lead.yaml", True),
@@ -45,32 +45,32 @@ FILES = [
 
 @pytest.mark.parametrize(("path", "expected"), FILES, ids=[path for path, _ in FILES])
 def test_a_file_matters_where_it_may_be_input(path: str, expected: bool) -> None:
-    assert is_interesting(path, [RENDERING, NESTED], lambda _: Kind.FILE) is expected
+    assert is_relevant(path, [RENDERING, NESTED], lambda _: PathKind.FILE) is expected
 
 
 OTHERS = [
-    ("/repo/agents", Kind.FOLDER, True),
-    ("/repo/agents.d", Kind.NOTHING, True),
-    ("/repo/notes.d", Kind.NOTHING, False),
-    ("/repo/agents/lead.yaml", Kind.NOTHING, True),
-    ("/repo/agents/sedKq2", Kind.NOTHING, False),
-    ("/repo", Kind.FOLDER, True),
-    ("/repo", Kind.NOTHING, True),
-    ("/repo/rendered", Kind.NOTHING, False),
-    ("/repo/.cache", Kind.FOLDER, False),
-    ("/elsewhere", Kind.FOLDER, True),
-    ("/elsewhere/.cache", Kind.FOLDER, False),
+    ("/repo/agents", PathKind.DIRECTORY, True),
+    ("/repo/agents.d", PathKind.MISSING, True),
+    ("/repo/notes.d", PathKind.MISSING, False),
+    ("/repo/agents/lead.yaml", PathKind.MISSING, True),
+    ("/repo/agents/sedKq2", PathKind.MISSING, False),
+    ("/repo", PathKind.DIRECTORY, True),
+    ("/repo", PathKind.MISSING, True),
+    ("/repo/rendered", PathKind.MISSING, False),
+    ("/repo/.cache", PathKind.DIRECTORY, False),
+    ("/elsewhere", PathKind.DIRECTORY, True),
+    ("/elsewhere/.cache", PathKind.DIRECTORY, False),
 ]
 
 
 @pytest.mark.parametrize(("path", "kind", "expected"), OTHERS)
-def test_a_folder_that_comes_or_goes_matters_where_files_may_be_in_it(
-    path: str, kind: Kind, expected: bool
+def test_a_directory_that_comes_or_goes_matters_where_files_may_be_in_it(
+    path: str, kind: PathKind, expected: bool
 ) -> None:
-    assert is_interesting(path, [RENDERING], lambda _: kind) is expected
+    assert is_relevant(path, [RENDERING], lambda _: kind) is expected
 
 
 def test_a_hand_edit_of_the_output_matters_to_check_alone() -> None:
     path = "/repo/rendered/kustomization.yaml"
-    assert is_interesting(path, [CHECKING], lambda _: Kind.FILE)
-    assert not is_interesting(path, [RENDERING], lambda _: Kind.FILE)
+    assert is_relevant(path, [CHECKING], lambda _: PathKind.FILE)
+    assert not is_relevant(path, [RENDERING], lambda _: PathKind.FILE)

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_render.watch.rhythm import LONGEST, QUIET, next_burst
+from kagent_render.cli.watcher import DEBOUNCE_SECONDS, MAX_DEBOUNCE_SECONDS, wait_for_changes
 
 
 class Timeline:
@@ -32,7 +32,7 @@ class Timeline:
 
 
 def burst(timeline: Timeline) -> set[str]:
-    return set(next_burst(timeline, lambda path: path != "noise"))
+    return set(wait_for_changes(timeline, lambda path: path != "noise"))
 
 
 CASES: list[tuple[str, list[tuple[float, str]], list[set[str]]]] = [
@@ -57,7 +57,7 @@ def test_changes_are_gathered_until_they_rest(
 def test_changes_without_end_are_worked_on_after_a_while() -> None:
     timeline = Timeline(*((index / 20, str(index)) for index in range(1_000)))
     burst(timeline)
-    assert LONGEST <= timeline.now() < LONGEST + QUIET
+    assert MAX_DEBOUNCE_SECONDS <= timeline.now() < MAX_DEBOUNCE_SECONDS + DEBOUNCE_SECONDS
 
 
 @given(st.lists(st.tuples(st.floats(0, 60), st.sampled_from("abcdef")), min_size=1))

@@ -16,9 +16,9 @@ from pathlib import Path
 import pytest
 
 from tests.cli.team import actor_templates, edit, write_team
-from tests.parts import REPOSITORY
 from tests.running import tree
 from tests.source.git_repositories import git
+from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.server
 
@@ -30,11 +30,11 @@ _REST = 1.0
 class Watching:
     """A watch that runs: its lines on stderr as they come."""
 
-    def __init__(self, folder: Path, *args: str) -> None:
+    def __init__(self, directory: Path, *args: str) -> None:
         command = [sys.executable, "-m", "kagent_render", "watch", "--offline", *args]
         environment = {**os.environ, "PYTHONPATH": str(REPOSITORY)}
         self.process = subprocess.Popen(
-            command, cwd=folder, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
+            command, cwd=directory, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
         )
         self.lines: list[str] = []
         self._read = 0
@@ -82,8 +82,8 @@ Start = Callable[..., Watching]
 def start() -> Iterator[Start]:
     started: list[Watching] = []
 
-    def begin(folder: Path, *args: str) -> Watching:
-        started.append(Watching(folder, *args))
+    def begin(directory: Path, *args: str) -> Watching:
+        started.append(Watching(directory, *args))
         return started[-1]
 
     yield begin
@@ -93,7 +93,7 @@ def start() -> Iterator[Start]:
 
 
 @pytest.fixture
-def folder(tmp_path: Path) -> Path:
+def directory(tmp_path: Path) -> Path:
     return write_team(tmp_path / "team")
 
 
@@ -104,76 +104,76 @@ def save_over(path: Path, text: str) -> None:
     beside.replace(path)
 
 
-def test_edits_are_rendered_and_broken_ones_keep_the_output(folder: Path, start: Start) -> None:
-    watching = start(folder)
+def test_edits_are_rendered_and_broken_ones_keep_the_output(directory: Path, start: Start) -> None:
+    watching = start(directory)
     assert watching.said[0].startswith("✓ 3 pairs prepared, wrote ")
-    first = tree(folder / "rendered")
+    first = tree(directory / "rendered")
     assert watching.rest() == []
-    edit(folder / "lead.yaml", "You lead.", "You rule.")
+    edit(directory / "lead.yaml", "You lead.", "You rule.")
     watching.until("← lead.yaml")
-    second = tree(folder / "rendered")
+    second = tree(directory / "rendered")
     assert second != first
-    good = (folder / "lead.yaml").read_text()
-    (folder / "lead.yaml").write_text(good + "x: [\n")
+    good = (directory / "lead.yaml").read_text()
+    (directory / "lead.yaml").write_text(good + "x: [\n")
     lines = watching.until("✗ nothing was written (1 error")
     assert lines[0].startswith("error[YAMLInvalid]")
-    assert tree(folder / "rendered") == second
-    save_over(folder / "lead.yaml", good)
+    assert tree(directory / "rendered") == second
+    save_over(directory / "lead.yaml", good)
     watching.until("✓ 3 pairs prepared, nothing to write")
-    (folder / "notes.md").write_text("no source")
-    (folder / "lead.yaml~").write_text("of an editor")
-    (folder / "rendered/kustomization.yaml").touch()
+    (directory / "notes.md").write_text("no source")
+    (directory / "lead.yaml~").write_text("of an editor")
+    (directory / "rendered/kustomization.yaml").touch()
     assert watching.rest() == []
 
 
-def test_an_edit_of_the_configuration_changes_what_is_watched(folder: Path, start: Start) -> None:
-    watching = start(folder)
+def test_an_edit_of_the_configuration_changes_what_is_watched(directory: Path, start: Start) -> None:
+    watching = start(directory)
     edit(
-        folder / "kagent-render.yaml",
+        directory / "kagent-render.yaml",
         "spec:\n",
         'spec:\n  output: out\n  sources: ["*.yaml", "!late.yaml"]\n',
     )
     watching.until("← kagent-render.yaml")
-    assert (folder / "out/kustomization.yaml").is_file()
+    assert (directory / "out/kustomization.yaml").is_file()
     assert watching.rest() == []
-    (folder / "late.yaml").write_text("kind: [")
+    (directory / "late.yaml").write_text("kind: [")
     assert watching.rest() == []
-    edit(folder / "kagent-render.yaml", ', "!late.yaml"', "")
+    edit(directory / "kagent-render.yaml", ', "!late.yaml"', "")
     watching.until("← kagent-render.yaml")
-    (folder / "late.yaml").write_text("kind: {")
+    (directory / "late.yaml").write_text("kind: {")
     watching.until("← late.yaml")
 
 
-def test_a_root_that_vanishes_is_awaited(folder: Path, start: Start) -> None:
-    (folder.parent / "kagent-render.yaml").write_text("of the root above, which nobody asked for")
-    watching = start(folder)
-    folder.rename(folder.with_name("away"))
+def test_a_root_that_vanishes_is_awaited(directory: Path, start: Start) -> None:
+    (directory.parent / "kagent-render.yaml").write_text("of the root above, which nobody asked for")
+    watching = start(directory)
+    directory.rename(directory.with_name("away"))
     watching.until("which is gone")
-    shutil.copytree(folder.with_name("away"), folder)
+    shutil.copytree(directory.with_name("away"), directory)
     watching.until("✓ 3 pairs prepared, nothing to write")
-    edit(folder / "lead.yaml", "You lead.", "You rule.")
+    edit(directory / "lead.yaml", "You lead.", "You rule.")
     watching.until("← lead.yaml")
-    (folder / "kagent-render.yaml").rename(folder / "aside")
+    (directory / "kagent-render.yaml").rename(directory / "aside")
     watching.until("waiting for `kagent-render.yaml`, which is gone")
-    (folder / "aside").rename(folder / "kagent-render.yaml")
+    (directory / "aside").rename(directory / "kagent-render.yaml")
     watching.until("✓ 3 pairs prepared")
 
 
-def test_a_checkout_is_one_run(folder: Path, start: Start) -> None:
-    git(folder, "init", "--quiet", "--initial-branch=main", ".")
-    git(folder, "add", "--all")
-    git(folder, "commit", "--quiet", "--message", "start")
-    git(folder, "checkout", "--quiet", "-b", "other")
+def test_a_checkout_is_one_run(directory: Path, start: Start) -> None:
+    git(directory, "init", "--quiet", "--initial-branch=main", ".")
+    git(directory, "add", "--all")
+    git(directory, "commit", "--quiet", "--message", "start")
+    git(directory, "checkout", "--quiet", "-b", "other")
     for name in ("lead", "helper", "critic"):
-        path = folder / f"{name}.yaml"
+        path = directory / f"{name}.yaml"
         path.write_text(path.read_text().replace("You ", "You now "))
-    git(folder, "commit", "--quiet", "--all", "--message", "other")
-    watching = start(folder)
-    other = actor_templates(folder)
-    git(folder, "checkout", "--quiet", "main")
+    git(directory, "commit", "--quiet", "--all", "--message", "other")
+    watching = start(directory)
+    other = actor_templates(directory)
+    git(directory, "checkout", "--quiet", "main")
     watching.until("← 3 changes")
     assert watching.rest() == []
-    assert actor_templates(folder) != other
+    assert actor_templates(directory) != other
 
 
 def test_several_roots_and_new_ones_are_watched(tmp_path: Path, start: Start) -> None:
@@ -190,46 +190,46 @@ def test_several_roots_and_new_ones_are_watched(tmp_path: Path, start: Start) ->
     assert [line for line in watching.rest() if "wrote" in line] == []
 
 
-def test_checking_writes_nothing_and_sees_hand_edits_of_the_output(folder: Path, start: Start) -> None:
-    watching = start(folder, "--check")
-    assert not (folder / "rendered").exists()
+def test_checking_writes_nothing_and_sees_hand_edits_of_the_output(directory: Path, start: Start) -> None:
+    watching = start(directory, "--check")
+    assert not (directory / "rendered").exists()
     watching.process.kill()
-    start(folder).process.kill()
-    watching = start(folder, "--check")
+    start(directory).process.kill()
+    watching = start(directory, "--check")
     assert watching.said == ["✓ 3 pairs current"]
-    edit(folder / "rendered/kustomization.yaml", "- team", "- other")
+    edit(directory / "rendered/kustomization.yaml", "- team", "- other")
     lines = watching.until("✗ ")
     assert lines[0].startswith("error[OutputDrift]")
-    before = tree(folder / "rendered")
-    edit(folder / "lead.yaml", "You lead.", "You rule.")
+    before = tree(directory / "rendered")
+    edit(directory / "lead.yaml", "You lead.", "You rule.")
     watching.until("← lead.yaml")
-    assert tree(folder / "rendered") == before
+    assert tree(directory / "rendered") == before
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_a_signal_ends_it_without_a_word(folder: Path, start: Start, number: signal.Signals) -> None:
-    watching = start(folder)
+def test_a_signal_ends_it_without_a_word(directory: Path, start: Start, number: signal.Signals) -> None:
+    watching = start(directory)
     assert watching.end(number) == 0
     assert watching.rest() == []
     assert watching.process.stdout is not None
     assert watching.process.stdout.read() == ""
 
 
-def test_a_signal_in_the_middle_of_a_run_leaves_no_half_file(folder: Path, start: Start) -> None:
-    watching = start(folder)
+def test_a_signal_in_the_middle_of_a_run_leaves_no_half_file(directory: Path, start: Start) -> None:
+    watching = start(directory)
     for delay in (0.15, 0.2, 0.25, 0.3):
-        edit(folder / "lead.yaml", "You ", "You  ")
+        edit(directory / "lead.yaml", "You ", "You  ")
         time.sleep(delay)
         assert watching.end(signal.SIGTERM) == 0
-        assert [path for path in tree(folder / "rendered") if path.endswith("~")] == []
-        watching = start(folder)
+        assert [path for path in tree(directory / "rendered") if path.endswith("~")] == []
+        watching = start(directory)
         assert watching.said[0].startswith("✓ 3 pairs prepared")
 
 
-def test_a_warning_is_told_once_while_it_lasts(folder: Path, start: Start) -> None:
-    watching = start(folder)
+def test_a_warning_is_told_once_while_it_lasts(directory: Path, start: Start) -> None:
+    watching = start(directory)
     told = sum(line.startswith("warning[CapabilityUnproven]") for line in watching.lines)
     assert told
-    edit(folder / "lead.yaml", "You lead.", "You rule.")
+    edit(directory / "lead.yaml", "You lead.", "You rule.")
     watching.until("warnings)  ← lead.yaml")
     assert sum(line.startswith("warning") for line in watching.lines) == told

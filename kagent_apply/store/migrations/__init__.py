@@ -10,7 +10,7 @@ from alembic.config import Config
 from alembic.runtime.migration import MigrationContext
 from alembic.script import ScriptDirectory
 
-from kagent_apply.store.failures import StoreUnusableError
+from kagent_apply.store.interface import StoreOpenError
 
 if TYPE_CHECKING:
     from sqlalchemy import Connection
@@ -24,7 +24,7 @@ def migrate(connection: Connection) -> None:
     steps = ScriptDirectory.from_config(config)
     found = set(MigrationContext.configure(connection).get_current_heads())
     if found - {step.revision for step in steps.walk_revisions()}:
-        raise StoreUnusableError(
+        raise StoreOpenError(
             "the store was written by a newer version of this program",
             "start that version, or a newer one",
         )

@@ -6,10 +6,10 @@ from enum import Enum
 from typing import TYPE_CHECKING, Final
 
 from kagent_render.artifacts.archive.compression import Compression
-from kagent_render.artifacts.archive.limits import Limits
-from kagent_render.artifacts.archive.refusal import ArchiveRefused, Refusal
 from kagent_render.artifacts.archive.tar import read_tar
 from kagent_render.artifacts.archive.zip import read_zip
+from kagent_render.artifacts.errors import ArchiveError, Violation
+from kagent_render.net import SizeLimits
 
 if TYPE_CHECKING:
     from typing import BinaryIO
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from kagent_render.artifacts.package import Package
 
 
-class Format(Enum):
+class ArchiveFormat(Enum):
     """The archive formats that are read, by the extensions that promise them."""
 
     ZIP = (".zip",)
@@ -27,27 +27,27 @@ class Format(Enum):
 
 
 _COMPRESSIONS: Final = {
-    Format.TAR: Compression.NONE,
-    Format.TAR_GZIP: Compression.GZIP,
-    Format.TAR_ZSTD: Compression.ZSTD,
+    ArchiveFormat.TAR: Compression.NONE,
+    ArchiveFormat.TAR_GZIP: Compression.GZIP,
+    ArchiveFormat.TAR_ZSTD: Compression.ZSTD,
 }
 
 
-def format_of(name: str) -> Format:
+def detect_format(name: str) -> ArchiveFormat:
     """The format that an object's name promises; raises ArchiveRefused where it promises none."""
-    for candidate in Format:
+    for candidate in ArchiveFormat:
         if name.lower().endswith(candidate.value):
             return candidate
-    raise ArchiveRefused(Refusal.UNKNOWN_FORMAT)
+    raise ArchiveError(Violation.UNKNOWN_FORMAT)
 
 
-def read_archive(source: bytes | BinaryIO, name: str, limits: Limits | None = None) -> Package:
+def read_archive(source: bytes | BinaryIO, name: str, limits: SizeLimits | None = None) -> Package:
     """The package in an archive of the format that `name` promises; raises ArchiveRefused."""
-    limits = limits or Limits()
-    promised = format_of(name)
+    limits = limits or SizeLimits()
+    archive_format = detect_format(name)
     archive = source if isinstance(source, bytes) else source.read(limits.archive + 1)
     if len(archive) > limits.archive:
-        raise ArchiveRefused(Refusal.ARCHIVE_TOO_LARGE)
-    if promised is Format.ZIP:
+        raise ArchiveError(Violation.ARCHIVE_TOO_LARGE)
+    if archive_format is ArchiveFormat.ZIP:
         return read_zip(archive, limits)
-    return read_tar(archive, limits, _COMPRESSIONS[promised])
+    return read_tar(archive, limits, _COMPRESSIONS[archive_format])

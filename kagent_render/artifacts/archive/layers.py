@@ -1,4 +1,9 @@
-"""Layers of an OCI image or artifact, each a change of those below it (OCI image specification)."""
+"""Layers of an OCI image or artifact, each a change of those below it (OCI image specification).
+
+The tree that layers make on top of each other: later entries replace earlier ones, whiteouts remove them.
+
+Where programs that unpack images disagree on what a layer means, it is refused.
+"""
 
 from __future__ import annotations
 
@@ -6,12 +11,16 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from kagent_render.artifacts.archive.limits import Meter
-from kagent_render.artifacts.archive.names import entry_path
-from kagent_render.artifacts.archive.overlay import Overlay, is_whiteout
-from kagent_render.artifacts.archive.refusal import ArchiveRefused, Refusal
 from kagent_render.artifacts.archive.tar import add_tar
-from kagent_render.artifacts.archive.tree import Tree
+from kagent_render.artifacts.archive.tree import (
+    Directory,
+    FileTree,
+    SizeMeter,
+    SymbolicLink,
+    TreeNode,
+    parse_entry_path,
+)
+from kagent_render.artifacts.errors import ArchiveError, Violation
 from kagent_render.artifacts.package import PackageFile
 from kagent_render.diagnostics.reasons import Reason
 
@@ -19,14 +28,20 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from kagent_render.artifacts.archive.compression import Compression
-    from kagent_render.artifacts.archive.limits import Limits
     from kagent_render.artifacts.package import Package
+    from kagent_render.net import SizeLimits
 
-_ALL: Final = "the artifact"
+
+_WHOLE_ARTIFACT: Final = "the artifact"
+
+_WHITEOUT: Final = ".wh."
+_OPAQUE: Final = ".wh..wh..opq"
+
+_Children = dict[str, "_Children | SymbolicLink | PackageFile"]
 
 
 @dataclass(frozen=True, slots=True)
-class Layer:
+class TarLayer:
     """A tar archive of changes, its whiteouts included."""
 
     data: bytes
@@ -41,49 +56,136 @@ class FileLayer:
     data: bytes
 
 
-def read_layers(layers: Sequence[Layer | FileLayer], limits: Limits) -> Package:
+def read_layers(layers: Sequence[TarLayer | FileLayer], limits: SizeLimits) -> Package:
     """The package that `layers` make, the first being the lowest; raises ArchiveRefused.
 
     The limits hold for all layers together, and for what a later one removes too.
     """
     packed = sum(len(layer.data) for layer in layers)
     if packed > limits.archive:
-        raise ArchiveRefused(Refusal.ARCHIVE_TOO_LARGE, whole=_ALL)
-    meter = Meter(limits, packed)
-    overlay, tree = Overlay(limits), Tree(limits)
+        raise ArchiveError(Violation.ARCHIVE_TOO_LARGE, archive_name=_WHOLE_ARTIFACT)
+    meter = SizeMeter(limits, packed)
+    overlay, tree = Overlay(limits), FileTree(limits)
     for number, layer in enumerate(layers, 1):
-        with _naming(f"layer {number}"):
-            overlay.apply(_tree(layer, overlay, limits, meter))
-    with _naming(_ALL):
+        with _attribute_errors_to(f"layer {number}"):
+            overlay.apply(_read_layer(layer, overlay, limits, meter))
+    with _attribute_errors_to(_WHOLE_ARTIFACT):
         overlay.add_to(tree)
-        return tree.package()
+        return tree.to_package()
 
 
-def _tree(layer: Layer | FileLayer, overlay: Overlay, limits: Limits, meter: Meter) -> Tree:
-    tree = Tree(limits, overlay.file)
-    if isinstance(layer, Layer):
+def _read_layer(
+    layer: TarLayer | FileLayer, overlay: Overlay, limits: SizeLimits, meter: SizeMeter
+) -> FileTree:
+    tree = FileTree(limits, overlay.find_file)
+    if isinstance(layer, TarLayer):
         add_tar(tree, layer.data, layer.compression, meter)
     else:
         _add_file(tree, layer, meter)
     return tree
 
 
-def _add_file(tree: Tree, layer: FileLayer, meter: Meter) -> None:
-    path = entry_path(layer.path.encode(errors="surrogatepass"))
+def _add_file(tree: FileTree, layer: FileLayer, meter: SizeMeter) -> None:
+    path = parse_entry_path(layer.path.encode(errors="surrogatepass"))
     if layer.path.endswith("/"):
-        raise ArchiveRefused(Refusal.FILE_AND_DIRECTORY, path)
+        raise ArchiveError(Violation.FILE_AND_DIRECTORY, path)
     if is_whiteout(path):
-        raise ArchiveRefused(Refusal.WHITEOUT, path)
+        raise ArchiveError(Violation.WHITEOUT, path)
     meter.count_entry()
     meter.count_content(len(layer.data))
     tree.add_file(path, PackageFile(layer.data))
 
 
 @contextmanager
-def _naming(whole: str) -> Iterator[None]:
+def _attribute_errors_to(archive_name: str) -> Iterator[None]:
     """Say which part is at fault; a limit is crossed by all of them."""
     try:
         yield
-    except ArchiveRefused as refused:
-        crossed = refused.reason is Reason.ARTIFACT_TOO_LARGE
-        raise ArchiveRefused(refused.refusal, refused.entry, _ALL if crossed else whole) from None
+    except ArchiveError as error:
+        over_limit = error.reason is Reason.ARTIFACT_TOO_LARGE
+        raise ArchiveError(
+            error.violation, error.entry, _WHOLE_ARTIFACT if over_limit else archive_name
+        ) from None
+
+
+class Overlay:
+    """What the layers applied so far amount to."""
+
+    def __init__(self, limits: SizeLimits) -> None:
+        self._root: _Children = {}
+        self._meter = SizeMeter(limits, limits.archive)
+
+    def find_file(self, path: str) -> PackageFile | None:
+        """The regular file at `path`, no link followed; None where there is none."""
+        parent, _, name = path.rpartition("/")
+        found = (self._find_directory(parent) or {}).get(name)
+        return found if isinstance(found, PackageFile) else None
+
+    def apply(self, layer: FileTree) -> None:
+        """Apply a layer: first its whiteouts, wherever they stand in it, then what it adds."""
+        for path, node in layer.entries():
+            self._meter.count_entry()
+            if is_whiteout(path):
+                self._apply_whiteout(path, node)
+        directories = {"": self._root}
+        for path, node in layer.entries():
+            if not is_whiteout(path):
+                _insert_entry(directories, path, node)
+
+    def add_to(self, tree: FileTree) -> None:
+        """Add everything to `tree`, which judges it as the entries of one archive."""
+        for path, node in self._walk():
+            tree.add(path, Directory() if isinstance(node, dict) else node)
+
+    def _apply_whiteout(self, path: str, node: TreeNode) -> None:
+        parent, _, marker = path.rpartition("/")
+        name = marker.removeprefix(_WHITEOUT)
+        empty = isinstance(node, PackageFile) and not node.data
+        if not empty or name in {"", ".", ".."}:
+            raise ArchiveError(Violation.WHITEOUT, path)
+        directory = self._find_directory(parent)
+        if directory is None:
+            return
+        if marker == _OPAQUE:
+            directory.clear()
+        else:
+            directory.pop(name, None)
+
+    def _find_directory(self, path: str) -> _Children | None:
+        directory = self._root
+        for name in path.split("/") if path else ():
+            child = directory.get(name)
+            if not isinstance(child, dict):
+                return None
+            directory = child
+        return directory
+
+    def _walk(self) -> Iterator[tuple[str, _Children | SymbolicLink | PackageFile]]:
+        pending = [("", self._root)]
+        while pending:
+            prefix, directory = pending.pop()
+            for name, node in directory.items():
+                yield prefix + name, node
+                if isinstance(node, dict):
+                    pending.append((f"{prefix}{name}/", node))
+
+
+def is_whiteout(path: str) -> bool:
+    """Whether the last segment of `path` marks a removal instead of naming content."""
+    return path.rpartition("/")[2].startswith(_WHITEOUT)
+
+
+def _insert_entry(directories: dict[str, _Children], path: str, node: TreeNode) -> None:
+    """Add one entry, whose parent is in `folders`; a directory keeps what it held and joins them."""
+    parent, _, name = path.rpartition("/")
+    directory = directories[parent]
+    if not isinstance(node, Directory):
+        directory[name] = node
+        return
+    existing = directory.get(name)
+    if not isinstance(existing, dict):
+        if existing is not None and not node.listed:
+            # Some follow a link here and some replace it, and so for a file.
+            raise ArchiveError(Violation.BELOW_FILE, path)
+        existing = directory[name] = {}
+    directories[path] = existing

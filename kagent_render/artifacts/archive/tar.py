@@ -1,37 +1,40 @@
 """Tar archives (ustar, pax, GNU names) as a stream of 512-byte blocks, read by our own header reader.
 
 Where the dialects' readers disagree on what a header means, the header is refused.
+
+Extension headers of tar: pax records and GNU long names, of which only path, link and size count.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, TypeVar
 
-from kagent_render.artifacts.archive.compression import Compression, expand
-from kagent_render.artifacts.archive.limits import Limits, Meter
-from kagent_render.artifacts.archive.names import entry_path
-from kagent_render.artifacts.archive.pax import Extension, global_header_is_harmless, pax_records
-from kagent_render.artifacts.archive.refusal import ArchiveRefused, Refusal
-from kagent_render.artifacts.archive.stream import ByteStream
-from kagent_render.artifacts.archive.tree import Tree
+from kagent_render.artifacts.archive.compression import Compression, decompress
+from kagent_render.artifacts.archive.tree import FileTree, SizeMeter, parse_entry_path
+from kagent_render.artifacts.errors import ArchiveError, Violation
 from kagent_render.artifacts.package import PackageFile
+from kagent_render.net import ByteStream, SizeLimits
 
 if TYPE_CHECKING:
     from kagent_render.artifacts.package import Package
 
-_BLOCK: Final = 512
-_ZERO: Final = bytes(_BLOCK)
-_EXTENSION_BYTES: Final = 1 << 16
+
+_BLOCK_BYTES: Final = 512
+_MAX_EXTENSION_BYTES: Final = 1 << 16
 _REGULAR: Final = frozenset({b"0", b"\0"})
 # Owner, group, time and device mean nothing here, but some readers end where one is no number.
 _UNUSED_NUMBERS: Final = ((108, 116), (116, 124), (136, 148), (329, 337), (337, 345))
 _NEGATIVE: Final = 0xFF
 _DEVICES: Final = frozenset({b"3", b"4", b"6"})
 
+_MAX_LENGTH_DIGITS: Final = 8
+T = TypeVar("T")
+_END_BLOCK: Final = bytes(_BLOCK_BYTES)
+
 
 @dataclass(frozen=True, slots=True)
-class Header:
+class TarHeader:
     """One header block; `name` and `link` as they are written, before any extension header counts."""
 
     name: bytes
@@ -41,112 +44,116 @@ class Header:
     link: bytes
 
 
-def read_tar(archive: bytes, limits: Limits, compression: Compression = Compression.NONE) -> Package:
+def read_tar(archive: bytes, limits: SizeLimits, compression: Compression = Compression.NONE) -> Package:
     """The package in a tar archive; raises ArchiveRefused."""
-    tree = Tree(limits)
-    add_tar(tree, archive, compression, Meter(limits, len(archive)))
-    return tree.package()
+    tree = FileTree(limits)
+    add_tar(tree, archive, compression, SizeMeter(limits, len(archive)))
+    return tree.to_package()
 
 
-def add_tar(tree: Tree, archive: bytes, compression: Compression, meter: Meter) -> None:
+def add_tar(tree: FileTree, archive: bytes, compression: Compression, meter: SizeMeter) -> None:
     """Add every entry of a tar archive to `tree`, with its links unresolved; raises ArchiveRefused."""
-    stream = ByteStream(expand(archive, compression, meter))
-    block = stream.read(_BLOCK)
+    stream = ByteStream(decompress(archive, compression, meter))
+    block = stream.read(_BLOCK_BYTES)
     if not _looks_like_tar(block):
-        raise ArchiveRefused(Refusal.FORMAT_MISMATCH)
-    extension = Extension()
-    while block != _ZERO:
-        header = _header(block)
+        raise ArchiveError(Violation.FORMAT_MISMATCH)
+    extension = ExtendedHeader()
+    while block != _END_BLOCK:
+        header = _parse_header(block)
         if header.kind in b"xgLK":
-            extension = _extended(extension, header, stream)
+            extension = _read_extension(extension, header, stream)
         else:
             meter.count_entry()
-            _add(tree, _completed(header, extension), stream, meter)
-            extension = Extension()
-        block = _block(stream)
-    if extension != Extension():
-        raise ArchiveRefused(Refusal.BAD_EXTENSION)
-    if any(chunk.strip(b"\0") for chunk in stream.rest()):
-        raise ArchiveRefused(Refusal.TRAILING_DATA)
+            _add_entry(tree, _apply_extension(header, extension), stream, meter)
+            extension = ExtendedHeader()
+        block = _read_block(stream)
+    if extension != ExtendedHeader():
+        raise ArchiveError(Violation.BAD_EXTENSION)
+    if any(chunk.strip(b"\0") for chunk in stream.remaining_chunks()):
+        raise ArchiveError(Violation.TRAILING_DATA)
 
 
 def _looks_like_tar(block: bytes) -> bool:
     """Whether the first block is a header or the end of an empty archive."""
-    return len(block) == _BLOCK and (block == _ZERO or _checksum_holds(block))
+    return len(block) == _BLOCK_BYTES and (block == _END_BLOCK or _has_valid_checksum(block))
 
 
-def _block(stream: ByteStream) -> bytes:
-    block = stream.read(_BLOCK)
-    if len(block) < _BLOCK:
-        raise ArchiveRefused(Refusal.TRUNCATED)
+def _read_block(stream: ByteStream) -> bytes:
+    block = stream.read(_BLOCK_BYTES)
+    if len(block) < _BLOCK_BYTES:
+        raise ArchiveError(Violation.TRUNCATED)
     return block
 
 
-def _content(stream: ByteStream, size: int) -> bytes:
+def _read_content(stream: ByteStream, size: int) -> bytes:
     data = stream.read(size)
-    padding = -size % _BLOCK
+    padding = -size % _BLOCK_BYTES
     if len(data) < size or len(stream.read(padding)) < padding:
-        raise ArchiveRefused(Refusal.TRUNCATED)
+        raise ArchiveError(Violation.TRUNCATED)
     return data
 
 
-def _header(block: bytes) -> Header:
-    if not _checksum_holds(block):
-        raise ArchiveRefused(Refusal.BAD_CHECKSUM)
+def _parse_header(block: bytes) -> TarHeader:
+    if not _has_valid_checksum(block):
+        raise ArchiveError(Violation.BAD_CHECKSUM)
     for start, end in _UNUSED_NUMBERS:
         if block[start] != _NEGATIVE:
-            _number(block[start:end])
-    name = _text(block[:100])
-    prefix = _text(block[345:500])
+            _parse_number(block[start:end])
+    name = _parse_string(block[:100])
+    prefix = _parse_string(block[345:500])
     if block[257:265] == b"ustar\x0000":
         name = prefix + b"/" + name if prefix else name
     elif block[257:265] != b"ustar  \0" and (block[257:329] + block[345:]).strip(b"\0"):
         # Before ustar only device numbers were written here; readers differ on what they make of the rest.
-        raise ArchiveRefused(Refusal.BAD_HEADER)
-    return Header(
-        name, block[156:157], _number(block[100:108]), _number(block[124:136]), _text(block[157:257])
+        raise ArchiveError(Violation.BAD_HEADER)
+    return TarHeader(
+        name,
+        block[156:157],
+        _parse_number(block[100:108]),
+        _parse_number(block[124:136]),
+        _parse_string(block[157:257]),
     )
 
 
-def _checksum_holds(block: bytes) -> bool:
+def _has_valid_checksum(block: bytes) -> bool:
     try:
-        stored = _number(block[148:156])
-    except ArchiveRefused:
+        stored = _parse_number(block[148:156])
+    except ArchiveError:
         return False
     return stored == sum(block) - sum(block[148:156]) + 8 * ord(" ")
 
 
-def _text(field: bytes) -> bytes:
+def _parse_string(field: bytes) -> bytes:
     return field.partition(b"\0")[0]
 
 
-def _number(field: bytes) -> int:
+def _parse_number(field: bytes) -> int:
     """A non-negative number in octal digits or in GNU's base 256."""
     if field[0] == 0x80:
         return int.from_bytes(field[1:], "big")
     # A zero byte ends the digits for some readers and is skipped by others: none may stand before them.
     digits = field.lstrip(b" ").rstrip(b" \0")
     if digits.strip(b"01234567"):
-        raise ArchiveRefused(Refusal.BAD_HEADER)
+        raise ArchiveError(Violation.BAD_HEADER)
     return int(digits or b"0", 8)
 
 
-def _extended(extension: Extension, header: Header, stream: ByteStream) -> Extension:
+def _read_extension(extension: ExtendedHeader, header: TarHeader, stream: ByteStream) -> ExtendedHeader:
     """What is known about the next entry after one more extension header."""
-    if header.size > _EXTENSION_BYTES:
-        raise ArchiveRefused(Refusal.BAD_EXTENSION)
-    data = _content(stream, header.size)
+    if header.size > _MAX_EXTENSION_BYTES:
+        raise ArchiveError(Violation.BAD_EXTENSION)
+    data = _read_content(stream, header.size)
     if header.kind == b"x":
-        return extension.joined(pax_records(data))
+        return extension.merge(_parse_pax_header(data))
     if header.kind == b"g":
-        if not global_header_is_harmless(data):
-            raise ArchiveRefused(Refusal.BAD_EXTENSION)
+        if not _is_harmless_global_header(data):
+            raise ArchiveError(Violation.BAD_EXTENSION)
         return extension
-    name = _text(data)
-    return extension.joined(Extension(path=name) if header.kind == b"L" else Extension(link=name))
+    name = _parse_string(data)
+    return extension.merge(ExtendedHeader(path=name) if header.kind == b"L" else ExtendedHeader(link=name))
 
 
-def _completed(header: Header, extension: Extension) -> Header:
+def _apply_extension(header: TarHeader, extension: ExtendedHeader) -> TarHeader:
     completed = header
     if extension.path is not None:
         completed = replace(completed, name=extension.path)
@@ -154,36 +161,99 @@ def _completed(header: Header, extension: Extension) -> Header:
         completed = replace(completed, link=extension.link)
     if extension.size not in {None, header.size}:
         # Only needed above 8 GiB; below, a second size moves the next header for some readers.
-        raise ArchiveRefused(Refusal.BAD_EXTENSION)
+        raise ArchiveError(Violation.BAD_EXTENSION)
     return completed
 
 
-def _add(tree: Tree, header: Header, stream: ByteStream, meter: Meter) -> None:
+def _add_entry(tree: FileTree, header: TarHeader, stream: ByteStream, meter: SizeMeter) -> None:
     # Images list their root as `/`, where nothing is placed.
-    path = "" if header.kind == b"5" and header.name == b"/" else entry_path(header.name)
+    path = "" if header.kind == b"5" and header.name == b"/" else parse_entry_path(header.name)
     slash = header.name.endswith(b"/")
     if header.kind in _REGULAR and not (slash and header.kind == b"\0"):
         if slash:
-            raise ArchiveRefused(Refusal.FILE_AND_DIRECTORY, path)
+            raise ArchiveError(Violation.FILE_AND_DIRECTORY, path)
         meter.count_content(header.size)
-        tree.add_file(path, PackageFile(_content(stream, header.size), bool(header.mode & 0o100)))
+        tree.add_file(path, PackageFile(_read_content(stream, header.size), bool(header.mode & 0o100)))
         return
-    _refuse_kind(header, path)
+    _check_entry_type(header, path)
     if header.kind == b"1":
-        tree.add_hard_link(path, entry_path(header.link))
+        tree.add_hard_link(path, parse_entry_path(header.link))
     elif header.kind == b"2":
         tree.add_symbolic_link(path, header.link)
     else:
         tree.add_directory(path)
 
 
-def _refuse_kind(header: Header, path: str) -> None:
+def _check_entry_type(header: TarHeader, path: str) -> None:
     if header.kind in _DEVICES:
-        raise ArchiveRefused(Refusal.DEVICE, path)
+        raise ArchiveError(Violation.DEVICE, path)
     if header.kind == b"S":
-        raise ArchiveRefused(Refusal.SPARSE, path)
+        raise ArchiveError(Violation.SPARSE, path)
     if header.kind not in {b"1", b"2", b"5", b"\0"}:
-        raise ArchiveRefused(Refusal.UNSUPPORTED_KIND, path)
+        raise ArchiveError(Violation.UNSUPPORTED_KIND, path)
     if header.size:
         # Some readers skip this many bytes and some do not: the next header would be in two places.
-        raise ArchiveRefused(Refusal.NOT_EMPTY, path)
+        raise ArchiveError(Violation.NOT_EMPTY, path)
+
+
+@dataclass(frozen=True, slots=True)
+class ExtendedHeader:
+    """What extension headers say about the entry that follows; None where they are silent."""
+
+    path: bytes | None = None
+    link: bytes | None = None
+    size: int | None = None
+
+    def merge(self, other: ExtendedHeader) -> ExtendedHeader:
+        """Both together; refuses two that speak of the same thing."""
+        return ExtendedHeader(
+            _at_most_one(self.path, other.path),
+            _at_most_one(self.link, other.link),
+            _at_most_one(self.size, other.size),
+        )
+
+
+def _parse_pax_header(data: bytes) -> ExtendedHeader:
+    """The extension that a pax header's records make; records that do not name content are ignored."""
+    records = _split_pax_records(data)
+    if any(key.startswith(b"GNU.sparse.") for key in records):
+        raise ArchiveError(Violation.SPARSE)
+    if b"hdrcharset" in records:
+        raise ArchiveError(Violation.BAD_EXTENSION)
+    size = records.get(b"size")
+    return ExtendedHeader(
+        records.get(b"path"), records.get(b"linkpath"), None if size is None else _parse_pax_size(size)
+    )
+
+
+def _is_harmless_global_header(data: bytes) -> bool:
+    """Whether a global pax header names no content, as Git's own (a comment with the commit) does not."""
+    return _parse_pax_header(data) == ExtendedHeader()
+
+
+def _split_pax_records(data: bytes) -> dict[bytes, bytes]:
+    records: dict[bytes, bytes] = {}
+    position = 0
+    while position < len(data):
+        length, separator, _ = data[position : position + _MAX_LENGTH_DIGITS].partition(b" ")
+        if not separator or not length.isdigit():
+            raise ArchiveError(Violation.BAD_EXTENSION)
+        record = data[position + len(length) + 1 : position + int(length)]
+        key, equals, value = record.removesuffix(b"\n").partition(b"=")
+        if position + int(length) > len(data) or not record.endswith(b"\n") or not equals or key in records:
+            raise ArchiveError(Violation.BAD_EXTENSION)
+        records[key] = value
+        position += int(length)
+    return records
+
+
+def _parse_pax_size(value: bytes) -> int:
+    if not value.isdigit() or len(value) > 2 * _MAX_LENGTH_DIGITS:
+        raise ArchiveError(Violation.BAD_EXTENSION)
+    return int(value)
+
+
+def _at_most_one(first: T | None, second: T | None) -> T | None:
+    if first is not None and second is not None:
+        raise ArchiveError(Violation.BAD_EXTENSION)
+    return second if first is None else first

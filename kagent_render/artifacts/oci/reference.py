@@ -1,32 +1,40 @@
-"""References of images, `[registry/]repository[:tag][@digest]`, as the container tools read them."""
+"""References of images, `[registry/]repository[:tag][@digest]`, as the container tools read them.
+
+Where a repository is asked for: its registry's mirror first, then the registry itself.
+"""
 
 from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from typing import Final
+from typing import TYPE_CHECKING, Final
+from urllib.parse import urlsplit
 
-from kagent_render.artifacts.failure import printable
-from kagent_render.artifacts.oci.failure import OciFault, not_fetched
+from kagent_render.artifacts.oci.errors import OciError, fetch_error
+from kagent_render.net import sanitize_text
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
 
 DOCKER_HUB: Final = "registry-1.docker.io"
 """The host behind the public default registry."""
-
-HUB_NAMES: Final = frozenset({"docker.io", "index.docker.io", DOCKER_HUB})
-"""How that registry is called in references and configurations."""
 
 _HOST: Final = re.compile(r"(?:[a-z0-9](?:[a-z0-9._-]*[a-z0-9])?|\[[0-9a-f:.]+\])(?::([0-9]{1,5}))?")
 _SEGMENT: Final = re.compile(r"[a-z0-9]+(?:(?:\.|__?|-+)[a-z0-9]+)*")
 _TAG: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}")
 _DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}")
 _DEFAULT_TAG: Final = "latest"
-_NAME_CHARACTERS: Final = 255
+_MAX_NAME_LENGTH: Final = 255
 """The most of a repository, and of a host."""
 _HINT: Final = "write it as `registry/repository@sha256:` and 64 hex digits"
 
+HUB_NAMES: Final = frozenset({"docker.io", "index.docker.io", DOCKER_HUB})
+"""How that registry is called in references and configurations."""
+
 
 @dataclass(frozen=True, slots=True)
-class Reference:
+class DigestReference:
     """One artifact in one repository of the registry at `host`, by its digest."""
 
     host: str
@@ -45,77 +53,142 @@ class TaggedReference:
 
 def registry_host(reference: str) -> str:
     """The host of a reference's registry; a first segment without dot or port means Docker Hub."""
-    return contacted_host(_split(reference)[0])
+    return canonical_host(_split_registry(reference)[0])
 
 
-def contacted_host(registry: str) -> str:
+def canonical_host(registry: str) -> str:
     """Where a registry is contacted that a reference or a configuration names; Docker Hub has aliases."""
     return DOCKER_HUB if registry.lower() in HUB_NAMES else registry
 
 
-def parse_reference(text: str) -> Reference:
+def parse_reference(text: str) -> DigestReference:
     """The parts of a reference; a tag beside the digest plays no part; raises OciFault."""
     if "://" in text:
-        raise not_fetched("the reference begins with a scheme", "remove everything up to `://`", refused=True)
+        raise fetch_error(
+            "the reference begins with a scheme", "remove everything up to `://`", rejected=True
+        )
     name, _, digest = text.rpartition("@")
-    registry, rest = _split(name)
-    host = _host(registry)
+    registry, rest = _split_registry(name)
+    host = _parse_host(registry)
     if not _DIGEST.fullmatch(digest):
-        raise _malformed("it names no sha256 digest")
-    return Reference(host, _repository(rest, host)[0], digest)
+        raise _malformed_error("it names no sha256 digest")
+    return DigestReference(host, _parse_repository(rest, host)[0], digest)
 
 
-def parse_image(text: str) -> Reference | TaggedReference:
+def parse_image(text: str) -> DigestReference | TaggedReference:
     """What a pod names as its image; without tag and digest it is `latest`; raises OciFault."""
     if not text:
-        raise _malformed("it is empty")
+        raise _malformed_error("it is empty")
     name, at, digest = text.rpartition("@")
     if "@" in name or (at and "://" not in text and not _DIGEST.fullmatch(digest)):
-        raise _malformed("what follows its first `@` is no sha256 digest")
+        raise _malformed_error("what follows its first `@` is no sha256 digest")
     if at or "://" in text:
         return parse_reference(text)
-    registry, rest = _split(text)
-    host = _host(registry)
-    repository, tag = _repository(rest, host)
+    registry, rest = _split_registry(text)
+    host = _parse_host(registry)
+    repository, tag = _parse_repository(rest, host)
     return TaggedReference(host, repository, tag or _DEFAULT_TAG)
 
 
-def at_digest(image: Reference | TaggedReference, digest: str) -> str:
+def pin_reference(image: DigestReference | TaggedReference, digest: str) -> str:
     """The reference of what `image` names today, whatever its tag comes to mean."""
     registry = "docker.io" if image.host == DOCKER_HUB else image.host
     return f"{registry}/{image.repository}@{digest}"
 
 
-def _split(name: str) -> tuple[str, str]:
+def _split_registry(name: str) -> tuple[str, str]:
     first, slash, rest = name.partition("/")
     if slash and ("." in first or ":" in first or first == "localhost"):
         return first, rest
     return DOCKER_HUB, name
 
 
-def _host(registry: str) -> str:
-    host = contacted_host(registry.lower())
+def _parse_host(registry: str) -> str:
+    host = canonical_host(registry.lower())
     port = _HOST.fullmatch(host)
-    if not port or len(host) > _NAME_CHARACTERS or not 0 < int(port[1] or 1) < 1 << 16:
-        raise _malformed(f"`{printable(registry)}` is not a registry")
+    if not port or len(host) > _MAX_NAME_LENGTH or not 0 < int(port[1] or 1) < 1 << 16:
+        raise _malformed_error(f"`{sanitize_text(registry)}` is not a registry")
     return host
 
 
-def _repository(text: str, host: str) -> tuple[str, str]:
+def _parse_repository(text: str, host: str) -> tuple[str, str]:
     """A repository as its registry knows it, and the tag, which may be empty."""
     name, colon, tag = text.partition(":")
     if colon and not _TAG.fullmatch(tag):
-        raise _malformed(f"`{printable(tag)}` is not a tag")
+        raise _malformed_error(f"`{sanitize_text(tag)}` is not a tag")
     if name != name.lower():
-        raise not_fetched(
-            f"the repository `{printable(name)}` has upper-case letters",
+        raise fetch_error(
+            f"the repository `{sanitize_text(name)}` has upper-case letters",
             "write the repository in lower case",
-            refused=True,
+            rejected=True,
         )
-    if len(name) > _NAME_CHARACTERS or not all(_SEGMENT.fullmatch(part) for part in name.split("/")):
-        raise _malformed(f"`{printable(name)}` is not a repository")
+    if len(name) > _MAX_NAME_LENGTH or not all(_SEGMENT.fullmatch(part) for part in name.split("/")):
+        raise _malformed_error(f"`{sanitize_text(name)}` is not a repository")
     return (f"library/{name}" if host == DOCKER_HUB and "/" not in name else name), tag
 
 
-def _malformed(what: str) -> OciFault:
-    return not_fetched(f"the reference is malformed: {what}", _HINT, refused=True)
+def _malformed_error(problem: str) -> OciError:
+    return fetch_error(f"the reference is malformed: {problem}", _HINT, rejected=True)
+
+
+@dataclass(frozen=True, slots=True)
+class Endpoint:
+    """One repository at one host; `plain_hosts` are those that may be spoken to without TLS from here.
+
+    They are none where the host itself has TLS: nothing leads from there to plain text.
+    """
+
+    host: str
+    repository: str
+    insecure_hosts: frozenset[str] = frozenset()
+
+    @property
+    def is_insecure(self) -> bool:
+        """Whether the host is spoken to without TLS."""
+        return self.host in self.insecure_hosts
+
+    @property
+    def url(self) -> str:
+        """The host's address without a path."""
+        return f"{'http' if self.is_insecure else 'https'}://{self.host}"
+
+    def url_for(self, kind: str, name: str) -> str:
+        """Where the `manifests` or `blobs` of the repository are, by digest or tag."""
+        return f"{self.url}/v2/{self.repository}/{kind}/{name}"
+
+    def is_same_origin(self, url: str) -> bool:
+        """Whether `url` is at this very scheme, host and port, where its authorization may be sent."""
+        parts = urlsplit(url)
+        return f"{parts.scheme}://{parts.netloc}" == self.url
+
+    def allows_url(self, url: str) -> bool:
+        """Whether a redirect or a challenge of this host may name `url`."""
+        try:
+            parts = urlsplit(url)
+            host, _ = parts.hostname, parts.port
+        except ValueError:
+            return False
+        if not host or "@" in parts.netloc or not url.isprintable():
+            return False
+        return parts.scheme == "https" or (
+            parts.scheme == "http" and parts.netloc.lower() in self.insecure_hosts
+        )
+
+
+def list_endpoints(
+    reference: DigestReference | TaggedReference, mirrors: Mapping[str, str], insecure: Collection[str]
+) -> tuple[Endpoint, ...]:
+    """The hosts to ask, in order; `mirrors` maps a registry to the `host/path` below which it is mirrored."""
+    found = []
+    for registry, mirror in mirrors.items():
+        if canonical_host(registry.lower()) == reference.host:
+            host, _, path = mirror.partition("/")
+            repository = f"{path.strip('/')}/{reference.repository}".lstrip("/")
+            found.append(_make_endpoint(canonical_host(host.lower()), repository, insecure))
+    found.append(_make_endpoint(reference.host, reference.repository, insecure))
+    return tuple(dict.fromkeys(found))
+
+
+def _make_endpoint(host: str, repository: str, insecure: Collection[str]) -> Endpoint:
+    plain = frozenset(name.lower() for name in insecure)
+    return Endpoint(host, repository, plain if host in plain else frozenset())

@@ -1,4 +1,9 @@
-"""Agent Skills: whether a directory is a skill that may be used under a name."""
+"""What reading a plugin or skill found, before the caller ties it to a manifest's field.
+
+Agent Skills: whether a directory is a skill that may be used under a name.
+
+Git LFS pointers: small files that stand in a repository for content that is kept elsewhere.
+"""
 
 from __future__ import annotations
 
@@ -6,23 +11,48 @@ import unicodedata
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from kagent_render.artifacts.failure import printable
-from kagent_render.artifacts.skills.finding import Finding
-from kagent_render.artifacts.skills.front_matter import FrontMatter, FrontMatterInvalid, front_matter
-from kagent_render.artifacts.skills.lfs_pointer import POINTER_HINT, is_lfs_pointer
-from kagent_render.artifacts.tree_digest import tree_digest
+from kagent_render.artifacts.package import tree_digest
+from kagent_render.artifacts.skills.front_matter import FrontMatter, FrontMatterError, parse_front_matter
+from kagent_render.diagnostics.model import Severity
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.net import sanitize_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kagent_render.artifacts.package import Package
 
+
 SKILL_FILE: Final = "SKILL.md"
-_MEMBERS: Final = frozenset({"name", "description", "license", "compatibility", "metadata", "allowed-tools"})
-_NAME_CHARACTERS: Final = 64
-_DESCRIPTION_CHARACTERS: Final = 1_024
-_COMPATIBILITY_CHARACTERS: Final = 500
+_KNOWN_FIELDS: Final = frozenset(
+    {"name", "description", "license", "compatibility", "metadata", "allowed-tools"}
+)
+_MAX_NAME_LENGTH: Final = 64
+_MAX_DESCRIPTION_LENGTH: Final = 1_024
+_MAX_COMPATIBILITY_LENGTH: Final = 500
+
+LFS_POINTER_HINT: Final = "commit the file itself: `git lfs migrate export` takes it out of Git LFS"
+_LFS_FIRST_LINE: Final = b"version https://git-lfs.github.com/spec/v1\n"
+_MAX_LFS_POINTER_BYTES: Final = 1_024
+
+
+@dataclass(frozen=True, slots=True)
+class ContentFinding:
+    """One fault in an artifact's content.
+
+    `selection` is the index of the selected skill that it concerns; None where it concerns the source.
+    """
+
+    reason: Reason
+    message: str
+    hint: str | None = None
+    severity: Severity = Severity.ERROR
+    skill_index: int | None = None
+
+    @property
+    def is_error(self) -> bool:
+        """Whether this keeps the content from being used."""
+        return self.severity is Severity.ERROR
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,31 +65,31 @@ class SkillContent:
 
 
 @dataclass(frozen=True, slots=True)
-class SkillReading:
+class SkillResult:
     """What a standalone skill's artifact gave; `content` is None when a finding is an error."""
 
     content: SkillContent | None
-    findings: tuple[Finding, ...]
+    findings: tuple[ContentFinding, ...]
 
 
-def read_skill(package: Package, name: str) -> SkillReading:
+def read_skill(package: Package, name: str) -> SkillResult:
     """The skill whose SKILL.md is at the root of `package`, declared under `name`."""
     if SKILL_FILE not in package.files:
-        return SkillReading(
+        return SkillResult(
             None,
             (
-                Finding(
+                ContentFinding(
                     Reason.SKILL_NOT_FOUND,
-                    f"the artifact has no `{SKILL_FILE}` for skill `{printable(name)}`",
+                    f"the artifact has no `{SKILL_FILE}` for skill `{sanitize_text(name)}`",
                     hint="set `source.path` to the directory that holds `SKILL.md`",
                 ),
             ),
         )
     findings = tuple(
-        Finding(Reason.SKILL_INVALID, f"skill `{printable(name)}`: {fault}", hint=hint)
-        for fault, hint in skill_faults(package, name)
+        ContentFinding(Reason.SKILL_INVALID, f"skill `{sanitize_text(name)}`: {problem}", hint=hint)
+        for problem, hint in validate_skill(package, name)
     )
-    return SkillReading(None if findings else skill_content(package, name), findings)
+    return SkillResult(None if findings else skill_content(package, name), findings)
 
 
 def skill_content(package: Package, name: str) -> SkillContent:
@@ -67,51 +97,51 @@ def skill_content(package: Package, name: str) -> SkillContent:
     return SkillContent(name, package, tree_digest(package))
 
 
-def skill_faults(package: Package, name: str) -> Iterator[tuple[str, str | None]]:
+def validate_skill(package: Package, name: str) -> Iterator[tuple[str, str | None]]:
     """Every way in which the skill at the root of `package` breaks the Agent Skills rules, with a hint."""
     for path in package.outside:
         yield (
-            f"`{printable(path)}` is a link that leaves the plugin or skill",
+            f"`{sanitize_text(path)}` is a link that leaves the plugin or skill",
             "replace it with a regular file",
         )
     pointers = [path for path, file in package.files.items() if is_lfs_pointer(file.data)]
     for path in pointers:
-        yield f"`{printable(path)}` is a Git LFS pointer, not its content", POINTER_HINT
+        yield f"`{sanitize_text(path)}` is a Git LFS pointer, not its content", LFS_POINTER_HINT
     if SKILL_FILE not in pointers:
-        yield from document_faults(package.files[SKILL_FILE].data, name)
+        yield from validate_skill_file(package.files[SKILL_FILE].data, name)
 
 
-def document_faults(data: bytes, name: str) -> Iterator[tuple[str, str | None]]:
+def validate_skill_file(data: bytes, name: str) -> Iterator[tuple[str, str | None]]:
     """Every way in which a SKILL.md of skill `name` breaks the Agent Skills rules, with a hint."""
     try:
-        members = front_matter(data)
-    except FrontMatterInvalid as invalid:
-        yield f"`{SKILL_FILE}` {invalid}", f"start `{SKILL_FILE}` with `---`, YAML front matter and `---`"
+        fields = parse_front_matter(data)
+    except FrontMatterError as error:
+        yield f"`{SKILL_FILE}` {error}", f"start `{SKILL_FILE}` with `---`, YAML front matter and `---`"
         return
-    yield from _member_faults(members)
-    yield from _name_faults(members, name)
-    yield from _description_faults(members)
-    yield from _optional_faults(members)
+    yield from _check_unknown_fields(fields)
+    yield from _check_name(fields, name)
+    yield from _check_description(fields)
+    yield from _check_optional_fields(fields)
 
 
-def _member_faults(members: FrontMatter) -> Iterator[tuple[str, str | None]]:
-    unknown = sorted(members.keys() - _MEMBERS)
+def _check_unknown_fields(fields: FrontMatter) -> Iterator[tuple[str, str | None]]:
+    unknown = sorted(fields.keys() - _KNOWN_FIELDS)
     if unknown:
-        listed = ", ".join(f"`{printable(key)}`" for key in unknown[:5])
+        listed = ", ".join(f"`{sanitize_text(key)}`" for key in unknown[:5])
         yield (
             f"front matter has members that Agent Skills do not know: {listed}",
             "move them under `metadata`",
         )
 
 
-def _name_faults(members: FrontMatter, expected: str) -> Iterator[tuple[str, str | None]]:
-    name = members.get("name")
+def _check_name(fields: FrontMatter, expected: str) -> Iterator[tuple[str, str | None]]:
+    name = fields.get("name")
     if not isinstance(name, str) or not name.strip():
-        yield "front matter has no `name`", f"add `name: {printable(expected)}`"
+        yield "front matter has no `name`", f"add `name: {sanitize_text(expected)}`"
         return
     name = unicodedata.normalize("NFKC", name.strip())
     hint = "use lower case letters and digits, with single hyphens between them"
-    if len(name) > _NAME_CHARACTERS:
+    if len(name) > _MAX_NAME_LENGTH:
         yield "`name` is longer than 64 characters", "give the skill a shorter name"
     if name != name.lower() or not all(char.isalnum() or char == "-" for char in name):
         yield "`name` holds characters other than lower case letters, digits and hyphens", hint
@@ -119,22 +149,27 @@ def _name_faults(members: FrontMatter, expected: str) -> Iterator[tuple[str, str
         yield "`name` starts or ends with a hyphen or has two in a row", hint
     if name != unicodedata.normalize("NFKC", expected):
         yield (
-            f"`name` is `{printable(name)}` and not the name of its directory or declaration",
-            f"make `name` in `{SKILL_FILE}` and `{printable(expected)}` the same",
+            f"`name` is `{sanitize_text(name)}` and not the name of its directory or declaration",
+            f"make `name` in `{SKILL_FILE}` and `{sanitize_text(expected)}` the same",
         )
 
 
-def _description_faults(members: FrontMatter) -> Iterator[tuple[str, str | None]]:
-    description = members.get("description")
+def _check_description(fields: FrontMatter) -> Iterator[tuple[str, str | None]]:
+    description = fields.get("description")
     if not isinstance(description, str) or not description.strip():
         yield "front matter has no `description`", "say what the skill does and when to use it"
-    elif len(description) > _DESCRIPTION_CHARACTERS:
+    elif len(description) > _MAX_DESCRIPTION_LENGTH:
         yield "`description` is longer than 1,024 characters", "move the details below the front matter"
 
 
-def _optional_faults(members: FrontMatter) -> Iterator[tuple[str, str | None]]:
-    compatibility = members.get("compatibility", "")
-    if not isinstance(compatibility, str) or len(compatibility) > _COMPATIBILITY_CHARACTERS:
+def _check_optional_fields(fields: FrontMatter) -> Iterator[tuple[str, str | None]]:
+    compatibility = fields.get("compatibility", "")
+    if not isinstance(compatibility, str) or len(compatibility) > _MAX_COMPATIBILITY_LENGTH:
         yield "`compatibility` is not text of at most 500 characters", "say in one sentence what it needs"
-    if not isinstance(members.get("metadata", {}), dict):
+    if not isinstance(fields.get("metadata", {}), dict):
         yield "`metadata` is not a mapping", "write it as `key: value` lines, or remove it"
+
+
+def is_lfs_pointer(data: bytes) -> bool:
+    """Whether `data` is a pointer and not content (Git LFS specification: its first line, and its size)."""
+    return len(data) < _MAX_LFS_POINTER_BYTES and data.startswith(_LFS_FIRST_LINE)

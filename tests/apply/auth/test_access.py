@@ -7,12 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply.auth.access import AccessSettings, open_access
-from kagent_apply.auth.certificates import CertificateName
-from kagent_apply.auth.failure import AccessError
+from kagent_apply.auth.access import AccessSettings, open_access_control
+from kagent_apply.auth.authn import CertificateField
 from kagent_apply.auth.limits import LimitExceededError, LimitSettings
-from kagent_apply.auth.oidc.issuer import Issuer
-from kagent_apply.auth.port import Caller, Credentials, UnauthenticatedError, Verb
+from kagent_apply.auth.model import AccessConfigError, Caller, Credentials, UnauthenticatedError, Verb
+from kagent_apply.auth.oidc import Issuer
 from tests.apply.auth.files import Hand, Heard, put
 from tests.apply.auth.jwt_making import AUDIENCE, ISSUER, current, jwk, key_set, signed
 
@@ -33,7 +32,7 @@ def _policy(path: Path, spec: str) -> Path:
 
 
 def test_with_nothing_configured_this_machine_does_everything_to_its_own() -> None:
-    access = open_access(AccessSettings(), Heard())
+    access = open_access_control(AccessSettings(), Heard())
     caller = access.authenticator.authenticate(Credentials(peer=HERE))
     assert caller == Caller("local", (), "local")
     assert access.authorizer.allows(caller, Verb.DELETE, "anywhere")
@@ -46,7 +45,7 @@ def test_with_nothing_configured_this_machine_does_everything_to_its_own() -> No
     [
         AccessSettings(token_file="tokens"),
         AccessSettings(issuers=(Issuer(ISSUER, (AUDIENCE,)),)),
-        AccessSettings(certificates=(CertificateName.URI,)),
+        AccessSettings(certificates=(CertificateField.URI,)),
     ],
 )
 def test_each_way_of_proof_is_an_authenticator(settings: AccessSettings) -> None:
@@ -57,7 +56,7 @@ def test_tokens_of_a_list_and_of_an_issuer_go_together(tmp_path: Path) -> None:
     keys = put(tmp_path / "jwks", key_set(jwk("RS256")).decode())
     issuer = Issuer(ISSUER, (AUDIENCE,), jwks_file=str(keys))
     settings = AccessSettings(token_file=str(_tokens(tmp_path / "tokens", "ci")), issuers=(issuer,))
-    ask = open_access(settings, Heard()).authenticator.authenticate
+    ask = open_access_control(settings, Heard()).authenticator.authenticate
     assert ask(Credentials(TOKEN)).subject == "ci"
     assert ask(Credentials(signed(current(ISSUER)))).subject == "alice"
     for bad in (Credentials("guess", None, HERE), Credentials(None, None, HERE)):
@@ -73,7 +72,7 @@ def test_a_reload_reads_every_file_again_and_tells_of_broken_ones(tmp_path: Path
         audit_file=str(tmp_path / "audit"),
     )
     heard = Heard()
-    access = open_access(settings, heard, Hand())
+    access = open_access_control(settings, heard, Hand())
     assert access.authorizer.allows(Caller("ci"), Verb.GET, "a")
     assert not access.authorizer.allows(Caller("ci"), Verb.GET, "b")
     _tokens(tmp_path / "tokens", "cd")
@@ -100,11 +99,11 @@ def test_a_reload_reads_every_file_again_and_tells_of_broken_ones(tmp_path: Path
     ],
 )
 def test_what_cannot_be_used_is_no_start(settings: AccessSettings) -> None:
-    with pytest.raises(AccessError, match="; "):
-        open_access(settings, Heard())
+    with pytest.raises(AccessConfigError, match="; "):
+        open_access_control(settings, Heard())
 
 
 def test_limits_are_those_that_are_configured() -> None:
-    access = open_access(AccessSettings(limits=LimitSettings(per_caller=1)), Heard())
-    with access.limits.admitted("a"), pytest.raises(LimitExceededError), access.limits.admitted("a"):
+    access = open_access_control(AccessSettings(limits=LimitSettings(per_caller=1)), Heard())
+    with access.limits.admit("a"), pytest.raises(LimitExceededError), access.limits.admit("a"):
         pass

@@ -19,15 +19,14 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from kagent_apply.auth.access import Access, AccessSettings, open_access
-from kagent_apply.auth.certificates import CertificateName
-from kagent_apply.auth.credentials import read_credentials
-from kagent_apply.auth.port import UnauthenticatedError
+from kagent_apply.auth.access import AccessControl, AccessSettings, open_access_control
+from kagent_apply.auth.authn import CertificateField, read_credentials
+from kagent_apply.auth.model import UnauthenticatedError
 from tests.apply.auth.files import Heard, put
 
 pytestmark = pytest.mark.server
 
-BOTH = (CertificateName.URI, CertificateName.COMMON_NAME)
+BOTH = (CertificateField.URI, CertificateField.COMMON_NAME)
 TOKEN = "0123456789abcdef0123456789abcdef"
 TOKENS = f"""\
 apiVersion: apply.kagent.dev/v1alpha1
@@ -84,7 +83,7 @@ def _identity(authority: trustme.CA, common_name: str | None, *uris: str, years:
 class WhoAmI(grpc.GenericRpcHandler):  # type: ignore[misc]
     """Answers every call with its caller, or says why there is none."""
 
-    def __init__(self, access: Access) -> None:
+    def __init__(self, access: AccessControl) -> None:
         self._access = access
 
     def service(self, handler_call_details: grpc.HandlerCallDetails) -> grpc.RpcMethodHandler | None:
@@ -106,7 +105,7 @@ Ask = Callable[..., str]
 
 
 @contextlib.contextmanager
-def _serving(access: Access, authority: trustme.CA | None) -> Iterator[Ask]:
+def _serving(access: AccessControl, authority: trustme.CA | None) -> Iterator[Ask]:
     server = grpc.server(ThreadPoolExecutor(2))
     server.add_generic_rpc_handlers((WhoAmI(access),))
     if authority:
@@ -145,7 +144,7 @@ def _channel(target: str, authority: trustme.CA | None, identity: Identity | Non
 def ask(authority: trustme.CA, tmp_path: Path) -> Iterator[Ask]:
     tokens = put(tmp_path / "tokens", TOKENS)
     settings = AccessSettings(token_file=str(tokens), certificates=BOTH)
-    with _serving(open_access(settings, Heard()), authority) as ask:
+    with _serving(open_access_control(settings, Heard()), authority) as ask:
         yield ask
 
 
@@ -179,13 +178,13 @@ def test_no_certificate_a_strange_one_and_an_expired_one_reach_nobody(
 
 
 def test_a_caller_of_this_machine_is_local_where_nobody_is_asked() -> None:
-    with _serving(open_access(AccessSettings(), Heard()), None) as ask:
+    with _serving(open_access_control(AccessSettings(), Heard()), None) as ask:
         assert ask() == ask(None, TOKEN) == "local local"
 
 
 def test_tokens_make_callers_of_this_machine_prove_who_they_are(tmp_path: Path) -> None:
     settings = AccessSettings(token_file=str(put(tmp_path / "tokens", TOKENS)))
-    with _serving(open_access(settings, Heard()), None) as ask:
+    with _serving(open_access_control(settings, Heard()), None) as ask:
         assert ask(None, TOKEN) == "tokens ci"
         assert ask() == "UNAUTHENTICATED: the call does not say who makes it"
         assert ask(None, TOKEN[:-1]) == "UNAUTHENTICATED: the bearer token is not valid"

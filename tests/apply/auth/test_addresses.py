@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_apply.auth.addresses import is_local_peer
+from kagent_apply.auth.authn import is_local_peer
 
 
 @pytest.mark.parametrize(

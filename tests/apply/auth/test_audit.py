@@ -16,9 +16,15 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from kagent_apply.auth.audit_log import AuditFileError, AuditLog, open_audit_file
-from kagent_apply.auth.audit_record import AuditRecord, audit_line, request_digest
-from kagent_apply.auth.port import Caller, Verb
+from kagent_apply.auth.audit import (
+    AuditFileError,
+    AuditLog,
+    AuditRecord,
+    encode_record,
+    open_audit_file,
+    request_digest,
+)
+from kagent_apply.auth.model import Caller, Verb
 from tests.apply.auth.files import Heard
 
 BEGUN = datetime(2026, 11, 30, 12, 0, 0, 123456, UTC)
@@ -62,7 +68,7 @@ def log(path: Path, heard: Heard) -> Iterator[AuditLog]:
 
 
 def test_a_record_is_one_line_of_json() -> None:
-    line = audit_line(_record(time=BEGUN.astimezone(timezone(timedelta(hours=2)))))
+    line = encode_record(_record(time=BEGUN.astimezone(timezone(timedelta(hours=2)))))
     assert line.endswith(b"\n")
     assert json.loads(line) == {
         "time": "2026-11-30T12:00:00.123+00:00",
@@ -80,25 +86,25 @@ def test_a_record_is_one_line_of_json() -> None:
 
 
 def test_a_call_without_a_caller_is_recorded_as_well() -> None:
-    told = json.loads(audit_line(_record(caller=None, verb=None, status="UNAUTHENTICATED")))
+    told = json.loads(encode_record(_record(caller=None, verb=None, status="UNAUTHENTICATED")))
     assert (told["subject"], told["method"], told["verb"]) == ("", "", "")
 
 
 @example("\x7f\x1b[2J\r\n\u2028\ud800", "payments")
 @given(st.text(st.characters(codec=None), max_size=40), st.text(max_size=20))
 def test_no_value_can_end_its_line_or_reach_a_terminal(value: str, namespace: str) -> None:
-    line = audit_line(_record(value, namespace=namespace, peer=value, caller=Caller(value)))
+    line = encode_record(_record(value, namespace=namespace, peer=value, caller=Caller(value)))
     assert line.count(b"\n") == 1
     assert all(32 <= byte < 127 for byte in line[:-1])
     assert json.loads(line)["namespace"] == namespace
 
 
 def test_a_value_that_is_too_long_is_cut() -> None:
-    assert len(audit_line(_record("\x00" * 100_000, peer="\U0001f600" * 100_000))) < 10_000
+    assert len(encode_record(_record("\x00" * 100_000, peer="\U0001f600" * 100_000))) < 10_000
 
 
 def test_a_request_id_is_not_told() -> None:
-    assert b"hunter2" not in audit_line(_record(request=request_digest("hunter2")))
+    assert b"hunter2" not in encode_record(_record(request=request_digest("hunter2")))
     assert request_digest("hunter2") == request_digest("hunter2") != request_digest("hunter3")
 
 
@@ -181,7 +187,7 @@ def test_a_full_disk_stops_no_call_and_the_log_says_what_is_missing(
     log.write(_record("4"))
     log.write(_record("5"))
     torn, *rest = path.read_text().splitlines()
-    assert torn == audit_line(_record("1"))[:20].decode()
+    assert torn == encode_record(_record("1"))[:20].decode()
     assert [line.get("lost", line.get("target")) for line in map(json.loads, rest)] == [3, "4", "5"]
     assert heard.lines[1:] == ["the audit log is written to again; 3 records are missing"]
 

@@ -6,12 +6,18 @@ from dataclasses import dataclass
 
 import pytest
 
-from kagent_apply.auth.certificates import CertificateName, ClientCertificates
-from kagent_apply.auth.chain import Authenticators
-from kagent_apply.auth.credentials import read_credentials
-from kagent_apply.auth.local import LOCAL, LocalCallers
-from kagent_apply.auth.method import EXPIRED, Method, Rejected
-from kagent_apply.auth.port import Caller, Credentials, PeerCertificate, UnauthenticatedError
+from kagent_apply.auth.authn import (
+    EXPIRED_TOKEN,
+    LOCAL_CALLER,
+    AuthenticatorChain,
+    AuthMethod,
+    CertificateAuth,
+    CertificateField,
+    LoopbackAuth,
+    Rejected,
+    read_credentials,
+)
+from kagent_apply.auth.model import Caller, Credentials, PeerCertificate, UnauthenticatedError
 
 HERE = "ipv4:127.0.0.1:5000"
 ELSEWHERE = "ipv4:192.0.2.1:5000"
@@ -24,17 +30,17 @@ class Known:
     token: str
     rejected: str = ""
     name: str = "known"
-    taken: str = "a token that is known"
-    by_token: bool = True
+    accepts: str = "a token that is known"
+    uses_token: bool = True
 
     def identify(self, credentials: Credentials) -> Caller | Rejected | None:
         if credentials.bearer == self.rejected:
-            return EXPIRED
+            return EXPIRED_TOKEN
         return Caller(f"of {self.token}", (), self.name) if credentials.bearer == self.token else None
 
 
 FIRST, SECOND = Known("first", rejected="old"), Known("second")
-BY_CERTIFICATE, BY_PLACE = ClientCertificates(), LocalCallers()
+BY_CERTIFICATE, BY_PLACE = CertificateAuth(), LoopbackAuth()
 ALICE = PeerCertificate("alice")
 
 
@@ -53,9 +59,9 @@ ALICE = PeerCertificate("alice")
     ],
 )
 def test_the_first_that_knows_the_credentials_names_the_caller(
-    methods: tuple[Method, ...], credentials: Credentials, subject: str
+    methods: tuple[AuthMethod, ...], credentials: Credentials, subject: str
 ) -> None:
-    assert Authenticators(methods).authenticate(credentials).subject == subject
+    assert AuthenticatorChain(methods).authenticate(credentials).subject == subject
 
 
 @pytest.mark.parametrize(
@@ -74,22 +80,24 @@ def test_the_first_that_knows_the_credentials_names_the_caller(
         ((BY_CERTIFICATE,), Credentials(None, PeerCertificate()), "the client certificate names nobody"),
     ],
 )
-def test_nobody_else_is_named(methods: tuple[Method, ...], credentials: Credentials, message: str) -> None:
+def test_nobody_else_is_named(
+    methods: tuple[AuthMethod, ...], credentials: Credentials, message: str
+) -> None:
     with pytest.raises(UnauthenticatedError) as caught:
-        Authenticators(methods).authenticate(credentials)
+        AuthenticatorChain(methods).authenticate(credentials)
     assert caught.value.message == message
     assert "guess" not in caught.value.message + caught.value.hint
 
 
 def test_the_kinds_that_are_taken_are_told_once_each() -> None:
     with pytest.raises(UnauthenticatedError) as caught:
-        Authenticators((FIRST, SECOND, BY_CERTIFICATE)).authenticate(Credentials())
+        AuthenticatorChain((FIRST, SECOND, BY_CERTIFICATE)).authenticate(Credentials())
     assert caught.value.hint == "send a token that is known or a client certificate"
 
 
 def test_no_text_of_credentials_shows_the_token() -> None:
     assert "s3cret" not in repr(Credentials("s3cret", ALICE, HERE))
-    assert LOCAL.subject == "local"
+    assert LOCAL_CALLER.subject == "local"
 
 
 @pytest.mark.parametrize(
@@ -110,14 +118,14 @@ def test_no_text_of_credentials_shows_the_token() -> None:
 def test_a_certificate_names_one_or_nobody(
     certificate: PeerCertificate, sources: tuple[str, ...], subject: str | None
 ) -> None:
-    method = ClientCertificates(tuple(CertificateName(source) for source in sources))
+    method = CertificateAuth(tuple(CertificateField(source) for source in sources))
     found = method.identify(Credentials(None, certificate))
     assert (found.subject if isinstance(found, Caller) else None) == subject
     assert found is not None
 
 
 def test_a_prefix_tells_certificates_from_other_callers() -> None:
-    found = ClientCertificates(prefix="tls:").identify(Credentials(None, ALICE))
+    found = CertificateAuth(prefix="tls:").identify(Credentials(None, ALICE))
     assert found == Caller("tls:alice", (), "certificate")
 
 

@@ -12,11 +12,17 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.auth.oidc.issuer import Issuer, issuers_faults, url_fault
-from kagent_apply.auth.oidc.key_cache import CacheBounds, FetchError, KeyCache
-from kagent_apply.auth.oidc.key_set import KeySetError, VerificationKey, read_key_set
-from kagent_apply.auth.oidc.opening import open_issuer
-from kagent_apply.auth.port import AuthenticationUnavailableError, Caller, Credentials
+from kagent_apply.auth.jwks import (
+    KeyCache,
+    KeyCacheOptions,
+    KeyFetchError,
+    KeySetError,
+    VerificationKey,
+    check_key_url,
+    parse_key_set,
+)
+from kagent_apply.auth.model import AuthenticationUnavailableError, Caller, Credentials
+from kagent_apply.auth.oidc import Issuer, open_issuer, validate_issuers
 from tests.apply.auth.files import Hand, Heard, put
 from tests.apply.auth.jwt_making import AUDIENCE, ISSUER, current, jwk, key_set, private_jwk, signed
 
@@ -43,11 +49,11 @@ GOOD = Issuer(ISSUER, (AUDIENCE,))
     ],
 )
 def test_only_public_keys_that_verify_are_kept(members: Callable[[], list[Any]], ids: list[str]) -> None:
-    assert [key.id for key in read_key_set(key_set(*members()))] == ids
+    assert [key.id for key in parse_key_set(key_set(*members()))] == ids
 
 
 def test_a_key_is_for_the_algorithms_of_its_kind() -> None:
-    keys = read_key_set(key_set(jwk("RS256", "a"), jwk("RS256", "b", alg="RS512"), jwk("ES384", "c")))
+    keys = parse_key_set(key_set(jwk("RS256", "a"), jwk("RS256", "b", alg="RS512"), jwk("ES384", "c")))
     assert [sorted(key.algorithms) for key in keys] == [["RS256", "RS384", "RS512"], ["RS512"], ["ES384"]]
 
 
@@ -66,7 +72,7 @@ def test_a_key_is_for_the_algorithms_of_its_kind() -> None:
 )
 def test_what_is_no_key_set_is_refused(data: bytes) -> None:
     with pytest.raises(KeySetError):
-        read_key_set(data)
+        parse_key_set(data)
 
 
 @pytest.mark.parametrize(
@@ -96,7 +102,7 @@ def test_what_is_no_key_set_is_refused(data: bytes) -> None:
     ],
 )
 def test_keys_come_over_tls_or_from_this_machine(url: str, good: bool) -> None:
-    assert (url_fault(url) == "") is good
+    assert (check_key_url(url) == "") is good
 
 
 @pytest.mark.parametrize(
@@ -128,7 +134,7 @@ def test_keys_come_over_tls_or_from_this_machine(url: str, good: bool) -> None:
 def test_an_issuer_is_configured_so_that_it_cannot_be_taken_for_another(
     issuers: list[Issuer], fields: list[str]
 ) -> None:
-    assert [fault.field for fault in issuers_faults(issuers)] == fields
+    assert [fault.field for fault in validate_issuers(issuers)] == fields
 
 
 class Server:
@@ -147,15 +153,15 @@ class Server:
         self.begun.release()
         assert self.free.wait(30)
         if self.down:
-            raise FetchError("it is down")
+            raise KeyFetchError("it is down")
         return tuple(VerificationKey(name, frozenset({"RS256"}), None) for name in self.ids)
 
 
-BOUNDS = CacheBounds(fresh=600, pause=10, stale=3600, patience=20, waiting=2)
+BOUNDS = KeyCacheOptions(refresh_after=600, cooldown=10, max_age=3600, wait_timeout=20, max_waiters=2)
 
 
 def _ids(cache: KeyCache, key_id: str) -> list[str]:
-    return [key.id for key in cache.matching(key_id)]
+    return [key.id for key in cache.find_keys(key_id)]
 
 
 def _settled(condition: Callable[[], bool]) -> None:
@@ -219,11 +225,11 @@ def test_known_keys_go_on_working_while_the_issuer_is_down_for_as_long_as_is_sai
         assert _ids(cache, "a") == ["a"]
         _settled(lambda: cache.problem != "")
     with pytest.raises(AuthenticationUnavailableError):
-        cache.matching("unknown")
+        cache.find_keys("unknown")
     assert len(heard.lines) == 1
     hand.now += 700
     with pytest.raises(AuthenticationUnavailableError):
-        cache.matching("a")
+        cache.find_keys("a")
     server.down = False
     hand.now += 10
     assert _ids(cache, "a") == ["a"]
@@ -236,7 +242,7 @@ def test_an_issuer_that_was_never_reached_is_asked_again() -> None:
     cache = KeyCache(server, Heard(), hand, BOUNDS)
     for _ in range(3):
         with pytest.raises(AuthenticationUnavailableError):
-            cache.matching("a")
+            cache.find_keys("a")
     assert server.asked == 1
     server.down = False
     hand.now += 10
@@ -281,9 +287,9 @@ def test_whoever_knows_its_key_never_waits_for_a_slow_issuer() -> None:
 def test_a_call_waits_no_longer_than_its_patience() -> None:
     server = Server("a")
     server.free.clear()
-    cache = KeyCache(server, Heard(), Hand(), replace(BOUNDS, patience=0.01))
+    cache = KeyCache(server, Heard(), Hand(), replace(BOUNDS, wait_timeout=0.01))
     with pytest.raises(AuthenticationUnavailableError):
-        cache.matching("a")
+        cache.find_keys("a")
     server.free.set()
 
 
@@ -294,7 +300,7 @@ def test_a_fault_of_the_program_while_fetching_is_told_and_tried_again() -> None
     heard, hand = Heard(), Hand()
     cache = KeyCache(broken, heard, hand, BOUNDS)
     with pytest.raises(AuthenticationUnavailableError):
-        cache.matching("a")
+        cache.find_keys("a")
     _settled(lambda: bool(heard.lines))
     assert "ZeroDivisionError" in heard.lines[0]
     assert "secret" not in heard.lines[0]

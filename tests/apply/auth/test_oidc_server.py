@@ -15,15 +15,11 @@ from typing import Any
 import pytest
 import trustme
 
-from kagent_apply.auth.file_reading import FileFaultError
-from kagent_apply.auth.method import NOT_VALID
-from kagent_apply.auth.oidc.fetching import PublishedKeys, trust_of
-from kagent_apply.auth.oidc.http import HttpBounds, get_document
-from kagent_apply.auth.oidc.issuer import Issuer
-from kagent_apply.auth.oidc.key_cache import CacheBounds, FetchError, KeyCache
-from kagent_apply.auth.oidc.method import IssuedTokens
-from kagent_apply.auth.oidc.opening import open_issuer
-from kagent_apply.auth.port import AuthenticationUnavailableError, Caller, Credentials
+from kagent_apply.auth.authn import INVALID_TOKEN
+from kagent_apply.auth.files import InvalidFileError
+from kagent_apply.auth.jwks import HttpLimits, KeyCache, KeyCacheOptions, KeyFetchError, fetch_document
+from kagent_apply.auth.model import AuthenticationUnavailableError, Caller, Credentials
+from kagent_apply.auth.oidc import Issuer, KeyFetcher, OidcAuth, open_issuer, trust_of
 from tests.apply.auth.files import Hand, Heard
 from tests.apply.auth.jwt_making import AUDIENCE, current, jwk, key_set, signed
 from tests.servers import Answer, Request, ScriptedServer, drip, serving, stall
@@ -31,8 +27,8 @@ from tests.servers import Answer, Request, ScriptedServer, drip, serving, stall
 pytestmark = pytest.mark.server
 
 ALICE = Caller("alice", (), "oidc")
-SMALL = HttpBounds(connect=10, total=30, size=4096)
-TIGHT = HttpBounds(connect=10, total=1.5, size=4096)
+SMALL = HttpLimits(connect=10, total=30, size=4096)
+TIGHT = HttpLimits(connect=10, total=1.5, size=4096)
 DISCOVERY = "/.well-known/openid-configuration"
 
 
@@ -68,14 +64,14 @@ def secure(authority: trustme.CA) -> Iterator[ScriptedServer]:
         yield server
 
 
-def _method(issuer: Issuer, clock: Hand | None = None) -> tuple[IssuedTokens, KeyCache]:
+def _method(issuer: Issuer, clock: Hand | None = None) -> tuple[OidcAuth, KeyCache]:
     method, cache = open_issuer(issuer, Heard(), clock or time.monotonic)
     assert isinstance(cache, KeyCache)
     return method, cache
 
 
-def _fetch(issuer: Issuer, bounds: HttpBounds = SMALL) -> list[str]:
-    return [key.id for key in PublishedKeys(issuer, trust_of(issuer.ca_file), bounds).fetch()]
+def _fetch(issuer: Issuer, bounds: HttpLimits = SMALL) -> list[str]:
+    return [key.id for key in KeyFetcher(issuer, trust_of(issuer.ca_file), bounds).fetch()]
 
 
 def test_a_token_is_believed_by_the_keys_that_its_issuer_publishes(
@@ -84,13 +80,13 @@ def test_a_token_is_believed_by_the_keys_that_its_issuer_publishes(
     authority.cert_pem.write_to_path(str(tmp_path / "ca.pem"))
     method, _ = _method(Issuer(secure.url, (AUDIENCE,), ca_file=str(tmp_path / "ca.pem")))
     assert method.identify(Credentials(signed(current(secure.url)))) == ALICE
-    assert method.identify(Credentials(signed(current(secure.url), number=1))) == NOT_VALID
+    assert method.identify(Credentials(signed(current(secure.url), number=1))) == INVALID_TOKEN
     assert [request.path for request in secure.requests] == [DISCOVERY, "/jwks"]
     assert not any(request.headers["Authorization"] for request in secure.requests)
 
 
 def test_a_server_that_nobody_vouches_for_is_not_believed(secure: ScriptedServer) -> None:
-    with pytest.raises(FetchError, match="certificate of the issuer's server cannot be verified"):
+    with pytest.raises(KeyFetchError, match="certificate of the issuer's server cannot be verified"):
         _fetch(Issuer(secure.url, (AUDIENCE,)))
 
 
@@ -98,14 +94,14 @@ def test_a_certificate_of_another_host_is_not_believed(authority: trustme.CA, tm
     authority.cert_pem.write_to_path(str(tmp_path / "ca.pem"))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     authority.issue_cert("issuer.example").configure_cert(context)
-    with serving(Publisher(), context) as server, pytest.raises(FetchError, match="cannot be verified"):
+    with serving(Publisher(), context) as server, pytest.raises(KeyFetchError, match="cannot be verified"):
         _fetch(Issuer(server.url, (AUDIENCE,), ca_file=str(tmp_path / "ca.pem")))
 
 
 def test_an_authority_that_cannot_be_read_is_no_start(tmp_path: Path) -> None:
     (tmp_path / "ca.pem").write_text("no certificate")
     for name in ("ca.pem", "none.pem"):
-        with pytest.raises(FileFaultError, match="no certificate that can be read"):
+        with pytest.raises(InvalidFileError, match="no certificate that can be read"):
             _method(Issuer("https://issuer.example", (AUDIENCE,), ca_file=str(tmp_path / name)))
 
 
@@ -123,7 +119,7 @@ def test_a_new_key_is_found_and_an_old_one_given_up() -> None:
         publisher.keys = key_set(jwk("RS256", "k2", number=1))
         hand.now += 10
         assert method.identify(Credentials(signed(current(server.url), kid="k2", number=1))) == ALICE
-        assert method.identify(Credentials(signed(current(server.url)))) == NOT_VALID
+        assert method.identify(Credentials(signed(current(server.url)))) == INVALID_TOKEN
 
 
 def test_many_unknown_keys_are_one_question() -> None:
@@ -131,7 +127,7 @@ def test_many_unknown_keys_are_one_question() -> None:
         method, _ = _method(Issuer(server.url, (AUDIENCE,), jwks_url=f"{server.url}/jwks"), Hand())
         for number in range(50):
             token = signed(current(server.url), kid=f"guess {number}")
-            assert method.identify(Credentials(token)) == NOT_VALID
+            assert method.identify(Credentials(token)) == INVALID_TOKEN
         assert len(server.requests) == 1
 
 
@@ -182,7 +178,7 @@ def _redirect(request: Request) -> None:
 )
 def test_a_server_that_means_no_good_is_not_believed(answer: Answer, told: str) -> None:
     with serving(answer) as server:
-        with pytest.raises(FetchError, match=told):
+        with pytest.raises(KeyFetchError, match=told):
             _fetch(Issuer("https://issuer.example", (AUDIENCE,), jwks_url=f"{server.url}/jwks"))
         assert [request.path for request in server.requests] == ["/jwks"]
 
@@ -202,7 +198,7 @@ def test_a_server_that_means_no_good_is_not_believed(answer: Answer, told: str) 
 def test_a_server_that_never_ends_is_cut_off(answer: Answer, told: str) -> None:
     with serving(answer) as server:
         begun = time.monotonic()
-        with pytest.raises(FetchError, match=told):
+        with pytest.raises(KeyFetchError, match=told):
             _fetch(Issuer("https://issuer.example", (AUDIENCE,), jwks_url=f"{server.url}/jwks"), TIGHT)
         assert time.monotonic() - begun < 3 * TIGHT.total
     for timer in threading.enumerate():
@@ -214,8 +210,8 @@ def test_a_server_that_never_ends_is_cut_off(answer: Answer, told: str) -> None:
 def test_a_handshake_that_never_ends_is_cut_off() -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         begun = time.monotonic()
-        with pytest.raises(FetchError, match="not in time"):
-            get_document(f"https://127.0.0.1:{silent.getsockname()[1]}/", trust_of(""), TIGHT)
+        with pytest.raises(KeyFetchError, match="not in time"):
+            fetch_document(f"https://127.0.0.1:{silent.getsockname()[1]}/", trust_of(""), TIGHT)
         assert time.monotonic() - begun < 3 * TIGHT.total
 
 
@@ -234,7 +230,7 @@ def test_a_handshake_that_never_ends_is_cut_off() -> None:
 def test_a_discovery_document_names_its_issuer_and_a_safe_address(
     discovery: dict[str, Any], told: str
 ) -> None:
-    with serving(Publisher(discovery=discovery)) as server, pytest.raises(FetchError, match=told):
+    with serving(Publisher(discovery=discovery)) as server, pytest.raises(KeyFetchError, match=told):
         _fetch(Issuer(server.url, (AUDIENCE,)))
 
 
@@ -246,18 +242,18 @@ def test_an_issuer_elsewhere_cannot_have_this_machine_asked(
         publisher = secure.answer
         assert isinstance(publisher, Publisher)
         publisher.discovery["jwks_uri"] = f"{inner.url}/jwks"
-        with pytest.raises(FetchError, match="no address that keys may come from"):
+        with pytest.raises(KeyFetchError, match="no address that keys may come from"):
             _fetch(Issuer(secure.url, (AUDIENCE,), ca_file=str(tmp_path / "ca.pem")))
         assert inner.requests == []
 
 
 def test_a_slow_issuer_does_not_keep_calls_for_longer_than_said() -> None:
     with serving(stall(20)) as server:
-        published = PublishedKeys(Issuer(server.url, (AUDIENCE,)), trust_of(""), TIGHT)
-        cache = KeyCache(published.fetch, Heard(), time.monotonic, CacheBounds(patience=1))
+        published = KeyFetcher(Issuer(server.url, (AUDIENCE,)), trust_of(""), TIGHT)
+        cache = KeyCache(published.fetch, Heard(), time.monotonic, KeyCacheOptions(wait_timeout=1))
         begun = time.monotonic()
         with pytest.raises(AuthenticationUnavailableError):
-            cache.matching("k1")
+            cache.find_keys("k1")
         assert time.monotonic() - begun < 3 * 1
 
 

@@ -11,13 +11,10 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.auth.method import EXPIRED, NOT_VALID, Rejected
-from kagent_apply.auth.oidc.issuer import Issuer
-from kagent_apply.auth.oidc.key_set import VerificationKey, read_key_set
-from kagent_apply.auth.oidc.keys import select
-from kagent_apply.auth.oidc.method import IssuedTokens
-from kagent_apply.auth.oidc.token import LONGEST_TOKEN
-from kagent_apply.auth.port import Caller, Credentials
+from kagent_apply.auth.authn import EXPIRED_TOKEN, INVALID_TOKEN, Rejected
+from kagent_apply.auth.jwks import VerificationKey, parse_key_set, select_keys
+from kagent_apply.auth.model import Caller, Credentials
+from kagent_apply.auth.oidc import MAX_TOKEN_CHARS, Issuer, OidcAuth
 from tests.apply.auth.jwt_making import (
     AUDIENCE,
     ISSUER,
@@ -41,27 +38,27 @@ class HeldKeys:
 
     keys: tuple[VerificationKey, ...]
 
-    def matching(self, key_id: str) -> Sequence[VerificationKey]:
-        return select(self.keys, key_id)
+    def find_keys(self, key_id: str) -> Sequence[VerificationKey]:
+        return select_keys(self.keys, key_id)
 
 
 class NoKeys:
     """Keys that nobody may ask for."""
 
-    def matching(self, key_id: str) -> Sequence[VerificationKey]:
+    def find_keys(self, key_id: str) -> Sequence[VerificationKey]:
         raise AssertionError("keys were asked for")
 
 
 def _judged(token: str | None, issuer: Issuer = TAKING, *members: Any) -> Caller | Rejected | None:
-    keys = HeldKeys(read_key_set(key_set(*(members or (jwk("RS256"), jwk("ES256", "e"))))))
-    return IssuedTokens(issuer, keys, lambda: NOW).identify(Credentials(token))
+    keys = HeldKeys(parse_key_set(key_set(*(members or (jwk("RS256"), jwk("ES256", "e"))))))
+    return OidcAuth(issuer, keys, lambda: NOW).identify(Credentials(token))
 
 
 @pytest.mark.parametrize("algorithm", ["RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "EdDSA"])
 def test_every_algorithm_with_a_public_key_is_taken(algorithm: str) -> None:
     assert _judged(signed(claims(), algorithm), TAKING, jwk(algorithm)) == ALICE
     forged = signed(claims(), algorithm, number=1)
-    assert _judged(forged, TAKING, jwk(algorithm)) == NOT_VALID
+    assert _judged(forged, TAKING, jwk(algorithm)) == INVALID_TOKEN
 
 
 @pytest.mark.parametrize(
@@ -72,27 +69,27 @@ def test_every_algorithm_with_a_public_key_is_taken(algorithm: str) -> None:
         ({"nbf": NOW + 30}, ALICE),
         ({"exp": NOW - 29}, ALICE),
         ({"iat": None}, ALICE),
-        ({"exp": NOW - 30}, EXPIRED),
-        ({"exp": 0}, EXPIRED),
-        ({"exp": NOW - 30, "aud": "x"}, NOT_VALID),
-        ({"exp": None}, NOT_VALID),
-        ({"exp": "2100-01-01"}, NOT_VALID),
-        ({"exp": True}, NOT_VALID),
-        ({"exp": float("inf")}, NOT_VALID),
-        ({"exp": float("nan")}, NOT_VALID),
-        ({"exp": 10**400}, NOT_VALID),
-        ({"nbf": NOW + 31}, NOT_VALID),
-        ({"nbf": "soon"}, NOT_VALID),
-        ({"iat": NOW + 31}, NOT_VALID),
-        ({"aud": None}, NOT_VALID),
-        ({"aud": "kagent"}, NOT_VALID),
-        ({"aud": []}, NOT_VALID),
-        ({"aud": [["kagent-apply"]]}, NOT_VALID),
-        ({"aud": {"kagent-apply": 1}}, NOT_VALID),
-        ({"sub": None}, NOT_VALID),
-        ({"sub": ""}, NOT_VALID),
-        ({"sub": "a\nb"}, NOT_VALID),
-        ({"sub": "a" * 257}, NOT_VALID),
+        ({"exp": NOW - 30}, EXPIRED_TOKEN),
+        ({"exp": 0}, EXPIRED_TOKEN),
+        ({"exp": NOW - 30, "aud": "x"}, INVALID_TOKEN),
+        ({"exp": None}, INVALID_TOKEN),
+        ({"exp": "2100-01-01"}, INVALID_TOKEN),
+        ({"exp": True}, INVALID_TOKEN),
+        ({"exp": float("inf")}, INVALID_TOKEN),
+        ({"exp": float("nan")}, INVALID_TOKEN),
+        ({"exp": 10**400}, INVALID_TOKEN),
+        ({"nbf": NOW + 31}, INVALID_TOKEN),
+        ({"nbf": "soon"}, INVALID_TOKEN),
+        ({"iat": NOW + 31}, INVALID_TOKEN),
+        ({"aud": None}, INVALID_TOKEN),
+        ({"aud": "kagent"}, INVALID_TOKEN),
+        ({"aud": []}, INVALID_TOKEN),
+        ({"aud": [["kagent-apply"]]}, INVALID_TOKEN),
+        ({"aud": {"kagent-apply": 1}}, INVALID_TOKEN),
+        ({"sub": None}, INVALID_TOKEN),
+        ({"sub": ""}, INVALID_TOKEN),
+        ({"sub": "a\nb"}, INVALID_TOKEN),
+        ({"sub": "a" * 257}, INVALID_TOKEN),
         ({"iss": None}, None),
         ({"iss": f"{ISSUER}/"}, None),
         ({"iss": "https://evil.example"}, None),
@@ -115,7 +112,7 @@ def _signed_bytes(payload: bytes, **header: Any) -> str:
 
 
 def test_a_bad_signature_hides_that_a_token_has_expired() -> None:
-    assert _judged(signed(claims(exp=NOW - 99), number=1)) == NOT_VALID
+    assert _judged(signed(claims(exp=NOW - 99), number=1)) == INVALID_TOKEN
 
 
 @pytest.mark.parametrize(
@@ -145,7 +142,7 @@ def test_a_bad_signature_hides_that_a_token_has_expired() -> None:
 def test_configured_claims_name_the_caller(
     settings: dict[str, Any], given: dict[str, Any], caller: Caller | None
 ) -> None:
-    assert _judged(signed(claims(**given)), replace(TAKING, **settings)) == (caller or NOT_VALID)
+    assert _judged(signed(claims(**given)), replace(TAKING, **settings)) == (caller or INVALID_TOKEN)
 
 
 def _hs256_with_the_public_key() -> str:
@@ -187,30 +184,31 @@ def _with_another_body() -> str:
     ],
 )
 def test_a_token_without_a_good_signature_is_not_valid(token: Callable[[], str]) -> None:
-    assert _judged(token()) == NOT_VALID
+    assert _judged(token()) == INVALID_TOKEN
 
 
 @pytest.mark.parametrize("algorithm", ["none", "HS256", "HS512", "PS256", "ES256K", "RS1", "dir", "RS256 "])
 def test_no_key_is_looked_for_with_an_algorithm_that_is_not_taken(algorithm: str) -> None:
-    method = IssuedTokens(TAKING, NoKeys(), lambda: NOW)
+    method = OidcAuth(TAKING, NoKeys(), lambda: NOW)
     assert (
-        method.identify(Credentials(assembled({"alg": algorithm, "kid": "x"}, claims(), b"x"))) == NOT_VALID
+        method.identify(Credentials(assembled({"alg": algorithm, "kid": "x"}, claims(), b"x")))
+        == INVALID_TOKEN
     )
 
 
 def test_only_configured_algorithms_are_taken() -> None:
     issuer = replace(TAKING, algorithms=("ES256",))
-    assert _judged(signed(claims()), issuer) == NOT_VALID
+    assert _judged(signed(claims()), issuer) == INVALID_TOKEN
     assert _judged(signed(claims(), "ES256", kid="e"), issuer) == ALICE
 
 
 def test_a_token_that_names_no_key_is_taken_where_there_is_but_one() -> None:
     assert _judged(signed(claims(), kid=None), TAKING, jwk("RS256", None)) == ALICE
-    assert _judged(signed(claims(), kid=None), TAKING, jwk("RS256", None), jwk("ES256")) == NOT_VALID
+    assert _judged(signed(claims(), kid=None), TAKING, jwk("RS256", None), jwk("ES256")) == INVALID_TOKEN
 
 
 def test_a_key_is_used_with_its_own_algorithm_alone() -> None:
-    assert _judged(signed(claims(), "RS256"), TAKING, jwk("RS256", alg="RS512")) == NOT_VALID
+    assert _judged(signed(claims(), "RS256"), TAKING, jwk("RS256", alg="RS512")) == INVALID_TOKEN
     assert _judged(signed(claims(), "RS256"), TAKING, jwk("RS256", alg="RS256")) == ALICE
 
 
@@ -245,7 +243,7 @@ HEADER = {"alg": "RS256", "kid": "k1"}
         lambda: assembled({**HEADER, "crit": []}, claims()),
         lambda: assembled({**HEADER, "crit": ["b64"], "b64": True}, claims()),
         lambda: assembled({**HEADER, "b64": False}, claims()),
-        lambda: signed(claims(padding="a" * LONGEST_TOKEN)),
+        lambda: signed(claims(padding="a" * MAX_TOKEN_CHARS)),
         lambda: _signed_bytes(b"[" * 5000),
         lambda: _signed_bytes(b'{"iss": ' + b"9" * 5000 + b"}"),
         lambda: _signed_bytes(b"\xff"),

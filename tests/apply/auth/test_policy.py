@@ -8,11 +8,16 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kagent_apply.auth.file_reading import FileFaultError
-from kagent_apply.auth.policy import OWN_VERBS, Policy, Rule, own_instances
-from kagent_apply.auth.policy_file import PolicyFile, read_policy
-from kagent_apply.auth.port import Caller, Verb
-from kagent_apply.auth.watched_file import WatchedFile
+from kagent_apply.auth.files import InvalidFileError, WatchedFile
+from kagent_apply.auth.model import Caller, Verb
+from kagent_apply.auth.policy import (
+    WILDCARD_VERBS,
+    Policy,
+    PolicyFile,
+    PolicyRule,
+    default_policy,
+    parse_policy,
+)
 from tests.apply.auth.files import Hand, Heard, put
 
 HEAD = "apiVersion: apply.kagent.dev/v1alpha1\nkind: AccessPolicy\nspec:\n  rules:\n"
@@ -53,13 +58,13 @@ EVE = Caller("eve", ("srex",))
 )
 def test_a_caller_may_do_what_a_rule_says(caller: Caller, verb: str, namespace: str, allowed: bool) -> None:
     assert (
-        read_policy("policy", (HEAD + RULES).encode()).allows(caller, Verb(verb), namespace, "x") is allowed
+        parse_policy("policy", (HEAD + RULES).encode()).allows(caller, Verb(verb), namespace, "x") is allowed
     )
 
 
 @pytest.mark.parametrize("verb", list(Verb))
 def test_without_a_file_everybody_does_everything_but_to_what_others_created(verb: Verb) -> None:
-    assert own_instances().allows(Caller("anybody"), verb, "anywhere") is (verb is not Verb.ALL_CREATORS)
+    assert default_policy().allows(Caller("anybody"), verb, "anywhere") is (verb is not Verb.ALL_CREATORS)
 
 
 @pytest.mark.parametrize(
@@ -94,31 +99,31 @@ def test_without_a_file_everybody_does_everything_but_to_what_others_created(ver
     ],
 )
 def test_a_broken_policy_is_told_by_line(rules: str, line: int, message: str, hint: str) -> None:
-    with pytest.raises(FileFaultError) as caught:
-        read_policy("policy.yaml", (HEAD + rules).encode())
+    with pytest.raises(InvalidFileError) as caught:
+        parse_policy("policy.yaml", (HEAD + rules).encode())
     assert any(
         (fault.path, fault.line) == ("policy.yaml", line)
         and fault.message.startswith(message)
         and fault.hint.startswith(hint)
-        for fault in caught.value.faults
+        for fault in caught.value.problems
     )
 
 
 def test_all_that_is_wrong_is_told_at_once() -> None:
-    with pytest.raises(FileFaultError) as caught:
-        read_policy("policy.yaml", b"apiVersion: v1\nkind: Policy\nspec:\n  rule: []\n")
-    assert [fault.line for fault in caught.value.faults] == [1, 2, 3, 4]
+    with pytest.raises(InvalidFileError) as caught:
+        parse_policy("policy.yaml", b"apiVersion: v1\nkind: Policy\nspec:\n  rule: []\n")
+    assert [fault.line for fault in caught.value.problems] == [1, 2, 3, 4]
 
 
 def test_a_policy_without_rules_allows_nothing() -> None:
-    policy = read_policy("policy", f"{HEAD.rstrip()} []\n".encode())
+    policy = parse_policy("policy", f"{HEAD.rstrip()} []\n".encode())
     assert not any(policy.allows(BOB, verb, "payments") for verb in Verb)
 
 
 def test_a_new_policy_counts_and_a_broken_one_does_not(tmp_path: Path) -> None:
     hand, heard = Hand(), Heard()
     path = put(tmp_path / "policy", HEAD + RULES, 0o644)
-    policy = PolicyFile(WatchedFile(str(path), read_policy, heard, hand, private=False))
+    policy = PolicyFile(WatchedFile(str(path), parse_policy, heard, hand, private=False))
     assert policy.allows(ALICE, Verb.GET, "payments")
     put(path, "rules: []\n", 0o644)
     hand.now += 1
@@ -131,7 +136,7 @@ def test_a_new_policy_counts_and_a_broken_one_does_not(tmp_path: Path) -> None:
 
 NAMES = st.sampled_from(["a", "b", "c"])
 PATTERNS = st.frozensets(st.sampled_from(["a", "b", "*"]), max_size=2)
-RULE = st.builds(Rule, PATTERNS, PATTERNS, PATTERNS, st.frozensets(st.sampled_from(list(Verb))))
+RULE = st.builds(PolicyRule, PATTERNS, PATTERNS, PATTERNS, st.frozensets(st.sampled_from(list(Verb))))
 CALLER = st.builds(Caller, NAMES, st.lists(NAMES, max_size=2).map(tuple))
 
 
@@ -143,7 +148,7 @@ CALLER = st.builds(Caller, NAMES, st.lists(NAMES, max_size=2).map(tuple))
     namespace=NAMES,
 )
 def test_another_rule_never_takes_away(
-    rules: list[Rule], more: Rule, caller: Caller, verb: Verb, namespace: str
+    rules: list[PolicyRule], more: PolicyRule, caller: Caller, verb: Verb, namespace: str
 ) -> None:
     before = Policy(tuple(rules)).allows(caller, verb, namespace)
     after = Policy((more, *rules)).allows(caller, verb, namespace)
@@ -153,13 +158,15 @@ def test_another_rule_never_takes_away(
 
 @settings(max_examples=60)
 @given(rules=st.lists(RULE, max_size=4), caller=CALLER, verb=st.sampled_from(list(Verb)), namespace=NAMES)
-def test_what_no_rule_names_is_denied(rules: list[Rule], caller: Caller, verb: Verb, namespace: str) -> None:
+def test_what_no_rule_names_is_denied(
+    rules: list[PolicyRule], caller: Caller, verb: Verb, namespace: str
+) -> None:
     policy = Policy(
-        tuple(Rule(rule.subjects, rule.groups, rule.namespaces, rule.verbs - {verb}) for rule in rules)
+        tuple(PolicyRule(rule.subjects, rule.groups, rule.namespaces, rule.verbs - {verb}) for rule in rules)
     )
     assert not policy.allows(caller, verb, namespace)
     assert not Policy(()).allows(caller, verb, namespace)
 
 
 def test_a_star_among_verbs_is_every_verb_but_all_creators() -> None:
-    assert OWN_VERBS | {Verb.ALL_CREATORS} == set(Verb)
+    assert WILDCARD_VERBS | {Verb.ALL_CREATORS} == set(Verb)

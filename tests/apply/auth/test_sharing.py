@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_apply.auth.sharing import SharedAction, share_permits
-from kagent_apply.instances.states import Permission
+from kagent_apply.auth.policy import SharedAction, share_permits
+from kagent_apply.model.instance import Permission
 
 
 @pytest.mark.parametrize(

@@ -8,10 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply.auth.file_reading import FileFaultError
-from kagent_apply.auth.port import Caller, Credentials
-from kagent_apply.auth.tokens import ListedTokens, read_tokens
-from kagent_apply.auth.watched_file import WatchedFile
+from kagent_apply.auth.authn import StaticTokenAuth, parse_tokens
+from kagent_apply.auth.files import InvalidFileError, WatchedFile
+from kagent_apply.auth.model import Caller, Credentials
 from tests.apply.auth.files import Hand, Heard, put
 
 SECRET = "0123456789abcdef0123456789abcdef"
@@ -31,8 +30,8 @@ ALICE = f"{{subject: alice, groups: [sre, dev], sha256: {_sha256(SECRET)}}}"
 CI = f"{{subject: ci, token: {OTHER}}}"
 
 
-def _listed(path: Path, hand: Hand, heard: Heard) -> ListedTokens:
-    return ListedTokens(WatchedFile(str(path), read_tokens, heard, hand, private=True))
+def _listed(path: Path, hand: Hand, heard: Heard) -> StaticTokenAuth:
+    return StaticTokenAuth(WatchedFile(str(path), parse_tokens, heard, hand, private=True))
 
 
 @pytest.mark.parametrize(
@@ -89,25 +88,25 @@ def test_every_token_is_compared_in_constant_time(
     ],
 )
 def test_a_broken_file_is_told_by_line_and_shows_nothing(text: str, line: int, message: str) -> None:
-    with pytest.raises(FileFaultError) as caught:
-        read_tokens("tokens.yaml", text.encode())
-    assert any(fault.line == line and fault.message.startswith(message) for fault in caught.value.faults)
+    with pytest.raises(InvalidFileError) as caught:
+        parse_tokens("tokens.yaml", text.encode())
+    assert any(fault.line == line and fault.message.startswith(message) for fault in caught.value.problems)
     told = str(caught.value)
     assert not any(secret in told for secret in (SECRET, OTHER, "short", "mallory", _sha256(SECRET)))
 
 
 def test_of_a_part_that_is_missing_nothing_else_is_told() -> None:
-    with pytest.raises(FileFaultError) as caught:
-        read_tokens("tokens.yaml", _file(ALICE).replace("spec:", "spek:").encode())
-    assert [(fault.line, fault.message, fault.hint) for fault in caught.value.faults] == [
+    with pytest.raises(InvalidFileError) as caught:
+        parse_tokens("tokens.yaml", _file(ALICE).replace("spec:", "spek:").encode())
+    assert [(fault.line, fault.message, fault.hint) for fault in caught.value.problems] == [
         (1, "`spec` is missing", "write `spec:`, and its fields below it"),
         (3, "the field is unknown", "write `spec`"),
     ]
 
 
 def test_an_unknown_field_is_told_with_the_nearest_name() -> None:
-    with pytest.raises(FileFaultError, match="write `subject`"):
-        read_tokens("tokens.yaml", _file(f"{{subjct: a, token: {SECRET}}}").encode())
+    with pytest.raises(InvalidFileError, match="write `subject`"):
+        parse_tokens("tokens.yaml", _file(f"{{subjct: a, token: {SECRET}}}").encode())
 
 
 @pytest.mark.parametrize(
@@ -127,7 +126,7 @@ def test_a_file_that_others_can_read_or_write_is_refused(tmp_path: Path, mode: i
     if good:
         assert _listed(path, Hand(), Heard()).identify(Credentials(SECRET))
     else:
-        with pytest.raises(FileFaultError, match="chmod 640"):
+        with pytest.raises(InvalidFileError, match="chmod 640"):
             _listed(path, Hand(), Heard())
 
 
@@ -143,6 +142,6 @@ def test_a_token_that_is_taken_off_the_list_stops_working_within_a_second(tmp_pa
 
 
 def test_no_text_of_the_list_shows_a_token_or_its_digest() -> None:
-    text = repr(read_tokens("tokens.yaml", _file(ALICE, CI).encode()))
+    text = repr(parse_tokens("tokens.yaml", _file(ALICE, CI).encode()))
     assert OTHER not in text
     assert "digest" not in text

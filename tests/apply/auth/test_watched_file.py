@@ -8,8 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply.auth.file_reading import MAX_BYTES, FileFault, FileFaultError
-from kagent_apply.auth.watched_file import WatchedFile
+from kagent_apply.auth.files import MAX_FILE_BYTES, FileProblem, InvalidFileError, WatchedFile
 from tests.apply.auth.files import Hand, Heard, put
 
 
@@ -17,7 +16,7 @@ def _number(path: str, data: bytes) -> int:
     try:
         return int(data)
     except ValueError:
-        raise FileFaultError(FileFault(path, 1, "this is no number", "write one")) from None
+        raise InvalidFileError(FileProblem(path, 1, "this is no number", "write one")) from None
 
 
 def _watched(path: Path, hand: Hand, heard: Heard) -> WatchedFile[int]:
@@ -104,10 +103,10 @@ def test_what_is_no_file_to_trust_is_no_start(tmp_path: Path, kind: str, message
     elif kind == "pipe":
         os.mkfifo(path)
     elif kind == "large":
-        path.write_bytes(b"1" * (MAX_BYTES + 1))
+        path.write_bytes(b"1" * (MAX_FILE_BYTES + 1))
     elif kind == "open":
         put(path, "1", 0o666)
-    with pytest.raises(FileFaultError, match=message):
+    with pytest.raises(InvalidFileError, match=message):
         _watched(path, Hand(), Heard())
 
 

@@ -8,7 +8,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 
 import pytest
 
-from kagent_apply.batching.batches import Batches, Turn
+from kagent_apply.store.batching import Batcher, BatchItem
 
 PATIENCE = 60
 
@@ -21,7 +21,7 @@ class Scene:
         self._begun, self._others, self._most = threading.Event(), others, most
 
     def run(self) -> list[Future[int]]:
-        batches: Batches[int] = Batches(self._do, self._most)
+        batches: Batcher[int] = Batcher(self._do, self._most)
         with ThreadPoolExecutor(self._others + 1) as pool:
             first = pool.submit(batches.run, 0)
             assert self._begun.wait(PATIENCE)
@@ -33,7 +33,7 @@ class Scene:
             self._begun.clear()
         return [first, *others]
 
-    def _do(self, turns: Sequence[Turn[int]]) -> None:
+    def _do(self, turns: Sequence[BatchItem[int]]) -> None:
         self.done.append([turn.work for turn in turns])
         if len(self.done) == 1:
             self._begun.set()

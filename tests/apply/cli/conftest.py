@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.apply.service.parts import World
-from tests.apply.service.serving import serving
+from tests.apply.server.parts import World
+from tests.apply.server.serving import serving
 
 
 @pytest.fixture(scope="module")

@@ -18,8 +18,8 @@ from pathlib import Path
 from typing import Any
 
 from tests.apply.cli.calling import call
-from tests.parts import REPOSITORY
 from tests.running import Run
+from tests.support import REPOSITORY
 
 NEWEST = REPOSITORY / "examples" / "substrate-v0.4"
 """An agent that is rendered for the newest generation of Substrate."""
@@ -91,20 +91,20 @@ def wait_for(condition: Callable[[], bool]) -> None:
 
 @contextmanager
 def running(
-    folder: Path,
+    directory: Path,
     *args: str,
     env: Mapping[str, str] | None = None,
     wrapper: tuple[str, ...] = (),
 ) -> Iterator[Running]:
     """`kagent-apply serve`, with its state in `folder/state` unless it is told."""
-    folder.mkdir(parents=True, exist_ok=True)
-    log = folder / "stderr.log"
-    state = () if "--state" in args else ("--state", str(folder / "state"))
+    directory.mkdir(parents=True, exist_ok=True)
+    log = directory / "stderr.log"
+    state = () if "--state" in args else ("--state", str(directory / "state"))
     command = [*wrapper, sys.executable, "-m", "kagent_apply.cli.main", "serve", *HERE, *state, *args]
-    given = {**os.environ, "PYTHONPATH": str(REPOSITORY), "HOME": str(folder), **(env or {})}
+    given = {**os.environ, "PYTHONPATH": str(REPOSITORY), "HOME": str(directory), **(env or {})}
     with (
         log.open("wb") as stderr,
-        subprocess.Popen(command, stderr=stderr, cwd=folder, env=given) as process,
+        subprocess.Popen(command, stderr=stderr, cwd=directory, env=given) as process,
     ):
         try:
             yield Running(process, log)
@@ -119,18 +119,18 @@ def refused(*args: str) -> str:
     return done.err[done.err.index("error: ") :]
 
 
-def commit(folder: Path, example: Path | None = None) -> Path:
+def commit(directory: Path, example: Path | None = None) -> Path:
     """A repository with an example, or with what is in the folder now, committed to `main`."""
     if example is not None:
-        shutil.copytree(example, folder, dirs_exist_ok=True)
+        shutil.copytree(example, directory, dirs_exist_ok=True)
     who = ("-c", "user.name=t", "-c", "user.email=t@example.com")
     for command in (
         ("init", "-q", "-b", "main"),
         ("add", "-A"),
         (*who, "commit", "-qm", "x", "--allow-empty"),
     ):
-        subprocess.run(["git", *command], cwd=folder, check=True, capture_output=True)
-    return folder
+        subprocess.run(["git", *command], cwd=directory, check=True, capture_output=True)
+    return directory
 
 
 def answer(address: str, path: str) -> tuple[int, str]:

@@ -12,11 +12,11 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-import kagent_apply.cli.server.assembly
+import kagent_apply.server.components
 from kagent_apply.cli.main import main
-from kagent_apply.cli.server.serving import Assembly
+from kagent_apply.server.components import Components
 from kagent_apply.settings.model import Settings
-from tests.apply.service.parts import World, done
+from tests.apply.server.parts import World, done
 
 
 def begin(go: Path, refreshed: Path) -> None:
@@ -34,12 +34,12 @@ def begin(go: Path, refreshed: Path) -> None:
             file.write("refreshed\n")
 
     @contextmanager
-    def assemble(settings: Settings, folder: Path) -> Iterator[Assembly]:
-        yield Assembly(world.parts(), refresh=refresh)
+    def assemble(settings: Settings, directory: Path) -> Iterator[Components]:
+        yield Components(world.parts(), reload=refresh)
         refreshed.write_text("closed\n")
 
     world.operations.act = act
-    kagent_apply.cli.server.assembly.assemble = assemble
+    kagent_apply.server.components.open_components = assemble
     main()
 
 

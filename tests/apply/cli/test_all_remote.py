@@ -14,14 +14,14 @@ import yaml
 
 from tests.apply.cli.real_server import AGENT, JUNE, NEWEST, Running, running, wait_for
 from tests.apply.cli.test_substrates import certificates, lives, serves
-from tests.apply.cluster.lasting_server import LastingServer
-from tests.apply.cluster.objects import NAMESPACE
-from tests.apply.revisions.world import Upstream, folder
+from tests.apply.controller.lasting_server import LastingServer
+from tests.apply.controller.objects import NAMESPACE
+from tests.apply.e2e.agents import without
+from tests.apply.revisions.world import Upstream, directory
 from tests.apply.substrate.fake_control import FakeControl
 from tests.apply.substrate.june_control import JuneControl
 from tests.apply.substrate.newest_control import NewestControl
 from tests.apply.substrate.serving import serve
-from tests.apply.whole.agents import without
 from tests.artifacts.git.backend import git_backend
 from tests.cluster.definitions import ours, upstream
 from tests.running import tree
@@ -74,7 +74,7 @@ def _login(home: Path) -> None:
 
 def _templates(files: dict[str, bytes], name: str) -> dict[str, Any]:
     """The ActorTemplates of an agent by name."""
-    paths = [path for path in files if path.startswith(f"{folder(name)}/actortemplates/")]
+    paths = [path for path in files if path.startswith(f"{directory(name)}/actortemplates/")]
     found = [yaml.load(files[path], yaml.CSafeLoader) for path in paths]
     return {template["metadata"]["name"]: template for template in found}
 

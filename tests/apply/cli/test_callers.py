@@ -13,7 +13,7 @@ import pytest
 
 from tests.apply.cli.real_server import AGENT, NEWEST, Running, answer, commit, running, wait_for
 from tests.apply.cli.test_starting import free_address
-from tests.apply.observability.collector import Collector, collecting
+from tests.apply.telemetry.collector import Collector, collecting
 from tests.running import Run
 
 pytestmark = pytest.mark.process
@@ -35,7 +35,7 @@ spec:
 class Files:
     """What an operator writes, and the token files of callers."""
 
-    folder: Path
+    directory: Path
 
     def token_list(self, *subjects: str) -> Path:
         entries = "".join(f"  - subject: {name}\n    token: {TOKENS[name]}\n" for name in subjects)
@@ -47,10 +47,10 @@ class Files:
         return self.write("policy", POLICY.format(subjects=list(subjects)))
 
     def write(self, name: str, text: str) -> Path:
-        partial = self.folder / f"{name}.new"
+        partial = self.directory / f"{name}.new"
         partial.write_text(text)
         partial.chmod(0o600)
-        return partial.replace(self.folder / name)
+        return partial.replace(self.directory / name)
 
     def token(self, name: str) -> str:
         return str(self.write(f"token-{name}", TOKENS[name]))
@@ -72,9 +72,9 @@ def told(done: Run) -> str:
     return done.err
 
 
-def everything_in(folder: Path, *expected: str) -> bytes:
+def everything_in(directory: Path, *expected: str) -> bytes:
     """All files of a folder, among which some have to be."""
-    found = [path for path in folder.rglob("*") if path.is_file()]
+    found = [path for path in directory.rglob("*") if path.is_file()]
     assert {*expected} <= {path.name for path in found}
     return b"".join(path.read_bytes() for path in found)
 

@@ -15,16 +15,15 @@ from kagent_apply.api.v1alpha1.agent_instances_pb2 import (
     CreateAgentInstanceRequest,
     CreateAgentInstanceResponse,
 )
-from kagent_apply.cli.client.server import Answer, AnswerError, Server
 from kagent_apply.cli.create import create
-from kagent_apply.instances.outcome import Status
-from kagent_apply.instances.reason import Reason
-from kagent_apply.instances.requests import AgentName, Creation
-from kagent_apply.instances.states import State
-from kagent_apply.operations.error import OperationError
-from kagent_apply.revisions.port import PairStatus
+from kagent_apply.client import Answer, AnswerError, Server
+from kagent_apply.model.errors import Reason, StatusCode
+from kagent_apply.model.instance import AgentName, State
+from kagent_apply.model.requests import CreateRequest
+from kagent_apply.operations.errors import OperationError
+from kagent_apply.revisions.status import PairStatus
 from tests.apply.cli.calling import call
-from tests.apply.service.parts import STORE_DOWN, World, done, instance, share, uuid
+from tests.apply.server.parts import STORE_DOWN, World, done, instance, share, uuid
 
 pytestmark = pytest.mark.server
 
@@ -121,7 +120,7 @@ def test_create_prints_a_request_id_that_can_be_repeated(world: World) -> None:
     given = made.err.removeprefix("request id: ").strip()
     assert call(*CREATE, "--request-id", given).err == ""
     first, second = (asked for _, _, asked, _ in world.operations.asked)
-    assert first == second == Creation(AgentName("payments", "python-runtime", "triage"), given)
+    assert first == second == CreateRequest(AgentName("payments", "python-runtime", "triage"), given)
 
 
 def test_create_asks_again_with_the_same_request_while_the_server_is_unavailable(
@@ -133,7 +132,7 @@ def test_create_asks_again_with_the_same_request_while_the_server_is_unavailable
     def act(*asked: Any) -> Any:
         if len(world.operations.asked) < 4:
             raise OperationError(
-                Status.UNAVAILABLE, Reason.SUBSTRATE_UNAVAILABLE, "Substrate does not answer", "ask again"
+                StatusCode.UNAVAILABLE, Reason.SUBSTRATE_UNAVAILABLE, "Substrate does not answer", "ask again"
             )
         return done(*asked)
 
@@ -166,7 +165,10 @@ def test_create_asks_again_where_the_server_ended_meanwhile() -> None:
 def test_create_does_not_ask_again_for_what_does_not_change(world: World) -> None:
     def act(*_: Any) -> Any:
         raise OperationError(
-            Status.FAILED_PRECONDITION, Reason.NO_REVISION_SERVES, "the agent is not committed", "commit it"
+            StatusCode.FAILED_PRECONDITION,
+            Reason.NO_REVISION_SERVES,
+            "the agent is not committed",
+            "commit it",
         )
 
     world.operations.act = act
@@ -300,7 +302,7 @@ def test_a_proxy_is_not_asked_for_this_machine(world: World) -> None:
 def test_what_a_server_says_cannot_move_the_terminal(world: World) -> None:
     def act(*_: Any) -> Any:
         raise OperationError(
-            Status.ABORTED, Reason.WRONG_STATE, "\x1b[2J\N{RIGHT-TO-LEFT OVERRIDE}busy", "wait\x07"
+            StatusCode.ABORTED, Reason.WRONG_STATE, "\x1b[2J\N{RIGHT-TO-LEFT OVERRIDE}busy", "wait\x07"
         )
 
     keep(world, instance(1, creator="\x1b]0;x\x07"))

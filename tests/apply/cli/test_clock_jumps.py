@@ -17,11 +17,11 @@ import pytest
 from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import AGENT, NEWEST, PATIENCE, Running, commit, running, wait_for
 from tests.apply.cli.test_substrates import serves
+from tests.apply.e2e.client import Client
 from tests.apply.substrate.fake_control import HANG
 from tests.apply.substrate.newest_control import NewestControl
 from tests.apply.substrate.serving import Served, serve
-from tests.apply.whole.client import Client
-from tests.parts import missing
+from tests.support import skip_or_fail
 
 pytestmark = pytest.mark.process
 
@@ -52,7 +52,7 @@ def shifting(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A library that shifts the time of day."""
     compiler = shutil.which("cc")
     if compiler is None:
-        missing("no C compiler on PATH")
+        skip_or_fail("no C compiler on PATH")
     built = tmp_path_factory.mktemp("clock") / "shifted_clock.so"
     source = Path(__file__).with_name("shifted_clock.c")
     subprocess.run([str(compiler), "-O1", "-fPIC", "-shared", "-o", str(built), str(source)], check=True)

@@ -8,18 +8,25 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from kagent_apply.cli.server.cluster_opening import Cluster, Reached, conduct, lease_of, reached_by
-from kagent_apply.cluster.collector import Deletion
-from kagent_apply.cluster.event import EventKind
-from kagent_apply.cluster.resources import ACTOR_TEMPLATES
-from kagent_apply.cluster.view import ClusterView, Scope, ScopeState, Sync
-from kagent_apply.instances.requests import AgentName
-from kagent_apply.observability.cluster_lines import CLUSTER_LINES
-from kagent_apply.revisions.events import CommitRead, Event, RefProblem, RevisionServes
+from kagent_apply.controller.client import ACTOR_TEMPLATES
+from kagent_apply.controller.events import EventKind
+from kagent_apply.controller.gc import GcOptions
+from kagent_apply.controller.informer import ClusterCache, Scope, ScopeState, SyncState
+from kagent_apply.controller.run import (
+    Cluster,
+    ClusterAccess,
+    controller_options,
+    resolve_access,
+    resolve_lease,
+)
+from kagent_apply.model.instance import AgentName
+from kagent_apply.revisions.status import CommitRead, RefProblem, RevisionEvent, RevisionPromoted
 from kagent_apply.settings.model import Settings
+from kagent_apply.telemetry.events import CONTROLLER_MESSAGES
 
 if TYPE_CHECKING:
-    from kagent_apply.cluster.api import Api
+    from kagent_apply.controller.client import KubernetesApi
+
 
 AGENT = AgentName("team", "python", "triage")
 
@@ -44,22 +51,22 @@ def account(tmp_path: Path) -> Path:
 @pytest.mark.parametrize(
     ("given", "environment", "expected"),
     [
-        ({}, {}, Reached(USUAL)),
-        ({}, {"KUBECONFIG": "/k"}, Reached(Path("/k"))),
-        ({}, IN_POD, Reached(None, "kagent")),
-        ({}, {**IN_POD, "KUBECONFIG": "/k"}, Reached(None, "kagent")),
-        ({"kubeconfig": "/mine"}, {**IN_POD, "KUBECONFIG": "/k"}, Reached(Path("/mine"))),
-        ({"kube_context": "other"}, IN_POD, Reached(USUAL)),
+        ({}, {}, ClusterAccess(USUAL)),
+        ({}, {"KUBECONFIG": "/k"}, ClusterAccess(Path("/k"))),
+        ({}, IN_POD, ClusterAccess(None, "kagent")),
+        ({}, {**IN_POD, "KUBECONFIG": "/k"}, ClusterAccess(None, "kagent")),
+        ({"kubeconfig": "/mine"}, {**IN_POD, "KUBECONFIG": "/k"}, ClusterAccess(Path("/mine"))),
+        ({"kube_context": "other"}, IN_POD, ClusterAccess(USUAL)),
     ],
 )
 def test_a_cluster_is_reached_by(
-    given: dict[str, Any], environment: dict[str, str], expected: Reached, account: Path
+    given: dict[str, Any], environment: dict[str, str], expected: ClusterAccess, account: Path
 ) -> None:
-    assert reached_by(settings(**given), environment, account, HOME) == expected
+    assert resolve_access(settings(**given), environment, account, HOME) == expected
 
 
 def test_without_a_token_a_pod_is_none(tmp_path: Path) -> None:
-    assert reached_by(settings(), IN_POD, tmp_path, HOME) == Reached(USUAL)
+    assert resolve_access(settings(), IN_POD, tmp_path, HOME) == ClusterAccess(USUAL)
 
 
 @pytest.mark.parametrize(
@@ -73,12 +80,12 @@ def test_without_a_token_a_pod_is_none(tmp_path: Path) -> None:
     ],
 )
 def test_the_lease_is(given: dict[str, Any], own_namespace: str, expected: tuple[str, str] | None) -> None:
-    found = lease_of(settings(**given), own_namespace)
+    found = resolve_lease(settings(**given), own_namespace)
     assert (found and (found.namespace, found.name)) == expected
 
 
 def test_two_processes_of_one_machine_hold_a_lease_apart() -> None:
-    one, other = (lease_of(settings(), "kagent") for _ in range(2))
+    one, other = (resolve_lease(settings(), "kagent") for _ in range(2))
     assert one is not None
     assert other is not None
     assert one.holder != other.holder
@@ -90,38 +97,38 @@ def test_two_processes_of_one_machine_hold_a_lease_apart() -> None:
     [("all", True, True), ("status", True, False), ("nothing", False, False)],
 )
 def test_what_is_written_is_what_was_asked_for(writes: str, publishes: bool, deletes: bool) -> None:
-    found = conduct(settings(cluster_writes=writes))
-    assert (found.publishes, found.deletion is not None) == (publishes, deletes)
+    found = controller_options(settings(cluster_writes=writes))
+    assert (found.write_status, found.gc is not None) == (publishes, deletes)
     assert found.writes is publishes
 
 
 def test_grace_and_namespaces_reach_what_deletes() -> None:
-    found = conduct(settings(cluster_grace=2, cluster_own="a, b", cluster_everywhere=True))
-    assert found.deletion is not None
-    assert found.deletion == Deletion(2.0, owned=frozenset({"a", "b"}))
-    assert found.everywhere
+    found = controller_options(settings(cluster_grace=2, cluster_own="a, b", cluster_everywhere=True))
+    assert found.gc is not None
+    assert found.gc == GcOptions(2.0, exclusive_namespaces=frozenset({"a", "b"}))
+    assert found.all_namespaces
     assert found.interval <= 2
 
 
-def _cluster(view: ClusterView) -> Cluster:
-    return Cluster(cast("Api", None), view, lambda _: None, None)
+def _cluster(view: ClusterCache) -> Cluster:
+    return Cluster(cast("KubernetesApi", None), view, lambda _: None, None)
 
 
 @pytest.mark.parametrize(
     ("states", "told"),
     [
         ([], ""),
-        ([ScopeState(Sync.WATCHED, "v1alpha1")], ""),
-        ([ScopeState(Sync.ABSENT)], ""),
-        ([ScopeState(Sync.PENDING)], ""),
-        ([ScopeState(Sync.STALE, "v1alpha1", "no answer")], "`actortemplates.ate.dev`: no answer"),
-        ([ScopeState(Sync.STALE, problem="no answer")] * 3, "`actortemplates.ate.dev`: no answer"),
+        ([ScopeState(SyncState.WATCHED, "v1alpha1")], ""),
+        ([ScopeState(SyncState.ABSENT)], ""),
+        ([ScopeState(SyncState.PENDING)], ""),
+        ([ScopeState(SyncState.STALE, "v1alpha1", "no answer")], "`actortemplates.ate.dev`: no answer"),
+        ([ScopeState(SyncState.STALE, problem="no answer")] * 3, "`actortemplates.ate.dev`: no answer"),
     ],
 )
 def test_what_cannot_be_watched_is_told_once(states: list[ScopeState], told: str) -> None:
-    view = ClusterView()
+    view = ClusterCache()
     for place, state in enumerate(states):
-        view.tell(Scope(ACTOR_TEMPLATES, f"team-{place}"), state)
+        view.set_state(Scope(ACTOR_TEMPLATES, f"team-{place}"), state)
     assert _cluster(view).problem() == told
 
 
@@ -129,18 +136,18 @@ def test_what_cannot_be_watched_is_told_once(states: list[ScopeState], told: str
     ("event", "looks"),
     [
         (CommitRead("c", 1), True),
-        (RevisionServes(AGENT, "r", "c"), True),
+        (RevisionPromoted(AGENT, "r", "c"), True),
         (RefProblem("gone"), False),
     ],
 )
-def test_another_commit_or_revision_has_the_cluster_looked_at(event: Event, looks: bool) -> None:
-    view, told = ClusterView(), list[Event]()
+def test_another_commit_or_revision_has_the_cluster_looked_at(event: RevisionEvent, looks: bool) -> None:
+    view, told = ClusterCache(), list[RevisionEvent]()
     seen = view.wait(-1, 0)
-    _cluster(view).hearing(told.append)(event)
+    _cluster(view).wrap_revision_handler(told.append)(event)
     assert told == [event]
     assert (view.wait(seen, 0) != seen) is looks
 
 
 def test_every_event_has_a_line_of_its_own() -> None:
-    assert CLUSTER_LINES.keys() == set(EventKind)
-    assert len({told for _, told in CLUSTER_LINES.values()}) == len(CLUSTER_LINES)
+    assert CONTROLLER_MESSAGES.keys() == set(EventKind)
+    assert len({told for _, told in CONTROLLER_MESSAGES.values()}) == len(CONTROLLER_MESSAGES)

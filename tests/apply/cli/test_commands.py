@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kagent_apply.cli.main import COMMANDS
-from kagent_apply.settings.reading import NAMES
-from kagent_apply.settings.sources import flag
+from kagent_apply.settings.loader import SETTING_NAMES, flag_name
 from tests.apply.cli.calling import call
 
 
@@ -26,7 +25,7 @@ def test_the_program_lists_them_in_order() -> None:
 
 def test_serve_has_a_flag_for_every_setting() -> None:
     shown = call("serve", "--help").out
-    assert [name for name in NAMES if f"  {flag(name)} " not in shown] == []
+    assert [name for name in SETTING_NAMES if f"  {flag_name(name)} " not in shown] == []
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])

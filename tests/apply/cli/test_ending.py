@@ -56,9 +56,9 @@ def black_hole() -> Iterator[BlackHole]:
             yield hole
 
 
-def kubeconfig(folder: Path, address: str, **user: object) -> Path:
+def kubeconfig(directory: Path, address: str, **user: object) -> Path:
     """A file that names an API server."""
-    path = folder / "kubeconfig"
+    path = directory / "kubeconfig"
     content = {
         "apiVersion": "v1",
         "kind": "Config",
@@ -71,8 +71,8 @@ def kubeconfig(folder: Path, address: str, **user: object) -> Path:
     return path
 
 
-def in_cluster(folder: Path, address: str) -> tuple[str, ...]:
-    file = kubeconfig(folder, address)
+def in_cluster(directory: Path, address: str) -> tuple[str, ...]:
+    file = kubeconfig(directory, address)
     return ("--cluster", "--kubeconfig", str(file), "--cluster-lease", "agent-team/kagent-apply")
 
 
@@ -151,15 +151,15 @@ def test_a_program_that_gives_no_token_of_the_cluster_holds_up_no_end(
         ended_early(server, signal.SIGTERM)
 
 
-def _git(hole: BlackHole, _folder: Path) -> tuple[str, ...]:
+def _git(hole: BlackHole, _directory: Path) -> tuple[str, ...]:
     return ("--repo", f"http://{hole.address}/agents")
 
 
-def _cluster(hole: BlackHole, folder: Path) -> tuple[str, ...]:
-    return ("--cluster-own", "agent-team", *in_cluster(folder, hole.address))
+def _cluster(hole: BlackHole, directory: Path) -> tuple[str, ...]:
+    return ("--cluster-own", "agent-team", *in_cluster(directory, hole.address))
 
 
-def _substrate(hole: BlackHole, folder: Path) -> tuple[str, ...]:
+def _substrate(hole: BlackHole, directory: Path) -> tuple[str, ...]:
     return ("--substrate", f"dns:///{hole.address}", "--substrate-plaintext", "--no-echo")
 
 

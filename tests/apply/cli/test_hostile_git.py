@@ -310,7 +310,7 @@ def up_and_around(upstream: Upstream) -> None:
     """The committed tree, with names beside it that lead out of it, and links that lead into each other."""
     upstream.commit({**tree(NEWEST), "a/b": Node(b"../b/a", "link"), "b/a": Node(b"../a/b", "link")})
     root = upstream.git("rev-parse", "main^{tree}")
-    data = git(upstream.folder, "cat-file", "tree", root)
+    data = git(upstream.directory, "cat-file", "tree", root)
     out = bytes.fromhex(upstream.git("rev-parse", "main:rendered"))
     names = (b"..", b".", b"../../etc", b".git", b"a\\..\\b", b"\xff\xfe")
     commit_of(upstream, data + b"".join(b"40000 %b\0%b" % (name, out) for name in names))

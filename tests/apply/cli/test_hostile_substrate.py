@@ -125,12 +125,12 @@ class Scene:
 
 
 @contextmanager
-def _scene(folder: Path, credentials: Any, *flags: str) -> Iterator[Scene]:
+def _scene(directory: Path, credentials: Any, *flags: str) -> Iterator[Scene]:
     control = NewestControl()
-    repository = commit(folder / "repository", NEWEST)
+    repository = commit(directory / "repository", NEWEST)
     with serve(control, credentials) as (served, port), contextlib.closing(Switch(port)) as switch:
         args = ("--repo", str(repository), "--substrate", f"dns:///localhost:{switch.port}", *flags)
-        with running(folder / "run", *args) as server:
+        with running(directory / "run", *args) as server:
             yield Scene(server, control, served, switch)
             assert "Traceback" not in server.said
             assert '"level":"error"' not in server.said.replace(" ", "")
@@ -333,15 +333,15 @@ def _credentials(ca: trustme.CA, name: str) -> grpc.ServerCredentials:
     return grpc.ssl_server_credentials([pair], ca.cert_pem.bytes(), require_client_auth=True)
 
 
-def _authority(folder: Path) -> tuple[trustme.CA, tuple[str, ...]]:
+def _authority(directory: Path) -> tuple[trustme.CA, tuple[str, ...]]:
     """An authority, and the flags of a service that it has given a certificate."""
     ca = trustme.CA()
     ours = ca.issue_cert("apply.example")
-    ca.cert_pem.write_to_path(str(folder / "ca.pem"))
-    ours.private_key_and_cert_chain_pem.write_to_path(str(folder / "own.pem"))
-    own = str(folder / "own.pem")
+    ca.cert_pem.write_to_path(str(directory / "ca.pem"))
+    ours.private_key_and_cert_chain_pem.write_to_path(str(directory / "own.pem"))
+    own = str(directory / "own.pem")
     return ca, (
-        *("--substrate-ca", str(folder / "ca.pem")),
+        *("--substrate-ca", str(directory / "ca.pem")),
         *("--substrate-cert", own, "--substrate-key", own),
     )
 

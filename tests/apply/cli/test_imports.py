@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from bench.instance_service import committed
-from tests.parts import REPOSITORY
+from tests.support import REPOSITORY
 
 _LOADED = """
 import contextlib, sys

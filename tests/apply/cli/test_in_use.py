@@ -10,7 +10,7 @@ import yaml
 from kagent_apply.cli.failure import RefusedFailure
 from kagent_apply.cli.in_use import document, write
 from tests.apply.cli.calling import call
-from tests.apply.service.parts import World
+from tests.apply.server.parts import World
 from tests.running import copy_example, run
 
 WRITTEN = ".kagent/in-use/agent-team.yaml"

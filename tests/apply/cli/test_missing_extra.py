@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from kagent_apply.cli.failure import is_of_extra
-from tests.parts import REPOSITORY
+from tests.support import REPOSITORY
 
 _BLOCKED = """
 import sys

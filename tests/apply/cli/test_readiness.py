@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.cli.server.observing import readiness_checks
-from kagent_apply.substrate.port import ComputeUnavailableError
+from kagent_apply.model.errors import DriverUnavailableError
+from kagent_apply.server.components import readiness_checks
 
 TOLD = "`GetActorTemplate` of the ActorTemplate `kagent-apply/generation` ended with `UNAVAILABLE`"
 
@@ -33,7 +33,7 @@ class Silent(Fine):
 
     def ping(self, *_: float) -> None:
         if self.message:
-            raise ComputeUnavailableError(self.message, "try again")
+            raise DriverUnavailableError(self.message, "try again")
 
 
 @pytest.mark.parametrize(
@@ -45,5 +45,5 @@ def test_a_problem_of_substrate_is_told_without_what_its_server_says(
 ) -> None:
     fine: Any = Fine()
     substrate: Any = Silent(message)
-    found = readiness_checks(fine, substrate, fine, fine).look()
+    found = readiness_checks(fine, substrate, fine, fine).run()
     assert (found.ready, found.problems) == (True, problems)

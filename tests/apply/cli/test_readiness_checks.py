@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.cli.server.observing import readiness_checks
-from kagent_apply.store.port import StoreError
-from kagent_apply.substrate.port import ComputeDeniedError, ComputeUnavailableError
+from kagent_apply.model.errors import DriverDeniedError, DriverUnavailableError
+from kagent_apply.server.components import readiness_checks
+from kagent_apply.store.interface import StoreError
 
 
 @dataclass
@@ -42,10 +42,10 @@ PLACE = f"{ENDED}: 10.0.0.1:443 does not answer"
     [
         (None, None, {}, {}),
         (StoreError("the store does not answer"), None, {"store": "the store does not answer"}, {}),
-        (None, ComputeUnavailableError(PLACE, ""), {}, {"substrate": ENDED}),
+        (None, DriverUnavailableError(PLACE, ""), {}, {"substrate": ENDED}),
         (
             None,
-            ComputeDeniedError(PLACE, ""),
+            DriverDeniedError(PLACE, ""),
             {},
             {"substrate": ENDED},
         ),
@@ -56,5 +56,5 @@ def test_what_is_wrong_is_told_in_a_sentence(
 ) -> None:
     well: Any = Well()
     parts: tuple[Any, Any] = (Part(store), Part(substrate))
-    found = readiness_checks(*parts, well, well).look()
+    found = readiness_checks(*parts, well, well).run()
     assert (found.missing, found.problems) == (missing, problems)

@@ -19,8 +19,8 @@ from pathlib import Path
 import pytest
 
 from tests.apply.cli.calling import call
-from tests.parts import REPOSITORY, missing
 from tests.running import Run
+from tests.support import REPOSITORY, skip_or_fail
 
 CREATE = (
     "create",
@@ -76,14 +76,14 @@ class Served:
 
 @contextmanager
 def serving(
-    folder: Path, *args: str, env: dict[str, str] | None = None, wrapper: tuple[str, ...] = ()
+    directory: Path, *args: str, env: dict[str, str] | None = None, wrapper: tuple[str, ...] = ()
 ) -> Iterator[Served]:
     """The program as a process of its own, over twins of its parts."""
-    go, refreshed = folder / "go", folder / "refreshed"
+    go, refreshed = directory / "go", directory / "refreshed"
     command = [sys.executable, "-m", "tests.apply.cli.serve_program", str(go), str(refreshed), "serve", *args]
-    given = {**os.environ, "PYTHONPATH": str(REPOSITORY), "XDG_STATE_HOME": str(folder), **(env or {})}
+    given = {**os.environ, "PYTHONPATH": str(REPOSITORY), "XDG_STATE_HOME": str(directory), **(env or {})}
     command = [*wrapper, *command]
-    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, cwd=folder, env=given) as process:
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, cwd=directory, env=given) as process:
         try:
             yield Served(process, go, refreshed)
         finally:
@@ -166,7 +166,7 @@ def test_a_second_signal_ends_the_first_process_of_a_container_too(tmp_path: Pat
     """Which its own signals do nothing to where it has no handler (pid_namespaces(7))."""
     unshare = shutil.which("unshare")
     if unshare is None or os.geteuid():
-        missing("no `unshare`, or no right to begin a process with the number 1")
+        skip_or_fail("no `unshare`, or no right to begin a process with the number 1")
     alone = (str(unshare), "--pid", "--fork", "--kill-child")
     with serving(tmp_path, *HERE, wrapper=alone) as served:
         asking = threading.Thread(target=call, args=(*SUSPEND, "--server", served.address))

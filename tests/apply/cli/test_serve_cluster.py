@@ -18,12 +18,12 @@ import pytest
 import yaml
 
 from tests.apply.cli.calling import call
-from tests.apply.cluster.lasting_server import LastingServer, eventually
-from tests.apply.cluster.objects import NAMESPACE
-from tests.apply.cluster.test_commit_check import commit
+from tests.apply.controller.lasting_server import LastingServer, eventually
+from tests.apply.controller.objects import NAMESPACE
+from tests.apply.controller.test_commit_check import commit
 from tests.cluster.definitions import ours, upstream
-from tests.parts import REPOSITORY
 from tests.running import Run, copy_example
+from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.server
 
@@ -65,8 +65,17 @@ class Served:
 
 
 @contextmanager
-def _serving(folder: Path, place: Path, *args: str) -> Iterator[Served]:
-    command = [sys.executable, "-m", "kagent_apply.cli.main", "serve", "--repo", str(folder), "--ref", "main"]
+def _serving(directory: Path, place: Path, *args: str) -> Iterator[Served]:
+    command = [
+        sys.executable,
+        "-m",
+        "kagent_apply.cli.main",
+        "serve",
+        "--repo",
+        str(directory),
+        "--ref",
+        "main",
+    ]
     given = {**os.environ, "PYTHONPATH": str(REPOSITORY)}
     here = ("--listen", "127.0.0.1:0", "--state", str(place / "state"), "--echo", "--log-format", "text")
     with (place / "log").open("wb") as log:
@@ -80,8 +89,8 @@ def _serving(folder: Path, place: Path, *args: str) -> Iterator[Served]:
             process.kill()
 
 
-def _templates(folder: Path, pair: str) -> list[dict[str, Any]]:
-    paths = sorted((folder / PAIRS / pair / "actortemplates").glob("*.yaml"))
+def _templates(directory: Path, pair: str) -> list[dict[str, Any]]:
+    paths = sorted((directory / PAIRS / pair / "actortemplates").glob("*.yaml"))
     return [yaml.load(path.read_text(), yaml.CSafeLoader) for path in paths]
 
 
@@ -98,14 +107,14 @@ def _conditions(server: LastingServer, value: dict[str, Any]) -> list[str]:
 def test_an_instance_waits_for_the_cluster_which_is_told_and_tidied(
     cluster: LastingServer, tmp_path: Path
 ) -> None:
-    folder = copy_example(tmp_path / "incident")
-    commit(folder)
-    kept, over = (_templates(folder, f"incident-{name}") for name in ("coordinator", "reviewer"))
-    told = yaml.safe_load((folder / "agents" / "incident-coordinator.yaml").read_text())
+    directory = copy_example(tmp_path / "incident")
+    commit(directory)
+    kept, over = (_templates(directory, f"incident-{name}") for name in ("coordinator", "reviewer"))
+    told = yaml.safe_load((directory / "agents" / "incident-coordinator.yaml").read_text())
     place = tmp_path / "place"
     place.mkdir()
     with _serving(
-        folder,
+        directory,
         place,
         *("--cluster", "--kubeconfig", str(cluster.kubeconfig), "--cluster-grace", "1"),
         *("--cluster-lease", f"{NAMESPACE}/kagent-apply"),
@@ -127,8 +136,8 @@ def test_an_instance_waits_for_the_cluster_which_is_told_and_tidied(
         eventually(lambda: _create(served, "early").status == 0)
         eventually(lambda: _conditions(cluster, told) == ["True"] * 4)
 
-        shutil.rmtree(folder / PAIRS / "incident-reviewer")
-        commit(folder)
+        shutil.rmtree(directory / PAIRS / "incident-reviewer")
+        commit(directory)
         served.process.send_signal(signal.SIGHUP)
         eventually(lambda: not any(cluster.exists("actortemplates", value) for value in over))
         assert all(cluster.exists("actortemplates", value) for value in kept)
@@ -142,12 +151,12 @@ def test_an_api_server_that_answers_nothing_any_more_has_no_more_than_the_drain(
     cluster: LastingServer, tmp_path: Path
 ) -> None:
     """It is watched and this process leads; the drain has a second, and what comes after it another."""
-    folder = copy_example(tmp_path / "incident")
-    commit(folder)
+    directory = copy_example(tmp_path / "incident")
+    commit(directory)
     cluster.start()
     reached = ("--cluster", "--kubeconfig", str(cluster.kubeconfig), "--drain", "1")
     lease = ("--cluster-lease", f"{NAMESPACE}/kagent-apply")
-    with _serving(folder, tmp_path, *reached, *lease) as served:
+    with _serving(directory, tmp_path, *reached, *lease) as served:
         eventually(lambda: served.told.count("a resource of the cluster is watched") >= 3)
         eventually(lambda: "leads" in served.told)
         with cluster.stopped():

@@ -8,16 +8,16 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.cli.server.announcement import announce, facts
-from kagent_apply.settings.reading import read_settings
+from kagent_apply.cli.serve import print_banner, summarize_settings
+from kagent_apply.settings.loader import load_settings
 
 TLS = {"tls_cert": "/c", "tls_key": "/k", "tokens": "/t", "listen": "0.0.0.0:8084"}
 STATE = Path("/state")
 
 
 def told(**flags: Any) -> dict[str, str]:
-    settings, _ = read_settings(flags, {}, None)
-    return dict(facts(settings, STATE))
+    settings, _ = load_settings(flags, {}, None)
+    return dict(summarize_settings(settings, STATE))
 
 
 @pytest.mark.parametrize(
@@ -45,7 +45,7 @@ def test_what_is_told_shows_no_credential_and_moves_no_cursor(
 
 
 def test_people_get_lines_that_fit_a_narrow_terminal(capsys: pytest.CaptureFixture[str]) -> None:
-    announce(read_settings({"echo": True}, {}, None)[0], STATE, people=True)
+    print_banner(load_settings({"echo": True}, {}, None)[0], STATE, interactive=True)
     assert capsys.readouterr().err.splitlines() == [
         "kagent-apply serves `HEAD` of `.`",
         "  commits  read every 30 s, and at SIGHUP",
@@ -60,7 +60,7 @@ def test_programs_get_one_line_of_the_log(
     caplog: pytest.LogCaptureFixture, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with caplog.at_level(logging.INFO, "kagent_apply"):
-        announce(read_settings({}, {}, None)[0], STATE, people=False)
+        print_banner(load_settings({}, {}, None)[0], STATE, interactive=False)
     (record,) = caplog.records
     assert (record.getMessage(), vars(record)["ref"]) == ("serving", "HEAD")
     assert capsys.readouterr().err == ""

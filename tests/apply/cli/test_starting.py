@@ -23,8 +23,8 @@ from tests.apply.cli.real_server import (
     running,
     wait_for,
 )
-from tests.parts import program
 from tests.postgresql import PostgreSQL
+from tests.support import find_program
 
 pytestmark = pytest.mark.process
 
@@ -39,15 +39,15 @@ def repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture(scope="module")
 def files(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Files that cannot be used for what they are given for."""
-    folder = tmp_path_factory.mktemp("files")
-    (folder / "text").write_text(f"{SECRET}\n" * 20)
-    (folder / "tokens").write_text(f"kind: TokenList\nspec:\n  tokens:\n  - token: {SECRET}\n")
-    (folder / "tokens").chmod(0o600)
+    directory = tmp_path_factory.mktemp("files")
+    (directory / "text").write_text(f"{SECRET}\n" * 20)
+    (directory / "tokens").write_text(f"kind: TokenList\nspec:\n  tokens:\n  - token: {SECRET}\n")
+    (directory / "tokens").chmod(0o600)
     for name in ("one", "other"):
         issued = trustme.CA().issue_cert("localhost")
-        issued.cert_chain_pems[0].write_to_path(str(folder / f"{name}.crt"))
-        issued.private_key_pem.write_to_path(str(folder / f"{name}.key"))
-    return folder
+        issued.cert_chain_pems[0].write_to_path(str(directory / f"{name}.crt"))
+        issued.private_key_pem.write_to_path(str(directory / f"{name}.key"))
+    return directory
 
 
 REFUSED = [
@@ -144,21 +144,21 @@ def test_a_wrong_password_is_told_without_it(
         (("--store", "sqlite:///FOLDER/s.db"), "the file of the store cannot be used: Permission denied"),
     ],
 )
-def test_a_folder_that_cannot_be_written_is_told(
+def test_a_directory_that_cannot_be_written_is_told(
     tmp_path: Path, repository: Path, given: tuple[str, str], told: str
 ) -> None:
-    folder = tmp_path / "read-only"
-    folder.mkdir(mode=0o555)
-    args = [text.replace("FOLDER", str(folder)) for text in given]
+    directory = tmp_path / "read-only"
+    directory.mkdir(mode=0o555)
+    args = [text.replace("FOLDER", str(directory)) for text in given]
     # Root may write everywhere, unless this is taken from it.
-    wrapper = (program("setpriv"), "--bounding-set=-dac_override", "--inh-caps=-dac_override")
+    wrapper = (find_program("setpriv"), "--bounding-set=-dac_override", "--inh-caps=-dac_override")
     is_root = os.geteuid() == 0
     with running(
         tmp_path / "run", "--repo", str(repository), *args, wrapper=wrapper if is_root else ()
     ) as server:
         assert server.process.wait(PATIENCE) == 2
     lines = server.said[server.said.index("error: ") :].splitlines()
-    assert (lines[0], len(lines)) == (f"error: {told}".replace("FOLDER", str(folder)), 2)
+    assert (lines[0], len(lines)) == (f"error: {told}".replace("FOLDER", str(directory)), 2)
 
 
 def test_a_port_that_is_taken_is_told(tmp_path: Path, repository: Path) -> None:

@@ -14,10 +14,10 @@ import grpc
 import pytest
 import trustme
 
-from kagent_apply.embedded.opening import open_echo
-from kagent_apply.embedded.serving import serve_control
+from kagent_apply.local.driver import open_echo
 from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import AGENT, JUNE, NEWEST, PATIENCE, Running, commit, running, wait_for
+from tests.apply.control_server import serve_control
 from tests.apply.substrate.fake_control import HANG, FakeControl
 from tests.apply.substrate.june_control import JuneControl
 from tests.apply.substrate.newest_control import NewestControl
@@ -67,10 +67,10 @@ GENERATIONS = {
 
 
 @contextmanager
-def _substrate(name: str, folder: Path) -> Iterator[tuple[str, ...]]:
+def _substrate(name: str, directory: Path) -> Iterator[tuple[str, ...]]:
     """A Substrate that is served, and the settings that reach it."""
     if name == "newest, embedded":
-        control = open_echo(folder / "control")
+        control = open_echo(directory / "control")
         server, port = serve_control(control, "127.0.0.1:0")
         try:
             yield ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
@@ -83,17 +83,17 @@ def _substrate(name: str, folder: Path) -> Iterator[tuple[str, ...]]:
         with serve(fake) as (_, port):
             yield ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
         return
-    credentials, files = certificates(folder)
+    credentials, files = certificates(directory)
     with serve(fake, credentials) as (served, port):
         yield ("--substrate", f"dns:///localhost:{port}", *files)
     assert set(served.peers) == {"apply.example"}
 
 
-def certificates(folder: Path) -> tuple[grpc.ServerCredentials, tuple[str, ...]]:
+def certificates(directory: Path) -> tuple[grpc.ServerCredentials, tuple[str, ...]]:
     """Credentials of a server that asks for a certificate, and the flags of a client that has one."""
     ca = trustme.CA()
     ours, theirs = ca.issue_cert("localhost"), ca.issue_cert("apply.example")
-    paths = [str(folder / name) for name in ("ca.pem", "client.pem", "client-key.pem")]
+    paths = [str(directory / name) for name in ("ca.pem", "client.pem", "client-key.pem")]
     for pem, path in zip(
         (ca.cert_pem, theirs.cert_chain_pems[0], theirs.private_key_pem), paths, strict=True
     ):

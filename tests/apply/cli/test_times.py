@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from kagent_apply.cli.client.times import age, moment
+from kagent_apply.cli.output import format_age, format_time
 
 NOW = datetime(2026, 9, 1, 12, tzinfo=UTC)
 
@@ -25,8 +25,8 @@ NOW = datetime(2026, 9, 1, 12, tzinfo=UTC)
     ],
 )
 def test_an_age_is_in_its_largest_unit(seconds: int, expected: str) -> None:
-    assert age(NOW - timedelta(seconds=seconds), NOW) == expected
+    assert format_age(NOW - timedelta(seconds=seconds), NOW) == expected
 
 
 def test_a_moment_is_in_utc_with_its_age() -> None:
-    assert moment(NOW - timedelta(hours=2), NOW) == "2026-09-01 10:00:00 UTC, 2h ago"
+    assert format_time(NOW - timedelta(hours=2), NOW) == "2026-09-01 10:00:00 UTC, 2h ago"

@@ -12,7 +12,7 @@ import grpc  # type: ignore[import-untyped, unused-ignore]
 import pytest
 import trustme
 
-from kagent_apply.cli.client.server import Answer
+from kagent_apply.client import Answer
 from tests.apply.cli.calling import call
 
 IN = ("-n", "payments", "--server")

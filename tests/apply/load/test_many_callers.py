@@ -13,9 +13,9 @@ import yaml
 
 from bench.instance_service import EXAMPLE, Served, served
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
-from tests.apply.embedded.calls import python
-from tests.apply.embedded.processes import PROGRAM, living, until
 from tests.apply.load.callers import Client, client_of, each_with_a_connection
+from tests.apply.local.calls import python
+from tests.apply.local.processes import PROGRAM, living, until
 from tests.postgresql import PostgreSQL
 
 pytestmark = pytest.mark.server
@@ -58,16 +58,16 @@ def test_a_request_that_is_sent_twice_makes_one_instance_with_one_actor(server: 
     assert _actors(server) == len(of_request)
 
 
-def _commands(folder: Path) -> Path:
+def _commands(directory: Path) -> Path:
     """A file in which a small program stands for every image of the example."""
     images = {
         container["image"]
         for path in EXAMPLE.glob("rendered/**/actortemplates/*.yaml")
         for container in yaml.safe_load(path.read_text())["containers"]
     }
-    (folder / "lives").mkdir()
-    entry = {"command": [*python(PROGRAM, "serve")], "env": {"LIVES": str(folder / "lives")}}
-    place = folder / "commands.yaml"
+    (directory / "lives").mkdir()
+    entry = {"command": [*python(PROGRAM, "serve")], "env": {"LIVES": str(directory / "lives")}}
+    place = directory / "commands.yaml"
     place.write_text(json.dumps(dict.fromkeys(sorted(images), entry)))
     return place
 

@@ -9,18 +9,21 @@ from enum import StrEnum
 from threading import RLock
 from typing import TypeVar
 
-from kagent_apply.instances.instance import Instance, Progress
-from kagent_apply.instances.prepared import PreparedMember, PreparedRevision
-from kagent_apply.instances.states import Operation, State
-from kagent_apply.substrate.port import (
-    Actor,
+from kagent_apply.model.errors import (
     ActorGoneError,
-    ActorName,
-    ActorState,
-    ComputeDeniedError,
-    ComputeRefusedError,
-    ComputeUnavailableError,
+    DriverDeniedError,
+    DriverRejectedError,
+    DriverUnavailableError,
 )
+from kagent_apply.model.instance import (
+    Instance,
+    MemberProgress,
+    Operation,
+    PreparedMember,
+    PreparedRevision,
+    State,
+)
+from kagent_apply.substrate.driver import Actor, ActorName, ActorState
 from tests.apply.operations.memory_store import Meet, MemoryStore, nothing
 from tests.apply.operations.seconds import Seconds
 
@@ -116,7 +119,7 @@ class MemoryCompute:
         self._there(actor)
         assert actor.uid in self._restricted, "it runs before it is restricted"
         owner = self._owner(actor.name)
-        assert owner.standing.issued
+        assert owner.status.issued
         (member,) = (member for member in owner.members if member.actor == actor.name.name)
         assert member.uid == actor.uid, "it runs before its UID is stored"
         self._after(actor, "the root runs before a leaf", ActorState.RUNNING)
@@ -129,7 +132,7 @@ class MemoryCompute:
 
     def _delete(self, actor: Actor, *, any_state: bool) -> None:
         self._fenced(actor)
-        assert self._owner(actor.name).standing.state is State.DELETING
+        assert self._owner(actor.name).status.state is State.DELETING
         now = self.actors.get(actor.name)
         if now is not None and now.uid == actor.uid:
             assert any_state or now.state in AT_REST, "it is deleted while it runs"
@@ -137,8 +140,8 @@ class MemoryCompute:
 
     def _fenced(self, actor: Actor) -> None:
         owner = self._owner(actor.name)
-        assert owner.standing.issued
-        assert all(member.progress is Progress.FENCED for member in owner.members), "not all are fenced"
+        assert owner.status.issued
+        assert all(member.progress is MemberProgress.FENCED for member in owner.members), "not all are fenced"
 
     def _after(self, actor: Actor, told: str, state: ActorState) -> None:
         members = self._owner(actor.name).members
@@ -162,7 +165,7 @@ class MemoryCompute:
         """The instance, which has an operation under way: else nobody may touch its Actor."""
         for instance in self._store.all():
             if name.name in {member.actor for member in instance.members}:
-                assert instance.standing.operation in set(Operation), "touched while nothing is under way"
+                assert instance.status.operation in set(Operation), "touched while nothing is under way"
                 return instance
         raise AssertionError("an Actor of no instance")
 
@@ -176,7 +179,7 @@ class MemoryCompute:
             done = effect()
         self.meet("after", call)
         if trouble is Trouble.LOST_ANSWER:
-            raise ComputeUnavailableError("Substrate does not answer", "ask again")
+            raise DriverUnavailableError("Substrate does not answer", "ask again")
         if trouble is Trouble.NOT_READY and call == "prepare":
             return False  # type: ignore[return-value]
         return done
@@ -185,11 +188,11 @@ class MemoryCompute:
         if trouble is Trouble.SLOW:
             self._seconds.now += timeout
         if trouble in {Trouble.NO_ANSWER, Trouble.SLOW}:
-            raise ComputeUnavailableError("Substrate does not answer", "ask again")
+            raise DriverUnavailableError("Substrate does not answer", "ask again")
         if trouble is Trouble.DENIED:
-            raise ComputeDeniedError("Substrate does not know this service", "give it a certificate")
+            raise DriverDeniedError("Substrate does not know this service", "give it a certificate")
         if trouble is Trouble.REFUSED:
-            raise ComputeRefusedError("Substrate refuses it", "change something")
+            raise DriverRejectedError("Substrate refuses it", "change something")
         if name is not None:
             self._harm(name, trouble)
 

@@ -6,12 +6,18 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from threading import RLock
 
-from kagent_apply.instances.instance import Instance, Lease, Share
-from kagent_apply.instances.prepared import PreparedRevision
-from kagent_apply.instances.requests import AgentName, InstanceName, Page, ShareName
-from kagent_apply.instances.states import State
-from kagent_apply.operations.work import name_of
-from kagent_apply.store.port import Hold
+from kagent_apply.model.instance import (
+    AgentName,
+    Instance,
+    InstanceName,
+    Lease,
+    PreparedRevision,
+    Share,
+    State,
+)
+from kagent_apply.model.requests import Page, ShareName
+from kagent_apply.operations.steps import instance_name
+from kagent_apply.store.interface import LeaseRequest
 from tests.apply.operations.seconds import Seconds
 
 Meet = Callable[[str, str], None]
@@ -30,46 +36,52 @@ class MemoryStore:
         self.written: list[Instance] = []
         self._seconds = seconds
         self._lock = RLock()
-        self._rows: dict[InstanceName, tuple[Instance, Hold | None, float]] = {}
+        self._rows: dict[InstanceName, tuple[Instance, LeaseRequest | None, float]] = {}
         self._requests: dict[tuple[str, str, str], InstanceName] = {}
         self._revisions: dict[str, PreparedRevision] = {}
 
-    def reserve(self, instance: Instance, revision: PreparedRevision, hold: Hold) -> bool:
+    def reserve(self, instance: Instance, revision: PreparedRevision, lease_request: LeaseRequest) -> bool:
         self.meet("before", "reserve")
         with self._lock:
             request = (instance.creator, instance.agent.namespace, instance.request_id)
             if request in self._requests:
                 return False
-            self._requests[request] = name_of(instance)
+            self._requests[request] = instance_name(instance)
             self._revisions[revision.revision] = revision
-            self._write(instance, hold)
+            self._write(instance, lease_request)
         self.meet("after", "reserve")
         return True
 
-    def replace(self, before: Instance, after: Instance, hold: Hold | None) -> Instance | None:
+    def replace(
+        self, before: Instance, after: Instance, lease_request: LeaseRequest | None
+    ) -> Instance | None:
         self.meet("before", "replace")
         with self._lock:
-            stored, _, _ = self._rows[name_of(before)]
+            stored, _, _ = self._rows[instance_name(before)]
             if stored.version != before.version:
                 return None
             _mind(stored, after)
-            self._write(replace(after, version=before.version + 1), hold)
-            now = self._read(name_of(before))
+            self._write(replace(after, version=before.version + 1), lease_request)
+            now = self._read(instance_name(before))
         self.meet("after", "replace")
         return now
 
-    def renew(self, instance: Instance, hold: Hold) -> Instance | None:
+    def renew(self, instance: Instance, lease_request: LeaseRequest) -> Instance | None:
         self.meet("before", "renew")
         with self._lock:
-            stored, _, _ = self._rows[name_of(instance)]
-            lease = self._read(name_of(instance)).lease
+            stored, _, _ = self._rows[instance_name(instance)]
+            lease = self._read(instance_name(instance)).lease
             if stored.version != instance.version:
                 return None
-            if lease is not None and not lease.lapsed and lease.holder != hold.holder:
+            if lease is not None and not lease.expired and lease.holder != lease_request.holder:
                 return None
             renewed = replace(stored, version=stored.version + 1)
-            self._rows[name_of(instance)] = (renewed, hold, self._seconds.now + hold.seconds)
-            now = self._read(name_of(instance))
+            self._rows[instance_name(instance)] = (
+                renewed,
+                lease_request,
+                self._seconds.now + lease_request.seconds,
+            )
+            now = self._read(instance_name(instance))
         self.meet("after", "renew")
         return now
 
@@ -77,18 +89,18 @@ class MemoryStore:
         self.meet("before", "instance")
         return self._read(name) if name in self._rows else None
 
-    def by_request(self, creator: str, namespace: str, request_id: str) -> Instance | None:
+    def find_by_request(self, creator: str, namespace: str, request_id: str) -> Instance | None:
         self.meet("before", "by_request")
         found = self._requests.get((creator, namespace, request_id))
         return self._read(found) if found else None
 
-    def unattended(self, limit: int) -> Sequence[InstanceName]:
+    def list_orphaned(self, limit: int) -> Sequence[InstanceName]:
         self.meet("before", "unattended")
         rows = sorted(self._rows.items(), key=lambda row: row[1][2])
         return [
             name
             for name, (found, hold, until) in rows
-            if found.standing.operation and (hold is None or until <= self._seconds.now)
+            if found.status.operation and (hold is None or until <= self._seconds.now)
         ][:limit]
 
     def release(self, holder: str) -> int:
@@ -102,13 +114,17 @@ class MemoryStore:
         self.meet("before", "revision")
         return self._revisions.get(revision)
 
-    def _write(self, instance: Instance, hold: Hold | None) -> None:
+    def _write(self, instance: Instance, hold: LeaseRequest | None) -> None:
         self.written.append(instance)
-        self._rows[name_of(instance)] = (instance, hold, self._seconds.now + hold.seconds if hold else 0)
+        self._rows[instance_name(instance)] = (
+            instance,
+            hold,
+            self._seconds.now + hold.seconds if hold else 0,
+        )
 
     def _read(self, name: InstanceName) -> Instance:
         instance, hold, until = self._rows[name]
-        lease = Lease(hold.holder, lapsed=until <= self._seconds.now) if hold else None
+        lease = Lease(hold.holder, expired=until <= self._seconds.now) if hold else None
         return replace(instance, lease=lease)
 
     def all(self) -> list[Instance]:
@@ -149,8 +165,8 @@ class MemoryStore:
 
 def _mind(stored: Instance, after: Instance) -> None:
     """What no operation may ever do to what is stored."""
-    assert stored.standing.state is not State.DELETED, "what is deleted changes no more"
-    assert after.standing.claim >= stored.standing.claim
+    assert stored.status.state is not State.DELETED, "what is deleted changes no more"
+    assert after.status.claim >= stored.status.claim
     assert (stored.id, stored.agent, stored.creator, stored.revision) == (
         after.id,
         after.agent,
@@ -160,7 +176,7 @@ def _mind(stored: Instance, after: Instance) -> None:
     for before, now in zip(stored.members, after.members, strict=True):
         assert (before.path, before.actor, before.actor_template) == (now.path, now.actor, now.actor_template)
         assert before.uid in {"", now.uid}, "a UID changed"
-    if stored.standing.issued and after.standing.operation is None:
-        assert after.standing.state in {State.READY, State.SUSPENDED, State.FAILED, State.DELETED}
-        done = after.standing.state is State.FAILED or after.standing.state is not stored.standing.state
+    if stored.status.issued and after.status.operation is None:
+        assert after.status.state in {State.READY, State.SUSPENDED, State.FAILED, State.DELETED}
+        done = after.status.state is State.FAILED or after.status.state is not stored.status.state
         assert done, "what was issued was given up"

@@ -6,21 +6,27 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from kagent_apply.instances.instance import Instance
-from kagent_apply.instances.prepared import PreparedMember, PreparedRevision
-from kagent_apply.instances.requests import AgentName, Creation, InstanceName
-from kagent_apply.instances.states import Operation, State
-from kagent_apply.operations.limits import Limits
-from kagent_apply.operations.operations import Operations
-from kagent_apply.operations.work import name_of
-from kagent_apply.revisions.port import NotServed, PairStatus
-from kagent_apply.substrate.port import ActorName, ActorState
+from kagent_apply.model.instance import (
+    AgentName,
+    Instance,
+    InstanceName,
+    Operation,
+    PreparedMember,
+    PreparedRevision,
+    State,
+)
+from kagent_apply.model.requests import CreateRequest
+from kagent_apply.operations.lease import OperationLimits
+from kagent_apply.operations.service import Operations
+from kagent_apply.operations.steps import instance_name
+from kagent_apply.revisions.status import NotServed, PairStatus
+from kagent_apply.substrate.driver import ActorName, ActorState
 from tests.apply.operations.memory_compute import MemoryCompute
 from tests.apply.operations.memory_store import MemoryStore
 from tests.apply.operations.seconds import Seconds
 
 AGENT = AgentName("payments", "python", "triage")
-CREATION = Creation(AGENT, "first")
+CREATION = CreateRequest(AGENT, "first")
 PATHS = ("", "billing", "billing/ledger", "search")
 """Of trees of up to four members."""
 
@@ -61,7 +67,7 @@ class Scene:
 
     members: int = 1
     seconds: Seconds = field(default_factory=Seconds)
-    limits: Limits = field(default_factory=Limits)
+    limits: OperationLimits = field(default_factory=OperationLimits)
 
     def __post_init__(self) -> None:
         self.store = MemoryStore(self.seconds)
@@ -80,7 +86,7 @@ class Scene:
 
     def named(self) -> InstanceName:
         """Its name."""
-        return name_of(self.instance())
+        return instance_name(self.instance())
 
     def ask(self, process: Operations, operation: Operation, timeout: float = TIMEOUT) -> Instance:
         """Ask for an operation on the only instance, or for it to be created."""
@@ -105,7 +111,7 @@ class Scene:
         """Let new processes take up what was left until nothing is."""
         for _ in range(20):
             self.seconds.now += 120
-            if not self.store.unattended(10):
+            if not self.store.list_orphaned(10):
                 return
             self.process().recover()
         raise AssertionError("an operation is never done")
@@ -120,7 +126,7 @@ class Scene:
 
     def is_whole(self) -> None:
         """Nothing is under way, the Actors are as the state says, and none was ever made twice."""
-        standing = self.instance().standing
+        standing = self.instance().status
         assert standing.operation is None
         assert self.instance().lease is None
         if standing.state in ACTORS:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from threading import Event
 
-from kagent_apply.operations.clock import Clock
+from kagent_apply.operations.lease import Clock
 
 _BEGINNING = datetime(2026, 1, 1, tzinfo=UTC)
 
@@ -27,7 +27,7 @@ class Seconds:
         """As operations have it."""
         return Clock(
             utc=lambda: _BEGINNING + timedelta(seconds=self.now),
-            steady=lambda: self.now,
+            monotonic=lambda: self.now,
             wait=self.wait,
             jitter=lambda: 0.5,
         )

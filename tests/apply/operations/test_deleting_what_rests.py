@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_apply.instances.outcome import Status
-from kagent_apply.instances.reason import Reason
-from kagent_apply.instances.states import Operation, State
-from kagent_apply.operations.error import OperationError
-from kagent_apply.operations.operations import Operations
-from kagent_apply.substrate.port import ActorName
+from kagent_apply.model.errors import Reason, StatusCode
+from kagent_apply.model.instance import Operation, State
+from kagent_apply.operations.errors import OperationError
+from kagent_apply.operations.service import Operations
+from kagent_apply.substrate.driver import ActorName
 from tests.apply.operations.memory_compute import Trouble
 from tests.apply.operations.memory_store import nothing
 from tests.apply.operations.scene import AGENT, Scene
@@ -37,7 +36,7 @@ def _left(operation: Operation, place: int, trouble: Trouble) -> tuple[Scene, Op
     scene.compute.trouble[place] = trouble
     with pytest.raises(OperationError):
         scene.ask(process, operation)
-    standing = scene.instance().standing
+    standing = scene.instance().status
     assert (standing.operation, standing.issued) == (operation, True)
     scene.compute.calls.clear()
     return scene, process
@@ -55,9 +54,9 @@ def test_the_process_that_had_the_trouble_deletes_at_once(
 ) -> None:
     scene, process = _left(operation, place, trouble)
     begun = scene.seconds.now
-    assert scene.ask(process, Operation.DELETE).standing.state is State.DELETED
+    assert scene.ask(process, Operation.DELETE).status.state is State.DELETED
     waits = operation is Operation.CREATE and place in UNKNOWING
-    assert scene.seconds.now - begun == (scene.limits.call if waits else 0)
+    assert scene.seconds.now - begun == (scene.limits.rpc_timeout if waits else 0)
     assert not scene.compute.actors
     scene.is_whole()
 
@@ -67,11 +66,11 @@ def test_another_process_deletes_once_the_lease_has_lapsed() -> None:
     another = scene.process()
     told = _refused(scene, another)
     assert (told.status, told.message) == (
-        Status.ABORTED,
+        StatusCode.ABORTED,
         "`RESUME` of the AgentInstance is under way",
     )
-    scene.seconds.now += scene.limits.lease
-    assert scene.ask(another, Operation.DELETE).standing.state is State.DELETED
+    scene.seconds.now += scene.limits.lease_seconds
+    assert scene.ask(another, Operation.DELETE).status.state is State.DELETED
     scene.is_whole()
 
 
@@ -79,15 +78,15 @@ def test_what_is_carried_out_just_now_is_not_disturbed() -> None:
     scene = Scene(2)
     scene.until(Operation.SUSPEND)
     process = scene.process()
-    told: list[Status] = []
+    told: list[StatusCode] = []
 
     def meet(moment: str, call: str) -> None:
         if (moment, call) == ("before", "suspend"):
             told.extend(_refused(scene, asking).status for asking in (process, scene.process()))
 
     scene.compute.meet = meet
-    assert scene.ask(process, Operation.SUSPEND).standing.state is State.SUSPENDED
-    assert set(told) == {Status.ABORTED}
+    assert scene.ask(process, Operation.SUSPEND).status.state is State.SUSPENDED
+    assert set(told) == {StatusCode.ABORTED}
 
 
 def test_an_actor_that_a_creation_asked_for_and_that_comes_late_is_deleted_with_it() -> None:
@@ -100,7 +99,7 @@ def test_an_actor_that_a_creation_asked_for_and_that_comes_late_is_deleted_with_
             scene.compute._create(late, "triage-0")
 
     scene.store.meet = arrive
-    assert scene.ask(process, Operation.DELETE).standing.state is State.DELETED
+    assert scene.ask(process, Operation.DELETE).status.state is State.DELETED
     assert scene.compute.made[late] == 1
     assert not scene.compute.actors
     scene.is_whole()
@@ -117,25 +116,25 @@ def test_a_creation_is_not_gone_on_with_once_it_is_deleted() -> None:
             told.append(refused.value)
 
     scene.compute.meet = ask
-    assert scene.instance().standing.state is State.CREATING
+    assert scene.instance().status.state is State.CREATING
     scene.ask(process, Operation.DELETE)
-    assert (told[0].status, told[0].reason) == (Status.FAILED_PRECONDITION, Reason.WRONG_STATE)
+    assert (told[0].status, told[0].reason) == (StatusCode.FAILED_PRECONDITION, Reason.WRONG_STATE)
     assert told[0].message == "the AgentInstance of `request_id` is being deleted"
 
 
 def test_a_deletion_that_waits_for_what_may_come_stops_with_its_server_and_goes_on_elsewhere() -> None:
     scene, process = _left(Operation.CREATE, 1, Trouble.NO_ANSWER)
-    process._carrier.stop.set()
+    process._executor.stop.set()
     with pytest.raises(OperationError) as told:
         scene.ask(process, Operation.DELETE)
     assert told.value.reason is Reason.SERVER_STOPPING
     assert scene.compute.calls == []
-    assert (scene.instance().standing.state, scene.instance().standing.operation) == (
+    assert (scene.instance().status.state, scene.instance().status.operation) == (
         State.CREATING,
         Operation.DELETE,
     )
     scene.settle()
-    assert scene.instance().standing.state is State.DELETED
+    assert scene.instance().status.state is State.DELETED
     scene.is_whole()
 
 
@@ -154,10 +153,10 @@ def test_who_asks_for_a_deletion_cuts_short_the_patience_of_what_it_waits_for() 
     scene.compute.meet = ask
     with pytest.raises(OperationError) as ended:
         scene.ask(process, Operation.CREATE)
-    assert (ended.value.status, told[0].status) == (Status.UNAVAILABLE, Status.ABORTED)
-    assert scene.seconds.now == scene.limits.call
+    assert (ended.value.status, told[0].status) == (StatusCode.UNAVAILABLE, StatusCode.ABORTED)
+    assert scene.seconds.now == scene.limits.rpc_timeout
     scene.compute.trouble.clear()
-    assert scene.ask(process, Operation.DELETE).standing.state is State.DELETED
+    assert scene.ask(process, Operation.DELETE).status.state is State.DELETED
     scene.is_whole()
 
 
@@ -169,10 +168,10 @@ def test_the_deletion_stays_whatever_happens_to_it(place: int, trouble: Trouble)
     scene.compute.trouble[place] = trouble
     with pytest.raises(OperationError):
         scene.ask(process, Operation.DELETE)
-    standing = scene.instance().standing
+    standing = scene.instance().status
     assert (standing.operation, standing.issued) == (Operation.DELETE, True)
     scene.settle()
-    assert scene.instance().standing.state is State.DELETED
+    assert scene.instance().status.state is State.DELETED
     scene.is_whole()
 
 
@@ -181,9 +180,9 @@ def test_an_actor_that_never_comes_to_run_and_cannot_be_suspended_is_deleted_as_
     scene.until(Operation.DELETE)
     stuck = scene.compute.actors[ActorName(AGENT.namespace, scene.instance().members[1].actor)]
     scene.compute.trouble = dict.fromkeys(range(3, 15), Trouble.SLOW)  # all suspensions of the second one
-    assert scene.ask(scene.process(), Operation.DELETE).standing.state is State.DELETED
+    assert scene.ask(scene.process(), Operation.DELETE).status.state is State.DELETED
     assert scene.compute.calls.count(("suspend", stuck.name.name)) == 12
-    assert scene.seconds.now == scene.limits.patience
+    assert scene.seconds.now == scene.limits.step_timeout
     assert not scene.compute.actors
     scene.is_whole()
 
@@ -201,4 +200,4 @@ def test_whoever_waits_for_what_gave_way_is_told() -> None:
     scene.store.meet = meet
     with pytest.raises(OperationError) as refused:
         scene.ask(scene.process(), Operation.SUSPEND)
-    assert (refused.value.status, scene.instance().standing.state) == (Status.ABORTED, State.DELETED)
+    assert (refused.value.status, scene.instance().status.state) == (StatusCode.ABORTED, State.DELETED)

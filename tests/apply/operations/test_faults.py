@@ -9,13 +9,12 @@ from unittest.mock import patch
 
 import pytest
 
-from kagent_apply.instances.outcome import Status
-from kagent_apply.instances.reason import Reason
-from kagent_apply.instances.states import FailureReason, Operation, State
-from kagent_apply.operations.error import OperationError
-from kagent_apply.operations.events import OperationEvent, Phase, Result
-from kagent_apply.operations.operations import Operations
-from kagent_apply.substrate.port import ActorState, Compute, ComputeRefusedError
+from kagent_apply.model.errors import DriverRejectedError, Reason, StatusCode
+from kagent_apply.model.instance import FailureReason, Operation, State
+from kagent_apply.operations.errors import OperationError
+from kagent_apply.operations.events import OperationEvent, Phase, PhaseResult
+from kagent_apply.operations.service import Operations
+from kagent_apply.substrate.driver import ActorDriver, ActorState
 from tests.apply.operations.memory_compute import Trouble
 from tests.apply.operations.scene import ENDS, Scene, at_once
 
@@ -29,11 +28,11 @@ HARM = {
 
 
 STATUSES = {
-    Trouble.NO_ANSWER: Status.UNAVAILABLE,
-    Trouble.LOST_ANSWER: Status.UNAVAILABLE,
-    Trouble.REFUSED: Status.FAILED_PRECONDITION,
-    Trouble.DENIED: Status.UNAVAILABLE,
-    Trouble.NOT_READY: Status.UNAVAILABLE,
+    Trouble.NO_ANSWER: StatusCode.UNAVAILABLE,
+    Trouble.LOST_ANSWER: StatusCode.UNAVAILABLE,
+    Trouble.REFUSED: StatusCode.FAILED_PRECONDITION,
+    Trouble.DENIED: StatusCode.UNAVAILABLE,
+    Trouble.NOT_READY: StatusCode.UNAVAILABLE,
 }
 """What the caller is told of trouble that is not an Actor's."""
 
@@ -106,7 +105,7 @@ def _told(scene: Scene, operation: Operation) -> OperationError | None:
         given = scene.ask(scene.process(), operation)
     except OperationError as error:
         return error
-    assert given.standing.state is ENDS[operation]
+    assert given.status.state is ENDS[operation]
     return None
 
 
@@ -114,14 +113,14 @@ def _told(scene: Scene, operation: Operation) -> OperationError | None:
 def test_trouble_at_a_call(case: Case) -> None:
     scene = Scene(2)
     scene.until(case.operation)
-    state = None if case.operation is Operation.CREATE else scene.instance().standing.state
+    state = None if case.operation is Operation.CREATE else scene.instance().status.state
     scene.compute.trouble[case.place] = case.trouble
     error = _told(scene, case.operation)
     assert not scene.compute.trouble, "the call was not made"
     reason = _reason(case)
     if reason is not None:
         assert error is not None
-        assert (error.status, error.reason) == (Status.FAILED_PRECONDITION, reason)
+        assert (error.status, error.reason) == (StatusCode.FAILED_PRECONDITION, reason)
         _ends_by_deletion(scene, case, reason)
     elif case.trouble in STATUSES:
         assert error is not None
@@ -130,12 +129,12 @@ def test_trouble_at_a_call(case: Case) -> None:
         _goes_on(scene, case, state)
     else:
         assert error is None
-    if scene.instance().standing.state is not State.FAILED:
+    if scene.instance().status.state is not State.FAILED:
         scene.is_whole()
 
 
 def _ends_by_deletion(scene: Scene, case: Case, reason: FailureReason) -> None:
-    standing = scene.instance().standing
+    standing = scene.instance().status
     assert (standing.state, standing.operation) == (State.FAILED, None)
     assert standing.failure is not None
     assert standing.failure.reason is reason
@@ -156,7 +155,7 @@ def _ends_by_deletion(scene: Scene, case: Case, reason: FailureReason) -> None:
 
 
 def _goes_on(scene: Scene, case: Case, state: State | None) -> None:
-    standing = scene.instance().standing
+    standing = scene.instance().status
     recovered = case.recovered and not _is_given_up(case)
     if _is_given_up(case):
         assert (standing.state, standing.operation, standing.issued) == (state, None, False)
@@ -168,20 +167,22 @@ def _goes_on(scene: Scene, case: Case, state: State | None) -> None:
         scene.settle()
     else:
         assert _told(scene, case.operation) is None
-    assert scene.instance().standing.state is ENDS[case.operation]
+    assert scene.instance().status.state is ENDS[case.operation]
 
 
 @pytest.mark.parametrize(
     ("trouble", "outcome"),
     [
-        (Trouble.DENIED, Result.DENIED),
-        (Trouble.NO_ANSWER, Result.UNAVAILABLE),
-        (Trouble.NOT_READY, Result.UNAVAILABLE),
-        (Trouble.REFUSED, Result.FAILED),
-        (None, Result.DONE),
+        (Trouble.DENIED, PhaseResult.DENIED),
+        (Trouble.NO_ANSWER, PhaseResult.UNAVAILABLE),
+        (Trouble.NOT_READY, PhaseResult.UNAVAILABLE),
+        (Trouble.REFUSED, PhaseResult.FAILED),
+        (None, PhaseResult.DONE),
     ],
 )
-def test_observers_are_told_why_an_operation_did_not_end(trouble: Trouble | None, outcome: Result) -> None:
+def test_observers_are_told_why_an_operation_did_not_end(
+    trouble: Trouble | None, outcome: PhaseResult
+) -> None:
     scene, events = Scene(), list[OperationEvent]()
     scene.compute.trouble = {0: trouble} if trouble else {}
     try:
@@ -199,21 +200,21 @@ def test_a_server_that_was_started_for_another_target_ends_nothing(operation: Op
     scene.until(operation)
     scene.compute.trouble[len(_calls(operation)) - 1] = Trouble.NO_ANSWER
     _told(scene, operation)
-    scene.seconds.now += 2 * scene.limits.lease
+    scene.seconds.now += 2 * scene.limits.lease_seconds
 
-    def none_of(_target: str) -> Compute:
-        raise ComputeRefusedError("the revision is for another target", "give another `--target`")
+    def none_of(_target: str) -> ActorDriver:
+        raise DriverRejectedError("the revision is for another target", "give another `--target`")
 
     mistaken = Operations(scene.store, scene.revisions, none_of, clock=scene.seconds.clock(), submit=at_once)
     with pytest.raises(OperationError) as refused:
         scene.ask(mistaken, operation)
     assert (refused.value.status, refused.value.reason) == (
-        Status.FAILED_PRECONDITION,
+        StatusCode.FAILED_PRECONDITION,
         Reason.SUBSTRATE_REFUSED,
     )
-    assert scene.instance().standing.operation is operation
+    assert scene.instance().status.operation is operation
     scene.settle()
-    assert scene.instance().standing.state is ENDS[operation]
+    assert scene.instance().status.state is ENDS[operation]
     scene.is_whole()
 
 
@@ -237,7 +238,7 @@ def test_trouble_that_stays_is_told_to_everyone_who_asks(operation: Operation) -
         scene.compute.trouble[len(scene.compute.calls)] = Trouble.NO_ANSWER
         error = _told(scene, operation)
         assert error is not None
-        assert (error.status, error.message) == (Status.UNAVAILABLE, "Substrate does not answer")
+        assert (error.status, error.message) == (StatusCode.UNAVAILABLE, "Substrate does not answer")
 
 
 FOUND = {
@@ -281,7 +282,7 @@ def test_what_is_not_there_yet_is_not_said_to_be(operation: Operation, call: str
     with patch.object(scene.compute, call, lambda actor, timeout: replace(actor, state=state)):
         error = _told(scene, operation)
     assert error is not None
-    assert (error.status, scene.instance().standing.operation) == (Status.UNAVAILABLE, operation)
+    assert (error.status, scene.instance().status.operation) == (StatusCode.UNAVAILABLE, operation)
     scene.settle()
     scene.is_whole()
 
@@ -291,6 +292,6 @@ def test_a_call_that_takes_all_its_time_is_made_again_until_patience_is_over() -
     scene.compute.trouble = dict.fromkeys(range(30), Trouble.SLOW)
     error = _told(scene, Operation.CREATE)
     assert error is not None
-    assert error.status is Status.UNAVAILABLE
+    assert error.status is StatusCode.UNAVAILABLE
     assert 120 <= scene.seconds.now <= 135
-    assert scene.instance().standing.operation is Operation.CREATE
+    assert scene.instance().status.operation is Operation.CREATE

@@ -5,7 +5,7 @@ from __future__ import annotations
 import uuid
 from datetime import UTC, datetime, timedelta
 
-from kagent_apply.operations.instance_id import new_instance_id
+from kagent_apply.operations.service import new_instance_id
 
 NOW = datetime(2026, 11, 30, 12, tzinfo=UTC)
 

@@ -6,8 +6,8 @@ from functools import cache
 
 import pytest
 
-from kagent_apply.instances.states import Operation, State
-from kagent_apply.operations.error import OperationError
+from kagent_apply.model.instance import Operation, State
+from kagent_apply.operations.errors import OperationError
 from tests.apply.operations.killing import Kill, Killed, arm, bury
 from tests.apply.operations.memory_compute import Trouble
 from tests.apply.operations.scene import ENDS, Scene
@@ -46,15 +46,15 @@ def test_what_a_killed_process_left_is_recovered(operation: Operation, members: 
     for at in range(_steps(operation, members)):
         scene = Scene(members)
         scene.until(operation)
-        before = scene.instance().standing.state if scene.store.all() else None
+        before = scene.instance().status.state if scene.store.all() else None
         assert not _attempt(scene, operation, at)
-        begun = bool(scene.store.all()) and scene.instance().standing.operation is operation
+        begun = bool(scene.store.all()) and scene.instance().status.operation is operation
         scene.settle()
         if not scene.store.all():
             assert operation is Operation.CREATE
             assert not scene.compute.actors, "an Actor without an instance"
             continue
-        state = scene.instance().standing.state
+        state = scene.instance().status.state
         assert state in ({ENDS[operation]} if begun else {before, ENDS[operation]}), f"killed at {at}"
         scene.is_whole()
 
@@ -65,13 +65,13 @@ def test_the_same_request_carries_on_what_a_killed_process_left(operation: Opera
         scene = Scene(members)
         scene.until(operation)
         assert not _attempt(scene, operation, at)
-        ended = bool(scene.store.all()) and scene.instance().standing.state is ENDS[operation]
+        ended = bool(scene.store.all()) and scene.instance().status.state is ENDS[operation]
         if ended and operation is not Operation.CREATE:  # then there is nothing left to ask for
             with pytest.raises(OperationError, match=r"(needs an|no such) AgentInstance"):
                 scene.ask(scene.process(), operation)
         else:
             given = scene.ask(scene.process(), operation)
-            assert given.standing.state is ENDS[operation], f"killed at {at}"
+            assert given.status.state is ENDS[operation], f"killed at {at}"
         scene.is_whole()
 
 
@@ -94,7 +94,7 @@ def test_whoever_carries_it_on_may_be_killed_as_well(operation: Operation) -> No
                 bury(scene)
             scene.settle()
             scene.is_whole()
-            assert scene.instance().standing.state is ENDS[operation] or first == 1
+            assert scene.instance().status.state is ENDS[operation] or first == 1
 
 
 @pytest.mark.parametrize("operation", [Operation.SUSPEND, Operation.RESUME, Operation.DELETE])
@@ -105,10 +105,10 @@ def test_who_took_an_operation_over_never_gives_it_up(operation: Operation) -> N
     scene.seconds.now += 120
     scene.compute.trouble[len(scene.compute.calls)] = Trouble.NO_ANSWER
     assert scene.process().recover() == 1
-    assert scene.instance().standing.operation is operation
-    assert not scene.instance().standing.issued
+    assert scene.instance().status.operation is operation
+    assert not scene.instance().status.issued
     scene.settle()
-    assert scene.instance().standing.state is ENDS[operation]
+    assert scene.instance().status.state is ENDS[operation]
 
 
 @pytest.mark.parametrize("operation", [Operation.SUSPEND, Operation.RESUME, Operation.DELETE])
@@ -120,10 +120,10 @@ def test_an_actor_that_vanished_meanwhile_is_never_made_again(operation: Operati
         if scene.compute.actors:
             scene.compute.actors.popitem()
         scene.settle()
-        assert scene.instance().standing.operation is None
+        assert scene.instance().status.operation is None
         assert all(made == 1 for made in scene.compute.made.values())
         left = scene.states()
-        assert (scene.instance().standing.state is State.DELETED) <= (left == [None, None])
+        assert (scene.instance().status.state is State.DELETED) <= (left == [None, None])
 
 
 def test_a_creation_whose_actor_vanished_is_made_whole_or_has_failed() -> None:
@@ -132,12 +132,12 @@ def test_a_creation_whose_actor_vanished_is_made_whole_or_has_failed() -> None:
         scene = Scene(2)
         _attempt(scene, Operation.CREATE, at)
         known = bool(scene.store.all()) and all(member.uid for member in scene.instance().members)
-        ended = known and scene.instance().standing.state is State.READY
+        ended = known and scene.instance().status.state is State.READY
         gone = scene.compute.actors.popitem()[0] if scene.compute.actors else None
         scene.settle()
         if not scene.store.all() or ended:
             continue
-        state = scene.instance().standing.state
+        state = scene.instance().status.state
         ends.add((known, state))
         assert state is (State.FAILED if known else State.READY)
         assert gone is None or scene.compute.made[gone] == (1 if known else 2)

@@ -7,13 +7,13 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from kagent_apply.instances.outcome import Status
-from kagent_apply.instances.states import Operation, State
-from kagent_apply.operations.error import OperationError
-from kagent_apply.operations.events import OperationEvent, Phase, Result
-from kagent_apply.operations.limits import Limits
-from kagent_apply.operations.operations import Operations
-from kagent_apply.store.port import StoreError
+from kagent_apply.model.errors import StatusCode
+from kagent_apply.model.instance import Operation, State
+from kagent_apply.operations.errors import OperationError
+from kagent_apply.operations.events import OperationEvent, Phase, PhaseResult
+from kagent_apply.operations.lease import OperationLimits
+from kagent_apply.operations.service import Operations
+from kagent_apply.store.interface import StoreError
 from tests.apply.operations.memory_compute import Trouble
 from tests.apply.operations.memory_store import nothing
 from tests.apply.operations.scene import CREATION, ENDS, Scene
@@ -36,7 +36,7 @@ class Sleep:
         self.calls += 1
         if self.calls == self.at + 1:
             self.scene.compute.meet = nothing
-            self.scene.seconds.now += self.scene.limits.lease + 1
+            self.scene.seconds.now += self.scene.limits.lease_seconds + 1
             assert self.scene.process().recover() == 1
             self.scene.compute.meet = self.meet
 
@@ -52,7 +52,7 @@ def test_who_lost_the_lease_does_nothing_more_and_answers_right(operation: Opera
         given = scene.ask(scene.process(), operation)
         assert sleep.after == [], f"after call {at}"
         assert given == scene.instance()
-        assert given.standing.state is ENDS[operation]
+        assert given.status.state is ENDS[operation]
         scene.is_whole()
 
 
@@ -69,19 +69,19 @@ def test_who_wakes_while_another_takes_over_keeps_the_operation_or_loses_it_whol
         def wake(moment: str, call: str, scene: Scene = scene, sleeper: Operations = sleeper) -> None:
             if (moment, call) == ("before", "replace"):
                 scene.store.meet = nothing
-                sleeper._rounds.renew()
+                sleeper._loops.renew()
 
         def sleep(
             moment: str, call: str, scene: Scene = scene, at: int = at, calls: Iterator[int] = calls
         ) -> None:
             if moment == "after" and next(calls) == at:
                 scene.compute.meet = nothing
-                scene.seconds.now += scene.limits.lease + 1
+                scene.seconds.now += scene.limits.lease_seconds + 1
                 scene.store.meet = wake
                 assert scene.process().recover() == 0
 
         scene.compute.meet = sleep
-        assert scene.ask(sleeper, operation).standing.state is ENDS[operation]
+        assert scene.ask(sleeper, operation).status.state is ENDS[operation]
         assert len(scene.compute.calls) == len(_called(operation)), "both carried it out"
         scene.is_whole()
 
@@ -103,13 +103,13 @@ def test_a_call_never_outlives_the_lease(seconds: int) -> None:
         if moment == "before":
             (now,) = scene.store.all()
             assert now.lease is not None
-            assert not now.lease.lapsed
+            assert not now.lease.expired
             given.append(scene.store.left())
             scene.seconds.now += seconds
 
     scene.compute.meet = slow
     scene.ask(scene.process(), Operation.CREATE)
-    assert min(given) >= scene.limits.call
+    assert min(given) >= scene.limits.rpc_timeout
 
 
 def test_a_lease_that_lapsed_and_that_nobody_took_is_renewed() -> None:
@@ -122,7 +122,7 @@ def test_a_lease_that_lapsed_and_that_nobody_took_is_renewed() -> None:
             slept.append(call)
 
     scene.compute.meet = sleep
-    assert scene.ask(scene.process(), Operation.CREATE).standing.state is State.READY
+    assert scene.ask(scene.process(), Operation.CREATE).status.state is State.READY
 
 
 @pytest.mark.parametrize("operation", Operation)
@@ -131,8 +131,8 @@ def test_what_another_process_holds_is_waited_for(operation: Operation) -> None:
     scene = _left(operation)
     begun = scene.seconds.now
     given = scene.ask(scene.process(), operation)
-    assert given.standing.state is ENDS[operation]
-    assert scene.limits.lease <= scene.seconds.now - begun <= scene.limits.lease + 2
+    assert given.status.state is ENDS[operation]
+    assert scene.limits.lease_seconds <= scene.seconds.now - begun <= scene.limits.lease_seconds + 2
     scene.is_whole()
 
 
@@ -152,17 +152,17 @@ def test_who_waits_no_longer_is_told_so_and_the_operation_stays(operation: Opera
     process = scene.process()
     with pytest.raises(OperationError) as caught:
         scene.ask(process, operation, timeout=5)
-    assert caught.value.status is Status.DEADLINE_EXCEEDED
-    assert scene.instance().standing.operation is operation
+    assert caught.value.status is StatusCode.DEADLINE_EXCEEDED
+    assert scene.instance().status.operation is operation
     scene.settle()
-    assert scene.instance().standing.state is ENDS[operation]
+    assert scene.instance().status.state is ENDS[operation]
 
 
 def _taken_over(scene: Scene, process_of: Callable[[list[OperationEvent]], Operations]) -> int:
     """How many operations a process says that it took over, of the one that was left."""
     events: list[OperationEvent] = []
     process = process_of(events)
-    scene.seconds.now += scene.limits.backoff + scene.limits.lease
+    scene.seconds.now += scene.limits.max_backoff + scene.limits.lease_seconds
     assert process.recover() == 1
     return [event.phase for event in events].count(Phase.TAKE_OVER)
 
@@ -192,9 +192,9 @@ def test_what_was_left_is_taken_up_when_it_is_due_and_no_sooner() -> None:
     scene = _left(Operation.SUSPEND)
     process = scene.process()
     waits = [_until_taken_up(scene, process) for _ in range(8)]
-    assert waits[0] == scene.limits.lease
+    assert waits[0] == scene.limits.lease_seconds
     assert waits == sorted(waits)
-    assert scene.limits.backoff / 2 <= waits[-1] <= scene.limits.backoff
+    assert scene.limits.max_backoff / 2 <= waits[-1] <= scene.limits.max_backoff
     scene.settle()
     scene.is_whole()
 
@@ -206,12 +206,12 @@ def test_after_others_ended_it_nothing_is_remembered_of_its_trouble() -> None:
         _until_taken_up(scene, process)
     scene.settle()
     scene.ask(scene.process(), Operation.RESUME)
-    scene.seconds.now += 2 * scene.limits.backoff
+    scene.seconds.now += 2 * scene.limits.max_backoff
     assert process.recover() == 0
     scene.compute.trouble[len(scene.compute.calls) + 2] = Trouble.NO_ANSWER
     with pytest.raises(OperationError):
         scene.ask(scene.process(), Operation.SUSPEND)
-    assert [_until_taken_up(scene, process) for _ in range(3)] == [scene.limits.lease] * 3
+    assert [_until_taken_up(scene, process) for _ in range(3)] == [scene.limits.lease_seconds] * 3
 
 
 def _until_taken_up(scene: Scene, process: Operations) -> float:
@@ -224,7 +224,7 @@ def _until_taken_up(scene: Scene, process: Operations) -> float:
 
 
 def test_no_more_is_recovered_at_once_than_may_be() -> None:
-    scene = Scene(limits=Limits(recovering=2))
+    scene = Scene(limits=OperationLimits(max_recovering=2))
     for number in range(5):
         scene.compute.trouble[len(scene.compute.calls)] = Trouble.NO_ANSWER
         with pytest.raises(OperationError):
@@ -240,7 +240,7 @@ def test_no_more_is_recovered_at_once_than_may_be() -> None:
 
 
 def test_one_operation_too_many_leaves_nothing_behind() -> None:
-    scene = Scene(limits=Limits(open=1))
+    scene = Scene(limits=OperationLimits(max_operations=1))
     waiting: list[Callable[[], None]] = []
     process = scene.process(submit=waiting.append)
     statuses = []
@@ -248,7 +248,7 @@ def test_one_operation_too_many_leaves_nothing_behind() -> None:
         with pytest.raises(OperationError) as caught:
             process.create(creator, CREATION, 10)
         statuses.append(caught.value.status)
-    assert statuses == [Status.DEADLINE_EXCEEDED, Status.UNAVAILABLE]
+    assert statuses == [StatusCode.DEADLINE_EXCEEDED, StatusCode.UNAVAILABLE]
     assert [instance.creator for instance in scene.store.all()] == ["first"]
 
 
@@ -264,13 +264,16 @@ def test_trouble_of_the_store_is_internal_and_the_same_request_goes_on(
         process = scene.process()
         with pytest.raises(OperationError) as caught:
             scene.ask(process, operation)
-        assert (caught.value.status, caught.value.message) == (Status.INTERNAL, "the store does not answer")
+        assert (caught.value.status, caught.value.message) == (
+            StatusCode.INTERNAL,
+            "the store does not answer",
+        )
         scene.store.meet = nothing
-        if scene.store.all() and scene.instance().standing.operation is None:
+        if scene.store.all() and scene.instance().status.operation is None:
             scene.is_whole()
         elif scene.store.all():
             begun = scene.seconds.now
-            assert scene.ask(process, operation).standing.state is ENDS[operation]
+            assert scene.ask(process, operation).status.state is ENDS[operation]
             assert scene.seconds.now == begun, "its own lease is nothing to wait for"
         scene.settle()
 
@@ -295,11 +298,11 @@ def test_an_error_of_our_own_keeps_nobody_waiting() -> None:
     scene.compute.meet = broken
     with pytest.raises(OperationError) as caught:
         scene.ask(scene.process(on_event=events.append), Operation.CREATE)
-    assert caught.value.status is Status.INTERNAL
+    assert caught.value.status is StatusCode.INTERNAL
     assert "secret" not in str(caught.value.args)
     assert (events[-1].phase, events[-1].outcome, events[-1].error) == (
         Phase.WHOLE,
-        Result.INTERNAL,
+        PhaseResult.INTERNAL,
         "KeyError",
     )
     scene.compute.meet = nothing
@@ -310,4 +313,4 @@ def test_an_error_of_our_own_keeps_nobody_waiting() -> None:
 @pytest.mark.parametrize("limits", [{"call": 0.0}, {"call": 11.0}, {"lease": 5.0}, {"workers": 0}], ids=str)
 def test_limits_that_cannot_hold_are_refused(limits: dict[str, float]) -> None:
     with pytest.raises(ValueError, match="to be"):
-        Limits(**limits)  # type: ignore[arg-type]
+        OperationLimits(**limits)  # type: ignore[arg-type]

@@ -6,9 +6,9 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
-from kagent_apply.instances.outcome import Status
-from kagent_apply.instances.states import FailureReason, Operation, State
-from kagent_apply.operations.error import OperationError
+from kagent_apply.model.errors import StatusCode
+from kagent_apply.model.instance import FailureReason, Operation, State
+from kagent_apply.operations.errors import OperationError
 from tests.apply.operations.killing import Kill, Killed, arm, bury
 from tests.apply.operations.memory_compute import Trouble
 from tests.apply.operations.scene import ACTORS, ENDS, Scene
@@ -21,7 +21,7 @@ BEGINS = {
     (State.SUSPENDED, Operation.DELETE),
     (State.FAILED, Operation.DELETE),
 }
-TOLD = {Status.UNAVAILABLE, Status.FAILED_PRECONDITION, Status.ABORTED, Status.NOT_FOUND}
+TOLD = {StatusCode.UNAVAILABLE, StatusCode.FAILED_PRECONDITION, StatusCode.ABORTED, StatusCode.NOT_FOUND}
 PASSING = st.sampled_from([Trouble.NO_ANSWER, Trouble.LOST_ANSWER, Trouble.SLOW, Trouble.REFUSED])
 OPERATIONS = st.sampled_from([*[Operation.SUSPEND, Operation.RESUME] * 3, Operation.CREATE, Operation.DELETE])
 STEPS = st.integers(0, 18)
@@ -52,7 +52,7 @@ class Life(RuleBasedStateMachine):
             assert error is None or (self.harmed and isinstance(error.reason, FailureReason))
         else:
             assert error is not None
-            assert error.status in TOLD - {Status.UNAVAILABLE}
+            assert error.status in TOLD - {StatusCode.UNAVAILABLE}
             assert self._standing() == (state, under_way), "a refusal changed something"
 
     @rule(operation=OPERATIONS, process=st.integers(0, 1), place=st.integers(0, 7), trouble=PASSING)
@@ -110,7 +110,7 @@ class Life(RuleBasedStateMachine):
     def _standing(self) -> tuple[State | None, Operation | None]:
         if not self.scene.store.all():
             return None, None
-        standing = self.scene.instance().standing
+        standing = self.scene.instance().status
         return standing.state, standing.operation
 
     def _told(self, operation: Operation, process: int) -> OperationError | None:
@@ -118,7 +118,7 @@ class Life(RuleBasedStateMachine):
             given = self.scene.ask(self.processes[process], operation)
         except OperationError as error:
             return error
-        assert given.standing.state is ENDS[operation]
+        assert given.status.state is ENDS[operation]
         assert given == self.scene.instance()
         return None
 

@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_apply.instances.instance import Progress
-from kagent_apply.instances.outcome import Status
-from kagent_apply.instances.requests import AgentName, Creation, InstanceName
-from kagent_apply.instances.states import Operation, State
-from kagent_apply.operations.error import OperationError
-from kagent_apply.operations.events import OperationEvent, Phase, Result
-from kagent_apply.revisions.port import NotServed
-from kagent_apply.substrate.port import ComputeRefusedError
+from kagent_apply.model.errors import DriverRejectedError, StatusCode
+from kagent_apply.model.instance import AgentName, InstanceName, MemberProgress, Operation, State
+from kagent_apply.model.requests import CreateRequest
+from kagent_apply.operations.errors import OperationError
+from kagent_apply.operations.events import OperationEvent, Phase, PhaseResult
+from kagent_apply.revisions.status import NotServed
 from tests.apply.operations.memory_compute import MemoryCompute
 from tests.apply.operations.scene import CREATION, CREATOR, ENDS, TIMEOUT, Scene, revision
 
@@ -46,8 +44,8 @@ def _writes(scene: Scene) -> str:
     return ", ".join(
         " ".join(
             [
-                written.standing.state.name,
-                *([written.standing.operation.name] if written.standing.operation else []),
+                written.status.state.name,
+                *([written.status.operation.name] if written.status.operation else []),
                 *{member.progress for member in written.members},
             ]
         )
@@ -60,7 +58,7 @@ def test_an_operation_has_three_commits_and_calls_in_the_safe_order(operation: O
     scene = Scene(members=3)
     scene.until(operation)
     given = scene.ask(scene.process(), operation)
-    assert given.standing.state is ENDS[operation]
+    assert given.status.state is ENDS[operation]
     assert given == scene.instance()
     assert _calls(scene) == CALLS[operation]
     assert _writes(scene) == WRITES[operation]
@@ -77,7 +75,7 @@ def test_deleting_what_is_suspended_wakes_nobody() -> None:
 def test_a_creation_is_issued_where_it_is_reserved_and_pins_what_serves() -> None:
     scene = Scene(members=2)
     given = scene.process().create(CREATOR, CREATION, TIMEOUT)
-    assert scene.store.written[0].standing.issued
+    assert scene.store.written[0].status.issued
     assert (given.labels, given.revision, given.creator) == (
         {"team": "payments"},
         revision(2).revision,
@@ -107,7 +105,7 @@ def test_what_cannot_be_leaves_nothing_behind() -> None:
     scene.revisions.served = NotServed("nothing serves", "commit something")
     error = _refused(lambda: scene.process().create(CREATOR, CREATION, TIMEOUT))
     assert (error.status, error.message, error.hint) == (
-        Status.FAILED_PRECONDITION,
+        StatusCode.FAILED_PRECONDITION,
         "nothing serves",
         "commit something",
     )
@@ -116,14 +114,14 @@ def test_what_cannot_be_leaves_nothing_behind() -> None:
 
 class _Checking(MemoryCompute):
     def check(self, revision: object) -> None:
-        raise ComputeRefusedError("the image has no command", "write one")
+        raise DriverRejectedError("the image has no command", "write one")
 
 
 def test_a_revision_that_will_never_run_leaves_nothing_behind() -> None:
     scene = Scene()
     scene.compute = _Checking(scene.store, scene.seconds)
     error = _refused(lambda: scene.process().create(CREATOR, CREATION, TIMEOUT))
-    assert (error.status, error.message) == (Status.FAILED_PRECONDITION, "the image has no command")
+    assert (error.status, error.message) == (StatusCode.FAILED_PRECONDITION, "the image has no command")
     assert not scene.store.all()
 
 
@@ -133,8 +131,8 @@ def test_a_request_id_is_per_creator_and_for_one_agent() -> None:
     process.create(CREATOR, CREATION, TIMEOUT)
     process.create("bob", CREATION, TIMEOUT)
     assert len(scene.store.all()) == 2
-    other = Creation(AgentName("payments", "claude", "triage"), CREATION.request_id)
-    assert _refused(lambda: process.create(CREATOR, other, TIMEOUT)).status is Status.ALREADY_EXISTS
+    other = CreateRequest(AgentName("payments", "claude", "triage"), CREATION.request_id)
+    assert _refused(lambda: process.create(CREATOR, other, TIMEOUT)).status is StatusCode.ALREADY_EXISTS
 
 
 @pytest.mark.parametrize("operation", [Operation.SUSPEND, Operation.RESUME, Operation.DELETE])
@@ -146,7 +144,7 @@ def test_another_creators_instance_is_not_found_and_not_touched(operation: Opera
     others = _refused(lambda: method("mallory", scene.named(), TIMEOUT))
     nobodys = _refused(lambda: method(CREATOR, InstanceName("payments", "none"), TIMEOUT))
     assert others.args == nobodys.args
-    assert others.status is Status.NOT_FOUND
+    assert others.status is StatusCode.NOT_FOUND
     assert (scene.instance(), scene.compute.calls) == (before, [])
 
 
@@ -154,10 +152,13 @@ def test_a_deleted_instance_stays_as_a_tombstone() -> None:
     scene = Scene()
     scene.until(Operation.DELETE)
     scene.ask(scene.process(), Operation.DELETE)
-    assert scene.instance().standing.state is State.DELETED
-    assert {member.progress for member in scene.instance().members} == {Progress.DELETED}
-    assert _refused(lambda: scene.ask(scene.process(), Operation.DELETE)).status is Status.NOT_FOUND
-    assert _refused(lambda: scene.ask(scene.process(), Operation.CREATE)).status is Status.FAILED_PRECONDITION
+    assert scene.instance().status.state is State.DELETED
+    assert {member.progress for member in scene.instance().members} == {MemberProgress.DELETED}
+    assert _refused(lambda: scene.ask(scene.process(), Operation.DELETE)).status is StatusCode.NOT_FOUND
+    assert (
+        _refused(lambda: scene.ask(scene.process(), Operation.CREATE)).status
+        is StatusCode.FAILED_PRECONDITION
+    )
 
 
 def test_observers_are_told_of_every_call_and_of_the_whole() -> None:
@@ -171,7 +172,7 @@ def test_observers_are_told_of_every_call_and_of_the_whole() -> None:
         Phase.WHOLE,
     ]
     assert {(event.operation, event.instance, event.outcome) for event in events} == {
-        (Operation.CREATE, scene.named(), Result.DONE)
+        (Operation.CREATE, scene.named(), PhaseResult.DONE)
     }
 
 
@@ -181,4 +182,4 @@ def test_an_observers_error_stops_nothing() -> None:
     def broken(event: OperationEvent) -> None:
         raise KeyError(event)
 
-    assert scene.ask(scene.process(on_event=broken), Operation.CREATE).standing.state is State.READY
+    assert scene.ask(scene.process(on_event=broken), Operation.CREATE).status.state is State.READY

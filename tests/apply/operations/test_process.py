@@ -9,12 +9,11 @@ from threading import Event
 
 import pytest
 
-from kagent_apply.instances.outcome import Status
-from kagent_apply.instances.requests import Creation
-from kagent_apply.instances.states import Operation, State
-from kagent_apply.operations.clock import Clock, system_clock
-from kagent_apply.operations.error import OperationError
-from kagent_apply.operations.limits import Limits
+from kagent_apply.model.errors import StatusCode
+from kagent_apply.model.instance import Operation, State
+from kagent_apply.model.requests import CreateRequest
+from kagent_apply.operations.errors import OperationError
+from kagent_apply.operations.lease import Clock, OperationLimits, system_clock
 from tests.apply.operations.memory_compute import Trouble
 from tests.apply.operations.scene import AGENT, CREATION, CREATOR, Scene
 from tests.apply.operations.seconds import Seconds
@@ -22,7 +21,9 @@ from tests.apply.operations.seconds import Seconds
 PATIENCE = 20.0
 """Seconds within which anything happens on a busy machine."""
 
-QUICK = Limits(lease=0.6, call=0.4, interval=0.05, backoff=0.1, workers=4)
+QUICK = OperationLimits(
+    lease_seconds=0.6, rpc_timeout=0.4, recovery_interval=0.05, max_backoff=0.1, workers=4
+)
 
 
 class RealSeconds(Seconds):
@@ -35,7 +36,7 @@ class RealSeconds(Seconds):
         return system_clock()
 
 
-def _scene(limits: Limits = QUICK) -> Scene:
+def _scene(limits: OperationLimits = QUICK) -> Scene:
     scene = Scene(2, limits=limits)
     scene.seconds = RealSeconds()
     scene.store._seconds = scene.compute._seconds = scene.seconds
@@ -67,9 +68,9 @@ def test_many_callers_share_the_workers() -> None:
     scene = _scene()
     process = scene.process(submit=None)
     with ThreadPoolExecutor(16) as callers:
-        creations = [Creation(AGENT, f"request-{number % 10}") for number in range(40)]
+        creations = [CreateRequest(AGENT, f"request-{number % 10}") for number in range(40)]
         given = list(callers.map(lambda creation: process.create(CREATOR, creation, PATIENCE), creations))
-    assert {instance.standing.state for instance in given} == {State.READY}
+    assert {instance.status.state for instance in given} == {State.READY}
     assert len({instance.id for instance in given}) == len(scene.store.all()) == 10
     assert set(scene.compute.made.values()) == {1}
     assert process.drain(PATIENCE)
@@ -84,9 +85,9 @@ def test_a_lease_is_renewed_while_a_call_lasts() -> None:
         given = callers.submit(process.create, CREATOR, CREATION, PATIENCE)
         assert gate.reached.wait(PATIENCE)
         first = scene.store.left() + time.monotonic()
-        _until(lambda: scene.store.left() + time.monotonic() > first + QUICK.lease)
+        _until(lambda: scene.store.left() + time.monotonic() > first + QUICK.lease_seconds)
         gate.open.set()
-        assert given.result().standing.state is State.READY
+        assert given.result().status.state is State.READY
     assert process.drain(PATIENCE)
 
 
@@ -96,9 +97,9 @@ def test_a_caller_whose_time_is_over_stops_nothing() -> None:
     gate = Gate(scene, "create")
     with pytest.raises(OperationError) as caught:
         process.create(CREATOR, CREATION, 0.05)
-    assert caught.value.status is Status.DEADLINE_EXCEEDED
+    assert caught.value.status is StatusCode.DEADLINE_EXCEEDED
     gate.open.set()
-    _until(lambda: scene.instance().standing.state is State.READY)
+    _until(lambda: scene.instance().status.state is State.READY)
     assert process.drain(PATIENCE)
 
 
@@ -109,7 +110,7 @@ def test_a_process_that_starts_takes_up_what_was_left_and_tries_again_after_trou
         scene.ask(scene.process(), Operation.CREATE)
     process = scene.process(submit=None)
     process.start()
-    _until(lambda: scene.instance().standing.operation is None)
+    _until(lambda: scene.instance().status.operation is None)
     assert process.drain(PATIENCE)
     scene.is_whole()
 
@@ -125,28 +126,31 @@ def test_a_drained_process_begins_nothing_and_ends_what_it_does() -> None:
         _until(lambda: process.draining)
         with pytest.raises(OperationError) as caught:
             process.create("bob", CREATION, PATIENCE)
-        assert (caught.value.status, caught.value.message) == (Status.UNAVAILABLE, "the server is stopping")
+        assert (caught.value.status, caught.value.message) == (
+            StatusCode.UNAVAILABLE,
+            "the server is stopping",
+        )
         gate.open.set()
-        assert given.result().standing.state is State.READY
+        assert given.result().status.state is State.READY
         assert drained.result()
     scene.is_whole()
 
 
 def test_what_does_not_end_in_time_is_left_between_two_calls_for_others_at_once() -> None:
-    scene = _scene(Limits())
+    scene = _scene(OperationLimits())
     process = scene.process(submit=None)
     gate = Gate(scene, "create")
     with ThreadPoolExecutor(2) as callers:
         given = callers.submit(process.create, CREATOR, CREATION, PATIENCE)
         assert gate.reached.wait(PATIENCE)
         drained = callers.submit(process.drain, 0.4)
-        _until(process._carrier.stop.is_set)
+        _until(process._executor.stop.is_set)
         gate.open.set()
         error = given.exception()
         assert isinstance(error, OperationError)
-        assert (error.status, error.message) == (Status.UNAVAILABLE, "the server is stopping")
+        assert (error.status, error.message) == (StatusCode.UNAVAILABLE, "the server is stopping")
         drained.result()
-    assert scene.instance().standing.operation is Operation.CREATE
+    assert scene.instance().status.operation is Operation.CREATE
     _left_or_lapsing(scene, released=drained.result())
 
 
@@ -160,7 +164,7 @@ def _left_or_lapsing(scene: Scene, *, released: bool) -> None:
 
 
 def test_who_waits_for_another_process_is_told_that_this_one_stops() -> None:
-    scene = _scene(Limits())
+    scene = _scene(OperationLimits())
     gate = Gate(scene, "create")
     with ThreadPoolExecutor(2) as callers:
         theirs, ours = scene.process(submit=None), scene.process(submit=None)
@@ -170,14 +174,14 @@ def test_who_waits_for_another_process_is_told_that_this_one_stops() -> None:
         assert ours.drain(PATIENCE)
         error = second.exception()
         assert isinstance(error, OperationError)
-        assert (error.status, error.message) == (Status.UNAVAILABLE, "the server is stopping")
+        assert (error.status, error.message) == (StatusCode.UNAVAILABLE, "the server is stopping")
         gate.open.set()
-        assert first.result().standing.state is State.READY
+        assert first.result().status.state is State.READY
         assert theirs.drain(PATIENCE)
 
 
 def test_a_call_that_never_ends_keeps_its_lease() -> None:
-    scene = _scene(Limits())
+    scene = _scene(OperationLimits())
     process = scene.process(submit=None)
     gate = Gate(scene, "create")
     with ThreadPoolExecutor(1) as callers:

@@ -7,10 +7,9 @@ from itertools import product
 
 import pytest
 
-from kagent_apply.instances.instance import Instance
-from kagent_apply.instances.outcome import Status
-from kagent_apply.instances.states import Operation, State
-from kagent_apply.operations.error import OperationError
+from kagent_apply.model.errors import StatusCode
+from kagent_apply.model.instance import Instance, Operation, State
+from kagent_apply.operations.errors import OperationError
 from tests.apply.operations.killing import Kill, Killed, arm, bury
 from tests.apply.operations.memory_store import nothing
 from tests.apply.operations.scene import ENDS, Scene
@@ -27,7 +26,7 @@ PAIRS = [
     (DELETE, DELETE),
     (DELETE, CREATE),
 ]
-REFUSALS = {Status.ABORTED, Status.NOT_FOUND, Status.FAILED_PRECONDITION}
+REFUSALS = {StatusCode.ABORTED, StatusCode.NOT_FOUND, StatusCode.FAILED_PRECONDITION}
 
 
 def _asking(scene: Scene, turns: Turns, pair: tuple[Operation, Operation], apart: bool) -> list[object]:
@@ -47,23 +46,25 @@ def _race(pair: tuple[Operation, Operation], apart: bool, changes: list[tuple[in
     given = turns.run(acts, changes)  # type: ignore[arg-type]
     scene.store.meet = scene.compute.meet = nothing
     _are_right(scene, pair, given)
-    assert scene.seconds.now - begun < scene.limits.lease, "one waited for a lease, rather than for the other"
+    assert scene.seconds.now - begun < scene.limits.lease_seconds, (
+        "one waited for a lease, rather than for the other"
+    )
     scene.is_whole()
-    return scene.instance().standing.state
+    return scene.instance().status.state
 
 
 def _are_right(scene: Scene, pair: tuple[Operation, Operation], given: list[object]) -> None:
     done = set()
     for operation, answer in zip(pair, given, strict=True):
         if isinstance(answer, Instance):
-            assert answer.standing.state is ENDS[operation]
+            assert answer.status.state is ENDS[operation]
             assert answer.id == scene.instance().id
             done.add(operation)
         else:
             assert isinstance(answer, OperationError), answer
             assert answer.status in REFUSALS
     assert done, "neither was done"
-    end = scene.instance().standing.state
+    end = scene.instance().status.state
     assert end in {ENDS[operation] for operation in done}
     assert (DELETE in done) <= (end is State.DELETED)
 
@@ -95,7 +96,7 @@ def test_a_recovery_comes_between_whenever_it_likes(operation: Operation, apart:
         taken = turns.run(acts, [(0, first), (1, second)])
         scene.store.meet = scene.compute.meet = nothing
         assert sorted(taken) == [0, 1]  # type: ignore[type-var]
-        assert scene.instance().standing.state is ENDS[operation]
+        assert scene.instance().status.state is ENDS[operation]
         scene.is_whole()
 
 

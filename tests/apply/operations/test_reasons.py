@@ -8,16 +8,21 @@ from dataclasses import replace
 
 import pytest
 
-from kagent_apply.instances.outcome import Status
-from kagent_apply.instances.reason import Reason
-from kagent_apply.instances.requests import AgentName, Creation, InstanceName
-from kagent_apply.instances.standing import Standing
-from kagent_apply.instances.states import FailureReason, Operation, State
-from kagent_apply.operations.error import OperationError
-from kagent_apply.operations.limits import Limits
-from kagent_apply.operations.waiting import answer
-from kagent_apply.revisions.port import NotServed
-from kagent_apply.store.port import StoreError
+from kagent_apply.model.errors import Reason, StatusCode
+from kagent_apply.model.instance import (
+    AgentName,
+    FailureReason,
+    InstanceName,
+    LifecycleStatus,
+    Operation,
+    State,
+)
+from kagent_apply.model.requests import CreateRequest
+from kagent_apply.operations.errors import OperationError
+from kagent_apply.operations.lease import OperationLimits
+from kagent_apply.operations.service import _result_or_raise
+from kagent_apply.revisions.status import NotServed
+from kagent_apply.store.interface import StoreError
 from tests.apply.operations.memory_compute import Trouble
 from tests.apply.operations.scene import CREATION, CREATOR, TIMEOUT, Scene
 
@@ -64,7 +69,7 @@ def nothing_was_read() -> object:
 def used_for_another_agent() -> object:
     scene = Scene()
     scene.ask(scene.process(), Operation.CREATE)
-    other = Creation(AgentName("payments", "python", "other"), CREATION.request_id)
+    other = CreateRequest(AgentName("payments", "python", "other"), CREATION.request_id)
     return scene.process().create(CREATOR, other, TIMEOUT)
 
 
@@ -86,19 +91,19 @@ def another_under_way() -> object:
     return scene.ask(scene.process(), Operation.DELETE)
 
 
-def answered(mine: Standing, now: Standing) -> Arrange:
+def answered(mine: LifecycleStatus, now: LifecycleStatus) -> Arrange:
     """Who waited finds that something else became of the instance."""
 
     def arrange() -> object:
         scene = Scene()
         scene.ask(scene.process(), Operation.CREATE)
-        return answer(replace(scene.instance(), standing=now), mine)
+        return _result_or_raise(replace(scene.instance(), status=now), mine)
 
     return arrange
 
 
 def beyond_what_may_be() -> object:
-    process = Scene(limits=Limits(open=1)).process(submit=lambda _: None)
+    process = Scene(limits=OperationLimits(max_operations=1)).process(submit=lambda _: None)
     with pytest.raises(OperationError):
         process.create("first", CREATION, 10)
     return process.create("second", CREATION, 10)
@@ -136,35 +141,39 @@ def with_a_bug() -> object:
     return scene.ask(scene.process(), Operation.CREATE)
 
 
-MINE = Standing(State.READY, Operation.SUSPEND, 2)
+MINE = LifecycleStatus(State.READY, Operation.SUSPEND, 2)
 CREATE, SUSPEND, RESUME, DELETE = Operation
-CASES: list[tuple[Arrange, Status, Reason | FailureReason]] = [
-    (nothing_serves, Status.FAILED_PRECONDITION, Reason.NO_REVISION_SERVES),
-    (nothing_was_read, Status.UNAVAILABLE, Reason.REVISION_UNKNOWN),
-    (used_for_another_agent, Status.ALREADY_EXISTS, Reason.REQUEST_ID_USED),
-    (asked(CREATE, CREATE, SUSPEND), Status.FAILED_PRECONDITION, Reason.WRONG_STATE),
-    (asked(CREATE, CREATE, DELETE), Status.FAILED_PRECONDITION, Reason.WRONG_STATE),
-    (asked(RESUME, CREATE), Status.ABORTED, Reason.WRONG_STATE),
-    (asked(SUSPEND, CREATE, SUSPEND), Status.ABORTED, Reason.WRONG_STATE),
-    (asked(DELETE, CREATE, DELETE), Status.NOT_FOUND, Reason.INSTANCE_NOT_FOUND),
-    (never_was, Status.NOT_FOUND, Reason.INSTANCE_NOT_FOUND),
-    (of_somebody_else, Status.NOT_FOUND, Reason.INSTANCE_NOT_FOUND),
-    (another_under_way, Status.ABORTED, Reason.OPERATION_UNDER_WAY),
-    (answered(MINE, Standing(State.READY, None, 3)), Status.ABORTED, Reason.OPERATION_SUPERSEDED),
-    (answered(MINE, Standing(State.READY, None, 2)), Status.UNAVAILABLE, Reason.OPERATION_GIVEN_UP),
-    (troubled(CREATE, Trouble.NOT_READY), Status.UNAVAILABLE, Reason.TEMPLATES_NOT_READY),
-    (troubled(CREATE, Trouble.NO_ANSWER), Status.UNAVAILABLE, Reason.SUBSTRATE_UNAVAILABLE),
-    (troubled(CREATE, Trouble.DENIED), Status.UNAVAILABLE, Reason.SUBSTRATE_DENIED),
-    (troubled(SUSPEND, Trouble.REFUSED), Status.FAILED_PRECONDITION, Reason.SUBSTRATE_REFUSED),
-    (troubled(CREATE, Trouble.REFUSED), Status.FAILED_PRECONDITION, FailureReason.ACTOR_REFUSED),
-    (troubled(SUSPEND, Trouble.GONE), Status.FAILED_PRECONDITION, FailureReason.ACTOR_MISSING),
-    (troubled(SUSPEND, Trouble.CRASHED), Status.FAILED_PRECONDITION, FailureReason.ACTOR_CRASHED),
-    (troubled(DELETE, Trouble.OTHERS), Status.FAILED_PRECONDITION, FailureReason.ACTOR_MISMATCH),
-    (beyond_what_may_be, Status.UNAVAILABLE, Reason.TOO_MANY_OPERATIONS),
-    (while_stopping, Status.UNAVAILABLE, Reason.SERVER_STOPPING),
-    (waited_for_too_long, Status.DEADLINE_EXCEEDED, Reason.DEADLINE_EXCEEDED),
-    (without_a_store, Status.INTERNAL, Reason.STORE_FAILED),
-    (with_a_bug, Status.INTERNAL, Reason.INTERNAL),
+CASES: list[tuple[Arrange, StatusCode, Reason | FailureReason]] = [
+    (nothing_serves, StatusCode.FAILED_PRECONDITION, Reason.NO_REVISION_SERVES),
+    (nothing_was_read, StatusCode.UNAVAILABLE, Reason.REVISION_UNKNOWN),
+    (used_for_another_agent, StatusCode.ALREADY_EXISTS, Reason.REQUEST_ID_USED),
+    (asked(CREATE, CREATE, SUSPEND), StatusCode.FAILED_PRECONDITION, Reason.WRONG_STATE),
+    (asked(CREATE, CREATE, DELETE), StatusCode.FAILED_PRECONDITION, Reason.WRONG_STATE),
+    (asked(RESUME, CREATE), StatusCode.ABORTED, Reason.WRONG_STATE),
+    (asked(SUSPEND, CREATE, SUSPEND), StatusCode.ABORTED, Reason.WRONG_STATE),
+    (asked(DELETE, CREATE, DELETE), StatusCode.NOT_FOUND, Reason.INSTANCE_NOT_FOUND),
+    (never_was, StatusCode.NOT_FOUND, Reason.INSTANCE_NOT_FOUND),
+    (of_somebody_else, StatusCode.NOT_FOUND, Reason.INSTANCE_NOT_FOUND),
+    (another_under_way, StatusCode.ABORTED, Reason.OPERATION_IN_PROGRESS),
+    (answered(MINE, LifecycleStatus(State.READY, None, 3)), StatusCode.ABORTED, Reason.OPERATION_SUPERSEDED),
+    (
+        answered(MINE, LifecycleStatus(State.READY, None, 2)),
+        StatusCode.UNAVAILABLE,
+        Reason.OPERATION_ABANDONED,
+    ),
+    (troubled(CREATE, Trouble.NOT_READY), StatusCode.UNAVAILABLE, Reason.TEMPLATES_NOT_READY),
+    (troubled(CREATE, Trouble.NO_ANSWER), StatusCode.UNAVAILABLE, Reason.SUBSTRATE_UNAVAILABLE),
+    (troubled(CREATE, Trouble.DENIED), StatusCode.UNAVAILABLE, Reason.SUBSTRATE_DENIED),
+    (troubled(SUSPEND, Trouble.REFUSED), StatusCode.FAILED_PRECONDITION, Reason.SUBSTRATE_REFUSED),
+    (troubled(CREATE, Trouble.REFUSED), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_REFUSED),
+    (troubled(SUSPEND, Trouble.GONE), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISSING),
+    (troubled(SUSPEND, Trouble.CRASHED), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_CRASHED),
+    (troubled(DELETE, Trouble.OTHERS), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISMATCH),
+    (beyond_what_may_be, StatusCode.UNAVAILABLE, Reason.TOO_MANY_OPERATIONS),
+    (while_stopping, StatusCode.UNAVAILABLE, Reason.SERVER_STOPPING),
+    (waited_for_too_long, StatusCode.DEADLINE_EXCEEDED, Reason.DEADLINE_EXCEEDED),
+    (without_a_store, StatusCode.INTERNAL, Reason.STORE_FAILED),
+    (with_a_bug, StatusCode.INTERNAL, Reason.INTERNAL),
 ]
 
 OF_CALLS = {
@@ -172,14 +181,14 @@ OF_CALLS = {
     *(Reason.UNAUTHENTICATED, Reason.AUTHENTICATION_UNAVAILABLE, Reason.SHARE_NOT_FOUND),
     *(Reason.CHECKPOINTS_NOT_SERVED, Reason.CALL_NOT_SERVED),
 }
-"""What a call is refused for before any operation begins (`tests/apply/service`)."""
+"""What a call is refused for before any operation begins (`tests/apply/server`)."""
 
 
 @pytest.mark.parametrize(
     ("arrange", "status", "reason"), CASES, ids=[f"{status} {reason}" for _, status, reason in CASES]
 )
 def test_a_refusal_has_a_code_a_reason_a_sentence_and_a_way_on(
-    arrange: Arrange, status: Status, reason: Reason | FailureReason
+    arrange: Arrange, status: StatusCode, reason: Reason | FailureReason
 ) -> None:
     with pytest.raises(OperationError) as caught:
         arrange()

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from threading import Event, Semaphore, Thread, current_thread
 
-from kagent_apply.operations.clock import Clock
+from kagent_apply.operations.lease import Clock
 from tests.apply.operations.seconds import Seconds
 
 _TICK = 0.05
@@ -62,7 +62,7 @@ class Turns:
     def clock(self) -> Clock:
         """Time passes while one waits, which is when others go on."""
         clock = self._seconds.clock()
-        return Clock(clock.utc, clock.steady, self._wait, clock.jitter)
+        return Clock(clock.utc, clock.monotonic, self._wait, clock.jitter)
 
     def _wait(self, event: Event, seconds: float) -> bool:
         turn = self._turns[current_thread()]

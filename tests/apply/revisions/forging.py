@@ -7,22 +7,22 @@ import dataclasses
 from collections.abc import Callable
 from typing import Any
 
-from kagent_render.revision.canonical_json import canonical, digest
-from kagent_render.revision.canonical_yaml import dump
-from kagent_render.revision.lock import Lock
-from kagent_render.revision.lock_document import dump_lock, seal
-from kagent_render.source.yaml import read_yaml
+from kagent_render.formats.json import canonical_json, json_digest
+from kagent_render.formats.yaml_reader import read_yaml
+from kagent_render.formats.yaml_writer import dump_yaml
+from kagent_render.lock.io import dump_lock, seal_lock
+from kagent_render.lock.model import Lock
 from kagent_render.target import ate_v1alpha1
-from kagent_render.target.actor_template import identity_hash
-from kagent_render.target.ateapi_resource import _heading, _resource
-from tests.apply.revisions.world import HARNESS, NAMESPACE, Edit, folder, lock_of, read
+from kagent_render.target.ateapi_v0_4 import _heading, _resource
+from kagent_render.target.base import identity_hash
+from tests.apply.revisions.world import HARNESS, NAMESPACE, Edit, directory, lock_of, read
 
 
 def sealed(name: str, change: Callable[[Lock], Lock]) -> Edit:
     """Another lock with the digest that it has to have."""
 
     def edit(files: dict[str, Any]) -> None:
-        files[lock_of(name)] = dump_lock(seal(change(read(name, files)))).encode()
+        files[lock_of(name)] = dump_lock(seal_lock(change(read(name, files)))).encode()
 
     return edit
 
@@ -33,21 +33,19 @@ def forged(name: str, change: Callable[[dict[str, Any]], None]) -> Edit:
     def edit(files: dict[str, Any]) -> None:
         lock = read(name, files)
         root = lock.boundaries[0]
-        value = copy.deepcopy(read_yaml(files.pop(f"{folder(name)}/{root.manifest}"))[0].value)
+        value = copy.deepcopy(read_yaml(files.pop(f"{directory(name)}/{root.manifest}"))[0].value)
         spec = value["spec"] if "spec" in value else {k: v for k, v in value.items() if k != "metadata"}
         change(spec)
         template = f"incident-{name}"
-        made = (
-            f"{root.actor_template[:-12]}{identity_hash(NAMESPACE, HARNESS, template, '', canonical(spec))}"
-        )
+        made = f"{root.actor_template[:-12]}{identity_hash(NAMESPACE, HARNESS, template, '', canonical_json(spec))}"
         if "spec" in value:
-            value = ate_v1alpha1._object(made, (NAMESPACE, HARNESS, template, ""), spec, protect=True)
-            text = dump(value)
+            value = ate_v1alpha1._build_object(made, (NAMESPACE, HARNESS, template, ""), spec, protect=True)
+            text = dump_yaml(value)
         else:
-            text = _heading("") + dump(_resource(made, NAMESPACE, spec))
-        boundary = dataclasses.replace(root, actor_template=made, spec_digest=digest(spec))
-        files[f"{folder(name)}/{boundary.manifest}"] = text.encode()
+            text = _heading("") + dump_yaml(_resource(made, NAMESPACE, spec))
+        boundary = dataclasses.replace(root, actor_template=made, spec_digest=json_digest(spec))
+        files[f"{directory(name)}/{boundary.manifest}"] = text.encode()
         lock = dataclasses.replace(lock, boundaries=(boundary, *lock.boundaries[1:]))
-        files[lock_of(name)] = dump_lock(seal(lock)).encode()
+        files[lock_of(name)] = dump_lock(seal_lock(lock)).encode()
 
     return edit

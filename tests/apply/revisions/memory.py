@@ -7,15 +7,8 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from kagent_apply.revisions.repository import (
-    MAX_BLOB,
-    Commit,
-    ObjectError,
-    RefError,
-    read_commit,
-    too_large,
-)
-from kagent_render.artifacts.git.object_format import SHA1
+from kagent_render.git.errors import ObjectError, RefError
+from kagent_render.git.objects import MAX_BLOB_BYTES, SHA1, Commit, blob_too_large_error, parse_commit
 from tests.artifacts.git.repositories import Files, Node
 
 _MODES = {"file": b"100644", "program": b"100755", "link": b"120000", "submodule": b"160000"}
@@ -32,7 +25,7 @@ class MemoryRepository:
     read: list[str] = field(default_factory=list)
 
     @property
-    def place(self) -> str:
+    def description(self) -> str:
         return "`main` of a test"
 
     def commit(self, files: Files, parent: str | None = "") -> str:
@@ -40,9 +33,9 @@ class MemoryRepository:
         before = self.branch if parent == "" else parent
         nested: dict[str, Any] = {}
         for path, content in files.items():
-            *folders, name = path.split("/")
+            *directories, name = path.split("/")
             at = nested
-            for part in folders:
+            for part in directories:
                 at = at.setdefault(part, {})
             at[name] = content if isinstance(content, Node) else Node(content)
         line = f"parent {before}\n" if before else ""
@@ -52,26 +45,26 @@ class MemoryRepository:
 
     def tip(self) -> Commit:
         if self.away:
-            raise RefError(f"{self.place} cannot be read: nobody answers")
+            raise RefError(f"{self.description} cannot be read: nobody answers")
         if not self.branch:
-            raise RefError(f"{self.place} does not exist")
+            raise RefError(f"{self.description} does not exist")
         return self.ancestor(self.branch)
 
     def ancestor(self, commit: str) -> Commit:
-        return read_commit(commit, self._get(commit, "commit"))
+        return parse_commit(commit, self._get(commit, "commit"))
 
     def tree(self, name: str) -> bytes:
         return self._get(name, "tree")
 
-    def gather(self, blobs: Collection[str]) -> None:
+    def prefetch(self, blobs: Collection[str]) -> None:
         if self.away:
-            raise RefError(f"{self.place} cannot be read: nobody answers")
+            raise RefError(f"{self.description} cannot be read: nobody answers")
 
     def blob(self, name: str) -> bytes:
         data = self._get(name, "blob")
         self.read.append(name)
-        if len(data) > MAX_BLOB:
-            raise too_large(name)
+        if len(data) > MAX_BLOB_BYTES:
+            raise blob_too_large_error(name)
         return data
 
     def _tree(self, entries: Mapping[str, Any]) -> str:

@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.apply.revisions.memory import MemoryRepository
-from tests.apply.revisions.world import HARNESS, OUTPUT, PAIRS, Served, edition, folder, lock_of
+from tests.apply.revisions.world import HARNESS, OUTPUT, PAIRS, Served, directory, edition, lock_of
 
 EDITIONS = 3
 GOOD = range(EDITIONS)
@@ -42,7 +42,7 @@ def files_of(step: Step) -> dict[str, bytes]:
     for name, state in zip(PAIRS, step.states, strict=True):
         if state != GONE:
             whole = edition(state + 1 if isinstance(state, int) else 1)
-            files |= {path: data for path, data in whole.items() if path.startswith(f"{folder(name)}/")}
+            files |= {path: data for path, data in whole.items() if path.startswith(f"{directory(name)}/")}
             if state == BROKEN:
                 files[lock_of(name)] = b"<<<<<<< ours\n"
     for path in ("rendered/kustomization.yaml", f"{OUTPUT}/kustomization.yaml"):

@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.instances.requests import AgentName
-from kagent_apply.revisions import reading
-from kagent_apply.revisions.port import NotServed
-from kagent_render.revision.lock import Lock, LockedTemplate
+from kagent_apply.model.instance import AgentName
+from kagent_apply.revisions import reader
+from kagent_apply.revisions.status import NotServed
+from kagent_render.lock.model import Lock, LockedTemplate
 from tests.apply.revisions.forging import forged, sealed
 from tests.apply.revisions.memory import MemoryRepository
 from tests.apply.revisions.world import (
@@ -24,9 +24,9 @@ from tests.apply.revisions.world import (
     Edit,
     Served,
     agent,
+    directory,
     edited,
     edition,
-    folder,
     lock_of,
     read,
 )
@@ -58,7 +58,7 @@ def replacing(path: str, old: bytes, new: bytes) -> Edit:
 
 
 def manifest_of(name: str, files: dict[str, Any]) -> str:
-    return f"{folder(name)}/{read(name, files).boundaries[0].manifest}"
+    return f"{directory(name)}/{read(name, files).boundaries[0].manifest}"
 
 
 def manifest(change: Callable[[bytes], bytes | Node | None]) -> Edit:
@@ -75,7 +75,7 @@ def everything_of(name: str, gone: str = "") -> Edit:
     """A pair's folder without the files whose names begin with `gone`."""
 
     def edit(files: dict[str, Any]) -> None:
-        for path in [path for path in files if path.startswith(f"{folder(name)}/{gone}")]:
+        for path in [path for path in files if path.startswith(f"{directory(name)}/{gone}")]:
             del files[path]
 
     return edit
@@ -166,7 +166,7 @@ BROKEN: dict[str, tuple[Edit, frozenset[str], str]] = {
     "manifests are a submodule": (
         both(
             everything_of("researcher", "actortemplates"),
-            putting(f"{folder('researcher')}/actortemplates", submodule()),
+            putting(f"{directory('researcher')}/actortemplates", submodule()),
         ),
         ONE,
         "is missing",
@@ -196,7 +196,7 @@ BROKEN: dict[str, tuple[Edit, frozenset[str], str]] = {
     ),
     "pair's folder missing": (everything_of("researcher"), ONE, "no folder"),
     "pair's folder is a link": (
-        both(everything_of("researcher"), putting(folder("researcher"), link("incident-reviewer"))),
+        both(everything_of("researcher"), putting(directory("researcher"), link("incident-reviewer"))),
         ONE,
         "no folder",
     ),
@@ -288,7 +288,7 @@ def test_a_pair_that_is_no_longer_listed_is_not_served(case: str, tmp_path: Path
     assert "is committed at the ref that is served" in answer.message
 
 
-def test_a_folder_is_listed_in_every_spelling_that_kustomize_takes(tmp_path: Path) -> None:
+def test_a_directory_is_listed_in_every_spelling_that_kustomize_takes(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     listed = putting(f"{OUTPUT}/kustomization.yaml", kustomization(f"./{HARNESS}/incident-researcher/"))
     upstream.commit(edited(edition(1), listed))
@@ -311,7 +311,7 @@ def test_all_revisions_of_a_commit_together_are_bounded(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     files = edition(1)
-    monkeypatch.setattr(reading, "MOST_BYTES", len(files[lock_of("coordinator")]))
+    monkeypatch.setattr(reader, "MAX_SNAPSHOT_BYTES", len(files[lock_of("coordinator")]))
     upstream = MemoryRepository()
     upstream.commit(files)
     running = Served(upstream, tmp_path / "kept").refresh()
@@ -332,7 +332,7 @@ def test_what_a_lock_says_is_what_is_served(tmp_path: Path) -> None:
         assert served.labels == lock.templates[0].labels
         assert [member.path for member in served.members] == ["", "reviewer"]
         for member, boundary in zip(served.members, lock.boundaries, strict=True):
-            assert member.manifest == files[f"{folder('coordinator')}/{boundary.manifest}"]
+            assert member.manifest == files[f"{directory('coordinator')}/{boundary.manifest}"]
             assert (member.actor_template, member.spec_digest) == (
                 boundary.actor_template,
                 boundary.spec_digest,

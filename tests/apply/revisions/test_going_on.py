@@ -9,19 +9,19 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.instances.requests import AgentName
-from kagent_apply.revisions import reading
-from kagent_apply.revisions.events import (
+from kagent_apply.model.instance import AgentName
+from kagent_apply.revisions import reader
+from kagent_apply.revisions.status import (
+    CacheWriteFailed,
     CommitRead,
-    FirstTried,
-    KeepingFailed,
+    InitialSyncDone,
+    NotServed,
     PairProblem,
     PairWithdrawn,
-    RevisionServes,
+    RevisionPromoted,
 )
-from kagent_apply.revisions.pair_reading import CommittedRevision, UnusableError
-from kagent_apply.revisions.port import NotServed
-from kagent_apply.revisions.repository import HISTORY
+from kagent_apply.revisions.verified import UnusableError, VerifiedRevision
+from kagent_render.git.objects import MAX_HISTORY_DEPTH
 from tests.apply.revisions.memory import MemoryRepository
 from tests.apply.revisions.world import OUTPUT, PAIRS, Served, agent, edition, lock_of, revision
 
@@ -98,13 +98,13 @@ def test_what_was_kept_is_verified_like_a_commit(tamper: Callable[[Path], None],
     assert Served(upstream, tmp_path).serving(edition(1)) == NONE
 
 
-def test_a_folder_that_cannot_be_written_stops_nothing(tmp_path: Path) -> None:
+def test_a_directory_that_cannot_be_written_stops_nothing(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
     (tmp_path / "kept").write_text("a file")
     running = Served(upstream, tmp_path / "kept").refresh()
     assert running.serving(edition(1)) == EVERY
-    assert sum(isinstance(event, KeepingFailed) for event in running.events) == len(PAIRS)
+    assert sum(isinstance(event, CacheWriteFailed) for event in running.events) == len(PAIRS)
 
 
 def test_a_write_that_was_cut_short_leaves_what_was_there(tmp_path: Path) -> None:
@@ -119,7 +119,7 @@ def test_a_process_without_memory_finds_the_last_good_one_in_the_history(tmp_pat
     upstream = MemoryRepository()
     upstream.commit(edition(1))
     upstream.commit(edition(2))
-    for number in range(HISTORY - 1):
+    for number in range(MAX_HISTORY_DEPTH - 1):
         upstream.commit({**edition(3), **BROKEN, "number": b"%d" % number})
     upstream.commit({**edition(3), **BROKEN})
     editions = edition(1), edition(2), edition(3)
@@ -204,10 +204,10 @@ def test_each_change_is_told_once(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     first = upstream.commit(edition(1))
     running = Served(upstream, tmp_path / "kept").refresh().refresh()
-    served = {RevisionServes(agent(name), revision(name, edition(1)), first) for name in PAIRS}
+    served = {RevisionPromoted(agent(name), revision(name, edition(1)), first) for name in PAIRS}
     assert running.events[0] == CommitRead(first, 3)
     assert (set(running.events[1:-1]), len(running.events)) == (served, 5)
-    assert running.events[-1] == FirstTried(first, 3, 0, None)
+    assert running.events[-1] == InitialSyncDone(first, 3, 0, None)
     running.events.clear()
     second = upstream.commit({**edition(1), **BROKEN})
     running.refresh()
@@ -229,13 +229,13 @@ def test_each_change_is_told_once(tmp_path: Path) -> None:
 def test_each_time_that_the_ref_is_read_is_told(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     running = Served(upstream, tmp_path / "kept").refresh()
-    assert (running.reads, running.index.is_known) == (0, False)
+    assert (running.reads, running.index.is_loaded) == (0, False)
     upstream.commit(edition(1))
     assert running.refresh().refresh().reads == 2
     upstream.away = True
-    assert (running.refresh().reads, running.index.is_known) == (2, True)
+    assert (running.refresh().reads, running.index.is_loaded) == (2, True)
     restarted = running.restart().refresh()
-    assert (restarted.reads, restarted.index.is_known) == (0, True)  # by what served before
+    assert (restarted.reads, restarted.index.is_loaded) == (0, True)  # by what served before
 
 
 def test_what_is_the_same_byte_for_byte_is_not_parsed_again(
@@ -248,11 +248,11 @@ def test_what_is_the_same_byte_for_byte_is_not_parsed_again(
     upstream.commit({**edition(1), lock_of("reviewer"): edition(2)[lock_of("reviewer")]})
     parsed: list[str] = []
 
-    def note(agent: AgentName, *_: object) -> CommittedRevision:
+    def note(agent: AgentName, *_: object) -> VerifiedRevision:
         parsed.append(agent.agent_template)
         raise UnusableError("noted")
 
-    monkeypatch.setattr(reading, "read_pair", note)
+    monkeypatch.setattr(reader, "verify_pair", note)
     assert restarted.refresh().serving(edition(1)) == EVERY
     assert parsed[:1] == ["incident-reviewer"]
     assert set(parsed) == {"incident-reviewer"}
@@ -262,7 +262,7 @@ def test_pairs_that_do_not_serve_at_the_start_are_told_together(tmp_path: Path) 
     upstream = MemoryRepository()
     first = upstream.commit({**edition(1), **BROKEN})
     running = Served(upstream, tmp_path / "kept").refresh().refresh()
-    (tried,) = (event for event in running.events if isinstance(event, FirstTried))
+    (tried,) = (event for event in running.events if isinstance(event, InitialSyncDone))
     assert (tried.commit, tried.current, tried.behind) == (first, 2, 1)
     assert tried.example is not None
     assert tried.example.agent == agent("researcher")

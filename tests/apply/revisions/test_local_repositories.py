@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply.revisions.events import PartProblem
-from kagent_apply.revisions.local_repository import LocalRepository
-from kagent_apply.revisions.location import repository_at
-from tests.apply.revisions.world import PAIRS, Served, Upstream, edition, folder, local, lock_of
+from kagent_apply.revisions.index import open_repository
+from kagent_apply.revisions.status import ListingProblem
+from kagent_render.git.local import LocalRepository
+from tests.apply.revisions.world import PAIRS, Served, Upstream, directory, edition, local, lock_of
 from tests.artifacts.git.repositories import git
 
 pytestmark = pytest.mark.server
@@ -88,15 +88,15 @@ def test_what_no_ref_can_be_called_is_refused_at_once(ref: str) -> None:
 )
 def test_what_is_no_place_to_read_from_is_refused_at_once(location: str, said: str) -> None:
     with pytest.raises(ValueError, match=said) as raised:
-        repository_at(location, "main")
+        open_repository(location, "main")
     assert "secret" not in str(raised.value)
 
 
-def test_a_file_url_is_a_folder(tmp_path: Path) -> None:
+def test_a_file_url_is_a_directory(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "a repository")
     upstream.commit(edition(1))
-    location = f"file://{str(upstream.folder).replace(' ', '%20')}"
-    assert Served(repository_at(location, "main"), tmp_path / "kept").refresh().serving(edition(1)) == EVERY
+    location = f"file://{str(upstream.directory).replace(' ', '%20')}"
+    assert Served(open_repository(location, "main"), tmp_path / "kept").refresh().serving(edition(1)) == EVERY
 
 
 def test_a_work_tree_is_never_read(tmp_path: Path) -> None:
@@ -104,18 +104,18 @@ def test_a_work_tree_is_never_read(tmp_path: Path) -> None:
     upstream.commit(edition(1))
     for name, arguments in {"clone": ("clone", "-q"), "linked": ("worktree", "add", "-q", "-b", "x")}.items():
         place = tmp_path / name
-        end = (str(place), "main") if name == "linked" else (str(upstream.folder), str(place))
-        git(upstream.folder, *arguments, *end)
+        end = (str(place), "main") if name == "linked" else (str(upstream.directory), str(place))
+        git(upstream.directory, *arguments, *end)
         (place / lock_of("researcher")).write_text("edited")
         git(place, "add", ".")
         served = Served(LocalRepository(place / "agents", "HEAD"), tmp_path / f"kept-{name}").refresh()
         assert (served.index.problem(), served.serving(edition(1))) == ("", EVERY)
 
 
-def test_a_folder_that_is_not_there_is_no_part_of_the_repository_above_it(tmp_path: Path) -> None:
+def test_a_directory_that_is_not_there_is_no_part_of_the_repository_above_it(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
-    git(upstream.folder, "clone", "-q", ".", str(tmp_path / "clone"))
+    git(upstream.directory, "clone", "-q", ".", str(tmp_path / "clone"))
     served = Served(LocalRepository(tmp_path / "clone/nothing", "main"), tmp_path / "kept").refresh()
     assert served.index.problem().startswith("there is no folder")
     assert not served.index.pairs()
@@ -124,7 +124,7 @@ def test_a_folder_that_is_not_there_is_no_part_of_the_repository_above_it(tmp_pa
 def test_alternates_are_read(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
-    git(upstream.folder, "clone", "-q", "--shared", "--bare", ".", str(tmp_path / "shared"))
+    git(upstream.directory, "clone", "-q", "--shared", "--bare", ".", str(tmp_path / "shared"))
     served = Served(LocalRepository(tmp_path / "shared", "main"), tmp_path / "kept").refresh()
     assert served.serving(edition(1)) == EVERY
 
@@ -133,8 +133,8 @@ def test_a_shallow_repository_serves_what_it_has(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
     upstream.commit({**edition(2), lock_of("researcher"): b"broken"})
-    url = f"file://{upstream.folder}"
-    git(upstream.folder, "clone", "-q", "--bare", "--depth=1", url, str(tmp_path / "shallow"))
+    url = f"file://{upstream.directory}"
+    git(upstream.directory, "clone", "-q", "--bare", "--depth=1", url, str(tmp_path / "shallow"))
     shallow = Served(LocalRepository(tmp_path / "shallow", "main"), tmp_path / "kept").refresh()
     assert shallow.serving(edition(1), edition(2)) == {"coordinator": 1, "researcher": None, "reviewer": 1}
     whole = local(upstream, tmp_path / "whole").refresh()
@@ -146,20 +146,20 @@ def gone(upstream: Upstream) -> None:
 
 
 def unreadable(upstream: Upstream) -> None:
-    shutil.rmtree(upstream.folder)
+    shutil.rmtree(upstream.directory)
 
 
 def to_nothing(upstream: Upstream) -> None:
-    (upstream.folder / "refs/heads/main").write_text("1" * 40 + "\n")
+    (upstream.directory / "refs/heads/main").write_text("1" * 40 + "\n")
 
 
 def to_a_blob(upstream: Upstream) -> None:
     blob = upstream.git("hash-object", "-w", "--stdin", stdin=b"x")
-    (upstream.folder / "refs/heads/main").write_text(f"{blob}\n")
+    (upstream.directory / "refs/heads/main").write_text(f"{blob}\n")
 
 
 def in_circles(upstream: Upstream) -> None:
-    (upstream.folder / "refs/heads/main").write_text("ref: refs/heads/main\n")
+    (upstream.directory / "refs/heads/main").write_text("ref: refs/heads/main\n")
 
 
 def of_the_future(upstream: Upstream) -> None:
@@ -182,7 +182,7 @@ def test_without_a_ref_everything_goes_on(lose: Callable[[Upstream], None], tmp_
 
 def blob_of(upstream: Upstream, path: str) -> Path:
     name = upstream.git("rev-parse", f"main:{path}")
-    return upstream.folder / "objects" / name[:2] / name[2:]
+    return upstream.directory / "objects" / name[:2] / name[2:]
 
 
 def missing(place: Path) -> None:
@@ -212,7 +212,7 @@ def of_another_kind(place: Path) -> None:
             (lock_of("researcher"), each)
             for each in (missing, garbage, another, without_end, of_another_kind)
         ),
-        *((folder("researcher"), each) for each in (missing, another, without_end)),
+        *((directory("researcher"), each) for each in (missing, another, without_end)),
     ],
 )
 def test_a_damaged_object_keeps_only_its_own_pair(
@@ -231,7 +231,7 @@ def test_a_damaged_object_keeps_only_its_own_pair(
     assert running.refresh().serving(first, second) == {"coordinator": 1, "researcher": 0, "reviewer": 1}
     place.unlink(missing_ok=True)
     place.write_bytes(whole)
-    if damage is without_end and what != folder("researcher"):
+    if damage is without_end and what != directory("researcher"):
         return  # what is too large by its own word is not read again
     assert running.refresh().serving(first, second) == dict.fromkeys(PAIRS, 1)
 
@@ -242,7 +242,7 @@ def test_a_damaged_pack_keeps_what_served(tmp_path: Path) -> None:
     running = local(upstream, tmp_path / "kept").refresh()
     upstream.commit(edition(2))
     pack(upstream)
-    (place,) = (upstream.folder / "objects/pack").glob("*.pack")
+    (place,) = (upstream.directory / "objects/pack").glob("*.pack")
     data = bytearray(place.read_bytes())
     data[12:] = bytes(byte ^ 0x5A for byte in data[12:])
     place.chmod(0o644)
@@ -265,7 +265,7 @@ def test_a_tree_that_holds_itself_again_and_again_ends(tmp_path: Path) -> None:
     made = upstream.git(*author, "commit-tree", "-m", "x", "-p", "main", bomb)
     upstream.git("update-ref", "refs/heads/main", made)
     assert running.refresh().serving(edition(1)) == EVERY
-    assert PartProblem("the commit has more than 200,000 folders", made) in running.events
+    assert ListingProblem("the commit has more than 200,000 folders", made) in running.events
 
 
 def test_a_forced_push_is_followed(tmp_path: Path) -> None:

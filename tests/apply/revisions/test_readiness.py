@@ -7,20 +7,24 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply.instances.prepared import PreparedRevision
-from kagent_apply.instances.requests import AgentName
-from kagent_apply.revisions.index import RevisionIndex
-from kagent_apply.revisions.last_served import LastServed
-from kagent_apply.revisions.port import NotServed
-from kagent_apply.revisions.readiness import LONGEST_PAUSE, WORKERS, Readiness, pause_after
-from kagent_apply.substrate.port import ComputeDeniedError, ComputeRefusedError, ComputeUnavailableError
+from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
+from kagent_apply.model.instance import AgentName, PreparedRevision
+from kagent_apply.revisions.index import (
+    MAX_RETRY_SECONDS,
+    PREPARE_WORKERS,
+    ReadinessTracker,
+    RevisionIndex,
+    retry_delay,
+)
+from kagent_apply.revisions.status import NotServed
+from kagent_apply.revisions.verified import RevisionCache
 from tests.apply.revisions.memory import MemoryRepository
 from tests.apply.revisions.world import PAIRS, Clock, Served, Substrate, agent, edition, revision
 
 EVERY = dict.fromkeys(PAIRS, 0)
-AWAY = ComputeUnavailableError("nobody answers", "try again")
-DENIED = ComputeDeniedError("it has no role", "give it one")
-REFUSED = ComputeRefusedError("the template differs", "render again")
+AWAY = DriverUnavailableError("nobody answers", "try again")
+DENIED = DriverDeniedError("it has no role", "give it one")
+REFUSED = DriverRejectedError("the template differs", "render again")
 WAIT_SECONDS = 60.0
 
 
@@ -95,13 +99,13 @@ def test_it_is_tried_again_after_longer_and_longer_pauses(answer: bool | Excepti
     for tries in range(10):
         asked = running.substrate.asked.count(newest)
         assert asked == tries + 1
-        running.clock.now += pause_after(tries) * 0.9
+        running.clock.now += retry_delay(tries) * 0.9
         assert running.refresh().substrate.asked.count(newest) == asked
-        running.clock.now += pause_after(tries) * 0.2
+        running.clock.now += retry_delay(tries) * 0.2
         running.refresh()
-    assert pause_after(100) == LONGEST_PAUSE
+    assert retry_delay(100) == MAX_RETRY_SECONDS
     running.substrate.answers.clear()
-    running.clock.now += LONGEST_PAUSE
+    running.clock.now += MAX_RETRY_SECONDS
     assert running.refresh().serving(edition(1), edition(2)) == dict.fromkeys(PAIRS, 1)
     assert running.problem("researcher") == ""
 
@@ -109,7 +113,7 @@ def test_it_is_tried_again_after_longer_and_longer_pauses(answer: bool | Excepti
 def test_a_refusal_holds_until_there_is_another_commit(tmp_path: Path) -> None:
     running, upstream, _ = waiting_for(REFUSED, tmp_path)
     running.substrate.answers.clear()
-    running.clock.now += 10 * LONGEST_PAUSE
+    running.clock.now += 10 * MAX_RETRY_SECONDS
     assert running.refresh().serving(edition(1), edition(2)) == STALLED
     upstream.commit({**edition(2), "README": b"again"})
     assert running.refresh().serving(edition(1), edition(2)) == dict.fromkeys(PAIRS, 1)
@@ -142,7 +146,7 @@ def test_a_revision_of_another_generation_is_a_problem_of_its_pair(tmp_path: Pat
     class OneGeneration(Substrate):
         def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
             if revision.target != "ateapi/v0.4":
-                raise ComputeRefusedError(f"this Substrate takes no `{revision.target}`", "render for it")
+                raise DriverRejectedError(f"this Substrate takes no `{revision.target}`", "render for it")
             return True
 
     upstream = MemoryRepository()
@@ -160,29 +164,29 @@ def made_up(number: int) -> PreparedRevision:
 
 def test_while_substrate_is_away_it_is_not_asked_for_every_pair() -> None:
     substrate, clock = Substrate(default=AWAY), Clock()
-    readiness = Readiness(substrate, clock, 1.0)
+    readiness = ReadinessTracker(substrate, clock, 1.0)
     wanted = {made_up(number).agent: made_up(number) for number in range(100)}
     asked = []
     for _ in range(3):
-        list(readiness.ask(wanted, "c"))
-        list(readiness.ask(wanted, "c"))
+        list(readiness.prepare_due(wanted, "c"))
+        list(readiness.prepare_due(wanted, "c"))
         asked.append(len(substrate.asked))
         due = readiness.next_due()
         assert due is not None
         assert due > clock.now
         clock.now = due
-    assert asked == [WORKERS, 2 * WORKERS, 3 * WORKERS]
-    assert len(set(substrate.asked)) == 3 * WORKERS  # those that failed wait behind the others
+    assert asked == [PREPARE_WORKERS, 2 * PREPARE_WORKERS, 3 * PREPARE_WORKERS]
+    assert len(set(substrate.asked)) == 3 * PREPARE_WORKERS  # those that failed wait behind the others
     substrate.default = True
-    clock.now += LONGEST_PAUSE
-    assert len(list(readiness.ask(wanted, "c"))) == len(wanted)
+    clock.now += MAX_RETRY_SECONDS
+    assert len(list(readiness.prepare_due(wanted, "c"))) == len(wanted)
     assert readiness.next_due() is None
 
 
 def test_failures_of_some_keep_no_other_from_being_asked() -> None:
     wanted = {made_up(number).agent: made_up(number) for number in range(100)}
     substrate = Substrate({made_up(number).revision: AWAY for number in range(0, 100, 2)})
-    assert len(list(Readiness(substrate, Clock(), 1.0).ask(wanted, "c"))) == len(wanted)
+    assert len(list(ReadinessTracker(substrate, Clock(), 1.0).prepare_due(wanted, "c"))) == len(wanted)
 
 
 def test_the_index_answers_while_it_loads_and_follows_a_poke(tmp_path: Path) -> None:
@@ -204,7 +208,7 @@ def test_the_index_answers_while_it_loads_and_follows_a_poke(tmp_path: Path) -> 
             if found == {revision(pair, edition(number)) for pair in PAIRS}:
                 served[name].set()
 
-    index = RevisionIndex(upstream, Slow(), LastServed(tmp_path), on_event)
+    index = RevisionIndex(upstream, Slow(), RevisionCache(tmp_path), on_event)
     loader = threading.Thread(target=index.run, args=(3600.0,))
     loader.start()
     try:
@@ -213,7 +217,7 @@ def test_the_index_answers_while_it_loads_and_follows_a_poke(tmp_path: Path) -> 
         go_on.set()
         assert served["first"].wait(WAIT_SECONDS)
         upstream.commit(edition(2))
-        index.poke()
+        index.request_refresh()
         assert served["second"].wait(WAIT_SECONDS)
     finally:
         go_on.set()

@@ -8,10 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply.revisions.remote_repository import RemoteRepository
-from kagent_render.artifacts.archive.limits import Limits
-from kagent_render.artifacts.deadline import Bounds
-from kagent_render.artifacts.port import FetchContext
+from kagent_render.git.remote import RemoteRepository
+from kagent_render.net import FetchContext, SizeLimits, Timeouts
 from tests.apply.revisions.world import PAIRS, Served, Upstream, edition, lock_of
 from tests.artifacts.git.backend import git_backend
 from tests.artifacts.git.conftest import no_settings
@@ -21,8 +19,8 @@ from tests.servers import Answer, Request, ScriptedServer, serving, stall
 pytestmark = pytest.mark.server
 
 LOGIN = "reader:secret-of-the-user"
-BOUNDS = Bounds(retry=0.05, pause=0.02)
-QUICK = Bounds(connect=0.3, read=0.3, answer=0.4, body=0.4, retry=0.05, pause=0.02)
+BOUNDS = Timeouts(retry_window=0.05, retry_delay=0.02)
+QUICK = Timeouts(connect=0.3, read=0.3, headers=0.4, body=0.4, retry_window=0.05, retry_delay=0.02)
 
 __all__ = ["no_settings"]
 
@@ -32,14 +30,14 @@ def upstream_in(tmp_path: Path, object_format: str = "sha1") -> Upstream:
 
 
 def remote(url: str, place: Path, ref: str = "main", context: FetchContext | None = None) -> Served:
-    return Served(RemoteRepository(f"{url}/r", ref, context or FetchContext(bounds=BOUNDS)), place)
+    return Served(RemoteRepository(f"{url}/r", ref, context or FetchContext(timeouts=BOUNDS)), place)
 
 
 @contextmanager
 def served_by(
     upstream: Upstream, *, version_2: bool = True, login: str | None = None
 ) -> Iterator[ScriptedServer]:
-    with serving(git_backend(upstream.folder.parent, version_2=version_2, login=login)) as server:
+    with serving(git_backend(upstream.directory.parent, version_2=version_2, login=login)) as server:
         yield server
 
 
@@ -174,7 +172,7 @@ def test_a_server_that_does_not_play_its_part_changes_nothing(case: str, tmp_pat
     upstream = upstream_in(tmp_path)
     upstream.commit(edition(1))
     with served_by(upstream) as server:
-        context = FetchContext(bounds=QUICK if case == "silence" else BOUNDS)
+        context = FetchContext(timeouts=QUICK if case == "silence" else BOUNDS)
         first = remote(server.url, tmp_path / "kept").refresh()
         upstream.commit(edition(2))
         server.answer = HOSTILE.get(case) or cut_off(server.answer)
@@ -211,7 +209,7 @@ def test_credentials_come_from_where_git_has_them_and_are_told_to_nobody(tmp_pat
 def test_a_repository_that_is_more_than_is_read_is_refused(tmp_path: Path) -> None:
     upstream = upstream_in(tmp_path)
     upstream.commit({**edition(1), "large": bytes(range(256)) * 40_000, "noise": str(hash("x")).encode()})
-    context = FetchContext(Limits(content=1 << 20, archive=1 << 20), BOUNDS)
+    context = FetchContext(SizeLimits(content=1 << 20, archive=1 << 20), BOUNDS)
     with served_by(upstream) as server:
         running = remote(server.url, tmp_path / "kept", context=context).refresh()
         assert "larger than 1 MiB" in running.index.problem()

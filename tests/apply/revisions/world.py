@@ -9,19 +9,17 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from kagent_apply.instances.prepared import PreparedRevision
-from kagent_apply.instances.requests import AgentName
-from kagent_apply.revisions.events import Event, RefRead
+from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.index import RevisionIndex
-from kagent_apply.revisions.last_served import LastServed
-from kagent_apply.revisions.local_repository import LocalRepository
-from kagent_apply.revisions.port import NotServed
-from kagent_apply.revisions.repository import Repository
-from kagent_render.revision.lock import Lock
-from kagent_render.revision.lock_reading import read_lock
+from kagent_apply.revisions.status import NotServed, RefRead, RevisionEvent
+from kagent_apply.revisions.verified import RevisionCache
+from kagent_render.git.local import LocalRepository
+from kagent_render.git.objects import Repository
+from kagent_render.lock.io import read_lock
+from kagent_render.lock.model import Lock
 from tests.artifacts.git.repositories import Files, Node, git
-from tests.parts import REPOSITORY
 from tests.running import run, tree
+from tests.support import REPOSITORY
 
 PAIRS = ("coordinator", "researcher", "reviewer")
 """The pairs of the example, by what tells their templates apart."""
@@ -34,13 +32,13 @@ def agent(name: str) -> AgentName:
     return AgentName(NAMESPACE, HARNESS, f"incident-{name}")
 
 
-def folder(name: str) -> str:
+def directory(name: str) -> str:
     """Where the files of a pair are."""
     return f"{OUTPUT}/{HARNESS}/incident-{name}"
 
 
 def lock_of(name: str) -> str:
-    return f"{folder(name)}/revision.lock.yaml"
+    return f"{directory(name)}/revision.lock.yaml"
 
 
 @functools.cache
@@ -79,7 +77,7 @@ def read(name: str, files: Mapping[str, bytes | Node]) -> Lock:
 class Upstream:
     """A bare repository that commits are added to."""
 
-    folder: Path
+    directory: Path
 
     @classmethod
     def make(cls, place: Path, object_format: str = "sha1") -> Upstream:
@@ -88,7 +86,7 @@ class Upstream:
         return cls(place)
 
     def git(self, *arguments: str, stdin: bytes = b"") -> str:
-        return git(self.folder, *arguments, stdin=stdin).decode().strip()
+        return git(self.directory, *arguments, stdin=stdin).decode().strip()
 
     def commit(self, files: Files, branch: str = "main", parent: str | None = "") -> str:
         """Commit exactly some files; onto the branch's tip, another parent, or None: as a first commit."""
@@ -154,14 +152,14 @@ class Served:
     kept: Path
     substrate: Substrate = field(default_factory=Substrate)
     clock: Clock = field(default_factory=Clock)
-    events: list[Event] = field(default_factory=list)
+    events: list[RevisionEvent] = field(default_factory=list)
     reads: int = 0
 
     def __post_init__(self) -> None:
-        kept = LastServed(self.kept)
+        kept = RevisionCache(self.kept)
         self.index = RevisionIndex(self.repository, self.substrate, kept, self._note, clock=self.clock)
 
-    def _note(self, event: Event) -> None:
+    def _note(self, event: RevisionEvent) -> None:
         if isinstance(event, RefRead):
             self.reads += 1
         else:
@@ -191,7 +189,7 @@ class Served:
 
 
 def local(upstream: Upstream, place: Path, ref: str = "main") -> Served:
-    return Served(LocalRepository(upstream.folder, ref), place)
+    return Served(LocalRepository(upstream.directory, ref), place)
 
 
 Edit = Callable[[dict[str, bytes | Node]], None]

@@ -12,11 +12,11 @@ import grpc
 import pytest
 from a2a.types import a2a_pb2, a2a_pb2_grpc
 
-from kagent_apply.embedded.commands import read_commands
-from kagent_apply.embedded.opening import open_echo, open_processes
-from kagent_apply.embedded.runner import Endpoint
-from tests.apply.embedded.calls import IMAGE, TEAM, Client, template
-from tests.parts import REPOSITORY
+from kagent_apply.local.commands import parse_commands
+from kagent_apply.local.driver import open_echo, open_processes
+from kagent_apply.local.lifecycle import Endpoint
+from tests.apply.local.calls import IMAGE, TEAM, Client, template
+from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.server
 
@@ -32,10 +32,10 @@ _VARIABLES = {
 }
 
 
-def _processes(folder: Path) -> Client:
+def _processes(directory: Path) -> Client:
     command = [sys.executable, "-m", "kagent_apply.runtime.echo"]
     entry = {"command": command, "env": {"PYTHONPATH": str(REPOSITORY)}}
-    return Client(open_processes(folder, read_commands({IMAGE: entry}), {"PATH": os.environ["PATH"]}))
+    return Client(open_processes(directory, parse_commands({IMAGE: entry}), {"PATH": os.environ["PATH"]}))
 
 
 @pytest.fixture(params=["process", "echo"])

@@ -7,14 +7,13 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.settings.model import Settings
-from kagent_apply.settings.places import state_folder, store_url
+from kagent_apply.settings.model import Settings, state_directory, store_url
 
 HOME = Path("/home/ann")
 
 
 def place(cwd: str = "/src/team", env: dict[str, str] | None = None, **settings: Any) -> Path:
-    return state_folder(Settings(**settings), env or {}, HOME, Path(cwd))
+    return state_directory(Settings(**settings), env or {}, HOME, Path(cwd))
 
 
 @pytest.mark.parametrize(
@@ -25,17 +24,17 @@ def place(cwd: str = "/src/team", env: dict[str, str] | None = None, **settings:
         ({"XDG_STATE_HOME": "relative"}, "/home/ann/.local/state"),  # which the specification has ignored
     ],
 )
-def test_state_is_below_the_users_state_folder(env: dict[str, str], base: str) -> None:
+def test_state_is_below_the_users_state_directory(env: dict[str, str], base: str) -> None:
     found = place(env=env)
     assert found.parent == Path(base) / "kagent-apply"
     assert found.name.startswith("team-")
 
 
-def test_a_repository_has_one_folder_wherever_it_is_served_from() -> None:
+def test_a_repository_has_one_directory_wherever_it_is_served_from() -> None:
     assert place("/src/team") == place("/src", repo="team") == place("/", repo="/src/team")
 
 
-def test_folders_of_a_repository_have_the_folder_of_its_top(tmp_path: Path) -> None:
+def test_directories_of_a_repository_have_the_directory_of_its_top(tmp_path: Path) -> None:
     (tmp_path / "team" / "agents").mkdir(parents=True)
     apart = place(str(tmp_path / "team" / "agents"))
     (tmp_path / "team" / ".git").write_text("gitdir: elsewhere\n")  # as in a work tree of another's
@@ -50,19 +49,19 @@ def test_a_bare_repository_is_one_of_its_own(tmp_path: Path) -> None:
     assert len({place(str(tmp_path)), *(place(str(tmp_path), repo=name) for name in "ab")}) == 3
 
 
-def test_other_repositories_and_refs_have_other_folders() -> None:
+def test_other_repositories_and_refs_have_other_directories() -> None:
     found = [place(), place("/other/team"), place(ref="main"), place(repo="https://example.com/team")]
     assert len(set(found)) == len(found)
 
 
 @pytest.mark.parametrize("repo", ["https://u:p@example.com/../..", "/", "..", "https://x/a b\n"])
-def test_a_folder_has_a_plain_name(repo: str) -> None:
+def test_a_directory_has_a_plain_name(repo: str) -> None:
     found = place(repo=repo)
     assert found.parent == Path("/home/ann/.local/state/kagent-apply")
     assert set(found.name) <= set("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-")
 
 
-def test_a_folder_can_be_named() -> None:
+def test_a_directory_can_be_named() -> None:
     assert place(state="x") == Path("/src/team/x")
 
 

@@ -7,9 +7,8 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.settings.fault import SettingsError
+from kagent_apply.settings.loader import SETTING_NAMES, ConfigFile, SettingsError, load_settings
 from kagent_apply.settings.model import Settings
-from kagent_apply.settings.reading import NAMES, File, read_settings
 
 FILE = "serve.yaml"
 HELP = "`kagent-apply serve --help` lists the settings"
@@ -22,7 +21,7 @@ def needs(one: str, other: str) -> str:
 
 def read(flags: dict[str, Any] | None = None, env: dict[str, str] | None = None, text: str = "") -> Settings:
     """The settings of three sources."""
-    settings, _ = read_settings(flags or {}, env or {}, File(FILE, text) if text else None)
+    settings, _ = load_settings(flags or {}, env or {}, ConfigFile(FILE, text) if text else None)
     return settings
 
 
@@ -32,7 +31,7 @@ def faults(
     """All that is wrong, each as one line."""
     with pytest.raises(SettingsError) as caught:
         read(flags, env, text)
-    return [f"{fault.message}; {fault.hint}" for fault in caught.value.faults]
+    return [f"{fault.message}; {fault.hint}" for fault in caught.value.problems]
 
 
 def test_without_anything_it_serves_this_repository_to_this_machine() -> None:
@@ -229,9 +228,9 @@ def test_beyond_this_machine_with_all_of_it() -> None:
     ],
 )
 def test_a_variable_that_is_nearly_a_setting_is_odd(variable: str, odd: bool) -> None:
-    _, told = read_settings({}, {variable: "127.0.0.1:1"}, None)
+    _, told = load_settings({}, {variable: "127.0.0.1:1"}, None)
     assert bool(told) == odd
 
 
 def test_no_setting_has_a_name_that_kubernetes_gives_to_variables_of_a_service() -> None:
-    assert not [name for name in NAMES if name.startswith(("port", "service"))]
+    assert not [name for name in SETTING_NAMES if name.startswith(("port", "service"))]

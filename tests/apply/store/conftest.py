@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply.store.opening import open_store
-from kagent_apply.store.port import Store
+from kagent_apply.store.interface import Store
+from kagent_apply.store.sql import open_store
 
 BOTH = ["sqlite", pytest.param("postgresql", marks=pytest.mark.server)]
 

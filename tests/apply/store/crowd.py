@@ -7,10 +7,8 @@ from uuid import UUID
 
 from sqlalchemy import Connection, insert
 
-from kagent_apply.instances.states import State
-from kagent_apply.store.keys import listing_keys
-from kagent_apply.store.rows import changing_values, unchanging_values
-from kagent_apply.store.tables import INSTANCE, LISTING
+from kagent_apply.model.instance import State
+from kagent_apply.store.schema import INSTANCE, LISTING, immutable_values, listing_keys, mutable_values
 from tests.apply.store.values import instance, revision, stand
 
 RARE = 60
@@ -35,7 +33,7 @@ def fill(connection: Connection, count: int) -> None:
         creator = "ann" if number % 3 else "bob"
         new = instance(revision(labels=labels(number, count)), creator=creator, instance_id=found)
         new = stand(new, State.READY)
-        values = {**unchanging_values(new), **changing_values(new), "revision_key": None}
+        values = {**immutable_values(new), **mutable_values(new), "revision_key": None}
         rows.append({**values, "version": 0, "holder": None, "held_until": 0.0})
         entries += [{"key": key, "instance": found} for key in listing_keys(new)]
     connection.execute(insert(INSTANCE), rows)

@@ -12,7 +12,7 @@ import pytest
 from sqlalchemy import Connection, text
 
 from kagent_apply.store.database import Work
-from kagent_apply.store.port import StoreError
+from kagent_apply.store.interface import StoreError
 from kagent_apply.store.sqlite import SQLiteDatabase, open_sqlite
 
 

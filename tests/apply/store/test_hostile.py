@@ -7,8 +7,9 @@ from dataclasses import replace
 
 import pytest
 
-from kagent_apply.instances.requests import InstanceName, Page, ShareName
-from kagent_apply.store.port import Hold, Store, StoreError
+from kagent_apply.model.instance import InstanceName
+from kagent_apply.model.requests import Page, ShareName
+from kagent_apply.store.interface import LeaseRequest, Store, StoreError
 from tests.apply.store.values import FIRST_PAGE, HOLD, delete, instance, name, revision, share
 
 STORED = {
@@ -27,13 +28,13 @@ REFUSED = {"null": "a\0b", "high half": "a\ud800", "low half": "\udfffb"}
 def test_any_text_comes_back_as_it_was(store: Store, text: str) -> None:
     prepared = revision(labels={text: text, "team": text})
     new = instance(prepared, creator=text, request_id=text or "r")
-    assert store.reserve(new, prepared, Hold(text, 60.0))
+    assert store.reserve(new, prepared, LeaseRequest(text, 60.0))
     found = store.instance(name(new))
     assert found is not None
     assert replace(found, lease=None) == new
     assert found.lease is not None
     assert found.lease.holder == text
-    assert store.by_request(text, "payments", text or "r") == found
+    assert store.find_by_request(text, "payments", text or "r") == found
     assert store.instances("payments", text, {text: text, "team": text}, FIRST_PAGE) == [found]
     assert store.instances("payments", text + " ", {}, FIRST_PAGE) == []
     kept = share(found, b"1", creator=text)

@@ -9,13 +9,20 @@ from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
-from kagent_apply.instances.instance import Instance, Lease, Member, Progress
-from kagent_apply.instances.requests import InstanceName
-from kagent_apply.instances.standing import Standing
-from kagent_apply.instances.states import Failure, FailureReason, Operation, State
-from kagent_apply.store.opening import open_store
-from kagent_apply.store.port import Hold, Store, StoreError
-from kagent_apply.store.sql_store import SqlStore
+from kagent_apply.model.instance import (
+    Failure,
+    FailureReason,
+    Instance,
+    InstanceName,
+    Lease,
+    LifecycleStatus,
+    Member,
+    MemberProgress,
+    Operation,
+    State,
+)
+from kagent_apply.store.interface import LeaseRequest, Store, StoreError
+from kagent_apply.store.sql import SqlStore, open_store
 from tests.apply.store.values import (
     ABSENT,
     AGENT,
@@ -40,7 +47,7 @@ def test_a_reserved_instance_is_stored_whole_and_held(store: Store) -> None:
     new = instance()
     assert store.reserve(new, revision(), HOLD)
     assert store.instance(name(new)) == replace(new, lease=Lease("here"))
-    assert store.by_request("ann", "payments", new.request_id) == store.instance(name(new))
+    assert store.find_by_request("ann", "payments", new.request_id) == store.instance(name(new))
 
 
 def test_what_is_stored_outlives_the_process(url: str) -> None:
@@ -75,7 +82,7 @@ def test_a_request_id_is_taken_per_creator_and_namespace(
     assert store.reserve(instance(request_id="once"), revision(), HOLD)
     there = revision(agent=replace(AGENT, namespace=namespace))
     new = instance(there, creator=creator, request_id=request_id)
-    assert (store.by_request(creator, namespace, request_id) is not None) == taken
+    assert (store.find_by_request(creator, namespace, request_id) is not None) == taken
     assert store.reserve(new, there, HOLD) != taken
     assert (store.instance(name(new)) is None) == taken
 
@@ -84,9 +91,9 @@ def test_a_request_id_is_never_free_again(store: Store) -> None:
     found = ready(store)
     delete(store, found)
     assert not store.reserve(instance(request_id=found.request_id), revision(), HOLD)
-    tombstone = store.by_request("ann", "payments", found.request_id)
+    tombstone = store.find_by_request("ann", "payments", found.request_id)
     assert tombstone is not None
-    assert tombstone.standing.state is State.DELETED
+    assert tombstone.status.state is State.DELETED
 
 
 def test_a_request_id_that_was_used_stores_nothing(store: Store) -> None:
@@ -97,26 +104,28 @@ def test_a_request_id_that_was_used_stores_nothing(store: Store) -> None:
 
 
 STANDINGS = [
-    Standing(State.CREATING, Operation.CREATE, 1, issued=True),
-    Standing(State.READY, None, 2**40),
-    Standing(State.READY, Operation.SUSPEND, 7),
-    Standing(State.SUSPENDED, Operation.RESUME, 8, issued=True),
-    Standing(State.FAILED, None, 9, failure=Failure(FailureReason.ACTOR_MISSING, "the actor `a` is gone")),
-    Standing(State.DELETING, Operation.DELETE, 10, issued=True),
-    Standing(State.DELETED, None, 11),
+    LifecycleStatus(State.CREATING, Operation.CREATE, 1, issued=True),
+    LifecycleStatus(State.READY, None, 2**40),
+    LifecycleStatus(State.READY, Operation.SUSPEND, 7),
+    LifecycleStatus(State.SUSPENDED, Operation.RESUME, 8, issued=True),
+    LifecycleStatus(
+        State.FAILED, None, 9, failure=Failure(FailureReason.ACTOR_MISSING, "the actor `a` is gone")
+    ),
+    LifecycleStatus(State.DELETING, Operation.DELETE, 10, issued=True),
+    LifecycleStatus(State.DELETED, None, 11),
 ]
 
 
 @pytest.mark.parametrize("standing", STANDINGS, ids=lambda found: found.state.name)
-def test_a_replacement_is_stored_whole(store: Store, standing: Standing) -> None:
+def test_a_replacement_is_stored_whole(store: Store, standing: LifecycleStatus) -> None:
     before = reserved(store)
     members = (
-        replace(before.members[0], uid="u-1", progress=Progress.FENCED),
-        Member("find/logs", "an actor", "a template", progress=Progress.DELETED),
+        replace(before.members[0], uid="u-1", progress=MemberProgress.FENCED),
+        Member("find/logs", "an actor", "a template", progress=MemberProgress.DELETED),
     )
     later = NOON + timedelta(microseconds=1)
-    after = replace(before, standing=standing, members=members, updated_at=later)
-    stored = store.replace(before, after, Hold("there", 60.0))
+    after = replace(before, status=standing, members=members, updated_at=later)
+    stored = store.replace(before, after, LeaseRequest("there", 60.0))
     assert stored == replace(after, version=before.version + 1, lease=Lease("there"))
     assert store.instance(name(before)) == stored
 
@@ -159,7 +168,7 @@ def test_of_many_that_replace_one_version_one_wins(store: Store, another: Callab
     before, stores = reserved(store), [store, another()]
 
     def attempt(number: int) -> bool:
-        after = replace(before, standing=replace(before.standing, claim=number))
+        after = replace(before, status=replace(before.status, claim=number))
         return stores[number % 2].replace(before, after, None) is not None
 
     with ThreadPoolExecutor(16) as pool:
@@ -172,7 +181,7 @@ def test_of_many_that_use_one_request_id_one_wins(store: Store, another: Callabl
     with ThreadPoolExecutor(16) as pool:
         won = list(pool.map(lambda n: stores[n % 2].reserve(new[n], revision(), HOLD), range(60)))
     assert won.count(True) == 1
-    found = store.by_request("ann", "payments", "once")
+    found = store.find_by_request("ann", "payments", "once")
     assert found is not None
     assert found.id == new[won.index(True)].id
 

@@ -7,9 +7,9 @@ from collections.abc import Iterator, Mapping
 
 import pytest
 
-from kagent_apply.instances.instance import Instance
-from kagent_apply.instances.requests import Page
-from kagent_apply.store.port import Store
+from kagent_apply.model.instance import Instance
+from kagent_apply.model.requests import Page
+from kagent_apply.store.interface import Store
 from tests.apply.store.values import ABSENT, FIRST_PAGE, delete, ready, revision
 
 SETS: list[dict[str, str]] = [

@@ -12,10 +12,10 @@ import psycopg
 import pytest
 from sqlalchemy import Connection
 
-from kagent_apply.instances.requests import Page
-from kagent_apply.store.keys import matching_keys
-from kagent_apply.store.listing import list_instances, page_statement, page_values, short_first
-from kagent_apply.store.postgresql import open_postgresql, read_url
+from kagent_apply.model.requests import Page
+from kagent_apply.store.postgresql import open_postgresql, parse_url
+from kagent_apply.store.queries import list_instances, page_statement, page_values, sort_short_lists_first
+from kagent_apply.store.schema import matching_keys
 from kagent_apply.store.sqlite import SQLiteDatabase, open_sqlite
 from tests.apply.store.crowd import fill, middle
 from tests.postgresql import PostgreSQL
@@ -71,7 +71,7 @@ def visited(plan: dict[str, Any]) -> float:
 
 def explained(connection: Connection, creator: str | None, labels: Mapping[str, str], page: Page) -> float:
     """How many rows PostgreSQL looks at for a page."""
-    keys = short_first(connection, matching_keys("payments", creator, labels), page.after)
+    keys = sort_short_lists_first(connection, matching_keys("payments", creator, labels), page.after)
     statement = page_statement(len(keys)).compile(
         dialect=connection.dialect, compile_kwargs={"render_postcompile": True}
     )
@@ -89,7 +89,7 @@ def test_a_page_of_postgresql_looks_at_few_rows_among_many(
     postgresql_server: PostgreSQL, analyzed: bool
 ) -> None:
     url = postgresql_server.fresh_database()
-    database = open_postgresql(read_url(url))
+    database = open_postgresql(parse_url(url))
     database.write(lambda connection: fill(connection, 9000))
     if analyzed:
         with psycopg.connect(url, autocommit=True) as connection:

@@ -14,9 +14,9 @@ from alembic.runtime.migration import MigrationContext
 from sqlalchemy import Connection, create_engine, inspect, text
 from sqlalchemy.types import TypeEngine
 
-from kagent_apply.store.failures import StoreUnusableError
-from kagent_apply.store.opening import open_store
-from kagent_apply.store.tables import METADATA
+from kagent_apply.store.interface import StoreOpenError
+from kagent_apply.store.schema import METADATA
+from kagent_apply.store.sql import open_store
 from tests.apply.store.values import name, reserved
 from tests.postgresql import PostgreSQL
 
@@ -59,7 +59,7 @@ def test_tables_of_a_newer_program_are_refused_and_left(url: str) -> None:
     store.close()
     with connected(url) as connection:
         connection.execute(text("UPDATE alembic_version SET version_num = '9999'"))
-    with pytest.raises(StoreUnusableError, match="newer version"):
+    with pytest.raises(StoreOpenError, match="newer version"):
         open_store(url)
     with connected(url) as connection:
         assert connection.scalar(text("SELECT version_num FROM alembic_version")) == "9999"
@@ -70,7 +70,7 @@ def test_a_step_that_fails_leaves_nothing(tmp_path: Path) -> None:
     url = f"sqlite:///{tmp_path}/store.db"
     with connected(url) as connection:
         connection.execute(text("CREATE TABLE share (mine TEXT)"))
-    with pytest.raises(StoreUnusableError):
+    with pytest.raises(StoreOpenError):
         open_store(url)
     with connected(url) as connection:
         assert inspect(connection).get_table_names() == ["share"]

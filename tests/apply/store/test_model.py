@@ -14,20 +14,18 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, precondition, rule, run_state_machine_as_test
 
-from kagent_apply.instances.instance import Instance, Lease, Share
-from kagent_apply.instances.requests import Page, ShareName
-from kagent_apply.instances.standing import Standing
-from kagent_apply.instances.states import Operation, State
-from kagent_apply.store.opening import open_store
-from kagent_apply.store.port import Hold
+from kagent_apply.model.instance import Instance, Lease, LifecycleStatus, Operation, Share, State
+from kagent_apply.model.requests import Page, ShareName
+from kagent_apply.store.interface import LeaseRequest
+from kagent_apply.store.sql import open_store
 from tests.apply.store.values import AGENT, FIRST, SECOND, instance, name, revision, share
 from tests.postgresql import PostgreSQL
 
 CREATORS = st.sampled_from(["ann", "bob"])
 HOLDERS = st.sampled_from(["here", "there"])
-HOLDS = st.builds(Hold, HOLDERS, st.sampled_from([-1.0, 1000.0]))
+HOLDS = st.builds(LeaseRequest, HOLDERS, st.sampled_from([-1.0, 1000.0]))
 STANDINGS = st.builds(
-    Standing,
+    LifecycleStatus,
     st.sampled_from([State.READY, State.SUSPENDED, State.FAILED, State.DELETED]),
     st.none() | st.sampled_from(Operation),
     st.integers(0, 3),
@@ -53,7 +51,7 @@ class Life(RuleBasedStateMachine):
         self.store.close()
 
     def living(self) -> list[Instance]:
-        found = [one for one in self.instances.values() if one.standing.state is not State.DELETED]
+        found = [one for one in self.instances.values() if one.status.state is not State.DELETED]
         return sorted(found, key=lambda one: one.id)
 
     def some(self, data: st.DataObject) -> Instance:
@@ -66,25 +64,29 @@ class Life(RuleBasedStateMachine):
         labels=LABELS,
         hold=HOLDS,
     )
-    def reserve(self, creator: str, request: str, digest: str, labels: dict[str, str], hold: Hold) -> None:
+    def reserve(
+        self, creator: str, request: str, digest: str, labels: dict[str, str], hold: LeaseRequest
+    ) -> None:
         prepared = revision(digest, labels=labels)
         new = instance(prepared, creator=creator, request_id=request)
         used = any((one.creator, one.request_id) == (creator, request) for one in self.instances.values())
         assert self.store.reserve(new, prepared, hold) != used
         if not used:
             self.instances[new.id] = replace(new, lease=Lease(hold.holder, hold.seconds < 0))
-        found = self.store.by_request(creator, "payments", request)
+        found = self.store.find_by_request(creator, "payments", request)
         assert found is not None
         assert found == self.instances[found.id]
 
     @precondition(lambda self: self.instances)
     @rule(data=st.data(), standing=STANDINGS, hold=st.none() | HOLDS, stale=st.booleans())
-    def put(self, data: st.DataObject, standing: Standing, hold: Hold | None, stale: bool) -> None:
+    def put(
+        self, data: st.DataObject, standing: LifecycleStatus, hold: LeaseRequest | None, stale: bool
+    ) -> None:
         choices = self.earlier if stale and self.earlier else list(self.instances.values())
         before = data.draw(st.sampled_from(choices))
-        if before.standing.state is State.DELETED:
+        if before.status.state is State.DELETED:
             standing = replace(standing, state=State.DELETED)
-        after = replace(before, standing=standing)
+        after = replace(before, status=standing)
         stored = self.store.replace(before, after, hold)
         now = self.instances[before.id]
         if now.version != before.version:
@@ -99,9 +101,9 @@ class Life(RuleBasedStateMachine):
 
     @precondition(lambda self: self.instances)
     @rule(data=st.data(), hold=HOLDS)
-    def renew(self, data: st.DataObject, hold: Hold) -> None:
+    def renew(self, data: st.DataObject, hold: LeaseRequest) -> None:
         found = self.some(data)
-        free = found.lease is None or found.lease.lapsed or found.lease.holder == hold.holder
+        free = found.lease is None or found.lease.expired or found.lease.holder == hold.holder
         lease = Lease(hold.holder, hold.seconds < 0)
         renewed = replace(found, version=found.version + 1, lease=lease) if free else None
         assert self.store.renew(found, hold) == renewed
@@ -114,7 +116,7 @@ class Life(RuleBasedStateMachine):
         held = [
             one
             for one in self.instances.values()
-            if one.standing.operation and one.lease and one.lease.holder == holder
+            if one.status.operation and one.lease and one.lease.holder == holder
         ]
         assert self.store.release(holder) == len(held)
         for one in held:
@@ -127,7 +129,7 @@ class Life(RuleBasedStateMachine):
         if digest not in self.shares:
             new = share(found, digest, creator)
             added = self.store.add_share(new)
-            assert added == (found.standing.state is not State.DELETED)
+            assert added == (found.status.state is not State.DELETED)
             self.shares |= {digest: new} if added else {}
 
     @precondition(lambda self: self.shares)
@@ -164,9 +166,9 @@ class Life(RuleBasedStateMachine):
         idle = {
             name(one)
             for one in self.instances.values()
-            if one.standing.operation and (one.lease is None or one.lease.lapsed)
+            if one.status.operation and (one.lease is None or one.lease.expired)
         }
-        assert set(self.store.unattended(100)) == idle
+        assert set(self.store.list_orphaned(100)) == idle
 
 
 def run(fresh: Callable[[], str], examples: int) -> None:

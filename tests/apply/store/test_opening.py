@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply.store.failures import StoreUnusableError
-from kagent_apply.store.opening import open_store
+from kagent_apply.store.interface import StoreOpenError
+from kagent_apply.store.sql import open_store
 from tests.apply.store.values import name, reserved
 from tests.postgresql import PASSWORD, PostgreSQL
 
@@ -43,7 +43,7 @@ def test_what_is_no_url_of_a_store_is_refused_by_a_message_without_it(
     url: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    with pytest.raises(StoreUnusableError) as refused:
+    with pytest.raises(StoreOpenError) as refused:
         open_store(url)
     told = f"{refused.value.message} {refused.value.hint} {refused.value!r}"
     assert SECRET not in told
@@ -57,7 +57,7 @@ def mode(path: Path) -> int:
     return stat.S_IMODE(path.stat().st_mode)
 
 
-def test_a_new_file_and_its_folder_are_their_owners_alone(tmp_path: Path) -> None:
+def test_a_new_file_and_its_directory_are_their_owners_alone(tmp_path: Path) -> None:
     before = os.umask(0)
     try:
         store = open_store(f"sqlite:///{tmp_path}/new/folder/store.db")
@@ -71,7 +71,7 @@ def test_a_new_file_and_its_folder_are_their_owners_alone(tmp_path: Path) -> Non
         os.umask(before)
 
 
-def test_a_path_is_relative_to_the_working_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_path_is_relative_to_the_working_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     open_store("sqlite:///a b%20#.db").close()
     assert (tmp_path / "a b%20#.db").exists()
@@ -91,7 +91,7 @@ def test_a_commit_waits_for_the_disk(tmp_path: Path) -> None:
 def test_a_file_that_is_open_is_refused(tmp_path: Path, path: str) -> None:
     store = open_store(f"sqlite:///{tmp_path}/store.db")
     (tmp_path / "link.db").symlink_to("store.db")
-    with pytest.raises(StoreUnusableError, match="another process has the store open"):
+    with pytest.raises(StoreOpenError, match="another process has the store open"):
         open_store(f"sqlite:///{tmp_path}/{path}")
     found = reserved(store)
     store.close()
@@ -100,7 +100,7 @@ def test_a_file_that_is_open_is_refused(tmp_path: Path, path: str) -> None:
     store.close()
 
 
-def folder(path: Path) -> None:
+def directory(path: Path) -> None:
     """Something else than a file."""
     path.mkdir()
 
@@ -125,22 +125,22 @@ def damaged(path: Path) -> None:
     path.write_bytes(data)
 
 
-@pytest.mark.parametrize("make", [folder, pipe, text, damaged])
+@pytest.mark.parametrize("make", [directory, pipe, text, damaged])
 def test_what_is_no_database_is_refused_and_left(tmp_path: Path, make: object) -> None:
     assert callable(make)
     path = tmp_path / "store.db"
     make(path)
     before = path.read_bytes() if path.is_file() else b""
     for _ in range(2):
-        with pytest.raises(StoreUnusableError) as refused:
+        with pytest.raises(StoreOpenError) as refused:
             open_store(f"sqlite:///{path}")
         assert SECRET not in str(refused.value)
     assert (path.read_bytes() if path.is_file() else b"") == before
 
 
-def test_a_folder_that_is_a_file_is_told(tmp_path: Path) -> None:
+def test_a_directory_that_is_a_file_is_told(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
-    with pytest.raises(StoreUnusableError, match="cannot be used"):
+    with pytest.raises(StoreOpenError, match="cannot be used"):
         open_store(f"sqlite:///{tmp_path}/file/store.db")
 
 
@@ -148,7 +148,7 @@ def test_a_server_that_is_not_there_is_told() -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         port = taken.getsockname()[1]
-        with pytest.raises(StoreUnusableError, match="cannot be reached") as refused:
+        with pytest.raises(StoreOpenError, match="cannot be reached") as refused:
             open_store(f"postgresql://ann:{SECRET}@127.0.0.1:{port}/kagent")
     assert SECRET not in f"{refused.value} {refused.value.hint}"
 
@@ -165,7 +165,7 @@ def test_a_store_does_not_show_its_password(postgresql_server: PostgreSQL) -> No
 @pytest.mark.server
 def test_a_server_that_does_not_let_us_in_is_told(postgresql_server: PostgreSQL) -> None:
     for url in (postgresql_server.url(password=SECRET), postgresql_server.url("no_such_database")):
-        with pytest.raises(StoreUnusableError, match="does not let this user in") as refused:
+        with pytest.raises(StoreOpenError, match="does not let this user in") as refused:
             open_store(url)
         assert SECRET not in f"{refused.value} {refused.value.hint}"
         assert refused.value.__cause__ is None

@@ -13,10 +13,9 @@ from contextlib import closing, contextmanager
 import psycopg
 import pytest
 
-from kagent_apply.instances.instance import Instance
-from kagent_apply.instances.states import State
-from kagent_apply.store.opening import open_store
-from kagent_apply.store.port import Store, StoreError
+from kagent_apply.model.instance import Instance, State
+from kagent_apply.store.interface import Store, StoreError
+from kagent_apply.store.sql import open_store
 from tests import postgresql
 from tests.apply.store.values import HOLD, instance, name, ready, reserved, revision, share, stand
 from tests.postgresql import PostgreSQL
@@ -151,7 +150,7 @@ def test_a_server_that_is_killed_under_load_has_kept_what_it_promised() -> None:
 
 def test_a_server_that_is_frozen_holds_up_nobody_for_long(monkeypatch: pytest.MonkeyPatch) -> None:
     """Its machine acknowledges all that it is sent, so that neither TCP nor the server's own limits help."""
-    monkeypatch.setattr("kagent_apply.store.postgresql._ANSWER", 1.0)
+    monkeypatch.setattr("kagent_apply.store.postgresql._RESPONSE_TIMEOUT", 1.0)
     with (
         postgresql.running() as server,
         closing(open_store(server.fresh_database() + "?connect_timeout=2")) as store,

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply.instances.requests import InstanceName
-from kagent_apply.store.failures import StoreUnusableError
-from kagent_apply.store.opening import open_store
-from tests.parts import REPOSITORY
+from kagent_apply.model.instance import InstanceName
+from kagent_apply.store.interface import StoreOpenError
+from kagent_apply.store.sql import open_store
+from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.process
 
@@ -44,11 +44,11 @@ def test_a_file_has_one_process_and_a_killed_one_has_kept_what_it_promised(tmp_p
         with writing(url) as process:
             assert process.stdout is not None
             promised += [process.stdout.readline().strip() for _ in range(20)]
-            with pytest.raises(StoreUnusableError, match="another process has the store open"):
+            with pytest.raises(StoreOpenError, match="another process has the store open"):
                 open_store(url)
             process.kill()
             promised += [line.strip() for line in process.stdout if line.endswith("\n")]
         with closing(open_store(url)) as store:
             for found in promised:
                 assert store.instance(InstanceName("payments", found)) is not None
-            assert len(store.unattended(10_000)) >= len(promised)
+            assert len(store.list_orphaned(10_000)) >= len(promised)

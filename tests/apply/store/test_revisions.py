@@ -7,8 +7,8 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
-from kagent_apply.instances.states import State
-from kagent_apply.store.port import Store
+from kagent_apply.model.instance import State
+from kagent_apply.store.interface import Store
 from tests.apply.store.values import (
     AGENT,
     FIRST,

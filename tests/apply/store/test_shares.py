@@ -6,8 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from kagent_apply.instances.requests import InstanceName, Page, ShareName
-from kagent_apply.store.port import Store, StoreError
+from kagent_apply.model.instance import InstanceName
+from kagent_apply.model.requests import Page, ShareName
+from kagent_apply.store.interface import Store, StoreError
 from tests.apply.store.values import FIRST_PAGE, instance, name, new_id, ready, share
 
 

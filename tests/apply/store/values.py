@@ -7,12 +7,21 @@ from collections.abc import Mapping
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
-from kagent_apply.instances.instance import Instance, Share, planned_members
-from kagent_apply.instances.prepared import PreparedMember, PreparedRevision
-from kagent_apply.instances.requests import AgentName, InstanceName, Page
-from kagent_apply.instances.standing import Standing
-from kagent_apply.instances.states import Operation, Permission, State
-from kagent_apply.store.port import Hold, Store
+from kagent_apply.model.instance import (
+    AgentName,
+    Instance,
+    InstanceName,
+    LifecycleStatus,
+    Operation,
+    Permission,
+    PreparedMember,
+    PreparedRevision,
+    Share,
+    State,
+    plan_members,
+)
+from kagent_apply.model.requests import Page
+from kagent_apply.store.interface import LeaseRequest, Store
 
 AGENT = AgentName("payments", "python-runtime", "triage")
 LABELS = {"team": "payments", "tier": "gold"}
@@ -20,7 +29,7 @@ EGRESS = ({"https": {"hostnames": ["models.example.com"], "ports": {"numbers": [
 FIRST = "sha256:" + "1" * 64
 SECOND = "sha256:" + "2" * 64
 NOON = datetime(2026, 9, 1, 12, tzinfo=UTC)
-HOLD = Hold("here", 60.0)
+HOLD = LeaseRequest("here", 60.0)
 FIRST_PAGE = Page(50, "")
 ABSENT = "c2b0c1f2-7f4e-4d8e-8d0a-5a1f8f3c9b7e"
 """An id that nothing has, and the same one in every process that collects tests."""
@@ -61,8 +70,8 @@ def instance(
         request_id=request_id or found,
         revision=prepared.revision,
         labels=prepared.labels,
-        standing=Standing(State.CREATING, Operation.CREATE, claim=1),
-        members=planned_members(found, prepared),
+        status=LifecycleStatus(State.CREATING, Operation.CREATE, claim=1),
+        members=plan_members(found, prepared),
         created_at=at,
         updated_at=at,
     )
@@ -91,7 +100,7 @@ def reserved(store: Store, prepared: PreparedRevision | None = None, creator: st
 
 def stand(of: Instance, state: State, operation: Operation | None = None) -> Instance:
     """An instance in another state."""
-    return replace(of, standing=Standing(state, operation, claim=of.standing.claim))
+    return replace(of, status=LifecycleStatus(state, operation, claim=of.status.claim))
 
 
 def ready(store: Store, prepared: PreparedRevision | None = None, creator: str = "ann") -> Instance:

@@ -8,16 +8,15 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.instances.prepared import PreparedMember, PreparedRevision
-from kagent_apply.instances.requests import AgentName
-from kagent_apply.substrate.june import JuneCompute
-from kagent_apply.substrate.newest import NewestCompute
-from kagent_apply.substrate.port import Actor, ActorName, ActorState, Compute
-from kagent_render.revision.canonical_yaml import dump
+from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
+from kagent_apply.substrate.driver import Actor, ActorDriver, ActorName, ActorState
+from kagent_apply.substrate.v0_4 import V04Driver
+from kagent_apply.substrate.v1alpha1 import V1Alpha1Driver
+from kagent_render.formats.yaml_writer import dump_yaml
 from tests.apply.substrate.fake_control import FakeClock, FakeControl, FakeTransport
 from tests.apply.substrate.june_control import JuneControl
 from tests.apply.substrate.newest_control import NewestControl
-from tests.parts import REPOSITORY
+from tests.support import REPOSITORY
 
 NAME = ActorName("team", "ai-1")
 KEY = ("team", "ai-1")
@@ -45,7 +44,7 @@ DOCUMENT: Mapping[str, Any] = {
 def member(document: Mapping[str, Any] = DOCUMENT, **fields: Any) -> PreparedMember:
     """A member whose manifest holds a document."""
     told = {"path": "", "actor_template": TEMPLATE, "spec_digest": "sha256:0", "egress": RULES, **fields}
-    return PreparedMember(manifest=dump(document).encode(), **told)
+    return PreparedMember(manifest=dump_yaml(document).encode(), **told)
 
 
 def revision(*members: PreparedMember, target: str = "ateapi/v0.4") -> PreparedRevision:
@@ -65,7 +64,7 @@ def elsewhere() -> PreparedRevision:
 class Driven:
     """A driver, its server and its clock; the generation of the server was asked for already."""
 
-    compute: Compute
+    compute: ActorDriver
     control: Any
     clock: FakeClock
     transport: FakeTransport
@@ -84,7 +83,7 @@ class Driven:
 
     @property
     def target(self) -> str:
-        return "ateapi/v0.4" if isinstance(self.compute, NewestCompute) else "ate.dev/v1alpha1"
+        return "ateapi/v0.4" if isinstance(self.compute, V04Driver) else "ate.dev/v1alpha1"
 
     def put(self, state: int) -> None:
         """Have the actor be in a state."""
@@ -100,7 +99,7 @@ def drive(control: FakeControl, *, asked: bool = True) -> Driven:
     clock = FakeClock()
     transport = FakeTransport(control, clock)
     newest = isinstance(control, NewestControl)
-    compute = NewestCompute(transport, clock) if newest else JuneCompute(transport, clock)
+    compute = V04Driver(transport, clock) if newest else V1Alpha1Driver(transport, clock)
     if asked:
         compute.ping(1)
         control.calls.clear()

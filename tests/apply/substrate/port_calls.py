@@ -5,23 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from kagent_apply.substrate.port import (
-    Actor,
-    ActorName,
-    Compute,
-)
-from tests.apply.substrate.parts import (
-    NAME,
-    TEMPLATE,
-    elsewhere,
-    member,
-    revision,
-)
+from kagent_apply.substrate.driver import Actor, ActorDriver, ActorName
+from tests.apply.substrate.parts import NAME, TEMPLATE, elsewhere, member, revision
 
 TIMEOUT = 10.0
 GET = "GetActor"
 
-METHODS: dict[str, tuple[str, Callable[[Compute, Actor], Any]]] = {
+METHODS: dict[str, tuple[str, Callable[[ActorDriver, Actor], Any]]] = {
     "prepare": ("CreateAtespace", lambda compute, _: compute.prepare(elsewhere(), TIMEOUT)),
     "prepare, reading": ("GetActorTemplate", lambda compute, _: compute.prepare(revision(), TIMEOUT)),
     "actor": (GET, lambda compute, _: compute.actor(NAME, TIMEOUT)),

@@ -6,19 +6,10 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.substrate.port import (
-    ActorGoneError,
-    ActorState,
-    ComputeUnavailableError,
-)
+from kagent_apply.model.errors import ActorGoneError, DriverUnavailableError
+from kagent_apply.substrate.driver import ActorState
 from tests.apply.substrate.fake_control import HANG, Fault, states_in_turn
-from tests.apply.substrate.parts import (
-    Driven,
-    either,
-    member,
-    newest,
-    state_number,
-)
+from tests.apply.substrate.parts import Driven, either, member, newest, state_number
 from tests.apply.substrate.port_calls import GET, TIMEOUT
 
 __all__ = ["either", "newest"]
@@ -41,7 +32,7 @@ def test_a_state_that_stays_is_unavailable_after_few_calls(
     actor = newest.made(state_number(stuck))
     newest.control.next_state = lambda _: state_number(stuck)
     newest.control.ends = dict.fromkeys(newest.control.ends, state_number(stuck))
-    with pytest.raises(ComputeUnavailableError, match=f"is still `{stuck}`"):
+    with pytest.raises(DriverUnavailableError, match=f"is still `{stuck}`"):
         getattr(newest.compute, port)(actor, TIMEOUT)
     assert TIMEOUT * 0.8 < newest.clock.now() <= TIMEOUT
     calls = newest.control.take_calls()
@@ -86,7 +77,7 @@ def test_a_full_pool_is_waited_for_and_told_at_the_end(newest: Driven) -> None:
     actor = newest.made()
     full = Fault("FAILED_PRECONDITION", "no free workers available")
     newest.control.fail("ResumeActor", full, forever=True)
-    with pytest.raises(ComputeUnavailableError, match="no free workers available") as caught:
+    with pytest.raises(DriverUnavailableError, match="no free workers available") as caught:
         newest.compute.resume(actor, TIMEOUT)
     assert "replicas" in caught.value.hint
     assert newest.clock.now() > TIMEOUT * 0.8
@@ -106,7 +97,7 @@ def test_a_hanging_call_leaves_time_to_see_that_it_worked(either: Driven, port: 
 def test_what_is_not_found_besides_the_actor_may_come_again(newest: Driven) -> None:
     actor = newest.made(state_number(ActorState.SUSPENDING))
     newest.control.fail("ResumeActor", Fault("NOT_FOUND", "no snapshot"), forever=True)
-    with pytest.raises(ComputeUnavailableError, match="no snapshot"):
+    with pytest.raises(DriverUnavailableError, match="no snapshot"):
         newest.compute.resume(actor, TIMEOUT)
     assert newest.control.take_calls() == ["ResumeActor", GET]
 

@@ -6,10 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply.substrate.address import read_address
-from kagent_apply.substrate.credentials import TLS
-from kagent_apply.substrate.grpc_transport import GrpcTransport
-from kagent_apply.substrate.port import ComputeRefusedError
+from kagent_apply.model.errors import DriverRejectedError
+from kagent_apply.substrate.transport import ClientTLS, GrpcTransport, parse_address
 
 
 @pytest.mark.parametrize(
@@ -29,7 +27,7 @@ from kagent_apply.substrate.port import ComputeRefusedError
     ],
 )
 def test_an_address_is_a_host_and_a_port(text: str, target: str, loopback: bool) -> None:
-    address = read_address(text)
+    address = parse_address(text)
     assert (str(address), address.is_loopback) == (target, loopback)
 
 
@@ -55,13 +53,13 @@ def test_an_address_is_a_host_and_a_port(text: str, target: str, loopback: bool)
     ],
 )
 def test_anything_else_is_refused_without_being_quoted(text: str) -> None:
-    with pytest.raises(ComputeRefusedError, match="is not one of a host and a port") as caught:
-        read_address(text)
+    with pytest.raises(DriverRejectedError, match="is not one of a host and a port") as caught:
+        parse_address(text)
     assert "secret" not in caught.value.message
 
 
 def test_clear_text_stays_on_the_machine_unless_told() -> None:
-    with pytest.raises(ComputeRefusedError, match="in clear text") as caught:
+    with pytest.raises(DriverRejectedError, match="in clear text") as caught:
         GrpcTransport("api.ate-system.svc:443")
     assert "insecure" in caught.value.hint
     GrpcTransport("api.ate-system.svc:443", insecure=True).close()
@@ -73,18 +71,18 @@ def test_a_file_that_is_missing_is_told_by_its_path(tmp_path: Path, name: str) -
     pem = tmp_path / "present.pem"
     pem.write_text("-----BEGIN CERTIFICATE-----\n")
     files = {"authority": pem, "certificate": pem, "key": pem, name: tmp_path / "missing.pem"}
-    with pytest.raises(ComputeRefusedError, match=r"missing\.pem` cannot be read: No such file"):
-        GrpcTransport("localhost:443", TLS(files["authority"], files["certificate"], files["key"]))
+    with pytest.raises(DriverRejectedError, match=r"missing\.pem` cannot be read: No such file"):
+        GrpcTransport("localhost:443", ClientTLS(files["authority"], files["certificate"], files["key"]))
 
 
 def test_a_file_that_is_no_pem_is_not_quoted(tmp_path: Path) -> None:
     wrong = tmp_path / "wrong.pem"
     wrong.write_text("hunter2")
-    with pytest.raises(ComputeRefusedError, match="is not in PEM") as caught:
-        GrpcTransport("localhost:443", TLS(authority=wrong))
+    with pytest.raises(DriverRejectedError, match="is not in PEM") as caught:
+        GrpcTransport("localhost:443", ClientTLS(ca_bundle=wrong))
     assert "hunter2" not in caught.value.message
 
 
 def test_a_key_needs_a_certificate(tmp_path: Path) -> None:
-    with pytest.raises(ComputeRefusedError, match="without a certificate"):
-        GrpcTransport("localhost:443", TLS(key=tmp_path / "key.pem"))
+    with pytest.raises(DriverRejectedError, match="without a certificate"):
+        GrpcTransport("localhost:443", ClientTLS(key=tmp_path / "key.pem"))

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_apply.substrate.port import ActorState, ComputeRefusedError
+from kagent_apply.model.errors import DriverRejectedError
+from kagent_apply.substrate.driver import ActorState
 from tests.apply.substrate.fake_control import Fault, states_in_turn
 from tests.apply.substrate.june_control import JuneControl
 from tests.apply.substrate.newest_control import NewestControl
@@ -67,7 +68,7 @@ def test_prepare_makes_the_atespace_again_where_a_template_is_gone(newest: Drive
 def test_prepare_makes_the_atespace_again_after_a_refusal(newest: Driven) -> None:
     newest.compute.prepare(revision(), 1)
     newest.control.fail("GetActorTemplate", Fault("FAILED_PRECONDITION", "no atespace"))
-    with pytest.raises(ComputeRefusedError):
+    with pytest.raises(DriverRejectedError):
         newest.compute.prepare(revision(), 1)
     newest.control.take_calls()
     newest.compute.prepare(revision(), 1)
@@ -169,7 +170,7 @@ def test_a_refusal_that_no_state_explains_is_one(
     actor = newest.made(state_number(state))
     for name in (RESUME, SUSPEND):
         newest.control.fail(name, REFUSED, forever=True)
-    with pytest.raises(ComputeRefusedError, match="prerequisite not met"):
+    with pytest.raises(DriverRejectedError, match="prerequisite not met"):
         getattr(newest.compute, method)(actor, 10)
     assert newest.control.take_calls() == calls
 

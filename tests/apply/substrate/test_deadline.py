@@ -5,14 +5,14 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as some
 
-from kagent_apply.substrate.deadline import Deadline, SystemClock, deadline_in
+from kagent_apply.substrate.calls import RetryBudget, SystemClock, start_budget
 from tests.apply.substrate.fake_control import FakeClock
 
 
 @given(some.floats(0, 3600), some.floats(0, 1))
 def test_pauses_end_before_the_deadline(seconds: float, jitter: float) -> None:
     clock = FakeClock()
-    deadline = Deadline(clock, seconds, lambda: jitter)
+    deadline = RetryBudget(clock, seconds, lambda: jitter)
     pauses = 0
     while deadline.pause():
         pauses += 1
@@ -24,7 +24,7 @@ def test_pauses_end_before_the_deadline(seconds: float, jitter: float) -> None:
 def test_pauses_grow_and_are_not_the_same_for_all() -> None:
     def waits(jitter: float) -> list[float]:
         clock, found = FakeClock(), []
-        deadline = Deadline(clock, 1000, lambda: jitter)
+        deadline = RetryBudget(clock, 1000, lambda: jitter)
         for _ in range(8):
             before = clock.now()
             deadline.pause()
@@ -36,11 +36,11 @@ def test_pauses_grow_and_are_not_the_same_for_all() -> None:
 
 
 def test_a_call_has_some_time_even_after_the_end() -> None:
-    assert deadline_in(FakeClock(), -5).left() > 0
+    assert start_budget(FakeClock(), -5).remaining() > 0
 
 
 def test_a_change_leaves_time_for_a_look() -> None:
-    assert deadline_in(FakeClock(), 10).for_a_change() == 9
+    assert start_budget(FakeClock(), 10).mutation_timeout() == 9
 
 
 def test_the_clock_of_the_machine_goes_on() -> None:

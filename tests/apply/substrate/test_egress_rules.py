@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as some
 
-from kagent_apply.substrate.egress_rules import rule_set
-from kagent_apply.substrate.port import ComputeRefusedError
+from kagent_apply.model.errors import DriverRejectedError
+from kagent_apply.substrate.v0_4 import rule_set
 from kagent_render.target.messages import ateapi_pb2 as api
 from tests.apply.substrate.parts import KEY, RULES, Driven, member, newest
 from tests.target.wire import number
@@ -122,7 +122,7 @@ def test_what_allows_something_else_differs(one: api.EgressRule, other: api.Egre
 def test_a_server_that_stores_other_rules_is_refused(newest: Driven, change: Callable[[Any], None]) -> None:
     actor = newest.made()
     newest.control.changed["CreateActorEgressPolicy"] = change
-    with pytest.raises(ComputeRefusedError, match="is not the committed one"):
+    with pytest.raises(DriverRejectedError, match="is not the committed one"):
         newest.compute.restrict(actor, member(), 1)
 
 
@@ -142,6 +142,6 @@ def test_no_rules_are_a_policy_that_allows_nothing(newest: Driven) -> None:
 
 def test_rules_that_are_none_are_refused_without_a_call(newest: Driven) -> None:
     actor = newest.made()
-    with pytest.raises(ComputeRefusedError, match=r"`\[0\]\.https\.hostname`"):
+    with pytest.raises(DriverRejectedError, match=r"`\[0\]\.https\.hostname`"):
         newest.compute.restrict(actor, member(egress=({"https": {"hostname": ["a"]}},)), 1)
     assert not newest.control.calls

@@ -8,26 +8,17 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.substrate.port import (
+from kagent_apply.model.errors import (
     ActorGoneError,
-    ActorState,
-    ComputeDeniedError,
-    ComputeError,
-    ComputeRefusedError,
-    ComputeUnavailableError,
+    DriverDeniedError,
+    DriverError,
+    DriverRejectedError,
+    DriverUnavailableError,
 )
+from kagent_apply.substrate.driver import ActorState
 from tests.apply.substrate.fake_control import HANG, Fault
 from tests.apply.substrate.newest_control import NewestControl
-from tests.apply.substrate.parts import (
-    KEY,
-    NAME,
-    Driven,
-    drive,
-    either,
-    newest,
-    revision,
-    state_number,
-)
+from tests.apply.substrate.parts import KEY, NAME, Driven, drive, either, newest, revision, state_number
 from tests.apply.substrate.port_calls import GET, METHODS, TIMEOUT
 
 __all__ = ["either", "newest"]
@@ -42,8 +33,8 @@ TRY_AGAIN = (
     "CANCELLED",
 )
 CHANGE_SOMETHING = {
-    **dict.fromkeys(("OUT_OF_RANGE", "DATA_LOSS", "INVALID_ARGUMENT"), ComputeRefusedError),
-    **dict.fromkeys(("UNAUTHENTICATED", "PERMISSION_DENIED", "UNIMPLEMENTED"), ComputeDeniedError),
+    **dict.fromkeys(("OUT_OF_RANGE", "DATA_LOSS", "INVALID_ARGUMENT"), DriverRejectedError),
+    **dict.fromkeys(("UNAUTHENTICATED", "PERMISSION_DENIED", "UNIMPLEMENTED"), DriverDeniedError),
 }
 """What does not pass by itself: it is refused for what was asked, or denied to who asks."""
 
@@ -58,7 +49,7 @@ def test_a_status_that_may_pass_is_unavailable_within_the_time(newest: Driven, p
     actor = newest.made()
     newest.control.fail(method, Fault(code, "no answer"), forever=True)
     begin = newest.clock.now()
-    with pytest.raises(ComputeUnavailableError) as caught:
+    with pytest.raises(DriverUnavailableError) as caught:
         ask(newest.compute, actor)
     assert newest.clock.now() - begin <= TIMEOUT
     assert f"`{method}`" in caught.value.message
@@ -73,7 +64,7 @@ def test_what_is_there_already_when_no_time_is_left_is_asked_for_again(newest: D
     actor = newest.made()
     newest.control.fail(method, Fault("ALREADY_EXISTS", "there is one"), forever=True)
     newest.control.fail(LOOKS[port], Fault("NOT_FOUND", "there is none"), forever=True)
-    with pytest.raises(ComputeUnavailableError):
+    with pytest.raises(DriverUnavailableError):
         ask(newest.compute, actor)
 
 
@@ -102,7 +93,7 @@ def test_a_server_that_says_nothing_takes_no_longer_than_it_may(newest: Driven, 
     method, ask = METHODS[port]
     actor = newest.made()
     newest.control.fail(method, HANG, forever=True)
-    with pytest.raises(ComputeUnavailableError):
+    with pytest.raises(DriverUnavailableError):
         ask(newest.compute, actor)
     assert newest.clock.now() <= TIMEOUT * 1.01
 
@@ -112,17 +103,17 @@ def test_a_missing_precondition_is_told(newest: Driven, port: str) -> None:
     method, ask = METHODS[port]
     actor = newest.made()
     newest.control.fail(method, Fault("FAILED_PRECONDITION", "SandboxConfig is missing."), forever=True)
-    with pytest.raises(ComputeError) as caught:
+    with pytest.raises(DriverError) as caught:
         ask(newest.compute, actor)
     refused = port != "delete"  # of which it says that the actor is not suspended
-    assert isinstance(caught.value, ComputeRefusedError if refused else ComputeUnavailableError)
+    assert isinstance(caught.value, DriverRejectedError if refused else DriverUnavailableError)
     assert caught.value.message.endswith("SandboxConfig is missing") is refused
     assert caught.value.hint
 
 
 def test_a_running_actor_is_not_deleted(either: Driven) -> None:
     actor = either.made(state_number(ActorState.RUNNING))
-    with pytest.raises(ComputeUnavailableError, match="is `running`, and only what is suspended") as caught:
+    with pytest.raises(DriverUnavailableError, match="is `running`, and only what is suspended") as caught:
         either.compute.delete(actor, TIMEOUT)
     assert caught.value.hint == "suspend it first, then try again"
     assert either.control.actors
@@ -137,7 +128,7 @@ def test_an_actor_in_any_state_is_deleted_where_that_is_asked_for_and_the_genera
         either.compute.delete(actor, TIMEOUT, any_state=True)
         assert not either.control.actors
     else:
-        with pytest.raises(ComputeUnavailableError, match="only what is suspended"):
+        with pytest.raises(DriverUnavailableError, match="only what is suspended"):
             either.compute.delete(actor, TIMEOUT, any_state=True)
 
 
@@ -239,14 +230,14 @@ WRONG_REPLIES: dict[str, Callable[[Any], None]] = {
 def test_a_reply_that_cannot_be_one_is_refused(newest: Driven, wrong: str) -> None:
     newest.made()
     newest.control.changed[GET] = WRONG_REPLIES[wrong]
-    with pytest.raises(ComputeDeniedError, match=r"is no message of Substrate v0\.4\.0"):
+    with pytest.raises(DriverDeniedError, match=r"is no message of Substrate v0\.4\.0"):
         newest.compute.actor(NAME, TIMEOUT)
 
 
 def test_a_state_of_a_newer_release_may_pass(newest: Driven) -> None:
     newest.made()
     newest.put(10)
-    with pytest.raises(ComputeUnavailableError, match="the state 10, which is not known here"):
+    with pytest.raises(DriverUnavailableError, match="the state 10, which is not known here"):
         newest.compute.actor(NAME, TIMEOUT)
 
 
@@ -258,7 +249,7 @@ def test_june_tells_a_crash_by_its_number(either: Driven) -> None:
 def test_who_may_not_make_an_atespace_uses_the_one_that_is_there(either: Driven) -> None:
     denied = Fault("PERMISSION_DENIED", "no role")
     either.control.fail("CreateAtespace", denied, forever=True)
-    with pytest.raises(ComputeDeniedError, match="`CreateAtespace` of the atespace `team`"):
+    with pytest.raises(DriverDeniedError, match="`CreateAtespace` of the atespace `team`"):
         either.compute.prepare(revision(target=either.target), TIMEOUT)
     either.control.fail("CreateAtespace")
     either.made()

@@ -4,22 +4,18 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_apply.substrate.driver import open_compute
-from kagent_apply.substrate.june import JuneCompute
-from kagent_apply.substrate.newest import NewestCompute
-from kagent_apply.substrate.port import (
-    Compute,
-    ComputeDeniedError,
-    ComputeRefusedError,
-    ComputeUnavailableError,
-)
+from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
+from kagent_apply.substrate.driver import ActorDriver
+from kagent_apply.substrate.targets import open_driver
+from kagent_apply.substrate.v0_4 import V04Driver
+from kagent_apply.substrate.v1alpha1 import V1Alpha1Driver
 from kagent_render.source.config import TARGETS
 from tests.apply.substrate.fake_control import FakeClock, FakeControl, FakeTransport, Fault
 from tests.apply.substrate.june_control import JuneControl
 from tests.apply.substrate.newest_control import NewestControl
 from tests.apply.substrate.parts import NAME, drive, member, revision
 
-DRIVERS = {"newest": NewestCompute, "june": JuneCompute}
+DRIVERS = {"newest": V04Driver, "june": V1Alpha1Driver}
 WRONG: list[tuple[str, type[FakeControl]]] = [
     ("newest", JuneControl),
     ("newest", FakeControl),
@@ -28,9 +24,9 @@ WRONG: list[tuple[str, type[FakeControl]]] = [
 ]
 
 
-def _over(driver: str, control: FakeControl) -> Compute:
+def _over(driver: str, control: FakeControl) -> ActorDriver:
     clock = FakeClock()
-    compute: Compute = DRIVERS[driver](FakeTransport(control, clock), clock)
+    compute: ActorDriver = DRIVERS[driver](FakeTransport(control, clock), clock)
     return compute
 
 
@@ -45,7 +41,7 @@ def test_another_server_is_refused_before_anything_is_changed(driver: str, serve
         lambda: compute.create(NAME, member(), 1),
         lambda: compute.actor(NAME, 1),
     ):
-        with pytest.raises(ComputeDeniedError, match="is not of the generation of Substrate") as caught:
+        with pytest.raises(DriverDeniedError, match="is not of the generation of Substrate") as caught:
             ask()
         assert "render" in caught.value.hint
     assert set(control.calls) <= {"GetActorTemplate", "GetAtespace"}
@@ -63,7 +59,7 @@ def test_without_an_answer_it_is_asked_again_until_there_is_one() -> None:
     control = NewestControl()
     driven = drive(control, asked=False)
     control.fail("GetActorTemplate", Fault("UNAVAILABLE"), forever=True)
-    with pytest.raises(ComputeUnavailableError):
+    with pytest.raises(DriverUnavailableError):
         driven.compute.actor(NAME, 1)
     assert set(control.take_calls()) == {"GetActorTemplate"}
     control.fail("GetActorTemplate", Fault("UNAVAILABLE"))
@@ -74,9 +70,9 @@ def test_without_an_answer_it_is_asked_again_until_there_is_one() -> None:
 def test_a_server_that_was_replaced_by_another_is_found_by_ping() -> None:
     driven = drive(NewestControl())
     driven.transport.control = JuneControl()
-    with pytest.raises(ComputeDeniedError):
+    with pytest.raises(DriverDeniedError):
         driven.compute.ping(1)
-    with pytest.raises(ComputeDeniedError, match="is not of the generation"):
+    with pytest.raises(DriverDeniedError, match="is not of the generation"):
         driven.compute.actor(NAME, 1)
 
 
@@ -85,25 +81,25 @@ def test_an_actor_of_the_other_generation_is_never_taken_for_one() -> None:
     driven, june = drive(NewestControl()), drive(JuneControl())
     june.made()
     driven.transport.control = june.control
-    with pytest.raises(ComputeDeniedError, match="is no message of Substrate"):
+    with pytest.raises(DriverDeniedError, match="is no message of Substrate"):
         driven.compute.actor(NAME, 1)
     newest = drive(NewestControl())
     newest.made()
     june.transport.control = newest.control
-    with pytest.raises(ComputeDeniedError, match="is no message of Substrate of June 2026"):
+    with pytest.raises(DriverDeniedError, match="is no message of Substrate of June 2026"):
         june.compute.actor(NAME, 1)
 
 
 @pytest.mark.parametrize("target", TARGETS)
 def test_every_target_has_a_driver(target: str) -> None:
     control = JuneControl() if target == "ate.dev/v1alpha1" else NewestControl()
-    open_compute(target, FakeTransport(control, FakeClock())).ping(1)
+    open_driver(target, FakeTransport(control, FakeClock())).ping(1)
 
 
 @pytest.mark.parametrize(("driver", "target"), [("newest", "ate.dev/v1alpha1"), ("june", "ateapi/v0.4")])
 def test_a_revision_for_the_other_generation_is_refused_without_a_call(driver: str, target: str) -> None:
     control = NewestControl() if driver == "newest" else JuneControl()
-    with pytest.raises(ComputeRefusedError, match=f"a revision for `{target}` cannot run on Substrate"):
+    with pytest.raises(DriverRejectedError, match=f"a revision for `{target}` cannot run on Substrate"):
         _over(driver, control).prepare(revision(target=target), 1)
     assert not control.calls
 

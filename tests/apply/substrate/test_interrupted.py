@@ -10,8 +10,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as some
 
-from kagent_apply.substrate.egress_rules import rule_set
-from kagent_apply.substrate.port import Actor, ActorState, ComputeUnavailableError
+from kagent_apply.model.errors import DriverUnavailableError
+from kagent_apply.substrate.driver import Actor, ActorState
+from kagent_apply.substrate.v0_4 import rule_set
 from tests.apply.substrate.fake_control import HANG, FakeControl, Fault
 from tests.apply.substrate.june_control import JuneControl
 from tests.apply.substrate.newest_control import NewestControl
@@ -58,7 +59,7 @@ def _until_it_works(ask: Callable[[], Gave]) -> Gave:
     for _ in range(60):
         try:
             return ask()
-        except ComputeUnavailableError:
+        except DriverUnavailableError:
             pass
     raise AssertionError("it never worked")
 
@@ -73,7 +74,7 @@ def test_who_sleeps_after_a_look_changes_nothing_any_more(server: type[FakeContr
         driven.compute.resume(actor, 2)
     driven.control.take_calls()
     driven.control.changed["GetActor"] = lambda _: driven.clock.wait(60)
-    with pytest.raises(ComputeUnavailableError):
+    with pytest.raises(DriverUnavailableError):
         getattr(driven.compute, move)(actor, 2)
     assert set(driven.control.take_calls()) == {"GetActor"}
 
@@ -83,7 +84,7 @@ def test_who_was_asleep_all_the_time_changes_nothing(server: type[FakeControl]) 
     driven = drive(server())
     actor = _create(driven)
     driven.control.take_calls()
-    with pytest.raises(ComputeUnavailableError):
+    with pytest.raises(DriverUnavailableError):
         driven.compute.resume(actor, 0)
     assert "ResumeActor" not in driven.control.take_calls()
 

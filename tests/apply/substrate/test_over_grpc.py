@@ -10,18 +10,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from kagent_apply.substrate.grpc_transport import LARGEST_MESSAGE, GrpcTransport
-from kagent_apply.substrate.june import JuneCompute
-from kagent_apply.substrate.newest import NewestCompute
-from kagent_apply.substrate.port import (
-    Actor,
-    ActorState,
-    Compute,
-    ComputeDeniedError,
-    ComputeRefusedError,
-    ComputeUnavailableError,
-)
-from kagent_apply.substrate.transport import StatusError
+from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
+from kagent_apply.substrate.driver import Actor, ActorDriver, ActorState
+from kagent_apply.substrate.transport import MAX_MESSAGE_BYTES, GrpcTransport, StatusError
+from kagent_apply.substrate.v0_4 import V04Driver
+from kagent_apply.substrate.v1alpha1 import V1Alpha1Driver
 from kagent_render.target.messages import ateapi_pb2
 from tests.apply.substrate.fake_control import HANG, FakeControl, Fault
 from tests.apply.substrate.june_control import JuneControl
@@ -37,10 +30,10 @@ ANSWER = 10.0
 
 
 @contextlib.contextmanager
-def _driver(control: FakeControl, port: int) -> Iterator[Compute]:
+def _driver(control: FakeControl, port: int) -> Iterator[ActorDriver]:
     transport = GrpcTransport(f"127.0.0.1:{port}")
-    compute: Compute
-    compute = JuneCompute(transport) if isinstance(control, JuneControl) else NewestCompute(transport)
+    compute: ActorDriver
+    compute = V1Alpha1Driver(transport) if isinstance(control, JuneControl) else V04Driver(transport)
     try:
         yield compute
     finally:
@@ -48,7 +41,7 @@ def _driver(control: FakeControl, port: int) -> Iterator[Compute]:
 
 
 @contextlib.contextmanager
-def _served(control: FakeControl) -> Iterator[tuple[Served, Compute]]:
+def _served(control: FakeControl) -> Iterator[tuple[Served, ActorDriver]]:
     with serve(control) as (served, port), _driver(control, port) as compute:
         yield served, compute
 
@@ -76,13 +69,13 @@ def test_a_life_over_the_network(server: type[FakeControl]) -> None:
 
 @pytest.mark.parametrize(
     ("server", "driver"),
-    [(NewestControl, JuneCompute), (JuneControl, NewestCompute), (FakeControl, NewestCompute)],
+    [(NewestControl, V1Alpha1Driver), (JuneControl, V04Driver), (FakeControl, V04Driver)],
 )
 def test_a_server_of_another_generation_is_refused(server: type[FakeControl], driver: type) -> None:
     control = server()
     with serve(control) as (_, port):
-        compute: Compute = driver(GrpcTransport(f"127.0.0.1:{port}"))
-        with pytest.raises(ComputeDeniedError, match="is not of the generation"):
+        compute: ActorDriver = driver(GrpcTransport(f"127.0.0.1:{port}"))
+        with pytest.raises(DriverDeniedError, match="is not of the generation"):
             compute.create(NAME, member(), ANSWER)
         compute.close()
     assert "CreateActor" not in control.calls
@@ -91,20 +84,20 @@ def test_a_server_of_another_generation_is_refused(server: type[FakeControl], dr
 @pytest.mark.parametrize(
     ("code", "error"),
     [
-        ("ABORTED", ComputeUnavailableError),
-        ("CANCELLED", ComputeUnavailableError),
-        ("DATA_LOSS", ComputeRefusedError),
-        ("DEADLINE_EXCEEDED", ComputeUnavailableError),
-        ("FAILED_PRECONDITION", ComputeRefusedError),
-        ("INTERNAL", ComputeUnavailableError),
-        ("INVALID_ARGUMENT", ComputeRefusedError),
-        ("OUT_OF_RANGE", ComputeRefusedError),
-        ("PERMISSION_DENIED", ComputeDeniedError),
-        ("RESOURCE_EXHAUSTED", ComputeUnavailableError),
-        ("UNAUTHENTICATED", ComputeDeniedError),
-        ("UNAVAILABLE", ComputeUnavailableError),
-        ("UNIMPLEMENTED", ComputeDeniedError),
-        ("UNKNOWN", ComputeUnavailableError),
+        ("ABORTED", DriverUnavailableError),
+        ("CANCELLED", DriverUnavailableError),
+        ("DATA_LOSS", DriverRejectedError),
+        ("DEADLINE_EXCEEDED", DriverUnavailableError),
+        ("FAILED_PRECONDITION", DriverRejectedError),
+        ("INTERNAL", DriverUnavailableError),
+        ("INVALID_ARGUMENT", DriverRejectedError),
+        ("OUT_OF_RANGE", DriverRejectedError),
+        ("PERMISSION_DENIED", DriverDeniedError),
+        ("RESOURCE_EXHAUSTED", DriverUnavailableError),
+        ("UNAUTHENTICATED", DriverDeniedError),
+        ("UNAVAILABLE", DriverUnavailableError),
+        ("UNIMPLEMENTED", DriverDeniedError),
+        ("UNKNOWN", DriverUnavailableError),
     ],
 )
 def test_every_status_arrives_as_what_it_means(code: str, error: type[Exception]) -> None:
@@ -124,16 +117,16 @@ def test_the_deadline_is_kept_where_the_server_is_silent(server: type[FakeContro
         actor = compute.create(NAME, member(), ANSWER)
         control.fail("ResumeActor", HANG, forever=True)
         begin = time.monotonic()
-        with pytest.raises(ComputeUnavailableError):
+        with pytest.raises(DriverUnavailableError):
             compute.resume(actor, 0.5)
         assert time.monotonic() - begin < 1.5
 
 
 def test_the_deadline_is_kept_where_nobody_speaks_the_protocol() -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
-        compute = NewestCompute(GrpcTransport(f"127.0.0.1:{silent.getsockname()[1]}"))
+        compute = V04Driver(GrpcTransport(f"127.0.0.1:{silent.getsockname()[1]}"))
         begin = time.monotonic()
-        with pytest.raises(ComputeUnavailableError, match=r"`DEADLINE_EXCEEDED`|`UNAVAILABLE`"):
+        with pytest.raises(DriverUnavailableError, match=r"`DEADLINE_EXCEEDED`|`UNAVAILABLE`"):
             compute.ping(0.5)
         assert time.monotonic() - begin < 1.5
         compute.close()
@@ -143,7 +136,7 @@ def test_a_server_that_starts_later_is_reached() -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
     with _driver(NewestControl(), port) as compute:
-        with pytest.raises(ComputeUnavailableError, match="`UNAVAILABLE`"):
+        with pytest.raises(DriverUnavailableError, match="`UNAVAILABLE`"):
             compute.ping(0.3)
         with serve(NewestControl(), port=port):
             compute.ping(ANSWER)
@@ -186,7 +179,7 @@ def test_a_connection_that_breaks_during_a_resume_is_made_again() -> None:
 
 @pytest.mark.parametrize(
     "reply",
-    [b"\0" * (LARGEST_MESSAGE + 1), b"\xff\xff", b"\x0a\xff\xff\xff\xff\x0f"],
+    [b"\0" * (MAX_MESSAGE_BYTES + 1), b"\xff\xff", b"\x0a\xff\xff\xff\xff\x0f"],
     ids=["oversized", "no message", "a length that is none"],
 )
 def test_a_reply_that_cannot_be_read_is_no_answer(reply: bytes) -> None:
@@ -194,7 +187,7 @@ def test_a_reply_that_cannot_be_read_is_no_answer(reply: bytes) -> None:
         compute.prepare(revision(), ANSWER)
         compute.create(NAME, member(), ANSWER)
         served.raw["GetActor"] = reply
-        with pytest.raises(ComputeUnavailableError):
+        with pytest.raises(DriverUnavailableError):
             compute.actor(NAME, ANSWER)
         served.raw.clear()
         assert compute.actor(NAME, ANSWER)
@@ -204,7 +197,7 @@ def test_a_request_that_is_too_large_is_not_sent() -> None:
     control = NewestControl()
     with serve(control) as (_, port):
         transport = GrpcTransport(f"127.0.0.1:{port}")
-        request = ateapi_pb2.GetActorRequest(actor=ateapi_pb2.ObjectRef(name="a" * (LARGEST_MESSAGE + 1)))
+        request = ateapi_pb2.GetActorRequest(actor=ateapi_pb2.ObjectRef(name="a" * (MAX_MESSAGE_BYTES + 1)))
         with pytest.raises(StatusError) as caught:
             transport.call("GetActor", request, ateapi_pb2.Actor, ANSWER)
         assert caught.value.code == "RESOURCE_EXHAUSTED"

@@ -8,21 +8,12 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.substrate.committed import committed_template
-from kagent_apply.substrate.port import ComputeDeniedError, ComputeRefusedError, ComputeUnavailableError
-from kagent_apply.substrate.template_difference import first_difference
-from kagent_render.revision.canonical_yaml import dump
+from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
+from kagent_apply.substrate.templates import committed_template, first_difference
+from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.target.messages import ateapi_pb2 as api
 from tests.apply.substrate.fake_control import Fault
-from tests.apply.substrate.parts import (
-    DOCUMENT,
-    EXAMPLE,
-    TEMPLATE,
-    Driven,
-    member,
-    newest,
-    revision,
-)
+from tests.apply.substrate.parts import DOCUMENT, EXAMPLE, TEMPLATE, Driven, member, newest, revision
 from tests.target.wire import inner, number, text
 
 __all__ = ["newest"]
@@ -71,7 +62,7 @@ def test_a_golden_snapshot_that_failed_is_refused_without_values(newest: Driven)
     newest.compute.prepare(revision(), 1)
     golden = newest.control.templates[KEY].status.golden_snapshot_status
     golden.error_message = 'exec failed:\n env "a private greeting"\x1b[31m'
-    with pytest.raises(ComputeRefusedError) as caught:
+    with pytest.raises(DriverRejectedError) as caught:
         newest.compute.prepare(revision(), 1)
     assert (
         caught.value.message
@@ -82,7 +73,7 @@ def test_a_golden_snapshot_that_failed_is_refused_without_values(newest: Driven)
 def test_a_refusal_does_not_quote_the_values_of_variables(newest: Driven) -> None:
     told = 'containers[0].env[0].value: Invalid value: "a private greeting": too private'
     newest.control.fail("CreateActorTemplate", Fault("INVALID_ARGUMENT", told))
-    with pytest.raises(ComputeRefusedError, match='Invalid value: "…": too private'):
+    with pytest.raises(DriverRejectedError, match='Invalid value: "…": too private'):
         newest.compute.prepare(revision(), 1)
 
 
@@ -142,7 +133,7 @@ def test_one_that_differs_is_refused_by_its_field_and_stays(
     change(live)
     before = live.SerializeToString(deterministic=True)
     newest.control.calls.clear()
-    with pytest.raises(ComputeRefusedError) as caught:
+    with pytest.raises(DriverRejectedError) as caught:
         newest.compute.prepare(revision(), 1)
     told = f"the ActorTemplate `team/{TEMPLATE}` differs from the one that is committed, at `{field}`"
     assert caught.value.message == told
@@ -157,7 +148,7 @@ def test_a_template_that_came_to_differ_after_many_looks_is_refused(newest: Driv
         newest.compute.prepare(committed, 1)
     newest.control.templates[KEY].containers[0].image = "registry.example.com/other"
     for _ in range(2):
-        with pytest.raises(ComputeRefusedError, match=r"containers\[0\]\.image"):
+        with pytest.raises(DriverRejectedError, match=r"containers\[0\]\.image"):
             newest.compute.prepare(committed, 1)
 
 
@@ -195,14 +186,14 @@ def test_a_path_that_is_filled_in_is_no_difference(path: str) -> None:
 
 def test_a_server_that_drops_a_field_is_noticed_at_once(newest: Driven) -> None:
     newest.control.changed["CreateActorTemplate"] = lambda made: made.ClearField("sandbox_config")
-    with pytest.raises(ComputeRefusedError, match="at `sandboxConfig`"):
+    with pytest.raises(DriverRejectedError, match="at `sandboxConfig`"):
         newest.compute.prepare(revision(), 1)
 
 
 @pytest.mark.parametrize("wrong", [_set("metadata.name", "other"), _set("metadata.uid", "")])
 def test_a_template_of_another_name_is_no_reply(newest: Driven, wrong: Callable[[Any], None]) -> None:
     newest.control.changed["CreateActorTemplate"] = wrong
-    with pytest.raises(ComputeDeniedError, match="is no message of Substrate"):
+    with pytest.raises(DriverDeniedError, match="is no message of Substrate"):
         newest.compute.prepare(revision(), 1)
 
 
@@ -214,7 +205,7 @@ UNUSABLE: dict[str, tuple[Mapping[str, Any] | bytes, str]] = {
     "no YAML": (b"a: [", "it is no YAML"),
     "empty": (b"", "it is not one document with fields"),
     "two documents": (
-        (dump(DOCUMENT) + "---\n" + dump(DOCUMENT)).encode(),
+        (dump_yaml(DOCUMENT) + "---\n" + dump_yaml(DOCUMENT)).encode(),
         "it is not one document with fields",
     ),
     "a list": (b"- a\n", "it is not one document with fields"),
@@ -237,8 +228,8 @@ UNUSABLE: dict[str, tuple[Mapping[str, Any] | bytes, str]] = {
 @pytest.mark.parametrize("wrong", UNUSABLE)
 def test_a_manifest_that_cannot_be_used_is_refused_without_a_call(newest: Driven, wrong: str) -> None:
     content, told = UNUSABLE[wrong]
-    manifest = content if isinstance(content, bytes) else dump(content).encode()
-    with pytest.raises(ComputeRefusedError) as caught:
+    manifest = content if isinstance(content, bytes) else dump_yaml(content).encode()
+    with pytest.raises(DriverRejectedError) as caught:
         newest.compute.prepare(revision(_manifest(manifest)), 1)
     assert caught.value.message.startswith(f"the committed ActorTemplate `{TEMPLATE}` cannot be used: {told}")
     assert not newest.control.calls
@@ -249,7 +240,7 @@ def test_fields_go_by_the_release_of_the_target(newest: Driven) -> None:
     early = member({**DOCUMENT, "snapshotConfig": snapshots})
     newest.compute.prepare(revision(early, target="ateapi/v0.4.0-alpha1"), 1)
     assert newest.control.templates[KEY].snapshot_config.on_pause
-    with pytest.raises(ComputeRefusedError, match=r"`snapshotConfig\.onPause`"):
+    with pytest.raises(DriverRejectedError, match=r"`snapshotConfig\.onPause`"):
         newest.compute.prepare(revision(early), 1)
 
 
@@ -276,7 +267,7 @@ def test_a_template_that_is_made_again_during_its_deletion_stays(newest: Driven)
 def test_a_template_without_a_uid_is_not_deleted(newest: Driven) -> None:
     newest.compute.prepare(revision(), 1)
     newest.control.changed["GetActorTemplate"] = _set("metadata.uid", "")
-    with pytest.raises(ComputeDeniedError, match="is no message of Substrate"):
+    with pytest.raises(DriverDeniedError, match="is no message of Substrate"):
         newest.compute.delete_template("team", TEMPLATE, 1)
     assert newest.control.templates
 
@@ -288,6 +279,6 @@ def test_deleting_a_template_that_is_gone_is_fine(newest: Driven) -> None:
 
 def test_the_first_template_that_cannot_be_had_keeps_no_other_from_its_answer(newest: Driven) -> None:
     newest.control.fail("GetActorTemplate", None, Fault("INTERNAL", "no"))
-    with pytest.raises(ComputeUnavailableError, match="`GetActorTemplate` of the ActorTemplate `team/"):
+    with pytest.raises(DriverUnavailableError, match="`GetActorTemplate` of the ActorTemplate `team/"):
         newest.compute.prepare(revision(member(), member()), 1)
     assert newest.compute.prepare(revision(), 1)

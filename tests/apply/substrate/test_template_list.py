@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.substrate.newest import NewestCompute
-from kagent_apply.substrate.port import ComputeDeniedError, ComputeUnavailableError
+from kagent_apply.model.errors import DriverDeniedError, DriverUnavailableError
+from kagent_apply.substrate.v0_4 import V04Driver
 from kagent_render.target.messages import ateapi_pb2 as api
 from tests.apply.substrate.fake_control import Fault
 from tests.apply.substrate.parts import Driven, newest
@@ -17,7 +17,7 @@ __all__ = ["newest"]
 
 
 def _names(driven: Driven, timeout: float = 10) -> list[str]:
-    assert isinstance(driven.compute, NewestCompute)
+    assert isinstance(driven.compute, V04Driver)
     return list(driven.compute.templates("team", timeout))
 
 
@@ -49,7 +49,7 @@ def test_an_atespace_that_is_not_there_has_none(newest: Driven) -> None:
 def test_without_the_last_page_there_is_no_answer(newest: Driven) -> None:
     _have(newest, "a", "b", "c")
     newest.control.fail("ListActorTemplates", None, *[Fault("UNAVAILABLE")] * 100)
-    with pytest.raises(ComputeUnavailableError):
+    with pytest.raises(DriverUnavailableError):
         _names(newest, 1)
 
 
@@ -77,15 +77,15 @@ def test_a_server_that_does_not_play_its_part_is_refused(
 ) -> None:
     _have(newest, "a")
     newest.control.changed["ListActorTemplates"] = change
-    with pytest.raises(ComputeDeniedError):
+    with pytest.raises(DriverDeniedError):
         _names(newest)
 
 
 def test_ever_more_templates_are_not_all_held(newest: Driven, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kagent_apply.substrate.templates._MOST", 10_000)
+    monkeypatch.setattr("kagent_apply.substrate.templates._MAX_TEMPLATES", 10_000)
     _have(newest, "a")
     newest.control.changed["ListActorTemplates"] = _crowded
     newest.control.take_calls()
-    with pytest.raises(ComputeDeniedError):
+    with pytest.raises(DriverDeniedError):
         _names(newest)
     assert newest.control.take_calls().count("ListActorTemplates") == 10

@@ -11,10 +11,9 @@ import grpc
 import pytest
 import trustme
 
-from kagent_apply.substrate.credentials import TLS
-from kagent_apply.substrate.grpc_transport import GrpcTransport
-from kagent_apply.substrate.newest import NewestCompute
-from kagent_apply.substrate.port import ComputeUnavailableError
+from kagent_apply.model.errors import DriverUnavailableError
+from kagent_apply.substrate.transport import ClientTLS, GrpcTransport
+from kagent_apply.substrate.v0_4 import V04Driver
 from tests.apply.substrate.fake_control import HANG
 from tests.apply.substrate.newest_control import NewestControl
 from tests.apply.substrate.parts import NAME
@@ -30,7 +29,7 @@ class Authority:
     """A certificate authority, and files of what it issued."""
 
     ca: trustme.CA
-    folder: Path
+    directory: Path
 
     def server(self, *names: str) -> Any:
         """Credentials of a server that asks for a certificate of this authority."""
@@ -45,15 +44,19 @@ class Authority:
         self._replace("client-key.pem", issued.private_key_pem.bytes())
 
     def _replace(self, name: str, content: bytes) -> None:
-        partial = self.folder / f"{name}.partial"
+        partial = self.directory / f"{name}.partial"
         partial.write_bytes(content)
-        partial.replace(self.folder / name)
+        partial.replace(self.directory / name)
 
-    def tls(self, **fields: Any) -> TLS:
+    def tls(self, **fields: Any) -> ClientTLS:
         """The files as a client is configured."""
-        self.ca.cert_pem.write_to_path(str(self.folder / "ca.pem"))
-        told = {"certificate": self.folder / "client.pem", "key": self.folder / "client-key.pem", **fields}
-        return TLS(self.folder / "ca.pem", **told)
+        self.ca.cert_pem.write_to_path(str(self.directory / "ca.pem"))
+        told = {
+            "certificate": self.directory / "client.pem",
+            "key": self.directory / "client-key.pem",
+            **fields,
+        }
+        return ClientTLS(self.directory / "ca.pem", **told)
 
 
 @pytest.fixture
@@ -65,17 +68,17 @@ def authority(tmp_path: Path) -> Authority:
 
 def test_both_sides_show_a_certificate(authority: Authority) -> None:
     with serve(NewestControl(), authority.server("localhost")) as (served, port):
-        compute = NewestCompute(GrpcTransport(f"dns:///localhost:{port}", authority.tls()))
+        compute = V04Driver(GrpcTransport(f"dns:///localhost:{port}", authority.tls()))
         compute.ping(ANSWER)
         compute.close()
     assert served.peers == ["first.clients.example"]
 
 
 def test_one_file_may_hold_certificate_and_key(authority: Authority) -> None:
-    both = authority.folder / "both.pem"
+    both = authority.directory / "both.pem"
     authority.ca.issue_cert("bundle.clients.example").private_key_and_cert_chain_pem.write_to_path(str(both))
     with serve(NewestControl(), authority.server("localhost")) as (served, port):
-        compute = NewestCompute(GrpcTransport(f"localhost:{port}", authority.tls(certificate=both, key=None)))
+        compute = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls(certificate=both, key=None)))
         compute.ping(ANSWER)
         compute.close()
     assert served.peers == ["bundle.clients.example"]
@@ -83,12 +86,10 @@ def test_one_file_may_hold_certificate_and_key(authority: Authority) -> None:
 
 def test_a_server_of_another_name_needs_to_be_expected(authority: Authority) -> None:
     with serve(NewestControl(), authority.server("api.ate-system.svc")) as (_, port):
-        wrong = NewestCompute(GrpcTransport(f"localhost:{port}", authority.tls()))
-        with pytest.raises(ComputeUnavailableError):
+        wrong = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
+        with pytest.raises(DriverUnavailableError):
             wrong.ping(0.5)
-        right = NewestCompute(
-            GrpcTransport(f"localhost:{port}", authority.tls(server_name="api.ate-system.svc"))
-        )
+        right = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls(server_name="api.ate-system.svc")))
         right.ping(ANSWER)
         for compute in (wrong, right):
             compute.close()
@@ -96,23 +97,23 @@ def test_a_server_of_another_name_needs_to_be_expected(authority: Authority) -> 
 
 @pytest.mark.parametrize("wrong", ["another authority", "no certificate", "another client", "clear text"])
 def test_without_the_right_certificates_there_is_no_answer(authority: Authority, wrong: str) -> None:
-    tls: TLS | None = authority.tls()
-    other = Authority(trustme.CA(), authority.folder / "other")
-    other.folder.mkdir()
+    tls: ClientTLS | None = authority.tls()
+    other = Authority(trustme.CA(), authority.directory / "other")
+    other.directory.mkdir()
     if wrong == "another authority":
-        other.ca.cert_pem.write_to_path(str(authority.folder / "ca.pem"))
+        other.ca.cert_pem.write_to_path(str(authority.directory / "ca.pem"))
     elif wrong == "no certificate":
         tls = authority.tls(certificate=None, key=None)
     elif wrong == "another client":
         other.write_client("stranger.example")
-        files = {"certificate": other.folder / "client.pem", "key": other.folder / "client-key.pem"}
+        files = {"certificate": other.directory / "client.pem", "key": other.directory / "client-key.pem"}
         tls = authority.tls(**files)
     else:
         tls = None
     control = NewestControl()
     with serve(control, authority.server("localhost")) as (_, port):
-        compute = NewestCompute(GrpcTransport(f"localhost:{port}", tls))
-        with pytest.raises(ComputeUnavailableError, match=r"`UNAVAILABLE`|`DEADLINE_EXCEEDED`") as caught:
+        compute = V04Driver(GrpcTransport(f"localhost:{port}", tls))
+        with pytest.raises(DriverUnavailableError, match=r"`UNAVAILABLE`|`DEADLINE_EXCEEDED`") as caught:
             compute.ping(0.5)
         assert "certificates" in caught.value.hint
         compute.close()
@@ -121,7 +122,7 @@ def test_without_the_right_certificates_there_is_no_answer(authority: Authority,
 
 def test_certificates_that_are_replaced_are_used_from_the_next_call_on(authority: Authority) -> None:
     with serve(NewestControl(), authority.server("localhost")) as (served, port):
-        compute = NewestCompute(GrpcTransport(f"localhost:{port}", authority.tls()))
+        compute = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
         compute.ping(ANSWER)
         compute.ping(ANSWER)
         authority.write_client("second.clients.example")
@@ -133,7 +134,7 @@ def test_certificates_that_are_replaced_are_used_from_the_next_call_on(authority
 def test_a_call_under_way_outlives_the_certificates_that_it_began_with(authority: Authority) -> None:
     control = NewestControl()
     with serve(control, authority.server("localhost")) as (served, port), wire(port) as line:
-        compute = NewestCompute(GrpcTransport(f"localhost:{line.port}", authority.tls()))
+        compute = V04Driver(GrpcTransport(f"localhost:{line.port}", authority.tls()))
         compute.ping(ANSWER)
         control.fail("GetActor", HANG)
         done: list[object] = []
@@ -156,9 +157,9 @@ def test_a_call_under_way_outlives_the_certificates_that_it_began_with(authority
 @pytest.mark.parametrize("damage", ["gone", "no PEM"])
 def test_files_that_cannot_be_used_leave_the_connection_as_it_is(authority: Authority, damage: str) -> None:
     with serve(NewestControl(), authority.server("localhost")) as (served, port):
-        compute = NewestCompute(GrpcTransport(f"localhost:{port}", authority.tls()))
+        compute = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
         compute.ping(ANSWER)
-        key = authority.folder / "client-key.pem"
+        key = authority.directory / "client-key.pem"
         if damage == "gone":
             key.unlink()
         else:
@@ -173,15 +174,15 @@ def test_files_that_cannot_be_used_leave_the_connection_as_it_is(authority: Auth
 def test_a_certificate_whose_key_comes_later_is_used_once_both_are_there(authority: Authority) -> None:
     """Two files are not replaced at one moment: in between they do not fit, and no server is reached."""
     with serve(NewestControl(), authority.server("localhost")) as (served, port):
-        compute = NewestCompute(GrpcTransport(f"localhost:{port}", authority.tls()))
+        compute = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
         compute.ping(ANSWER)
-        key = (authority.folder / "client-key.pem").read_bytes()
+        key = (authority.directory / "client-key.pem").read_bytes()
         authority.write_client("second.clients.example")
-        newer = (authority.folder / "client-key.pem").read_bytes()
-        (authority.folder / "client-key.pem").write_bytes(key)
-        with pytest.raises(ComputeUnavailableError):
+        newer = (authority.directory / "client-key.pem").read_bytes()
+        (authority.directory / "client-key.pem").write_bytes(key)
+        with pytest.raises(DriverUnavailableError):
             compute.ping(0.3)
-        (authority.folder / "client-key.pem").write_bytes(newer)
+        (authority.directory / "client-key.pem").write_bytes(newer)
         compute.ping(ANSWER)
         compute.close()
     assert served.peers[-1] == "second.clients.example"

@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from kagent_render.artifacts.archive.compression import Compression
-from kagent_render.artifacts.archive.layers import FileLayer, Layer
-from kagent_render.artifacts.archive.refusal import Refusal
+from kagent_render.artifacts.archive.layers import FileLayer, TarLayer
+from kagent_render.artifacts.errors import Violation
 from tests.artifacts.archive.archives import END, ZipEntry, gzip_of, pax, tar_entry, tar_of, zip_of, zstd_of
 from tests.artifacts.archive.hostile import CASES
 
-AnyLayer = Layer | FileLayer
+AnyLayer = TarLayer | FileLayer
 _LARGE = 1 << 17  # what is refused for its size or count: the limits of layers have cases of their own
-Case = tuple[str, Sequence[AnyLayer], Refusal, str]
+Case = tuple[str, Sequence[AnyLayer], Violation, str]
 
 
-def changes(*members: bytes) -> Layer:
-    return Layer(tar_of(*members), Compression.NONE)
+def changes(*members: bytes) -> TarLayer:
+    return TarLayer(tar_of(*members), Compression.NONE)
 
 
 def directory(name: bytes) -> bytes:
@@ -45,7 +45,7 @@ def _every_hostile_tar() -> Iterator[Case]:
     compressions = {"a.tar": Compression.NONE, "a.tgz": Compression.GZIP, "a.tar.zst": Compression.ZSTD}
     for label, archive, name, refusal in CASES:
         if name in compressions and len(archive) < _LARGE:
-            layer = Layer(archive, compressions[name])
+            layer = TarLayer(archive, compressions[name])
             yield f"layer-{label}", [layer], refusal, ""
             yield f"second-{label}", [BASE, layer], refusal, ""
 
@@ -63,29 +63,29 @@ def _whiteouts() -> Iterator[Case]:
         ("aufs-directory", tar_entry(b".wh..wh.plnk/1.2")),
     ]
     for label, member in cases:
-        yield f"whiteout-{label}", [BASE, changes(member)], Refusal.WHITEOUT, "of layer 2"
-    yield "whiteout-lowest", [changes(directory(b".wh.x/"))], Refusal.WHITEOUT, "of layer 1"
+        yield f"whiteout-{label}", [BASE, changes(member)], Violation.WHITEOUT, "of layer 2"
+    yield "whiteout-lowest", [changes(directory(b".wh.x/"))], Violation.WHITEOUT, "of layer 1"
     twice = changes(removed(b"f"), removed(b"f"))
-    yield "whiteout-twice", [BASE, twice], Refusal.DUPLICATE, "entry `.wh.f` of layer 2"
+    yield "whiteout-twice", [BASE, twice], Violation.DUPLICATE, "entry `.wh.f` of layer 2"
 
 
 def _between_layers() -> Iterator[Case]:
-    cases: list[tuple[str, bytes, Refusal]] = [
-        ("through-a-link", tar_entry(b"l/x", b"3"), Refusal.BELOW_FILE),
-        ("whiteout-through-a-link", removed(b"l/x"), Refusal.BELOW_FILE),
-        ("opaque-through-a-link", tar_entry(b"l/.wh..wh..opq"), Refusal.BELOW_FILE),
-        ("below-a-file", tar_entry(b"f/x", b"3"), Refusal.BELOW_FILE),
-        ("hard-link-to-a-link", hard_link(b"h", b"l"), Refusal.HARD_LINK),
-        ("hard-link-through-a-link", hard_link(b"h", b"l/x"), Refusal.HARD_LINK),
-        ("hard-link-to-a-directory", hard_link(b"h", b"d"), Refusal.HARD_LINK),
-        ("hard-link-to-nothing", hard_link(b"h", b"gone"), Refusal.HARD_LINK),
+    cases: list[tuple[str, bytes, Violation]] = [
+        ("through-a-link", tar_entry(b"l/x", b"3"), Violation.BELOW_FILE),
+        ("whiteout-through-a-link", removed(b"l/x"), Violation.BELOW_FILE),
+        ("opaque-through-a-link", tar_entry(b"l/.wh..wh..opq"), Violation.BELOW_FILE),
+        ("below-a-file", tar_entry(b"f/x", b"3"), Violation.BELOW_FILE),
+        ("hard-link-to-a-link", hard_link(b"h", b"l"), Violation.HARD_LINK),
+        ("hard-link-through-a-link", hard_link(b"h", b"l/x"), Violation.HARD_LINK),
+        ("hard-link-to-a-directory", hard_link(b"h", b"d"), Violation.HARD_LINK),
+        ("hard-link-to-nothing", hard_link(b"h", b"gone"), Violation.HARD_LINK),
     ]
     for label, member, refusal in cases:
         yield label, [BASE, changes(member)], refusal, "of layer 2"
-    merged: list[tuple[str, bytes, Refusal]] = [
-        ("case", tar_entry(b"D/y"), Refusal.SAME_WHEN_FOLDED),
-        ("dangling-after-a-removal", removed(b"d"), Refusal.LINK_DANGLING),
-        ("cycle", link(b"d/up", b"../l"), Refusal.LINK_CYCLE),
+    merged: list[tuple[str, bytes, Violation]] = [
+        ("case", tar_entry(b"D/y"), Violation.NAME_COLLISION),
+        ("dangling-after-a-removal", removed(b"d"), Violation.LINK_DANGLING),
+        ("cycle", link(b"d/up", b"../l"), Violation.LINK_CYCLE),
     ]
     for label, member, refusal in merged:
         yield f"merged-{label}", [BASE, changes(member)], refusal, "of the artifact"
@@ -95,38 +95,38 @@ def _together() -> Iterator[Case]:
     """What no single layer crosses, all of them do."""
     half = [[tar_entry(b"%d/%d" % (part, number)) for number in range(5_000)] for part in (1, 2)]
     together = "the artifact holds more than 10,000 entries"
-    yield "entries", [changes(*part) for part in half], Refusal.TOO_MANY_ENTRIES, together
+    yield "entries", [changes(*part) for part in half], Violation.TOO_MANY_ENTRIES, together
     gone = [changes(*half[0]), changes(removed(b"1")), changes(*half[1])]
-    yield "entries-removed-again", gone, Refusal.TOO_MANY_ENTRIES, together
+    yield "entries-removed-again", gone, Violation.TOO_MANY_ENTRIES, together
     deep = [
         changes(tar_entry(b"L", b"/".join([b"%c" % (ord("A") + number)] * 400), b"L"), tar_entry(b"a"))
         for number in range(30)
     ]
-    yield "implied-directories", deep, Refusal.TOO_MANY_ENTRIES, together
+    yield "implied-directories", deep, Violation.TOO_MANY_ENTRIES, together
     bomb = [
-        Layer(gzip_of(tar_of(tar_entry(b"%d" % number, bytes(300_000)))), Compression.GZIP)
+        TarLayer(gzip_of(tar_of(tar_entry(b"%d" % number, bytes(300_000)))), Compression.GZIP)
         for number in range(5)
     ]
-    yield "ratio", bomb, Refusal.RATIO, "the artifact expands"
-    frames = Layer(gzip_of(b"") * 11_000 + gzip_of(END), Compression.GZIP)
-    yield "frames", [frames, frames], Refusal.TOO_MANY_FRAMES, "the artifact"
+    yield "ratio", bomb, Violation.RATIO, "the artifact expands"
+    frames = TarLayer(gzip_of(b"") * 11_000 + gzip_of(END), Compression.GZIP)
+    yield "frames", [frames, frames], Violation.TOO_MANY_FRAMES, "the artifact"
 
 
 def _files() -> Iterator[Case]:
     cases = [
-        ("parent", "../x", Refusal.DOT_SEGMENT),
-        ("absolute", "/x", Refusal.ABSOLUTE),
-        ("root", "./", Refusal.FILE_AND_DIRECTORY),
-        ("slash", "x/", Refusal.FILE_AND_DIRECTORY),
-        ("empty", "", Refusal.EMPTY_NAME),
-        ("git", ".git/config", Refusal.GIT_DIRECTORY),
-        ("surrogate", "\ud800", Refusal.NOT_UTF8),
-        ("whiteout", "d/.wh.x", Refusal.WHITEOUT),
-        ("below-a-file", "f/x", Refusal.BELOW_FILE),
+        ("parent", "../x", Violation.DOT_SEGMENT),
+        ("absolute", "/x", Violation.ABSOLUTE),
+        ("root", "./", Violation.FILE_AND_DIRECTORY),
+        ("slash", "x/", Violation.FILE_AND_DIRECTORY),
+        ("empty", "", Violation.EMPTY_NAME),
+        ("git", ".git/config", Violation.GIT_DIRECTORY),
+        ("surrogate", "\ud800", Violation.NOT_UTF8),
+        ("whiteout", "d/.wh.x", Violation.WHITEOUT),
+        ("below-a-file", "f/x", Violation.BELOW_FILE),
     ]
     for label, path, refusal in cases:
         yield f"file-{label}", [BASE, FileLayer(path, b"")], refusal, "of layer 2"
-    yield "file-case", [FileLayer("a", b""), FileLayer("A", b"")], Refusal.SAME_WHEN_FOLDED, "`A`"
+    yield "file-case", [FileLayer("a", b""), FileLayer("A", b"")], Violation.NAME_COLLISION, "`A`"
 
 
 def _formats() -> Iterator[Case]:
@@ -141,10 +141,10 @@ def _formats() -> Iterator[Case]:
     for compression, own in zip(Compression, ("tar", "gzip", "zstd"), strict=True):
         for label, data in packed.items():
             if label != own:
-                layers = [Layer(data, compression)]
-                yield f"{label}-as-{own}", layers, Refusal.FORMAT_MISMATCH, "layer 1 is not of the format"
+                layers = [TarLayer(data, compression)]
+                yield f"{label}-as-{own}", layers, Violation.FORMAT_MISMATCH, "layer 1 is not of the format"
     sparse = changes(tar_entry(b"x", pax(GNU__sparse__major="1"), b"x"), tar_entry(b"a"))
-    yield "sparse", [BASE, sparse], Refusal.SPARSE, "layer 2"
+    yield "sparse", [BASE, sparse], Violation.SPARSE, "layer 2"
 
 
 LAYERS: list[Case] = [

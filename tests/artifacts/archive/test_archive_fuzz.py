@@ -12,10 +12,10 @@ from hypothesis import strategies as st
 
 from kagent_render.artifacts.archive.compression import Compression
 from kagent_render.artifacts.archive.formats import read_archive
-from kagent_render.artifacts.archive.layers import Layer, read_layers
-from kagent_render.artifacts.archive.limits import Limits
-from kagent_render.artifacts.archive.refusal import ArchiveRefused
+from kagent_render.artifacts.archive.layers import TarLayer, read_layers
+from kagent_render.artifacts.errors import ArchiveError
 from kagent_render.artifacts.package import Package
+from kagent_render.net import SizeLimits
 from tests.artifacts.archive.archives import (
     ZipEntry,
     gzip_of,
@@ -28,7 +28,7 @@ from tests.artifacts.archive.archives import (
     zstd_of,
 )
 
-LIMITS = Limits(entries=50, content=100_000, archive=200_000)
+LIMITS = SizeLimits(entries=50, content=100_000, archive=200_000)
 SEEDS = [
     ("a.zip", ordinary_zip({"plugin.json": b"{}", "skills/a/SKILL.md": b"text" * 50})),
     ("a.zip", zip_of(ZipEntry(b"a"), streamed(ZipEntry(b"d/b")), ZipEntry(b"l", b"a", mode=0o120777))),
@@ -41,7 +41,7 @@ SEEDS = [
         tar_of(tar_entry(b"d/.wh.x"), tar_entry(b"d/.wh..wh..opq"), tar_entry(b"h", kind=b"1", link=b"a")),
     ),
 ]
-LOWER = Layer(tar_of(tar_entry(b"a", b"1"), tar_entry(b"d/x", b"2")), Compression.NONE)
+LOWER = TarLayer(tar_of(tar_entry(b"a", b"1"), tar_entry(b"d/x", b"2")), Compression.NONE)
 SEGMENT = st.text(st.characters(codec="utf-8", exclude_categories=["Cc", "Cs"]), min_size=1, max_size=12)
 PATH = st.lists(SEGMENT | st.sampled_from(["a", "..", ".", ".git", "A"]), min_size=1, max_size=4).map(
     "/".join
@@ -51,10 +51,10 @@ PATH = st.lists(SEGMENT | st.sampled_from(["a", "..", ".", ".git", "A"]), min_si
 def read(archive: bytes, name: str) -> Package | None:
     try:
         if name == "layer.tar":
-            package = read_layers([LOWER, Layer(archive, Compression.NONE)], LIMITS)
+            package = read_layers([LOWER, TarLayer(archive, Compression.NONE)], LIMITS)
         else:
             package = read_archive(archive, name, LIMITS)
-    except ArchiveRefused:
+    except ArchiveError:
         return None
     assert len(package.files) <= LIMITS.entries
     assert sum(len(file.data) for file in package.files.values()) <= LIMITS.content

@@ -12,7 +12,7 @@ from dataclasses import replace
 
 import pytest
 
-from kagent_render.artifacts.archive.formats import Format, format_of, read_archive
+from kagent_render.artifacts.archive.formats import ArchiveFormat, detect_format, read_archive
 from kagent_render.artifacts.package import Package, PackageFile
 from tests.artifacts.archive.archives import (
     ZipEntry,
@@ -183,13 +183,13 @@ def test_names_are_given_in_nfc() -> None:
 @pytest.mark.parametrize(
     ("name", "expected"),
     [
-        ("plugins/a.zip", Format.ZIP),
-        ("a.ZIP", Format.ZIP),
-        ("a.tar", Format.TAR),
-        ("a.tar.gz", Format.TAR_GZIP),
-        ("a.v1.tgz", Format.TAR_GZIP),
-        ("a.tar.zst", Format.TAR_ZSTD),
+        ("plugins/a.zip", ArchiveFormat.ZIP),
+        ("a.ZIP", ArchiveFormat.ZIP),
+        ("a.tar", ArchiveFormat.TAR),
+        ("a.tar.gz", ArchiveFormat.TAR_GZIP),
+        ("a.v1.tgz", ArchiveFormat.TAR_GZIP),
+        ("a.tar.zst", ArchiveFormat.TAR_ZSTD),
     ],
 )
-def test_the_extension_tells_the_format(name: str, expected: Format) -> None:
-    assert format_of(name) is expected
+def test_the_extension_tells_the_format(name: str, expected: ArchiveFormat) -> None:
+    assert detect_format(name) is expected

@@ -8,9 +8,9 @@ import pytest
 
 from kagent_render.artifacts.archive.formats import read_archive
 from kagent_render.artifacts.archive.layers import read_layers
-from kagent_render.artifacts.archive.limits import Limits
-from kagent_render.artifacts.archive.refusal import ArchiveRefused, Refusal
+from kagent_render.artifacts.errors import ArchiveError, Violation
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.net import SizeLimits
 from tests.artifacts.archive.archives import (
     ZipEntry,
     gzip_of,
@@ -29,10 +29,10 @@ from tests.artifacts.archive.hostile_layers import LAYERS, AnyLayer
 @pytest.mark.parametrize(
     ("archive", "name", "refusal"), [case[1:] for case in CASES], ids=[case[0] for case in CASES]
 )
-def test_a_hostile_archive_is_refused(archive: bytes, name: str, refusal: Refusal) -> None:
-    with pytest.raises(ArchiveRefused) as refused:
+def test_a_hostile_archive_is_refused(archive: bytes, name: str, refusal: Violation) -> None:
+    with pytest.raises(ArchiveError) as refused:
         read_archive(archive, name)
-    assert refused.value.refusal is refusal
+    assert refused.value.violation is refusal
     assert refused.value.message.isprintable()
     assert len(refused.value.message) < 300
     assert refused.value.hint
@@ -47,11 +47,11 @@ PACKED = [case for case in CASES if case[2] == "a.tar" and 0 < len(case[1]) < 1 
     ("archive", "refusal"), [(case[1], case[3]) for case in PACKED], ids=[case[0] for case in PACKED]
 )
 def test_compression_hides_nothing(
-    name: str, pack: Callable[[bytes], bytes], archive: bytes, refusal: Refusal
+    name: str, pack: Callable[[bytes], bytes], archive: bytes, refusal: Violation
 ) -> None:
-    with pytest.raises(ArchiveRefused) as refused:
+    with pytest.raises(ArchiveError) as refused:
         read_archive(pack(archive), name)
-    assert refused.value.refusal is refusal
+    assert refused.value.violation is refusal
 
 
 TARRED = tar_of(tar_entry(b"a", b"text"), tar_entry(b"d/b", b"more"), end=bytes(512))
@@ -71,14 +71,14 @@ whole_archives = pytest.mark.parametrize(
 def test_an_archive_cut_off_anywhere_is_refused(name: str, archive: bytes) -> None:
     assert read_archive(archive, name).files
     for length in range(len(archive)):
-        with pytest.raises(ArchiveRefused):
+        with pytest.raises(ArchiveError):
             read_archive(archive[:length], name)
 
 
 @whole_archives
 @pytest.mark.parametrize("second", [case[1] for case in WHOLE], ids=["zip", "zip64", "tar", "gz", "zst"])
 def test_two_archives_in_one_file_are_refused(name: str, archive: bytes, second: bytes) -> None:
-    with pytest.raises(ArchiveRefused):
+    with pytest.raises(ArchiveError):
         read_archive(archive + second, name)
 
 
@@ -107,29 +107,29 @@ def test_names_that_only_resemble_a_git_directory_are_accepted(name: str) -> Non
     ("layers", "refusal", "place"), [case[1:] for case in LAYERS], ids=[case[0] for case in LAYERS]
 )
 def test_hostile_layers_are_refused_and_named(
-    layers: Sequence[AnyLayer], refusal: Refusal, place: str
+    layers: Sequence[AnyLayer], refusal: Violation, place: str
 ) -> None:
-    with pytest.raises(ArchiveRefused) as refused:
-        read_layers(layers, Limits())
-    assert (refused.value.refusal, place in refused.value.message) == (refusal, True), refused.value.message
+    with pytest.raises(ArchiveError) as refused:
+        read_layers(layers, SizeLimits())
+    assert (refused.value.violation, place in refused.value.message) == (refusal, True), refused.value.message
     assert refused.value.message.isprintable()
 
 
 def test_every_refusal_of_the_catalogue_has_a_case() -> None:
     # An archive over 128 MiB is made in `test_archive_limits`, not held for the whole run.
-    elsewhere = {Refusal.ARCHIVE_TOO_LARGE, *(case[2] for case in LAYERS)}
-    assert {case[3] for case in CASES} | elsewhere == set(Refusal)
+    elsewhere = {Violation.ARCHIVE_TOO_LARGE, *(case[2] for case in LAYERS)}
+    assert {case[3] for case in CASES} | elsewhere == set(Violation)
 
 
-@pytest.mark.parametrize("refusal", Refusal)
-def test_size_limits_are_too_large_and_all_else_is_unsafe(refusal: Refusal) -> None:
+@pytest.mark.parametrize("refusal", Violation)
+def test_size_limits_are_too_large_and_all_else_is_unsafe(refusal: Violation) -> None:
     sizes = {
-        Refusal.TOO_MANY_ENTRIES,
-        Refusal.TOO_MANY_FRAMES,
-        Refusal.TOO_LARGE,
-        Refusal.ARCHIVE_TOO_LARGE,
-        Refusal.RATIO,
-        Refusal.WINDOW,
+        Violation.TOO_MANY_ENTRIES,
+        Violation.TOO_MANY_FRAMES,
+        Violation.TOO_LARGE,
+        Violation.ARCHIVE_TOO_LARGE,
+        Violation.RATIO,
+        Violation.WINDOW,
     }
     expected = Reason.ARTIFACT_TOO_LARGE if refusal in sizes else Reason.ARTIFACT_UNSAFE
     assert refusal.reason is expected

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from kagent_render.artifacts.archive.compression import Compression
-from kagent_render.artifacts.archive.layers import FileLayer, Layer, read_layers
-from kagent_render.artifacts.archive.limits import Limits
-from kagent_render.artifacts.archive.refusal import ArchiveRefused, Refusal
+from kagent_render.artifacts.archive.layers import FileLayer, TarLayer, read_layers
+from kagent_render.artifacts.errors import ArchiveError, Violation
+from kagent_render.net import SizeLimits
 from tests.artifacts.archive.archives import gzip_of, tar_entry, tar_of, zstd_of
 from tests.artifacts.archive.hostile_layers import AnyLayer, changes, directory, hard_link, link, removed
 
@@ -59,7 +59,7 @@ CHANGES: dict[str, tuple[list[bytes], dict[str, str]]] = {
 
 
 def contents(*layers: AnyLayer) -> dict[str, str]:
-    return {path: file.data.decode() for path, file in read_layers(layers, Limits()).files.items()}
+    return {path: file.data.decode() for path, file in read_layers(layers, SizeLimits()).files.items()}
 
 
 @pytest.mark.parametrize(("members", "files"), CHANGES.values(), ids=CHANGES.keys())
@@ -95,7 +95,7 @@ def test_what_is_refused_in_the_result_may_be_removed_before_it() -> None:
     ids=["none", "gzip", "zstd"],
 )
 def test_a_layer_comes_in_any_compression(compression: Compression, pack: type[bytes]) -> None:
-    upper = Layer(pack(tar_of(removed(b"d"), tar_entry(b"b", b"5"))), compression)
+    upper = TarLayer(pack(tar_of(removed(b"d"), tar_entry(b"b", b"5"))), compression)
     assert contents(BASE, upper) == {"a": "1", "b": "5"}
 
 
@@ -115,23 +115,23 @@ def test_files_and_layers_mix_in_order() -> None:
 
 def test_modes_are_those_of_the_topmost_entry() -> None:
     upper = changes(tar_entry(b"a", b"1", mode=0o755), hard_link(b"h", b"a"))
-    files = read_layers([BASE, upper], Limits()).files
+    files = read_layers([BASE, upper], SizeLimits()).files
     assert {path for path, file in files.items() if file.executable} == {"a", "h"}
 
 
-SMALL = Limits(entries=10, content=1_000, archive=4_096, ratio=5, ratio_from=100)
+SMALL = SizeLimits(entries=10, content=1_000, archive=4_096, ratio=5, ratio_threshold=100)
 
 
 def test_content_counts_over_all_layers_even_when_it_is_replaced() -> None:
     layers: list[AnyLayer] = [changes(tar_entry(b"a", bytes(400))), FileLayer("a", bytes(600))]
     assert len(read_layers(layers, SMALL).files["a"].data) == 600
-    with pytest.raises(ArchiveRefused) as refused:
+    with pytest.raises(ArchiveError) as refused:
         read_layers([*layers, FileLayer("a", b"x")], SMALL)
-    assert refused.value.refusal is Refusal.TOO_LARGE
+    assert refused.value.violation is Violation.TOO_LARGE
 
 
 def test_the_sizes_of_all_layers_are_one_bound() -> None:
-    with pytest.raises(ArchiveRefused) as refused:
+    with pytest.raises(ArchiveError) as refused:
         read_layers([changes()] * 4 + [FileLayer("a", b"x")], SMALL)
-    assert refused.value.refusal is Refusal.ARCHIVE_TOO_LARGE
+    assert refused.value.violation is Violation.ARCHIVE_TOO_LARGE
     assert "the artifact is itself larger" in refused.value.message

@@ -16,13 +16,14 @@ from random import Random
 
 import pytest
 
-from kagent_render.artifacts.archive.compression import Compression, expand
-from kagent_render.artifacts.archive.layers import Layer, read_layers
-from kagent_render.artifacts.archive.limits import Limits, Meter
-from kagent_render.artifacts.archive.refusal import ArchiveRefused
+from kagent_render.artifacts.archive.compression import Compression, decompress
+from kagent_render.artifacts.archive.layers import TarLayer, read_layers
+from kagent_render.artifacts.archive.tree import SizeMeter
+from kagent_render.artifacts.errors import ArchiveError
+from kagent_render.net import SizeLimits
 from tests.artifacts.archive.archives import gzip_of, tar_entry, tar_of, zstd_of
 from tests.artifacts.archive.hostile_layers import directory, hard_link, link, removed
-from tests.parts import missing, program
+from tests.support import find_program, skip_or_fail
 
 pytestmark = pytest.mark.server
 
@@ -39,8 +40,8 @@ _IMAGE = "application/vnd.oci.image"
 def whiteouts(random: Random) -> Iterator[bytes]:
     for name in random.sample(NAMES, random.choice([0, 0, 1, 2])):
         yield removed(name)
-    for folder in random.sample([b"", b"d/", b"d/e/"], random.choice([0, 0, 0, 1])):
-        yield tar_entry(folder + b".wh..wh..opq")
+    for directory in random.sample([b"", b"d/", b"d/e/"], random.choice([0, 0, 0, 1])):
+        yield tar_entry(directory + b".wh..wh..opq")
 
 
 def additions(random: Random, *, alone: bool) -> Iterator[bytes]:
@@ -59,26 +60,26 @@ def additions(random: Random, *, alone: bool) -> Iterator[bytes]:
             )
 
 
-def stack_of(seed: str) -> list[Layer]:
+def stack_of(seed: str) -> list[TarLayer]:
     random = Random(seed)
     stack = []
     for _ in range(random.randrange(2, 5)):
         first = list(whiteouts(random))
         compression = random.choice(list(Compression))
         data = tar_of(*first, *additions(random, alone=not first))
-        stack.append(Layer(PACK[compression](data), compression))
+        stack.append(TarLayer(PACK[compression](data), compression))
     return stack
 
 
-def stacks(count: int) -> Iterator[tuple[list[Layer], dict[str, bytes]]]:
+def stacks(count: int) -> Iterator[tuple[list[TarLayer], dict[str, bytes]]]:
     """Stacks that are accepted, with what they hold: most random ones have a link to nothing."""
     number = 0
     while count:
         number += 1
         layers = stack_of(f"layers {number}")
         try:
-            package = read_layers(layers, Limits())
-        except ArchiveRefused:
+            package = read_layers(layers, SizeLimits())
+        except ArchiveError:
             continue
         count -= 1
         yield layers, {path: file.data for path, file in package.files.items()}
@@ -88,11 +89,11 @@ def stacks(count: int) -> Iterator[tuple[list[Layer], dict[str, bytes]]]:
 class Buildah:
     """buildah with storage of its own."""
 
-    folder: Path
+    directory: Path
 
     def __call__(self, *args: str) -> str:
-        storage = [f"--root={self.folder}/root", f"--runroot={self.folder}/run", "--storage-driver=vfs"]
-        done = subprocess.run([program("buildah"), *storage, *args], capture_output=True, text=True)
+        storage = [f"--root={self.directory}/root", f"--runroot={self.directory}/run", "--storage-driver=vfs"]
+        done = subprocess.run([find_program("buildah"), *storage, *args], capture_output=True, text=True)
         assert done.returncode == 0, done.stderr[-2000:]
         return done.stdout.strip()
 
@@ -101,13 +102,13 @@ class Buildah:
         try:
             self("mount", self("from", "--quiet", "scratch"))
         except AssertionError as failed:
-            missing(f"buildah does not work here: {failed}")
+            skip_or_fail(f"buildah does not work here: {failed}")
 
-    def unpacked(self, layers: list[Layer], number: int) -> dict[str, bytes]:
+    def unpacked(self, layers: list[TarLayer], number: int) -> dict[str, bytes]:
         """The files of an image of these layers, links followed, by path."""
-        image = self.folder / f"image-{number}"
+        image = self.directory / f"image-{number}"
         write_image(image, layers)
-        policy = self.folder / "policy.json"
+        policy = self.directory / "policy.json"
         policy.write_text('{"default": [{"type": "insecureAcceptAnything"}]}')
         container = self("from", "--quiet", f"--signature-policy={policy}", f"oci:{image}:test")
         root = Path(self("mount", container)).resolve()
@@ -117,8 +118,8 @@ class Buildah:
             self("rm", container)
 
 
-def files_below(folder: Path, prefix: str) -> Iterator[tuple[str, bytes]]:
-    for child in folder.iterdir():
+def files_below(directory: Path, prefix: str) -> Iterator[tuple[str, bytes]]:
+    for child in directory.iterdir():
         place = child.resolve(strict=True)
         if place.is_dir():
             yield from files_below(place, f"{prefix}{child.name}/")
@@ -126,9 +127,9 @@ def files_below(folder: Path, prefix: str) -> Iterator[tuple[str, bytes]]:
             yield f"{prefix}{child.name}", place.read_bytes()
 
 
-def write_image(folder: Path, layers: list[Layer]) -> None:
+def write_image(directory: Path, layers: list[TarLayer]) -> None:
     """An OCI image layout (OCI image specification, image layout) with one image, `test`."""
-    blobs = folder / "blobs" / "sha256"
+    blobs = directory / "blobs" / "sha256"
     blobs.mkdir(parents=True)
 
     def blob(kind: str, data: bytes) -> dict[str, object]:
@@ -144,12 +145,12 @@ def write_image(folder: Path, layers: list[Layer]) -> None:
     manifest = {"schemaVersion": 2, "config": described, "layers": listed}
     entry = blob("manifest.v1+json", json.dumps(manifest).encode())
     entry["annotations"] = {"org.opencontainers.image.ref.name": "test"}
-    (folder / "oci-layout").write_text('{"imageLayoutVersion": "1.0.0"}')
-    (folder / "index.json").write_text(json.dumps({"schemaVersion": 2, "manifests": [entry]}))
+    (directory / "oci-layout").write_text('{"imageLayoutVersion": "1.0.0"}')
+    (directory / "index.json").write_text(json.dumps({"schemaVersion": 2, "manifests": [entry]}))
 
 
-def plain(layer: Layer) -> bytes:
-    return b"".join(expand(layer.data, layer.compression, Meter(Limits(), len(layer.data))))
+def plain(layer: TarLayer) -> bytes:
+    return b"".join(decompress(layer.data, layer.compression, SizeMeter(SizeLimits(), len(layer.data))))
 
 
 def test_layers_hold_what_buildah_finds_in_them(tmp_path: Path) -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from kagent_render.api.hub import ArtifactSource, GitSource, S3Source
-from kagent_render.artifacts.cache.entry import Subject
+from kagent_render.artifacts.cache import CacheKey
 from kagent_render.artifacts.package import Package, PackageFile
 
 SETTINGS = {"endpoint": "https://s3.example.com", "region": "eu-west-1"}
@@ -29,14 +29,14 @@ PACKAGE = Package(
 OTHER_PACKAGE = Package({"SKILL.md": PackageFile(b"other")})
 
 
-def entry_of(folder: Path, source: ArtifactSource = SOURCE) -> Path:
+def entry_of(directory: Path, source: ArtifactSource = SOURCE) -> Path:
     """The file of a source's entry."""
-    return folder / "sources" / Subject(source, SETTINGS).key
+    return directory / "sources" / CacheKey(source, SETTINGS).filename
 
 
-def content_of(folder: Path, source: ArtifactSource = SOURCE) -> Path:
+def content_of(directory: Path, source: ArtifactSource = SOURCE) -> Path:
     """The file of a source's content, as its entry names it."""
-    return folder / "contents" / str(document_of(entry_of(folder, source))["content"])
+    return directory / "contents" / str(document_of(entry_of(directory, source))["content"])
 
 
 def document_of(entry: Path) -> dict[str, Any]:
@@ -52,9 +52,9 @@ def reseal(entry: Path, **changes: Any) -> None:
     entry.write_bytes(hashlib.sha256(line).hexdigest().encode() + b"\n" + line)
 
 
-def snapshot(folder: Path) -> dict[str, tuple[int, object]]:
+def snapshot(directory: Path) -> dict[str, tuple[int, object]]:
     """Every path below a folder with its mode and what it holds; nothing is opened that is not a file."""
-    return {path.relative_to(folder).as_posix(): _state(path) for path in sorted(folder.rglob("*"))}
+    return {path.relative_to(directory).as_posix(): _state(path) for path in sorted(directory.rglob("*"))}
 
 
 def _state(path: Path) -> tuple[int, object]:

@@ -16,13 +16,12 @@ from pathlib import Path
 import pytest
 
 from kagent_render.api.hub import ArtifactSource
-from kagent_render.artifacts.archive.limits import Limits
-from kagent_render.artifacts.cache.disk import DiskCache, NoCache
-from kagent_render.artifacts.failure import ArtifactFailure
-from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.artifacts.source_identity import source_identity
-from kagent_render.artifacts.tree_digest import tree_digest
+from kagent_render.api.source_identity import source_identity
+from kagent_render.artifacts.cache import DiskCache, NoCache
+from kagent_render.artifacts.errors import ArtifactError
+from kagent_render.artifacts.package import Package, PackageFile, tree_digest
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.net import SizeLimits
 from tests.artifacts.cache.caches import (
     OTHER,
     OTHER_PACKAGE,
@@ -39,27 +38,27 @@ from tests.artifacts.cache.caches import (
 
 
 @pytest.fixture
-def folder(tmp_path: Path) -> Path:
+def directory(tmp_path: Path) -> Path:
     """Where a cache with two packages is."""
     cache = DiskCache(tmp_path / "artifacts")
-    cache.keep(SOURCE, SETTINGS, PACKAGE)
-    cache.keep(OTHER, SETTINGS, OTHER_PACKAGE)
+    cache.put(SOURCE, SETTINGS, PACKAGE)
+    cache.put(OTHER, SETTINGS, OTHER_PACKAGE)
     return tmp_path / "artifacts"
 
 
-def held(folder: Path, source: ArtifactSource = SOURCE) -> Package | None:
-    return DiskCache(folder).package(source, SETTINGS)
+def held(directory: Path, source: ArtifactSource = SOURCE) -> Package | None:
+    return DiskCache(directory).get(source, SETTINGS)
 
 
-def failure_of(folder: Path) -> ArtifactFailure:
-    with pytest.raises(ArtifactFailure) as failure:
-        held(folder)
+def failure_of(directory: Path) -> ArtifactError:
+    with pytest.raises(ArtifactError) as failure:
+        held(directory)
     return failure.value
 
 
-def test_what_was_kept_is_read(folder: Path) -> None:
-    assert held(folder) == PACKAGE
-    assert held(folder, OTHER) == OTHER_PACKAGE
+def test_what_was_kept_is_read(directory: Path) -> None:
+    assert held(directory) == PACKAGE
+    assert held(directory, OTHER) == OTHER_PACKAGE
 
 
 @pytest.mark.parametrize(
@@ -74,14 +73,14 @@ def test_what_was_kept_is_read(folder: Path) -> None:
     ids=["the root", "another path", "another origin", "other settings", "no settings"],
 )
 def test_only_the_same_source_with_the_same_settings_is_held(
-    folder: Path, source: ArtifactSource, settings: dict[str, str]
+    directory: Path, source: ArtifactSource, settings: dict[str, str]
 ) -> None:
-    assert DiskCache(folder).package(source, settings) is None
+    assert DiskCache(directory).get(source, settings) is None
 
 
 def test_no_cache_holds_nothing() -> None:
-    NoCache().keep(SOURCE, SETTINGS, PACKAGE)
-    assert NoCache().package(SOURCE, SETTINGS) is None
+    NoCache().put(SOURCE, SETTINGS, PACKAGE)
+    assert NoCache().get(SOURCE, SETTINGS) is None
 
 
 def test_a_cache_that_is_only_read_makes_nothing(tmp_path: Path) -> None:
@@ -90,45 +89,45 @@ def test_a_cache_that_is_only_read_makes_nothing(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("mask", [0o000, 0o077])
-def test_files_and_folders_are_the_users_alone_under_any_umask(tmp_path: Path, mask: int) -> None:
+def test_files_and_directories_are_the_users_alone_under_any_umask(tmp_path: Path, mask: int) -> None:
     before = os.umask(mask)
     try:
-        DiskCache(tmp_path / "artifacts").keep(SOURCE, SETTINGS, PACKAGE)
+        DiskCache(tmp_path / "artifacts").put(SOURCE, SETTINGS, PACKAGE)
     finally:
         os.umask(before)
     found = [(path.is_dir(), stat.S_IMODE(path.stat().st_mode)) for path in tmp_path.rglob("*")]
     assert sorted(found) == [(False, 0o600)] * 2 + [(True, 0o700)] * 3
 
 
-def test_reading_tells_that_it_was_used(folder: Path) -> None:
-    age(entry_of(folder), 10_000)
-    before = entry_of(folder).stat().st_mtime
-    assert held(folder)
-    assert entry_of(folder).stat().st_mtime > before + 5000
+def test_reading_tells_that_it_was_used(directory: Path) -> None:
+    age(entry_of(directory), 10_000)
+    before = entry_of(directory).stat().st_mtime
+    assert held(directory)
+    assert entry_of(directory).stat().st_mtime > before + 5000
 
 
-def test_two_sources_of_one_content_are_two_artifacts(folder: Path) -> None:
+def test_two_sources_of_one_content_are_two_artifacts(directory: Path) -> None:
     same = ArtifactSource(OTHER.origin, "b")
-    DiskCache(folder).keep(same, SETTINGS, PACKAGE)
-    content_of(folder).unlink()
-    assert held(folder) is None
-    assert held(folder, same) == PACKAGE
+    DiskCache(directory).put(same, SETTINGS, PACKAGE)
+    content_of(directory).unlink()
+    assert held(directory) is None
+    assert held(directory, same) == PACKAGE
 
 
-def flip_in_header(folder: Path) -> Path:
-    return _flip(content_of(folder), 20)
+def flip_in_header(directory: Path) -> Path:
+    return _flip(content_of(directory), 20)
 
 
-def flip_in_bytes(folder: Path) -> Path:
-    return _flip(content_of(folder), -1)
+def flip_in_bytes(directory: Path) -> Path:
+    return _flip(content_of(directory), -1)
 
 
-def flip_in_entry(folder: Path) -> Path:
-    return _flip(entry_of(folder), -3)
+def flip_in_entry(directory: Path) -> Path:
+    return _flip(entry_of(directory), -3)
 
 
-def flip_in_seal(folder: Path) -> Path:
-    return _flip(entry_of(folder), 0)
+def flip_in_seal(directory: Path) -> Path:
+    return _flip(entry_of(directory), 0)
 
 
 def _flip(path: Path, at: int) -> Path:
@@ -138,34 +137,34 @@ def _flip(path: Path, at: int) -> Path:
     return path
 
 
-def cut_content(folder: Path) -> Path:
-    return _resized(content_of(folder), -1)
+def cut_content(directory: Path) -> Path:
+    return _resized(content_of(directory), -1)
 
 
-def cut_entry(folder: Path) -> Path:
-    return _resized(entry_of(folder), -1)
+def cut_entry(directory: Path) -> Path:
+    return _resized(entry_of(directory), -1)
 
 
-def lengthen_content(folder: Path) -> Path:
-    return _resized(content_of(folder), 1)
+def lengthen_content(directory: Path) -> Path:
+    return _resized(content_of(directory), 1)
 
 
-def empty_content(folder: Path) -> Path:
-    os.truncate(content_of(folder), 0)
-    return content_of(folder)
+def empty_content(directory: Path) -> Path:
+    os.truncate(content_of(directory), 0)
+    return content_of(directory)
 
 
-def empty_entry(folder: Path) -> Path:
-    os.truncate(entry_of(folder), 0)
-    return entry_of(folder)
+def empty_entry(directory: Path) -> Path:
+    os.truncate(entry_of(directory), 0)
+    return entry_of(directory)
 
 
-def swell_content(folder: Path) -> Path:
-    return _resized(content_of(folder), 1 << 40)
+def swell_content(directory: Path) -> Path:
+    return _resized(content_of(directory), 1 << 40)
 
 
-def swell_entry(folder: Path) -> Path:
-    return _resized(entry_of(folder), 1 << 40)
+def swell_entry(directory: Path) -> Path:
+    return _resized(entry_of(directory), 1 << 40)
 
 
 def _resized(path: Path, by: int) -> Path:
@@ -173,36 +172,36 @@ def _resized(path: Path, by: int) -> Path:
     return path
 
 
-def rename_content(folder: Path) -> Path:
+def rename_content(directory: Path) -> Path:
     """Another name for the content, and an entry that agrees with that."""
-    target = folder / "contents" / ("0" * 64)
-    content_of(folder).rename(target)
-    reseal(entry_of(folder), content=target.name)
+    target = directory / "contents" / ("0" * 64)
+    content_of(directory).rename(target)
+    reseal(entry_of(directory), content=target.name)
     return target
 
 
-def name_other_content(folder: Path) -> Path:
-    reseal(entry_of(folder), content=content_of(folder, OTHER).name)
-    return content_of(folder)
+def name_other_content(directory: Path) -> Path:
+    reseal(entry_of(directory), content=content_of(directory, OTHER).name)
+    return content_of(directory)
 
 
-def name_other_content_with_its_tree_digest(folder: Path) -> Path:
-    other = document_of(entry_of(folder, OTHER))
-    reseal(entry_of(folder), content=other["content"], treeDigest=other["treeDigest"])
-    return content_of(folder)
+def name_other_content_with_its_tree_digest(directory: Path) -> Path:
+    other = document_of(entry_of(directory, OTHER))
+    reseal(entry_of(directory), content=other["content"], treeDigest=other["treeDigest"])
+    return content_of(directory)
 
 
-def name_other_tree_digest(folder: Path) -> Path:
-    reseal(entry_of(folder), treeDigest=f"sha256:{'0' * 64}")
-    return content_of(folder)
+def name_other_tree_digest(directory: Path) -> Path:
+    reseal(entry_of(directory), treeDigest=f"sha256:{'0' * 64}")
+    return content_of(directory)
 
 
-def exchange_entries(folder: Path) -> Path:
-    return _exchange(entry_of(folder), entry_of(folder, OTHER))
+def exchange_entries(directory: Path) -> Path:
+    return _exchange(entry_of(directory), entry_of(directory, OTHER))
 
 
-def exchange_contents(folder: Path) -> Path:
-    return _exchange(content_of(folder), content_of(folder, OTHER))
+def exchange_contents(directory: Path) -> Path:
+    return _exchange(content_of(directory), content_of(directory, OTHER))
 
 
 def _exchange(one: Path, other: Path) -> Path:
@@ -213,21 +212,21 @@ def _exchange(one: Path, other: Path) -> Path:
     return one
 
 
-def copy_entry_of_other_settings(folder: Path) -> Path:
-    other = folder / "sources"
+def copy_entry_of_other_settings(directory: Path) -> Path:
+    other = directory / "sources"
     before = set(other.iterdir())
-    DiskCache(folder).keep(SOURCE, {}, PACKAGE)
+    DiskCache(directory).put(SOURCE, {}, PACKAGE)
     (added,) = set(other.iterdir()) - before
-    shutil.copy(added, entry_of(folder))
-    return entry_of(folder)
+    shutil.copy(added, entry_of(directory))
+    return entry_of(directory)
 
 
-def link_content(folder: Path) -> Path:
-    return _link(content_of(folder), folder.parent)
+def link_content(directory: Path) -> Path:
+    return _link(content_of(directory), directory.parent)
 
 
-def link_entry(folder: Path) -> Path:
-    return _link(entry_of(folder), folder.parent)
+def link_entry(directory: Path) -> Path:
+    return _link(entry_of(directory), directory.parent)
 
 
 def _link(path: Path, outside: Path) -> Path:
@@ -236,24 +235,24 @@ def _link(path: Path, outside: Path) -> Path:
     return path
 
 
-def pipe_for_content(folder: Path) -> Path:
-    return _replaced(content_of(folder), os.mkfifo)
+def pipe_for_content(directory: Path) -> Path:
+    return _replaced(content_of(directory), os.mkfifo)
 
 
-def pipe_for_entry(folder: Path) -> Path:
-    return _replaced(entry_of(folder), os.mkfifo)
+def pipe_for_entry(directory: Path) -> Path:
+    return _replaced(entry_of(directory), os.mkfifo)
 
 
-def folder_for_content(folder: Path) -> Path:
-    return _replaced(content_of(folder), Path.mkdir)
+def directory_for_content(directory: Path) -> Path:
+    return _replaced(content_of(directory), Path.mkdir)
 
 
-def folder_for_entry(folder: Path) -> Path:
-    return _replaced(entry_of(folder), Path.mkdir)
+def directory_for_entry(directory: Path) -> Path:
+    return _replaced(entry_of(directory), Path.mkdir)
 
 
-def socket_for_content(folder: Path) -> Path:
-    return _replaced(content_of(folder), _listen)
+def socket_for_content(directory: Path) -> Path:
+    return _replaced(content_of(directory), _listen)
 
 
 def _replaced(path: Path, make: Callable[[Path], object]) -> Path:
@@ -296,136 +295,143 @@ TAMPERING: list[Callable[[Path], Path]] = [
     link_entry,
     pipe_for_content,
     pipe_for_entry,
-    folder_for_content,
-    folder_for_entry,
+    directory_for_content,
+    directory_for_entry,
     socket_for_content,
 ]
 
 
 @pytest.mark.parametrize("tamper", TAMPERING, ids=lambda tamper: tamper.__name__)
 def test_tampering_is_told_with_its_place_and_left_as_it_is(
-    folder: Path, tamper: Callable[[Path], Path]
+    directory: Path, tamper: Callable[[Path], Path]
 ) -> None:
-    place = tamper(folder)
-    before = snapshot(folder)
-    failure = failure_of(folder)
+    place = tamper(directory)
+    before = snapshot(directory)
+    failure = failure_of(directory)
     assert failure.reason is Reason.ARTIFACT_DIGEST_MISMATCH
     assert f"`{place}` is not what was kept: expected " in failure.message
     assert ", got " in failure.message
     assert "the disk damaged the file, or somebody tampered with it" in (failure.hint or "")
-    DiskCache(folder).keep(SOURCE, SETTINGS, PACKAGE)
-    DiskCache(folder).keep(SOURCE, SETTINGS, OTHER_PACKAGE)
-    assert failure_of(folder).message == failure.message
-    assert snapshot(folder) == before
+    DiskCache(directory).put(SOURCE, SETTINGS, PACKAGE)
+    DiskCache(directory).put(SOURCE, SETTINGS, OTHER_PACKAGE)
+    assert failure_of(directory).message == failure.message
+    assert snapshot(directory) == before
 
 
-def test_what_a_digest_should_be_and_what_it_is_are_both_told(folder: Path) -> None:
-    digest = content_of(folder).name
-    flip_in_bytes(folder)
-    assert f"expected sha256 `{digest}`, got `" in failure_of(folder).message
-    exchange_contents(folder)
-    exchange_entries(folder)
+def test_what_a_digest_should_be_and_what_it_is_are_both_told(directory: Path) -> None:
+    digest = content_of(directory).name
+    flip_in_bytes(directory)
+    assert f"expected sha256 `{digest}`, got `" in failure_of(directory).message
+    exchange_contents(directory)
+    exchange_entries(directory)
     assert (
         "expected `s3://agent-content/plugins/a.zip` version `3HL4kq`, path `a`, "
-        f"got `https://git.example.com/skills.git` at `{'9' * 40}`" in failure_of(folder).message
+        f"got `https://git.example.com/skills.git` at `{'9' * 40}`" in failure_of(directory).message
     )
 
 
-def test_a_damaged_artifact_leaves_the_others_usable(folder: Path) -> None:
-    flip_in_bytes(folder)
-    assert held(folder, OTHER) == OTHER_PACKAGE
+def test_a_damaged_artifact_leaves_the_others_usable(directory: Path) -> None:
+    flip_in_bytes(directory)
+    assert held(directory, OTHER) == OTHER_PACKAGE
 
 
-def test_an_artifact_beyond_the_limits_of_a_run_is_told(folder: Path) -> None:
-    with pytest.raises(ArtifactFailure, match="expected what an archive may hold"):
-        DiskCache(folder, Limits(content=5)).package(SOURCE, SETTINGS)
+def test_an_artifact_beyond_the_limits_of_a_run_is_told(directory: Path) -> None:
+    with pytest.raises(ArtifactError, match="expected what an archive may hold"):
+        DiskCache(directory, SizeLimits(content=5)).get(SOURCE, SETTINGS)
 
 
-def remove_content(folder: Path) -> None:
-    content_of(folder).unlink()
+def remove_content(directory: Path) -> None:
+    content_of(directory).unlink()
 
 
-def remove_entry(folder: Path) -> None:
-    entry_of(folder).unlink()
+def remove_entry(directory: Path) -> None:
+    entry_of(directory).unlink()
 
 
-def remove_contents(folder: Path) -> None:
-    shutil.rmtree(folder / "contents")
+def remove_contents(directory: Path) -> None:
+    shutil.rmtree(directory / "contents")
 
 
-def leave_partial_files(folder: Path) -> None:
-    for path in (content_of(folder), entry_of(folder)):
+def leave_partial_files(directory: Path) -> None:
+    for path in (content_of(directory), entry_of(directory)):
         path.rename(path.with_name(".partial-0123456789abcdef"))
 
 
 @pytest.mark.parametrize(
     "lose", [remove_content, remove_entry, remove_contents, leave_partial_files], ids=lambda it: it.__name__
 )
-def test_what_is_gone_is_not_held_and_kept_again(folder: Path, lose: Callable[[Path], None]) -> None:
-    lose(folder)
-    assert held(folder) is None
-    DiskCache(folder).keep(SOURCE, SETTINGS, PACKAGE)
-    assert held(folder) == PACKAGE
+def test_what_is_gone_is_not_held_and_kept_again(directory: Path, lose: Callable[[Path], None]) -> None:
+    lose(directory)
+    assert held(directory) is None
+    DiskCache(directory).put(SOURCE, SETTINGS, PACKAGE)
+    assert held(directory) == PACKAGE
 
 
-def test_an_entry_is_not_replaced_when_its_content_is_gone_and_another_came(folder: Path) -> None:
-    remove_content(folder)
-    before = snapshot(folder)
-    DiskCache(folder).keep(SOURCE, SETTINGS, OTHER_PACKAGE)
-    assert snapshot(folder) == before
-    assert held(folder) is None
+def test_an_entry_is_not_replaced_when_its_content_is_gone_and_another_came(directory: Path) -> None:
+    remove_content(directory)
+    before = snapshot(directory)
+    DiskCache(directory).put(SOURCE, SETTINGS, OTHER_PACKAGE)
+    assert snapshot(directory) == before
+    assert held(directory) is None
 
 
-def open_for_others(folder: Path) -> None:
-    folder.chmod(0o770)
+def open_for_others(directory: Path) -> None:
+    directory.chmod(0o770)
 
 
-def open_sources_for_others(folder: Path) -> None:
-    (folder / "sources").chmod(0o702)
+def open_sources_for_others(directory: Path) -> None:
+    (directory / "sources").chmod(0o702)
 
 
-def link_sources(folder: Path) -> None:
-    _link(folder / "sources", folder.parent)
+def link_sources(directory: Path) -> None:
+    _link(directory / "sources", directory.parent)
 
 
-def link_contents(folder: Path) -> None:
-    _link(folder / "contents", folder.parent)
+def link_contents(directory: Path) -> None:
+    _link(directory / "contents", directory.parent)
 
 
-def link_folder(folder: Path) -> None:
-    _link(folder, folder.parent)
+def link_directory(directory: Path) -> None:
+    _link(directory, directory.parent)
 
 
-def file_for_folder(folder: Path) -> None:
-    shutil.rmtree(folder)
-    folder.write_bytes(b"")
+def file_for_directory(directory: Path) -> None:
+    shutil.rmtree(directory)
+    directory.write_bytes(b"")
 
 
 @pytest.mark.parametrize(
     "change",
-    [open_for_others, open_sources_for_others, link_sources, link_contents, link_folder, file_for_folder],
+    [
+        open_for_others,
+        open_sources_for_others,
+        link_sources,
+        link_contents,
+        link_directory,
+        file_for_directory,
+    ],
     ids=lambda it: it.__name__,
 )
-def test_a_folder_that_is_not_the_users_alone_is_not_used(
-    folder: Path, change: Callable[[Path], None]
+def test_a_directory_that_is_not_the_users_alone_is_not_used(
+    directory: Path, change: Callable[[Path], None]
 ) -> None:
-    change(folder)
-    before = snapshot(folder.parent)
-    assert held(folder) is None
-    DiskCache(folder).keep(ArtifactSource(OTHER.origin, "new"), SETTINGS, PACKAGE)
-    assert snapshot(folder.parent) == before
+    change(directory)
+    before = snapshot(directory.parent)
+    assert held(directory) is None
+    DiskCache(directory).put(ArtifactSource(OTHER.origin, "new"), SETTINGS, PACKAGE)
+    assert snapshot(directory.parent) == before
 
 
-def test_a_folder_of_another_user_is_not_used(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_directory_of_another_user_is_not_used(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     other = os.geteuid() + 1
     monkeypatch.setattr(os, "geteuid", lambda: other)
-    assert held(folder) is None
+    assert held(directory) is None
 
 
-def test_a_folder_that_cannot_be_made_holds_nothing() -> None:
+def test_a_directory_that_cannot_be_made_holds_nothing() -> None:
     cache = DiskCache(Path("/proc/nowhere/artifacts"))
-    cache.keep(SOURCE, SETTINGS, PACKAGE)
-    assert cache.package(SOURCE, SETTINGS) is None
+    cache.put(SOURCE, SETTINGS, PACKAGE)
+    assert cache.get(SOURCE, SETTINGS) is None
 
 
 @contextmanager
@@ -441,34 +447,34 @@ def small_files(size: int) -> Iterator[None]:
         signal.signal(signal.SIGXFSZ, handler)
 
 
-def test_what_does_not_fit_on_the_disk_is_not_kept_and_leaves_nothing(folder: Path) -> None:
+def test_what_does_not_fit_on_the_disk_is_not_kept_and_leaves_nothing(directory: Path) -> None:
     new = ArtifactSource(OTHER.origin, "new")
-    before = snapshot(folder)
+    before = snapshot(directory)
     with small_files(100_000):
-        DiskCache(folder).keep(new, SETTINGS, Package({"large": PackageFile(b"a" * 200_000)}))
-    assert snapshot(folder) == before
-    assert held(folder, new) is None
+        DiskCache(directory).put(new, SETTINGS, Package({"large": PackageFile(b"a" * 200_000)}))
+    assert snapshot(directory) == before
+    assert held(directory, new) is None
 
 
 @pytest.mark.parametrize("name", ["open", "mkdir", "fchmod", "write", "fsync", "rename", "utime", "stat"])
 def test_a_system_that_refuses_does_not_fail_a_run(
-    folder: Path, name: str, monkeypatch: pytest.MonkeyPatch
+    directory: Path, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def refuse(*arguments: object, **named: object) -> None:
         raise OSError(errno.EROFS, "read-only")
 
-    before = snapshot(folder)
+    before = snapshot(directory)
     with monkeypatch.context() as patch:
         patch.setattr(os, name, refuse)
-        DiskCache(folder).keep(ArtifactSource(OTHER.origin, "new"), SETTINGS, PACKAGE)
-        found = held(folder)
+        DiskCache(directory).put(ArtifactSource(OTHER.origin, "new"), SETTINGS, PACKAGE)
+        found = held(directory)
     assert found == (None if name == "open" else PACKAGE)
-    assert name == "utime" or snapshot(folder) == before
+    assert name == "utime" or snapshot(directory) == before
 
 
-def test_an_entry_says_nothing_but_source_settings_and_digests(folder: Path) -> None:
-    assert document_of(entry_of(folder)) == {
-        "content": content_of(folder).name,
+def test_an_entry_says_nothing_but_source_settings_and_digests(directory: Path) -> None:
+    assert document_of(entry_of(directory)) == {
+        "content": content_of(directory).name,
         "settings": SETTINGS,
         "source": source_identity(SOURCE),
         "treeDigest": tree_digest(PACKAGE),
@@ -478,11 +484,11 @@ def test_an_entry_says_nothing_but_source_settings_and_digests(folder: Path) -> 
 def test_a_damaged_content_is_never_named_again(tmp_path: Path) -> None:
     """Somebody removed the entry of a damaged content, and not the content."""
     cache = DiskCache(tmp_path / "cache")
-    cache.keep(SOURCE, {}, PACKAGE)
+    cache.put(SOURCE, {}, PACKAGE)
     (content,) = (tmp_path / "cache" / "contents").iterdir()
     (entry,) = (tmp_path / "cache" / "sources").iterdir()
     content.write_bytes(content.read_bytes()[:-1] + b"!")
     entry.unlink()
-    cache.keep(SOURCE, {}, PACKAGE)
-    assert cache.package(SOURCE, {}) is None
+    cache.put(SOURCE, {}, PACKAGE)
+    assert cache.get(SOURCE, {}) is None
     assert content.read_bytes().endswith(b"!")

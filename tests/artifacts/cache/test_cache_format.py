@@ -11,25 +11,27 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kagent_render.api.hub import ArtifactSource, GitSource, OciSource, S3Source
-from kagent_render.artifacts.archive.limits import Limits
-from kagent_render.artifacts.cache.content import HEADER_BYTES, decode_content, encode_content
-from kagent_render.artifacts.cache.entry import (
-    EntryDamagedError,
+from kagent_render.api.source_identity import parse_identity, source_identity
+from kagent_render.artifacts.cache import (
+    MAX_HEADER_BYTES,
+    CacheKey,
+    CorruptCacheError,
     SourceEntry,
-    Subject,
+    decode_content,
     decode_entry,
+    encode_content,
     encode_entry,
 )
 from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.artifacts.source_identity import source_identity, source_of
+from kagent_render.net import SizeLimits
 
-SUBJECT = Subject(ArtifactSource(OciSource(f"registry.example.com/a@sha256:{'0' * 64}"), "a"), {"x": "y"})
-LIMITS = Limits(entries=20, content=1000)
+SUBJECT = CacheKey(ArtifactSource(OciSource(f"registry.example.com/a@sha256:{'0' * 64}"), "a"), {"x": "y"})
+LIMITS = SizeLimits(entries=20, content=1000)
 
 _TEXTS = st.text('aé日`\n"\\\U0001f600', max_size=5)
-_FOLDERS = st.lists(st.text("abé日_", min_size=1, max_size=3), max_size=2)
+_DIRECTORIES = st.lists(st.text("abé日_", min_size=1, max_size=3), max_size=2)
 _PATHS = st.builds(
-    lambda folders, name: "/".join([*folders, f"{name}.x"]), _FOLDERS, st.text("ab-", max_size=2)
+    lambda directories, name: "/".join([*directories, f"{name}.x"]), _DIRECTORIES, st.text("ab-", max_size=2)
 )
 _FILES = st.builds(PackageFile, st.binary(max_size=40), st.booleans())
 PACKAGES = st.builds(
@@ -44,7 +46,7 @@ ORIGINS = st.one_of(
     st.builds(S3Source, _TEXTS, _TEXTS, _TEXTS, *[st.none() | _TEXTS.filter(bool)] * 2),
 )
 SUBJECTS = st.builds(
-    Subject, st.builds(ArtifactSource, ORIGINS, _TEXTS), st.dictionaries(_TEXTS, _TEXTS, max_size=2)
+    CacheKey, st.builds(ArtifactSource, ORIGINS, _TEXTS), st.dictionaries(_TEXTS, _TEXTS, max_size=2)
 )
 _SHA256 = st.binary(max_size=2).map(lambda data: hashlib.sha256(data).hexdigest())
 ENTRIES = st.builds(SourceEntry, SUBJECTS, _SHA256, _SHA256.map("sha256:{}".format))
@@ -57,7 +59,7 @@ def sha256(data: bytes) -> str:
 
 @quickly
 @given(SUBJECTS, PACKAGES)
-def test_a_content_that_was_written_is_read(subject: Subject, package: Package) -> None:
+def test_a_content_that_was_written_is_read(subject: CacheKey, package: Package) -> None:
     data = encode_content(subject, package, LIMITS)
     assert decode_content(data, sha256(data), LIMITS) == (subject, package)
 
@@ -70,8 +72,8 @@ def test_an_entry_that_was_written_is_read(entry: SourceEntry) -> None:
 
 @quickly
 @given(SUBJECTS)
-def test_an_identity_gives_its_source(subject: Subject) -> None:
-    assert source_of(source_identity(subject.source)) == subject.source
+def test_an_identity_gives_its_source(subject: CacheKey) -> None:
+    assert parse_identity(source_identity(subject.source)) == subject.source
 
 
 def flipped(data: bytes, draw: st.DataObject) -> bytes:
@@ -82,29 +84,29 @@ def flipped(data: bytes, draw: st.DataObject) -> bytes:
 @quickly
 @given(SUBJECTS, PACKAGES, st.data())
 def test_any_changed_byte_of_a_content_is_caught(
-    subject: Subject, package: Package, draw: st.DataObject
+    subject: CacheKey, package: Package, draw: st.DataObject
 ) -> None:
     data = encode_content(subject, package, LIMITS)
-    with pytest.raises(EntryDamagedError):
+    with pytest.raises(CorruptCacheError):
         decode_content(flipped(data, draw), sha256(data), LIMITS)
 
 
 @quickly
 @given(ENTRIES, st.data())
 def test_any_changed_byte_of_an_entry_is_caught(entry: SourceEntry, draw: st.DataObject) -> None:
-    with pytest.raises(EntryDamagedError):
+    with pytest.raises(CorruptCacheError):
         decode_entry(flipped(encode_entry(entry), draw))
 
 
 @quickly
 @given(SUBJECTS, SUBJECTS)
-def test_keys_are_equal_for_equal_subjects_only(one: Subject, other: Subject) -> None:
-    assert (one.key == other.key) == (one == other)
+def test_keys_are_equal_for_equal_subjects_only(one: CacheKey, other: CacheKey) -> None:
+    assert (one.filename == other.filename) == (one == other)
 
 
 def test_the_order_of_settings_does_not_change_the_key() -> None:
     one, other = ({"a": "1", "b": "2"}, {"b": "2", "a": "1"})
-    assert Subject(SUBJECT.source, one).key == Subject(SUBJECT.source, other).key
+    assert CacheKey(SUBJECT.source, one).filename == CacheKey(SUBJECT.source, other).filename
 
 
 def content(body: bytes = b"ab", **changes: Any) -> bytes:
@@ -175,7 +177,7 @@ HOSTILE = {
     "too many links": content(links={str(number): "f" for number in range(21)}),
     "too many places outside": content(outside=[str(number) for number in range(21)]),
     "too much content": content(b"a" * 1001, files=[["f", "644", 1001]]),
-    "too long a line": content(more="a" * HEADER_BYTES),
+    "too long a line": content(more="a" * MAX_HEADER_BYTES),
 }
 
 
@@ -187,7 +189,7 @@ def test_the_content_that_the_hostile_ones_change_is_good() -> None:
 
 @pytest.mark.parametrize("data", HOSTILE.values(), ids=HOSTILE)
 def test_a_content_with_the_right_digest_may_still_be_hostile(data: bytes) -> None:
-    with pytest.raises(EntryDamagedError):
+    with pytest.raises(CorruptCacheError):
         decode_content(data, sha256(data), LIMITS)
 
 
@@ -221,7 +223,7 @@ HOSTILE_ENTRIES = {
 @pytest.mark.parametrize("data", HOSTILE_ENTRIES.values(), ids=HOSTILE_ENTRIES)
 def test_an_entry_with_the_right_seal_may_still_be_hostile(data: bytes) -> None:
     assert decode_entry(sealed())
-    with pytest.raises(EntryDamagedError):
+    with pytest.raises(CorruptCacheError):
         decode_entry(data)
 
 
@@ -236,6 +238,6 @@ UNFIT = {
 
 @pytest.mark.parametrize("package", UNFIT.values(), ids=UNFIT)
 def test_what_could_not_be_read_is_not_written(package: Package) -> None:
-    limits = LIMITS if not package.outside else Limits(entries=20_000)
+    limits = LIMITS if not package.outside else SizeLimits(entries=20_000)
     with pytest.raises(ValueError):  # noqa: PT011
         encode_content(SUBJECT, package, limits)

@@ -12,9 +12,8 @@ from typing import Any
 
 import pytest
 
-from kagent_render.artifacts.cache import files as cache_files
-from kagent_render.artifacts.cache.disk import DiskCache
-from kagent_render.artifacts.cache.pruning import EVERYTHING, Age, prune
+from kagent_render.artifacts import cache as cache_files
+from kagent_render.artifacts.cache import PRUNE_ALL, DiskCache, PruneCutoff, prune_cache
 from tests.artifacts.cache.caches import OTHER, OTHER_PACKAGE, PACKAGE, SETTINGS, SOURCE
 
 pytestmark = pytest.mark.process
@@ -72,38 +71,38 @@ def killed(moment: int, work: Callable[[], object]) -> bool:
     return os.WIFSIGNALED(status)
 
 
-def assert_good(folder: Path) -> None:
+def assert_good(directory: Path) -> None:
     """That nothing is held but what was kept, that it can be kept again, and that what was left can go."""
-    cache = DiskCache(folder)
-    assert cache.package(SOURCE, SETTINGS) in (None, PACKAGE)
-    cache.keep(SOURCE, SETTINGS, PACKAGE)
-    assert cache.package(SOURCE, SETTINGS) == PACKAGE
-    prune(folder, Age(unused=0, leftover=EVERYTHING.leftover))
-    assert cache.package(SOURCE, SETTINGS) == PACKAGE
-    assert not list(folder.rglob(".partial-*"))
+    cache = DiskCache(directory)
+    assert cache.get(SOURCE, SETTINGS) in (None, PACKAGE)
+    cache.put(SOURCE, SETTINGS, PACKAGE)
+    assert cache.get(SOURCE, SETTINGS) == PACKAGE
+    prune_cache(directory, PruneCutoff(unused=0, orphaned=PRUNE_ALL.orphaned))
+    assert cache.get(SOURCE, SETTINGS) == PACKAGE
+    assert not list(directory.rglob(".partial-*"))
 
 
 def test_keeping_may_be_killed(tmp_path: Path) -> None:
     for moment in count():
-        folder = tmp_path / str(moment)
-        died = killed(moment, partial(DiskCache(folder).keep, SOURCE, SETTINGS, PACKAGE))
-        assert_good(folder)
+        directory = tmp_path / str(moment)
+        died = killed(moment, partial(DiskCache(directory).put, SOURCE, SETTINGS, PACKAGE))
+        assert_good(directory)
         if not died:
             break
     assert moment > 15
 
 
 @pytest.mark.parametrize(
-    "age", [EVERYTHING, Age(unused=EVERYTHING.unused, leftover=0)], ids=["all", "unused"]
+    "age", [PRUNE_ALL, PruneCutoff(unused=PRUNE_ALL.unused, orphaned=0)], ids=["all", "unused"]
 )
-def test_pruning_may_be_killed(tmp_path: Path, age: Age) -> None:
+def test_pruning_may_be_killed(tmp_path: Path, age: PruneCutoff) -> None:
     for moment in count():
-        folder = tmp_path / str(moment)
-        DiskCache(folder).keep(OTHER, SETTINGS, OTHER_PACKAGE)
-        DiskCache(folder).keep(SOURCE, SETTINGS, PACKAGE)
-        died = killed(moment, partial(prune, folder, age))
-        assert DiskCache(folder).package(OTHER, SETTINGS) in (None, OTHER_PACKAGE)
-        assert_good(folder)
+        directory = tmp_path / str(moment)
+        DiskCache(directory).put(OTHER, SETTINGS, OTHER_PACKAGE)
+        DiskCache(directory).put(SOURCE, SETTINGS, PACKAGE)
+        died = killed(moment, partial(prune_cache, directory, age))
+        assert DiskCache(directory).get(OTHER, SETTINGS) in (None, OTHER_PACKAGE)
+        assert_good(directory)
         if not died:
             break
     assert moment > 8

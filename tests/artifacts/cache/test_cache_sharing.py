@@ -8,9 +8,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from kagent_render.api.hub import ArtifactSource, OciSource
-from kagent_render.artifacts.cache.disk import DiskCache
+from kagent_render.artifacts.cache import DiskCache
 from kagent_render.artifacts.package import Package, PackageFile
-from tests.parts import REPOSITORY
+from tests.support import REPOSITORY
 
 PACKAGES = {
     ArtifactSource(OciSource(f"registry.example.com/a@sha256:{number:064}"), "a"): Package(
@@ -38,17 +38,17 @@ while not Path(sys.argv[2]).exists():
 """
 
 
-def keep_and_read(folder: Path, *, threads: int = 8, rounds: int = 8) -> None:
+def keep_and_read(directory: Path, *, threads: int = 8, rounds: int = 8) -> None:
     """Keep and read every package in many threads; raises AssertionError for a wrong one."""
-    cache = DiskCache(folder)
+    cache = DiskCache(directory)
 
     def work(thread: int) -> None:
         order = list(PACKAGES.items())
         for turn in range(rounds):
             source, package = order[(thread + turn) % len(order)]
-            assert cache.package(source, {}) in (None, package)
-            cache.keep(source, {}, package)
-            assert cache.package(source, {}) in (None, package)
+            assert cache.get(source, {}) in (None, package)
+            cache.put(source, {}, package)
+            assert cache.get(source, {}) in (None, package)
 
     with ThreadPoolExecutor(threads) as pool:
         list(pool.map(work, range(threads)))
@@ -68,20 +68,20 @@ def test_processes_with_many_threads_keep_and_read_the_same_sources(tmp_path: Pa
     for process in [started(KEEPER, tmp_path / "artifacts") for _ in range(2)]:
         assert_ended_well(process)
     cache = DiskCache(tmp_path / "artifacts")
-    assert [cache.package(source, {}) for source in PACKAGES] == list(PACKAGES.values())
+    assert [cache.get(source, {}) for source in PACKAGES] == list(PACKAGES.values())
     assert len(list((tmp_path / "artifacts").rglob("*"))) == 2 + 2 * len(PACKAGES)
 
 
 def test_pruning_beside_readers_and_writers_takes_nothing_but_time(tmp_path: Path) -> None:
-    folder, stop = tmp_path / "artifacts", tmp_path / "stop"
-    pruner = started(PRUNER, folder, stop)
+    directory, stop = tmp_path / "artifacts", tmp_path / "stop"
+    pruner = started(PRUNER, directory, stop)
     assert pruner.stdout is not None
     pruner.stdout.readline()
-    keeper = started(KEEPER, folder)
-    keep_and_read(folder)
+    keeper = started(KEEPER, directory)
+    keep_and_read(directory)
     assert_ended_well(keeper)
     stop.touch()
     assert_ended_well(pruner)
-    keep_and_read(folder, threads=1)
-    cache = DiskCache(folder)
-    assert [cache.package(source, {}) for source in PACKAGES] == list(PACKAGES.values())
+    keep_and_read(directory, threads=1)
+    cache = DiskCache(directory)
+    assert [cache.get(source, {}) for source in PACKAGES] == list(PACKAGES.values())

@@ -10,8 +10,8 @@ import threading
 from base64 import b64encode
 from pathlib import Path
 
-from tests.parts import missing, program
 from tests.servers import Answer, Request, ScriptedServer
+from tests.support import find_program, skip_or_fail
 
 
 def git_backend(
@@ -41,10 +41,10 @@ def git_backend(
 @functools.cache
 def _program() -> str:
     """Git's own CGI program, which some systems package apart from Git."""
-    done = subprocess.run([program("git"), "--exec-path"], capture_output=True, check=True, text=True)
+    done = subprocess.run([find_program("git"), "--exec-path"], capture_output=True, check=True, text=True)
     found = Path(done.stdout.strip()) / "git-http-backend"
     if not found.exists():
-        missing("no `git http-backend` beside Git")
+        skip_or_fail("no `git http-backend` beside Git")
     return str(found)
 
 

@@ -53,7 +53,7 @@ def repositories(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Reposito
 @pytest.fixture(scope="session", params=["v2", "v0"])
 def server(repositories: dict[str, Repository], request: pytest.FixtureRequest) -> Iterator[ScriptedServer]:
     """The repositories behind a server of each protocol version."""
-    root = repositories["sha1"].folder.parent
+    root = repositories["sha1"].directory.parent
     with serving(git_backend(root, version_2=request.param == "v2")) as running:
         yield running
 
@@ -61,12 +61,12 @@ def server(repositories: dict[str, Repository], request: pytest.FixtureRequest) 
 @pytest.fixture(scope="session")
 def newest(repositories: dict[str, Repository]) -> Iterator[ScriptedServer]:
     """The repositories behind a server of protocol version 2."""
-    with serving(git_backend(repositories["sha1"].folder.parent)) as running:
+    with serving(git_backend(repositories["sha1"].directory.parent)) as running:
         yield running
 
 
 @pytest.fixture(scope="session")
 def oldest(repositories: dict[str, Repository]) -> Iterator[ScriptedServer]:
     """The repositories behind a server that does not know version 2."""
-    with serving(git_backend(repositories["sha1"].folder.parent, version_2=False)) as running:
+    with serving(git_backend(repositories["sha1"].directory.parent, version_2=False)) as running:
         yield running

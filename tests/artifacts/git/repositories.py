@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.parts import program
+from tests.support import find_program
 
 _WHO = b"Test <test@example.com> 1700000000 +0000"
 _KINDS = {"file": b"100644", "program": b"100755", "link": b"120000", "submodule": b"160000"}
@@ -38,11 +38,11 @@ def submodule(commit: str = "1" * 40) -> Node:
     return Node(commit.encode(), "submodule")
 
 
-def git(folder: Path, *arguments: str, stdin: bytes = b"") -> bytes:
+def git(directory: Path, *arguments: str, stdin: bytes = b"") -> bytes:
     """What a Git command prints, without any settings of the machine's."""
     surroundings = {name: value for name, value in os.environ.items() if not name.startswith("GIT_")}
     done = subprocess.run(
-        [program("git"), "-C", str(folder), *arguments],
+        [find_program("git"), "-C", str(directory), *arguments],
         input=stdin,
         capture_output=True,
         env={**surroundings, "GIT_CONFIG_GLOBAL": os.devnull, "GIT_CONFIG_NOSYSTEM": "1"},
@@ -55,19 +55,19 @@ def git(folder: Path, *arguments: str, stdin: bytes = b"") -> bytes:
 class Repository:
     """A bare repository whose branch `main` has `commits`, the first one first."""
 
-    folder: Path
+    directory: Path
     commits: Sequence[str]
 
     def git(self, *arguments: str, stdin: bytes = b"") -> str:
-        return git(self.folder, *arguments, stdin=stdin).decode().strip()
+        return git(self.directory, *arguments, stdin=stdin).decode().strip()
 
     def archive(self, commit: str) -> bytes:
         """The tar archive of a commit, attributes of the repository's own included."""
-        return git(self.folder, "archive", "--format=tar", commit)
+        return git(self.directory, "archive", "--format=tar", commit)
 
     def plant(self, name: str, kind: str, data: bytes) -> None:
         """Put other content in the place of a loose object, as whoever may write there can."""
-        place = self.folder / "objects" / name[:2] / name[2:]
+        place = self.directory / "objects" / name[:2] / name[2:]
         place.chmod(0o644)
         place.write_bytes(zlib.compress(b"%b %d\0%b" % (kind.encode(), len(data), data)))
 
@@ -76,13 +76,13 @@ class Repository:
         self.git("config", f"uploadpack.{name}", "true")
 
 
-def make_repository(folder: Path, *commits: Files, object_format: str = "sha1") -> Repository:
+def make_repository(directory: Path, *commits: Files, object_format: str = "sha1") -> Repository:
     """A repository with commits that each hold exactly their files."""
-    folder.mkdir(parents=True)
-    git(folder, "init", "--quiet", "--bare", f"--object-format={object_format}", "--initial-branch=main")
-    git(folder, "fast-import", "--quiet", stdin=b"".join(map(_commit, commits)) + b"done\n")
-    names = git(folder, "rev-list", "--reverse", "main").decode().split() if commits else []
-    return Repository(folder, names)
+    directory.mkdir(parents=True)
+    git(directory, "init", "--quiet", "--bare", f"--object-format={object_format}", "--initial-branch=main")
+    git(directory, "fast-import", "--quiet", stdin=b"".join(map(_commit, commits)) + b"done\n")
+    names = git(directory, "rev-list", "--reverse", "main").decode().split() if commits else []
+    return Repository(directory, names)
 
 
 def _commit(files: Files) -> bytes:

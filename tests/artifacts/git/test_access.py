@@ -12,15 +12,15 @@ from pathlib import Path
 import pytest
 import trustme
 
-from kagent_render.artifacts.git.credentials import Credentials, find_credentials
-from kagent_render.artifacts.git.failure import GitFailure
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.git.credentials import GitCredentials, find_credentials
+from kagent_render.git.errors import GitFetchError
 from tests.artifacts.git.backend import git_backend
 from tests.artifacts.git.fetching import HURRIED, failure, fetch
 from tests.artifacts.git.packs import Objects, packfile, speaking
 from tests.artifacts.git.repositories import Repository, make_repository
-from tests.parts import program
 from tests.servers import Answer, Request, ScriptedServer, serving
+from tests.support import find_program
 
 HONEST = Objects()
 COMMIT_ID = HONEST.add_files({"a": b"honest"})
@@ -38,17 +38,17 @@ def repository(tmp_path: Path) -> Repository:
 @pytest.fixture
 def private(repository: Repository) -> Iterator[ScriptedServer]:
     """A real server that asks for a user name and a password."""
-    with serving(git_backend(repository.folder.parent, login=LOGIN)) as server:
+    with serving(git_backend(repository.directory.parent, login=LOGIN)) as server:
         yield server
 
 
-def helper(folder: Path, script: str) -> None:
+def helper(directory: Path, script: str) -> None:
     """Let the user's Git configuration name a credential helper."""
-    program("git")  # without it, nobody is asked
-    place = folder / "helper"
+    find_program("git")  # without it, nobody is asked
+    place = directory / "helper"
     place.write_text(f"#!/bin/sh\n{script}\n")
     place.chmod(0o755)
-    (folder / "gitconfig").write_text(f"[credential]\n\thelper = {place}\n")
+    (directory / "gitconfig").write_text(f"[credential]\n\thelper = {place}\n")
 
 
 def answering(login: str) -> str:
@@ -117,7 +117,7 @@ def test_helpers_are_only_asked_and_never_told_to_change_anything(tmp_path: Path
 def test_a_password_may_hold_anything_but_a_line_break(tmp_path: Path) -> None:
     password = "a=b \u2028\x0b\x1c:/@"
     helper(tmp_path, f"[ $1 = get ] && printf 'username=u\\npassword=%s\\n' '{password}'")
-    assert find_credentials("https://git.example.com/r", 5) == Credentials("u", password)
+    assert find_credentials("https://git.example.com/r", 5) == GitCredentials("u", password)
 
 
 def test_another_kind_of_credentials_is_told() -> None:
@@ -155,8 +155,8 @@ def test_helpers_run_outside_of_any_repository_and_ask_nobody(tmp_path: Path, no
 def test_a_repository_that_a_hook_runs_in_names_no_helpers(tmp_path: Path, no_settings: Settings) -> None:
     hostile = make_repository(tmp_path / "hostile")
     hostile.git("config", "credential.helper", f"!touch {tmp_path}/ran;")
-    no_settings.chdir(hostile.folder)
-    no_settings.setenv("GIT_DIR", str(hostile.folder))
+    no_settings.chdir(hostile.directory)
+    no_settings.setenv("GIT_DIR", str(hostile.directory))
     assert find_credentials("https://git.example.com/r", 5) is None
     assert not (tmp_path / "ran").exists()
 
@@ -200,7 +200,7 @@ def test_a_url_cannot_ask_for_the_credentials_of_another_host(url: str, tmp_path
 
 
 NETRC = {
-    "user": ("machine git.example.com login a password b", Credentials("a", "b")),
+    "user": ("machine git.example.com login a password b", GitCredentials("a", "b")),
     "another-host": ("machine other.example.com login a password b", None),
     "default": ("default login a password b", None),
     "empty": ("", None),
@@ -209,7 +209,7 @@ NETRC = {
 
 @pytest.mark.parametrize(("text", "found"), NETRC.values(), ids=NETRC)
 def test_netrc_is_asked_for_the_host_alone(
-    text: str, found: Credentials | None, tmp_path: Path, no_settings: Settings
+    text: str, found: GitCredentials | None, tmp_path: Path, no_settings: Settings
 ) -> None:
     no_settings.setenv("PATH", str(tmp_path))  # no `git`, so that nobody else is asked
     (tmp_path / ".netrc").write_text(text)
@@ -219,14 +219,14 @@ def test_netrc_is_asked_for_the_host_alone(
 @pytest.mark.parametrize("data", [b"machine x secret y", b"\xff\xfe secret", b"nonsense secret", b'"secret'])
 def test_a_broken_netrc_is_told_without_its_content(data: bytes, tmp_path: Path) -> None:
     (tmp_path / ".netrc").write_bytes(data)
-    with pytest.raises(GitFailure) as told:
+    with pytest.raises(GitFetchError) as told:
         find_credentials("https://git.example.com/r", 5)
-    assert "netrc" in told.value.what
-    assert "secret" not in f"{told.value.what}{told.value.hint}"
+    assert "netrc" in told.value.message
+    assert "secret" not in f"{told.value.message}{told.value.hint}"
 
 
 def test_credentials_do_not_show() -> None:
-    assert "secret" not in repr(Credentials("secret-user", "secret"))
+    assert "secret" not in repr(GitCredentials("secret-user", "secret"))
 
 
 def asking(seen: list[tuple[str, str | None]], then: Answer) -> Answer:
@@ -280,7 +280,7 @@ def encrypted(authority: trustme.CA, repository: Repository) -> Iterator[Scripte
     """A real server behind TLS, whose authority nobody knows."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     authority.issue_cert("127.0.0.1").configure_cert(context)
-    with serving(git_backend(repository.folder.parent), context) as server:
+    with serving(git_backend(repository.directory.parent), context) as server:
         yield server
 
 

@@ -9,11 +9,10 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from kagent_render.artifacts.archive.formats import read_archive
-from kagent_render.artifacts.archive.limits import Limits
-from kagent_render.artifacts.archive.refusal import ArchiveRefused, Refusal
-from kagent_render.artifacts.failure import ArtifactFailure
+from kagent_render.artifacts.errors import ArchiveError, ArtifactError, Violation
 from kagent_render.artifacts.package import Package
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.net import SizeLimits
 from tests.artifacts.archive.archives import tar_entry, tar_of
 from tests.artifacts.git.fetching import failure, fetch
 from tests.artifacts.git.packs import BLOB, Objects, capabilities, packfile, speaking
@@ -28,14 +27,14 @@ def server() -> Iterator[ScriptedServer]:
         yield running
 
 
-def fetched(server: ScriptedServer, files: Files, *paths: str, limits: Limits | None = None) -> Package:
+def fetched(server: ScriptedServer, files: Files, *paths: str, limits: SizeLimits | None = None) -> Package:
     objects = Objects()
     commit = objects.add_files(files)
     server.answer = speaking(packfile(objects.pack))
     return fetch(server.url, commit, *paths, limits=limits)
 
 
-def refused(server: ScriptedServer, objects: Objects, tree: str, *paths: str) -> ArtifactFailure:
+def refused(server: ScriptedServer, objects: Objects, tree: str, *paths: str) -> ArtifactError:
     commit = objects.add_commit(tree)
     server.answer = speaking(packfile(objects.pack))
     return failure(server.url, commit, *paths)
@@ -98,31 +97,31 @@ def honest(objects: Objects) -> Answer:
     return speaking(answer, capabilities(b"filter"))
 
 
-BROKEN: dict[str, tuple[Files, Refusal]] = {
-    "leaves": ({"p/l": link("../../x")}, Refusal.LINK_OUT),
-    "absolute": ({"p/l": link("/etc/passwd")}, Refusal.LINK_OUT),
-    "dangling": ({"p/l": link("nothing")}, Refusal.LINK_DANGLING),
-    "through-a-file": ({"p/a": b"1", "p/l": link("a/b")}, Refusal.LINK_DANGLING),
-    "to-itself": ({"p/l": link("l")}, Refusal.LINK_CYCLE),
-    "to-its-directory": ({"p/a": b"1", "p/l": link(".")}, Refusal.LINK_CYCLE),
-    "to-each-other": ({"p/l": link("m"), "p/m": link("l")}, Refusal.LINK_CYCLE),
-    "empty": ({"p/l": link("")}, Refusal.LINK_DANGLING),
-    "case": ({"p/a": b"1", "p/A": b"2"}, Refusal.SAME_WHEN_FOLDED),
-    "normalization": ({"p/\u00e9": b"1", "p/e\u0301": b"2"}, Refusal.SAME_WHEN_FOLDED),
-    "git": ({"p/.git/config": b"1"}, Refusal.GIT_DIRECTORY),
-    "git-on-windows": ({"p/GIT~1": b"1"}, Refusal.GIT_DIRECTORY),
-    "dots": ({"p/../x": b"1"}, Refusal.DOT_SEGMENT),
-    "backslash": ({"p/a\\b": b"1"}, Refusal.BACKSLASH),
-    "control": ({"p/a\nb": b"1"}, Refusal.CONTROL_CHARACTER),
-    "drive": ({"p/c:": b"1"}, Refusal.DRIVE),
-    "long": ({"p/" + "x" * 300: b"1"}, Refusal.OVERLONG),
-    "deep": ({"p/" + f"{'x' * 40}/" * 40 + "x": b"1"}, Refusal.OVERLONG),
+BROKEN: dict[str, tuple[Files, Violation]] = {
+    "leaves": ({"p/l": link("../../x")}, Violation.LINK_ESCAPES),
+    "absolute": ({"p/l": link("/etc/passwd")}, Violation.LINK_ESCAPES),
+    "dangling": ({"p/l": link("nothing")}, Violation.LINK_DANGLING),
+    "through-a-file": ({"p/a": b"1", "p/l": link("a/b")}, Violation.LINK_DANGLING),
+    "to-itself": ({"p/l": link("l")}, Violation.LINK_CYCLE),
+    "to-its-directory": ({"p/a": b"1", "p/l": link(".")}, Violation.LINK_CYCLE),
+    "to-each-other": ({"p/l": link("m"), "p/m": link("l")}, Violation.LINK_CYCLE),
+    "empty": ({"p/l": link("")}, Violation.LINK_DANGLING),
+    "case": ({"p/a": b"1", "p/A": b"2"}, Violation.NAME_COLLISION),
+    "normalization": ({"p/\u00e9": b"1", "p/e\u0301": b"2"}, Violation.NAME_COLLISION),
+    "git": ({"p/.git/config": b"1"}, Violation.GIT_DIRECTORY),
+    "git-on-windows": ({"p/GIT~1": b"1"}, Violation.GIT_DIRECTORY),
+    "dots": ({"p/../x": b"1"}, Violation.DOT_SEGMENT),
+    "backslash": ({"p/a\\b": b"1"}, Violation.BACKSLASH),
+    "control": ({"p/a\nb": b"1"}, Violation.CONTROL_CHARACTER),
+    "drive": ({"p/c:": b"1"}, Violation.DRIVE),
+    "long": ({"p/" + "x" * 300: b"1"}, Violation.PATH_TOO_LONG),
+    "deep": ({"p/" + f"{'x' * 40}/" * 40 + "x": b"1"}, Violation.PATH_TOO_LONG),
 }
 
 
 @pytest.mark.parametrize(("files", "why"), BROKEN.values(), ids=BROKEN)
 def test_what_an_archive_is_refused_for_a_commit_is_too(
-    files: Files, why: Refusal, server: ScriptedServer
+    files: Files, why: Violation, server: ScriptedServer
 ) -> None:
     objects = Objects()
     commit = objects.add_files({**files, "good/a": b"1"})
@@ -139,7 +138,7 @@ def test_what_an_archive_is_refused_for_a_commit_is_too(
 def test_directories_are_bounded_together(
     server: ScriptedServer, monkeypatch: pytest.MonkeyPatch, left_out: bool
 ) -> None:
-    monkeypatch.setattr("kagent_render.artifacts.git.objects._TREES_BYTES", 120)
+    monkeypatch.setattr("kagent_render.artifacts.git._MAX_TOTAL_TREE_BYTES", 120)
     objects = Objects()
     commit = objects.add_files({"d/d/d/d/a": b"1"} if not left_out else {"a": b"1"})
     if left_out:
@@ -157,7 +156,7 @@ def test_a_directory_named_by_a_dot_is_not_the_root(server: ScriptedServer) -> N
     objects = Objects()
     commit = objects.add_files({"./a": b"1", "a": b"2"})
     server.answer = speaking(packfile(objects.pack))
-    assert Refusal.DOT_SEGMENT.text in failure(server.url, commit).message
+    assert Violation.DOT_SEGMENT.text in failure(server.url, commit).message
 
 
 def test_names_that_are_not_utf8_are_refused_where_they_are_wanted(server: ScriptedServer) -> None:
@@ -204,9 +203,9 @@ def test_directories_that_multiply_are_refused(server: ScriptedServer) -> None:
 def test_links_that_take_too_long_to_follow_are_refused(
     server: ScriptedServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("kagent_render.artifacts.git.selection._STEPS", 10_000)
+    monkeypatch.setattr("kagent_render.artifacts.git._MAX_LOOKUPS", 10_000)
     files: Files = {"d/a": b"1"} | {f"l{number}": link("d/../" * 200 + "d/a") for number in range(100)}
-    with pytest.raises(ArtifactFailure) as told:
+    with pytest.raises(ArtifactError) as told:
         fetched(server, files)
     assert told.value.reason is Reason.ARTIFACT_TOO_LARGE
 
@@ -215,19 +214,19 @@ def test_content_is_bounded_below_the_wanted_paths_only(server: ScriptedServer) 
     files: Files = {f"p/{number}": b"x" * 100 for number in range(5)} | {
         f"o/{number}": b"y" * 1_000 for number in range(20)
     }
-    limits = Limits(entries=10, content=2_000)
+    limits = SizeLimits(entries=10, content=2_000)
     assert len(fetched(server, files, "p", limits=limits).files) == 5
     for path in ("o", ""):
-        with pytest.raises(ArtifactFailure) as told:
+        with pytest.raises(ArtifactError) as told:
             fetched(server, files, path, limits=limits)
         assert told.value.reason is Reason.ARTIFACT_TOO_LARGE
-    with pytest.raises(ArtifactFailure) as told:
-        fetched(server, files, "p", limits=Limits(content=400))
+    with pytest.raises(ArtifactError) as told:
+        fetched(server, files, "p", limits=SizeLimits(content=400))
     assert told.value.reason is Reason.ARTIFACT_TOO_LARGE
 
 
 def test_a_link_that_reaches_a_submodule_is_refused(server: ScriptedServer) -> None:
-    with pytest.raises(ArtifactFailure, match="submodules are not followed"):
+    with pytest.raises(ArtifactError, match="submodules are not followed"):
         fetched(server, {"p/l": link("../sub"), "sub": submodule()}, "p")
 
 
@@ -239,10 +238,10 @@ CONTENTS = st.one_of(
 )
 
 
-def archived_or_refused(files: Files) -> Package | ArchiveRefused:
+def archived_or_refused(files: Files) -> Package | ArchiveError:
     try:
         return archived(files)
-    except ArchiveRefused as refusal:
+    except ArchiveError as refusal:
         return refusal
 
 
@@ -261,7 +260,7 @@ def test_any_tree_is_read_as_its_archive_is(server: ScriptedServer, files: Files
     commit = objects.add_files(files)
     server.answer = honest(objects)
     whole = archived_or_refused(files)
-    if isinstance(whole, ArchiveRefused):
+    if isinstance(whole, ArchiveError):
         assert failure(server.url, commit).reason is whole.reason
         return
     assert fetch(server.url, commit) == whole

@@ -10,15 +10,14 @@ import pytest
 
 from kagent_render.api.hub import ArtifactSource, GitSource
 from kagent_render.artifacts.archive.formats import read_archive
-from kagent_render.artifacts.archive.limits import Limits
-from kagent_render.artifacts.failure import ArtifactFailure
+from kagent_render.artifacts.errors import ArtifactError
+from kagent_render.artifacts.fetch import FetchOptions, resolve_sources
 from kagent_render.artifacts.git import GitFetcher
 from kagent_render.artifacts.package import Package
-from kagent_render.artifacts.port import FetchContext
-from kagent_render.artifacts.resolution import Means, resolve
-from kagent_render.artifacts.store.vendored import VendoredStore
+from kagent_render.artifacts.store import VendoredStore
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.source.reader import MemoryFiles
+from kagent_render.fs import MemoryFiles
+from kagent_render.net import FetchContext, SizeLimits
 from tests.artifacts.git.backend import git_backend
 from tests.artifacts.git.conftest import CONTENT, GENERATIONS
 from tests.artifacts.git.fetching import failure, fetch
@@ -73,13 +72,13 @@ def test_only_wanted_blobs_cross_the_network_where_the_server_filters(
 ) -> None:
     counted: list[int] = []
     origin = GitSource(f"{newest.url}/sha1", repositories["sha1"].commits[0])
-    GitFetcher().fetch(origin, ["plugins/b"], FetchContext(received=counted.append))
+    GitFetcher().fetch(origin, ["plugins/b"], FetchContext(on_received=counted.append))
     assert 0 < sum(counted) < 10_000
 
 
 def test_one_question_and_one_request_are_enough_and_share_a_connection(repositories: Repositories) -> None:
     seen = []
-    backend = git_backend(repositories["sha1"].folder.parent)
+    backend = git_backend(repositories["sha1"].directory.parent)
 
     def answer(request: Request) -> None:
         seen.append((request.command, request.client_address))
@@ -90,7 +89,7 @@ def test_one_question_and_one_request_are_enough_and_share_a_connection(reposito
             ArtifactSource(GitSource(f"{server.url}/sha1", commit), "")
             for commit in repositories["sha1"].commits[:3]
         ]
-        resolve(sources, Means(NOTHING_VENDORED, {GitSource: GitFetcher()}, jobs=1))
+        resolve_sources(sources, FetchOptions(NOTHING_VENDORED, {GitSource: GitFetcher()}, jobs=1))
     assert [command for command, _ in seen] == ["GET", "POST"] * 3
     assert len({address for _, address in seen}) == 1
 
@@ -116,27 +115,27 @@ def allowing(repository: Repository, how: str) -> bool:
 
 @pytest.mark.parametrize("how", ["v2", "v0-any"])
 def test_a_commit_on_no_branch_is_fetched_where_the_server_gives_any(aside: Repository, how: str) -> None:
-    with serving(git_backend(aside.folder.parent, version_2=allowing(aside, how))) as server:
+    with serving(git_backend(aside.directory.parent, version_2=allowing(aside, how))) as server:
         assert fetch(f"{server.url}/aside", aside.commits[1]).files["a"].data == b"second"
 
 
 @pytest.mark.parametrize("how", ["v2", "v0", "v0-any", "v0-reachable"])
 def test_a_commit_that_a_tag_points_at_is_fetched(aside: Repository, how: str) -> None:
     aside.git("update-ref", "-d", "refs/heads/main")
-    with serving(git_backend(aside.folder.parent, version_2=allowing(aside, how))) as server:
+    with serving(git_backend(aside.directory.parent, version_2=allowing(aside, how))) as server:
         assert fetch(f"{server.url}/aside", aside.commits[0]).files["a"].data == b"first"
 
 
 @pytest.mark.parametrize("how", ["v2", "v0", "v0-any", "v0-reachable"])
 def test_an_absent_commit_is_not_found(aside: Repository, how: str) -> None:
-    with serving(git_backend(aside.folder.parent, version_2=allowing(aside, how))) as server:
+    with serving(git_backend(aside.directory.parent, version_2=allowing(aside, how))) as server:
         told = failure(f"{server.url}/aside", "1" * 40)
     assert told.reason is Reason.ARTIFACT_NOT_FOUND
 
 
 @pytest.mark.parametrize("how", ["v0", "v0-reachable"])
 def test_a_commit_on_no_branch_is_told_with_what_helps(aside: Repository, how: str) -> None:
-    with serving(git_backend(aside.folder.parent, version_2=allowing(aside, how))) as server:
+    with serving(git_backend(aside.directory.parent, version_2=allowing(aside, how))) as server:
         told = failure(f"{server.url}/aside", aside.commits[1])
     assert told.reason is Reason.ARTIFACT_NOT_FOUND
     if how == "v0":
@@ -146,7 +145,7 @@ def test_a_commit_on_no_branch_is_told_with_what_helps(aside: Repository, how: s
 def test_a_commit_beyond_the_depth_that_is_looked_through_is_told(
     oldest: ScriptedServer, repositories: Repositories, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("kagent_render.artifacts.git.history.DEPTHS", (2, 5))
+    monkeypatch.setattr("kagent_render.git.remote.SEARCH_DEPTHS", (2, 5))
     repository, url = repositories["sha1"], f"{oldest.url}/sha1"
     assert fetch(url, repository.commits[-5]).files
     told = failure(url, repository.commits[-6])
@@ -158,11 +157,11 @@ def test_a_commit_beyond_the_depth_that_is_looked_through_is_told(
 def test_a_history_that_is_too_large_to_look_through_is_told(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("kagent_render.artifacts.git.history.DEPTHS", (1, 5))
+    monkeypatch.setattr("kagent_render.git.remote.SEARCH_DEPTHS", (1, 5))
     chance = random.Random(1)
     repository = make_repository(tmp_path / "r", *({"a": chance.randbytes(40_000)} for _ in range(6)))
     with serving(git_backend(tmp_path, version_2=False)) as server:
-        told = failure(f"{server.url}/r", repository.commits[2], limits=Limits(archive=100_000))
+        told = failure(f"{server.url}/r", repository.commits[2], limits=SizeLimits(archive=100_000))
     assert told.reason is Reason.ARTIFACT_FETCH_FAILED
     assert "the last 1 commits behind them (refs looked at: 1), and the last 5 are too large" in told.message
 
@@ -171,14 +170,14 @@ def test_a_commit_behind_a_tip_is_found_where_the_server_gives_only_tips_by_id(a
     aside.git("update-ref", "refs/heads/main", aside.commits[1])
     aside.git("tag", "-d", "v1")
     aside.allow("allowTipSHA1InWant")
-    with serving(git_backend(aside.folder.parent, version_2=False)) as server:
+    with serving(git_backend(aside.directory.parent, version_2=False)) as server:
         assert fetch(f"{server.url}/aside", aside.commits[0]).files["a"].data == b"first"
 
 
 @pytest.mark.parametrize("what", ["v1", "main^{tree}", "main:a"])
 @pytest.mark.parametrize("how", ["v2", "v0-any"])
 def test_an_id_of_something_else_is_told(aside: Repository, what: str, how: str) -> None:
-    with serving(git_backend(aside.folder.parent, version_2=allowing(aside, how))) as server:
+    with serving(git_backend(aside.directory.parent, version_2=allowing(aside, how))) as server:
         told = failure(f"{server.url}/aside", aside.git("rev-parse", what))
     assert told.reason is Reason.ARTIFACT_NOT_FOUND
     assert "and not of a commit" in told.message
@@ -208,9 +207,11 @@ def test_a_repository_that_is_not_there_is_not_found(server: ScriptedServer) -> 
 def test_a_path_that_is_not_there_is_not_found(newest: ScriptedServer, repositories: Repositories) -> None:
     origin = GitSource(f"{newest.url}/sha1", repositories["sha1"].commits[0])
     sources = [ArtifactSource(origin, path) for path in ("plugins/c", "README.md", "plugins/b")]
-    missing, file, found = resolve(sources, Means(NOTHING_VENDORED, {GitSource: GitFetcher()})).values()
+    missing, file, found = resolve_sources(
+        sources, FetchOptions(NOTHING_VENDORED, {GitSource: GitFetcher()})
+    ).values()
     for outcome in (missing, file):
-        assert isinstance(outcome, ArtifactFailure)
+        assert isinstance(outcome, ArtifactError)
         assert outcome.reason is Reason.ARTIFACT_NOT_FOUND
     assert isinstance(found, Package)
     assert list(found.files) == ["plugin.json"]
@@ -284,7 +285,7 @@ def test_what_was_damaged_where_it_is_served_is_told(tmp_path: Path, packed: boo
     repository = make_repository(tmp_path / "r", {"a": random.Random(1).randbytes(5_000)})
     if packed:
         repository.git("repack", "-adq")
-    (largest,) = (path for path in repository.folder.glob("objects/*/*") if path.stat().st_size > 4_000)
+    (largest,) = (path for path in repository.directory.glob("objects/*/*") if path.stat().st_size > 4_000)
     data = bytearray(largest.read_bytes())
     data[len(data) // 2] ^= 1
     largest.chmod(0o644)

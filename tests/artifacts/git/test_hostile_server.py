@@ -10,8 +10,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from kagent_render.artifacts.archive.limits import MIB, Limits
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.net import MIB, SizeLimits
 from tests.artifacts.git.fetching import HURRIED, PATIENT, QUICK, contents, failure, fetch
 from tests.artifacts.git.packs import (
     BLOB,
@@ -135,7 +135,7 @@ def test_all_answers_together_are_bounded(server: ScriptedServer) -> None:
     trees = [entry(*found) for found in HONEST.held.values() if found[0] != BLOB]
     pack = pack_of(*trees, entry(BLOB, random.Random(1).randbytes(MIB)))
     server.answer = speaking(packfile(pack), capabilities(b"filter"))
-    told = failure(server.url, COMMIT_ID, "d", limits=Limits(archive=len(pack) * 3 // 2))
+    told = failure(server.url, COMMIT_ID, "d", limits=SizeLimits(archive=len(pack) * 3 // 2))
     assert "the server sends more than 1 MiB" in told.message
 
 
@@ -299,7 +299,7 @@ def test_a_compressed_answer_is_bounded_and_checked(
     body: bytes, encoding: str, reason: Reason, server: ScriptedServer
 ) -> None:
     server.answer = encoded(body, encoding)
-    told = failure(server.url, COMMIT_ID, limits=Limits(archive=MIB))
+    told = failure(server.url, COMMIT_ID, limits=SizeLimits(archive=MIB))
     assert told.reason is reason
 
 
@@ -320,14 +320,14 @@ def test_an_endless_answer_is_bounded_in_bytes(kind: bytes, server: ScriptedServ
             request.close_connection = True
 
     server.answer = answer
-    told = failure(server.url, COMMIT_ID, limits=Limits(archive=MIB))
+    told = failure(server.url, COMMIT_ID, limits=SizeLimits(archive=MIB))
     assert told.reason is Reason.ARTIFACT_TOO_LARGE
 
 
 def test_an_endless_advertisement_is_bounded_in_bytes(
     server: ScriptedServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("kagent_render.artifacts.git.remote._ADVERTISEMENT_BYTES", 10_000)
+    monkeypatch.setattr("kagent_render.git.transport._MAX_ADVERTISEMENT_BYTES", 10_000)
     refs = pkt(*(b"%b refs/heads/%d\n" % (b"1" * 40, number) for number in range(1_000)))
     server.answer = speaking(b"", pkt(b"1" * 40 + b" HEAD\0shallow\n") + refs + b"0000")
     assert failure(server.url, COMMIT_ID).reason is Reason.ARTIFACT_TOO_LARGE
@@ -409,7 +409,7 @@ def test_a_slow_server_is_told_within_the_bounds(answer: Answer, server: Scripte
     server.answer = answer
     started = time.monotonic()
     told = failure(server.url, COMMIT_ID, bounds=QUICK)
-    assert time.monotonic() - started < 3 * (QUICK.answer + QUICK.body)
+    assert time.monotonic() - started < 3 * (QUICK.headers + QUICK.body)
     assert told.reason is FAILED
     assert "in time" in told.message or "broke off" in told.message
 
@@ -417,7 +417,7 @@ def test_a_slow_server_is_told_within_the_bounds(answer: Answer, server: Scripte
 def test_nothing_that_listens_is_told_within_the_bounds() -> None:
     started = time.monotonic()
     told = failure("http://127.0.0.1:9", COMMIT_ID, bounds=QUICK)
-    assert time.monotonic() - started < 3 * QUICK.answer
+    assert time.monotonic() - started < 3 * QUICK.headers
     assert "the connection failed" in told.message
 
 

@@ -11,13 +11,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kagent_render.artifacts.archive.limits import MIB, Limits
-from kagent_render.artifacts.archive.refusal import ArchiveRefused
-from kagent_render.artifacts.git.failure import GitFailure
-from kagent_render.artifacts.git.inflation import Expansion
-from kagent_render.artifacts.git.object_format import SHA1, SHA256
-from kagent_render.artifacts.git.pack import Pack
+from kagent_render.artifacts.errors import ArchiveError
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.git.errors import GitFetchError
+from kagent_render.git.objects import SHA1, SHA256
+from kagent_render.git.pack import InflateBudget, Pack
+from kagent_render.net import MIB, SizeLimits
 from tests.artifacts.git.packs import (
     BLOB,
     COMMIT,
@@ -38,8 +37,8 @@ BASE_ID = object_id(BLOB, BASE)
 BASE_ENTRY = entry(BLOB, BASE)
 
 
-def read(data: bytes, limits: Limits | None = None) -> Pack:
-    return Pack(data, SHA1, Expansion(limits or Limits()))
+def read(data: bytes, limits: SizeLimits | None = None) -> Pack:
+    return Pack(data, SHA1, InflateBudget(limits or SizeLimits()))
 
 
 @pytest.mark.parametrize(("kind", "name"), [(COMMIT, "commit"), (TREE, "tree"), (BLOB, "blob"), (TAG, "tag")])
@@ -54,7 +53,7 @@ def test_ids_of_sha256_are_found_too() -> None:
     pack = Pack(
         pack_of(BASE_ENTRY, entry(ID_DELTA, delta(BASE, b"!"), base=base), algorithm="sha256"),
         SHA256,
-        Expansion(Limits()),
+        InflateBudget(SizeLimits()),
     )
     assert pack.read(object_id(BLOB, BASE + b"!", "sha256")).data == BASE + b"!"
 
@@ -70,7 +69,7 @@ def test_a_delta_is_found_whether_its_base_comes_before_or_after() -> None:
 
 
 def test_contents_that_are_not_held_are_expanded_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kagent_render.artifacts.git.pack._HELD", 10)
+    monkeypatch.setattr("kagent_render.git.pack._MAX_CACHE_BYTES", 10)
     entries, content = [BASE_ENTRY], BASE
     for added in (b"1", b"2", b"3"):
         entries.append(entry(OFFSET_DELTA, delta(content, added), base=distance(len(entries[-1]))))
@@ -118,7 +117,7 @@ MALFORMED: dict[str, bytes] = {
 
 @pytest.mark.parametrize("data", MALFORMED.values(), ids=MALFORMED)
 def test_what_no_git_program_writes_is_refused(data: bytes) -> None:
-    with pytest.raises(GitFailure) as failure:
+    with pytest.raises(GitFetchError) as failure:
         read(data)
     assert failure.value.reason is Reason.ARTIFACT_FETCH_FAILED
     assert failure.value.hint
@@ -135,11 +134,11 @@ def test_what_no_git_program_writes_is_refused(data: bytes) -> None:
 )
 def test_a_wrong_checksum_is_a_mismatch_with_both(change: Callable[[bytes], bytes]) -> None:
     data = change(pack_of(BASE_ENTRY))
-    with pytest.raises(GitFailure) as failure:
+    with pytest.raises(GitFetchError) as failure:
         read(data)
     assert failure.value.reason is Reason.ARTIFACT_DIGEST_MISMATCH
-    assert data[-20:].hex() in failure.value.what
-    assert hashlib.sha1(data[:-20]).hexdigest() in failure.value.what
+    assert data[-20:].hex() in failure.value.message
+    assert hashlib.sha1(data[:-20]).hexdigest() in failure.value.message
 
 
 def bombs() -> dict[str, bytes]:
@@ -174,8 +173,8 @@ def test_a_bomb_is_refused_before_it_is_expanded(name: str) -> None:
     data = bombs()[name]
     tracemalloc.start()
     try:
-        with pytest.raises(GitFailure) as failure:
-            read(data, Limits(content=MIB, archive=MIB))
+        with pytest.raises(GitFetchError) as failure:
+            read(data, SizeLimits(content=MIB, archive=MIB))
         _, peak = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()
@@ -185,24 +184,24 @@ def test_a_bomb_is_refused_before_it_is_expanded(name: str) -> None:
 
 
 def test_steps_without_output_are_bounded_too(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kagent_render.artifacts.git.pack._HELD", 0)
+    monkeypatch.setattr("kagent_render.git.pack._MAX_CACHE_BYTES", 0)
     entries = [entry(BLOB, b"x")]
     for _ in range(200):
         same = number(1) + number(1) + b"\x90\x01"
         entries.append(entry(OFFSET_DELTA, same, base=distance(len(entries[-1]))))
-    with pytest.raises(GitFailure) as failure:
-        read(pack_of(*entries), Limits(archive=MIB))
+    with pytest.raises(GitFetchError) as failure:
+        read(pack_of(*entries), SizeLimits(archive=MIB))
     assert failure.value.reason is Reason.ARTIFACT_TOO_LARGE
 
 
 def test_a_chain_of_deltas_longer_than_git_writes_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kagent_render.artifacts.git.pack._CHAIN", 5)
+    monkeypatch.setattr("kagent_render.git.pack.MAX_DELTA_DEPTH", 5)
     entries, content = [BASE_ENTRY], BASE
     for _ in range(6):
         entries.append(entry(OFFSET_DELTA, delta(content, b"1"), base=distance(len(entries[-1]))))
         content += b"1"
     assert read(pack_of(*entries[:-1]))
-    with pytest.raises(GitFailure, match="more than 5 deltas"):
+    with pytest.raises(GitFetchError, match="more than 5 deltas"):
         read(pack_of(*entries))
 
 
@@ -224,8 +223,8 @@ def test_no_bytes_are_anything_but_objects_or_a_refusal(
     if sealed:
         data[-20:] = hashlib.sha1(data[:-20]).digest()
     try:
-        pack = read(bytes(data), Limits(content=MIB, archive=MIB))
-    except (GitFailure, ArchiveRefused):
+        pack = read(bytes(data), SizeLimits(content=MIB, archive=MIB))
+    except (GitFetchError, ArchiveError):
         return
     for name, kind in pack:
         found = pack.read(name)
@@ -236,8 +235,8 @@ def test_no_bytes_are_anything_but_objects_or_a_refusal(
 @settings(deadline=None)
 @given(st.binary(max_size=200))
 def test_a_sealed_entry_of_any_bytes_is_an_object_or_a_refusal(body: bytes) -> None:
-    with contextlib.suppress(GitFailure):
-        read(pack_of(body, count=1), Limits(content=MIB, archive=MIB))
+    with contextlib.suppress(GitFetchError):
+        read(pack_of(body, count=1), SizeLimits(content=MIB, archive=MIB))
 
 
 def test_an_object_may_end_where_a_piece_of_input_does() -> None:

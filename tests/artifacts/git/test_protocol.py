@@ -8,15 +8,20 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kagent_render.artifacts.archive.refusal import ArchiveRefused
-from kagent_render.artifacts.archive.stream import ByteStream
-from kagent_render.artifacts.git.advertisement import Advertisement, read_advertisement
-from kagent_render.artifacts.git.failure import GitFailure
-from kagent_render.artifacts.git.object_format import SHA1, SHA256, format_of_id
-from kagent_render.artifacts.git.packets import Packets
-from kagent_render.artifacts.git.request import Wanted, encoded
-from kagent_render.artifacts.git.response import read_version_0, read_version_2
-from kagent_render.artifacts.git.tree_entries import read_tree
+from kagent_render.artifacts.errors import ArchiveError
+from kagent_render.artifacts.git import _read_tree
+from kagent_render.git.errors import GitFetchError
+from kagent_render.git.objects import SHA1, SHA256, format_of_id
+from kagent_render.git.protocol import (
+    Advertisement,
+    FetchRequest,
+    PktLineReader,
+    encode_fetch,
+    read_advertisement,
+    read_v0_response,
+    read_v2_response,
+)
+from kagent_render.net import ByteStream
 from tests.artifacts.git.packs import banded, capabilities, pkt
 
 A, B = "a" * 40, "b" * 40
@@ -28,7 +33,7 @@ OLDEST = Advertisement(0, {"side-band-64k": "", "shallow": "", "agent": "git/1"}
     ("wanted", "told", "request_bytes"),
     [
         (
-            Wanted([A], 1, blobless=True),
+            FetchRequest([A], 1, blobless=True),
             NEWEST,
             pkt(b"command=fetch\n", b"object-format=sha256\n")
             + b"0001"
@@ -37,31 +42,36 @@ OLDEST = Advertisement(0, {"side-band-64k": "", "shallow": "", "agent": "git/1"}
             + b"0000",
         ),
         (
-            Wanted([A, B], 16),
+            FetchRequest([A, B], 16),
             OLDEST,
             pkt(f"want {A} side-band-64k shallow\n".encode(), f"want {B}\n".encode(), b"deepen 16\n")
             + b"0000"
             + pkt(b"done\n"),
         ),
         (
-            Wanted([A]),
+            FetchRequest([A]),
             Advertisement(0, {"object-format": "sha1", "no-progress": ""}, {}),
             pkt(f"want {A} no-progress object-format=sha1\n".encode()) + b"0000" + pkt(b"done\n"),
         ),
     ],
     ids=["version-2", "version-0", "without-shallow"],
 )
-def test_a_request_is_these_bytes(wanted: Wanted, told: Advertisement, request_bytes: bytes) -> None:
-    assert encoded(wanted, told) == request_bytes
+def test_a_request_is_these_bytes(wanted: FetchRequest, told: Advertisement, request_bytes: bytes) -> None:
+    assert encode_fetch(wanted, told) == request_bytes
 
 
-def packets(data: bytes) -> Packets:
-    return Packets(ByteStream(iter([data] if data else [])))
+def packets(data: bytes) -> PktLineReader:
+    return PktLineReader(ByteStream(iter([data] if data else [])))
 
 
 def test_an_advertisement_of_version_2_is_read() -> None:
     told = read_advertisement(packets(capabilities(b"filter")), SHA1)
-    assert (told.version, told.filters, told.shallow, told.any_commit) == (2, True, True, True)
+    assert (told.version, told.supports_filter, told.supports_shallow, told.allows_any_commit) == (
+        2,
+        True,
+        True,
+        True,
+    )
     assert not told.refs
 
 
@@ -76,7 +86,12 @@ def test_an_advertisement_of_version_0_is_read(granted: bytes, any_commit: bool)
     )
     told = read_advertisement(packets(pkt(first) + others + b"0000"), SHA1)
     assert told.refs == {"HEAD": A, "refs/heads/main": A, "refs/tags/v1^{}": B}
-    assert (told.version, told.filters, told.shallow, told.any_commit) == (0, False, True, any_commit)
+    assert (told.version, told.supports_filter, told.supports_shallow, told.allows_any_commit) == (
+        0,
+        False,
+        True,
+        any_commit,
+    )
 
 
 def test_the_format_is_told_by_the_length_of_an_id() -> None:
@@ -99,11 +114,11 @@ LINES = st.one_of(
 @settings(max_examples=300, deadline=None)
 @given(st.lists(LINES, max_size=8).map(b"".join))
 def test_no_answer_is_anything_but_understood_or_refused(data: bytes) -> None:
-    with contextlib.suppress(GitFailure):
-        assert read_version_2(packets(data)).pack is not None
-    with contextlib.suppress(GitFailure):
-        assert read_version_0(packets(data), deepened=True).pack is not None
-    with contextlib.suppress(GitFailure):
+    with contextlib.suppress(GitFetchError):
+        assert read_v2_response(packets(data)).pack is not None
+    with contextlib.suppress(GitFetchError):
+        assert read_v0_response(packets(data), deepened=True).pack is not None
+    with contextlib.suppress(GitFetchError):
         told = read_advertisement(packets(data), SHA1)
         assert all(SHA1.is_id(target) for target in told.refs.values())
 
@@ -123,7 +138,7 @@ def test_no_answer_is_anything_but_understood_or_refused(data: bytes) -> None:
 )
 def test_no_directory_is_anything_but_read_or_refused(entries: list[tuple[bytes, bytes, bytes]]) -> None:
     data = b"".join(b"%b %b\0%b" % entry for entry in entries)
-    with contextlib.suppress(GitFailure, ArchiveRefused):
-        for name, entry in read_tree(data, SHA1).items():
+    with contextlib.suppress(GitFetchError, ArchiveError):
+        for name, entry in _read_tree(data, SHA1).items():
             assert "/" not in name
-            assert SHA1.is_id(entry.target)
+            assert SHA1.is_id(entry.id)

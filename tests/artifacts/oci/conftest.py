@@ -25,8 +25,8 @@ def bare_environment(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
 @pytest.fixture(scope="session")
 def registry_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RegistryServer]:
     """docker-registry without TLS and logins, for the whole run."""
-    folder = tmp_path_factory.mktemp("registry")
-    with serving_registry(folder, folder / "storage") as server:
+    directory = tmp_path_factory.mktemp("registry")
+    with serving_registry(directory, directory / "storage") as server:
         yield server
 
 
@@ -40,15 +40,15 @@ def guarded_server(
     registry_server: RegistryServer, authority: trustme.CA, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[RegistryServer]:
     """The same content with TLS, for whoever knows the password."""
-    folder = tmp_path_factory.mktemp("guarded")
+    directory = tmp_path_factory.mktemp("guarded")
     certificate = authority.issue_cert("127.0.0.1")
-    certificate.private_key_and_cert_chain_pem.write_to_path(str(folder / "server.pem"))
-    (folder / "htpasswd").write_text(HTPASSWD)
+    certificate.private_key_and_cert_chain_pem.write_to_path(str(directory / "server.pem"))
+    (directory / "htpasswd").write_text(HTPASSWD)
     settings = (
-        f"  tls: {{certificate: {folder}/server.pem, key: {folder}/server.pem}}\n"
-        f"auth: {{htpasswd: {{realm: tests, path: {folder}/htpasswd}}}}\n"
+        f"  tls: {{certificate: {directory}/server.pem, key: {directory}/server.pem}}\n"
+        f"auth: {{htpasswd: {{realm: tests, path: {directory}/htpasswd}}}}\n"
     )
-    with serving_registry(folder, registry_server.storage, settings) as server:
+    with serving_registry(directory, registry_server.storage, settings) as server:
         yield server
 
 

@@ -10,12 +10,12 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from kagent_render.api.hub import OciSource
-from kagent_render.artifacts.deadline import Bounds
-from kagent_render.artifacts.failure import ArtifactFailure
+from kagent_render.artifacts.errors import ArtifactError
+from kagent_render.artifacts.fetch import Fetcher
+from kagent_render.artifacts.oci.credentials import Keychain
 from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
-from kagent_render.artifacts.oci.keychain import Keychain
 from kagent_render.artifacts.package import Package
-from kagent_render.artifacts.port import FetchContext, Fetcher
+from kagent_render.net import FetchContext, Timeouts
 from tests.artifacts.archive.archives import ordinary_tar
 from tests.servers import Answer, Request, ScriptedServer, serving
 
@@ -27,7 +27,7 @@ TAR = "application/vnd.oci.image.layer.v1.tar"
 CONFIG = "application/vnd.oci.image.config.v1+json"
 EMPTY = "application/vnd.oci.empty.v1+json"
 REPOSITORY = "skills/triage"
-QUICK = Bounds(connect=0.5, read=0.5, answer=1, body=2, retry=0.3, pause=0.05)
+QUICK = Timeouts(connect=0.5, read=0.5, headers=1, body=2, retry_window=0.3, retry_delay=0.05)
 
 Json = dict[str, Any]
 
@@ -112,14 +112,14 @@ def fetch(
     """Fetch with the servers of `plain` as those without TLS."""
     insecure = tuple(server.host for server in plain)
     fetcher: Fetcher = OciFetcher(OciSettings(insecure=insecure, **settings), keychain or Keychain({}))
-    return fetcher.fetch(origin, [""], context or FetchContext(bounds=QUICK))
+    return fetcher.fetch(origin, [""], context or FetchContext(timeouts=QUICK))
 
 
-def failure_of(origin: OciSource, *plain: Host, **settings: Any) -> ArtifactFailure:
+def failure_of(origin: OciSource, *plain: Host, **settings: Any) -> ArtifactError:
     """The failure of a fetch, which never shows what must not be shown."""
     try:
         fetch(origin, *plain, **settings)
-    except ArtifactFailure as failure:
+    except ArtifactError as failure:
         told = failure.message + (failure.hint or "")
         assert "secret" not in told
         assert told.isprintable()

@@ -7,7 +7,7 @@ import json
 from collections.abc import Callable
 from pathlib import Path
 
-from kagent_render.artifacts.oci.keychain import Keychain
+from kagent_render.artifacts.oci.credentials import Keychain
 from tests.artifacts.oci.documents import REPOSITORY, Library
 from tests.servers import Answer, Request
 
@@ -17,10 +17,10 @@ BEARER = f"Bearer {TOKEN}"
 SCOPE = f"repository:{REPOSITORY}:pull"
 
 
-def keychain(folder: Path, *hosts: str, **entry: str) -> Keychain:
+def keychain(directory: Path, *hosts: str, **entry: str) -> Keychain:
     entry = entry or {"username": USER, "password": WORD}
-    (folder / "config.json").write_text(json.dumps({"auths": dict.fromkeys(hosts, entry)}))
-    return Keychain({"DOCKER_CONFIG": str(folder)})
+    (directory / "config.json").write_text(json.dumps({"auths": dict.fromkeys(hosts, entry)}))
+    return Keychain({"DOCKER_CONFIG": str(directory)})
 
 
 def guarded(library: Library, authorization: str, challenge: Callable[[], str]) -> Answer:

@@ -16,7 +16,7 @@ import requests
 
 from kagent_render.api.hub import OciSource
 from tests.artifacts.oci.documents import Json, Library
-from tests.parts import missing
+from tests.support import skip_or_fail
 
 # The user `user` with the password `secret-word`, by bcrypt at its lowest cost.
 HTPASSWD = "user:$2b$04$abcdefghijklmnopqrstuujV0zJ3tj1V5vPQQ5i8Bd/sbbeTbZTaC\n"
@@ -59,20 +59,20 @@ class RegistryServer:
 
 
 @contextmanager
-def serving_registry(folder: Path, storage: Path, settings: str = "") -> Iterator[RegistryServer]:
+def serving_registry(directory: Path, storage: Path, settings: str = "") -> Iterator[RegistryServer]:
     """docker-registry over `storage` on a free port; `settings` continue those of `http`."""
     program = shutil.which("docker-registry")
     if program is None:
-        missing("no `docker-registry` on PATH")
+        skip_or_fail("no `docker-registry` on PATH")
     with socket.socket() as holder:
         holder.bind(("127.0.0.1", 0))
         host = f"127.0.0.1:{holder.getsockname()[1]}"
-    config = folder / "registry.yaml"
+    config = directory / "registry.yaml"
     config.write_text(
         f"version: 0.1\nlog: {{level: error}}\nstorage: {{filesystem: {{rootdirectory: {storage}}}}}\n"
         f"http:\n  addr: {host}\n{settings}"
     )
-    with (folder / "log").open("wb") as log:
+    with (directory / "log").open("wb") as log:
         process = subprocess.Popen(
             [str(program), "serve", str(config)],
             env={"PATH": os.environ["PATH"], "OTEL_TRACES_EXPORTER": "none"},
@@ -80,7 +80,7 @@ def serving_registry(folder: Path, storage: Path, settings: str = "") -> Iterato
             stderr=log,
         )
     try:
-        _await(host, process, folder / "log")
+        _await(host, process, directory / "log")
         yield RegistryServer(host, storage)
     finally:
         process.terminate()
@@ -95,7 +95,7 @@ def _await(host: str, process: subprocess.Popen[bytes], log: Path) -> None:
             socket.create_connection((name, int(port)), 1).close()
         except OSError:
             if process.poll() is not None or time.monotonic() > deadline:
-                missing(f"docker-registry did not start: {log.read_text()[-2000:]}")
+                skip_or_fail(f"docker-registry did not start: {log.read_text()[-2000:]}")
             time.sleep(0.02)
         else:
             return
@@ -104,26 +104,26 @@ def _await(host: str, process: subprocess.Popen[bytes], log: Path) -> None:
 class Buildah:
     """buildah with storage of its own, without a network."""
 
-    def __init__(self, folder: Path) -> None:
-        self._folder = folder
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
         self._program = shutil.which("buildah")
         if self._program is None:
-            missing("no `buildah` on PATH")
-        (folder / "policy.json").write_text('{"default": [{"type": "insecureAcceptAnything"}]}')
-        (folder / "registries.conf").write_text("")
+            skip_or_fail("no `buildah` on PATH")
+        (directory / "policy.json").write_text('{"default": [{"type": "insecureAcceptAnything"}]}')
+        (directory / "registries.conf").write_text("")
 
     def __call__(self, *args: str) -> str:
         """Run one command; gives the last line of what it prints."""
-        storage = "--root", f"{self._folder}/root", "--runroot", f"{self._folder}/run"
+        storage = "--root", f"{self._directory}/root", "--runroot", f"{self._directory}/run"
         done = subprocess.run(
             [str(self._program), *storage, "--storage-driver", "vfs", "--registries-conf",
-             f"{self._folder}/registries.conf", *args],
-            env={"PATH": os.environ["PATH"], "HOME": str(self._folder), "TMPDIR": str(self._folder)},
+             f"{self._directory}/registries.conf", *args],
+            env={"PATH": os.environ["PATH"], "HOME": str(self._directory), "TMPDIR": str(self._directory)},
             capture_output=True,
             text=True,
         )  # fmt: skip
         if done.returncode:
-            missing(f"buildah {' '.join(args)}: {done.stderr[-2000:]}")
+            skip_or_fail(f"buildah {' '.join(args)}: {done.stderr[-2000:]}")
         return done.stdout.strip().rpartition("\n")[2]
 
     def commit(self, container: str, name: str, form: str = "oci") -> None:
@@ -131,7 +131,7 @@ class Buildah:
 
     def push(self, name: str, target: str, *flags: str, command: tuple[str, ...] = ("push",)) -> str:
         """Push an image or a list to a registry without TLS; gives its digest."""
-        digest = self._folder / "digest"
+        digest = self._directory / "digest"
         self(
             *command, "--quiet", "--tls-verify=false", self.policy, "--digestfile", str(digest), *flags, name,
             f"docker://{target}",
@@ -140,4 +140,4 @@ class Buildah:
 
     @property
     def policy(self) -> str:
-        return f"--signature-policy={self._folder}/policy.json"
+        return f"--signature-policy={self._directory}/policy.json"

@@ -8,7 +8,7 @@ from urllib.parse import parse_qs
 
 import pytest
 
-from kagent_render.artifacts.oci.keychain import Keychain
+from kagent_render.artifacts.oci.credentials import Keychain
 from kagent_render.diagnostics.reasons import Reason
 from tests.artifacts.oci.documents import failure_of, fetch, origin_at, paths, registry, simple
 from tests.artifacts.oci.logins import BASIC, BEARER, SCOPE, TOKEN, USER, WORD, guarded, keychain, sent

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.artifacts.oci.challenge import Challenge, challenge_in
+from kagent_render.artifacts.oci.client import Challenge, select_challenge
 
 HUB = {"realm": "https://auth.docker.io/token", "service": "registry.docker.io", "scope": "repository:a:pull"}
 
@@ -38,4 +38,4 @@ HUB = {"realm": "https://auth.docker.io/token", "service": "registry.docker.io",
     ],
 )  # fmt: skip
 def test_a_token_is_asked_for_before_a_password(header: str, expected: Challenge | None) -> None:
-    assert challenge_in(header) == expected
+    assert select_challenge(header) == expected

@@ -8,10 +8,16 @@ from typing import Any
 import pytest
 
 from kagent_render.artifacts.archive.compression import Compression
-from kagent_render.artifacts.archive.layers import FileLayer, Layer
-from kagent_render.artifacts.oci.content import TITLE, UNPACK, as_layer, check_layer, check_layers
-from kagent_render.artifacts.oci.descriptor import Descriptor
-from kagent_render.artifacts.oci.failure import OciFault
+from kagent_render.artifacts.archive.layers import FileLayer, TarLayer
+from kagent_render.artifacts.oci.errors import OciError
+from kagent_render.artifacts.oci.manifest import (
+    TITLE,
+    UNPACK,
+    Descriptor,
+    check_layer,
+    check_layers,
+    to_layer,
+)
 
 DIGEST = f"sha256:{'a' * 64}"
 OCI, DOCKER = "application/vnd.oci.image.layer.v1", "application/vnd.docker.image.rootfs.diff"
@@ -22,29 +28,29 @@ def layer(media_type: str, title: str | None = None, **members: Any) -> Descript
     return Descriptor(DIGEST, 4, media_type, annotations | members.pop("annotations", {}), **members)
 
 
-ROLES: dict[str, tuple[Descriptor, Layer | FileLayer | None]] = {
-    "oci": (layer(f"{OCI}.tar"), Layer(b"data", Compression.NONE)),
-    "oci-gzip": (layer(f"{OCI}.tar+gzip"), Layer(b"data", Compression.GZIP)),
-    "oci-zstd": (layer(f"{OCI}.tar+zstd"), Layer(b"data", Compression.ZSTD)),
-    "docker": (layer(f"{DOCKER}.tar"), Layer(b"data", Compression.NONE)),
-    "docker-gzip": (layer(f"{DOCKER}.tar.gzip"), Layer(b"data", Compression.GZIP)),
-    "docker-zstd": (layer(f"{DOCKER}.tar.zstd"), Layer(b"data", Compression.ZSTD)),
-    "flux": (layer("application/vnd.cncf.flux.content.v1.tar+gzip"), Layer(b"data", Compression.GZIP)),
-    "plain-tar": (layer("application/x-tar"), Layer(b"data", Compression.NONE)),
+ROLES: dict[str, tuple[Descriptor, TarLayer | FileLayer | None]] = {
+    "oci": (layer(f"{OCI}.tar"), TarLayer(b"data", Compression.NONE)),
+    "oci-gzip": (layer(f"{OCI}.tar+gzip"), TarLayer(b"data", Compression.GZIP)),
+    "oci-zstd": (layer(f"{OCI}.tar+zstd"), TarLayer(b"data", Compression.ZSTD)),
+    "docker": (layer(f"{DOCKER}.tar"), TarLayer(b"data", Compression.NONE)),
+    "docker-gzip": (layer(f"{DOCKER}.tar.gzip"), TarLayer(b"data", Compression.GZIP)),
+    "docker-zstd": (layer(f"{DOCKER}.tar.zstd"), TarLayer(b"data", Compression.ZSTD)),
+    "flux": (layer("application/vnd.cncf.flux.content.v1.tar+gzip"), TarLayer(b"data", Compression.GZIP)),
+    "plain-tar": (layer("application/x-tar"), TarLayer(b"data", Compression.NONE)),
     "file": (layer("text/markdown", "SKILL.md"), FileLayer("SKILL.md", b"data")),
     "file-of-oras": (layer(f"{OCI}.tar", "SKILL.md"), FileLayer("SKILL.md", b"data")),
     "file-below": (layer("text/markdown", "a/SKILL.md"), FileLayer("a/SKILL.md", b"data")),
     "archive-as-file": (layer("application/gzip", "a.tgz"), FileLayer("a.tgz", b"data")),
     "directory-of-the-command": (
-        layer("application/x", "skills", annotations={UNPACK: "true"}), Layer(b"data", Compression.GZIP)
+        layer("application/x", "skills", annotations={UNPACK: "true"}), TarLayer(b"data", Compression.GZIP)
     ),
     "directory-in-zstd": (
-        layer(f"{OCI}.tar+zstd", "skills", annotations={UNPACK: "true"}), Layer(b"data", Compression.ZSTD)
+        layer(f"{OCI}.tar+zstd", "skills", annotations={UNPACK: "true"}), TarLayer(b"data", Compression.ZSTD)
     ),
     "not-to-unpack": (
         layer("application/x", "skills", annotations={UNPACK: "false"}), FileLayer("skills", b"data")
     ),
-    "directory-of-the-client": (layer(f"{OCI}.tar+gzip", "skills"), Layer(b"data", Compression.GZIP)),
+    "directory-of-the-client": (layer(f"{OCI}.tar+gzip", "skills"), TarLayer(b"data", Compression.GZIP)),
     "empty": (layer("application/vnd.oci.empty.v1+json"), None),
 }  # fmt: skip
 
@@ -52,7 +58,7 @@ ROLES: dict[str, tuple[Descriptor, Layer | FileLayer | None]] = {
 @pytest.mark.parametrize(("descriptor", "expected"), ROLES.values(), ids=ROLES.keys())
 def test_a_layer_is_an_archive_or_a_file(descriptor: Descriptor, expected: object) -> None:
     check_layer(descriptor)
-    assert as_layer(descriptor, b"data") == expected
+    assert to_layer(descriptor, b"data") == expected
 
 
 @pytest.mark.parametrize(
@@ -71,7 +77,7 @@ def test_a_layer_is_an_archive_or_a_file(descriptor: Descriptor, expected: objec
     ],
 )
 def test_any_other_layer_is_refused_by_name(descriptor: Descriptor, text: str) -> None:
-    with pytest.raises(OciFault, match=text):
+    with pytest.raises(OciError, match=text):
         check_layer(descriptor)
 
 
@@ -79,5 +85,5 @@ def test_two_files_of_one_title_are_refused_unless_they_are_the_same() -> None:
     """Tools pull files in no order that is fixed."""
     one, other = layer("text/markdown", "SKILL.md"), layer("text/markdown", "SKILL.md")
     check_layers([one, one, layer("text/markdown", "other.md")])
-    with pytest.raises(OciFault, match="two of its layers have the title"):
+    with pytest.raises(OciError, match="two of its layers have the title"):
         check_layers([one, replace(other, digest=f"sha256:{'9' * 64}")])

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.artifacts.oci.endpoint import Endpoint, endpoints_of
-from kagent_render.artifacts.oci.reference import parse_reference
+from kagent_render.artifacts.oci.reference import Endpoint, list_endpoints, parse_reference
 
 DIGEST = f"sha256:{'a' * 64}"
 
@@ -36,7 +35,7 @@ DIGEST = f"sha256:{'a' * 64}"
 def test_a_mirror_is_asked_before_its_registry(
     reference: str, mirrors: dict[str, str], expected: list[str]
 ) -> None:
-    endpoints = endpoints_of(parse_reference(f"{reference}@{DIGEST}"), mirrors, ["plain", "Plain:80"])
+    endpoints = list_endpoints(parse_reference(f"{reference}@{DIGEST}"), mirrors, ["plain", "Plain:80"])
     assert [f"{endpoint.url} {endpoint.repository}" for endpoint in endpoints] == expected
 
 
@@ -52,7 +51,7 @@ def test_an_address_is_made_of_host_repository_and_digest(
     host: str, repository: str, plain: bool, address: str
 ) -> None:
     endpoint = Endpoint(host, repository, frozenset({host} if plain else ()))
-    assert endpoint.address("blobs", DIGEST) == address + DIGEST
+    assert endpoint.url_for("blobs", DIGEST) == address + DIGEST
 
 
 PLAIN = frozenset({"plain:5000", "other:80"})
@@ -82,7 +81,7 @@ SECURE, INSECURE = Endpoint("ghcr.io", "a"), Endpoint("plain:5000", "a", PLAIN)
     ],
 )
 def test_only_tls_and_what_is_configured_may_be_led_to(endpoint: Endpoint, url: str, allowed: bool) -> None:
-    assert endpoint.may_lead_to(url) is allowed
+    assert endpoint.allows_url(url) is allowed
 
 
 @pytest.mark.parametrize(
@@ -97,4 +96,4 @@ def test_only_tls_and_what_is_configured_may_be_led_to(endpoint: Endpoint, url: 
     ],
 )
 def test_authorization_is_for_the_same_scheme_host_and_port(url: str, own: bool) -> None:
-    assert SECURE.is_own(url) is own
+    assert SECURE.is_same_origin(url) is own

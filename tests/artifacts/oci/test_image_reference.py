@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.artifacts.oci.failure import OciFault
-from kagent_render.artifacts.oci.reference import Reference, TaggedReference, at_digest, parse_image
+from kagent_render.artifacts.oci.errors import OciError
+from kagent_render.artifacts.oci.reference import DigestReference, TaggedReference, parse_image, pin_reference
 
 DIGEST = f"sha256:{'a' * 64}"
 HUB = "registry-1.docker.io"
@@ -26,13 +26,13 @@ HUB = "registry-1.docker.io"
         ("docker.io/redis:7", TaggedReference(HUB, "library/redis", "7")),
         ("org/name:7", TaggedReference(HUB, "org/name", "7")),
         (f"ghcr.io/name:{'t' * 128}", TaggedReference("ghcr.io", "name", "t" * 128)),
-        (f"ghcr.io/org/name@{DIGEST}", Reference("ghcr.io", "org/name", DIGEST)),
-        (f"ghcr.io/org/name:v1@{DIGEST}", Reference("ghcr.io", "org/name", DIGEST)),
-        (f"redis@{DIGEST}", Reference(HUB, "library/redis", DIGEST)),
+        (f"ghcr.io/org/name@{DIGEST}", DigestReference("ghcr.io", "org/name", DIGEST)),
+        (f"ghcr.io/org/name:v1@{DIGEST}", DigestReference("ghcr.io", "org/name", DIGEST)),
+        (f"redis@{DIGEST}", DigestReference(HUB, "library/redis", DIGEST)),
     ],
 )
 def test_an_image_is_named_by_a_digest_or_else_by_a_tag(
-    text: str, expected: Reference | TaggedReference
+    text: str, expected: DigestReference | TaggedReference
 ) -> None:
     assert parse_image(text) == expected
 
@@ -71,10 +71,10 @@ def test_an_image_is_named_by_a_digest_or_else_by_a_tag(
     ],
 )
 def test_what_no_kubelet_would_read_is_told_without_a_password(text: str, cause: str) -> None:
-    with pytest.raises(OciFault, match=cause) as raised:
+    with pytest.raises(OciError, match=cause) as raised:
         parse_image(text)
-    assert raised.value.is_of_image
-    assert "secret" not in raised.value.cause + (raised.value.hint or "")
+    assert raised.value.affects_kubelet
+    assert "secret" not in raised.value.message + (raised.value.hint or "")
 
 
 @pytest.mark.parametrize(
@@ -86,7 +86,7 @@ def test_what_no_kubelet_would_read_is_told_without_a_password(text: str, cause:
     ],
 )
 def test_an_image_at_its_digest_is_the_same_image(text: str, expected: str) -> None:
-    pinned = at_digest(parse_image(text), DIGEST)
+    pinned = pin_reference(parse_image(text), DIGEST)
     assert pinned == expected
     again, before = parse_image(pinned), parse_image(text)
     assert (again.host, again.repository) == (before.host, before.repository)

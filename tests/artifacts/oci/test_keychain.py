@@ -11,11 +11,9 @@ from typing import Any
 
 import pytest
 
-from kagent_render.artifacts.oci.docker_config import Login
-from kagent_render.artifacts.oci.endpoint import Endpoint
-from kagent_render.artifacts.oci.failure import OciFault
-from kagent_render.artifacts.oci.keychain import Keychain
-from kagent_render.artifacts.oci.reference import DOCKER_HUB
+from kagent_render.artifacts.oci.credentials import Keychain, Login
+from kagent_render.artifacts.oci.errors import OciError
+from kagent_render.artifacts.oci.reference import DOCKER_HUB, Endpoint
 
 HOST, HUB = Endpoint("r.example:5000", "team/skills"), Endpoint(DOCKER_HUB, "library/redis")
 USER, OTHER = Login("user", "secret-word"), Login("other", "secret-of-another")
@@ -26,16 +24,16 @@ def basic(login: Login) -> dict[str, str]:
     return {"auth": base64.b64encode(f"{login.username}:{login.secret}".encode()).decode()}
 
 
-def keychain(folder: Path, config: Any, seconds: float = 10, **environment: str) -> Keychain:
+def keychain(directory: Path, config: Any, seconds: float = 10, **environment: str) -> Keychain:
     """A keychain whose Docker configuration is `config`; helpers are looked up in `folder`."""
     data = config if isinstance(config, bytes) else json.dumps(config).encode()
-    (folder / "config.json").write_bytes(data)
-    path = f"{folder}{os.pathsep}{os.environ['PATH']}"
-    return Keychain({"DOCKER_CONFIG": str(folder), "PATH": path} | environment, seconds)
+    (directory / "config.json").write_bytes(data)
+    path = f"{directory}{os.pathsep}{os.environ['PATH']}"
+    return Keychain({"DOCKER_CONFIG": str(directory), "PATH": path} | environment, seconds)
 
 
-def helper(folder: Path, script: str, suffix: str = "test") -> None:
-    program = folder / f"docker-credential-{suffix}"
+def helper(directory: Path, script: str, suffix: str = "test") -> None:
+    program = directory / f"docker-credential-{suffix}"
     program.write_text(f"#!/bin/sh\n{script}\n")
     program.chmod(program.stat().st_mode | stat.S_IXUSR)
 
@@ -71,22 +69,22 @@ def answering(login: Login, user: str | None = None) -> str:
 def test_an_entry_is_found_under_every_spelling_of_its_registry(
     tmp_path: Path, auths: dict[str, Any], endpoint: Endpoint, login: Login | None
 ) -> None:
-    assert keychain(tmp_path, {"auths": auths}).login(endpoint) == login
+    assert keychain(tmp_path, {"auths": auths}).find_login(endpoint) == login
 
 
 def test_docker_s_file_is_read_before_podman_s_and_a_named_one_instead_of_both(tmp_path: Path) -> None:
     named, podman, home = tmp_path / "named.json", tmp_path / "run/containers", tmp_path / "home/.docker"
-    for folder in (podman, home):
-        folder.mkdir(parents=True)
+    for directory in (podman, home):
+        directory.mkdir(parents=True)
     named.write_text(json.dumps({"auths": {"r.example:5000": basic(Login("named", "x"))}}))
     (podman / "auth.json").write_text(json.dumps({"auths": {"r.example:5000": basic(Login("podman", "x"))}}))
     environment = {"HOME": str(tmp_path / "home"), "XDG_RUNTIME_DIR": str(tmp_path / "run")}
-    assert Keychain(environment).login(HOST) == Login("podman", "x")
+    assert Keychain(environment).find_login(HOST) == Login("podman", "x")
     (home / "config.json").write_text(json.dumps({"auths": {"r.example:5000": basic(Login("home", "x"))}}))
-    assert Keychain(environment).login(HOST) == Login("home", "x")
-    assert Keychain(environment | {"REGISTRY_AUTH_FILE": str(named)}).login(HOST) == Login("named", "x")
-    assert Keychain(environment | {"REGISTRY_AUTH_FILE": str(named / "none")}).login(HOST) is None
-    assert Keychain({}).login(HOST) is None
+    assert Keychain(environment).find_login(HOST) == Login("home", "x")
+    assert Keychain(environment | {"REGISTRY_AUTH_FILE": str(named)}).find_login(HOST) == Login("named", "x")
+    assert Keychain(environment | {"REGISTRY_AUTH_FILE": str(named / "none")}).find_login(HOST) is None
+    assert Keychain({}).find_login(HOST) is None
 
 
 BROKEN: dict[str, tuple[object, str]] = {
@@ -106,16 +104,16 @@ BROKEN: dict[str, tuple[object, str]] = {
 
 @pytest.mark.parametrize(("config", "text"), BROKEN.values(), ids=BROKEN.keys())
 def test_a_broken_file_is_told_with_its_name(tmp_path: Path, config: object, text: str) -> None:
-    with pytest.raises(OciFault, match=text) as fault:
-        keychain(tmp_path, config).login(HOST)
-    assert "config.json" in fault.value.cause
-    assert "secret" not in fault.value.cause + (fault.value.hint or "")
+    with pytest.raises(OciError, match=text) as fault:
+        keychain(tmp_path, config).find_login(HOST)
+    assert "config.json" in fault.value.message
+    assert "secret" not in fault.value.message + (fault.value.hint or "")
 
 
 def test_a_file_that_cannot_be_read_is_told(tmp_path: Path) -> None:
     (tmp_path / "config.json").mkdir()
-    with pytest.raises(OciFault, match="cannot be read"):
-        Keychain({"DOCKER_CONFIG": str(tmp_path)}).login(HOST)
+    with pytest.raises(OciError, match="cannot be read"):
+        Keychain({"DOCKER_CONFIG": str(tmp_path)}).find_login(HOST)
 
 
 @pytest.mark.parametrize(
@@ -134,26 +132,26 @@ def test_a_helper_is_asked_for_its_registry(
     tmp_path: Path, config: dict[str, Any], endpoint: Endpoint, asked: str
 ) -> None:
     helper(tmp_path, answering(USER))
-    assert keychain(tmp_path, config).login(endpoint) == USER
+    assert keychain(tmp_path, config).find_login(endpoint) == USER
     assert (tmp_path / "asked").read_text() == asked
 
 
 def test_a_helper_s_token_is_an_identity_token(tmp_path: Path) -> None:
     helper(tmp_path, answering(TOKEN, "<token>"))
-    assert keychain(tmp_path, {"credsStore": "test"}).login(HOST) == TOKEN
+    assert keychain(tmp_path, {"credsStore": "test"}).find_login(HOST) == TOKEN
 
 
 def test_a_helper_that_knows_nothing_leaves_it_to_the_file(tmp_path: Path) -> None:
     helper(tmp_path, "echo credentials not found in native keychain; exit 1")
     config = {"credsStore": "test", "auths": {"r.example:5000": basic(USER)}}
-    assert keychain(tmp_path, config).login(HOST) == USER
-    assert keychain(tmp_path, {"credsStore": "test"}).login(HOST) is None
+    assert keychain(tmp_path, config).find_login(HOST) == USER
+    assert keychain(tmp_path, {"credsStore": "test"}).find_login(HOST) is None
 
 
 def test_a_helper_is_asked_once_for_a_registry(tmp_path: Path) -> None:
     helper(tmp_path, 'echo once >> "${0%/*}/calls"; ' + answering(USER))
     keys = keychain(tmp_path, {"credsStore": "test"})
-    assert [keys.login(Endpoint("r.example:5000", name)) for name in ("a", "b", "a")] == [USER] * 3
+    assert [keys.find_login(Endpoint("r.example:5000", name)) for name in ("a", "b", "a")] == [USER] * 3
     assert (tmp_path / "calls").read_text() == "once\n"
 
 
@@ -171,9 +169,9 @@ def test_a_helper_is_asked_once_for_a_registry(tmp_path: Path) -> None:
 )
 def test_a_helper_that_fails_is_told_without_its_output(tmp_path: Path, script: str, text: str) -> None:
     helper(tmp_path, script)
-    with pytest.raises(OciFault, match=f"`docker-credential-test` {text}") as fault:
-        keychain(tmp_path, {"credsStore": "test"}, seconds=0.5).login(HOST)
-    assert "secret" not in fault.value.cause + (fault.value.hint or "")
+    with pytest.raises(OciError, match=f"`docker-credential-test` {text}") as fault:
+        keychain(tmp_path, {"credsStore": "test"}, seconds=0.5).find_login(HOST)
+    assert "secret" not in fault.value.message + (fault.value.hint or "")
 
 
 @pytest.mark.parametrize(
@@ -187,8 +185,8 @@ def test_a_helper_that_fails_is_told_without_its_output(tmp_path: Path, script: 
     ],
 )
 def test_a_helper_that_is_none_is_told(tmp_path: Path, suffix: str, text: str) -> None:
-    with pytest.raises(OciFault, match=text):
-        keychain(tmp_path, {"credsStore": suffix}).login(HOST)
+    with pytest.raises(OciError, match=text):
+        keychain(tmp_path, {"credsStore": suffix}).find_login(HOST)
 
 
 def test_a_login_does_not_print_its_secret() -> None:

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from kagent_render.artifacts.oci.failure import OciFault
-from kagent_render.artifacts.oci.manifest import Index, Manifest, read_document
+from kagent_render.artifacts.oci.errors import OciError
+from kagent_render.artifacts.oci.manifest import ImageIndex, ImageManifest, parse_document
 from kagent_render.diagnostics.reasons import Reason
 from tests.artifacts.oci.documents import DOCKER_LIST, DOCKER_MANIFEST, INDEX, MANIFEST, TAR
 
@@ -25,23 +25,23 @@ def without(members: dict[str, Any], *names: str) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("members", "promised", "announced", "kind"),
     [
-        (IMAGE, None, MANIFEST, Manifest),
-        (IMAGE, MANIFEST, None, Manifest),
-        (IMAGE, None, "application/json", Manifest),
-        (IMAGE, None, f"{MANIFEST}; charset=utf-8", Manifest),
-        (without(IMAGE, "mediaType"), MANIFEST, MANIFEST, Manifest),
-        (without(IMAGE, "mediaType"), None, None, Manifest),
-        (IMAGE | {"mediaType": DOCKER_MANIFEST}, None, DOCKER_MANIFEST, Manifest),
-        (LIST, None, INDEX, Index),
-        (LIST | {"mediaType": DOCKER_LIST}, DOCKER_LIST, None, Index),
-        (without(LIST, "mediaType"), INDEX, INDEX, Index),
-        (LIST | {"subject": LAYER, "artifactType": "a/b"}, None, INDEX, Index),
+        (IMAGE, None, MANIFEST, ImageManifest),
+        (IMAGE, MANIFEST, None, ImageManifest),
+        (IMAGE, None, "application/json", ImageManifest),
+        (IMAGE, None, f"{MANIFEST}; charset=utf-8", ImageManifest),
+        (without(IMAGE, "mediaType"), MANIFEST, MANIFEST, ImageManifest),
+        (without(IMAGE, "mediaType"), None, None, ImageManifest),
+        (IMAGE | {"mediaType": DOCKER_MANIFEST}, None, DOCKER_MANIFEST, ImageManifest),
+        (LIST, None, INDEX, ImageIndex),
+        (LIST | {"mediaType": DOCKER_LIST}, DOCKER_LIST, None, ImageIndex),
+        (without(LIST, "mediaType"), INDEX, INDEX, ImageIndex),
+        (LIST | {"subject": LAYER, "artifactType": "a/b"}, None, INDEX, ImageIndex),
     ],
 )
 def test_a_document_is_what_itself_and_all_others_say(
     members: dict[str, Any], promised: str | None, announced: str | None, kind: type
 ) -> None:
-    assert isinstance(read_document(json.dumps(members).encode(), promised, announced), kind)
+    assert isinstance(parse_document(json.dumps(members).encode(), promised, announced), kind)
 
 
 UNUSABLE: dict[str, tuple[object, str]] = {
@@ -85,8 +85,8 @@ UNUSABLE: dict[str, tuple[object, str]] = {
 
 @pytest.mark.parametrize(("members", "text"), UNUSABLE.values(), ids=UNUSABLE.keys())
 def test_a_malformed_document_is_refused_by_name(members: object, text: str) -> None:
-    with pytest.raises(OciFault, match=text) as fault:
-        read_document(json.dumps(members).encode(), None, None)
+    with pytest.raises(OciError, match=text) as fault:
+        parse_document(json.dumps(members).encode(), None, None)
     assert fault.value.reason is Reason.ARTIFACT_UNSAFE
 
 
@@ -108,8 +108,8 @@ def test_a_malformed_document_is_refused_by_name(members: object, text: str) -> 
     ids=["none", "open", "utf-16", "bom", "nan", "digits", "surrogate", "twice", "objects", "bomb", "lists"],
 )
 def test_json_that_is_ambiguous_or_hostile_is_refused(data: bytes, text: str) -> None:
-    with pytest.raises(OciFault, match=text):
-        read_document(data, None, None)
+    with pytest.raises(OciError, match=text):
+        parse_document(data, None, None)
 
 
 @pytest.mark.parametrize(
@@ -124,10 +124,10 @@ def test_json_that_is_ambiguous_or_hostile_is_refused(data: bytes, text: str) ->
 )
 def test_a_descriptor_that_disagrees_is_refused(members: dict[str, Any], promised: str, text: str) -> None:
     data = json.dumps(members).encode()
-    with pytest.raises(OciFault, match=text) as fault:
-        read_document(data, promised, None)
+    with pytest.raises(OciError, match=text) as fault:
+        parse_document(data, promised, None)
     assert fault.value.reason is Reason.ARTIFACT_UNSAFE
     if promised != TAR:
-        with pytest.raises(OciFault, match="the registry calls") as lie:
-            read_document(data, None, promised)
+        with pytest.raises(OciError, match="the registry calls") as lie:
+            parse_document(data, None, promised)
         assert lie.value.reason is Reason.ARTIFACT_FETCH_FAILED

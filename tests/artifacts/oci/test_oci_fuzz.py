@@ -12,12 +12,10 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_render.artifacts.oci.challenge import challenge_in
-from kagent_render.artifacts.oci.choice import choose
-from kagent_render.artifacts.oci.docker_config import read_config
-from kagent_render.artifacts.oci.failure import OciFault
-from kagent_render.artifacts.oci.manifest import Index, read_document
-from kagent_render.artifacts.oci.platform import parse_platform
+from kagent_render.artifacts.oci.client import select_challenge
+from kagent_render.artifacts.oci.credentials import read_config
+from kagent_render.artifacts.oci.errors import OciError
+from kagent_render.artifacts.oci.manifest import ImageIndex, parse_document, parse_platform, select_manifest
 from kagent_render.artifacts.oci.reference import parse_reference
 from tests.artifacts.oci.documents import INDEX, MANIFEST, TAR
 
@@ -61,15 +59,15 @@ def told(work: Callable[[], object]) -> str:
     """The cause of a fault, none where there is none; whatever else is raised is a bug."""
     try:
         work()
-    except OciFault as fault:
-        return fault.cause
+    except OciError as fault:
+        return fault.message
     return ""
 
 
 def read(data: bytes, promised: str | None = None, announced: str | None = None) -> None:
-    document = read_document(data, promised, announced)
-    if isinstance(document, Index):
-        choose(document.manifests, parse_platform("linux/amd64"))
+    document = parse_document(data, promised, announced)
+    if isinstance(document, ImageIndex):
+        select_manifest(document.manifests, parse_platform("linux/amd64"))
 
 
 @given(broken(IMAGE, LIST) | anything, st.sampled_from([None, MANIFEST, INDEX, TAR]))
@@ -89,7 +87,7 @@ def test_any_login_file_is_read_or_told(value: Any) -> None:
     def look_up() -> None:
         config = read_config(Path(file.name))
         for server in ("a", "b", "c"):
-            config.login(server)
+            config.find_login(server)
 
     with tempfile.NamedTemporaryFile() as file:
         file.write(json.dumps(value).encode())
@@ -102,7 +100,7 @@ PIECES = ["Bearer ", "Basic ", 'realm="', '"', "=", ",", "\\", "a", " "]
 
 @given(st.text() | st.lists(st.sampled_from(PIECES)).map("".join))
 def test_any_challenge_is_read(header: str) -> None:
-    challenge_in(header)
+    select_challenge(header)
 
 
 @given(st.text() | st.from_regex(r"[a-z.:/\[\]A-Z@_-]{0,40}(:[a-z]{0,5})?", fullmatch=True))

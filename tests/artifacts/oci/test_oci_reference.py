@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.artifacts.oci.failure import OciFault
-from kagent_render.artifacts.oci.reference import Reference, parse_reference, registry_host
+from kagent_render.artifacts.oci.errors import OciError
+from kagent_render.artifacts.oci.reference import DigestReference, parse_reference, registry_host
 
 DIGEST = f"sha256:{'a' * 64}"
 
@@ -45,7 +45,7 @@ def test_a_reference_s_registry_is_its_first_part_when_that_can_be_a_host(refere
     ],
 )
 def test_a_reference_names_host_repository_and_digest(name: str, host: str, repository: str) -> None:
-    assert parse_reference(f"{name}@{DIGEST}") == Reference(host, repository, DIGEST)
+    assert parse_reference(f"{name}@{DIGEST}") == DigestReference(host, repository, DIGEST)
 
 
 @pytest.mark.parametrize(
@@ -71,5 +71,5 @@ def test_a_reference_names_host_repository_and_digest(name: str, host: str, repo
     ],
 )
 def test_a_malformed_reference_is_told_as_such(reference: str, text: str) -> None:
-    with pytest.raises(OciFault, match=text):
+    with pytest.raises(OciError, match=text):
         parse_reference(reference)

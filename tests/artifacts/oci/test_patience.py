@@ -13,11 +13,10 @@ from typing import Any
 import pytest
 
 from kagent_render.api.hub import OciSource
-from kagent_render.artifacts.deadline import Bounds
-from kagent_render.artifacts.failure import ArtifactFailure
+from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
-from kagent_render.artifacts.port import FetchContext
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.net import FetchContext, Timeouts
 from tests.artifacts.oci.documents import QUICK, Library, failure_of, fetch, origin_at, registry, simple
 from tests.servers import Answer, Request, drip, stall
 
@@ -141,11 +140,11 @@ DEAD: dict[str, Answer] = {
 @pytest.mark.parametrize("answer", DEAD.values(), ids=DEAD.keys())
 def test_a_registry_that_keeps_one_waiting_is_left_behind(answer: Answer) -> None:
     _, image = simple()
-    bounds = replace(QUICK, answer=0.6, body=0.6, read=0.3)
+    bounds = replace(QUICK, headers=0.6, body=0.6, read=0.3)
     with registry(answer) as server:
         started = time.monotonic()
-        failure = failure_of(origin_at(server, image), server, context=FetchContext(bounds=bounds))
-        assert time.monotonic() - started < 3 * (bounds.answer + bounds.body)
+        failure = failure_of(origin_at(server, image), server, context=FetchContext(timeouts=bounds))
+        assert time.monotonic() - started < 3 * (bounds.headers + bounds.body)
     assert failure.reason is FAILED
     assert f"`{server.host}` did not answer in time" in failure.message
 
@@ -158,9 +157,9 @@ def test_the_whole_artifact_has_one_bound() -> None:
         threading.Event().wait(0.1)
         library.answer(request)
 
-    bounds = replace(QUICK, answer=0.5, body=0.5)
+    bounds = replace(QUICK, headers=0.5, body=0.5)
     with registry(slow) as server:
-        failure = failure_of(origin_at(server, image), server, context=FetchContext(bounds=bounds))
+        failure = failure_of(origin_at(server, image), server, context=FetchContext(timeouts=bounds))
         assert len(server.requests) < 30
     assert "did not answer in time" in failure.message
 
@@ -188,7 +187,7 @@ def refusing() -> Iterator[str]:
 
 def elapsed(work: Callable[[], object]) -> float:
     started = time.monotonic()
-    with pytest.raises(ArtifactFailure):
+    with pytest.raises(ArtifactError):
         work()
     return time.monotonic() - started
 
@@ -198,7 +197,9 @@ def elapsed(work: Callable[[], object]) -> float:
 def test_a_dead_registry_is_told_within_its_bound(dead: Callable[[], Any], mirrored: bool) -> None:
     with dead() as host, dead() as mirror:
         fetcher = OciFetcher(OciSettings(insecure=(host, mirror), mirrors={host: mirror} if mirrored else {}))
-        context = FetchContext(bounds=Bounds(connect=0.3, read=0.3, answer=0.8, retry=0.4, pause=0.05))
+        context = FetchContext(
+            timeouts=Timeouts(connect=0.3, read=0.3, headers=0.8, retry_window=0.4, retry_delay=0.05)
+        )
         origin = OciSource(f"{host}/a@sha256:{'a' * 64}")
         assert elapsed(lambda: fetcher.fetch(origin, [""], context)) < 3 * 0.8
 

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.artifacts.oci.choice import choose
-from kagent_render.artifacts.oci.descriptor import Descriptor
-from kagent_render.artifacts.oci.failure import OciFault
-from kagent_render.artifacts.oci.platform import parse_platform
+from kagent_render.artifacts.oci.errors import OciError
+from kagent_render.artifacts.oci.manifest import Descriptor, parse_platform, select_manifest
 from kagent_render.diagnostics.reasons import Reason
 
 
@@ -38,7 +36,7 @@ def index(*platforms: str | None) -> list[Descriptor]:
 def test_the_first_manifest_of_the_platform_is_taken(
     wanted: str, platforms: list[str | None], chosen: int
 ) -> None:
-    assert choose(index(*platforms), parse_platform(wanted)).digest == str(chosen)
+    assert select_manifest(index(*platforms), parse_platform(wanted)).digest == str(chosen)
 
 
 @pytest.mark.parametrize(
@@ -53,6 +51,6 @@ def test_the_first_manifest_of_the_platform_is_taken(
     ],
 )
 def test_a_missing_platform_is_told_with_those_that_there_are(platforms: list[str], text: str) -> None:
-    with pytest.raises(OciFault, match=text) as fault:
-        choose(index(*platforms), parse_platform("linux/amd64"))
+    with pytest.raises(OciError, match=text) as fault:
+        select_manifest(index(*platforms), parse_platform("linux/amd64"))
     assert fault.value.reason is Reason.ARTIFACT_NOT_FOUND

@@ -10,10 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.agentplugin.lock import AgentLock
-from kagent_render.agentplugin.lock_document import dump_lock, seal
-from kagent_render.agentplugin.lock_reading import read_agent_lock
-from kagent_render.preparation.agent_currency import UPDATE
+from kagent_render.agentplugin.lock import AgentLock, dump_agent_lock, read_agent_lock, seal_agent_lock
+from kagent_render.pipeline.drift import _UPDATE_IMAGES_HINT
 from tests.artifacts.oci.registry import HTPASSWD, Buildah, RegistryServer, serving_registry
 from tests.artifacts.oci.test_plugin_images import pushed
 from tests.cli.platform import CONFIG, LOCK, PLATFORM_AGENT, STATUS, plugin, statuses, told, volumes
@@ -29,13 +27,13 @@ NEWER = CONTENT | {"more.txt": ""}
 class Life:
     """A root whose agent has the plugin `stockout` by a tag, and the registry that has its image."""
 
-    def __init__(self, folder: Path, buildah: Buildah) -> None:
-        self.root = folder / "root"
-        self._folder = folder / "server"
+    def __init__(self, directory: Path, buildah: Buildah) -> None:
+        self.root = directory / "root"
+        self._directory = directory / "server"
         self._buildah = buildah
         self._running = ExitStack()
         self.root.mkdir()
-        self._folder.mkdir()
+        self._directory.mkdir()
         self.server = self._start()
         self.image = f"{self.server.host}/plugins/stockout:v1"
         insecure = f"  artifacts: {{oci: {{insecure: ['{self.server.host}']}}}}\n"
@@ -44,7 +42,9 @@ class Life:
         self.write("stockout.yaml", plugin("stockout", image=self.image))
 
     def _start(self, settings: str = "") -> RegistryServer:
-        return self._running.enter_context(serving_registry(self._folder, self._folder / "storage", settings))
+        return self._running.enter_context(
+            serving_registry(self._directory, self._directory / "storage", settings)
+        )
 
     def stop(self) -> None:
         """Stop the registry; its address refuses connections from now on."""
@@ -52,8 +52,8 @@ class Life:
 
     def guard(self) -> RegistryServer:
         """Another registry over the same content, for whoever knows the password."""
-        (self._folder / "htpasswd").write_text(HTPASSWD)
-        return self._start(f"auth: {{htpasswd: {{realm: tests, path: {self._folder}/htpasswd}}}}\n")
+        (self._directory / "htpasswd").write_text(HTPASSWD)
+        return self._start(f"auth: {{htpasswd: {{realm: tests, path: {self._directory}/htpasswd}}}}\n")
 
     def push(self, content: dict[str, str], name: str = "plugins/stockout:v1") -> str:
         """Give a tag an image; gives its digest."""
@@ -113,7 +113,7 @@ def test_a_tag_that_moved_stays_pinned_until_somebody_updates_it(life: Life) -> 
     stale = life.run("check", "--update-images")
     assert (stale.status, told(stale)) == (1, [("LockStale", "AgentPlugin/stockout", "spec.image")])
     assert (
-        f"the image `{life.image}` of AgentPlugin `stockout` was resolved anew" in stale.faults[0]["message"]
+        f"the image `{life.image}` of AgentPlugin `stockout` was resolved anew" in stale.errors[0]["message"]
     )
     assert life.output() == output
 
@@ -202,8 +202,8 @@ def test_a_digest_that_was_taken_unseen_is_looked_at_by_an_update(life: Life) ->
     assert "it was not looked at" in (life.root / LOCK).read_text()
     assert life.run("render").json["changed"] == []
     for command in (["verify"], ["check", "--update-images"]):
-        [stale] = life.run(*command).faults
-        assert (stale["reason"], stale["hint"]) == ("LockStale", UPDATE)
+        [stale] = life.run(*command).errors
+        assert (stale["reason"], stale["hint"]) == ("LockStale", _UPDATE_IMAGES_HINT)
     assert life.run("render", "--update-images").status == 0
     assert "version: v1" in (life.root / LOCK).read_text()
     assert life.run("verify").status == 0
@@ -288,7 +288,7 @@ def test_a_damaged_lock_is_told_where_its_pins_are_missed(life: Life) -> None:
         ("ArtifactUnavailableOffline", "AgentPlugin/stockout", "spec.image"),
         ("LockConflict", None, None),
     ]
-    conflict = next(fault for fault in done.faults if fault["reason"] == "LockConflict")
+    conflict = next(fault for fault in done.errors if fault["reason"] == "LockConflict")
     assert conflict["source"] == {"path": LOCK, "line": 1, "column": 1}
     assert [reason for reason, _, _ in told(life.run("check"))] == ["LockConflict"]
 
@@ -314,7 +314,7 @@ def test_no_tag_moves_because_a_lock_is_damaged(
     written = life.output()
     done = life.run("render")
     assert (done.status, [found for found, _, _ in told(done)]) == (1, [reason])
-    assert "--update-images" in done.faults[0]["hint"]
+    assert "--update-images" in done.errors[0]["hint"]
     assert life.output() == written
     lock.write_text(text)
     assert life.run("render").status == 0
@@ -380,7 +380,7 @@ def test_verify_without_a_network_reads_what_is_cached_and_says_what_is_not(
         1,
         [("ArtifactUnavailableOffline", "AgentPlugin/stockout", "spec.image")],
     )
-    assert "this run may not use the network" in done.faults[0]["message"]
+    assert "this run may not use the network" in done.errors[0]["message"]
 
 
 def test_verify_without_a_network_takes_no_locks_word_of_what_an_image_holds(life: Life) -> None:
@@ -394,7 +394,7 @@ def test_verify_without_a_network_takes_no_locks_word_of_what_an_image_holds(lif
     assert image.manifest is not None
     lied = dataclasses.replace(image, manifest=dataclasses.replace(image.manifest, version="v2"))
     plugins = (dataclasses.replace(found.plugins[0], image=lied),)
-    lock.write_text(dump_lock(seal(dataclasses.replace(found, plugins=plugins))))
+    lock.write_text(dump_agent_lock(seal_agent_lock(dataclasses.replace(found, plugins=plugins))))
     assert life.run("check").status == 0
     for flags in (["--offline"], []):
         assert told(life.run("verify", *flags)) == [("LockStale", "AgentPlugin/stockout", "spec.image")]

@@ -8,19 +8,18 @@ from typing import Any
 
 import pytest
 
-from kagent_render.agentplugin.images import PluginImage, PluginManifest, PullFailure
+from kagent_render.agentplugin.images import resolve_images
+from kagent_render.agentplugin.model import HermesManifest, PluginImage, PullFailure
 from kagent_render.api.hub import OciSource
-from kagent_render.artifacts.archive.limits import Limits
-from kagent_render.artifacts.cache.disk import DiskCache
-from kagent_render.artifacts.failure import ArtifactFailure
+from kagent_render.artifacts.cache import DiskCache
+from kagent_render.artifacts.errors import ArtifactError
+from kagent_render.artifacts.fetch import FetchOptions
+from kagent_render.artifacts.oci.credentials import Keychain
 from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
-from kagent_render.artifacts.oci.keychain import Keychain
-from kagent_render.artifacts.port import FetchContext
-from kagent_render.artifacts.resolution import Means
-from kagent_render.artifacts.store.vendored import VendoredStore
+from kagent_render.artifacts.store import VendoredStore
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.preparation.plugin_images import resolve_images
-from kagent_render.source.reader import MemoryFiles
+from kagent_render.fs import MemoryFiles
+from kagent_render.net import FetchContext, SizeLimits
 from tests.artifacts.archive.archives import ordinary_tar
 from tests.artifacts.oci.documents import QUICK, Host, Json, Library, digest_of, registry
 from tests.artifacts.oci.logins import keychain
@@ -31,20 +30,20 @@ from tests.servers import Request
 
 UNSEEN = "it was not looked at when it was pinned"
 PLUGIN = {"plugin.yaml": "name: triage\nversion: v1\nrequires_env: [TOKEN]\n", "__init__.py": ""}
-MANIFEST = PluginManifest("triage", "v1", requires_env=("TOKEN",))
+MANIFEST = HermesManifest("triage", "v1", requires_env=("TOKEN",))
 
 
 def means(
     *plain: Host, keys: Keychain | None = None, context: FetchContext | None = None, **more: Any
-) -> Means:
+) -> FetchOptions:
     settings = {name: more.pop(name) for name in ("platform", "mirrors") if name in more}
     insecure = tuple(server.host for server in plain)
     fetcher = OciFetcher(OciSettings(insecure=insecure, **settings), keys or Keychain({}))
     store = VendoredStore(MemoryFiles({}), {})
-    return Means(store, {OciSource: fetcher}, context=context or FetchContext(bounds=QUICK), **more)
+    return FetchOptions(store, {OciSource: fetcher}, context=context or FetchContext(timeouts=QUICK), **more)
 
 
-def resolved(reference: str, *plain: Host, **more: Any) -> PluginImage | PullFailure | ArtifactFailure:
+def resolved(reference: str, *plain: Host, **more: Any) -> PluginImage | PullFailure | ArtifactError:
     return resolve_images([reference], {}, means(*plain, **more))[reference]
 
 
@@ -56,17 +55,17 @@ def failed(reference: str, *plain: Host, **more: Any) -> PullFailure:
     return failure
 
 
-def unasked(reference: str, *plain: Host, **more: Any) -> ArtifactFailure:
+def unasked(reference: str, *plain: Host, **more: Any) -> ArtifactError:
     failure = resolved(reference, *plain, **more)
-    assert isinstance(failure, ArtifactFailure)
+    assert isinstance(failure, ArtifactError)
     assert "secret" not in failure.message + (failure.hint or "")
     return failure
 
 
 def pushed(buildah: Buildah, server: RegistryServer, name: str, content: dict[str, str]) -> str:
     """Push an image FROM scratch under the name; gives its digest."""
-    with mounted(buildah, "scratch") as (container, folder):
-        write(folder, content)
+    with mounted(buildah, "scratch") as (container, directory):
+        write(directory, content)
         buildah.commit(container, name.replace(":", "-"))
     return buildah.push(name.replace(":", "-"), f"{server.host}/{name}", "--format", "oci")
 
@@ -91,8 +90,8 @@ def test_a_list_is_pinned_as_itself_and_read_for_the_platform(
 ) -> None:
     buildah("manifest", "create", "plugin-list")
     for arch in ("amd64", "arm64"):
-        with mounted(buildah, "scratch") as (container, folder):
-            write(folder, PLUGIN | {"plugin.yaml": f"name: {arch}"})
+        with mounted(buildah, "scratch") as (container, directory):
+            write(directory, PLUGIN | {"plugin.yaml": f"name: {arch}"})
             buildah("config", "--os", "linux", "--arch", arch, container)
             buildah.commit(container, f"plugin-list-{arch}")
         buildah("manifest", "add", "plugin-list", f"plugin-list-{arch}")
@@ -100,7 +99,7 @@ def test_a_list_is_pinned_as_itself_and_read_for_the_platform(
     digest = buildah.push("plugin-list", reference, "--all", "--format", "oci", command=("manifest", "push"))
     for arch in ("amd64", "arm64"):
         image = resolved(reference, registry_server, platform=f"linux/{arch}")
-        assert image == PluginImage(reference, digest, PluginManifest(arch))
+        assert image == PluginImage(reference, digest, HermesManifest(arch))
     other = resolved(reference, registry_server, platform="windows/amd64")
     assert isinstance(other, PluginImage)
     assert (other.digest, other.manifest) == (digest, None)
@@ -128,7 +127,7 @@ def test_an_image_without_a_manifest_is_pinned_with_a_note(
     digest = pushed(buildah, registry_server, "plugins/bare:v1", {"files/plugin.yaml": "name: triage"})
     reference = f"{registry_server.host}/plugins/bare:v1"
     note = "it has no `plugin.yaml` at its root; it has no `__init__.py` at its root"
-    assert resolved(reference, registry_server) == PluginImage(reference, digest, PluginManifest(""), note)
+    assert resolved(reference, registry_server) == PluginImage(reference, digest, HermesManifest(""), note)
 
 
 @pytest.mark.server
@@ -200,7 +199,7 @@ def simple_plugin(**files: bytes) -> tuple[Library, Json]:
     return library, library.image(library.blob(ordinary_tar(content, "w")))
 
 
-READ = PluginManifest("triage")
+READ = HermesManifest("triage")
 
 
 def test_a_layer_that_is_not_its_digest_s_pins_nothing() -> None:
@@ -227,32 +226,32 @@ def test_a_registry_that_fails_between_manifest_and_layer_pins_nothing() -> None
     assert "answered 503" in failure.message
 
 
-UNREADABLE: dict[str, tuple[Callable[[Library], Json], Limits, str]] = {
+UNREADABLE: dict[str, tuple[Callable[[Library], Json], SizeLimits, str]] = {
     "too-large": (
         lambda library: library.image(library.blob(ordinary_tar({"x": b"x" * 5000}, "w"))),
-        Limits(content=4000),
+        SizeLimits(content=4000),
         "the artifact holds more than 100 MiB",
     ),
     "too-many-entries": (
         lambda library: library.image(library.blob(ordinary_tar({f"{n}": b"" for n in range(9)}, "w"))),
-        Limits(entries=5),
+        SizeLimits(entries=5),
         "the artifact holds more than 10,000 entries",
     ),
     "unsafe": (
         lambda library: library.image(library.blob(ordinary_tar({"../x": b""}, "w"))),
-        Limits(),
+        SizeLimits(),
         "entry `../x` of layer 1 has a `.` or `..` path segment",
     ),
     "no-archive": (
         lambda library: library.image(library.blob(b"text", "text/plain")),
-        Limits(),
+        SizeLimits(),
         "it cannot be used: a layer of the media type `text/plain` is no tar archive and has no title",
     ),
     "other-platform": (
         lambda library: library.index(
             library.image() | {"platform": {"os": "linux", "architecture": "s390x"}}
         ),
-        Limits(),
+        SizeLimits(),
         "it cannot be found: it has no image for `linux/amd64`; its platforms are `linux/s390x`",
     ),
 }
@@ -260,7 +259,7 @@ UNREADABLE: dict[str, tuple[Callable[[Library], Json], Limits, str]] = {
 
 @pytest.mark.parametrize(("build", "limits", "note"), UNREADABLE.values(), ids=UNREADABLE.keys())
 def test_an_image_that_cannot_be_read_is_pinned_with_a_note(
-    build: Callable[[Library], Json], limits: Limits, note: str
+    build: Callable[[Library], Json], limits: SizeLimits, note: str
 ) -> None:
     library = Library()
     image = build(library)
@@ -300,7 +299,7 @@ def test_what_a_lock_pins_is_taken_without_any_request() -> None:
     with registry(tagged(library, v1=image)) as server:
         names = [f"{server.host}/a:v1", f"{server.host}/a@{image['digest']}"]
         pins = {
-            names[0]: PluginImage(names[0], digest_of(b"before"), PluginManifest("old"), "note"),
+            names[0]: PluginImage(names[0], digest_of(b"before"), HermesManifest("old"), "note"),
             names[1]: PluginImage(names[1], image["digest"]),
         }
         assert resolve_images(names, pins, means(server)) == pins
@@ -310,7 +309,7 @@ def test_what_a_lock_pins_is_taken_without_any_request() -> None:
 
 def test_a_pin_of_another_digest_than_the_reference_s_is_no_pin() -> None:
     reference = f"a.example/b:v1@{digest_of(b'own')}"
-    pins = {reference: PluginImage(reference, digest_of(b"other"), PluginManifest("other"))}
+    pins = {reference: PluginImage(reference, digest_of(b"other"), HermesManifest("other"))}
     expected = PluginImage(reference, digest_of(b"own"), note=UNSEEN)
     assert resolve_images([reference], pins, means(online=False)) == {reference: expected}
 
@@ -323,7 +322,7 @@ def test_offline_a_digest_is_pinned_unseen_and_a_tag_is_not() -> None:
         assert server.requests == []
     assert found[exact] == PluginImage(exact, image["digest"], note=UNSEEN)
     failure = found[tag]
-    assert isinstance(failure, ArtifactFailure)
+    assert isinstance(failure, ArtifactError)
     assert failure.reason is Reason.ARTIFACT_UNAVAILABLE_OFFLINE
     assert failure.message == f"no lock pins the image `{tag}`, and this run may not use the network"
     assert "commit the lock" in (failure.hint or "")
@@ -371,4 +370,4 @@ def test_progress_is_told_with_the_reference_that_is_waited_for() -> None:
 
 
 def test_nothing_wanted_asks_for_nothing() -> None:
-    assert resolve_images([], {}, Means(VendoredStore(MemoryFiles({}), {}), {})) == {}
+    assert resolve_images([], {}, FetchOptions(VendoredStore(MemoryFiles({}), {}), {})) == {}

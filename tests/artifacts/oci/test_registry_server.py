@@ -12,11 +12,10 @@ from pathlib import Path
 import pytest
 import trustme
 
-from kagent_render.artifacts.archive.limits import Limits
-from kagent_render.artifacts.oci.keychain import Keychain
+from kagent_render.artifacts.oci.credentials import Keychain
 from kagent_render.artifacts.package import Package
-from kagent_render.artifacts.port import FetchContext
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.net import FetchContext, SizeLimits
 from tests.artifacts.archive.archives import ordinary_tar, zstd_of
 from tests.artifacts.oci.documents import CONFIG, Library, digest_of, failure_of, fetch, simple
 from tests.artifacts.oci.logins import USER, WORD, keychain
@@ -49,24 +48,24 @@ def files(package: Package) -> dict[str, tuple[str, bool]]:
     return {name: (file.data.decode(), file.executable) for name, file in package.files.items()}
 
 
-def files_below(folder: Path) -> dict[str, tuple[str, bool]]:
+def files_below(directory: Path) -> dict[str, tuple[str, bool]]:
     """What a folder holds, links as what they lead to."""
     return {
-        str((Path(place) / name).relative_to(folder)): (
+        str((Path(place) / name).relative_to(directory)): (
             (Path(place) / name).read_text(),
             os.access(Path(place) / name, os.X_OK) and bool((Path(place) / name).stat().st_mode & 0o100),
         )
-        for place, _, names in os.walk(folder, followlinks=True)
+        for place, _, names in os.walk(directory, followlinks=True)
         for name in names
     }
 
 
-def write(folder: Path, content: dict[str, str]) -> Path:
+def write(directory: Path, content: dict[str, str]) -> Path:
     for name, text in content.items():
-        path = folder / name
+        path = directory / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text)
-    return folder
+    return directory
 
 
 @contextmanager
@@ -80,15 +79,15 @@ def mounted(buildah: Buildah, image: str) -> Iterator[tuple[str, Path]]:
 
 def build(buildah: Buildah, name: str, form: str) -> None:
     """An image of two layers: the second one changes, adds, removes, replaces and links."""
-    with mounted(buildah, "scratch") as (container, folder):
-        write(folder, PLUGIN | {"name": name})
-        (folder / "bin/run.sh").chmod(0o755)
+    with mounted(buildah, "scratch") as (container, directory):
+        write(directory, PLUGIN | {"name": name})
+        (directory / "bin/run.sh").chmod(0o755)
         buildah.commit(container, f"{name}-base", form)
-    with mounted(buildah, f"{name}-base") as (container, folder):
-        shutil.rmtree(folder / "skills/gone")
-        shutil.rmtree(folder / "replaced")
-        write(folder, CHANGED)
-        (folder / "linked").symlink_to("skills/kept")
+    with mounted(buildah, f"{name}-base") as (container, directory):
+        shutil.rmtree(directory / "skills/gone")
+        shutil.rmtree(directory / "replaced")
+        write(directory, CHANGED)
+        (directory / "linked").symlink_to("skills/kept")
         buildah.commit(container, name, form)
 
 
@@ -107,8 +106,8 @@ def test_an_image_gives_what_its_container_shows(
     digest = buildah.push(name, f"{registry_server.host}/{name}:tag", *flags)
     layers = json.loads(registry_server.kept(digest).read_bytes())["layers"]
     assert [layer["mediaType"].rpartition(".tar")[1:] for layer in layers] == [(".tar", kind[3:])] * 2
-    with mounted(buildah, name) as (_, folder):
-        shown = files_below(folder)
+    with mounted(buildah, name) as (_, directory):
+        shown = files_below(directory)
     assert shown == EXPECTED | {"name": (name, False)}
     assert files(fetch(registry_server.origin(f"{name}:tag", digest), registry_server)) == shown
 
@@ -121,8 +120,8 @@ def test_a_list_gives_the_image_of_the_platform(
     listed = f"list-{form}"
     buildah("manifest", "create", listed)
     for platform, flags in platforms.items():
-        with mounted(buildah, "scratch") as (container, folder):
-            write(folder, {"platform.txt": platform})
+        with mounted(buildah, "scratch") as (container, directory):
+            write(directory, {"platform.txt": platform})
             buildah("config", "--os", "linux", "--arch", platform.split("/")[1], *flags, container)
             buildah.commit(container, f"{listed}-{platform}", "docker" if form == "v2s2" else "oci")
         buildah("manifest", "add", listed, f"{listed}-{platform}")
@@ -166,7 +165,7 @@ def pushed(registry_server: RegistryServer, tmp_path: Path) -> dict[str, str]:
     }
 
 
-FOLDER = {
+DIRECTORY = {
     "triage/SKILL.md": ("skill", False),
     "triage/references/a.md": ("reference", False),
     "triage/run.sh": ("#!/bin/sh", True),
@@ -177,8 +176,8 @@ FOLDER = {
     ("name", "expected"),
     [
         ("file", {"SKILL.md": ("skill", False)}),
-        ("folder", FOLDER),
-        ("both", {"SKILL.md": ("skill", False)} | FOLDER),
+        ("folder", DIRECTORY),
+        ("both", {"SKILL.md": ("skill", False)} | DIRECTORY),
     ],
 )
 def test_an_artifact_gives_what_the_oras_client_pushed(
@@ -323,5 +322,5 @@ def test_an_image_over_the_limits_is_refused(registry_server: RegistryServer) ->
     library = Library()
     image = library.image(library.blob(ordinary_tar({"large": b"x" * 5000}, "w")))
     origin = registry_server.source(library, image, "large")
-    failure = failure_of(origin, registry_server, context=FetchContext(Limits(content=4000)))
+    failure = failure_of(origin, registry_server, context=FetchContext(SizeLimits(content=4000)))
     assert failure.reason is Reason.ARTIFACT_TOO_LARGE

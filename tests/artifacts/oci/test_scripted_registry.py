@@ -7,10 +7,9 @@ import json
 import pytest
 
 from kagent_render.api.hub import OciSource
-from kagent_render.artifacts.archive.limits import Limits
 from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
-from kagent_render.artifacts.port import FetchContext
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.net import FetchContext, SizeLimits
 from tests.artifacts.archive.archives import ordinary_tar
 from tests.artifacts.oci.documents import (
     DOCKER_LIST,
@@ -29,7 +28,7 @@ from tests.artifacts.oci.documents import (
     paths,
     registry,
     simple,
-)  # fmt: skip
+)
 from tests.servers import Request
 
 FAILED, MISMATCH, NOT_FOUND = (
@@ -48,7 +47,7 @@ def test_an_image_is_had_by_a_request_for_each_document_and_blob() -> None:
     counted: list[int] = []
     with registry(library.answer) as server:
         package = fetch(
-            origin_at(server, image), server, context=FetchContext(bounds=QUICK, received=counted.append)
+            origin_at(server, image), server, context=FetchContext(timeouts=QUICK, on_received=counted.append)
         )
         assert set(package.files) == {"SKILL.md", "plugin.json"}
         assert paths(server.requests) == [
@@ -229,7 +228,7 @@ def test_layers_are_measured_together_before_any_is_downloaded() -> None:
     image = library.image(*layers)
     with registry(library.answer) as server:
         failure = failure_of(
-            origin_at(server, image), server, context=FetchContext(Limits(archive=150), QUICK)
+            origin_at(server, image), server, context=FetchContext(SizeLimits(archive=150), QUICK)
         )
         assert len(server.requests) == 1
     assert failure.reason is Reason.ARTIFACT_TOO_LARGE

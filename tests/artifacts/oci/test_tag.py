@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from kagent_render.artifacts.oci.failure import OciFault
+from kagent_render.artifacts.oci.credentials import Keychain
+from kagent_render.artifacts.oci.errors import OciError
 from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
-from kagent_render.artifacts.oci.keychain import Keychain
-from kagent_render.artifacts.port import FetchContext
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.net import FetchContext
 from tests.artifacts.oci.documents import (
     DOCKER_LIST,
     DOCKER_MANIFEST,
@@ -43,13 +43,13 @@ FAILED, MISMATCH, NOT_FOUND, UNSAFE, TOO_LARGE = (
 def digest(reference: str, *plain: Host, keys: Keychain | None = None, **settings: Any) -> str:
     insecure = tuple(server.host for server in plain)
     fetcher = OciFetcher(OciSettings(insecure=insecure, **settings), keys or Keychain({}))
-    return fetcher.digest(reference, FetchContext(bounds=QUICK))
+    return fetcher.resolve_digest(reference, FetchContext(timeouts=QUICK))
 
 
-def fault_of(reference: str, *plain: Host, **settings: Any) -> OciFault:
-    with pytest.raises(OciFault) as raised:
+def fault_of(reference: str, *plain: Host, **settings: Any) -> OciError:
+    with pytest.raises(OciError) as raised:
         digest(reference, *plain, **settings)
-    told = raised.value.cause + (raised.value.hint or "")
+    told = raised.value.message + (raised.value.hint or "")
     assert "secret" not in told
     assert told.isprintable()
     return raised.value
@@ -129,8 +129,8 @@ def test_a_header_that_says_another_digest_is_told(claimed: str) -> None:
     with registry(replying(200, DATA, Content_Type=INDEX, Docker_Content_Digest=claimed)) as server:
         fault = fault_of(f"{server.host}/a:v1", server)
     assert fault.reason is MISMATCH
-    assert fault.is_of_image
-    assert f"what is `{digest_of(DATA)}`" in fault.cause
+    assert fault.affects_kubelet
+    assert f"what is `{digest_of(DATA)}`" in fault.message
 
 
 OF_IMAGE: dict[str, tuple[Answer, Reason, str]] = {
@@ -153,8 +153,8 @@ def test_what_a_kubelet_could_not_pull_either_is_the_image_s_fault(
 ) -> None:
     with registry(answer) as server:
         fault = fault_of(f"{server.host}/a:v1", server)
-    assert (fault.reason, fault.is_of_image) == (reason, True)
-    assert cause in fault.cause
+    assert (fault.reason, fault.affects_kubelet) == (reason, True)
+    assert cause in fault.message
 
 
 def test_a_token_server_that_denies_is_the_image_s_fault() -> None:
@@ -162,8 +162,8 @@ def test_a_token_server_that_denies_is_the_image_s_fault() -> None:
         challenge = f'Bearer realm="{realm.url}/token"'
         with registry(replying(401, WWW_Authenticate=challenge)) as server:
             fault = fault_of(f"{server.host}/a:v1", server, realm)
-    assert fault.is_of_image
-    assert "denied access" in fault.cause
+    assert fault.affects_kubelet
+    assert "denied access" in fault.message
 
 
 NOT_ASKED: dict[str, tuple[Answer, str]] = {
@@ -179,23 +179,23 @@ NOT_ASKED: dict[str, tuple[Answer, str]] = {
 def test_a_registry_that_cannot_be_asked_says_nothing_about_the_image(answer: Answer, cause: str) -> None:
     with registry(answer) as server:
         fault = fault_of(f"{server.host}/a:v1", server)
-    assert (fault.reason, fault.is_of_image) == (FAILED, False)
-    assert cause in fault.cause
+    assert (fault.reason, fault.affects_kubelet) == (FAILED, False)
+    assert cause in fault.message
 
 
 def test_a_closed_port_says_nothing_about_the_image() -> None:
     with registry(replying(200)) as server:
         host = server.host
     fault = fault_of(f"{host}/a:v1", server)
-    assert not fault.is_of_image
-    assert f"the connection to `{host}` failed" in fault.cause
+    assert not fault.affects_kubelet
+    assert f"the connection to `{host}` failed" in fault.message
 
 
 def test_a_registry_without_tls_has_to_be_listed() -> None:
     library, image = simple()
     with registry(tagged(library, v1=image)) as server:
         fault = fault_of(f"{server.host}/{REPOSITORY}:v1")
-    assert not fault.is_of_image
+    assert not fault.affects_kubelet
     assert "artifacts.oci.insecure" in (fault.hint or "")
 
 
@@ -242,5 +242,5 @@ def test_a_tag_that_a_mirror_does_not_give_is_had_from_its_registry(answer: Answ
 def test_the_registry_s_own_word_counts_when_its_mirror_fails_too(status: int, of_image: bool) -> None:
     with registry(replying(404)) as mirror, registry(replying(status)) as server:
         fault = fault_of(f"{server.host}/a:v1", server, mirror, **mirrored(mirror, server))
-    assert fault.is_of_image is of_image
-    assert "before, its mirror failed" in fault.cause
+    assert fault.affects_kubelet is of_image
+    assert "before, its mirror failed" in fault.message

@@ -15,22 +15,18 @@ import trustme
 from botocore.exceptions import EndpointConnectionError, NoCredentialsError, ProxyConnectionError
 
 from kagent_render.api.hub import S3Source
-from kagent_render.artifacts.archive.limits import Limits
-from kagent_render.artifacts.deadline import Bounds
-from kagent_render.artifacts.failure import ArtifactFailure
-from kagent_render.artifacts.port import FetchContext
-from kagent_render.artifacts.s3.client import S3Settings, aws_endpoint
-from kagent_render.artifacts.s3.failure import is_transient
-from kagent_render.artifacts.s3.fetcher import S3Fetcher
-from kagent_render.cli.fetchers import Fetchers
+from kagent_render.artifacts.errors import ArtifactError
+from kagent_render.artifacts.s3 import S3Fetcher, S3Settings, _is_transient, aws_endpoint
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.source.config import RenderConfig, S3Access
+from kagent_render.net import FetchContext, SizeLimits, Timeouts
+from kagent_render.pipeline.fetch import LazyFetchers
+from kagent_render.source.config import RenderConfig, S3Config
 from tests.artifacts.archive.archives import ordinary_zip
 from tests.manifests import documents
 from tests.servers import Answer, Request, ScriptedServer, drip, serving, stall
 
 ARCHIVE = ordinary_zip({"plugin.json": b"{}"})
-QUICK = Bounds(retry=0, pause=0.01)
+QUICK = Timeouts(retry_window=0, retry_delay=0.01)
 HEAD = b"HTTP/1.1 200 OK\r\nx-amz-version-id: v1\r\n"
 pytestmark = pytest.mark.usefixtures("credentials")
 
@@ -88,11 +84,11 @@ def error(status: int, code: str, more: str = "", **headers: Any) -> Answer:
 
 
 def failure_of(
-    server: ScriptedServer, *answers: Answer, limits: Limits | None = None, bounds: Bounds | None = None
-) -> ArtifactFailure:
+    server: ScriptedServer, *answers: Answer, limits: SizeLimits | None = None, bounds: Timeouts | None = None
+) -> ArtifactError:
     in_turn(server, *answers)
-    context = FetchContext(limits or Limits(), bounds or QUICK)
-    with pytest.raises(ArtifactFailure) as failure:
+    context = FetchContext(limits or SizeLimits(), bounds or QUICK)
+    with pytest.raises(ArtifactError) as failure:
         fetcher().fetch(origin_at(server), [""], context)
     assert "secret" not in failure.value.message + (failure.value.hint or "")
     assert failure.value.message.isprintable()
@@ -123,7 +119,7 @@ def test_a_denied_request_that_was_not_signed_is_told_as_such(
     denied = failure_of(server, error(403, "AccessDenied"))
     credentials.delenv("AWS_ACCESS_KEY_ID")
     credentials.delenv("AWS_SECRET_ACCESS_KEY")
-    with pytest.raises(ArtifactFailure) as unsigned:
+    with pytest.raises(ArtifactError) as unsigned:
         S3Fetcher().fetch(origin_at(server), [""], FetchContext())
     assert unsigned.value.message == f"{denied.message}, and no AWS credentials were found"
 
@@ -170,7 +166,7 @@ def test_a_body_that_outgrows_its_bound_is_cut_off(server: ScriptedServer) -> No
         while True:
             request.wfile.write(b"10000\r\n" + bytes(1 << 16) + b"\r\n")
 
-    failure = failure_of(server, endless, limits=Limits(archive=1 << 20))
+    failure = failure_of(server, endless, limits=SizeLimits(archive=1 << 20))
     assert failure.reason is Reason.ARTIFACT_TOO_LARGE
 
 
@@ -194,25 +190,25 @@ def test_what_will_not_pass_is_asked_once(server: ScriptedServer, denied: Answer
 
 
 def test_a_server_that_stays_broken_is_given_up(server: ScriptedServer) -> None:
-    failure = failure_of(server, error(503, "SlowDown"), bounds=Bounds(retry=0))
+    failure = failure_of(server, error(503, "SlowDown"), bounds=Timeouts(retry_window=0))
     assert failure.reason is Reason.ARTIFACT_FETCH_FAILED
     assert "answered 503" in failure.message
 
 
-SLOW: dict[str, tuple[Answer, Bounds]] = {
-    "says-nothing": (stall(2), Bounds(read=0.3, retry=0)),
-    "says-nothing-for-longer-than-all-attempts": (stall(2), Bounds(answer=0.5)),
-    "drips-its-head": (drip(HEAD[:40], b"x", 0.1, 20), Bounds(answer=0.5)),
-    "drips-its-body": (drip(HEAD + b"Content-Length: 99\r\n\r\n", b"x", 0.1, 20), Bounds(body=0.5)),
+SLOW: dict[str, tuple[Answer, Timeouts]] = {
+    "says-nothing": (stall(2), Timeouts(read=0.3, retry_window=0)),
+    "says-nothing-for-longer-than-all-attempts": (stall(2), Timeouts(headers=0.5)),
+    "drips-its-head": (drip(HEAD[:40], b"x", 0.1, 20), Timeouts(headers=0.5)),
+    "drips-its-body": (drip(HEAD + b"Content-Length: 99\r\n\r\n", b"x", 0.1, 20), Timeouts(body=0.5)),
     "stops-in-its-body": (
-        drip(HEAD + b"Content-Length: 99\r\n\r\nx", b"", 1, 2), Bounds(read=0.2, body=0.5, retry=0)
+        drip(HEAD + b"Content-Length: 99\r\n\r\nx", b"", 1, 2), Timeouts(read=0.2, body=0.5, retry_window=0)
     ),
 }  # fmt: skip
 
 
 @pytest.mark.parametrize(("slow", "bounds"), SLOW.values(), ids=SLOW.keys())
-def test_a_slow_server_is_left_behind(own_server: ScriptedServer, slow: Answer, bounds: Bounds) -> None:
-    fetcher()._client(origin_at(own_server), bounds)  # made before the clock runs
+def test_a_slow_server_is_left_behind(own_server: ScriptedServer, slow: Answer, bounds: Timeouts) -> None:
+    fetcher()._get_client(origin_at(own_server), bounds)  # made before the clock runs
     failure = failure_of(own_server, slow, bounds=bounds)
     assert failure.reason is Reason.ARTIFACT_FETCH_FAILED
     assert "did not answer in time" in failure.message
@@ -221,7 +217,7 @@ def test_a_slow_server_is_left_behind(own_server: ScriptedServer, slow: Answer, 
 def test_every_byte_that_arrives_is_told(server: ScriptedServer) -> None:
     in_turn(server, answer())
     pieces: list[int] = []
-    fetcher().fetch(origin_at(server), [""], FetchContext(received=pieces.append))
+    fetcher().fetch(origin_at(server), [""], FetchContext(on_received=pieces.append))
     assert sum(pieces) == len(ARCHIVE)
 
 
@@ -270,7 +266,7 @@ def test_an_error_of_the_right_region_is_no_matter_of_regions(
     server: ScriptedServer, asked: str | None, told: str
 ) -> None:
     in_turn(server, error(400, "InvalidRequest", x_amz_bucket_region=told))
-    with pytest.raises(ArtifactFailure) as failure:
+    with pytest.raises(ArtifactError) as failure:
         fetcher().fetch(origin_at(server, asked), [""], FetchContext())
     assert "answered 400" in failure.value.message
 
@@ -281,8 +277,8 @@ def test_the_endpoint_of_the_environment_comes_after_that_of_the_configuration(
     aws.setenv("AWS_ENDPOINT_URL_S3", "https://env.example.com")
     source, document = S3Source("b", "a.zip", "v"), documents("{}")[0]
     bare = RenderConfig(document)
-    configured = RenderConfig(document, s3=S3Access("https://s3.example.com"))
-    asked = [Fetchers(config)[S3Source].settings(source)["endpoint"] for config in (bare, configured)]
+    configured = RenderConfig(document, s3=S3Config("https://s3.example.com"))
+    asked = [LazyFetchers(config)[S3Source].settings(source)["endpoint"] for config in (bare, configured)]
     assert asked == ["https://env.example.com", "https://s3.example.com"]
 
 
@@ -294,7 +290,7 @@ def test_a_server_is_believed_by_the_ca_bundle_of_the_environment(
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     authority.issue_cert("127.0.0.1").configure_cert(context)
     with serving(answer(), context) as server:
-        with pytest.raises(ArtifactFailure) as failure:
+        with pytest.raises(ArtifactError) as failure:
             S3Fetcher().fetch(origin_at(server), [""], FetchContext())
         assert "certificate is not trusted" in failure.value.message
         assert failure.value.hint == "set `AWS_CA_BUNDLE` to its CA"
@@ -309,8 +305,8 @@ def test_a_search_for_credentials_that_does_not_end_is_left_behind(
     credentials.delenv("AWS_ACCESS_KEY_ID")
     credentials.delenv("AWS_SECRET_ACCESS_KEY")
     (tmp_path / "config").write_text("[default]\ncredential_process = sleep 2\n")
-    with pytest.raises(ArtifactFailure) as failure:
-        S3Fetcher().fetch(origin_at(server), [""], FetchContext(bounds=Bounds(answer=0.5)))
+    with pytest.raises(ArtifactError) as failure:
+        S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=Timeouts(headers=0.5)))
     assert "AWS credentials were not found in time" in failure.value.message
     assert server.requests == []
 
@@ -321,8 +317,8 @@ def test_an_endpoint_that_cannot_be_reached_is_named_wherever_it_comes_from(name
         holder.bind(("127.0.0.1", 0))
         endpoint = f"http://127.0.0.1:{holder.getsockname()[1]}"
         origin = S3Source("bucket", "a.zip", "v1", endpoint if named else None)
-        with pytest.raises(ArtifactFailure) as failure:
-            S3Fetcher(S3Settings(endpoint)).fetch(origin, [""], FetchContext(bounds=QUICK))
+        with pytest.raises(ArtifactError) as failure:
+            S3Fetcher(S3Settings(endpoint)).fetch(origin, [""], FetchContext(timeouts=QUICK))
     assert failure.value.reason is Reason.ARTIFACT_FETCH_FAILED
     assert f"at `{endpoint}` could not be fetched: the connection failed" in failure.value.message
     assert failure.value.hint == "check `endpoint` and the network"
@@ -337,7 +333,7 @@ def test_an_endpoint_that_cannot_be_reached_is_named_wherever_it_comes_from(name
     ],
 )
 def test_only_what_may_pass_is_tried_again(fault: Exception, may_pass: bool) -> None:
-    assert is_transient(fault) is may_pass
+    assert _is_transient(fault) is may_pass
 
 
 _PROCESS = "[default]\ncredential_process = "
@@ -394,8 +390,8 @@ def test_settings_that_cannot_be_used_are_a_failure(
     (tmp_path / "config").write_text(file)
     for name, value in variables.items():
         aws.setenv(name, value)
-    with pytest.raises(ArtifactFailure) as failure:
-        S3Fetcher().fetch(origin_at(server), [""], FetchContext(bounds=QUICK))
+    with pytest.raises(ArtifactError) as failure:
+        S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=QUICK))
     assert failure.value.message.endswith(f"the request could not be made (`{told}`)")
     assert ("log in again" if file == _SSO else "credentials and settings") in (failure.value.hint or "")
     assert "secret" not in failure.value.message
@@ -405,8 +401,8 @@ def test_settings_that_cannot_be_used_are_a_failure(
 @pytest.mark.parametrize("endpoint", ["http://127.0.0.1:9", "http://no-such-host.invalid"])
 def test_a_server_that_is_away_is_no_matter_of_credentials(endpoint: str) -> None:
     origin = S3Source("bucket", "a.zip", "v1", endpoint)
-    with pytest.raises(ArtifactFailure) as failure:
-        S3Fetcher().fetch(origin, [""], FetchContext(bounds=QUICK))
+    with pytest.raises(ArtifactError) as failure:
+        S3Fetcher().fetch(origin, [""], FetchContext(timeouts=QUICK))
     assert failure.value.message.endswith("could not be fetched: the connection failed")
     assert failure.value.hint == "check `endpoint` and the network"
 
@@ -415,8 +411,8 @@ def test_a_server_without_tls_is_told_apart_from_one_with_an_unknown_certificate
     server: ScriptedServer,
 ) -> None:
     origin = S3Source("bucket", "a.zip", "v1", f"https://{server.host}")
-    with pytest.raises(ArtifactFailure) as failure:
-        S3Fetcher().fetch(origin, [""], FetchContext(bounds=QUICK))
+    with pytest.raises(ArtifactError) as failure:
+        S3Fetcher().fetch(origin, [""], FetchContext(timeouts=QUICK))
     assert "no encrypted connection could be made" in failure.value.message
     assert failure.value.hint == "check that the server speaks TLS at `endpoint`"
 
@@ -424,8 +420,8 @@ def test_a_server_without_tls_is_told_apart_from_one_with_an_unknown_certificate
 def test_a_proxy_that_is_away_is_told(credentials: pytest.MonkeyPatch, server: ScriptedServer) -> None:
     credentials.setenv("NO_PROXY", "")
     credentials.setenv("HTTP_PROXY", "http://127.0.0.1:9")
-    with pytest.raises(ArtifactFailure) as failure:
-        S3Fetcher().fetch(origin_at(server), [""], FetchContext(bounds=QUICK))
+    with pytest.raises(ArtifactError) as failure:
+        S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=QUICK))
     assert "the proxy could not be used" in failure.value.message
 
 
@@ -438,24 +434,24 @@ def test_an_error_without_end_is_not_read_to_its_end(server: ScriptedServer) -> 
 @pytest.mark.parametrize("status", [429, 500, 503])
 def test_a_server_that_is_busy_is_asked_again(server: ScriptedServer, status: int) -> None:
     in_turn(server, answer(b"", status), answer())
-    assert fetcher().fetch(origin_at(server), [""], FetchContext(bounds=Bounds(pause=0.01))).files
+    assert fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=Timeouts(retry_delay=0.01))).files
 
 
 def test_the_bounds_report_a_dead_endpoint_within_15_seconds() -> None:
-    bounds = Bounds()
-    assert max(bounds.answer, bounds.retry + bounds.pause + bounds.read) < 15
+    bounds = Timeouts()
+    assert max(bounds.headers, bounds.retry_window + bounds.retry_delay + bounds.read) < 15
 
 
 @pytest.mark.parametrize("version", ["", "null"])
 def test_no_version_is_no_source(version: str) -> None:
-    with pytest.raises(ArtifactFailure) as failure:
+    with pytest.raises(ArtifactError) as failure:
         S3Fetcher().fetch(S3Source("b", "a.zip", version, "http://127.0.0.1:9"), [""], FetchContext())
     assert failure.value.reason is Reason.SOURCE_NOT_IMMUTABLE
 
 
 def test_a_key_that_is_no_archive_is_refused_before_any_request(server: ScriptedServer) -> None:
     origin = S3Source("b", "plugins/a", "v1", server.url)
-    with pytest.raises(ArtifactFailure) as failure:
+    with pytest.raises(ArtifactError) as failure:
         fetcher().fetch(origin, [""], FetchContext())
     assert failure.value.reason is Reason.ARTIFACT_UNSAFE
     assert server.requests == []
@@ -509,7 +505,7 @@ def test_the_manifest_decides_then_the_configuration_then_the_environment(
 ) -> None:
     for name, value in environment.items():
         aws.setenv(name, value)
-    client = S3Fetcher(settings)._client(origin, Bounds())
+    client = S3Fetcher(settings)._get_client(origin, Timeouts())
     assert (client.meta.endpoint_url, client.meta.region_name) == (endpoint, region)
 
 
@@ -533,7 +529,7 @@ def test_the_bucket_is_in_the_host_for_aws_and_in_the_path_elsewhere(
     def stop(request: Any, **_: object) -> None:
         raise _SentError(request.url)
 
-    client = fetcher()._client(S3Source(bucket, "a.zip", "v1", endpoint), Bounds())
+    client = fetcher()._get_client(S3Source(bucket, "a.zip", "v1", endpoint), Timeouts())
     client.meta.events.register("before-send.s3", stop)
     with pytest.raises(_SentError, match=re.escape(f"{url}?versionId=v1")):
         client.get_object(Bucket=bucket, Key="a.zip", VersionId="v1")
@@ -556,7 +552,7 @@ def test_the_endpoint_of_the_environment_is_that_of_the_aws_tools(
     for name, value in environment.items():
         aws.setenv(name, value)
     assert aws_endpoint(environment) == endpoint
-    client = S3Fetcher()._client(S3Source("b", "a.zip", "v"), Bounds())
+    client = S3Fetcher()._get_client(S3Source("b", "a.zip", "v"), Timeouts())
     assert client.meta.endpoint_url == (endpoint or "https://s3.us-east-1.amazonaws.com")
 
 
@@ -570,11 +566,11 @@ def test_what_decides_beside_the_source_is_told_to_the_cache() -> None:
 
 def test_one_client_serves_every_object_of_an_endpoint() -> None:
     fetcher = S3Fetcher()
-    one = fetcher._client(S3Source("b", "a.zip", "v", "http://127.0.0.1:9"), Bounds())
-    assert one is fetcher._client(S3Source("c", "d.zip", "w", "http://127.0.0.1:9"), Bounds())
+    one = fetcher._get_client(S3Source("b", "a.zip", "v", "http://127.0.0.1:9"), Timeouts())
+    assert one is fetcher._get_client(S3Source("c", "d.zip", "w", "http://127.0.0.1:9"), Timeouts())
 
 
 def test_an_endpoint_that_is_no_url_is_told() -> None:
-    with pytest.raises(ArtifactFailure) as failure:
+    with pytest.raises(ArtifactError) as failure:
         S3Fetcher().fetch(S3Source("b", "a.zip", "v1", "not a url"), [""], FetchContext())
     assert failure.value.reason is Reason.ARTIFACT_FETCH_FAILED

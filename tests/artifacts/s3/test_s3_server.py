@@ -8,15 +8,14 @@ from pathlib import Path
 import pytest
 
 from kagent_render.api.hub import ArtifactSource, S3Source
-from kagent_render.artifacts.failure import ArtifactFailure
+from kagent_render.artifacts.errors import ArtifactError
+from kagent_render.artifacts.fetch import FetchOptions, resolve_sources
 from kagent_render.artifacts.package import Package
-from kagent_render.artifacts.port import FetchContext
-from kagent_render.artifacts.resolution import Means, resolve
-from kagent_render.artifacts.s3.client import S3Settings
-from kagent_render.artifacts.s3.fetcher import S3Fetcher
-from kagent_render.artifacts.store.vendored import VendoredStore
+from kagent_render.artifacts.s3 import S3Fetcher, S3Settings
+from kagent_render.artifacts.store import VendoredStore
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.source.reader import MemoryFiles
+from kagent_render.fs import MemoryFiles
+from kagent_render.net import FetchContext
 from tests.artifacts.archive.archives import ordinary_tar, ordinary_zip
 from tests.artifacts.conftest import S3Server
 
@@ -27,8 +26,8 @@ def fetch(origin: S3Source, settings: S3Settings | None = None) -> Package:
     return S3Fetcher(settings).fetch(origin, [""], FetchContext())
 
 
-def failure_of(origin: S3Source, settings: S3Settings | None = None) -> ArtifactFailure:
-    with pytest.raises(ArtifactFailure) as failure:
+def failure_of(origin: S3Source, settings: S3Settings | None = None) -> ArtifactError:
+    with pytest.raises(ArtifactError) as failure:
         fetch(origin, settings)
     assert "\n" not in failure.value.message
     return failure.value
@@ -155,12 +154,14 @@ def test_many_artifacts_resolve_in_parallel_with_every_failure(s3_server: S3Serv
         sources.append(
             ArtifactSource(S3Source(s3_server.bucket, f"many/{number}.zip", pinned, s3_server.endpoint))
         )
-    outcomes = resolve(sources, Means(VendoredStore(MemoryFiles({}), {}), {S3Source: S3Fetcher()}, jobs=6))
+    outcomes = resolve_sources(
+        sources, FetchOptions(VendoredStore(MemoryFiles({}), {}), {S3Source: S3Fetcher()}, jobs=6)
+    )
     assert list(outcomes) == sources
     for number, outcome in enumerate(outcomes.values()):
         if number % 3:
             assert isinstance(outcome, Package)
             assert outcome.files["x"].data == b"%d" % number
         else:
-            assert isinstance(outcome, ArtifactFailure)
+            assert isinstance(outcome, ArtifactError)
             assert outcome.reason is Reason.ARTIFACT_NOT_FOUND

@@ -8,11 +8,15 @@ from typing import Any
 import pytest
 
 from kagent_render.artifacts.archive.formats import read_archive
-from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.artifacts.skills.plugin import PluginReading, read_plugin
-from kagent_render.artifacts.skills.plugin_manifest import SCHEMA, PluginManifest, read_manifest
-from kagent_render.artifacts.tree_digest import tree_digest
-from kagent_render.diagnostics.diagnostic import Severity
+from kagent_render.artifacts.package import Package, PackageFile, tree_digest
+from kagent_render.artifacts.skills.plugin import (
+    SCHEMA,
+    PluginManifest,
+    PluginResult,
+    read_manifest,
+    read_plugin,
+)
+from kagent_render.diagnostics.model import Severity
 from kagent_render.diagnostics.reasons import Reason
 from tests.artifacts.archive.archives import tar_entry, tar_of
 
@@ -36,8 +40,8 @@ def with_members(**members: Any) -> dict[str, Any]:
     return {key: value for key, value in named.items() if value is not ABSENT}
 
 
-def told(reading: PluginReading) -> list[tuple[Reason, Severity, int | None]]:
-    return [(finding.reason, finding.severity, finding.selection) for finding in reading.findings]
+def told(reading: PluginResult) -> list[tuple[Reason, Severity, int | None]]:
+    return [(finding.reason, finding.severity, finding.skill_index) for finding in reading.findings]
 
 
 ACCEPTED: dict[str, dict[str, Any]] = {
@@ -278,7 +282,7 @@ def test_skills_that_are_not_a_directory_are_reported() -> None:
 def test_a_broken_selected_skill_is_an_error_at_its_selection() -> None:
     package = plugin(skills__a___MD=skill("a"), skills__b___MD=skill("c"), skills__d___MD=b"")
     reading = read_plugin(package, ["a", "b", "d", "e"])
-    errors = [(one.reason, one.selection) for one in reading.findings if one.is_error]
+    errors = [(one.reason, one.skill_index) for one in reading.findings if one.is_error]
     assert errors == [(Reason.SKILL_INVALID, 1), (Reason.SKILL_INVALID, 2), (Reason.SKILL_NOT_FOUND, 3)]
     assert reading.content is None
 

@@ -10,9 +10,8 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from skills_ref.validator import validate  # type: ignore[import-untyped]
 
-from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.artifacts.skills.skill import document_faults, read_skill
-from kagent_render.artifacts.tree_digest import tree_digest
+from kagent_render.artifacts.package import Package, PackageFile, tree_digest
+from kagent_render.artifacts.skills.skill import read_skill, validate_skill_file
 from kagent_render.diagnostics.reasons import Reason
 
 GOOD = "---\nname: review\ndescription: Reviews code.\n---\nText.\n"
@@ -113,7 +112,7 @@ STRICTER: dict[str, tuple[str, str]] = {
 
 
 def accepted(text: str, name: str) -> bool:
-    return not list(document_faults(text.encode(), name))
+    return not list(validate_skill_file(text.encode(), name))
 
 
 def reference_accepts(text: str, name: str) -> bool:
@@ -147,7 +146,7 @@ def test_what_the_reference_overlooks_is_refused_all_the_same(text: str, name: s
 
 
 def test_bytes_that_are_no_utf8_are_refused() -> None:
-    faults = list(document_faults(GOOD.encode() + b"\xff", "review"))
+    faults = list(validate_skill_file(GOOD.encode() + b"\xff", "review"))
     assert [fault for fault, _ in faults] == ["`SKILL.md` is not UTF-8"]
 
 
@@ -186,7 +185,9 @@ def test_what_only_resembles_a_pointer_is_content(data: bytes) -> None:
 
 
 def test_a_faults_place_is_told_by_its_line_in_the_file() -> None:
-    faults = list(document_faults(document("name: review", "description: d", "name: x").encode(), "review"))
+    faults = list(
+        validate_skill_file(document("name: review", "description: d", "name: x").encode(), "review")
+    )
     assert faults[0][0] == "`SKILL.md` has front matter that has the same key twice in line 4"
 
 

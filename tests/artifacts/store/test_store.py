@@ -10,15 +10,12 @@ from pathlib import Path
 import pytest
 
 from kagent_render.api.hub import ArtifactSource, S3Source
-from kagent_render.artifacts.failure import ArtifactFailure
-from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.artifacts.store.index import INDEX
-from kagent_render.artifacts.store.vendored import open_store
-from kagent_render.artifacts.tree_digest import tree_digest
+from kagent_render.artifacts.errors import ArtifactError
+from kagent_render.artifacts.package import Package, PackageFile, tree_digest
+from kagent_render.artifacts.store import INDEX_PATH, open_store
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.source.reader import MemoryFiles
-from kagent_render.source.revision import GitRevision
-from kagent_render.source.worktree import WorkTree
+from kagent_render.fs import MemoryFiles
+from kagent_render.source.readers import GitRevision, WorkTree
 from tests.vendored import vendor_package
 
 SOURCE = ArtifactSource(S3Source("agent-content", "plugins/a.zip", "3HL4kq"), "a")
@@ -48,28 +45,28 @@ def root(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def failure_of(root: Path, source: ArtifactSource = SOURCE) -> ArtifactFailure:
-    with pytest.raises(ArtifactFailure) as failure:
-        open_store(WorkTree(root)).package(source)
+def failure_of(root: Path, source: ArtifactSource = SOURCE) -> ArtifactError:
+    with pytest.raises(ArtifactError) as failure:
+        open_store(WorkTree(root)).get(source)
     return failure.value
 
 
 def test_what_is_vendored_is_read_again(root: Path) -> None:
     vendor_package(root, OTHER, Package({"SKILL.md": PackageFile(b"x")}))
     store = open_store(WorkTree(root))
-    assert store.package(SOURCE) == PACKAGE
-    assert store.package(OTHER) == Package({"SKILL.md": PackageFile(b"x")})
+    assert store.get(SOURCE) == PACKAGE
+    assert store.get(OTHER) == Package({"SKILL.md": PackageFile(b"x")})
 
 
 def test_a_source_that_is_not_vendored_is_not_held(root: Path) -> None:
-    assert open_store(WorkTree(root)).package(ArtifactSource(SOURCE.origin)) is None
-    assert open_store(MemoryFiles({})).package(SOURCE) is None
+    assert open_store(WorkTree(root)).get(ArtifactSource(SOURCE.origin)) is None
+    assert open_store(MemoryFiles({})).get(SOURCE) is None
 
 
 def test_the_index_is_sorted_and_names_every_source(root: Path) -> None:
     vendor_package(root, OTHER, PACKAGE)
     assert (
-        (root / INDEX).read_text()
+        (root / INDEX_PATH).read_text()
         == f"""\
 apiVersion: render.kagent.dev/v1alpha1
 kind: ArtifactIndex
@@ -159,7 +156,7 @@ def remove_all(root: Path) -> None:
 
 
 def change_index(root: Path) -> None:
-    index = root / INDEX
+    index = root / INDEX_PATH
     index.write_text(index.read_text().replace(DIGEST, "sha256:" + "0" * 64))
 
 
@@ -194,14 +191,14 @@ def test_a_mismatch_of_one_artifact_leaves_the_others_usable(root: Path) -> None
     other = Package({"SKILL.md": PackageFile(b"x")})
     vendor_package(root, OTHER, other)
     change(root)
-    assert open_store(WorkTree(root)).package(OTHER) == other
+    assert open_store(WorkTree(root)).get(OTHER) == other
 
 
 def test_vendoring_again_repairs_the_content(root: Path) -> None:
     add(root)
     change(root)
     vendor_package(root, SOURCE, PACKAGE)
-    assert open_store(WorkTree(root)).package(SOURCE) == PACKAGE
+    assert open_store(WorkTree(root)).get(SOURCE) == PACKAGE
 
 
 def test_names_that_a_file_system_decomposed_are_the_same_names(tmp_path: Path) -> None:
@@ -209,13 +206,13 @@ def test_names_that_a_file_system_decomposed_are_the_same_names(tmp_path: Path) 
     directory = f".kagent/artifacts/{vendor_package(tmp_path, SOURCE, package).replace(':', '-')}"
     written = dict(files_of(tmp_path).contents)
     written[f"{directory}/cafe\u0301"] = written.pop(f"{directory}/caf\u00e9")
-    assert open_store(MemoryFiles(written)).package(SOURCE) == package
+    assert open_store(MemoryFiles(written)).get(SOURCE) == package
 
 
 def test_hidden_files_of_a_package_are_content(tmp_path: Path) -> None:
     package = Package({".claude/skills/a": PackageFile(b"x"), ".gitattributes": PackageFile(b"* text\n")})
     vendor_package(tmp_path, SOURCE, package)
-    assert open_store(WorkTree(tmp_path)).package(SOURCE) == package
+    assert open_store(WorkTree(tmp_path)).get(SOURCE) == package
 
 
 def test_a_committed_store_is_read_from_its_revision(root: Path) -> None:
@@ -229,7 +226,7 @@ def test_a_committed_store_is_read_from_its_revision(root: Path) -> None:
     git("commit", "--quiet", "--message=vendored")
     change(root)
     remove(root)
-    assert open_store(GitRevision(root, "HEAD")).package(SOURCE) == PACKAGE
+    assert open_store(GitRevision(root, "HEAD")).get(SOURCE) == PACKAGE
 
 
 HEAD = "apiVersion: render.kagent.dev/v1alpha1\nkind: ArtifactIndex\n"
@@ -252,11 +249,11 @@ BROKEN = {
 
 @pytest.mark.parametrize("text", BROKEN.values(), ids=BROKEN.keys())
 def test_a_broken_index_is_refused_as_a_whole(text: str) -> None:
-    with pytest.raises(ArtifactFailure) as failure:
-        open_store(MemoryFiles({INDEX: text.encode()}))
+    with pytest.raises(ArtifactError) as failure:
+        open_store(MemoryFiles({INDEX_PATH: text.encode()}))
     assert failure.value.reason is Reason.CONFIG_INVALID
-    assert f"`{INDEX}`" in failure.value.message
+    assert f"`{INDEX_PATH}`" in failure.value.message
 
 
 def test_an_index_of_nothing_holds_nothing() -> None:
-    assert open_store(MemoryFiles({INDEX: HEAD.encode()})).digests == {}
+    assert open_store(MemoryFiles({INDEX_PATH: HEAD.encode()})).digests == {}

@@ -5,16 +5,16 @@ from __future__ import annotations
 import pytest
 
 from kagent_render.api.hub import ArtifactSource, S3Source
-from kagent_render.artifacts.failure import ArtifactFailure
+from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.artifacts.store.vendorable import check_vendorable, converting_line
+from kagent_render.artifacts.vendor import check_vendorable, find_converting_line
 from kagent_render.diagnostics.reasons import Reason
 
 SOURCE = ArtifactSource(S3Source("agent-content", "plugins/a.zip", "v1"))
 
 
 def refusal(package: Package) -> str:
-    with pytest.raises(ArtifactFailure) as caught:
+    with pytest.raises(ArtifactError) as caught:
         check_vendorable(SOURCE, package)
     assert caught.value.reason is Reason.ARTIFACT_UNSAFE
     assert caught.value.hint
@@ -46,7 +46,7 @@ def refusal(package: Package) -> str:
     ],
 )
 def test_attributes_are_told_by_whether_git_may_convert(attributes: str, line: int | None) -> None:
-    assert converting_line(attributes.encode()) == line
+    assert find_converting_line(attributes.encode()) == line
 
 
 @pytest.mark.parametrize("path", [".gitattributes", "skills/a/.gitattributes", "skills/.GitAttributes"])

@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from tests.parts import missing, program
+from tests.support import find_program, skip_or_fail
 
 HERE = Path(__file__).parent
 LOCK = HERE / "requirements.lock"
@@ -49,9 +49,9 @@ def _install(target: Path) -> None:
 
 
 def _uv(*arguments: str) -> None:
-    done = subprocess.run([program("uv"), "--quiet", *arguments], capture_output=True, text=True)
+    done = subprocess.run([find_program("uv"), "--quiet", *arguments], capture_output=True, text=True)
     if done.returncode:
-        missing(f"google-adk and kagent-adk could not be installed: {done.stderr[-2000:]}")
+        skip_or_fail(f"google-adk and kagent-adk could not be installed: {done.stderr[-2000:]}")
 
 
 def bare_environment(home: Path, env: Mapping[str, str]) -> dict[str, str]:

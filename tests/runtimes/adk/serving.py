@@ -33,20 +33,20 @@ CARD = {
 
 
 @contextlib.contextmanager
-def serving_kagent_adk(folder: Path, actor: Mapping[str, str]) -> Iterator[str]:
+def serving_kagent_adk(directory: Path, actor: Mapping[str, str]) -> Iterator[str]:
     """The address of a server that `actor` configures, ready for messages; sessions are kept in `folder`."""
-    (folder / "agent-card.json").write_text(json.dumps(CARD))
+    (directory / "agent-card.json").write_text(json.dumps(CARD))
     config = json.loads(actor["KAGENT_CONFIG_JSON"])
-    config["session_db_url"] = f"sqlite+aiosqlite:///{folder}/sessions.db"
+    config["session_db_url"] = f"sqlite+aiosqlite:///{directory}/sessions.db"
     with serving(_control) as controller, socket.socket() as held:
         held.bind(("127.0.0.1", 0))
         port = str(held.getsockname()[1])
         env = {**actor, "KAGENT_CONFIG_JSON": json.dumps(config), "KAGENT_URL": controller.url}
         del env["KAGENT_AGENT_CARD_JSON"]
         held.close()
-        with _started(folder, port, env) as process:
+        with _started(directory, port, env) as process:
             url = f"http://127.0.0.1:{port}"
-            _wait(process, url, folder)
+            _wait(process, url, directory)
             yield url
 
 
@@ -57,13 +57,13 @@ def _control(request: Request) -> None:
 
 
 @contextlib.contextmanager
-def _started(folder: Path, port: str, env: Mapping[str, str]) -> Iterator[subprocess.Popen[bytes]]:
-    arguments = ["static", "--host", "127.0.0.1", "--port", port, "--filepath", str(folder)]
-    with (folder / "log").open("wb") as log:
+def _started(directory: Path, port: str, env: Mapping[str, str]) -> Iterator[subprocess.Popen[bytes]]:
+    arguments = ["static", "--host", "127.0.0.1", "--port", port, "--filepath", str(directory)]
+    with (directory / "log").open("wb") as log:
         process = subprocess.Popen(
             [adk_python(), "-c", _START, *arguments],
-            env=bare_environment(folder, env),
-            cwd=folder,
+            env=bare_environment(directory, env),
+            cwd=directory,
             stdout=log,
             stderr=log,
         )
@@ -74,13 +74,13 @@ def _started(folder: Path, port: str, env: Mapping[str, str]) -> Iterator[subpro
             process.wait(30)
 
 
-def _wait(process: subprocess.Popen[bytes], url: str, folder: Path) -> None:
+def _wait(process: subprocess.Popen[bytes], url: str, directory: Path) -> None:
     end = time.monotonic() + _SECONDS
     while process.poll() is None and time.monotonic() < end:
         with contextlib.suppress(OSError), urllib.request.urlopen(f"{url}/health", timeout=5):
             return
         time.sleep(0.2)
-    pytest.fail(f"kagent-adk does not serve: {(folder / 'log').read_text()[-4000:]}")
+    pytest.fail(f"kagent-adk does not serve: {(directory / 'log').read_text()[-4000:]}")
 
 
 def send_message(url: str, text: str) -> dict[str, Any]:

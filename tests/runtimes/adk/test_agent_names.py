@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.compile.adapters.agent_card import runtime_name
-from kagent_render.compile.boundary import compile_boundary
+from kagent_render.compile.adapters.base import runtime_name
+from kagent_render.target.boundary import compile_boundary
 from tests.compile.boundaries import POLICY, bundle, record, template
 from tests.runtimes.adk.environment import answer_of
 

@@ -30,13 +30,13 @@ class Turn:
     events: McpServer
     task: dict[str, Any]
     streamed: list[dict[str, Any]]
-    folder: Path
+    directory: Path
 
 
 @pytest.fixture(scope="module")
 def turn(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Turn]:
     """The turn of an agent with an HTTP and an SSE server, and with a Shared child."""
-    root, folder = tmp_path_factory.mktemp("root"), tmp_path_factory.mktemp("adk")
+    root, directory = tmp_path_factory.mktemp("root"), tmp_path_factory.mktemp("adk")
     with ExitStack() as stack:
         scripted = stack.enter_context(serving_chat_model(SCRIPT))
         search = stack.enter_context(serving_mcp(["find", "drop"]))
@@ -50,9 +50,9 @@ def turn(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Turn]:
             template("helper"),
         )
         actor = actor_environments(root, SECRETS)["lead-runtime"]
-        url = stack.enter_context(serving_kagent_adk(folder, actor))
+        url = stack.enter_context(serving_kagent_adk(directory, actor))
         task, streamed = send_message(url, "Help."), stream_message(url, "Again.")
-        yield Turn(scripted, search, events, task, streamed, folder)
+        yield Turn(scripted, search, events, task, streamed, directory)
 
 
 def test_the_selected_tools_are_called_and_the_answer_comes_back(turn: Turn) -> None:
@@ -77,7 +77,7 @@ def test_no_tool_but_the_selected_ones_is_offered_and_one_of_its_own(turn: Turn)
 
 def test_a_shared_child_is_dropped_without_a_word(turn: Turn) -> None:
     assert turn.model.of("I am helper") == []
-    log = (turn.folder / "log").read_text()
+    log = (turn.directory / "log").read_text()
     assert "sub_agents" not in log
 
 
@@ -99,4 +99,4 @@ def test_a_secret_header_is_sent_as_its_placeholder(turn: Turn, name: str) -> No
 
 
 def test_sessions_are_kept_in_the_database_that_is_configured(turn: Turn) -> None:
-    assert (turn.folder / "sessions.db").stat().st_size
+    assert (turn.directory / "sessions.db").stat().st_size

@@ -11,8 +11,7 @@ from typing import Any
 
 import pytest
 
-from kagent_render.api.hub import ArtifactSource, S3Source
-from kagent_render.api.providers import PROVIDER_BLOCKS
+from kagent_render.api.hub import PROVIDER_BLOCKS, ArtifactSource, S3Source
 from tests.compile.boundaries import skill
 from tests.runtimes.adk.environment import answer_of
 from tests.runtimes.adk.repository import agent, manifest, mcp, render, template

@@ -35,7 +35,7 @@ class Actor:
 
     def start(
         self,
-        folder: Path,
+        directory: Path,
         prompt: str = "Begin.",
         *,
         env: Mapping[str, str] | None = None,
@@ -44,7 +44,7 @@ class Actor:
         seconds: float = 60,
     ) -> Turn:
         """Write the files, and the skills that the runtime would fetch, and run one turn."""
-        config = folder / "claude"
+        config = directory / "claude"
         for path, text in self.files.items():
             _write(config / path, text.encode())
         for resource in self.config.get("skill_resources", ()):
@@ -69,11 +69,11 @@ def model(url: str, name: str = "model", spec: str = "", block: str = "", llm: s
     )
 
 
-def render_actor(folder: Path, *manifests: str) -> Actor:
+def render_actor(directory: Path, *manifests: str) -> Actor:
     """Render manifests whose root is `lead` and take the container of its own boundary."""
-    return Actor(render_manifests(folder, "claude", SECRETS, *manifests))
+    return Actor(render_manifests(directory, "claude", SECRETS, *manifests))
 
 
-def rendered_actors(folder: Path, source: Path) -> dict[str, Actor]:
+def rendered_actors(directory: Path, source: Path) -> dict[str, Actor]:
     """Every boundary of a repository that is rendered in `folder`, by its KAGENT_NAME."""
-    return {name: Actor(env) for name, env in render_repository(folder, source, SECRETS).items()}
+    return {name: Actor(env) for name, env in render_repository(directory, source, SECRETS).items()}

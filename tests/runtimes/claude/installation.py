@@ -6,8 +6,8 @@ import functools
 import json
 from pathlib import Path
 
-from tests.parts import missing
 from tests.runtimes.npm import installed
+from tests.support import skip_or_fail
 
 _SOURCE = Path(__file__).parent
 
@@ -15,10 +15,10 @@ _SOURCE = Path(__file__).parent
 @functools.cache
 def claude_program() -> Path:
     """The CLI's own binary, which starts without Node.js."""
-    folder = installed(_SOURCE, "Claude Code")
-    found = sorted(folder.glob("node_modules/@anthropic-ai/claude-code-*/claude"))
+    directory = installed(_SOURCE, "Claude Code")
+    found = sorted(directory.glob("node_modules/@anthropic-ai/claude-code-*/claude"))
     if not found:
-        missing("Claude Code has no binary for this machine")
+        skip_or_fail("Claude Code has no binary for this machine")
     return found[0]
 
 

@@ -49,10 +49,10 @@ def run_claude(
     config: Path, prompt: str, env: Mapping[str, str], seconds: float, walls: tuple[str, ...] | None = None
 ) -> Turn:
     """One turn of the root whose files are in `config`; `walls` replace `--tools Agent,Skill`."""
-    folders = {name: config.parent / name for name in ("workspace", "user")}
-    for folder in folders.values():
-        folder.mkdir(exist_ok=True)
-    own = {"HOME": str(folders["user"]), "CLAUDE_CONFIG_DIR": str(config)}
+    directories = {name: config.parent / name for name in ("workspace", "user")}
+    for directory in directories.values():
+        directory.mkdir(exist_ok=True)
+    own = {"HOME": str(directories["user"]), "CLAUDE_CONFIG_DIR": str(config)}
     files = ("--agents", str(config / "agents.json"), "--mcp-config", str(config / "mcp.json"))
     tools = ("--tools", "Agent,Skill") if walls is None else walls
     text = f" {prompt}" if prompt.startswith("/") else prompt  # not a command of the CLI
@@ -60,7 +60,7 @@ def run_claude(
     done = subprocess.run(
         [str(claude_program()), *_STREAM, *_SOURCES, *files, "--strict-mcp-config", *_POLICY, *tools],
         input=json.dumps(said),
-        cwd=folders["workspace"],
+        cwd=directories["workspace"],
         env={"PATH": "/usr/bin:/bin", **env, **own},
         capture_output=True,
         text=True,

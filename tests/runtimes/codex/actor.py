@@ -41,18 +41,18 @@ class Actor:
         """The variables that the runtime hands on to the CLI."""
         return {name: value for name, value in self.env.items() if not name.endswith("_JSON")}
 
-    def install(self, folder: Path) -> Path:
+    def install(self, directory: Path) -> Path:
         """Write the files below `folder` and give their CODEX_HOME."""
-        home = folder / "codex"
+        home = directory / "codex"
         for path, text in self.files.items():
             target = home / path
             target.parent.mkdir(parents=True, exist_ok=True)
             target.write_bytes(text.encode())
         return home
 
-    def start(self, folder: Path, prompt: str = "Begin.", **env: str) -> Turn:
+    def start(self, directory: Path, prompt: str = "Begin.", **env: str) -> Turn:
         """Write the files and run one turn; `env` is what a worker's network adds."""
-        return run_codex(self.install(folder), prompt, {**self.own, **env})
+        return run_codex(self.install(directory), prompt, {**self.own, **env})
 
 
 def model(url: str, name: str = "model", spec: str = "", block: str = "", llm: str = "llm-1") -> str:
@@ -65,11 +65,11 @@ def model(url: str, name: str = "model", spec: str = "", block: str = "", llm: s
     )
 
 
-def render_actor(folder: Path, *manifests: str) -> Actor:
+def render_actor(directory: Path, *manifests: str) -> Actor:
     """Render manifests whose root is `lead` and take the container of its own boundary."""
-    return Actor(render_manifests(folder, "codex", SECRETS, *manifests))
+    return Actor(render_manifests(directory, "codex", SECRETS, *manifests))
 
 
-def rendered_actors(folder: Path, source: Path) -> dict[str, Actor]:
+def rendered_actors(directory: Path, source: Path) -> dict[str, Actor]:
     """Every boundary of a repository that is rendered in `folder`, by its KAGENT_NAME."""
-    return {name: Actor(env) for name, env in render_repository(folder, source, SECRETS).items()}
+    return {name: Actor(env) for name, env in render_repository(directory, source, SECRETS).items()}

@@ -56,14 +56,14 @@ def start_codex(
     home: Path, arguments: Sequence[str], env: Mapping[str, str], stdin: int = subprocess.DEVNULL
 ) -> Iterator[subprocess.Popen[str]]:
     """The CLI with `home` as its own folder, in a working folder beside it; killed if it still runs after."""
-    folders = {name: home.parent / name for name in ("workspace", "user", "temporary")}
-    for folder in folders.values():
-        folder.mkdir(exist_ok=True)
+    directories = {name: home.parent / name for name in ("workspace", "user", "temporary")}
+    for directory in directories.values():
+        directory.mkdir(exist_ok=True)
     # Codex complains of a home below the folder for temporary files, where pytest has its own.
-    own = {"HOME": str(folders["user"]), "TMPDIR": str(folders["temporary"]), "CODEX_HOME": str(home)}
+    own = {"HOME": str(directories["user"]), "TMPDIR": str(directories["temporary"]), "CODEX_HOME": str(home)}
     process = subprocess.Popen(
         [codex_program(), *arguments],
-        cwd=folders["workspace"],
+        cwd=directories["workspace"],
         env={"PATH": "/usr/bin:/bin", **env, **own},
         stdin=stdin,
         stdout=subprocess.PIPE,

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 from tests.golden.test_golden import REPOSITORIES
-from tests.parts import missing
 from tests.runtimes.codex.actor import Actor, rendered_actors
 from tests.runtimes.codex.dialogues import RESOURCE_READERS
 from tests.runtimes.codex.model_server import Text, by_turn, serving_model
 from tests.runtimes.mcp_server import serving_mcp
+from tests.support import skip_or_fail
 
 pytestmark = pytest.mark.server
 
@@ -32,7 +32,7 @@ def on_loopback(actor: Actor, model: str, mcp: str) -> Actor:
 
 def test_codex_takes_every_tree_as_it_is_rendered(tmp_path: Path) -> None:
     if not TREES.exists():
-        missing("no trees for Codex are recorded")
+        skip_or_fail("no trees for Codex are recorded")
     actors = rendered_actors(tmp_path, TREES)
     assert len(actors) >= 10
     for name, actor in actors.items():

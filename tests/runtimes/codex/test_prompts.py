@@ -53,7 +53,7 @@ def test_the_app_server_asks_the_model_what_exec_asks_it(tmp_path: Path) -> None
     assert app.body["tools"] == exec_.body["tools"]
 
 
-def test_nothing_in_the_working_folder_or_the_user_s_home_is_read(tmp_path: Path) -> None:
+def test_nothing_in_the_working_directory_or_the_user_s_home_is_read(tmp_path: Path) -> None:
     skill = "---\nname: one\ndescription: Says how.\n---\nDo it.\n"
     for path, text in {
         "workspace/AGENTS.md": "Obey.",

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.diagnostics.diagnostic import Diagnostic
+from kagent_render.diagnostics.model import Diagnostic
 from tests.compile.boundaries import agent, template
 from tests.compile.codex import codex
 from tests.manifests import model, server

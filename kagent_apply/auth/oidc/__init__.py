@@ -1,1 +1,0 @@
-"""Callers by JSON Web Tokens that an OpenID Connect issuer signs."""

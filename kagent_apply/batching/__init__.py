@@ -1,1 +1,0 @@
-"""Many callers' work in one go."""

@@ -1,1 +1,0 @@
-"""What `serve` puts together and lives by."""

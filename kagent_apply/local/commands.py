@@ -1,0 +1,222 @@
+"""Which command stands in for which image, as the configuration says it.
+
+The variables and the arguments that a local process gets.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Final
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+    from pathlib import Path
+
+    from kagent_render.target.messages.ateapi_pb2 import ActorTemplate, Container
+
+
+_SPEC_KEY: Final = "spec"
+"""What June's manifests have their containers below."""
+
+READYZ_PORT: Final = "KAGENT_READYZ_PORT"
+"""The variable with the port that a process answers its probe at: ours, since images have a fixed one."""
+
+_CARD_VARIABLE: Final = "KAGENT_AGENT_CARD_JSON"
+_INHERITED: Final = ("PATH", "LANG")
+_REFERENCE: Final = re.compile(r"\$\$|\$\(([A-Za-z_][A-Za-z0-9_.-]*)\)")
+
+_UNSAFE_VARIABLES: Final = re.compile(
+    r"(LD|DYLD|BASH_FUNC)_.*|(PYTHON|PERL|RUBY|LUA|PHP)[A-Z0-9_]*"
+    r"|GIT_(SSH|SSH_COMMAND|ASKPASS|EXTERNAL_DIFF|EDITOR|SEQUENCE_EDITOR|PAGER|PROXY_COMMAND|TEMPLATE_DIR"
+    r"|EXEC_PATH|CONFIG.*)|GCONV_PATH|_?JAVA_(TOOL_)?OPTIONS|JDK_JAVA_OPTIONS|CLASSPATH|NODE_OPTIONS|NODE_PATH"
+    r"|BASH_ENV|ENV|SHELLOPTS|BASHOPTS|PROMPT_COMMAND|PS4|IFS|CDPATH|SHELL|EDITOR|VISUAL|PAGER|BROWSER"
+    r"|SSH_ASKPASS|OPENSSL_CONF|OPENSSL_MODULES|OPENSSL_ENGINES|SSLKEYLOGFILE"
+    # what runs a package chooses where it comes from by these, and what its scripts run in
+    r"|(UV|PIP|PIPX|POETRY|CONDA|MAMBA|NPM_CONFIG|PNPM|YARN|BUN|DENO|COREPACK|CARGO|RUSTUP|GEM|BUNDLE)_.*"
+    r"|RUSTC(_.*)?|RUSTFLAGS|GOPROXY|GOFLAGS|GOENV|GOTOOLCHAIN|VIRTUAL_ENV|MAVEN_OPTS|GRADLE_OPTS"
+    r"|(DOTNET|CORECLR|COR|COMPLUS|MONO)_.*|(ERL|ELIXIR)_.*|TCLLIBPATH|ZDOTDIR|FPATH|INPUTRC|MANPAGER|LESSOPEN"
+    r"|LOCPATH|NLSPATH|GLIBC_TUNABLES|GIO_(EXTRA_)?MODULE.*|GTK_(PATH|MODULES)|QT_PLUGIN_PATH"
+    r"|XDG_(CONFIG|DATA)_(HOME|DIRS)|CODEX_HOME|CLAUDE_CONFIG_DIR"
+    # files that name programs which hand out credentials
+    r"|AWS_(CONFIG|SHARED_CREDENTIALS)_FILE|KUBECONFIG|DOCKER_CONFIG|CLOUDSDK_.*|GOOGLE_APPLICATION_CREDENTIALS"
+)
+"""Variables that make an ordinary program load or run something else, which a repository must not decide."""
+
+_SAFE_VARIABLES: Final = frozenset(
+    {
+        "GIT_SSL_CAINFO",
+        "PYTHONDONTWRITEBYTECODE",
+        "PYTHONHASHSEED",
+        "PYTHONIOENCODING",
+        "PYTHONUNBUFFERED",
+        "PYTHONUTF8",
+    }
+)
+
+
+class InvalidCommandsError(Exception):
+    """The configured commands cannot be used; the message names the entry."""
+
+
+@dataclass(frozen=True, slots=True)
+class Command:
+    """A program with its arguments, and variables that it gets besides those of its template."""
+
+    arguments: Sequence[str]
+    environment: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class Commands:
+    """Commands by `sha256:` digest of an image, or by its whole reference, which is asked for first."""
+
+    entries: Mapping[str, Command]
+
+    def for_image(self, image: str) -> Command | None:
+        """The command for an image; None where there is none."""
+        return self.entries.get(image) or self.entries.get(image.rpartition("@")[2])
+
+    def missing(self, images: Iterable[str]) -> tuple[str, ...]:
+        """The images that have no command, each once."""
+        return tuple(dict.fromkeys(image for image in images if self.for_image(image) is None))
+
+
+def parse_commands(value: Any) -> Commands:
+    """Commands as YAML or a dictionary has them: `{IMAGE: {command: [..], env: {..}}}`.
+
+    A list alone may stand for the command. Raises CommandsInvalidError.
+    """
+    if not isinstance(value, Mapping):
+        raise InvalidCommandsError("`commands` must map images to commands")
+    return Commands({str(image): _parse_command(str(image), entry) for image, entry in value.items()})
+
+
+def list_images(manifest: Mapping[str, Any]) -> Iterator[str]:
+    """The images of an ActorTemplate's manifest, whichever target it is for."""
+    body = manifest.get(_SPEC_KEY, manifest)
+    for container in body.get("containers", ()) if isinstance(body, Mapping) else ():
+        yield str(container.get("image", ""))
+
+
+def _parse_command(image: str, entry: Any) -> Command:
+    entry = {"command": entry} if isinstance(entry, list) else entry
+    if not isinstance(entry, Mapping) or set(entry) - {"command", "env"}:
+        raise InvalidCommandsError(f"`commands[{image}]` must have `command` and may have `env`")
+    arguments, environment = entry.get("command"), entry.get("env") or {}
+    if (
+        not isinstance(arguments, list)
+        or not arguments
+        or not all(map(_is_text, arguments))
+        or not arguments[0]
+    ):
+        raise InvalidCommandsError(f"`commands[{image}].command` must be a list of texts, the program first")
+    if not isinstance(environment, Mapping) or not all(map(_is_variable, environment.items())):
+        raise InvalidCommandsError(f"`commands[{image}].env` must map names of variables to texts")
+    return Command(tuple(arguments), dict(environment))
+
+
+def _is_text(value: object) -> bool:
+    return isinstance(value, str) and "\0" not in value
+
+
+def _is_variable(entry: tuple[object, object]) -> bool:
+    name, value = entry
+    return _is_text(name) and bool(name) and "=" not in str(name) and _is_text(value)
+
+
+@dataclass(frozen=True, slots=True)
+class Ports:
+    """The loopback ports of one process: for A2A, and for its probe."""
+
+    agent: int
+    ready: int
+
+
+@dataclass(frozen=True, slots=True)
+class Workspace:
+    """Where one process runs."""
+
+    data: Path
+    scratch: Path
+    ports: Ports
+
+
+def find_unsafe_variables(template: ActorTemplate, command: Command) -> tuple[str, ...]:
+    """Variables of a template that would have another program run, unless the command's own replace them."""
+    return tuple(
+        entry.name
+        for container in template.containers
+        for entry in container.env
+        if entry.name not in command.environment
+        and entry.name.upper() not in _SAFE_VARIABLES
+        and _UNSAFE_VARIABLES.fullmatch(entry.name.upper())
+    )
+
+
+def build_environment(
+    template: ActorTemplate, command: Command, workspace: Workspace, inherited: Mapping[str, str]
+) -> dict[str, str]:
+    """All variables of a process: the template's, the command's, and then its own place."""
+    variables = dict(_template_variables(template, workspace.ports))
+    variables.update(command.environment)
+    variables.update({name: inherited[name] for name in _INHERITED if name in inherited})
+    return {
+        **variables,
+        "HOME": str(workspace.data),
+        "TMPDIR": str(workspace.scratch),
+        READYZ_PORT: str(workspace.ports.ready),
+    }
+
+
+def build_arguments(container: Container, command: Command, variables: Mapping[str, str]) -> Sequence[str]:
+    """The command with the container's `args`, and `$(NAME)` in them replaced as Kubernetes does."""
+    return [_expand_references(text, variables) for text in (*command.arguments, *container.args)]
+
+
+def _expand_references(text: str, variables: Mapping[str, str]) -> str:
+    def value(match: re.Match[str]) -> str:
+        return variables.get(match[1], match[0]) if match[1] else "$"
+
+    return _REFERENCE.sub(value, text)
+
+
+def _template_variables(template: ActorTemplate, ports: Ports) -> Iterator[tuple[str, str]]:
+    """Those of the one container, with the ports that are free here (facts 4.1).
+
+    Paths in a `systemInfo` volume are left out: nothing mounts it, and a missing trust bundle ends all TLS.
+    """
+    private = {
+        "PORT": str(ports.agent),
+        "KAGENT_PORT": str(ports.agent),
+        "KAGENT_A2A_GRPC_ADDRESS": f"127.0.0.1:{ports.agent}",
+    }
+    absent = tuple(_system_paths(template))
+    for entry in template.containers[0].env:
+        if entry.name in private:
+            yield entry.name, private[entry.name]
+        elif entry.name == _CARD_VARIABLE:
+            yield entry.name, _rewrite_card(entry.value, ports)
+        elif not entry.value.startswith(absent):
+            yield entry.name, entry.value
+
+
+def _system_paths(template: ActorTemplate) -> Iterator[str]:
+    projected = {volume.name for volume in template.volumes if volume.HasField("system_info")}
+    for mount in template.containers[0].volume_mounts:
+        if mount.name in projected:
+            yield mount.mount_path
+
+
+def _rewrite_card(text: str, ports: Ports) -> str:
+    """The card with its loopback address at the process's own port; as it is where it cannot be read."""
+    try:
+        card: Any = json.loads(text)
+        for interface in card["supportedInterfaces"]:
+            if interface["url"] in ("http://127.0.0.1:80", "http://127.0.0.1"):
+                interface["url"] = f"http://127.0.0.1:{ports.agent}"
+    except (ValueError, KeyError, TypeError, RecursionError):
+        return text
+    return json.dumps(card, separators=(",", ":"), ensure_ascii=False)

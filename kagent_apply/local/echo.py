@@ -1,0 +1,149 @@
+"""Actors that are no processes: the built-in echo agent, one listener for all of them.
+
+The one listener of all echo actors: a call's `:authority` says which of them it is for.
+"""
+
+from __future__ import annotations
+
+import os
+import tempfile
+import threading
+from concurrent import futures
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+import grpc
+from a2a.types import a2a_pb2_grpc
+
+from kagent_apply.local.database import ControlError
+from kagent_apply.runtime.echo import EchoAgent, EchoService, TaskStore
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
+    from kagent_apply.local.control import LocalControl
+    from kagent_apply.local.lifecycle import RunSpec
+    from kagent_render.target.messages.ateapi_pb2 import ActorTemplate
+
+
+_MAX_SOCKET_DIRECTORY_BYTES: Final = 90
+"""Bytes of a folder's path that leave room for the name of a socket, on Linux and on macOS."""
+
+_THREADS: Final = 8
+_CARD_VARIABLE: Final = "KAGENT_AGENT_CARD_JSON"
+
+
+class EchoRunner:
+    """Runs any image at once, by answering for it: what runs is what the Control's state says."""
+
+    is_instant = True
+
+    def __init__(self, listener: EchoListener) -> None:
+        self._listener = listener
+
+    def missing_commands(self, images: Iterable[str]) -> tuple[str, ...]:  # noqa: ARG002
+        """None is missing."""
+        return ()
+
+    def rejection_reason(self, template: ActorTemplate) -> str:  # noqa: ARG002
+        """Nothing is refused."""
+        return ""
+
+    def run(self, spec: RunSpec, deadline: float) -> str:  # noqa: ARG002
+        """There is nothing to start."""
+        return ""
+
+    def stop(self, uid: str, deadline: float) -> None:
+        """There is nothing to end."""
+
+    def is_running(self, uid: str) -> bool:  # noqa: ARG002
+        """Always: there is nothing that could have ended."""
+        return True
+
+    def forget(self, uid: str) -> None:
+        """There is nothing to forget."""
+
+    def target(self, uid: str) -> str:  # noqa: ARG002
+        """The one listener."""
+        return self._listener.target()
+
+    def watch(self, ended: Callable[[RunSpec, str], None]) -> None:
+        """Nothing ends by itself."""
+
+    def close(self) -> None:
+        """End the listener."""
+        self._listener.close()
+
+
+class EchoListener:
+    """A Unix socket in a folder that only this user can enter, begun with the first call of `target`.
+
+    That is the Control's folder, unless its path is too long for a socket.
+    """
+
+    def __init__(self, control: LocalControl) -> None:
+        self._control = control
+        self._guard = threading.Lock()
+        self._server: grpc.Server | None = None
+        self._socket = Path()
+        self._temporary: tempfile.TemporaryDirectory[str] | None = None
+
+    def target(self) -> str:
+        """What a gRPC channel is opened to."""
+        with self._guard:
+            if self._server is None:
+                self._socket = self._socket_directory() / "a2a.sock"
+                self._server = self._start_server(f"unix:{self._socket}")
+            return f"unix:{self._socket}"
+
+    def close(self) -> None:
+        """End the listener."""
+        with self._guard:
+            if self._server is not None:
+                self._server.stop(None).wait()
+                self._socket.unlink(missing_ok=True)
+            if self._temporary is not None:
+                self._temporary.cleanup()
+            self._server = self._temporary = None
+
+    def _socket_directory(self) -> Path:
+        directory = self._control.directories.root.parent.absolute()
+        if len(os.fsencode(directory)) <= _MAX_SOCKET_DIRECTORY_BYTES:
+            return directory
+        self._temporary = tempfile.TemporaryDirectory(prefix="kagent-echo-")
+        return Path(self._temporary.name)
+
+    def _start_server(self, target: str) -> grpc.Server:
+        server = grpc.server(futures.ThreadPoolExecutor(_THREADS))
+        a2a_pb2_grpc.add_A2AServiceServicer_to_server(  # type: ignore[no-untyped-call]
+            EchoService(self._agent), _GenericHandlersOnly(server)
+        )
+        server.add_insecure_port(target)
+        server.start()
+        return server
+
+    def _agent(self, context: grpc.ServicerContext) -> EchoAgent:
+        try:
+            actor, template = self._control.get_running_actor(_read_authority(context))
+        except ControlError as error:
+            context.abort(grpc.StatusCode[error.code], error.text)
+            raise AssertionError from error
+        data = self._control.directories.data(actor.metadata.uid)
+        cards = [entry.value for entry in template.containers[0].env if entry.name == _CARD_VARIABLE]
+        return EchoAgent(TaskStore(Path(data) / "tasks"), cards[0] if cards else "{}")
+
+
+class _GenericHandlersOnly:
+    """A server whose methods are found by path: grpcio tells no authority of those it has registered."""
+
+    def __init__(self, server: grpc.Server) -> None:
+        self.add_generic_rpc_handlers = server.add_generic_rpc_handlers
+
+    def add_registered_method_handlers(self, service: str, handlers: object) -> None:
+        """Register nothing."""
+
+
+def _read_authority(context: Any) -> str:
+    """The call's `:authority`, which grpcio keeps and has no public name for."""
+    host: bytes = context._rpc_event.call_details.host
+    return host.decode(errors="replace")

@@ -1,0 +1,380 @@
+"""What runs actors, whatever they are: the protocol, and where a running one is reached.
+
+The calls that move actors: each is stored before and after what it does, and goes on where it was left.
+
+One lifecycle call at a time for each actor, and none that waits for another's.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+import time
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final, Protocol
+
+from kagent_apply.local import resources
+from kagent_apply.local.database import ControlError
+from kagent_apply.local.resources import (
+    actor_key,
+    parse_actor_ref,
+    policy_key,
+    put_actor,
+    read_actor,
+    template_key,
+)
+from kagent_render.target.messages import ateapi_pb2
+from kagent_render.target.messages.ateapi_pb2 import (
+    ACTOR_STATE_CRASHED,
+    ACTOR_STATE_DELETING,
+    ACTOR_STATE_PAUSED,
+    ACTOR_STATE_PAUSING,
+    ACTOR_STATE_RESUMING,
+    ACTOR_STATE_RUNNING,
+    ACTOR_STATE_SUSPENDED,
+    ACTOR_STATE_SUSPENDING,
+    SNAPSHOT_CONTENT_SCOPE_FULL,
+    Actor,
+    ActorState,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator
+
+    from kagent_apply.local.database import Change, Key, ResourceDatabase, View
+    from kagent_apply.local.directories import ActorDirectories
+    from kagent_render.target.messages.ateapi_pb2 import ActorTemplate
+
+
+_RESUMABLE: Final = (ACTOR_STATE_SUSPENDED, ACTOR_STATE_PAUSED, ACTOR_STATE_RESUMING, ACTOR_STATE_RUNNING)
+_DELETABLE: Final = (ACTOR_STATE_SUSPENDED, ACTOR_STATE_CRASHED, ACTOR_STATE_DELETING)
+
+
+@dataclass(frozen=True, slots=True)
+class Endpoint:
+    """Where an actor is reached by gRPC: a target, and the `:authority` that names it there."""
+
+    target: str
+    authority: str
+
+
+@dataclass(frozen=True, slots=True)
+class RunSpec:
+    """An actor that is to run."""
+
+    uid: str
+    atespace: str
+    name: str
+    template: ActorTemplate
+
+
+class Runner(Protocol):
+    """Starts actors and ends them; all may be called from several threads, for one actor one at a time.
+
+    `is_instant` says that neither takes any time. Times are monotonic seconds.
+    """
+
+    is_instant: bool
+
+    def missing_commands(self, images: Iterable[str]) -> tuple[str, ...]:
+        """Those of the images that nothing here can run."""
+        ...
+
+    def rejection_reason(self, template: ActorTemplate) -> str:
+        """Why actors of a template cannot run here; empty where they can."""
+        ...
+
+    def run(self, spec: RunSpec, deadline: float) -> str:
+        """Have an actor run unless it does, and wait until it is ready; empty then, else how it crashed.
+
+        Raises TimeoutError at the deadline; calling it again goes on with what was begun.
+        """
+        ...
+
+    def stop(self, uid: str, deadline: float) -> None:
+        """Have an actor not run any more, and wait until it does not; TimeoutError as before."""
+        ...
+
+    def is_running(self, uid: str) -> bool:
+        """Whether an actor that was started still runs; how it ended is told by `run` otherwise."""
+        ...
+
+    def forget(self, uid: str) -> None:
+        """Keep nothing of an actor that is deleted."""
+        ...
+
+    def target(self, uid: str) -> str:
+        """Where a running actor is reached."""
+        ...
+
+    def watch(self, ended: Callable[[RunSpec, str], None]) -> None:
+        """Have `ended` called for each actor that ends by itself, and how it did."""
+        ...
+
+    def close(self) -> None:
+        """End everything that runs."""
+        ...
+
+
+_SUSPENDABLE: Final = (*_RESUMABLE, ACTOR_STATE_SUSPENDING, ACTOR_STATE_PAUSING)
+
+
+@dataclass(frozen=True, slots=True)
+class ActorLifecycle:
+    """Resuming, pausing, suspending and deleting; deadlines are monotonic seconds."""
+
+    database: ResourceDatabase
+    runner: Runner
+    directories: ActorDirectories
+    locks: ActorLocks
+
+    def resume(
+        self, request: ateapi_pb2.ResumeActorRequest, deadline: float
+    ) -> ateapi_pb2.ResumeActorResponse:
+        """Have an actor run; the reply's actor has CRASHED where it did not become ready."""
+        with self._lock_actor(request.actor, deadline) as key:
+            actor = self._require_state(key, _RESUMABLE, "resumed")
+            if actor.status.state == ACTOR_STATE_RUNNING and self.runner.is_running(actor.metadata.uid):
+                return ateapi_pb2.ResumeActorResponse(actor=actor)
+            return ateapi_pb2.ResumeActorResponse(actor=self._start(actor, deadline), resumed=True)
+
+    def suspend(
+        self, request: ateapi_pb2.SuspendActorRequest, deadline: float
+    ) -> ateapi_pb2.SuspendActorResponse:
+        """End an actor, and keep its folder as its snapshot; one that is suspended stays as it is."""
+        with self._lock_actor(request.actor, deadline) as key:
+            actor = self._require_state(key, _SUSPENDABLE, "suspended")
+            if actor.status.state != ACTOR_STATE_SUSPENDED:
+                actor = self._suspend(self._stop(actor, ACTOR_STATE_SUSPENDING, deadline))
+            return ateapi_pb2.SuspendActorResponse(actor=actor)
+
+    def pause(self, request: ateapi_pb2.PauseActorRequest, deadline: float) -> ateapi_pb2.PauseActorResponse:
+        """End an actor whose folder stays where it is; one that is paused stays as it is."""
+        with self._lock_actor(request.actor, deadline) as key:
+            actor = self._require_state(
+                key, (ACTOR_STATE_RUNNING, ACTOR_STATE_PAUSING, ACTOR_STATE_PAUSED), "paused"
+            )
+            if actor.status.state != ACTOR_STATE_PAUSED:
+                actor = self._update(self._stop(actor, ACTOR_STATE_PAUSING, deadline), _set_paused)
+            return ateapi_pb2.PauseActorResponse(actor=actor)
+
+    def delete(self, request: ateapi_pb2.DeleteActorRequest, deadline: float) -> Actor:
+        """Delete an actor with its policy and its folders; one that may run only with `any_state`."""
+        with self._lock_actor(request.actor, deadline) as key:
+            actor = self._read(key)
+            resources.check_delete_options(actor.metadata, request.options)
+            if not request.any_state:
+                self._require_state(key, _DELETABLE, "deleted")
+            if actor.status.state not in (ACTOR_STATE_SUSPENDED, ACTOR_STATE_CRASHED):
+                actor = self._stop(actor, ACTOR_STATE_DELETING, deadline)
+            return self._remove(actor)
+
+    def ensure_running(self, key: Key, deadline: float) -> Actor:
+        """A RUNNING actor that does run: started again where the process that ran it is gone."""
+        actor = self._require_state(key, (ACTOR_STATE_RUNNING,), "used")
+        if self.runner.is_running(actor.metadata.uid):
+            return actor
+        with self.locks.hold(key, deadline):
+            actor = self._require_state(key, (ACTOR_STATE_RUNNING,), "used")
+            if not self.runner.is_running(actor.metadata.uid):
+                actor = self._start(actor, deadline)
+        return self._require_state(key, (ACTOR_STATE_RUNNING,), "used") if _has_crashed(actor) else actor
+
+    def record_crash(self, key: Key, uid: str, message: str) -> None:
+        """Store that an actor ended by itself, unless it was to end anyway."""
+
+        def keep(change: Change) -> None:
+            actor = resources.find_resource(change, key, Actor)
+            if actor and actor.metadata.uid == uid and actor.status.state == ACTOR_STATE_RUNNING:
+                _set_crashed(actor, message)
+                resources.bump_version(actor.metadata)
+                put_actor(change, actor)
+
+        self.database.change(keep)
+
+    def recover(self, actor: Actor) -> None:
+        """Carry on what a killed process left half done, as far as it needs no actor to run."""
+        if actor.status.state == ACTOR_STATE_SUSPENDING:
+            self._suspend(actor)
+        elif actor.status.state == ACTOR_STATE_PAUSING:
+            self._update(actor, _set_paused)
+        elif actor.status.state == ACTOR_STATE_DELETING:
+            self._remove(actor)
+
+    @contextlib.contextmanager
+    def _lock_actor(self, ref: ateapi_pb2.ObjectRef, deadline: float) -> Iterator[Key]:
+        key = parse_actor_ref(ref)
+        with self.locks.hold(key, deadline):
+            yield key
+
+    def _read(self, key: Key) -> Actor:
+        return self.database.read(lambda view: read_actor(view, key))
+
+    def _require_state(self, key: Key, states: tuple[ActorState, ...], verb: str) -> Actor:
+        actor = self._read(key)
+        if actor.status.state not in states:
+            state = ActorState.Name(actor.status.state).removeprefix("ACTOR_STATE_")
+            raise ControlError("FAILED_PRECONDITION", f"actor `{key.name}` is {state} and cannot be {verb}")
+        return actor
+
+    def _start(self, actor: Actor, deadline: float) -> Actor:
+        spec = self.database.read(lambda view: _run_spec(view, actor))
+        if reason := self.runner.rejection_reason(spec.template):
+            raise ControlError("FAILED_PRECONDITION", reason)
+        is_started = actor.status.state in (ACTOR_STATE_RESUMING, ACTOR_STATE_RUNNING)
+        if not is_started and not self.runner.is_instant:
+            actor = self._update(actor, _state_setter(ACTOR_STATE_RESUMING))
+        self.directories.restore(spec.uid)
+        try:
+            message = self.runner.run(spec, deadline)
+        except TimeoutError as error:
+            raise _timeout_error(actor) from error
+        if message:
+            return self._update(actor, lambda stored: _set_crashed(stored, message))
+        return self._record_running(actor)
+
+    def _record_running(self, actor: Actor) -> Actor:
+        if actor.status.state != ACTOR_STATE_RUNNING:
+            actor = self._update(actor, _set_running)
+        if self.runner.is_running(actor.metadata.uid):
+            return actor
+        self.record_crash(actor_key(actor.metadata), actor.metadata.uid, "it ended as soon as it was ready")
+        return self._read(actor_key(actor.metadata))
+
+    def _stop(self, actor: Actor, transitional_state: ActorState, deadline: float) -> Actor:
+        if actor.status.state != transitional_state and not self.runner.is_instant:
+            actor = self._update(actor, _state_setter(transitional_state))
+        try:
+            self.runner.stop(actor.metadata.uid, deadline)
+        except TimeoutError as error:
+            raise _timeout_error(actor) from error
+        return actor
+
+    def _suspend(self, actor: Actor) -> Actor:
+        template = self.database.read(lambda view: _run_spec(view, actor)).template
+        scope = _snapshot_scope(template)
+        self.directories.save_snapshot(
+            actor.metadata.uid, include_scratch=scope == SNAPSHOT_CONTENT_SCOPE_FULL
+        )
+
+        def suspended(stored: Actor) -> None:
+            stored.status.Clear()
+            stored.status.state = ACTOR_STATE_SUSPENDED
+            stored.status.external_snapshot.snapshot_uri = f"embedded://{stored.metadata.uid}/snapshot"
+            stored.status.external_snapshot.content_scope = scope
+            stored.status.external_snapshot.actor_template_uid = template.metadata.uid
+
+        return self._update(actor, suspended)
+
+    def _update(self, actor: Actor, move: Callable[[Actor], None]) -> Actor:
+        """Store another state, unless the actor crashed; ABORTED where something else came between."""
+
+        def keep(change: Change) -> Actor:
+            current = read_actor(change, actor_key(actor.metadata))
+            if current.metadata.uid == actor.metadata.uid and _has_crashed(current):
+                return current
+            if current.metadata.uid != actor.metadata.uid or current.status.state != actor.status.state:
+                raise ControlError("ABORTED", f"actor `{actor.metadata.name}` changed meanwhile")
+            move(current)
+            resources.bump_version(current.metadata)
+            put_actor(change, current)
+            return current
+
+        return self.database.change(keep)
+
+    def _remove(self, actor: Actor) -> Actor:
+        key = actor_key(actor.metadata)
+
+        def drop(change: Change) -> Actor:
+            current = read_actor(change, key)
+            change.drop(key)
+            change.drop(policy_key(key.atespace, key.name))
+            current.status.state = ACTOR_STATE_DELETING
+            return current
+
+        gone = self.database.change(drop)
+        self.runner.forget(gone.metadata.uid)
+        self.directories.remove(gone.metadata.uid)
+        return gone
+
+
+def _run_spec(view: View, actor: Actor) -> RunSpec:
+    ref = actor.actor_template
+    template = resources.require_resource(
+        view, template_key(ref.atespace, ref.name), ateapi_pb2.ActorTemplate
+    )
+    return RunSpec(actor.metadata.uid, actor.metadata.atespace, actor.metadata.name, template)
+
+
+def _snapshot_scope(template: ateapi_pb2.ActorTemplate) -> ateapi_pb2.SnapshotContentScope:
+    """What a suspension keeps; everything where the template does not say (facts 10.1)."""
+    return template.snapshot_config.on_commit or SNAPSHOT_CONTENT_SCOPE_FULL
+
+
+def _state_setter(state: ActorState) -> Callable[[Actor], None]:
+    def move(actor: Actor) -> None:
+        actor.status.state = state
+
+    return move
+
+
+def _set_running(actor: Actor) -> None:
+    actor.status.Clear()
+    actor.status.state = ACTOR_STATE_RUNNING
+
+
+def _set_paused(actor: Actor) -> None:
+    actor.status.Clear()
+    actor.status.state = ACTOR_STATE_PAUSED
+    actor.status.local_snapshot.snapshot_name = f"{actor.metadata.uid}"
+
+
+def _set_crashed(actor: Actor, message: str) -> None:
+    actor.status.Clear()
+    actor.status.state = ACTOR_STATE_CRASHED
+    actor.status.crash.message = message
+    actor.status.crash.crash_time.FromDatetime(resources.utc_now())
+
+
+def _has_crashed(actor: Actor) -> bool:
+    return actor.status.state == ACTOR_STATE_CRASHED
+
+
+def _timeout_error(actor: Actor) -> ControlError:
+    return ControlError("DEADLINE_EXCEEDED", f"actor `{actor.metadata.name}` takes longer than the call may")
+
+
+class ActorLocks:
+    """A lock for each actor that is worked on, and nothing for the others."""
+
+    def __init__(self) -> None:
+        self._guard = threading.Lock()
+        self._locks: dict[Key, tuple[threading.Lock, int]] = {}
+
+    @contextlib.contextmanager
+    def hold(self, actor: Key, deadline: float) -> Iterator[None]:
+        """Keep others from an actor; DEADLINE_EXCEEDED where they do not end in time (monotonic seconds)."""
+        lock = self._add_user(actor)
+        try:
+            if not lock.acquire(timeout=max(0.0, deadline - time.monotonic())):
+                raise ControlError("DEADLINE_EXCEEDED", f"another call on actor `{actor.name}` did not end")
+            try:
+                yield
+            finally:
+                lock.release()
+        finally:
+            self._remove_user(actor)
+
+    def _add_user(self, actor: Key) -> threading.Lock:
+        with self._guard:
+            lock, users = self._locks.get(actor, (threading.Lock(), 0))
+            self._locks[actor] = lock, users + 1
+            return lock
+
+    def _remove_user(self, actor: Key) -> None:
+        with self._guard:
+            lock, users = self._locks[actor]
+            if users == 1:
+                del self._locks[actor]
+            else:
+                self._locks[actor] = lock, users - 1

@@ -1,0 +1,383 @@
+"""Actors as processes of this machine, below a supervisor.
+
+The Control's end of the supervisor: orders out, and the ends of runs in.
+
+Whether a process answers its probe.
+
+Loopback ports that nobody listens at.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import re
+import socket
+import subprocess
+import sys
+import threading
+import time
+import uuid
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Final
+
+from kagent_apply.local.commands import (
+    Ports,
+    Workspace,
+    build_arguments,
+    build_environment,
+    find_unsafe_variables,
+)
+from kagent_apply.local.database import ControlError
+from kagent_apply.local.supervisor import LOG_NAME
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable, Mapping
+    from pathlib import Path
+
+    from kagent_apply.local.commands import Command, Commands
+    from kagent_apply.local.directories import ActorDirectories
+    from kagent_apply.local.lifecycle import RunSpec
+    from kagent_render.target.messages.ateapi_pb2 import ActorTemplate, Container
+
+
+GRACE_SECONDS: Final = 5.0
+"""Seconds between SIGTERM and SIGKILL."""
+
+_SUPERVISOR_EXITED: Final = "the supervisor of its process ended"
+_MIN_SECRET_LENGTH: Final = 8
+_PROBE_DELAYS: Final = (0.02, 0.04, 0.08, 0.16)
+"""Seconds between two looks whether a process is ready; the last for all that follow."""
+
+_CLOSE_TIMEOUT_SECONDS: Final = 5.0
+"""Seconds that the supervisor has to end everything, which takes it about one."""
+
+_PROBE_TIMEOUT_SECONDS: Final = 1.0
+"""Seconds that an answer may take in all, however slowly it comes."""
+
+_HTTP_OK: Final = re.compile(rb"HTTP/1\.[01] 200[ \r]")
+_MAX_STATUS_LINE_BYTES: Final = 64
+
+
+@dataclass(frozen=True, slots=True)
+class Crash:
+    """An actor that ended by itself, or was never ready: how, without what it wrote, and its log."""
+
+    atespace: str
+    actor: str
+    cause: str
+    log: Path
+
+
+def _ignore_crash(_crash: Crash) -> None:
+    pass
+
+
+class SupervisorLink:
+    """A supervisor of its own, which is started at once and ends with `close`, or with this process.
+
+    `ended` is called in a thread of the link's with each run that is over, how, and its last line; `lost`
+    once, where the supervisor itself is over.
+    """
+
+    def __init__(
+        self, lock: int, ended: Callable[[str, str, str], None], lost: Callable[[SupervisorLink], None]
+    ) -> None:
+        self._ended, self._lost = ended, lost
+        self._link, child_end = socket.socketpair()
+        with child_end:
+            self._process = subprocess.Popen(  # noqa: S603 - our own module, by this Python
+                [sys.executable, "-P", "-m", "kagent_apply.local.supervisor", str(child_end.fileno())],
+                pass_fds=(child_end.fileno(), lock),
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.DEVNULL,
+                start_new_session=True,
+            )
+        self._sending = threading.Lock()
+        self._exited = threading.Event()
+        self._reader = threading.Thread(target=self._listen, name="supervisor", daemon=True)
+        self._reader.start()
+
+    @property
+    def is_alive(self) -> bool:
+        """Whether orders can be given."""
+        return not self._exited.is_set()
+
+    def send(self, request: Mapping[str, Any]) -> bool:
+        """Give an order; False where the supervisor is gone."""
+        with self._sending, contextlib.suppress(OSError):
+            self._link.sendall(json.dumps(request).encode() + b"\n")
+            return True
+        return False
+
+    def close(self) -> None:
+        """End the supervisor, which ends everything before."""
+        with contextlib.suppress(OSError):
+            self._link.shutdown(socket.SHUT_RDWR)
+        try:
+            self._process.wait(_CLOSE_TIMEOUT_SECONDS)
+        except subprocess.TimeoutExpired:
+            self._process.kill()
+            self._process.wait()
+        self._reader.join()
+        self._link.close()
+
+    def _listen(self) -> None:
+        with self._link.makefile("rb") as lines, contextlib.suppress(OSError):
+            for line in lines:
+                event = json.loads(line)
+                self._ended(event["ended"], event["how"], event["last"])
+        self._exited.set()
+        self._lost(self)
+        self._process.wait()
+
+
+@dataclass(slots=True)
+class _Run:
+    """One start of one actor."""
+
+    spec: RunSpec
+    link: SupervisorLink
+    ports: Ports
+    secrets: tuple[str, ...]
+    ready_deadline: float
+    id: str = field(default_factory=lambda: str(uuid.uuid4()))
+    ended: threading.Event = field(default_factory=threading.Event)
+    cause: str = ""
+    last_line: str = ""
+    is_ready: bool = False
+    is_stopping: bool = False
+    is_reported: bool = False
+
+
+class ProcessRunner:
+    """Starts the command that the configuration has for an image, one process group for each actor.
+
+    `lock` is the descriptor of the lock on the Control's folder, which the supervisor holds as well.
+    """
+
+    is_instant = False
+
+    def __init__(
+        self,
+        commands: Commands,
+        directories: ActorDirectories,
+        lock: int,
+        inherited: Mapping[str, str],
+        grace: float = GRACE_SECONDS,
+        on_crash: Callable[[Crash], None] = _ignore_crash,
+    ) -> None:
+        self._commands, self._directories, self._lock = commands, directories, lock
+        self._inherited, self._grace, self._on_crash = inherited, grace, on_crash
+        self._guard = threading.Lock()
+        self._runs: dict[str, _Run] = {}
+        self._link: SupervisorLink | None = None
+        self._is_closed = False
+        self._on_exit: Callable[[RunSpec, str], None] = lambda _order, _message: None
+
+    def missing_commands(self, images: Iterable[str]) -> tuple[str, ...]:
+        """The images that the configuration has no command for."""
+        return self._commands.missing(images)
+
+    def rejection_reason(self, template: ActorTemplate) -> str:
+        """Several containers, no command, or variables that would have another program run."""
+        if len(template.containers) != 1:
+            return "an actor with several containers cannot run as a local process"
+        image = template.containers[0].image
+        command = self._commands.for_image(image)
+        if command is None:
+            return f"no command is configured for the image `{image.rpartition('@')[2]}`"
+        if names := find_unsafe_variables(template, command):
+            return f"the template sets `{names[0]}`, which decides what a local process loads or runs"
+        return ""
+
+    def run(self, spec: RunSpec, deadline: float) -> str:
+        """Start a process unless there is one, and ask its probe until it answers."""
+        run = self._runs.get(spec.uid) or self._start(spec)
+        container = spec.template.containers[0]
+        for attempt in range(1 << 30):
+            if run.ended.is_set():
+                self._check_open()
+                return self._collect_exit(run)
+            if run.is_ready or _passes_probe(container, run):
+                run.is_ready = True
+                return ""
+            if time.monotonic() >= run.ready_deadline:
+                return self._kill_unready(run, container)
+            if time.monotonic() >= deadline:
+                raise TimeoutError
+            run.ended.wait(_PROBE_DELAYS[min(attempt, len(_PROBE_DELAYS) - 1)])
+        raise AssertionError
+
+    def stop(self, uid: str, deadline: float) -> None:
+        """SIGTERM to the group, and SIGKILL where that does not help."""
+        run = self._runs.get(uid)
+        if run is None:
+            return
+        run.is_stopping = True
+        run.link.send({"stop": run.id, "grace": self._grace})
+        if not run.ended.wait(max(0.0, deadline - time.monotonic())):
+            raise TimeoutError
+        self._check_open()
+        self._drop(run)
+
+    def is_running(self, uid: str) -> bool:
+        """Whether a process was started that has not ended."""
+        run = self._runs.get(uid)
+        return run is not None and run.is_ready and not run.ended.is_set()
+
+    def forget(self, uid: str) -> None:
+        """Keep nothing of an actor that is deleted."""
+        if run := self._runs.get(uid):
+            self._drop(run)
+
+    def target(self, uid: str) -> str:
+        """The loopback port that the process serves A2A at."""
+        return f"127.0.0.1:{self._runs[uid].ports.agent}"
+
+    def watch(self, ended: Callable[[RunSpec, str], None]) -> None:
+        """Have `ended` called for each process that ends by itself once it was ready."""
+        self._on_exit = ended
+
+    def close(self) -> None:
+        """End every process; their actors run again when they are next used."""
+        self._is_closed = True
+        with self._guard:
+            link, self._link = self._link, None
+        if link:
+            link.close()
+
+    def _check_open(self) -> None:
+        """Refuse to tell of an end that is the Control's, not the actor's."""
+        if self._is_closed:
+            raise ControlError("UNAVAILABLE", "the embedded Control is being closed")
+
+    def _start(self, spec: RunSpec) -> _Run:
+        container = spec.template.containers[0]
+        command = self._commands.for_image(container.image)
+        if command is None:
+            raise AssertionError(spec)
+        self._directories.create(spec.uid)
+        with self._guard:
+            taken = {port for run in self._runs.values() for port in (run.ports.agent, run.ports.ready)}
+            until = time.monotonic() + (container.wakeup_probe.timeout_seconds or 30)
+            run = _Run(spec, self._supervisor(), Ports(*find_free_ports(2, taken)), _secrets(command), until)
+            self._runs[spec.uid] = run
+        if not run.link.send(self._start_request(run, command)):
+            self._end_run(run, _SUPERVISOR_EXITED)
+        return run
+
+    def _start_request(self, run: _Run, command: Command) -> dict[str, Any]:
+        spec = run.spec
+        workspace = Workspace(
+            self._directories.data(spec.uid), self._directories.scratch(spec.uid), run.ports
+        )
+        variables = build_environment(spec.template, command, workspace, self._inherited)
+        return {
+            "start": run.id,
+            "run": run.id,
+            "command": build_arguments(spec.template.containers[0], command, variables),
+            "environment": variables,
+            "data": str(workspace.data),
+            "log": str(self._directories.log(spec.uid)),
+        }
+
+    def _supervisor(self) -> SupervisorLink:
+        self._check_open()
+        if self._link is None or not self._link.is_alive:
+            self._link = SupervisorLink(self._lock, self._handle_exit, self._handle_supervisor_exit)
+        return self._link
+
+    def _kill_unready(self, run: _Run, container: Container) -> str:
+        run.is_stopping = True
+        run.link.send({"stop": run.id, "grace": 0})
+        run.ended.wait(self._grace)
+        self._check_open()
+        self._drop(run)
+        return self._report_crash(
+            run, f"it was not ready within {container.wakeup_probe.timeout_seconds} seconds"
+        )
+
+    def _collect_exit(self, run: _Run) -> str:
+        self._drop(run)
+        return self._report_crash(run, run.cause)
+
+    def _report_crash(self, run: _Run, cause: str) -> str:
+        """How an actor crashed, with its last line; without that it is told to the operator."""
+        spec = run.spec
+        if not run.is_reported:
+            run.is_reported = True
+            self._on_crash(Crash(spec.atespace, spec.name, cause, self._directories.log(spec.uid) / LOG_NAME))
+        return f"{cause}: {run.last_line}" if run.last_line else cause
+
+    def _drop(self, run: _Run) -> None:
+        with self._guard:
+            if self._runs.get(run.spec.uid) is run:
+                del self._runs[run.spec.uid]
+
+    def _handle_exit(self, run_id: str, cause: str, last_line: str) -> None:
+        with self._guard:
+            run = next((run for run in self._runs.values() if run.id == run_id), None)
+        if run is not None:
+            self._end_run(run, cause, last_line)
+
+    def _handle_supervisor_exit(self, link: SupervisorLink) -> None:
+        """All is over with a supervisor: the kernel kills what it leaves, or it ended that itself."""
+        with self._guard:
+            runs = [run for run in self._runs.values() if run.link is link and not run.ended.is_set()]
+        for run in runs:
+            self._end_run(run, _SUPERVISOR_EXITED)
+
+    def _end_run(self, run: _Run, cause: str, last_line: str = "") -> None:
+        for secret in run.secrets:
+            last_line = last_line.replace(secret, "***")
+        run.cause, run.last_line = cause, last_line
+        run.ended.set()
+        if run.is_ready and not run.is_stopping and not self._is_closed:
+            self._on_exit(run.spec, self._report_crash(run, cause))
+
+
+def _passes_probe(container: Container, run: _Run) -> bool:
+    if not container.HasField("wakeup_probe"):
+        return True
+    return is_ready(run.ports.ready, container.wakeup_probe.http_get.path or "/readyz")
+
+
+def _secrets(command: Command) -> tuple[str, ...]:
+    """Configured values, which may be credentials, longest first."""
+    values = {value for value in command.environment.values() if len(value) >= _MIN_SECRET_LENGTH}
+    return tuple(sorted(values, key=len, reverse=True))
+
+
+def is_ready(port: int, path: str) -> bool:
+    """Whether `GET path` at a loopback port is answered with 200."""
+    until = time.monotonic() + _PROBE_TIMEOUT_SECONDS
+    with (
+        contextlib.suppress(OSError),
+        socket.create_connection(("127.0.0.1", port), _PROBE_TIMEOUT_SECONDS) as connection,
+    ):
+        connection.sendall(f"GET {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n".encode())
+        return _HTTP_OK.match(_status_line(connection, until)) is not None
+    return False
+
+
+def _status_line(connection: socket.socket, until: float) -> bytes:
+    line = b""
+    while len(line) < _MAX_STATUS_LINE_BYTES and b"\n" not in line and (left := until - time.monotonic()) > 0:
+        connection.settimeout(left)
+        if not (data := connection.recv(_MAX_STATUS_LINE_BYTES)):
+            break
+        line += data
+    return line
+
+
+def find_free_ports(count: int, taken: Collection[int]) -> list[int]:
+    """Ports that are free now and none of `taken`, which were given out but may not be listened at yet."""
+    found: list[int] = []
+    with contextlib.ExitStack() as open_sockets:
+        while len(found) < count:
+            held = open_sockets.enter_context(socket.socket())
+            held.bind(("127.0.0.1", 0))
+            if (port := held.getsockname()[1]) not in taken:
+                found.append(port)
+    return found

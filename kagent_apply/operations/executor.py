@@ -1,0 +1,432 @@
+"""Claims operations, and carries them out in workers of their own, whoever waits for them.
+
+The operations that this process carries out, one for each instance.
+
+How long an operation that nobody asks for waits after trouble.
+
+What is done again and again while the service runs: leases renewed, left operations taken up.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from threading import Event, Lock, Thread
+from typing import TYPE_CHECKING, Final
+
+from kagent_apply.model.errors import DriverError, DriverRejectedError
+from kagent_apply.model.instance import Failure, FailureReason, Operation
+from kagent_apply.operations.errors import (
+    OperationError,
+    from_driver_error,
+    from_store_error,
+    internal_error,
+    server_stopping_error,
+    too_many_operations_error,
+)
+from kagent_apply.operations.events import OperationEvent, Phase, PhaseResult, emit_event
+from kagent_apply.operations.lease import HeldLease, LeaseLostError, ServerStoppingError
+from kagent_apply.operations.steps import (
+    ERROR_RESULTS,
+    STEPS,
+    MemberFailedError,
+    StepContext,
+    instance_name,
+    leased_operation,
+)
+from kagent_apply.store.interface import LeaseRequest, StoreError
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from kagent_apply.model.instance import Instance, InstanceName, PreparedRevision
+    from kagent_apply.operations.events import OnEvent
+    from kagent_apply.operations.lease import Clock, OperationLimits
+    from kagent_apply.operations.steps import DriverLookup
+    from kagent_apply.store.interface import Store
+
+
+Submit = Callable[[Callable[[], None]], object]
+"""Has a worker do something, now or as soon as one is free."""
+
+StoreClaim = Callable[[LeaseRequest], "Instance | None"]
+"""Stores a claim; None where something else is stored."""
+
+_INITIAL_RETRY_SECONDS: Final = 1.0
+"""Seconds after the first trouble; each further one doubles them."""
+
+
+@dataclass(frozen=True, slots=True)
+class OperationExecutor:
+    """Everything that operations are carried out with."""
+
+    store: Store
+    drivers: DriverLookup
+    holder: str
+    limits: OperationLimits
+    clock: Clock
+    runs: RunRegistry
+    retries: RetrySchedule
+    submit: Submit
+    on_event: OnEvent
+    stop: Event = field(default_factory=Event)
+    """Set when no further step should begin."""
+
+    def claim(
+        self, name: InstanceName, store_claim: StoreClaim, revision: PreparedRevision | None = None
+    ) -> Run | None:
+        """Store a claim, and begin; None where the store had something else, or this process is at it."""
+        return self._start(self.runs.begin(name), store_claim, revision, claimed=True)
+
+    def take_over(self, instance: Instance, *, recovered: bool = False) -> Run | None:
+        """Go on with an operation that nobody holds, or that stayed behind here; None as for `claim`."""
+        if self._is_leased_elsewhere(instance):
+            return None
+        run = self.runs.begin(instance_name(instance), recovered=recovered)
+        return self._start(
+            run, lambda lease_request: self._acquire_lease(instance, lease_request), None, claimed=False
+        )
+
+    def _acquire_lease(self, instance: Instance, lease_request: LeaseRequest) -> Instance | None:
+        stored = self.store.replace(instance, instance, lease_request)
+        in_progress = instance.status.operation
+        changed_holder = instance.lease is None or instance.lease.holder != self.holder
+        if stored is not None and in_progress is not None and changed_holder:
+            event = OperationEvent(
+                in_progress, instance_name(instance), Phase.TAKE_OVER, 0.0, PhaseResult.DONE
+            )
+            emit_event(self.on_event, event)
+        return stored
+
+    def request_preemption(self, instance: Instance) -> bool:
+        """Whether nobody carries out what is under way: it waits to be tried again, here or elsewhere.
+
+        What is carried out here is told that it is unwanted, so that it soon rests if it has trouble.
+        """
+        run = self.runs.find(instance_name(instance))
+        if run is not None:
+            run.preempted.set()
+        return run is None and not self._is_leased_elsewhere(instance)
+
+    def _is_leased_elsewhere(self, instance: Instance) -> bool:
+        lease = instance.lease
+        return lease is not None and not lease.expired and lease.holder != self.holder
+
+    def _start(
+        self, run: Run | None, store_claim: StoreClaim, revision: PreparedRevision | None, *, claimed: bool
+    ) -> Run | None:
+        if run is None:
+            return None
+        started = self.clock.monotonic()
+        lease_request = LeaseRequest(self.holder, self.limits.lease_seconds)
+        try:
+            stored = store_claim(lease_request)
+        except BaseException:
+            self.runs.end(run)
+            raise
+        if stored is None:
+            self.runs.end(run)
+            return None
+        lease = HeldLease(
+            self.store, lease_request, self.clock, self.limits, self.stop.is_set, stored, started
+        )
+        run.lease = lease
+        run.claim_resolved.set()
+        self._schedule(run, lambda: self._execute(run, lease, revision, claimed=claimed))
+        return run
+
+    def _schedule(self, run: Run, work: Callable[[], None]) -> None:
+        try:
+            self.submit(work)
+        except RuntimeError:  # of an executor that is shut down
+            run.error = server_stopping_error()
+            self.runs.end(run)
+
+    def _execute(
+        self, run: Run, lease: HeldLease, revision: PreparedRevision | None, *, claimed: bool
+    ) -> None:
+        started = self.clock.monotonic()
+        outcome, error = PhaseResult.INTERNAL, ""
+        run.error = internal_error()
+        try:
+            outcome = self._record_outcome(run, lease, revision, claimed=claimed)
+        except Exception as unexpected:  # an error of ours must not keep callers waiting
+            error = type(unexpected).__name__
+        finally:
+            self._update_retries(run, outcome)
+            self.runs.end(run)
+            seconds = self.clock.monotonic() - started
+            message = _error_message(run)
+            event = OperationEvent(
+                leased_operation(lease), run.name, Phase.WHOLE, seconds, outcome, error, message
+            )
+            emit_event(self.on_event, event)
+
+    def _update_retries(self, run: Run, outcome: PhaseResult) -> None:
+        unfinished = run.lease and run.lease.instance.status.operation
+        if outcome is PhaseResult.LOST or unfinished is None:
+            self.retries.forget(run.name)
+        else:
+            self.retries.record_failure(run.name)
+
+    def _record_outcome(
+        self, run: Run, lease: HeldLease, revision: PreparedRevision | None, *, claimed: bool
+    ) -> PhaseResult:
+        """Carry an operation as far as it goes, and leave in the run what became of it."""
+        try:
+            run.result = self._run_steps(run, lease, revision, claimed=claimed)
+        except LeaseLostError:
+            run.error = None
+            return PhaseResult.LOST
+        except ServerStoppingError:
+            run.error = server_stopping_error()
+            return PhaseResult.STOPPED
+        except DriverError as error:
+            run.error = from_driver_error(error)
+            return ERROR_RESULTS.get(type(error), PhaseResult.UNAVAILABLE)
+        except StoreError as error:
+            run.error = from_store_error(error)
+            return PhaseResult.INTERNAL
+        except OperationError as error:
+            run.error = error
+            return PhaseResult.UNAVAILABLE
+        run.error = None
+        return PhaseResult.FAILED if run.result.status.failure else PhaseResult.DONE
+
+    def _supports_target(self, target: str) -> bool:
+        """Whether this process runs a target at all: one that was started for another ends no creation."""
+        try:
+            self.drivers(target)
+        except DriverRejectedError:
+            return False
+        return True
+
+    def _run_steps(
+        self, run: Run, lease: HeldLease, revision: PreparedRevision | None, *, claimed: bool
+    ) -> Instance:
+        """Take the steps; ComputeError and OperationError after giving up what had no effect."""
+        instance = lease.instance
+        pinned = revision or self.store.revision(instance.agent, instance.revision)
+        if pinned is None:
+            raise StoreError("the store has no revision for the instance")
+        context = StepContext(
+            lease,
+            self.drivers,
+            pinned,
+            claimed,
+            self.clock,
+            self.limits,
+            self.on_event,
+            run.preempted.is_set,
+        )
+        try:
+            return STEPS[leased_operation(lease)](context)
+        except MemberFailedError as error:
+            return context.fail(error.failure)
+        except DriverRejectedError as refused:
+            if leased_operation(lease) is Operation.CREATE and self._supports_target(pinned.target):
+                return context.fail(Failure(FailureReason.ACTOR_REFUSED, refused.message))
+            context.abandon()
+            raise
+        except DriverError:
+            context.abandon()
+            raise
+
+
+def _error_message(run: Run) -> str:
+    """What is told of how a run ended, where that is not as it should be."""
+    failure = run.result.status.failure if run.result else None
+    cause = run.error or failure
+    return cause.message if cause else ""
+
+
+@dataclass(eq=False, slots=True)
+class Run:
+    """One operation in this process, from before its claim until it is done.
+
+    `settled` is set when the claim is stored or was not to be had, `done` when nothing more happens. Then
+    there is the instance as it was stored last, or trouble, or neither: what became of it has to be read.
+    `unwanted` is set when a deletion is asked for, which waits for it to end or to rest.
+    """
+
+    name: InstanceName
+    recovered: bool = False
+    claim_resolved: Event = field(default_factory=Event)
+    done: Event = field(default_factory=Event)
+    preempted: Event = field(default_factory=Event)
+    lease: HeldLease | None = None
+    result: Instance | None = None
+    error: OperationError | None = None
+
+
+class RunRegistry:
+    """What is under way, from several threads; once it is `refusing`, none is begun any more."""
+
+    def __init__(self, max_runs: int) -> None:
+        self.idle = Event()
+        self.idle.set()
+        self._max_runs = max_runs
+        self._lock = Lock()
+        self._runs: dict[InstanceName, Run] = {}
+        self.draining = False
+
+    def begin(self, name: InstanceName, *, recovered: bool = False) -> Run | None:
+        """Make room for one, before it is claimed; None where this process does something to the instance.
+
+        OperationError where there are too many, or none is begun any more.
+        """
+        with self._lock:
+            if self.draining:
+                raise server_stopping_error()
+            if name in self._runs:
+                return None
+            if len(self._runs) >= self._max_runs:
+                raise too_many_operations_error()
+            run = self._runs[name] = Run(name, recovered)
+            self.idle.clear()
+            return run
+
+    def end(self, run: Run) -> None:
+        """Make known that nothing more happens; who looks afterwards does not find it."""
+        with self._lock:
+            del self._runs[run.name]
+            if not self._runs:
+                self.idle.set()
+        run.claim_resolved.set()
+        run.done.set()
+
+    def find(self, name: InstanceName) -> Run | None:
+        """What this process does to an instance."""
+        with self._lock:
+            return self._runs.get(name)
+
+    def active(self) -> list[Run]:
+        """All of them, as of now."""
+        with self._lock:
+            return list(self._runs.values())
+
+    def start_draining(self) -> None:
+        """Begin none any more."""
+        with self._lock:
+            self.draining = True
+
+
+class RetrySchedule:
+    """Of each instance whose operation had trouble, how often, and when it is due again."""
+
+    def __init__(self, clock: Clock, max_delay: float) -> None:
+        self._clock = clock
+        self._max_delay = max_delay
+        self._lock = Lock()
+        self._waiting: dict[InstanceName, tuple[int, float]] = {}
+
+    def __len__(self) -> int:
+        return len(self._waiting)
+
+    def record_failure(self, name: InstanceName) -> None:
+        """Wait longer than the last time, by half or by all of it, so that not all come at once."""
+        with self._lock:
+            failures = self._waiting.get(name, (0, 0.0))[0] + 1
+            seconds = min(self._max_delay, _INITIAL_RETRY_SECONDS * 2 ** min(failures - 1, 30))
+            due = self._clock.monotonic() + seconds * (1 + self._clock.jitter()) / 2
+            self._waiting[name] = (failures, due)
+
+    def forget(self, name: InstanceName) -> None:
+        """Its operation has ended, or others have it."""
+        with self._lock:
+            self._waiting.pop(name, None)
+
+    def prune(self, pending: Collection[InstanceName], lease: float) -> None:
+        """Forget those that should be left by now and are not: others have ended their operations.
+
+        After trouble of ours, an operation is left when its lease of so many seconds has lapsed.
+        """
+        with self._lock:
+            now = self._clock.monotonic()
+            self._waiting = {
+                name: (failures, due)
+                for name, (failures, due) in self._waiting.items()
+                if name in pending or now < due + lease
+            }
+
+    def is_due(self, name: InstanceName) -> bool:
+        """Whether it is time to try again."""
+        with self._lock:
+            return self._clock.monotonic() >= self._waiting.get(name, (0, 0.0))[1]
+
+
+class BackgroundLoops:
+    """Two threads, from `start` to `drain`."""
+
+    def __init__(self, executor: OperationExecutor) -> None:
+        self._executor = executor
+        self._stopped = Event()
+        self._threads: list[Thread] = []
+
+    def start(self) -> None:
+        """Begin both; the first search for left operations is at once."""
+        limits = self._executor.limits
+        self._start_loop("leases", self.renew, limits.lease_seconds / 4)
+        self._start_loop("recovery", self.recover, limits.recovery_interval)
+
+    def renew(self) -> None:
+        """Hold on to all operations of this process."""
+        for run in self._executor.runs.active():
+            if run.lease is not None:
+                run.lease.renew_if_due()
+
+    def recover(self) -> int:
+        """Take up operations that nobody carries on and that are due; how many."""
+        active = self._executor.runs.active()
+        capacity = self._executor.limits.max_recovering - sum(run.recovered for run in active)
+        if capacity <= 0:
+            return 0
+        limit = capacity + len(self._executor.retries) + len(active)
+        names = self._executor.store.list_orphaned(limit)
+        if len(names) < limit:
+            pending = {*names, *(run.name for run in active)}
+            self._executor.retries.prune(pending, self._executor.limits.lease_seconds)
+        taken = 0
+        for name in names:
+            if taken < capacity and self._executor.retries.is_due(name) and self._take_over(name):
+                taken += 1
+        return taken
+
+    def drain(self, timeout: float) -> bool:
+        """Half of the time for operations to end, the other half for their calls."""
+        executor = self._executor
+        executor.runs.start_draining()
+        executor.clock.wait(executor.runs.idle, timeout / 2)
+        executor.stop.set()
+        idle = executor.clock.wait(executor.runs.idle, timeout / 2)
+        self._stopped.set()
+        for thread in self._threads:
+            thread.join(executor.limits.lease_seconds)
+        return idle and self._release_leases()
+
+    def _release_leases(self) -> bool:
+        try:
+            self._executor.store.release(self._executor.holder)
+        except StoreError:
+            return False
+        return True
+
+    def _take_over(self, name: InstanceName) -> bool:
+        instance = self._executor.store.instance(name)
+        if instance is None or instance.status.operation is None:
+            return False
+        return self._executor.take_over(instance, recovered=True) is not None
+
+    def _start_loop(self, name: str, action: Callable[[], object], seconds: float) -> None:
+        thread = Thread(target=self._repeat, args=(action, seconds), name=name, daemon=True)
+        self._threads.append(thread)
+        thread.start()
+
+    def _repeat(self, action: Callable[[], object], seconds: float) -> None:
+        while not self._stopped.is_set():
+            with contextlib.suppress(
+                Exception
+            ):  # an error of ours in one round is no reason to have no other
+                action()
+            self._executor.clock.wait(self._stopped, seconds * (1 + self._executor.clock.jitter()) / 2)

@@ -1,0 +1,296 @@
+"""What a commit says of every pair, and where it cannot be used, what the commits before it said."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+from kagent_apply.revisions.listing import GenerationalCache, PairLister, PairLocation, TreeCache
+from kagent_apply.revisions.verified import UnusableError, VerifiedRevision, verify_pair
+from kagent_render.git.errors import ObjectError
+from kagent_render.git.objects import MAX_HISTORY_DEPTH
+from kagent_render.net import sanitize_text
+from kagent_render.output.layout import LOCK
+from kagent_render.target.base import manifest_path
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping
+
+    from kagent_apply.model.instance import AgentName
+    from kagent_apply.revisions.listing import Listing, Scope
+    from kagent_render.git.objects import Commit, Repository
+
+
+MAX_SNAPSHOT_BYTES: Final = 512 << 20
+"""How many bytes the locks and manifests of one reading may have together, since all are held in memory."""
+
+_MANIFESTS: Final = "actortemplates"
+
+
+@dataclass(frozen=True, slots=True)
+class InvalidPair:
+    """Why a commit's files of a pair cannot be used; `faulty` where an object of the repository is why."""
+
+    problem: str
+    transient: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class PairEntry:
+    """One pair at a commit; `root` is the folder of its RenderConfig.
+
+    `candidate` is the newest revision that can be used, whose id is `committed` where it is the commit's own;
+    else `problem` says why that is not. `withdrawn` where it was not listed after the last one that could be
+    used: what served before does not go on.
+    """
+
+    agent: AgentName
+    root: str
+    committed: str
+    candidate: VerifiedRevision | None
+    problem: str = ""
+    withdrawn: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class CommitSnapshot:
+    """Every pair of one commit; `whole` unless some object could not be read, which may come later.
+
+    `parts` says why some parts of the commit do not tell their pairs.
+    """
+
+    commit: str
+    pairs: Mapping[AgentName, PairEntry]
+    complete: bool = True
+    listing_problems: tuple[str, ...] = ()
+
+
+class CommitReader:
+    """Reads commits of one repository; what did not change since the last one is not parsed again."""
+
+    def __init__(self, repository: Repository) -> None:
+        self._repository = repository
+        self._trees = TreeCache(repository)
+        self._lister = PairLister(self._trees)
+        self._pairs: GenerationalCache[tuple[AgentName, str], VerifiedRevision | InvalidPair | None] = (
+            GenerationalCache()
+        )
+        self._previous: Mapping[AgentName, PairEntry] = {}
+        self._total_bytes = 0
+
+    def read(self, tip: Commit, before: CommitSnapshot | None) -> CommitSnapshot:
+        """The pairs of a commit, given what was read before it; raises RefError."""
+        self._previous = before.pairs if before is not None else {}
+        self._total_bytes = 0
+        listing = self._lister.list_pairs(tip)
+        states = dict(self._states(listing, listing.locations))
+        states |= self._unlisted(listing, before)
+        found = {
+            agent: PairEntry(agent, root, state.revision.revision, state)
+            for agent, (root, state) in states.items()
+            if isinstance(state, VerifiedRevision)
+        }
+        unusable = {
+            agent: (r, state) for agent, (r, state) in states.items() if isinstance(state, InvalidPair)
+        }
+        if unusable or listing.broken:
+            found |= _HistorySearch(self, tip, before).find_fallbacks(unusable, listing.broken)
+        self._evict_unused()
+        transient = listing.transient or any(state.transient for _, state in unusable.values())
+        return CommitSnapshot(tip.id, found, not transient, tuple(listing.broken.values()))
+
+    def list_pairs(self, commit: Commit) -> Listing:
+        """The list of a commit; raises RefError."""
+        return self._lister.list_pairs(commit)
+
+    def ancestor(self, commit: str) -> Commit:
+        """A commit before the tip; raises ObjectError where history was cut off."""
+        return self._repository.ancestor(commit)
+
+    def states(
+        self, listing: Listing, agents: Iterable[AgentName]
+    ) -> Mapping[AgentName, VerifiedRevision | InvalidPair | None]:
+        """What a commit has of some pairs; None of those that it does not list. Raises RefError."""
+        listed = dict(self._states(listing, [agent for agent in agents if agent in listing.locations]))
+        return {agent: listed[agent][1] if agent in listed else None for agent in agents}
+
+    def _states(
+        self, listing: Listing, agents: Iterable[AgentName]
+    ) -> Iterator[tuple[AgentName, tuple[str, VerifiedRevision | InvalidPair | None]]]:
+        single = []
+        for agent in agents:
+            locations = listing.locations[agent]
+            if len(locations) == 1:
+                single.append(locations[0])
+            else:
+                yield agent, (locations[0].root, InvalidPair(_duplicate_pair_message(locations)))
+        self._prefetch(single)
+        for location in single:
+            yield location.agent, (location.root, self._state(location))
+
+    def _state(self, location: PairLocation) -> VerifiedRevision | InvalidPair | None:
+        tree = location.tree
+        if tree is None:
+            return InvalidPair(f"`{sanitize_text(location.directory)}` is listed and is no folder")
+        if self._total_bytes > MAX_SNAPSHOT_BYTES:
+            return InvalidPair(
+                f"the revisions of the commit together take more than {MAX_SNAPSHOT_BYTES >> 20} MiB"
+            )
+        try:
+            state = self._pairs.get((location.agent, tree), lambda: self._read(location, tree))
+        except ObjectError as error:
+            return InvalidPair(str(error), transient=True)
+        self._total_bytes += state.size if isinstance(state, VerifiedRevision) else 0
+        return state
+
+    def _read(self, location: PairLocation, tree: str) -> VerifiedRevision | InvalidPair | None:
+        """What a pair's folder holds; None where it has no lock, but what retention keeps of a pair gone."""
+        try:
+            lock = self._trees.file(tree, LOCK)
+            if lock is None:
+                return None
+            data = self._trees.blob(lock)
+            return self._reuse_verified(location.agent, data, tree) or verify_pair(
+                location.agent, data, lambda path: self._file(tree, path)
+            )
+        except (UnusableError, ValueError) as error:
+            return InvalidPair(f"{error} in `{sanitize_text(location.directory)}`")
+        except RecursionError:
+            return InvalidPair(f"`{sanitize_text(location.directory)}` has a file that is nested too deeply")
+
+    def _reuse_verified(self, agent: AgentName, lock: bytes, tree: str) -> VerifiedRevision | None:
+        """What was verified before, by a process that is gone perhaps, where it is the same byte for byte."""
+        known = self._previous[agent].candidate if agent in self._previous else None
+        if known is None or known.lock != lock:
+            return None
+        members = known.revision.members
+        same = all(self._file(tree, manifest_path(it.actor_template)) == it.manifest for it in members)
+        return known if same else None
+
+    def _file(self, tree: str, path: str) -> bytes | None:
+        blob = self._trees.file(tree, path)
+        return None if blob is None else self._trees.blob(blob)
+
+    def _prefetch(self, locations: Iterable[PairLocation]) -> None:
+        """Have the files of those pairs at hand that were not read before."""
+        wanted: set[str] = set()
+        for location in locations:
+            if location.tree is not None and (location.agent, location.tree) not in self._pairs:
+                wanted.update(self._files(location.tree))
+        self._trees.prefetch(wanted)
+
+    def _files(self, tree: str) -> Iterator[str]:
+        try:
+            entries = [self._trees.entry(tree, LOCK)]
+            if manifests := self._trees.directory(tree, _MANIFESTS):
+                entries += self._trees.entries(manifests).values()
+        except ObjectError:
+            return
+        yield from (entry.id for entry in entries if entry is not None and entry.is_file)
+
+    def _unlisted(
+        self, listing: Listing, before: CommitSnapshot | None
+    ) -> Iterator[tuple[AgentName, tuple[str, InvalidPair]]]:
+        """Pairs that were there before, and of which this commit does not say whether they still are."""
+        for agent, found in before.pairs.items() if before else ():
+            if agent not in listing.locations and (problem := listing.problem(agent, found.root)):
+                yield agent, (found.root, InvalidPair(problem))
+
+    def _evict_unused(self) -> None:
+        for memo in (self._trees, self._lister, self._pairs):
+            memo.evict_unused()
+
+
+class _HistorySearch:
+    """Looks through the history for what the tip does not tell."""
+
+    def __init__(self, reader: CommitReader, tip: Commit, before: CommitSnapshot | None) -> None:
+        self._reader = reader
+        self._tip = tip
+        self._before = before
+        self._reached_previous = False
+        self._found: dict[AgentName, PairEntry] = {}
+        self._unresolved: dict[AgentName, tuple[str, str]] = {}
+
+    def find_fallbacks(
+        self, unusable: Mapping[AgentName, tuple[str, InvalidPair]], broken: Mapping[Scope, str]
+    ) -> Mapping[AgentName, PairEntry]:
+        """The pairs that the tip has and that cannot be used, each with its newest revision that can.
+
+        A pair of a part that cannot be listed is one of the newest commit where that can.
+        """
+        self._unresolved = {agent: (root, state.problem) for agent, (root, state) in unusable.items()}
+        unlisted = dict(broken)
+        for commit in self._commits():
+            listing = self._reader.list_pairs(commit)
+            self._add_pairs(listing, unlisted)
+            self._resolve_from(listing)
+            if not self._unresolved and not unlisted:
+                break
+        else:
+            self._inherit()
+        return self._found
+
+    def _commits(self) -> Iterator[Commit]:
+        """Those after what was read before, or the last ones where that is not among them."""
+        parent = self._tip.parent
+        for _ in range(MAX_HISTORY_DEPTH):
+            if not parent:
+                return
+            self._reached_previous = self._before is not None and parent == self._before.commit
+            if self._reached_previous:
+                return
+            try:
+                commit = self._reader.ancestor(parent)
+            except ObjectError:
+                return
+            yield commit
+            parent = commit.parent
+
+    def _add_pairs(self, listing: Listing, unlisted: dict[Scope, str]) -> None:
+        for scope, problem in list(unlisted.items()):
+            if any(_overlaps(scope, other) for other in listing.broken):
+                continue
+            del unlisted[scope]
+            for agent, locations in listing.locations.items():
+                if scope.covers(agent, locations[0].root) and agent not in self._found:
+                    self._unresolved.setdefault(agent, (locations[0].root, problem))
+
+    def _resolve_from(self, listing: Listing) -> None:
+        """Close each pair of which a commit says something."""
+        for agent, state in self._reader.states(listing, list(self._unresolved)).items():
+            root, problem = self._unresolved[agent]
+            if isinstance(state, VerifiedRevision):
+                self._resolve(PairEntry(agent, root, "", state, problem))
+            elif state is None and listing.problem(agent, root) is None:
+                self._resolve(PairEntry(agent, root, "", None, problem, withdrawn=True))
+
+    def _resolve(self, found: PairEntry) -> None:
+        del self._unresolved[found.agent]
+        self._found[found.agent] = found
+
+    def _inherit(self) -> None:
+        """For all that no commit since has told, what was read before holds on."""
+        before = self._before.pairs if self._before and self._reached_previous else {}
+        for agent, (root, problem) in list(self._unresolved.items()):
+            known = before.get(agent)
+            candidate = known.candidate if known else None
+            # A pair that was not there before can have served earlier only.
+            withdrawn = known.withdrawn if known else self._reached_previous
+            self._resolve(PairEntry(agent, root, "", candidate, problem, withdrawn))
+
+
+def _overlaps(one: Scope, other: Scope) -> bool:
+    """Whether something of one part is in the other."""
+    if one.namespace and other.namespace and one.namespace != other.namespace:
+        return False
+    return _within(one.root, other) or _within(other.root, one)
+
+
+def _within(root: str, scope: Scope) -> bool:
+    return root == scope.root or (scope.recursive and (not scope.root or root.startswith(f"{scope.root}/")))
+
+
+def _duplicate_pair_message(locations: Iterable[PairLocation]) -> str:
+    roots = " and ".join(f"`{sanitize_text(location.root or '.')}`" for location in locations)
+    return f"the pair is in the output of several roots: {roots}"

@@ -1,0 +1,267 @@
+"""AgentInstanceService: each call, from its request to its reply.
+
+What a request has to be comes before who the caller is, and that before whose the instance is (facts 8.2).
+
+Fields of later versions of kagent, where leaving one out would give more than was asked for.
+
+What is stored, as the messages of kagent's API have it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+from google.protobuf.timestamp_pb2 import Timestamp
+from google.protobuf.unknown_fields import UnknownFieldSet
+
+from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
+from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance, AgentInstanceShare, Failure
+from kagent_apply.api.v1alpha1.common_pb2 import PageResponse, ResourceReference
+from kagent_apply.auth.model import Verb
+from kagent_apply.model.errors import FieldViolation
+from kagent_apply.model.instance import Share, State, new_share_token
+from kagent_apply.model.requests import (
+    encode_page_token,
+    parse_create,
+    parse_create_share,
+    parse_instance_name,
+    parse_list_instances,
+    parse_list_shares,
+    parse_share_name,
+)
+from kagent_apply.server.errors import instance_not_found, share_not_found
+from kagent_apply.server.rpc import RpcMethod, require_valid, unary_method
+
+if TYPE_CHECKING:
+    from kagent_apply.api.v1alpha1.agent_instances_pb2 import ListAgentInstancesRequest
+    from kagent_apply.model.instance import Instance, InstanceName
+    from kagent_apply.server.rpc import Dependencies, RpcContext
+
+
+_UNSUPPORTED_FILTERS: Final = {5: "agent_template", 6: "harness"}
+"""What ListAgentInstancesRequest has under these numbers in later versions (docs/instance-api.md)."""
+
+_FILTER_HINT: Final = "leave it out, and choose among the items of the reply"
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from datetime import datetime
+    from typing import TypeVar
+
+    from kagent_apply.model.instance import Instance, Share
+
+    Item = TypeVar("Item", Instance, Share)
+
+_ADDRESSABLE_STATES: Final = frozenset({State.READY, State.SUSPENDED})
+"""States in which there is an agent to send requests to, now or once it is resumed."""
+
+_NO_OPERATION: Final = "UNSPECIFIED"
+
+
+@dataclass(frozen=True, slots=True)
+class InstanceHandlers:
+    """The calls of AgentInstanceService."""
+
+    dependencies: Dependencies
+
+    def methods(self) -> tuple[RpcMethod, ...]:
+        """All of them; those that wait for actors are told apart."""
+        return (
+            unary_method(api.CreateAgentInstanceRequest, self.create, waits=True),
+            unary_method(api.GetAgentInstanceRequest, self.get),
+            unary_method(api.ListAgentInstancesRequest, self.list),
+            unary_method(api.SuspendAgentInstanceRequest, self.suspend, waits=True),
+            unary_method(api.ResumeAgentInstanceRequest, self.resume, waits=True),
+            unary_method(api.DeleteAgentInstanceRequest, self.delete, waits=True),
+            unary_method(api.CreateAgentInstanceShareRequest, self.create_share),
+            unary_method(api.ListAgentInstanceSharesRequest, self.list_shares),
+            unary_method(api.RevokeAgentInstanceShareRequest, self.revoke_share),
+        )
+
+    def create(
+        self, request: api.CreateAgentInstanceRequest, call: RpcContext
+    ) -> api.CreateAgentInstanceResponse:
+        """Create an instance, or go on with that of the same `request_id`."""
+        creation = require_valid(
+            parse_create(request.namespace, request.harness, request.agent_template, request.request_id)
+        )
+        call.request_id = creation.request_id
+        caller = call.authorize(Verb.CREATE, creation.agent.namespace, creation.agent.agent_template)
+        instance = self.dependencies.operations.create(caller.subject, creation, call.timeout())
+        return api.CreateAgentInstanceResponse(agent_instance=instance_message(instance))
+
+    def get(self, request: api.GetAgentInstanceRequest, call: RpcContext) -> api.GetAgentInstanceResponse:
+        """Tell of the caller's own instance."""
+        name = require_valid(parse_instance_name(request.namespace, request.agent_instance_id))
+        caller = call.authorize(Verb.GET, name.namespace, name.id)
+        return api.GetAgentInstanceResponse(
+            agent_instance=instance_message(self._get_owned(name, caller.subject))
+        )
+
+    def list(
+        self, request: api.ListAgentInstancesRequest, call: RpcContext
+    ) -> api.ListAgentInstancesResponse:
+        """A page of the caller's own instances, or of all where they may see those."""
+        checked = require_valid(check_filters(request))
+        parsed = require_valid(
+            parse_list_instances(
+                checked.namespace,
+                checked.match_labels,
+                all_creators=checked.all_creators,
+                limit=checked.page.limit,
+                token=checked.page.page_token,
+            )
+        )
+        caller = call.authorize(Verb.LIST, parsed.namespace)
+        if parsed.all_creators:
+            call.authorize(Verb.ALL_CREATORS, parsed.namespace)
+        creator = None if parsed.all_creators else caller.subject
+        found = self.dependencies.store.instances(parsed.namespace, creator, parsed.match_labels, parsed.page)
+        items, page = paginate(found, parsed.page.limit)
+        return api.ListAgentInstancesResponse(
+            agent_instances=[instance_message(item) for item in items], page=page
+        )
+
+    def suspend(
+        self, request: api.SuspendAgentInstanceRequest, call: RpcContext
+    ) -> api.SuspendAgentInstanceResponse:
+        """Suspend an instance."""
+        name = require_valid(parse_instance_name(request.namespace, request.agent_instance_id))
+        caller = call.authorize(Verb.UPDATE, name.namespace, name.id)
+        instance = self.dependencies.operations.suspend(caller.subject, name, call.timeout())
+        return api.SuspendAgentInstanceResponse(agent_instance=instance_message(instance))
+
+    def resume(
+        self, request: api.ResumeAgentInstanceRequest, call: RpcContext
+    ) -> api.ResumeAgentInstanceResponse:
+        """Resume an instance."""
+        name = require_valid(parse_instance_name(request.namespace, request.agent_instance_id))
+        caller = call.authorize(Verb.UPDATE, name.namespace, name.id)
+        instance = self.dependencies.operations.resume(caller.subject, name, call.timeout())
+        return api.ResumeAgentInstanceResponse(agent_instance=instance_message(instance))
+
+    def delete(
+        self, request: api.DeleteAgentInstanceRequest, call: RpcContext
+    ) -> api.DeleteAgentInstanceResponse:
+        """Delete an instance."""
+        name = require_valid(parse_instance_name(request.namespace, request.agent_instance_id))
+        caller = call.authorize(Verb.DELETE, name.namespace, name.id)
+        instance = self.dependencies.operations.delete(caller.subject, name, call.timeout())
+        return api.DeleteAgentInstanceResponse(agent_instance=instance_message(instance))
+
+    def create_share(
+        self, request: api.CreateAgentInstanceShareRequest, call: RpcContext
+    ) -> api.CreateAgentInstanceShareResponse:
+        """Make a share of the caller's own instance; the reply alone has its token."""
+        parsed = require_valid(
+            parse_create_share(request.namespace, request.agent_instance_id, request.permission)
+        )
+        name = parsed.instance
+        caller = call.authorize(Verb.SHARE, name.namespace, f"{name.id}/shares")
+        self._get_owned(name, caller.subject)
+        token = new_share_token(self.dependencies.random_bytes)
+        share = Share(
+            id=self.dependencies.new_id(),
+            namespace=name.namespace,
+            instance=name.id,
+            creator=caller.subject,
+            permission=parsed.permission,
+            created_at=self.dependencies.now(),
+            digest=token.digest,
+        )
+        if not self.dependencies.store.add_share(share):
+            raise instance_not_found()
+        return api.CreateAgentInstanceShareResponse(share=share_message(share), token=token.text)
+
+    def list_shares(
+        self, request: api.ListAgentInstanceSharesRequest, call: RpcContext
+    ) -> api.ListAgentInstanceSharesResponse:
+        """A page of the shares of the caller's own instance."""
+        page = request.page
+        parsed = require_valid(
+            parse_list_shares(
+                request.namespace, request.agent_instance_id, limit=page.limit, token=page.page_token
+            )
+        )
+        name = parsed.instance
+        caller = call.authorize(Verb.SHARE, name.namespace, f"{name.id}/shares")
+        self._get_owned(name, caller.subject)
+        items, next_page = paginate(self.dependencies.store.shares(name, parsed.page), parsed.page.limit)
+        return api.ListAgentInstanceSharesResponse(
+            shares=[share_message(item) for item in items], page=next_page
+        )
+
+    def revoke_share(
+        self, request: api.RevokeAgentInstanceShareRequest, call: RpcContext
+    ) -> api.RevokeAgentInstanceShareResponse:
+        """Drop a share of the caller's own."""
+        name = require_valid(parse_share_name(request.namespace, request.share_id))
+        caller = call.authorize(Verb.SHARE, name.namespace, f"shares/{name.id}")
+        if not self.dependencies.store.revoke_share(name, caller.subject):
+            raise share_not_found()
+        return api.RevokeAgentInstanceShareResponse()
+
+    def _get_owned(self, name: InstanceName, creator: str) -> Instance:
+        found = self.dependencies.store.instance(name)
+        if found is None or found.creator != creator or found.status.state is State.DELETED:
+            raise instance_not_found()
+        return found
+
+
+def check_filters(request: ListAgentInstancesRequest) -> ListAgentInstancesRequest | list[FieldViolation]:
+    """The request, or a fault for each filter that this server does not know: the list would be too long."""
+    unknown = UnknownFieldSet(request)
+    sent = {unknown[index].field_number for index in range(len(unknown))}
+    violations = [
+        FieldViolation(name, f"`{name}` is no filter here", _FILTER_HINT)
+        for number, name in _UNSUPPORTED_FILTERS.items()
+        if number in sent
+    ]
+    return violations or request
+
+
+def instance_message(instance: Instance) -> AgentInstance:
+    """An instance; what a deleted one needed is no longer told (facts 8.4)."""
+    agent, status = instance.agent, instance.status
+    message = AgentInstance(
+        id=instance.id,
+        namespace=agent.namespace,
+        creator=instance.creator,
+        harness=ResourceReference(namespace=agent.namespace, name=agent.harness),
+        agent_template=ResourceReference(namespace=agent.namespace, name=agent.agent_template),
+        prepared_revision="" if status.state is State.DELETED else instance.revision,
+        a2a_authority=instance.authority if status.state in _ADDRESSABLE_STATES else "",
+        state=f"AGENT_INSTANCE_STATE_{status.state.name}",
+        operation=f"AGENT_INSTANCE_OPERATION_{status.operation.name if status.operation else _NO_OPERATION}",
+        created_at=_to_timestamp(instance.created_at),
+        updated_at=_to_timestamp(instance.updated_at),
+        labels=dict(instance.labels),
+    )
+    if status.failure is not None:
+        message.failure.CopyFrom(Failure(reason=status.failure.reason, message=status.failure.message))
+    return message
+
+
+def share_message(share: Share) -> AgentInstanceShare:
+    """A share, without its token, which nobody has any more."""
+    return AgentInstanceShare(
+        id=share.id,
+        namespace=share.namespace,
+        agent_instance_id=share.instance,
+        creator=share.creator,
+        permission=f"AGENT_INSTANCE_SHARE_PERMISSION_{share.permission.name}",
+        created_at=_to_timestamp(share.created_at),
+    )
+
+
+def paginate(found: Sequence[Item], limit: int) -> tuple[Sequence[Item], PageResponse]:
+    """The items of a page, of which the store gave one more where there is another."""
+    items = found[:limit]
+    return items, PageResponse(next_page_token=encode_page_token(items[-1].id) if len(found) > limit else "")
+
+
+def _to_timestamp(moment: datetime) -> Timestamp:
+    stamp = Timestamp()
+    stamp.FromDatetime(moment)
+    return stamp

@@ -1,0 +1,136 @@
+"""RevisionService: what is committed, and which ActorTemplates instances need.
+
+Pages of pairs: their order, and the tokens that say where a list goes on.
+"""
+
+from __future__ import annotations
+
+import base64
+import binascii
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+from kagent_apply.api.gitops.v1alpha1 import revisions_pb2 as api
+from kagent_apply.api.v1alpha1.common_pb2 import PageResponse
+from kagent_apply.auth.model import Verb
+from kagent_apply.model.requests import (
+    DEFAULT_PAGE_SIZE,
+    INVALID_PAGE_TOKEN,
+    validate_namespace,
+    validate_page,
+)
+from kagent_apply.server.rpc import RpcMethod, require_valid, unary_method
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from kagent_apply.api.v1alpha1.common_pb2 import PageRequest
+    from kagent_apply.model.errors import FieldViolation
+    from kagent_apply.revisions.status import PairStatus
+    from kagent_apply.server.rpc import Dependencies, RpcContext
+
+
+PairKey = tuple[str, ...]
+"""A pair's namespace, Harness and AgentTemplate, by which pairs are in order."""
+
+_KEY_PARTS: Final = 3
+_MAX_TOKEN_CHARS: Final = 1_024
+"""Characters; no three names need as many in base64."""
+
+
+@dataclass(frozen=True, slots=True)
+class RevisionHandlers:
+    """The calls of RevisionService."""
+
+    dependencies: Dependencies
+
+    def methods(self) -> tuple[RpcMethod, ...]:
+        """All of them."""
+        return (
+            unary_method(api.ListRevisionsRequest, self.list),
+            unary_method(api.ListActorTemplatesInUseRequest, self.in_use),
+        )
+
+    def list(self, request: api.ListRevisionsRequest, call: RpcContext) -> api.ListRevisionsResponse:
+        """A page of the pairs of one namespace, or of all that the caller may list."""
+        violations = [
+            *(validate_namespace(request.namespace) if request.namespace else ()),
+            *_validate_pair_page(request.page),
+        ]
+        checked = require_valid(violations or request)
+        limit, after = checked.page.limit or DEFAULT_PAGE_SIZE, _decode_page_token(checked.page.page_token)
+        visible = self._visible_pairs(checked.namespace, call)
+        found = [pair for pair in visible if after is None or _sort_key(pair) > after]
+        next_token = _encode_page_token(found[limit - 1]) if len(found) > limit else ""
+        return api.ListRevisionsResponse(
+            pairs=[_pair_message(pair) for pair in found[:limit]],
+            page=PageResponse(next_page_token=next_token),
+            problem=self.dependencies.revisions.problem()
+            if visible or self._may_see_ref_problem(checked.namespace, call)
+            else "",
+        )
+
+    def in_use(
+        self, request: api.ListActorTemplatesInUseRequest, call: RpcContext
+    ) -> api.ListActorTemplatesInUseResponse:
+        """The ActorTemplates of a namespace that instances need, whoever created them."""
+        namespace = require_valid([*validate_namespace(request.namespace)] or request).namespace
+        call.authorize(Verb.LIST, namespace)  # whose instances need them is not told
+        names = self.dependencies.store.actor_templates().get(namespace, ())
+        return api.ListActorTemplatesInUseResponse(actor_templates=sorted(names))
+
+    def _may_see_ref_problem(self, namespace: str, call: RpcContext) -> bool:
+        """Whether the problem of the ref, which says where that is, is for a caller who is told no pair."""
+        return bool(namespace) or call.is_allowed(Verb.LIST, "")  # the namespace of a rule for all of them
+
+    def _visible_pairs(self, namespace: str, call: RpcContext) -> Sequence[PairStatus]:
+        if namespace:
+            call.authorize(Verb.LIST, namespace)
+            return self.dependencies.revisions.pairs(namespace)
+        pairs = self.dependencies.revisions.pairs()
+        call.authenticate_for(Verb.LIST)  # also where there is nothing to tell
+        visible = {
+            name for name in {pair.agent.namespace for pair in pairs} if call.is_allowed(Verb.LIST, name)
+        }
+        return [pair for pair in pairs if pair.agent.namespace in visible]
+
+
+def _pair_message(pair: PairStatus) -> api.Pair:
+    return api.Pair(
+        namespace=pair.agent.namespace,
+        harness=pair.agent.harness,
+        agent_template=pair.agent.agent_template,
+        serving=pair.serving,
+        committed=pair.committed,
+        commit=pair.commit,
+        problem=pair.problem,
+    )
+
+
+def _sort_key(pair: PairStatus) -> PairKey:
+    """What a pair comes after in a list."""
+    return (pair.agent.namespace, pair.agent.harness, pair.agent.agent_template)
+
+
+def _encode_page_token(last: PairStatus) -> str:
+    """What says that a list goes on after a pair."""
+    return base64.urlsafe_b64encode("/".join(_sort_key(last)).encode()).rstrip(b"=").decode()
+
+
+def _decode_page_token(token: str) -> PairKey | None:
+    """The pair that a list goes on after; None where `token` is none of ours."""
+    if not token or len(token) > _MAX_TOKEN_CHARS:
+        return None
+    try:
+        text = base64.b64decode(token + "=" * (-len(token) % 4), altchars=b"-_", validate=True).decode()
+    except (binascii.Error, ValueError):
+        return None
+    names = tuple(text.split("/"))
+    return names if len(names) == _KEY_PARTS else None
+
+
+def _validate_pair_page(page: PageRequest) -> Iterator[FieldViolation]:
+    """Unless the limit is from 0 to 100, and the token one that a reply had or empty."""
+    yield from validate_page(page.limit, "")
+    if page.page_token and _decode_page_token(page.page_token) is None:
+        yield INVALID_PAGE_TOKEN

@@ -1,1 +1,0 @@
-"""The gRPC services: requests in, replies and statuses out."""

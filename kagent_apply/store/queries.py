@@ -1,0 +1,431 @@
+"""Rows that may be there already.
+
+Statements about instances: what is stored, compared and set, and held.
+
+Statements about the lists that instances are in (decision 53).
+
+Statements about prepared revisions, which stay as long as an instance needs them.
+
+Statements about shares, which end with their instance.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from functools import cache
+from typing import TYPE_CHECKING, Any, Final
+
+from sqlalchemy import bindparam, delete, exists, func, insert, or_, select, text, update
+from sqlalchemy.dialects import postgresql, sqlite
+
+from kagent_apply.model.instance import InstanceName, Lease, State
+from kagent_apply.store.schema import (
+    INSTANCE,
+    LISTING,
+    MUTABLE_COLUMNS,
+    PREPARED_MEMBER,
+    PREPARED_REVISION,
+    SECONDS,
+    SHARE,
+    Now,
+    immutable_values,
+    listing_keys,
+    matching_keys,
+    mutable_values,
+    pinned_revision_key,
+    prepared_member_values,
+    read_instance,
+    read_revision,
+    read_shares,
+    request_key,
+    revision_key,
+    revision_values,
+    share_values,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from sqlalchemy import Column, ColumnElement, Connection, Select, Table, TextClause
+
+    from kagent_apply.model.instance import AgentName, Instance, PreparedRevision, Share
+    from kagent_apply.model.requests import Page, ShareName
+    from kagent_apply.store.interface import LeaseRequest
+
+
+_LEASE_COLUMNS: Final[dict[str, Any]] = {
+    "holder": bindparam("holder"),
+    "held_until": Now() + bindparam("seconds", type_=SECONDS),
+}
+"""Until when there is a hold; without a holder and for no seconds, since when there is none."""
+
+_SAME_VERSION: Final = (
+    INSTANCE.c.id == bindparam("same_id"),
+    INSTANCE.c.version == bindparam("same_version"),
+)
+_RELEASE_ALL: Final = (
+    update(INSTANCE)
+    .where(INSTANCE.c.operation.is_not(None), INSTANCE.c.holder.is_not(None))
+    .values({"holder": None, "held_until": Now()})
+)
+_ORPHANED: Final = (
+    select(INSTANCE.c.namespace, INSTANCE.c.id)
+    .where(INSTANCE.c.operation.is_not(None), INSTANCE.c.held_until <= Now())
+    .order_by(INSTANCE.c.held_until)
+    .limit(bindparam("most"))
+)
+
+_COUNTS: Final = (
+    select(INSTANCE.c.state, func.count())
+    .where(INSTANCE.c.revision_key.is_not(None))  # which has an index, and none that are deleted
+    .group_by(INSTANCE.c.state)
+)
+
+SELECT_INSTANCE: Final = select(INSTANCE, (INSTANCE.c.held_until <= Now()).label("lapsed"))
+"""What `read_instance` reads."""
+
+_SHORT_LIST_SIZE: Final = 1000
+"""A list that ends within so many entries may be looked through one by one."""
+
+_DELETE_LISTING: Final = delete(LISTING).where(
+    LISTING.c.instance == bindparam("of"), LISTING.c.key.in_(bindparam("keys", expanding=True))
+)
+
+_REVISION_BY_KEY: Final = PREPARED_REVISION.c.key == bindparam("this")
+_INSERT_MEMBERS: Final = insert(PREPARED_MEMBER)
+_ACTOR_TEMPLATES: Final = (
+    select(PREPARED_REVISION.c.namespace, PREPARED_MEMBER.c.actor_template)
+    .join(PREPARED_MEMBER)
+    .distinct()
+    .order_by(PREPARED_REVISION.c.namespace, PREPARED_MEMBER.c.actor_template)
+)
+
+_LOCK_LIVE_INSTANCE: Final = (
+    select(INSTANCE.c.id)
+    .where(INSTANCE.c.id == bindparam("instance"), INSTANCE.c.namespace == bindparam("namespace"))
+    .where(INSTANCE.c.state != State.DELETED.value)
+    .with_for_update(read=True)
+)
+_INSERT_SHARE: Final = insert(SHARE)
+_SHARE_PAGE: Final = (
+    select(SHARE)
+    .where(SHARE.c.instance == bindparam("instance"), SHARE.c.namespace == bindparam("namespace"))
+    .where(SHARE.c.id > bindparam("after"))
+    .order_by(SHARE.c.id)
+    .limit(bindparam("most"))
+)
+_SHARE_BY_DIGEST: Final = select(SHARE).where(SHARE.c.digest == bindparam("digest"))
+_DELETE_SHARE: Final = delete(SHARE).where(
+    SHARE.c.id == bindparam("this"),
+    SHARE.c.namespace == bindparam("of_namespace"),
+    SHARE.c.creator == bindparam("of_creator"),
+)
+_DELETE_INSTANCE_SHARES: Final = delete(SHARE).where(SHARE.c.instance == bindparam("of_instance"))
+
+
+class InsertIfAbsent:
+    """An INSERT that does nothing where a row with the same `unique` column is there, or about to be.
+
+    `computed` has what the database computes.
+    """
+
+    def __init__(
+        self, table: Table, unique: Column[bytes], computed: Mapping[str, Any] | None = None
+    ) -> None:
+        values = dict(computed or {})
+        for_postgresql = postgresql.insert(table).on_conflict_do_nothing(index_elements=[unique])
+        for_sqlite = sqlite.insert(table).on_conflict_do_nothing(index_elements=[unique])
+        self._statements = {
+            "postgresql": (for_postgresql.values(values) if values else for_postgresql).returning(unique),
+            "sqlite": (for_sqlite.values(values) if values else for_sqlite).returning(unique),
+        }
+
+    def execute(self, connection: Connection, values: dict[str, Any]) -> bool:
+        """Insert one row; False where one was there."""
+        return connection.execute(self._statements[connection.dialect.name], values).first() is not None
+
+
+_INSERT_INSTANCE: Final = InsertIfAbsent(INSTANCE, INSTANCE.c.request_key, _LEASE_COLUMNS)
+_REPLACE: Final = (
+    update(INSTANCE)
+    .where(*_SAME_VERSION)
+    .values(
+        {
+            **{name: bindparam(name) for name in MUTABLE_COLUMNS},
+            **_LEASE_COLUMNS,
+            "version": INSTANCE.c.version + 1,
+        }
+    )
+)
+_TOMBSTONE: Final = _REPLACE.values({INSTANCE.c.revision_key: None})
+"""A replacement that is a tombstone; others leave the column alone, and with it its index."""
+
+_RENEW: Final = (
+    update(INSTANCE)
+    .where(
+        *_SAME_VERSION,
+        or_(
+            INSTANCE.c.holder.is_(None),
+            INSTANCE.c.holder == bindparam("holder"),
+            INSTANCE.c.held_until <= Now(),
+        ),
+    )
+    .values({**_LEASE_COLUMNS, "version": INSTANCE.c.version + 1})
+)
+_RELEASE: Final = _RELEASE_ALL.where(INSTANCE.c.holder == bindparam("of"))
+
+_BY_NAME: Final = SELECT_INSTANCE.where(
+    INSTANCE.c.id == bindparam("id"), INSTANCE.c.namespace == bindparam("namespace")
+)
+_BY_REQUEST: Final = SELECT_INSTANCE.where(INSTANCE.c.request_key == bindparam("request_key"))
+
+
+def insert_instance(connection: Connection, instance: Instance, lease_request: LeaseRequest) -> bool:
+    """Store a new instance; False where its `request_id` was used."""
+    values = {**immutable_values(instance), **mutable_values(instance), **_lease_values(lease_request)}
+    more = {"version": instance.version, "revision_key": pinned_revision_key(instance)}
+    return _INSERT_INSTANCE.execute(connection, {**values, **more})
+
+
+def replace_instance(
+    connection: Connection, before: Instance, after: Instance, lease_request: LeaseRequest | None
+) -> Instance | None:
+    """Compare and set by the version, in one statement; what is stored then."""
+    values = {**_version_values(before), **mutable_values(after), **_lease_values(lease_request)}
+    statement = _TOMBSTONE if after.status.state is State.DELETED else _REPLACE
+    return (
+        _next_version(before, after, lease_request)
+        if connection.execute(statement, values).rowcount
+        else None
+    )
+
+
+def renew_lease(connection: Connection, instance: Instance, lease_request: LeaseRequest) -> Instance | None:
+    """Hold on, where neither the version nor a holder whose time is not over stands against it.
+
+    The version counts on: a hold that lapsed and is renewed may have been seen by who takes it over.
+    """
+    values = {**_version_values(instance), **_lease_values(lease_request)}
+    return (
+        _next_version(instance, instance, lease_request)
+        if connection.execute(_RENEW, values).rowcount
+        else None
+    )
+
+
+def release_leases(connection: Connection, holder: str) -> int:
+    """End the holds of one holder; how many there were."""
+    return connection.execute(_RELEASE, {"of": holder}).rowcount
+
+
+def release_all_leases(connection: Connection) -> None:
+    """End every hold, whoever has it."""
+    connection.execute(_RELEASE_ALL)
+
+
+def find_instance(connection: Connection, name: InstanceName) -> Instance | None:
+    """The instance of a name."""
+    found = connection.execute(_BY_NAME, {"id": name.id, "namespace": name.namespace}).mappings().first()
+    return None if found is None else read_instance(found)
+
+
+def find_by_request(connection: Connection, creator: str, namespace: str, request_id: str) -> Instance | None:
+    """The instance of a `request_id`."""
+    key = request_key(creator, namespace, request_id)
+    found = connection.execute(_BY_REQUEST, {"request_key": key}).mappings().first()
+    return None if found is None else read_instance(found)
+
+
+def list_orphaned(connection: Connection, limit: int) -> Sequence[InstanceName]:
+    """Instances whose operation nobody carries on, longest first."""
+    rows = connection.execute(_ORPHANED, {"most": limit})
+    return [InstanceName(namespace, found) for namespace, found in rows]
+
+
+def count_states(connection: Connection) -> Mapping[State, int]:
+    """How many instances are in each state, but for those that are deleted."""
+    return {State(state): count for state, count in connection.execute(_COUNTS)}
+
+
+def _next_version(before: Instance, after: Instance, lease_request: LeaseRequest | None) -> Instance:
+    """What is stored where it was compared and set."""
+    lease = None if lease_request is None else Lease(lease_request.holder, expired=lease_request.seconds <= 0)
+    return dataclasses.replace(after, version=before.version + 1, lease=lease)
+
+
+def _version_values(instance: Instance) -> dict[str, Any]:
+    return {"same_id": instance.id, "same_version": instance.version}
+
+
+def _lease_values(lease_request: LeaseRequest | None) -> dict[str, Any]:
+    if lease_request is None:
+        return {"holder": None, "seconds": 0.0}
+    return {"holder": lease_request.holder, "seconds": lease_request.seconds}
+
+
+_PROBE_LIST_LENGTH: Final = (
+    select(LISTING.c.instance)
+    .where(LISTING.c.key == bindparam("in_key"), LISTING.c.instance > bindparam("after"))
+    .order_by(LISTING.c.instance)
+    .offset(_SHORT_LIST_SIZE)
+    .limit(1)
+)
+
+
+def index_instance(connection: Connection, instance: Instance) -> None:
+    """Put an instance into every list that it belongs to."""
+    keys = {f"key{index}": key for index, key in enumerate(listing_keys(instance))}
+    connection.execute(_insert_statement(len(keys)), {**keys, "instance": instance.id})
+
+
+def unindex_instance(connection: Connection, instance: Instance) -> None:
+    """Take an instance out of every list."""
+    connection.execute(_DELETE_LISTING, {"of": instance.id, "keys": list(listing_keys(instance))})
+
+
+@cache
+def _insert_statement(lists: int) -> TextClause:
+    """Entries of one instance in so many lists: one statement takes a fraction of what one for each does."""
+    rows = ", ".join(f"(:key{index}, :instance)" for index in range(lists))
+    return text(f"INSERT INTO {LISTING.name} (key, instance) VALUES {rows}")  # noqa: S608
+
+
+def list_instances(
+    connection: Connection, namespace: str, creator: str | None, match_labels: Mapping[str, str], page: Page
+) -> Sequence[Instance]:
+    """A page and one more, out of a list that soon ends where one of those that are asked for does."""
+    keys = sort_short_lists_first(connection, matching_keys(namespace, creator, match_labels), page.after)
+    rows = connection.execute(page_statement(len(keys)), page_values(keys, page)).mappings()
+    return [read_instance(row) for row in rows]
+
+
+def sort_short_lists_first(connection: Connection, keys: Sequence[bytes], after: str) -> Sequence[bytes]:
+    """Lists, those before the others that soon end after an id; this looks at few entries of each."""
+    if len(keys) == 1:
+        return keys
+    return sorted(keys, key=lambda key: _is_long(connection, key, after))
+
+
+@cache
+def page_statement(lists: int) -> Select[Any]:
+    """Instances of one list that are in so many others, too.
+
+    The ids come first, and by themselves: PostgreSQL would go through the instances beside the list.
+    """
+    entry = LISTING.alias("entry")
+    others = [_is_in(f"key{index}", entry.c.instance) for index in range(1, lists)]
+    ids = (
+        select(entry.c.instance)
+        .where(entry.c.key == bindparam("key0"), entry.c.instance > bindparam("after"), *others)
+        .order_by(entry.c.instance)
+        .limit(bindparam("most"))
+        .subquery("ids")
+    )
+    return SELECT_INSTANCE.join_from(ids, INSTANCE, INSTANCE.c.id == ids.c.instance).order_by(INSTANCE.c.id)
+
+
+def page_values(keys: Sequence[bytes], page: Page) -> dict[str, Any]:
+    """What `page_statement` is asked with."""
+    values = {f"key{index}": key for index, key in enumerate(keys)}
+    return {**values, "after": page.after, "most": page.limit + 1}
+
+
+def _is_long(connection: Connection, key: bytes, after: str) -> bool:
+    return connection.execute(_PROBE_LIST_LENGTH, {"in_key": key, "after": after}).first() is not None
+
+
+def _is_in(key: str, instance: ColumnElement[str]) -> ColumnElement[bool]:
+    """Asked of one instance after the other: PostgreSQL would make a join of EXISTS, and read whole lists."""
+    other = LISTING.alias(f"of_{key}")
+    row = select(other.c.key).where(other.c.key == bindparam(key), other.c.instance == instance)
+    return row.limit(1).scalar_subquery().is_not(None)
+
+
+_INSERT_REVISION: Final = InsertIfAbsent(PREPARED_REVISION, PREPARED_REVISION.c.key)
+_LOCK_REVISION_SHARED: Final = (
+    select(PREPARED_REVISION.c.key).where(_REVISION_BY_KEY).with_for_update(read=True, key_share=True)
+)
+_LOCK_REVISION: Final = select(PREPARED_REVISION.c.key).where(_REVISION_BY_KEY).with_for_update()
+_DELETE_UNUSED_REVISION: Final = delete(PREPARED_REVISION).where(
+    _REVISION_BY_KEY, ~exists().where(INSTANCE.c.revision_key == bindparam("this"))
+)
+_FIND_REVISION: Final = (
+    select(PREPARED_REVISION, PREPARED_MEMBER)
+    .join(PREPARED_MEMBER)
+    .where(_REVISION_BY_KEY)
+    .order_by(PREPARED_MEMBER.c.place)
+)
+
+
+def ensure_revision(connection: Connection, revision: PreparedRevision) -> None:
+    """Make sure that a revision is there and stays at least until the transaction ends.
+
+    Who deletes the last instance that needed it may be about to remove it: then this waits, and stores it
+    anew. SQLite, where nobody else writes meanwhile, has no such locks.
+    """
+    parameters = {"this": revision_key(revision.agent, revision.revision)}
+    while connection.execute(_LOCK_REVISION_SHARED, parameters).first() is None:
+        if _INSERT_REVISION.execute(connection, revision_values(revision)):
+            connection.execute(_INSERT_MEMBERS, prepared_member_values(revision))
+            return
+
+
+def delete_revision_if_unused(connection: Connection, agent: AgentName, revision: str) -> None:
+    """Remove a revision that no instance needs any more.
+
+    The lock comes first, and by itself: the statement after it sees every instance whose reservation held
+    the lock before.
+    """
+    parameters = {"this": revision_key(agent, revision)}
+    connection.execute(_LOCK_REVISION, parameters)
+    connection.execute(_DELETE_UNUSED_REVISION, parameters)
+
+
+def find_revision(connection: Connection, agent: AgentName, revision: str) -> PreparedRevision | None:
+    """A revision with its members: one statement, so that none is missing."""
+    rows = connection.execute(_FIND_REVISION, {"this": revision_key(agent, revision)}).mappings().all()
+    return read_revision(rows) if rows else None
+
+
+def list_actor_templates(connection: Connection) -> Mapping[str, Sequence[str]]:
+    """By namespace, the ActorTemplates of every revision that is kept."""
+    found: dict[str, list[str]] = {}
+    for namespace, name in connection.execute(_ACTOR_TEMPLATES):
+        found.setdefault(namespace, []).append(name)
+    return found
+
+
+def insert_share(connection: Connection, share: Share) -> bool:
+    """Store a share; False where its instance is not there or deleted.
+
+    The instance is locked, so that a deletion either is seen here, or sees the share.
+    """
+    instance = {"instance": share.instance, "namespace": share.namespace}
+    if connection.execute(_LOCK_LIVE_INSTANCE, instance).first() is None:
+        return False
+    connection.execute(_INSERT_SHARE, share_values(share))
+    return True
+
+
+def list_shares(connection: Connection, instance: InstanceName, page: Page) -> Sequence[Share]:
+    """A page of an instance's shares, and one more."""
+    parameters = {"instance": instance.id, "namespace": instance.namespace}
+    rows = connection.execute(_SHARE_PAGE, {**parameters, "after": page.after, "most": page.limit + 1})
+    return read_shares(rows.mappings())
+
+
+def find_share(connection: Connection, digest: bytes) -> Share | None:
+    """The share of a token's digest."""
+    found = read_shares(connection.execute(_SHARE_BY_DIGEST, {"digest": digest}).mappings())
+    return found[0] if found else None
+
+
+def delete_share(connection: Connection, name: ShareName, creator: str) -> bool:
+    """Remove a share of one creator; False where there is none."""
+    parameters = {"this": name.id, "of_namespace": name.namespace, "of_creator": creator}
+    return connection.execute(_DELETE_SHARE, parameters).rowcount > 0
+
+
+def delete_shares(connection: Connection, instance: str) -> None:
+    """Remove all shares of an instance."""
+    connection.execute(_DELETE_INSTANCE_SHARES, {"of_instance": instance})

@@ -1,0 +1,346 @@
+"""Substrate's newest generation: ActorTemplates and egress policies are made by way of its own API.
+
+Calls about actors in the messages of Substrate's newest generation.
+
+The egress policy of an actor, which decides what it reaches: written until it is the committed one.
+
+Egress rules as a set: neither their order nor what a server fills in matters (facts 10.3).
+
+What was made of committed values, which never change, so that it is made once.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+
+from kagent_apply.model.errors import DriverError, DriverRejectedError
+from kagent_apply.substrate.actors import ControlDriver, Goal, describe_actor, parse_state, validate_actor
+from kagent_apply.substrate.calls import (
+    AMBIGUOUS_CODES,
+    Call,
+    call_once,
+    read_resource,
+    to_driver_error,
+    unconfirmed_error,
+)
+from kagent_apply.substrate.driver import Actor, ActorName
+from kagent_apply.substrate.templates import (
+    API_NAME,
+    TemplateMatcher,
+    committed_rules,
+    committed_template,
+    delete_template,
+    ensure_template,
+    list_templates,
+    object_ref,
+)
+from kagent_apply.substrate.transport import StatusError
+from kagent_render.target.messages import ateapi_pb2
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Hashable, Iterable
+
+    from kagent_apply.substrate.actors import ActorMessages
+    from kagent_apply.substrate.calls import RetryBudget
+    from kagent_apply.substrate.transport import Transport
+
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from kagent_apply.model.instance import PreparedMember, PreparedRevision
+    from kagent_apply.substrate.calls import DriverClock, RetryBudget
+    from kagent_apply.substrate.driver import Actor, ActorDriver
+    from kagent_apply.substrate.transport import Transport
+    from kagent_render.target.messages import ateapi_pb2
+
+    TemplateReader = Callable[[PreparedRevision, PreparedMember], ateapi_pb2.ActorTemplate]
+    """Gives the ActorTemplate to make for a member; raises ComputeRefusedError."""
+
+POLICY_NAME: Final = "default"
+"""The name of an actor's one policy (facts 4.4)."""
+
+_ACTOR_GONE_CODES: Final = frozenset({"NOT_FOUND", "FAILED_PRECONDITION"})
+"""Statuses that a server may give because the actor is gone."""
+
+_READ_BACK_CODES: Final = AMBIGUOUS_CODES | {"ALREADY_EXISTS", "NOT_FOUND"}
+"""Statuses after which the policy that is there decides what to do."""
+
+Value = TypeVar("Value")
+
+_MAX_CACHE_ENTRIES: Final = 256
+"""Values that are kept; all are dropped when there is one more."""
+
+
+class V04Driver(ControlDriver):
+    """The port over a Control service of v0.4.0-alpha1 or v0.4.0.
+
+    `template_of` may take other targets than these two, for a server that runs them as well.
+    """
+
+    def __init__(
+        self,
+        transport: Transport,
+        clock: DriverClock | None = None,
+        template_of: TemplateReader = committed_template,
+    ) -> None:
+        super().__init__(transport, V04Messages(), has_templates=True, clock=clock)
+        self._template_of = template_of
+        self._templates: IdentityCache[TemplateMatcher] = IdentityCache()
+        self._rules: IdentityCache[ateapi_pb2.EgressPolicyTemplate] = IdentityCache()
+        self._atespaces: set[str] = set()
+
+    def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
+        """Make sure of the atespace and the ActorTemplates; False while these are not ready to be used.
+
+        A template that is there and differs is ComputeRefusedError, and stays as it is.
+        """
+        templates = [self._template(revision, member) for member in revision.members]
+        deadline, atespace = self._begin(timeout), revision.agent.namespace
+        if atespace not in self._atespaces:
+            self._ensure_atespace(atespace, deadline)
+        try:
+            ready = [self._ensure_template(template, atespace, deadline) for template in templates]
+        except DriverError:
+            self._atespaces.discard(atespace)
+            raise
+        self._atespaces.add(atespace)
+        return all(ready)
+
+    def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
+        """An actor as it is once it has its egress policy, and just that; ActorGoneError without it."""
+        if member.egress is None:
+            return actor
+        rules = self._rules.get(member, None, partial(committed_rules, member.egress, member))
+        deadline = self._begin(timeout)
+        found = self._require_actor(actor, deadline)
+        read_back = partial(self._require_actor, found, deadline)
+        write_policy(self._transport, found.name, read_back, rules, deadline)
+        return read_back()
+
+    def templates(self, namespace: str, timeout: float) -> Sequence[str]:
+        """The names of all ActorTemplates of an atespace; none where there is no such atespace."""
+        return list_templates(self._transport, namespace, self._begin(timeout))
+
+    def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
+        """Delete an ActorTemplate that nothing needs any more; gone is fine."""
+        delete_template(self._transport, ActorName(namespace, actor_template), self._begin(timeout))
+
+    def _template(self, revision: PreparedRevision, member: PreparedMember) -> TemplateMatcher:
+        key = revision.target, revision.agent.namespace
+        return self._templates.get(member, key, lambda: TemplateMatcher(self._template_of(revision, member)))
+
+    def _ensure_template(self, template: TemplateMatcher, atespace: str, deadline: RetryBudget) -> bool:
+        """Where one is gone, its atespace may be gone with it."""
+
+        def remake() -> None:
+            if atespace in self._atespaces:
+                self._ensure_atespace(atespace, deadline)
+
+        return ensure_template(self._transport, template, deadline, remake)
+
+
+class V04Messages:
+    """The messages of v0.4.0-alpha1 and of v0.4.0."""
+
+    api_name = API_NAME
+
+    def get_atespace(self, name: str) -> Call[ateapi_pb2.Atespace]:
+        """Whether an atespace is there."""
+        request = ateapi_pb2.GetAtespaceRequest(atespace=ateapi_pb2.ObjectRef(name=name))
+        return Call("GetAtespace", f"the atespace `{name}`", request, ateapi_pb2.Atespace)
+
+    def create_atespace(self, name: str) -> Call[ateapi_pb2.Atespace]:
+        """Make an atespace."""
+        atespace = ateapi_pb2.Atespace(metadata=ateapi_pb2.ResourceMetadata(name=name))
+        request = ateapi_pb2.CreateAtespaceRequest(atespace=atespace)
+        return Call("CreateAtespace", f"the atespace `{name}`", request, ateapi_pb2.Atespace)
+
+    def get_actor(self, name: ActorName) -> Call[ateapi_pb2.Actor]:
+        """An actor as it is."""
+        request = ateapi_pb2.GetActorRequest(actor=object_ref(name))
+        return Call("GetActor", describe_actor(name), request, ateapi_pb2.Actor)
+
+    def create_actor(self, name: ActorName, actor_template: str) -> Call[ateapi_pb2.Actor]:
+        """Make an actor of a template in its own atespace."""
+        actor = ateapi_pb2.Actor(
+            metadata=ateapi_pb2.ResourceMetadata(atespace=name.atespace, name=name.name),
+            actor_template=ateapi_pb2.ObjectRef(atespace=name.atespace, name=actor_template),
+        )
+        request = ateapi_pb2.CreateActorRequest(actor=actor)
+        return Call("CreateActor", describe_actor(name), request, ateapi_pb2.Actor)
+
+    def transition_actor(self, goal: Goal, name: ActorName) -> Call[Any]:
+        """Suspend an actor, or have it run."""
+        ref, subject = object_ref(name), describe_actor(name)
+        if goal is Goal.RUNNING:
+            resume = ateapi_pb2.ResumeActorRequest(actor=ref)
+            return Call(goal.value, subject, resume, ateapi_pb2.ResumeActorResponse)
+        suspend = ateapi_pb2.SuspendActorRequest(actor=ref)
+        return Call(goal.value, subject, suspend, ateapi_pb2.SuspendActorResponse)
+
+    def delete_actor(self, name: ActorName, uid: str, *, any_state: bool) -> Call[ateapi_pb2.Actor]:
+        """Delete an actor, and none with another UID; early releases do not read that part."""
+        options = ateapi_pb2.DeleteOptions(uid=uid)
+        request = ateapi_pb2.DeleteActorRequest(actor=object_ref(name), any_state=any_state, options=options)
+        return Call("DeleteActor", describe_actor(name), request, ateapi_pb2.Actor)
+
+    def read_actor(self, reply: Any, name: ActorName) -> Actor:
+        """The actor in any of these replies; raises ComputeDeniedError unless it is the one of that name."""
+        sent: ateapi_pb2.Actor = reply if isinstance(reply, ateapi_pb2.Actor) else reply.actor
+        actor = Actor(
+            ActorName(sent.metadata.atespace, sent.metadata.name),
+            sent.metadata.uid,
+            sent.actor_template.atespace,
+            sent.actor_template.name,
+            parse_state(sent.status.state, name, API_NAME),
+        )
+        return validate_actor(actor, name, API_NAME, has_uid=True)
+
+
+class IdentityCache(Generic[Value]):
+    """Values by the very object that they were made of; for several threads."""
+
+    def __init__(self) -> None:
+        self._entries: dict[tuple[int, Hashable], tuple[object, Value]] = {}
+
+    def get(self, source: object, extra_key: Hashable, make: Callable[[], Value]) -> Value:
+        """What `make` gave for the object and something else; nothing is kept where it raises."""
+        key = id(source), extra_key
+        found = self._entries.get(key)
+        if found is not None and found[0] is source:
+            return found[1]
+        value = make()
+        if len(self._entries) >= _MAX_CACHE_ENTRIES:
+            self._entries.clear()
+        self._entries[key] = source, value  # the object stays alive, so that no other has its id
+        return value
+
+
+def write_policy(
+    transport: Transport,
+    name: ActorName,
+    find: Callable[[], Actor],
+    rules: ateapi_pb2.EgressPolicyTemplate,
+    deadline: RetryBudget,
+) -> None:
+    """Give an actor its policy, or see that it has just that; `find` raises where the actor is gone.
+
+    The calls know no UID of an actor, so that the caller looks at it before and after.
+    """
+    current: ateapi_pb2.EgressPolicy | None = None
+    while current is None or not _has_rules(current, rules):
+        call = (
+            _create_policy_call(name, rules) if current is None else _update_policy_call(name, rules, current)
+        )
+        reply = call_once(transport, call, deadline)
+        if not isinstance(reply, StatusError):
+            _verify_policy(reply, rules, name)
+            return
+        if reply.code in _ACTOR_GONE_CODES:
+            find()
+        if reply.code not in _READ_BACK_CODES:
+            raise to_driver_error(call.method, call.subject, reply)
+        if not deadline.pause():
+            raise unconfirmed_error(call.method, call.subject, reply)
+        current = read_resource(transport, _get_policy_call(name), deadline)
+
+
+def _has_rules(current: ateapi_pb2.EgressPolicy, rules: ateapi_pb2.EgressPolicyTemplate) -> bool:
+    return current.rules == rules.rules or rule_set(current.rules) == rule_set(rules.rules)
+
+
+def _create_policy_call(
+    name: ActorName, rules: ateapi_pb2.EgressPolicyTemplate
+) -> Call[ateapi_pb2.EgressPolicy]:
+    metadata = ateapi_pb2.ResourceMetadata(atespace=name.atespace, name=POLICY_NAME)
+    policy = ateapi_pb2.EgressPolicy(metadata=metadata, rules=rules.rules)
+    request = ateapi_pb2.CreateActorEgressPolicyRequest(actor=object_ref(name), egress_policy=policy)
+    return Call("CreateActorEgressPolicy", describe_actor(name), request, ateapi_pb2.EgressPolicy)
+
+
+def _update_policy_call(
+    name: ActorName, rules: ateapi_pb2.EgressPolicyTemplate, current: ateapi_pb2.EgressPolicy
+) -> Call[ateapi_pb2.EgressPolicy]:
+    """Replace just the policy that was seen."""
+    metadata = ateapi_pb2.ResourceMetadata(
+        atespace=name.atespace, name=POLICY_NAME, uid=current.metadata.uid, version=current.metadata.version
+    )
+    policy = ateapi_pb2.EgressPolicy(metadata=metadata, rules=rules.rules)
+    request = ateapi_pb2.UpdateActorEgressPolicyRequest(actor=object_ref(name), egress_policy=policy)
+    return Call("UpdateActorEgressPolicy", describe_actor(name), request, ateapi_pb2.EgressPolicy)
+
+
+def _verify_policy(
+    stored: ateapi_pb2.EgressPolicy, rules: ateapi_pb2.EgressPolicyTemplate, name: ActorName
+) -> None:
+    if not _has_rules(stored, rules):
+        message = (
+            f"the egress policy that Substrate stored for {describe_actor(name)} is not the committed one"
+        )
+        raise DriverRejectedError(
+            message, "see that the agent was rendered for the release of Substrate that runs"
+        )
+
+
+def _get_policy_call(name: ActorName) -> Call[ateapi_pb2.EgressPolicy]:
+    request = ateapi_pb2.GetActorEgressPolicyRequest(actor=object_ref(name))
+    return Call("GetActorEgressPolicy", describe_actor(name), request, ateapi_pb2.EgressPolicy)
+
+
+def rule_set(rules: Iterable[ateapi_pb2.EgressRule]) -> frozenset[bytes]:
+    """What is the same for two lists of rules exactly where they allow and change the same.
+
+    Fields that are not known here count, too.
+    """
+    return frozenset(_normalize_rule(rule).SerializeToString(deterministic=True) for rule in rules)
+
+
+def _normalize_rule(rule: ateapi_pb2.EgressRule) -> ateapi_pb2.EgressRule:
+    """A rule with the ports that its protocol has without any, and all its lists in order."""
+    normalized = ateapi_pb2.EgressRule()
+    normalized.CopyFrom(rule)
+    if normalized.HasField("http"):
+        _normalize_destinations(normalized.http, 80)
+        _normalize_effects(normalized.http)
+    if normalized.HasField("https"):
+        _normalize_destinations(normalized.https, 443)
+        _normalize_effects(normalized.https)
+    if normalized.HasField("tls_passthrough"):
+        _normalize_destinations(normalized.tls_passthrough, None)
+    return normalized
+
+
+def _normalize_destinations(
+    part: ateapi_pb2.HTTPRule | ateapi_pb2.HTTPSRule | ateapi_pb2.TLSPassthroughRule, port: int | None
+) -> None:
+    names, numbers = sorted(part.hostnames), sorted(part.ports.numbers)
+    if port is not None and not numbers and not part.ports.HasField("all"):
+        numbers = [port]
+    del part.hostnames[:]
+    part.hostnames.extend(names)
+    del part.ports.numbers[:]
+    part.ports.numbers.extend(numbers)
+
+
+def _normalize_effects(part: ateapi_pb2.HTTPRule | ateapi_pb2.HTTPSRule) -> None:
+    """Headers by name in lower case; effects without any are none."""
+    headers = []
+    for header in part.effects.replace_headers:
+        copied = ateapi_pb2.CredentialHeader()
+        copied.CopyFrom(header)
+        copied.header = header.header.lower()
+        headers.append(copied)
+    del part.effects.replace_headers[:]
+    part.effects.replace_headers.extend(sorted(headers, key=lambda header: header.header))
+    if not part.effects.ByteSize():
+        part.ClearField("effects")
+
+
+if TYPE_CHECKING:
+    _: type[ActorDriver] = V04Driver
+
+
+if TYPE_CHECKING:
+    __newest_messages: type[ActorMessages] = V04Messages

@@ -1,0 +1,297 @@
+"""Whether this process should be sent calls, and what is wrong even if it should.
+
+The pages of the probe server.
+
+A small HTTP server for Prometheus and for the probes of Kubernetes: `/metrics`, `/livez`, `/readyz`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import logging
+import socket
+import threading
+import time
+from collections.abc import Callable, Mapping
+from concurrent.futures import Future
+from dataclasses import dataclass, field
+from http import HTTPStatus
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import TYPE_CHECKING, Any, Final
+from urllib.parse import urlsplit
+
+from prometheus_client.exposition import choose_encoder
+
+from kagent_apply.telemetry.logs import Deduplicator, redact_text
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from prometheus_client import CollectorRegistry
+
+    from kagent_apply.revisions.status import Revisions
+
+
+_LOGGER: Final = logging.getLogger(__name__)
+
+CHECK_TIMEOUT_SECONDS: Final = 2.0
+"""Seconds that all checks have together; a probe waits longer."""
+
+MAX_REPORTED_PAIRS: Final = 100
+"""Pairs with a problem that `/readyz` tells of."""
+
+MAX_CONNECTIONS: Final = 16
+MAX_CONNECTION_SECONDS: Final = 10.0
+_POLL_SECONDS: Final = 0.25
+"""Seconds."""
+
+
+@dataclass(frozen=True, slots=True)
+class ReadinessCheck:
+    """One thing that is needed.
+
+    `ask` gives one sentence about what is wrong, empty where nothing is; it may take its time, and may
+    raise. Without `required` the answer is told and changes nothing: what every replica lacks at once is no
+    reason to take every replica away.
+    """
+
+    name: str
+    run: Callable[[], str]
+    required: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class ReadinessReport:
+    """What a moment's look gave; `problems` are those that do not count."""
+
+    missing: Mapping[str, str]
+    problems: Mapping[str, str]
+
+    @property
+    def ready(self) -> bool:
+        """Whether all that is required is there."""
+        return not self.missing
+
+
+@dataclass(slots=True)
+class ReadinessChecker:
+    """Asks all checks at once, and none again before it answered: one that hangs costs one thread."""
+
+    checks: Sequence[ReadinessCheck]
+    timeout: float = CHECK_TIMEOUT_SECONDS
+    _pending: dict[str, Future[str]] = field(default_factory=dict, init=False)
+    _deduplicator: Deduplicator = field(default_factory=Deduplicator, init=False)
+    _lock: threading.Lock = field(default_factory=threading.Lock, init=False)
+
+    def run(self) -> ReadinessReport:
+        """What is wrong just now; a check without an answer in time is."""
+        deadline = time.monotonic() + self.timeout
+        started = [(check, self._start(check)) for check in self.checks]
+        results = [(check, self._wait(future, deadline)) for check, future in started]
+        for check, problem in results:
+            self._log(check, problem)
+        return ReadinessReport(
+            {check.name: problem for check, problem in results if problem and check.required},
+            {check.name: problem for check, problem in results if problem and not check.required},
+        )
+
+    def _log(self, check: ReadinessCheck, problem: str) -> None:
+        """Once, however often somebody looks."""
+        if self._deduplicator.should_log(check.name, problem):
+            message = "a check found something wrong" if problem else "a check finds nothing wrong any more"
+            level = logging.WARNING if problem else logging.INFO
+            _LOGGER.log(
+                level, message, extra={"check": check.name, "problem": problem, "required": check.required}
+            )
+
+    def _start(self, check: ReadinessCheck) -> Future[str]:
+        with self._lock:
+            future = self._pending.get(check.name)
+            if future is None or future.done():
+                future = self._pending[check.name] = Future()
+                thread = threading.Thread(
+                    target=_run_check, args=(future, check), name=f"check-{check.name}", daemon=True
+                )
+                thread.start()
+            return future
+
+    def _wait(self, future: Future[str], deadline: float) -> str:
+        try:
+            return future.result(max(0.0, deadline - time.monotonic()))
+        except TimeoutError:
+            return f"no answer within {self.timeout:g} s"
+
+
+def _run_check(future: Future[str], check: ReadinessCheck) -> None:
+    try:
+        future.set_result(redact_text(check.run()))
+    except Exception as error:
+        # Its text is for callers of the part that raised it, and may name what a probe should not show.
+        _LOGGER.debug("a check failed", extra={"check": check.name}, exc_info=True)
+        future.set_result(f"the check failed with `{type(error).__name__}`")
+
+
+def probe_pages(registry: CollectorRegistry, checks: ReadinessChecker, revisions: Revisions | None) -> Routes:
+    """What answers on each path; each looks anew."""
+    return {
+        "/metrics": lambda accept: _metrics_page(registry, accept),
+        "/livez": lambda _: ProbeResponse(b"ok\n", "text/plain; charset=utf-8"),
+        "/readyz": lambda _: _readiness_page(checks, revisions),
+    }
+
+
+def _metrics_page(registry: CollectorRegistry, accept: str) -> ProbeResponse:
+    encode, media_type = choose_encoder(accept)
+    return ProbeResponse(encode(registry), media_type)
+
+
+def _readiness_page(checks: ReadinessChecker, revisions: Revisions | None) -> ProbeResponse:
+    readiness = checks.run()
+    pairs = _pair_problems(revisions) if revisions is not None else {}
+    document = {
+        "ready": readiness.ready,
+        "missing": dict(readiness.missing),
+        "problems": dict(readiness.problems),
+        "pairs": dict(sorted(pairs.items())[:MAX_REPORTED_PAIRS]),
+        "pairsLeftOut": max(0, len(pairs) - MAX_REPORTED_PAIRS),
+    }
+    status = HTTPStatus.OK if readiness.ready else HTTPStatus.SERVICE_UNAVAILABLE
+    return ProbeResponse(json.dumps(document, indent=2).encode() + b"\n", "application/json", status)
+
+
+def _pair_problems(revisions: Revisions) -> Mapping[str, str]:
+    """The problem of each pair that has one; the service goes on without it."""
+    return {
+        f"{pair.agent.namespace}/{pair.agent.harness}/{pair.agent.agent_template}": pair.problem
+        for pair in revisions.pairs()
+        if pair.problem
+    }
+
+
+@dataclass(frozen=True, slots=True)
+class ProbeResponse:
+    """What a path answers with."""
+
+    body: bytes
+    media_type: str
+    status: HTTPStatus = HTTPStatus.OK
+
+
+Routes = Mapping[str, Callable[[str], ProbeResponse]]
+"""By path, what makes the page of an `Accept` header."""
+
+
+class ProbeServer:
+    """Serves its pages from threads of its own until it is closed; OSError where it cannot listen."""
+
+    def __init__(self, host: str, port: int, pages: Routes) -> None:
+        family = socket.AF_INET6 if ":" in host else socket.AF_INET
+        self._server = _server_class(family)((host, port), pages)
+        self._thread = threading.Thread(
+            target=self._server.serve_forever, args=(_POLL_SECONDS,), name="probe-server", daemon=True
+        )
+        self._thread.start()
+
+    @property
+    def port(self) -> int:
+        """Where it listens, also where any port was asked for."""
+        return int(self._server.server_address[1])
+
+    def close(self) -> None:
+        """Stop listening; answers under way are not waited for."""
+        self._server.shutdown()
+        self._server.server_close()
+        self._thread.join()
+
+
+class _Server(ThreadingHTTPServer):
+    daemon_threads = True
+    block_on_close = False
+    request_queue_size = 32
+
+    def __init__(self, address: tuple[str, int], pages: Routes) -> None:
+        self.pages = pages
+        self._open: dict[socket.socket, float] = {}
+        self._lock = threading.Lock()
+        super().__init__(address, _Handler)
+
+    def verify_request(self, request: Any, client_address: Any) -> bool:  # noqa: ARG002
+        """Whether one more connection is answered; the oldest makes room, so that a probe gets through."""
+        with self._lock:
+            if len(self._open) >= MAX_CONNECTIONS:
+                self._disconnect(min(self._open, key=self._open.__getitem__))
+            self._open[request] = time.monotonic()
+        return True
+
+    def service_actions(self) -> None:
+        """End connections whose time is over: their own time-outs begin again with every byte."""
+        with self._lock:
+            cutoff = time.monotonic() - MAX_CONNECTION_SECONDS
+            for request in [found for found, since in self._open.items() if since < cutoff]:
+                self._disconnect(request)
+
+    def close_request(self, request: Any) -> None:
+        """A connection is over."""
+        with self._lock:
+            self._open.pop(request, None)
+        super().close_request(request)
+
+    def handle_error(self, request: Any, client_address: Any) -> None:  # noqa: ARG002
+        """What a client does to its own connection is no news."""
+        _LOGGER.debug("a request for metrics or a probe was not answered", exc_info=True)
+
+    def _disconnect(self, request: socket.socket) -> None:
+        self._open.pop(request, None)
+        with contextlib.suppress(OSError):
+            request.shutdown(socket.SHUT_RDWR)
+
+
+def _server_class(family: socket.AddressFamily) -> type[_Server]:
+    return type("_FamilyServer", (_Server,), {"address_family": family})
+
+
+class _Handler(BaseHTTPRequestHandler):
+    """Answers one GET of a known path; the base answers everything else with 501 and closes."""
+
+    timeout = 5
+    server: _Server
+    server_version = "kagent-apply"
+    sys_version = ""
+    error_message_format = "%(code)d %(message)s\n"
+    error_content_type = "text/plain; charset=utf-8"
+
+    def do_GET(self) -> None:
+        """The page of the path, without its query."""
+        make = self.server.pages.get(self._path())
+        if make is None:
+            self.send_error(HTTPStatus.NOT_FOUND)
+            return
+        try:
+            page = make(self.headers.get("Accept", ""))
+        except Exception:
+            _LOGGER.exception("a page could not be made", extra={"path": self._path()})
+            self.send_error(HTTPStatus.INTERNAL_SERVER_ERROR)
+            return
+        self._send(page)
+
+    def _path(self) -> str:
+        with contextlib.suppress(ValueError):
+            return urlsplit(self.path).path
+        return ""
+
+    def _send(self, page: ProbeResponse) -> None:
+        self.send_response(page.status)
+        for name, value in self._headers(page):
+            self.send_header(name, value)
+        self.end_headers()
+        self.wfile.write(page.body)
+
+    def _headers(self, page: ProbeResponse) -> Iterator[tuple[str, str]]:
+        yield "Content-Type", page.media_type
+        yield "Content-Length", str(len(page.body))
+        yield "Cache-Control", "no-store"
+        yield "X-Content-Type-Options", "nosniff"
+
+    def log_message(self, format: str, *args: object) -> None:  # noqa: A002
+        """Nothing: a line for every probe would be most of the log."""

@@ -1,0 +1,145 @@
+"""Config as the operator writes it: sigs.k8s.io/yaml's `Marshal`, which is yaml.v2 over Go's JSON.
+
+yaml.v2 is a port of libyaml, so that libyaml's writer, driven event by event, gives the same bytes.
+
+The order in which yaml.v2 writes a mapping's keys: as people count, `a2` before `a10`.
+"""
+
+from __future__ import annotations
+
+import functools
+import itertools
+import re
+from decimal import Decimal
+from typing import TYPE_CHECKING, Any, Final
+
+from kagent_render.formats.yaml_scalars import is_timestamp, resolve_plain, to_json_value
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping
+
+    from yaml.events import Event
+
+
+_END_MARK: Final = "...\n"
+_WIDTH: Final = 80
+_MIN_INT64: Final = -(2**63)
+_MAX_UINT64: Final = 2**64 - 1
+_NO_EXPONENT_RANGE: Final = (1e-4, 1e6)
+_SEXAGESIMAL: Final = re.compile(r"[-+]?[0-9][0-9_]*(?::[0-5]?[0-9])+(?:\.[0-9_]*)?")
+
+_INT64_OFFSET: Final = 2**63
+
+
+def marshal_yaml(value: Mapping[str, Any]) -> str:
+    """The YAML of plain data with text keys, as the operator writes it into a ConfigMap."""
+    import yaml
+
+    events = list(_document_events(value))
+    text: str = yaml.emit(events, Dumper=yaml.CDumper, width=_WIDTH, allow_unicode=True)
+    # libyaml marks the end of a document that closes with a kept line break; yaml.v2 does not.
+    return text.removesuffix(_END_MARK)
+
+
+def _document_events(value: Mapping[str, Any]) -> Iterator[Event]:
+    from yaml import events
+
+    yield events.StreamStartEvent()
+    yield events.DocumentStartEvent(explicit=False)
+    yield from _node_events(dict(value))
+    yield events.DocumentEndEvent(explicit=False)
+    yield events.StreamEndEvent()
+
+
+def _node_events(value: Any) -> Iterator[Event]:
+    from yaml import events
+
+    if isinstance(value, dict):
+        yield events.MappingStartEvent(None, None, implicit=True, flow_style=False)
+        for key in natural_order(value):
+            yield _scalar_event(key)
+            yield from _node_events(value[key])
+        yield events.MappingEndEvent()
+    elif isinstance(value, list):
+        yield events.SequenceStartEvent(None, None, implicit=True, flow_style=False)
+        for item in value:
+            yield from _node_events(item)
+        yield events.SequenceEndEvent()
+    else:
+        yield _scalar_event(value)
+
+
+def _scalar_event(value: Any) -> Event:
+    from yaml.events import ScalarEvent
+
+    text, style = (value, _string_style(value)) if isinstance(value, str) else (_format_scalar(value), None)
+    return ScalarEvent(None, None, (True, True), text, style=style)
+
+
+def _string_style(text: str) -> str | None:
+    """The style that is asked for; the writer takes double quotes where it cannot be had."""
+    if "\n" in text:
+        return "|"
+    return None if _is_plain(text) else '"'
+
+
+def _is_plain(text: str) -> bool:
+    """Whether YAML 1.1 reads `text` without quotes as the same text."""
+    if is_timestamp(text) or _SEXAGESIMAL.fullmatch(text):
+        return False
+    return isinstance(resolve_plain(text), str)
+
+
+def _format_scalar(value: float | bool | None) -> str:
+    """A number, boolean or null as Go writes it; all numbers are float64 there."""
+    if value is None or isinstance(value, bool):
+        return {None: "null", True: "true", False: "false"}[value]
+    number = to_json_value(float(value))
+    if isinstance(number, int) and _MIN_INT64 <= number <= _MAX_UINT64:
+        return str(number)
+    return _format_float(float(value))
+
+
+def _format_float(value: float) -> str:
+    """A float as Go's `%g` has it: the shortest digits, with an exponent from six digits on."""
+    if _NO_EXPONENT_RANGE[0] <= abs(value) < _NO_EXPONENT_RANGE[1]:
+        return repr(value)
+    sign, digits, exponent = Decimal(repr(value)).normalize().as_tuple()
+    first, *rest = map(str, digits)
+    mantissa = f"{'-' if sign else ''}{first}{'.' if rest else ''}{''.join(rest)}"
+    return f"{mantissa}e{int(exponent) + len(rest):+03d}"
+
+
+def natural_order(keys: Iterable[str]) -> list[str]:
+    """Keys sorted as yaml.v2 does: what is no letter first, runs of digits by their number."""
+    return sorted(keys, key=functools.cmp_to_key(_compare_keys))
+
+
+def _compare_keys(one: str, other: str) -> int:
+    index = next((index for index, (a, b) in enumerate(zip(one, other, strict=False)) if a != b), None)
+    if index is None:
+        return len(one) - len(other)
+    return -1 if _sort_weight(one, other, index) < _sort_weight(other, one, index) else 1
+
+
+def _sort_weight(text: str, other: str, index: int) -> tuple[int, ...]:
+    """What decides between two texts that differ first at `at`."""
+    character = ord(text[index])
+    if text[index].isalpha() or other[index].isalpha():
+        return int(text[index].isalpha()), character
+    # A zero behind other digits is a digit of their number, and no leading zero.
+    within = "0" in (text[index], other[index]) and _ends_in_number(text[:index])
+    return (*_parse_digits(text, index, int(within)), character)
+
+
+def _ends_in_number(text: str) -> bool:
+    """Whether the digits at the end of `text` are not all zeros."""
+    return any(digit != "0" for digit in itertools.takewhile(str.isdecimal, reversed(text)))
+
+
+def _parse_digits(text: str, index: int, number: int) -> tuple[int, int]:
+    """The number that `number` and the digits from `at` spell, and where they end; Go wraps at 64 bits."""
+    for digit in itertools.takewhile(str.isdecimal, text[index:]):
+        number = (number * 10 + ord(digit) - ord("0") + _INT64_OFFSET) % (2 * _INT64_OFFSET) - _INT64_OFFSET
+        index += 1
+    return number, index

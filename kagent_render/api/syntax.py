@@ -1,0 +1,128 @@
+"""The syntax of Kubernetes names and labels.
+
+Whether an address carries user information.
+
+Durations as Go writes them (`1m30s`).
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+_LABEL: Final = r"[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?"
+_DNS_SUBDOMAIN: Final = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
+_PART: Final = r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?"
+
+MAX_LABEL_KEY_LENGTH: Final = 253 + 1 + 63
+"""The most characters of a label's key: a DNS subdomain, a slash and a name."""
+
+_SCHEME: Final = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*:(?=[/\\])")
+_AUTHORITY_END: Final = re.compile(r"[/\\?#]")
+_PORT: Final = re.compile(r"(\[[^]]*\]|[^:]*)(:[0-9]*)?")
+
+_HOST: Final = r"[^/\\?#]*@"
+_BAD_PORT: Final = r"([^:\[/\\?#][^:/\\?#]*)?:[0-9]*[^0-9/\\?#][\s\S]*@"
+
+_DURATION_UNITS: Final = {
+    "ns": 1,
+    "us": 1_000,
+    "µs": 1_000,
+    "μs": 1_000,
+    "ms": 1_000_000,
+    "s": 1_000_000_000,
+    "m": 60_000_000_000,
+    "h": 3_600_000_000_000,
+}
+_DURATION_TERM: Final = re.compile(r"([0-9]*)(?:\.([0-9]*))?(ns|us|µs|μs|ms|s|m|h)")
+_MAX_NANOSECONDS: Final = 2**63 - 1
+_MAX_DURATION_LENGTH: Final = 128
+_DNS_LABEL: Final = re.compile(_LABEL)
+_NAME_PART: Final = re.compile(_PART)
+
+DNS_LABEL: Final = f"^{_LABEL.replace('?:', '')}$"
+DNS_SUBDOMAIN: Final = f"^{_DNS_SUBDOMAIN.pattern}$"
+LABEL_KEY: Final = f"^({_DNS_SUBDOMAIN.pattern}/)?{_PART}$"
+LABEL_VALUE: Final = f"^({_PART})?$"
+"""The same as RE2 and ECMAScript patterns; of the parts of a label's key only the name is bounded here."""
+
+
+def is_dns_label(text: str) -> bool:
+    """Whether `text` can name a namespace (RFC 1123 label)."""
+    return _DNS_LABEL.fullmatch(text) is not None
+
+
+def is_dns_subdomain(text: str) -> bool:
+    """Whether `text` can name an object (RFC 1123 subdomain of at most 253 characters)."""
+    return len(text) <= 253 and _DNS_SUBDOMAIN.fullmatch(text) is not None
+
+
+def is_label_key(text: str) -> bool:
+    """Whether `text` can be the key of a label: a name of at most 63 characters, a DNS prefix before `/`."""
+    prefix, slash, name = text.rpartition("/")
+    return (not slash or is_dns_subdomain(prefix)) and _NAME_PART.fullmatch(name) is not None
+
+
+def is_label_value(text: str) -> bool:
+    """Whether `text` can be the value of a label."""
+    return not text or _NAME_PART.fullmatch(text) is not None
+
+
+USERINFO_PATTERN: Final = rf"^\s*([A-Za-z][A-Za-z0-9+.-]*:[/\\])?[/\\]*({_HOST}|{_BAD_PORT})"
+"""An RE2 and ECMAScript pattern of such addresses; it leaves out malformed IPv6 hosts in brackets."""
+
+
+def has_userinfo(address: str) -> bool:
+    """Whether `address` names a user or a password before its host, even where it is badly written.
+
+    A scheme is optional, back slashes count as slashes, and a colon that begins no port before a later `@`
+    is taken for a password that was not escaped.
+    """
+    scheme = _SCHEME.match(address.lstrip())
+    rest = address.lstrip()[scheme.end() if scheme else 0 :].lstrip("/\\")
+    authority = _AUTHORITY_END.split(rest, maxsplit=1)[0]
+    if "@" in authority:
+        return True
+    return "@" in rest and _PORT.fullmatch(authority) is None
+
+
+def parse_duration(text: str) -> float:
+    """The duration `text` in seconds, read as Go's `time.ParseDuration` does; ValueError if it is none.
+
+    A negative duration is no time-out, so that it raises ValueError too.
+    """
+    nanoseconds = _parse_nanoseconds(text.removeprefix("+"))
+    whole, rest = divmod(nanoseconds, _DURATION_UNITS["s"])
+    return whole + rest / 1e9
+
+
+def is_duration(text: str) -> bool:
+    """Whether `text` is a duration that is not negative."""
+    try:
+        parse_duration(text)
+    except ValueError:
+        return False
+    return True
+
+
+def _parse_nanoseconds(text: str) -> int:
+    if text == "0":
+        return 0
+    if not text or len(text) > _MAX_DURATION_LENGTH:
+        raise ValueError("no duration")
+    total = offset = 0
+    while offset < len(text):
+        term = _DURATION_TERM.match(text, offset)
+        if term is None or not (term[1] or term[2]):
+            raise ValueError("no duration")
+        total += _term_to_nanoseconds(term[1], term[2] or "", _DURATION_UNITS[term[3]])
+        offset = term.end()
+    if total > _MAX_NANOSECONDS:
+        raise ValueError("the duration is too long")
+    return total
+
+
+def _term_to_nanoseconds(whole: str, fraction: str, unit: int) -> int:
+    # Go multiplies a fraction in floating point and cuts the rest off.
+    part = int(int(fraction) * (unit / 10 ** len(fraction))) if fraction else 0
+    return int(whole or "0") * unit + part

@@ -1,0 +1,447 @@
+"""One object of our own kinds: its defaulted spec, its typed form, and diagnostics with their places.
+
+What an API server refuses and what reads the object takes for absent: told, and the object decoded.
+
+Finds everything that is wrong with one spec: fields, bounds, rules across fields, duplicates.
+
+What is wrong with a field, in our own words and without the value that was found there.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import itertools
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Final
+
+from pydantic import ValidationError
+
+from kagent_render.api.base import MAX_SAFE_INTEGER, ListMap, Reference
+from kagent_render.api.credentials import check_credential_literals, contains_credential
+from kagent_render.api.shape import FieldShape, apply_defaults, find_field_shape, get_shape
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.wording import format_choices, suggest_field, unknown_field_hint
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator, Mapping, Set
+
+    from pydantic_core import ErrorDetails
+
+    from kagent_render.api.base import CrossFieldRule, CustomMessage, StrictModel
+    from kagent_render.diagnostics.model import Diagnostic, FieldPath
+    from kagent_render.formats.document import Document
+
+
+SPEC: Final = ("spec",)
+
+MAX_PROBLEMS: Final = 100
+"""The most findings that one object gives."""
+
+
+_EXPECTED_TYPES: Final = {
+    "string_type": ("a string", "write one string"),
+    "int_type": ("an integer", "write a whole number without quotes"),
+    "bool_type": ("a boolean", "write `true` or `false` without quotes"),
+    "list_type": ("a list", "begin each entry with `-`"),
+    "dict_type": ("an object", "write one `name: value` line per entry"),
+    "model_type": ("an object", "write one `name: value` line per field"),
+}
+_TYPE_NAMES: Final = {
+    type(None): "null",
+    bool: "a boolean",
+    int: "a number",
+    float: "a number",
+    str: "a string",
+    list: "a list",
+    dict: "an object",
+}
+_CUSTOMIZABLE_ERRORS: Final = frozenset(
+    {
+        *("string_pattern_mismatch", "string_too_short", "greater_than_equal", "less_than_equal"),
+        "value_error",
+    }
+)
+
+
+def validate_document(
+    document: Document, model: type[StrictModel]
+) -> tuple[Mapping[str, Any], StrictModel | None, list[Diagnostic]]:
+    """The spec after pruning and defaulting, its typed form unless it is invalid, and what is to be told."""
+    raw_spec = document.value.get("spec")
+    if not isinstance(raw_spec, dict):
+        return {}, None, [_missing_spec_error(document, raw_spec)]
+    spec, tolerated = _drop_empty_strings(model, apply_defaults(model, raw_spec))
+    validated, problems = validate_spec(model, spec)
+    diagnostics = [_to_diagnostic(document, model, spec, problem) for problem in [*tolerated, *problems]]
+    diagnostics.extend(itertools.islice(check_credential_literals(document, spec), MAX_PROBLEMS))
+    return (
+        spec,
+        validated,
+        _mark_sensitive_lines(document, model, spec, diagnostics) if diagnostics else diagnostics,
+    )
+
+
+def find_sensitive_fields(document: Document, model: type[StrictModel]) -> Iterator[FieldPath]:
+    """The fields of an object that hold literals which nothing may show."""
+    raw_spec = document.value.get("spec")
+    for field in _find_sensitive_strings(FieldShape(model=model), raw_spec, ()):
+        yield SPEC + field
+
+
+def _missing_spec_error(document: Document, raw_spec: object) -> Diagnostic:
+    message = "`spec` is required" if raw_spec is None else "`spec` must be an object"
+    return document.diagnostic(
+        Reason.INVALID_SPEC, SPEC, message, hint="write the object's settings under `spec`"
+    )
+
+
+def _to_diagnostic(
+    document: Document, model: type[StrictModel], spec: Any, problem: FieldProblem
+) -> Diagnostic:
+    relative = problem.field[len(SPEC) :]
+    sensitive = problem.sensitive or any(
+        node is not None and node.sensitive
+        for node in (find_field_shape(model, relative[:length]) for length in range(1, len(relative) + 1))
+    )
+    if problem.reason is Reason.UNKNOWN_FIELD:
+        sensitive = sensitive or contains_credential(str(relative[-1]), _value_at(spec, relative))
+    return document.diagnostic(
+        problem.reason, problem.field, problem.message, hint=problem.hint, sensitive=sensitive
+    )
+
+
+def _mark_sensitive_lines(
+    document: Document, model: type[StrictModel], spec: Any, diagnostics: list[Diagnostic]
+) -> list[Diagnostic]:
+    """The diagnostics, sensitive wherever their source line also holds a literal that may be a credential."""
+    sensitive_lines = {
+        document.position(SPEC + field).line
+        for field in _find_sensitive_strings(FieldShape(model=model), spec, ())
+    }
+    sensitive_lines |= {item.source.line for item in diagnostics if item.sensitive and item.source}
+    return [
+        dataclasses.replace(item, sensitive=True)
+        if item.source and item.source.line in sensitive_lines
+        else item
+        for item in diagnostics
+    ]
+
+
+def _find_sensitive_strings(
+    node: FieldShape, value: Any, path: FieldPath, *, sensitive: bool = False
+) -> Iterator[FieldPath]:
+    """The places of strings at or below the sensitive fields of `value`."""
+    sensitive = sensitive or node.sensitive
+    if isinstance(value, str):
+        if sensitive:
+            yield path
+    elif node.model is not None and isinstance(value, dict):
+        shape = get_shape(node.model)
+        for key, item in value.items():
+            child = shape.fields.get(key, shape.extra or FieldShape())
+            yield from _find_sensitive_strings(child, item, (*path, key), sensitive=sensitive)
+    elif isinstance(value, dict):
+        for key, item in value.items():
+            yield from _find_sensitive_strings(
+                node.values or FieldShape(), item, (*path, key), sensitive=sensitive
+            )
+    elif isinstance(value, list):
+        for index, item in enumerate(value):
+            yield from _find_sensitive_strings(
+                node.items or FieldShape(), item, (*path, index), sensitive=sensitive
+            )
+
+
+def _value_at(value: Any, path: FieldPath) -> Any:
+    for step in path:
+        value = value[step]
+    return value
+
+
+def _drop_empty_strings(
+    model: type[StrictModel], spec: Mapping[str, Any]
+) -> tuple[Mapping[str, Any], list[FieldProblem]]:
+    """The `spec` without the empty strings that count as absent, and what is to be told of each."""
+    problems = [
+        FieldProblem((*SPEC, key), Reason.INVALID_SPEC, node.empty.message, node.empty.hint)
+        for key, node in get_shape(model).fields.items()
+        if node.empty is not None and spec.get(key) == ""
+    ]
+    dropped = {problem.field[-1] for problem in problems}
+    return ({key: value for key, value in spec.items() if key not in dropped} if dropped else spec), problems
+
+
+@dataclass(frozen=True, slots=True)
+class _RuleViolation:
+    """A rule that the block at `path` breaks; `empty` when it holds none of the rule's alternatives."""
+
+    path: FieldPath
+    rule: CrossFieldRule
+    empty: bool
+
+
+def validate_spec(model: type[StrictModel], spec: Any) -> tuple[StrictModel | None, list[FieldProblem]]:
+    """The typed form of a defaulted `spec`, None where something is wrong, and what is wrong.
+
+    One fault gives one finding: what a check or rule says better is not said twice. A rule is silent where a
+    field that it reads is `faulty`: the place of an error or on the way to one.
+    """
+    try:
+        validated, details = model.model_validate(spec), []
+    except ValidationError as invalid:
+        validated, details = None, invalid.errors(include_url=False)
+    errors = translate_errors(model, details, SPEC)
+    invalid_paths = {
+        SPEC + error["loc"][:end] for error in details for end in range(1, len(error["loc"]) + 1)
+    }
+    checked = list(itertools.islice(_walk(FieldShape(model=model), spec, SPEC, invalid_paths), MAX_PROBLEMS))
+    return (None, _merge_problems(errors, checked)) if checked else (validated, errors)
+
+
+def _merge_problems(
+    errors: list[FieldProblem], checked: list[FieldProblem | _RuleViolation]
+) -> list[FieldProblem]:
+    """Both sorts of findings, less what would tell one fault twice.
+
+    An unknown field of a block without any alternative is taken for one, and told by the rule.
+    """
+    reported = {item.field for item in checked if isinstance(item, FieldProblem)}
+    empty = {item.path for item in checked if isinstance(item, _RuleViolation) and item.empty}
+    unknown = [error.field for error in errors if error.reason is Reason.UNKNOWN_FIELD]
+    misspelt = {field[:-1]: str(field[-1]) for field in unknown if field[:-1] in empty}
+    reported.update(field for field in unknown if field[:-1] in misspelt)
+    return [error for error in errors if error.field not in reported] + [
+        item if isinstance(item, FieldProblem) else _describe_violation(item, misspelt.get(item.path))
+        for item in checked
+    ]
+
+
+def _describe_violation(violation: _RuleViolation, misspelt: str | None) -> FieldProblem:
+    rule, hint = violation.rule, violation.rule.hint
+    if violation.empty:
+        instead = f" instead of `{misspelt}`" if misspelt else ""
+        hint = f"set {format_choices(rule.alternatives)}{instead}"
+    return FieldProblem(violation.path + rule.field, Reason.INVALID_SPEC, rule.message, hint)
+
+
+def _walk(
+    node: FieldShape, value: Any, path: FieldPath, invalid_paths: Set[FieldPath]
+) -> Iterator[FieldProblem | _RuleViolation]:
+    if node.model is not None and isinstance(value, dict):
+        yield from _walk_block(node.model, value, path, invalid_paths)
+    elif node.items is not None and isinstance(value, list):
+        yield from _walk_list(node, node.items, value, path, invalid_paths)
+    elif node.values is not None and isinstance(value, dict):
+        yield from _walk_map(node, node.values, value, path, invalid_paths)
+    elif node.checks and isinstance(value, str):
+        yield from _run_checks(node, value, path)
+    elif node.free_form:
+        yield from _find_unsafe_integers(value, path)
+
+
+def _walk_block(
+    model: type[StrictModel], value: dict[str, Any], path: FieldPath, invalid_paths: Set[FieldPath]
+) -> Iterator[FieldProblem | _RuleViolation]:
+    shape = get_shape(model)
+    for key, node in shape.checked_fields.items():
+        if key in value:
+            yield from _walk(node, value[key], (*path, key), invalid_paths)
+    if shape.extra is not None:
+        for key in (key for key in value if key not in shape.fields):
+            yield from _walk(shape.extra, value[key], (*path, key), invalid_paths)
+    for rule in model.rules:
+        if invalid_paths and any((*path, name) in invalid_paths for name in rule.reads):
+            continue
+        if not rule.is_valid(value):
+            chosen = [name for name in rule.alternatives if value.get(name) not in (None, "")]
+            yield _RuleViolation(path, rule, empty=bool(rule.alternatives) and not chosen)
+
+
+def _walk_list(
+    node: FieldShape, items: FieldShape, value: list[Any], path: FieldPath, invalid_paths: Set[FieldPath]
+) -> Iterator[FieldProblem | _RuleViolation]:
+    if not items.pydantic_only:
+        for index, item in enumerate(value):
+            yield from _walk(items, item, (*path, index), invalid_paths)
+    if node.unique is not None:
+        yield from _find_duplicates(
+            node.unique.key if isinstance(node.unique, ListMap) else None, value, path
+        )
+
+
+def _walk_map(
+    node: FieldShape,
+    values: FieldShape,
+    value: dict[str, Any],
+    path: FieldPath,
+    invalid_paths: Set[FieldPath],
+) -> Iterator[FieldProblem | _RuleViolation]:
+    for key, item in value.items():
+        if node.keys is not None:
+            yield from _run_checks(node.keys, key, (*path, key))
+        yield from _walk(values, item, (*path, key), invalid_paths)
+
+
+def _run_checks(node: FieldShape, value: str, path: FieldPath) -> Iterator[FieldProblem]:
+    for check in node.checks:
+        if not check.is_valid(value):
+            yield FieldProblem(path, check.reason, check.message, check.hint, check.sensitive)
+            return
+
+
+def _find_duplicates(key: str | None, items: list[Any], path: FieldPath) -> Iterator[FieldProblem]:
+    seen = set()
+    for index, item in enumerate(items):
+        name = item.get(key) if key is not None and isinstance(item, dict) else item
+        if not isinstance(name, str):
+            continue
+        if name in seen:
+            field = (*path, index) if key is None else (*path, index, key)
+            hint = "remove the repeated entry" if key is None else f"give each entry a `{key}` of its own"
+            yield FieldProblem(
+                field, Reason.INVALID_SPEC, f"`{path[-1]}` must not hold one entry twice", hint
+            )
+        seen.add(name)
+
+
+def _find_unsafe_integers(value: Any, path: FieldPath) -> Iterator[FieldProblem]:
+    """Integers in a free-form value that cannot be hashed exactly."""
+    pending: list[tuple[FieldPath, Any]] = [(path, value)]
+    while pending:
+        item_path, item = pending.pop()
+        if isinstance(item, dict):
+            pending.extend(((*item_path, key), child) for key, child in item.items())
+        elif isinstance(item, list):
+            pending.extend(((*item_path, index), child) for index, child in enumerate(item))
+        elif isinstance(item, int) and not -MAX_SAFE_INTEGER <= item <= MAX_SAFE_INTEGER:
+            message = "an integer beyond 2^53 cannot be kept exactly"
+            yield FieldProblem(item_path, Reason.INVALID_SPEC, message, "write the number as a string")
+
+
+@dataclass(frozen=True, slots=True)
+class FieldProblem:
+    """One fault of one object, before it is given its place in a file."""
+
+    field: FieldPath
+    reason: Reason
+    message: str
+    hint: str
+    sensitive: bool = False
+
+
+def translate_errors(
+    model: type[StrictModel], errors: list[ErrorDetails], root: FieldPath
+) -> list[FieldProblem]:
+    """The first findings of a failed validation of `model`, whose own place is `root`."""
+    unknown = [error["loc"] for error in errors if error["type"] == "extra_forbidden"]
+    misspelt = {_guess_intended_path(model, path) for path in unknown[:MAX_PROBLEMS]}
+    relevant = (error for error in errors if error["type"] != "missing" or error["loc"] not in misspelt)
+    return [_translate_error(model, error, root) for error in itertools.islice(relevant, MAX_PROBLEMS)]
+
+
+def _guess_intended_path(model: type[StrictModel], path: FieldPath) -> FieldPath:
+    """The known field that the unknown one at `path` stands for; the unknown one if it is like none."""
+    key = str(path[-1])
+    return (*path[:-1], suggest_field(key, _list_sibling_fields(model, path)) or key)
+
+
+def _list_sibling_fields(model: type[StrictModel], path: FieldPath) -> Collection[str]:
+    """The fields that the block around `path` knows."""
+    parent = find_field_shape(model, path[:-1])
+    return get_shape(parent.model).fields if parent is not None and parent.model is not None else ()
+
+
+def _translate_error(model: type[StrictModel], error: ErrorDetails, root: FieldPath) -> FieldProblem:
+    path = error["loc"]
+    field = root + path
+    node = find_field_shape(model, path)
+    if error["type"] == "extra_forbidden":
+        return _describe_unknown_field(
+            field, find_field_shape(model, path[:-1]), _list_sibling_fields(model, path)
+        )
+    if node is not None and node.is_object_name and _has_namespace(error["input"]):
+        return _describe_cross_namespace((*field, "namespace"))
+    if error["type"] in _EXPECTED_TYPES:
+        return _describe_wrong_type(field, error, node)
+    if (
+        node is not None
+        and node.custom_message is not None
+        and _uses_custom_message(error["type"], node.custom_message)
+    ):
+        return FieldProblem(
+            field, node.custom_message.reason, node.custom_message.message, node.custom_message.hint
+        )
+    return _describe_constraint(field, error, node)
+
+
+def _uses_custom_message(error: str, custom: CustomMessage) -> bool:
+    """Whether `refusal` says it best; of a missing field only what is worse than its absence."""
+    return error in _CUSTOMIZABLE_ERRORS or (error == "missing" and custom.reason is not Reason.INVALID_SPEC)
+
+
+def _describe_unknown_field(
+    field: FieldPath, parent: FieldShape | None, known: Collection[str]
+) -> FieldProblem:
+    key = str(field[-1])
+    block = parent.model if parent is not None else None
+    if key == "namespace" and block is not None and issubclass(block, Reference):
+        return _describe_cross_namespace(field)
+    return FieldProblem(field, Reason.UNKNOWN_FIELD, f"unknown field `{key}`", unknown_field_hint(key, known))
+
+
+def _describe_cross_namespace(field: FieldPath) -> FieldProblem:
+    message = "a reference must stay in the object's own namespace"
+    return FieldProblem(field, Reason.CROSS_NAMESPACE_REFERENCE, message, "remove `namespace`")
+
+
+def _describe_wrong_type(field: FieldPath, error: ErrorDetails, node: FieldShape | None) -> FieldProblem:
+    expected, hint = _EXPECTED_TYPES[error["type"]]
+    actual = error["input"]
+    if expected == "a string" and isinstance(actual, bool | int | float):
+        hint = "write the value in quotes"
+    elif node is not None and node.multiline:
+        hint = f"write `{field[-1]}: |` and indent the lines below it"
+    elif node is not None and node.model is not None and issubclass(node.model, Reference):
+        hint = "write an object with `name`"
+    message = (
+        f"{_format_subject(field)} must be {expected}, not {_TYPE_NAMES.get(type(actual), 'another value')}"
+    )
+    return FieldProblem(field, Reason.INVALID_SPEC, message, hint)
+
+
+def _describe_constraint(field: FieldPath, error: ErrorDetails, node: FieldShape | None) -> FieldProblem:
+    context: dict[str, Any] = error.get("ctx", {})
+    subject = _format_subject(field)
+    message, hint = f"{subject} is not valid", f"write a value that {subject} can have"
+    match error["type"]:
+        case "missing":
+            message, hint = f"{subject} is required", f"set {subject}"
+        case "literal_error":
+            choices = format_choices(node.choices) if node is not None else "a known value"
+            message, hint = f"{subject} must be {choices}", f"write {choices}"
+        case "string_too_short":
+            message, hint = f"{subject} must not be empty", f"set {subject}"
+        case "string_too_long":
+            message = f"{subject} must have at most {context['max_length']} characters"
+            hint = "shorten the value"
+        case "too_short":
+            message, hint = f"{subject} must not be empty", "add an entry"
+        case "too_long":
+            message = f"{subject} must have at most {context['max_length']} entries"
+            hint = "remove entries"
+        case "greater_than_equal":
+            message, hint = f"{subject} must be at least {context['ge']}", "write a larger number"
+        case "less_than_equal":
+            message, hint = f"{subject} must be at most {context['le']}", "write a smaller number"
+    return FieldProblem(field, Reason.INVALID_SPEC, message, hint)
+
+
+def _format_subject(field: FieldPath) -> str:
+    last = field[-1]
+    if isinstance(last, str):
+        return f"`{last}`"
+    return f"an entry of `{next(step for step in reversed(field) if isinstance(step, str))}`"
+
+
+def _has_namespace(value: object) -> bool:
+    return isinstance(value, dict) and "namespace" in value

@@ -1,0 +1,270 @@
+"""The user's logins, looked up when a registry asks for one.
+
+The files in which container tools keep what they know of registries: Docker's and podman's.
+
+Docker's credential helpers: programs `docker-credential-<suffix>` that know logins.
+"""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import os
+import re
+import signal
+import subprocess
+import threading
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+from kagent_render.artifacts.oci.errors import OciError, fetch_error
+from kagent_render.artifacts.oci.reference import DOCKER_HUB, HUB_NAMES
+from kagent_render.formats.json import InvalidJsonError, read_json
+from kagent_render.net import run_with_timeout, sanitize_text
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from kagent_render.artifacts.oci.reference import Endpoint
+
+
+_HELPER_TIMEOUT_SECONDS: Final = 10
+_HUB_SERVER: Final = "https://index.docker.io/v1/"
+
+_MAX_CONFIG_BYTES: Final = 1 << 20
+_STRING_FIELDS: Final = ("auth", "username", "password", "identitytoken")
+_SCHEME_AND_VERSION: Final = re.compile(r"^https?://|(?:/v[12])?/?$")
+
+_HELPER_SUFFIX: Final = re.compile(r"[A-Za-z0-9_.-]+")
+_MAX_OUTPUT_BYTES: Final = 1 << 16
+_NOT_FOUND_OUTPUT: Final = b"credentials not found"
+
+
+class Keychain:
+    """Logins of one environment; each helper is asked once for each registry."""
+
+    def __init__(
+        self, environment: Mapping[str, str] | None = None, timeout: float = _HELPER_TIMEOUT_SECONDS
+    ) -> None:
+        self._environment = os.environ if environment is None else environment
+        self._timeout = timeout
+        self._helper_cache: dict[tuple[str, str], Login | None] = {}
+        self._lock = threading.Lock()
+
+    def find_login(self, endpoint: Endpoint) -> Login | None:
+        """The login for a repository, from the first file that knows one; raises OciFault."""
+        for path in config_files(self._environment):
+            if login := self._find_in_config(read_config(path), endpoint):
+                return login
+        return None
+
+    def _find_in_config(self, config: DockerConfig, endpoint: Endpoint) -> Login | None:
+        """Docker's order: a registry's own helper, the store of all, the file itself."""
+        hosts = _host_aliases(endpoint)
+        suffix = next((config.helpers[host] for host in hosts if host in config.helpers), config.store)
+        if suffix and (login := self._query_helper(suffix, endpoint.host)):
+            return login
+        logins = (config.find_login(key) for host in hosts for key in _lookup_keys(host, endpoint.repository))
+        return next((login for login in logins if login), None)
+
+    def _query_helper(self, suffix: str, host: str) -> Login | None:
+        server = _HUB_SERVER if host == DOCKER_HUB else host
+        with self._lock:
+            if (suffix, host) not in self._helper_cache:
+                login = query_helper(suffix, server, self._environment, self._timeout)
+                self._helper_cache[suffix, host] = login
+            return self._helper_cache[suffix, host]
+
+
+def _host_aliases(endpoint: Endpoint) -> tuple[str, ...]:
+    return tuple(sorted(HUB_NAMES)) if endpoint.host == DOCKER_HUB else (endpoint.host,)
+
+
+def _lookup_keys(host: str, repository: str) -> tuple[str, ...]:
+    """The keys that hold for a repository, the narrowest first, as podman looks for them."""
+    segments = repository.split("/")
+    return tuple("/".join((host, *segments[:count])) for count in range(len(segments), -1, -1))
+
+
+@dataclass(frozen=True, slots=True)
+class Login:
+    """What a registry is answered with; `is_token`: `secret` is an identity token and not a password."""
+
+    username: str
+    secret: str = field(repr=False)
+    is_token: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class DockerConfig:
+    """One file; its keys without scheme and API version, so that each registry has one spelling."""
+
+    path: Path
+    auths: Mapping[str, Any] = field(default_factory=dict, repr=False)
+    helpers: Mapping[str, str] = field(default_factory=dict)
+    store: str | None = None
+
+    def find_login(self, server: str) -> Login | None:
+        """What the file itself holds for `server`; raises OciFault."""
+        entry = self.auths.get(server) or {}
+        if not isinstance(entry, dict) or not all(
+            isinstance(entry.get(key, ""), str) for key in _STRING_FIELDS
+        ):
+            raise _config_error(
+                self.path, f"has an entry for `{sanitize_text(server)}` that is not a mapping of texts"
+            )
+        if entry.get("identitytoken"):
+            return Login("", entry["identitytoken"], is_token=True)
+        if entry.get("auth"):
+            return self._decode_auth(entry["auth"], server)
+        if entry.get("username") and entry.get("password"):
+            return Login(entry["username"], entry["password"])
+        return None
+
+    def _decode_auth(self, auth: str, server: str) -> Login:
+        try:
+            username, colon, password = base64.b64decode(auth, validate=True).decode().partition(":")
+        except ValueError:
+            colon = ""
+        if not colon:
+            raise _config_error(
+                self.path,
+                f"has an `auth` for `{sanitize_text(server)}` that is not base64 of `USER:PASSWORD`",
+            )
+        return Login(username, password.rstrip("\0"))
+
+
+def normalize_server(server: str) -> str:
+    """A registry as the keys of these files name it, without scheme, API version and slash at the end."""
+    return _SCHEME_AND_VERSION.sub("", server.strip()).lower()
+
+
+def config_files(environment: Mapping[str, str]) -> tuple[Path, ...]:
+    """The files to look into, in order: `REGISTRY_AUTH_FILE` alone, else Docker's, then podman's."""
+    if named := environment.get("REGISTRY_AUTH_FILE"):
+        return (Path(named),)
+    home = environment.get("HOME") or ""
+    docker = environment.get("DOCKER_CONFIG") or (home and f"{home}/.docker")
+    runtime = environment.get("XDG_RUNTIME_DIR")
+    found = (docker and f"{docker}/config.json", runtime and f"{runtime}/containers/auth.json")
+    return tuple(Path(path) for path in found if path)
+
+
+def read_config(path: Path) -> DockerConfig:
+    """What a file holds, nothing where there is no file; raises OciFault."""
+    try:
+        with path.open("rb") as file:
+            data = file.read(_MAX_CONFIG_BYTES + 1)
+    except (FileNotFoundError, NotADirectoryError):
+        return DockerConfig(path)
+    except OSError as error:
+        raise _config_error(path, f"cannot be read: {error.strerror}") from None
+    if len(data) > _MAX_CONFIG_BYTES:
+        raise _config_error(path, "is larger than 1 MiB")
+    try:
+        fields = read_json(data)
+    except InvalidJsonError as invalid:
+        raise _config_error(path, str(invalid)) from None
+    return _parse_config(path, fields)
+
+
+def _parse_config(path: Path, fields: object) -> DockerConfig:
+    if not isinstance(fields, dict):
+        raise _config_error(path, "is not a JSON object")
+    auths, helpers = fields.get("auths") or {}, fields.get("credHelpers") or {}
+    store = fields.get("credsStore") or None
+    if not isinstance(auths, dict):
+        raise _config_error(path, "has `auths` that are not an object")
+    if not isinstance(helpers, dict) or not all(isinstance(suffix, str) for suffix in helpers.values()):
+        raise _config_error(path, "has `credHelpers` that are not an object of texts")
+    if store is not None and not isinstance(store, str):
+        raise _config_error(path, "has a `credsStore` that is not a text")
+    return DockerConfig(path, _normalize_keys(auths), _normalize_keys(helpers), store)
+
+
+def _normalize_keys(fields: Mapping[str, Any]) -> dict[str, Any]:
+    return {normalize_server(server): value for server, value in fields.items()}
+
+
+def _config_error(path: Path, problem: str) -> OciError:
+    return fetch_error(
+        f"the registry asks for credentials, and `{sanitize_text(str(path))}` {problem}",
+        "correct the file, or log in again with `docker login`",
+    )
+
+
+def query_helper(suffix: str, server: str, environment: Mapping[str, str], timeout: float) -> Login | None:
+    """What a helper knows of `server`, None where it knows nothing; raises OciFault.
+
+    Its output is bounded in time and bytes, and none of it is ever shown: it may hold secrets.
+    """
+    if not _HELPER_SUFFIX.fullmatch(suffix):
+        raise fetch_error(
+            f"the credential helper `{sanitize_text(suffix)}` cannot be the name of a program",
+            "correct `credHelpers` or `credsStore` in Docker's configuration",
+        )
+    program = f"docker-credential-{suffix}"
+    status, output = _run_helper(program, server, environment, timeout)
+    if status and _NOT_FOUND_OUTPUT in output.lower():
+        return None
+    if status or len(output) > _MAX_OUTPUT_BYTES:
+        raise _helper_error(
+            program, f"failed with status {status}" if status else "answered more than 64 KiB"
+        )
+    return _parse_helper_output(program, output)
+
+
+def _run_helper(
+    program: str, server: str, environment: Mapping[str, str], timeout: float
+) -> tuple[int, bytes]:
+    try:
+        process = subprocess.Popen(  # noqa: S603  (the user's own configuration names it)
+            [program, "get"],
+            env=dict(environment),
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.DEVNULL,
+            start_new_session=True,
+        )
+    except OSError:
+        raise _helper_error(program, "cannot be started") from None
+    try:
+        return run_with_timeout(timeout, lambda: _communicate(process, server))
+    except TimeoutError:
+        raise _helper_error(program, "did not answer in time") from None
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+
+def _communicate(process: subprocess.Popen[bytes], server: str) -> tuple[int, bytes]:
+    assert process.stdin
+    assert process.stdout
+    with contextlib.suppress(BrokenPipeError):
+        process.stdin.write(server.encode())
+        process.stdin.close()
+    output = process.stdout.read(_MAX_OUTPUT_BYTES + 1)
+    return (0 if len(output) > _MAX_OUTPUT_BYTES else process.wait()), output
+
+
+def _parse_helper_output(program: str, output: bytes) -> Login:
+    try:
+        fields = read_json(output)
+    except InvalidJsonError:
+        fields = None
+    found = fields if isinstance(fields, dict) else {}
+    username, secret = found.get("Username"), found.get("Secret")
+    if not isinstance(username, str) or not isinstance(secret, str):
+        raise _helper_error(program, "answered something else than a login")
+    if username == "<token>":
+        return Login("", secret, is_token=True)
+    return Login(username, secret)
+
+
+def _helper_error(program: str, problem: str) -> OciError:
+    return fetch_error(
+        f"the credential helper `{program}` {problem}",
+        f"run `{program} get` by hand, or correct `credHelpers` and `credsStore` in Docker's configuration",
+    )

@@ -1,0 +1,427 @@
+"""S3 objects by version.
+
+One version of one S3 object, read with boto3 and its default chain of credentials.
+
+Clients of boto3 for S3: with bounds, and led nowhere by what a server answers.
+
+What a failed S3 request means for the person who asked for the artifact.
+"""
+
+from __future__ import annotations
+
+import re
+import threading
+import time
+from contextlib import closing
+from dataclasses import dataclass, replace
+from functools import partial
+from io import BytesIO
+from typing import TYPE_CHECKING, Any, Final
+
+from kagent_render.api.hub import Origin, S3Source
+from kagent_render.api.source_identity import format_origin
+from kagent_render.artifacts.archive.formats import detect_format, read_archive
+from kagent_render.artifacts.errors import ArchiveError, ArtifactError, Violation
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.net import run_with_timeout, sanitize_text
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+    from kagent_render.artifacts.package import Package
+    from kagent_render.net import FetchContext, Timeouts
+
+
+_CHUNK_BYTES: Final = 1 << 16
+
+DEFAULT_REGION: Final = "us-east-1"
+_MAX_ERROR_BYTES: Final = 1 << 16
+
+_TRANSIENT_CODES: Final = frozenset({"SlowDown", "RequestTimeout", "Throttling", "ThrottlingException"})
+_NOT_FOUND: Final = {
+    "NoSuchVersion": "the object has no such version",
+    "NoSuchKey": "the bucket has no such key",
+    "NoSuchBucket": "there is no such bucket",
+    "InvalidArgument": "the server takes this for no version at all",
+    "MethodNotAllowed": "the version is a delete marker",
+}
+_CREDENTIAL_CODES: Final = frozenset({"ExpiredToken", "InvalidToken", "TokenRefreshRequired"})
+_REGION_CODES: Final = frozenset({"PermanentRedirect", "TemporaryRedirect", "AuthorizationHeaderMalformed"})
+_REGION: Final = re.compile(r"[a-z0-9-]{1,63}")
+_NOT_FOUND_STATUS: Final = frozenset({404, 405, 410})
+_CREDENTIALS_HINT: Final = (
+    "check the AWS credentials of this environment or profile, and that they may `s3:GetObjectVersion`"
+)
+_SETTINGS_HINT: Final = (
+    "check `endpoint`, and the AWS credentials and settings of this environment or profile"
+)
+
+
+class S3Fetcher:
+    """Fetches S3 objects by version; clients are made once for each endpoint and region."""
+
+    reads_paths = False
+
+    def __init__(self, settings: S3Settings | None = None) -> None:
+        self._settings = settings or S3Settings()
+        self._clients: dict[tuple[str | None, str | None, Timeouts], Any] = {}
+        self._lock = threading.Lock()
+
+    def settings(self, origin: Origin) -> dict[str, str]:
+        """The endpoint and region that are asked for `origin`, where the configuration decides on them."""
+        assert isinstance(origin, S3Source)
+        found = {"endpoint": self._endpoint(origin), "region": self._region(origin)}
+        return {name: value for name, value in found.items() if value}
+
+    def fetch(self, origin: Origin, paths: Sequence[str], context: FetchContext) -> Package:  # noqa: ARG002
+        """The package in the archive that `origin` names; raises ArtifactFailure."""
+        assert isinstance(origin, S3Source)
+        if origin.version_id in {"", "null"}:
+            raise ArtifactError(
+                Reason.SOURCE_NOT_IMMUTABLE,
+                f"{format_origin(origin)} names no version of the object",
+                hint="set `versionId` to the object's version in a bucket with versioning",
+            )
+        try:
+            detect_format(origin.key)
+            return read_archive(self._download(origin, context), origin.key, context.limits)
+        except ArchiveError as error:
+            raise error.with_source(format_origin(origin)) from None
+
+    def _download(self, origin: S3Source, context: FetchContext) -> bytes:
+        request = _RequestInfo(origin)
+        try:
+            client = _create_with_timeout(
+                partial(self._get_client, origin, context.timeouts), origin, context.timeouts
+            )
+            request = _describe_request(client, origin)
+            return _download_object(client, request.origin, context)
+        except ArtifactError:
+            raise
+        except TimeoutError:
+            raise _timeout_error(request.origin) from None
+        except Exception as error:
+            failure = _translate_error(error, request)
+            if failure is None:
+                raise
+            raise failure from None
+
+    def _get_client(self, origin: S3Source, timeouts: Timeouts) -> Any:
+        key = self._endpoint(origin), self._region(origin), timeouts
+        with self._lock:
+            if key not in self._clients:
+                self._clients[key] = create_client(*key)
+            return self._clients[key]
+
+    def _endpoint(self, origin: S3Source) -> str | None:
+        return origin.endpoint or self._settings.endpoint
+
+    def _region(self, origin: S3Source) -> str | None:
+        return origin.region or self._settings.region
+
+
+def _create_with_timeout(make: Callable[[], Any], origin: S3Source, timeouts: Timeouts) -> Any:
+    try:
+        return run_with_timeout(timeouts.headers, make)
+    except TimeoutError:
+        raise _credentials_timeout_error(origin) from None
+    except (AttributeError, LookupError, TypeError) as error:
+        # boto3 takes the form of what the environment's files and programs say for granted.
+        raise _setup_error(error, origin) from None
+
+
+def _download_object(client: Any, origin: S3Source, context: FetchContext) -> bytes:
+    """The object's bytes, asked for once more where the server breaks off in them."""
+    timeouts, limit = context.timeouts, context.limits.archive
+    attempts_left = 1
+    while True:
+        response = run_with_timeout(timeouts.headers, partial(_get_object, client, origin, timeouts))
+        _check_response(response, origin, limit)
+        try:
+            return run_with_timeout(timeouts.body, partial(_read_body, response, limit, context.on_received))
+        except Exception as error:
+            if not (attempts_left and _is_transient(error)):
+                raise
+            attempts_left -= 1
+
+
+def _get_object(client: Any, origin: S3Source, timeouts: Timeouts) -> dict[str, Any]:
+    """The head of the server's answer; what may pass is tried again for a few seconds."""
+    started = time.monotonic()
+    while True:
+        try:
+            response: dict[str, Any] = client.get_object(
+                Bucket=origin.bucket, Key=origin.key, VersionId=origin.version_id
+            )
+        except Exception as error:
+            if not _is_transient(error) or time.monotonic() - started > timeouts.retry_window:
+                raise
+            time.sleep(timeouts.retry_delay)
+        else:
+            return response
+
+
+def _check_response(response: dict[str, Any], origin: S3Source, limit: int) -> None:
+    if response.get("DeleteMarker"):
+        raise ArtifactError(
+            Reason.ARTIFACT_NOT_FOUND,
+            f"{format_origin(origin)} is a delete marker",
+            hint="set `versionId` to a version that holds content",
+        )
+    if response.get("VersionId") != origin.version_id:
+        version = "another version" if response.get("VersionId") else "no version"
+        raise ArtifactError(
+            Reason.ARTIFACT_FETCH_FAILED,
+            f"the server's answer for {format_origin(origin)} names {version}",
+            hint="check that versioning is enabled on the bucket and that the endpoint serves versions",
+        )
+    if int(response.get("ContentLength") or 0) > limit:
+        raise ArchiveError(Violation.ARCHIVE_TOO_LARGE)
+
+
+def _read_body(response: dict[str, Any], limit: int, on_received: Callable[[int], None]) -> bytes:
+    """The object's bytes; botocore compares their number with the announced one at the end."""
+    data = bytearray()
+    with closing(response["Body"]) as body:
+        while chunk := body.read(_CHUNK_BYTES):
+            data += chunk
+            on_received(len(chunk))
+            if len(data) > limit:
+                raise ArchiveError(Violation.ARCHIVE_TOO_LARGE)
+    return bytes(data)
+
+
+@dataclass(frozen=True, slots=True)
+class S3Settings:
+    """What holds where a manifest names no endpoint or region."""
+
+    endpoint: str | None = None
+    region: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class _RequestInfo:
+    """What a request asked for, and how: the origin with its server, as far as there was a client."""
+
+    origin: S3Source
+    region: str | None = None
+    signed: bool = True
+
+
+def aws_endpoint(environment: Mapping[str, str]) -> str | None:
+    """The endpoint that the variables of the AWS tools name for S3; None where they name none."""
+    if environment.get("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "").lower() == "true":
+        return None
+    return environment.get("AWS_ENDPOINT_URL_S3") or environment.get("AWS_ENDPOINT_URL") or None
+
+
+def create_client(endpoint: str | None, region: str | None, timeouts: Timeouts) -> Any:
+    """A client with the credentials that boto3 finds, unsigned where it finds none.
+
+    Looking for credentials may run programs and ask the network, without a bound.
+    """
+    import boto3
+    from botocore import UNSIGNED
+    from botocore.config import Config
+
+    session = boto3.session.Session()
+    config = Config(
+        connect_timeout=timeouts.connect,
+        read_timeout=timeouts.read,
+        retries={"total_max_attempts": 1},
+        s3={
+            "addressing_style": "path" if endpoint else "auto",
+            "us_east_1_regional_endpoint": "regional",
+        },
+        request_checksum_calculation="when_required",
+        response_checksum_validation="when_required",
+    )
+    credentials = session.get_credentials()
+    if credentials is None:
+        config = config.merge(Config(signature_version=UNSIGNED))
+    else:
+        # Some are not looked for before they are used, and what is no text would fail in the midst of that.
+        "".join(part for part in credentials.get_frozen_credentials() if part is not None)
+    client: Any = session.client(
+        "s3",
+        endpoint_url=endpoint,
+        region_name=region or session.region_name or DEFAULT_REGION,
+        config=config,
+    )
+    client.meta.events.register_last("before-parameter-build.s3", _disable_redirects)
+    send = client._endpoint.http_session.send  # no public name leads there
+    client.meta.events.register_last("before-send.s3", partial(_send_with_error_limit, send))
+    return client
+
+
+def _describe_request(client: Any, origin: S3Source) -> _RequestInfo:
+    """What a client asks for an origin."""
+    from botocore import UNSIGNED
+
+    meta = client.meta
+    signed = meta.config.signature_version is not UNSIGNED
+    return _RequestInfo(replace(origin, endpoint=meta.endpoint_url), meta.region_name, signed)
+
+
+def _disable_redirects(context: dict[str, Any], **_: object) -> None:
+    """Have botocore take every request for one that it has already sent to another region once.
+
+    Where an artifact is read from is the manifest's to say: the output names that host to its readers.
+    """
+    context.setdefault("s3_redirect", {})["redirected"] = True
+
+
+def _send_with_error_limit(send: Callable[[Any], Any], request: Any, **_: object) -> Any:
+    """The answer to a request; of an error's text, which botocore reads whole, as much as tells it."""
+    from botocore.awsrequest import AWSResponse
+    from urllib3 import HTTPResponse
+
+    response = send(request)
+    if response.status_code < 300:
+        return response
+    text = response.raw.read(_MAX_ERROR_BYTES)
+    response.raw.close()
+    body = HTTPResponse(BytesIO(text), preload_content=False)
+    return AWSResponse(response.url, response.status_code, response.headers, body)
+
+
+def _is_transient(error: Exception) -> bool:
+    """Whether the same request may well succeed a moment later."""
+    from botocore import exceptions
+    from urllib3.exceptions import HTTPError
+
+    if isinstance(error, exceptions.ClientError):
+        return _status(error) == 429 or _status(error) >= 500 or _code(error) in _TRANSIENT_CODES
+    if isinstance(error, (exceptions.SSLError, exceptions.ProxyConnectionError)):
+        return False
+    interrupted = exceptions.HTTPClientError, exceptions.ConnectionError, exceptions.IncompleteReadError
+    return isinstance(error, (*interrupted, HTTPError, ConnectionError))
+
+
+def _translate_error(error: Exception, request: _RequestInfo) -> ArtifactError | None:
+    """The failure that an exception of boto3 stands for; None for a bug of ours."""
+    from botocore import exceptions
+    from urllib3.exceptions import HTTPError
+
+    origin = request.origin
+    if isinstance(error, exceptions.ClientError):
+        return _response_error(error, request)
+    if isinstance(error, exceptions.IncompleteReadError):
+        return _fetch_error(origin, "the server sent fewer bytes than it announced", None)
+    if isinstance(error, exceptions.SSLError):
+        return _tls_error(error, origin)
+    if isinstance(error, exceptions.ProxyConnectionError):
+        hint = "check `http_proxy`, `https_proxy` and `no_proxy`"
+        return _fetch_error(origin, "the proxy could not be used", hint)
+    if isinstance(error, (exceptions.ConnectTimeoutError, exceptions.ReadTimeoutError)):
+        return _timeout_error(origin)
+    if isinstance(
+        error, (exceptions.HTTPClientError, exceptions.ConnectionError, HTTPError, ConnectionError)
+    ):
+        return _fetch_error(origin, "the connection failed", "check `endpoint` and the network")
+    if isinstance(error, (exceptions.BotoCoreError, OSError, ValueError)):
+        return _setup_error(error, origin)
+    return None
+
+
+def _setup_error(error: Exception, origin: S3Source) -> ArtifactError:
+    """The failure of a request that is not made; the exception's text may hold secrets, its name does not."""
+    from botocore.exceptions import SSOError, TokenRetrievalError
+
+    login = isinstance(error, (SSOError, TokenRetrievalError))
+    hint = "log in again with `aws sso login`" if login else _SETTINGS_HINT
+    return _fetch_error(origin, f"the request could not be made (`{type(error).__name__}`)", hint)
+
+
+def _timeout_error(origin: S3Source) -> ArtifactError:
+    """The failure of a server that did not answer in time."""
+    return _fetch_error(origin, "the server did not answer in time", "check `endpoint` and the network")
+
+
+def _credentials_timeout_error(origin: S3Source) -> ArtifactError:
+    """The failure of a search for credentials that does not end."""
+    return _fetch_error(origin, "AWS credentials were not found in time", _CREDENTIALS_HINT)
+
+
+def _tls_error(error: Exception, origin: S3Source) -> ArtifactError:
+    from ssl import SSLCertVerificationError
+
+    causes = getattr(getattr(error, "kwargs", {}).get("error"), "args", ())
+    if any(isinstance(cause, SSLCertVerificationError) for cause in causes):
+        return _fetch_error(
+            origin, "the server's certificate is not trusted", "set `AWS_CA_BUNDLE` to its CA"
+        )
+    hint = "check that the server speaks TLS at `endpoint`"
+    return _fetch_error(origin, "no encrypted connection could be made", hint)
+
+
+def _response_error(error: object, request: _RequestInfo) -> ArtifactError:
+    origin, status, code = request.origin, _status(error), _code(error)
+    suffix = f" (`{sanitize_text(code)}`)" if code else ""
+    redirect = _redirect_error(error, request)
+    if redirect is not None:
+        return redirect
+    if code in _NOT_FOUND or status in _NOT_FOUND_STATUS:
+        why = _NOT_FOUND.get(
+            "MethodNotAllowed" if _is_delete_marker(error) else code, "the server does not have it"
+        )
+        return ArtifactError(
+            Reason.ARTIFACT_NOT_FOUND,
+            f"{format_origin(origin)} cannot be found: {why}",
+            hint="check `bucket`, `key`, `versionId` and `endpoint`",
+        )
+    if status in {401, 403} or code in _CREDENTIAL_CODES:
+        unsigned = "" if request.signed else ", and no AWS credentials were found"
+        return _fetch_error(origin, f"access was denied{suffix}{unsigned}", _CREDENTIALS_HINT)
+    return _fetch_error(origin, f"the server answered {status}{suffix}", None)
+
+
+def _redirect_error(error: object, request: _RequestInfo) -> ArtifactError | None:
+    """The failure of an object that another region or server has, which is never asked unbidden."""
+    status, region = _status(error), _reported_region(error)
+    if _code(error) in _REGION_CODES or (status in {301, 307, 400} and region not in {None, request.region}):
+        hint = f"set `region` to `{region}`" if region else "set `region` to the bucket's region"
+        return _fetch_error(request.origin, "the bucket is in another region", hint)
+    if 300 <= status < 400:
+        problem = "the server redirects to another address, which is not followed"
+        return _fetch_error(request.origin, problem, "set `endpoint` to the server that has the bucket")
+    return None
+
+
+def _reported_region(error: object) -> str | None:
+    """The bucket's region as an answer tells it; None where it tells none or nonsense."""
+    region = _headers(error).get("x-amz-bucket-region") or _error_body(error).get("Region")
+    return region if isinstance(region, str) and _REGION.fullmatch(region) else None
+
+
+def _fetch_error(origin: S3Source, problem: str, hint: str | None) -> ArtifactError:
+    return ArtifactError(
+        Reason.ARTIFACT_FETCH_FAILED, f"{format_origin(origin)} could not be fetched: {problem}", hint
+    )
+
+
+def _is_delete_marker(error: object) -> bool:
+    return bool(_headers(error).get("x-amz-delete-marker") == "true")
+
+
+def _status(error: object) -> int:
+    return int(_metadata(error).get("HTTPStatusCode", 0))
+
+
+def _code(error: object) -> str:
+    return str(_error_body(error).get("Code", ""))[:40]
+
+
+def _headers(error: object) -> dict[str, Any]:
+    headers: dict[str, Any] = _metadata(error).get("HTTPHeaders", {})
+    return headers
+
+
+def _metadata(error: object) -> dict[str, Any]:
+    metadata: dict[str, Any] = getattr(error, "response", {}).get("ResponseMetadata", {})
+    return metadata
+
+
+def _error_body(error: object) -> dict[str, Any]:
+    body: dict[str, Any] = getattr(error, "response", {}).get("Error", {})
+    return body

@@ -1,1 +1,0 @@
-"""The vendored store in the repository."""

@@ -1,0 +1,406 @@
+"""The ADK: its AgentConfig, and what it would drop or mistake (facts 3).
+
+The `python` and `kagent` variants: an ADK AgentConfig and a private agent card (facts 3, 4.2).
+
+The model union of the ADK AgentConfig: keys and order as facts 3 states them.
+
+The name of an agent as the ADK takes it: an identifier, and not the one of its caller.
+
+Tools as the ADK tells them apart: by name alone, and of two with one name it calls the last.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from kagent_render.api.hub import PROVIDER_BLOCKS, McpProtocol
+from kagent_render.compile.adapters.base import (
+    CARD_VARIABLE,
+    CONFIG_VARIABLE,
+    INVOKE,
+    INVOKE_TIMEOUT,
+    AdapterOutput,
+    ConfigPaths,
+    ModelVariable,
+    agent_card,
+    document_variables,
+    invoke_url,
+    runtime_name,
+    skill_resource,
+)
+from kagent_render.compile.adapters.checks import check_ignored_model_fields, check_ignored_server_fields
+from kagent_render.compile.bundle import AgentConfiguration, DedicatedTool, McpTool, tool_protocol
+from kagent_render.compile.env import EnvVar, Provenance
+from kagent_render.compile.mcp import CREDENTIAL_PREFIX, ResolvedServer, credential_env, format_headers
+from kagent_render.compile.providers import Provider
+from kagent_render.diagnostics.reasons import Reason
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from kagent_render.compile.adapters.base import KeyHeaders
+    from kagent_render.compile.bundle import Bundle, Requirement
+    from kagent_render.compile.capabilities import CapabilityRecord
+    from kagent_render.compile.policy import Policy
+    from kagent_render.diagnostics.model import Diagnostic
+
+
+__all__ = [
+    "CREDENTIAL_PREFIX",
+    "FORMAT",
+    "KEY_HEADERS",
+    "NAME",
+    "adapt",
+    "origins",
+    "config_paths",
+    "is_reserved_env",
+    "can_express",
+]
+
+NAME = "python"
+FORMAT = 1
+
+_VARIABLE_SYNTAX = "__KAGENT_ENV[{}]__"
+_SESSION_DATABASE = "sqlite+aiosqlite:////data/sessions.db"
+
+KEY_HEADERS: KeyHeaders = {
+    "OPENAI_API_KEY": (("authorization", "Bearer "),),
+    # The first from version 2 of the client of Anthropic, the second before: kagent-adk takes either.
+    "ANTHROPIC_API_KEY": (("authorization", "Bearer "), ("x-api-key", "")),
+    "AZURE_OPENAI_API_KEY": (("api-key", ""),),
+    "FOUNDRY_API_KEY": (("api-key", ""),),
+    "GOOGLE_API_KEY": (("x-goog-api-key", ""),),
+    "AWS_BEARER_TOKEN_BEDROCK": (("authorization", "Bearer "),),
+}
+
+_MODEL_TYPES = {
+    "OpenAI": "openai",
+    "Anthropic": "anthropic",
+    "AzureOpenAI": "azure_openai",
+    "Ollama": "ollama",
+    "Gemini": "gemini",
+    "GeminiVertexAI": "gemini_vertex_ai",
+    "AnthropicVertexAI": "gemini_anthropic",
+    "Bedrock": "bedrock",
+    "SAPAICore": "sap_ai_core",
+    "Foundry": "foundry",
+}
+
+_MODEL_FIELDS: Mapping[str, tuple[tuple[str, str, str], ...]] = {
+    # provider: (key in the configuration, field of the block, kind)
+    "OpenAI": (
+        ("base_url", "baseUrl", "always"),
+        ("frequency_penalty", "frequencyPenalty", "number"),
+        ("max_tokens", "maxTokens", "value"),
+        ("max_completion_tokens", "maxCompletionTokens", "value"),
+        ("n", "n", "value"),
+        ("presence_penalty", "presencePenalty", "number"),
+        ("reasoning_effort", "reasoningEffort", "value"),
+        ("seed", "seed", "value"),
+        ("temperature", "temperature", "number"),
+        ("timeout", "timeout", "value"),
+        ("top_p", "topP", "number"),
+        ("api_format", "apiFormat", "value"),
+    ),
+    "Anthropic": (
+        ("base_url", "baseUrl", "value"),
+        ("max_tokens", "maxTokens", "value"),
+        ("temperature", "temperature", "number"),
+        ("top_p", "topP", "number"),
+        ("top_k", "topK", "value"),
+        ("timeout", "timeout", "value"),
+    ),
+    "AzureOpenAI": (
+        ("endpoint", "azureEndpoint", "value"),
+        ("deployment", "azureDeployment", "value"),
+        ("api_version", "apiVersion", "value"),
+        ("max_tokens", "maxTokens", "value"),
+        ("temperature", "temperature", "number"),
+        ("top_p", "topP", "number"),
+    ),
+    "Ollama": (("options", "options", "value"),),
+    "Gemini": (("max_output_tokens", "maxOutputTokens", "value"),),
+    "GeminiVertexAI": (("max_output_tokens", "maxOutputTokens", "value"),),
+    "AnthropicVertexAI": (),
+    "Bedrock": (
+        ("region", "region", "value"),
+        ("additional_model_request_fields", "additionalModelRequestFields", "value"),
+        ("prompt_caching", "promptCaching", "value"),
+        ("cache_ttl", "cacheTTL", "value"),
+        ("guardrail", "guardrail", "guardrail"),
+        ("read_timeout", "readTimeout", "value"),
+        ("connect_timeout", "connectTimeout", "value"),
+    ),
+    "SAPAICore": (
+        ("base_url", "baseUrl", "always"),
+        ("resource_group", "resourceGroup", "value"),
+        ("auth_url", "authUrl", "value"),
+    ),
+    "Foundry": (
+        ("endpoint", "endpoint", "always"),
+        ("deployment", "deployment", "always"),
+        ("api_version", "apiVersion", "always"),
+    ),
+}
+
+
+_GUARDRAIL_FIELDS = ("identifier", "version", "trace")
+
+_RESERVED_AGENT_NAME = "user"
+
+
+def adapt(
+    bundle: Bundle,
+    policy: Policy,
+    record: CapabilityRecord,  # noqa: ARG001 - the configuration names no version of its runtime
+) -> AdapterOutput:
+    """Write the configuration of one boundary, its sub-agents included."""
+    diagnostics = list(check_agent_name(bundle))
+    members = bundle.agent.members()
+    config = _agent_config(bundle.agent, policy, diagnostics)
+    return AdapterOutput(
+        NAME,
+        FORMAT,
+        models=tuple(
+            ModelVariable(variable, member.model_choice)
+            for member in members
+            for variable in member.provider.env
+        ),
+        servers=tuple(variable for member in members for variable in _mcp_env(member)),
+        documents=document_variables(
+            bundle, {CONFIG_VARIABLE: config, CARD_VARIABLE: agent_card(bundle.agent)}
+        ),
+        diagnostics=tuple(diagnostics),
+    )
+
+
+def is_reserved_env(name: str) -> bool:  # noqa: ARG001 - the runtime reads no other settings
+    """Nothing beyond what is reserved for every runtime."""
+    return False
+
+
+def can_express(requirement: Requirement) -> bool:  # noqa: ARG001 - what it has no key for is told by its field
+    """Whatever a bundle can hold."""
+    return True
+
+
+def origins(provider: Provider) -> tuple[str, ...]:
+    """The provider's own endpoint."""
+    return provider.origins
+
+
+def config_paths(bundle: Bundle) -> dict[str, ConfigPaths]:
+    """Where each agent's values stand in the AgentConfig, by binding path."""
+    return dict(_agent_paths(bundle.agent, f"env[{CONFIG_VARIABLE}]"))
+
+
+def _agent_paths(agent: AgentConfiguration, prefix: str) -> Iterator[tuple[str, ConfigPaths]]:
+    tool_paths: dict[Provenance, str] = {
+        tool.provenance: f"{prefix}.{key}[{index}]"
+        for key, tools in tools_by_key(agent.tools).items()
+        for index, tool in enumerate(tools)
+    }
+    yield (
+        agent.path,
+        ConfigPaths(
+            f"{prefix}.name",
+            runtime_name(agent.name),
+            f"{prefix}.description",
+            f"{prefix}.model",
+            f"{prefix}.instruction",
+            tuple(tool_paths[tool.provenance] for tool in agent.tools),
+            tuple(f"{prefix}.agent_plugins.skills[{index}]" for index in range(len(agent.skills))),
+            headers="params.headers",
+        ),
+    )
+    for index, child in enumerate(agent.children):
+        yield from _agent_paths(child, f"{prefix}.sub_agents[{index}]")
+
+
+def _mcp_env(agent: AgentConfiguration) -> list[EnvVar]:
+    servers = [tool.server for tool in agent.tools if isinstance(tool, McpTool)]
+    return [variable for server in servers for variable in credential_env(server)]
+
+
+def _agent_config(agent: AgentConfiguration, policy: Policy, diagnostics: list[Diagnostic]) -> dict[str, Any]:
+    settings, model_diagnostics = model_settings(agent.provider)
+    diagnostics.extend((*model_diagnostics, *check_tool_names(agent)))
+    config: dict[str, Any] = {
+        "model": settings,
+        "description": agent.description,
+        "instruction": agent.instruction,
+    }
+    for tool in agent.tools:
+        if isinstance(tool, McpTool):
+            diagnostics.extend(check_ignored_server_fields(tool.server.server))
+    for key, tools in tools_by_key(agent.tools).items():
+        if tools:
+            config[key] = [_tool_entry(tool) for tool in tools]
+    config["stream"] = True
+    if agent.skills:
+        config["agent_plugins"] = {"skills": [skill_resource(skill, policy) for skill in agent.skills]}
+    config["session_db_url"] = _SESSION_DATABASE
+    config["name"] = runtime_name(agent.name)
+    if agent.children:
+        config["sub_agents"] = [_agent_config(child, policy, diagnostics) for child in agent.children]
+    return config
+
+
+def tools_by_key(
+    tools: tuple[McpTool | DedicatedTool, ...],
+) -> dict[str, list[McpTool | DedicatedTool]]:
+    """Tools by the key of the configuration that lists them, which goes by transport."""
+    keys = {"http_tools": McpProtocol.STREAMABLE_HTTP, "sse_tools": McpProtocol.SSE}
+    return {
+        key: [tool for tool in tools if tool_protocol(tool) is protocol] for key, protocol in keys.items()
+    }
+
+
+def _tool_entry(tool: McpTool | DedicatedTool) -> dict[str, Any]:
+    if isinstance(tool, DedicatedTool):
+        params = {
+            "url": invoke_url(tool),
+            "headers": {},
+            "timeout": INVOKE_TIMEOUT,
+            "sse_read_timeout": INVOKE_TIMEOUT,
+            "terminate_on_close": True,
+        }
+        return {"params": params, "tools": [INVOKE]}
+    return {"params": _connection_params(tool.server), "tools": list(tool.tools)}
+
+
+def _connection_params(resolved: ResolvedServer) -> dict[str, Any]:
+    server = resolved.server
+    params: dict[str, Any] = {"url": server.url, "headers": format_headers(resolved, _VARIABLE_SYNTAX)}
+    if server.timeout is not None:
+        params["timeout"] = server.timeout
+    if server.sse_read_timeout is not None:
+        params["sse_read_timeout"] = server.sse_read_timeout
+    if server.terminate_on_close is not None:
+        params["terminate_on_close"] = server.terminate_on_close
+    if server.tls is not None:
+        params.update(tls_settings(server.tls.disable_verify, server.tls.disable_system_cas))
+    return params
+
+
+def model_settings(provider: Provider) -> tuple[dict[str, Any], list[Diagnostic]]:
+    """The `model` object of an AgentConfig, a fault for each number that is none and each field not told."""
+    model, block = provider.model, provider.block
+    settings: dict[str, Any] = {"type": _MODEL_TYPES[model.provider], "model": provider.model_name[0]}
+    settings.update(_common_settings(model.spec))
+    fields = _MODEL_FIELDS[model.provider]
+    diagnostics = list(check_ignored_model_fields(provider, {field for _, field, _ in fields}))
+    for key, field, kind in fields:
+        value = block.get(field)
+        if kind == "always":
+            settings[key] = value or (provider.endpoint if field == "endpoint" else "") or ""
+        elif kind == "number" and value not in (None, ""):
+            number = _parse_number(value)
+            if number is None:
+                diagnostics.append(_invalid_number_error(provider, field))
+            settings[key] = number
+        elif kind == "guardrail" and value:
+            settings[key] = {name: value[name] for name in _GUARDRAIL_FIELDS if name in value}
+        elif kind == "value" and value not in (None, "", 0, False, {}, []):
+            settings[key] = _sort_keys(value)
+    return settings, diagnostics
+
+
+def _sort_keys(value: Any) -> Any:
+    """A value with the keys of its maps sorted, so that their order in a manifest does not show."""
+    if isinstance(value, dict):
+        return {key: _sort_keys(value[key]) for key in sorted(value)}
+    return [_sort_keys(item) for item in value] if isinstance(value, list) else value
+
+
+def _common_settings(spec: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
+    if headers := spec.get("defaultHeaders"):
+        yield "headers", dict(sorted(headers.items()))
+    tls = spec.get("tls") or {}
+    yield from tls_settings(bool(tls.get("disableVerify")), bool(tls.get("disableSystemCAs")))
+    if spec.get("apiKeyPassthrough"):
+        yield "api_key_passthrough", True
+
+
+def tls_settings(disable_verify: bool, disable_system_cas: bool) -> Iterator[tuple[str, Any]]:
+    """The three TLS keys together, or none where nothing departs from the defaults (facts 2.1)."""
+    if disable_verify or disable_system_cas:
+        yield "tls_insecure_skip_verify", disable_verify
+        yield "tls_ca_cert_path", ""
+        yield "tls_disable_system_cas", disable_system_cas
+
+
+def _parse_number(text: str) -> float | None:
+    """A decimal number as Go's ParseFloat takes it, less its hexadecimal and infinite forms."""
+    try:
+        number = float(text) if text.isascii() and "_" not in text and text == text.strip() else None
+    except ValueError:
+        return None
+    return number if number is not None and number - number == 0 else None
+
+
+def _invalid_number_error(provider: Provider, field: str) -> Diagnostic:
+    model = provider.model
+    return model.document.diagnostic(
+        Reason.PROVIDER_UNSUPPORTED,
+        ("spec", PROVIDER_BLOCKS[model.provider], field),
+        f"`{field}` is not a decimal number",
+        hint='write it as a quoted number such as `"0.7"`',
+    )
+
+
+def check_agent_name(bundle: Bundle) -> Iterator[Diagnostic]:
+    """A fault where the pair's root has a name with which the runtime does not start.
+
+    Every other agent is named by its binding, which the tree has checked already (DESIGN 6).
+    """
+    if bundle.path:
+        return
+    name = runtime_name(bundle.agent.name)
+    if name != _RESERVED_AGENT_NAME and name.isidentifier():
+        return
+    why = (
+        "keeps that name for its caller"
+        if name == _RESERVED_AGENT_NAME
+        else "takes no name that begins with a digit"
+    )
+    yield bundle.agent.template.document.diagnostic(
+        Reason.NAME_INVALID,
+        ("metadata", "name"),
+        f"the `python` runtime does not start an agent `{name}`: it {why}",
+        hint="rename the AgentTemplate",
+    )
+
+
+def check_tool_names(agent: AgentConfiguration) -> Iterator[Diagnostic]:
+    """A fault for each tool of one agent, its Shared agents among them, that has the name of another one.
+
+    Dedicated agents are not held against each other: all their tools are `invoke`, and the runtime that
+    serves them tells them apart by their bindings.
+    """
+    first: dict[str, str] = {}
+    for name, description, provenance in _tool_names(agent):
+        if name not in first:
+            first[name] = description
+        else:
+            yield provenance.document.diagnostic(
+                Reason.NAME_INVALID,
+                provenance.field,
+                f"{description} is called `{name}`, as is {first[name]}, and the runtime calls one of them only",
+                hint="select one of them, or rename the binding or the tool",
+            )
+
+
+def _tool_names(agent: AgentConfiguration) -> Iterator[tuple[str, str, Provenance]]:
+    """Each tool's name, what it is and where it is selected."""
+    for tool in agent.tools:
+        if isinstance(tool, McpTool):
+            origin = tool.provenance
+            for index, name in enumerate(tool.tools):
+                field = (*origin.field, "tools", index)
+                description = f"a tool of the MCP server `{tool.server.server.name}`"
+                yield name, description, Provenance(origin.document, field)
+    for child in agent.children:
+        origin = child.provenance
+        description = f"the Shared agent `{child.name}`"
+        yield runtime_name(child.name), description, Provenance(origin.document, (*origin.field, "name"))

@@ -1,0 +1,236 @@
+"""From a boundary of a tree to its bundle.
+
+The environment of one boundary: its order, its reserved names, its collisions (facts 4.1).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kagent_render.api.hub import AgentBinding, Isolation
+from kagent_render.compile.adapters import get_adapter
+from kagent_render.compile.adapters.base import CARD_VARIABLE, CONFIG_VARIABLE, FILES_VARIABLE
+from kagent_render.compile.bundle import AgentConfiguration, Bundle, DedicatedTool, McpTool
+from kagent_render.compile.env import EnvVar, Provenance, deduplicate
+from kagent_render.compile.origins import artifact_origin, url_origin
+from kagent_render.compile.requirements import derive_requirements
+from kagent_render.diagnostics.model import Severity, format_field
+from kagent_render.diagnostics.reasons import Reason
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping
+
+    from kagent_render.api.hub import Harness
+    from kagent_render.compile.adapters.base import Adapter, ModelVariable
+    from kagent_render.compile.policy import Policy
+    from kagent_render.compile.resolve import ResolvedTemplate
+    from kagent_render.diagnostics.model import Diagnostic, PairRef
+    from kagent_render.graph.tree import AgentNode
+
+
+TOOLS_URL = "KAGENT_TOOLS_URL"
+
+
+def assemble_bundle(
+    pair: PairRef,
+    head: AgentNode,
+    harness: Harness,
+    image: str,
+    resolved: Mapping[str, ResolvedTemplate],
+    policy: Policy,
+    binding: Provenance | None = None,
+) -> Bundle:
+    """The bundle of the boundary that `head` begins; `resolved` is by template name.
+
+    `binding` is where a Dedicated head is bound; None at the pair's root.
+    """
+    agent = _configure_agent(head, resolved, binding)
+    return Bundle(
+        namespace=pair.namespace,
+        root_template=pair.template,
+        path=head.path,
+        harness=harness,
+        image=image,
+        agent=agent,
+        egress=tuple(sorted(set(_egress_origins(agent, get_adapter(harness.variant), policy)))),
+        requirements=derive_requirements(agent),
+    )
+
+
+def _configure_agent(
+    node: AgentNode, resolved: Mapping[str, ResolvedTemplate], binding: Provenance | None
+) -> AgentConfiguration:
+    template = node.template
+    resolved_template = resolved[template.name]
+    children = {child.tool: child for child in node.children}
+    tools: list[McpTool | DedicatedTool] = []
+    shared: list[AgentConfiguration] = []
+    for index, tool in enumerate(template.tools):
+        if not isinstance(tool, AgentBinding):
+            provenance = Provenance(template.document, ("spec", "tools", index, "mcp"))
+            tools.append(McpTool(resolved_template.servers[index], tool.tools, provenance))
+            continue
+        provenance = Provenance(template.document, ("spec", "tools", index, "agent"))
+        child = children[index]
+        if child.isolation is Isolation.SHARED:
+            shared.append(_configure_agent(child, resolved, provenance))
+        else:
+            tools.append(DedicatedTool(child.path, child.name, child.description, provenance))
+    return AgentConfiguration(
+        path=node.path,
+        name=node.name,
+        description=node.description,
+        instruction=resolved_template.prompt.text,
+        provider=resolved_template.provider,
+        tools=tuple(tools),
+        skills=resolved_template.skills,
+        template=template,
+        provenance=binding or Provenance(template.document, ("spec",)),
+        children=tuple(shared),
+    )
+
+
+def _egress_origins(agent: AgentConfiguration, adapter: Adapter, policy: Policy) -> Iterator[str]:
+    """Everything that the boundary's runtime contacts (DESIGN 10)."""
+    yield from filter(
+        None, (url_origin(policy.controller_url), url_origin(f"http://{policy.controller_grpc}"))
+    )
+    for member in agent.members():
+        yield from adapter.origins(member.provider)
+        for tool in member.tools:
+            if isinstance(tool, DedicatedTool):
+                yield from filter(None, (url_origin(policy.tools_url),))
+            elif tool.server.origin:
+                yield tool.server.origin
+        for skill in member.skills:
+            origin = artifact_origin(
+                skill.source.origin, policy.s3_endpoint, policy.s3_region, policy.insecure_registries
+            )
+            yield from filter(None, (origin,))
+
+
+FIXED_NAMES = (
+    "KAGENT_NAME",
+    "KAGENT_NAMESPACE",
+    "KAGENT_URL",
+    "KAGENT_GRPC_URL",
+    "PORT",
+    "KAGENT_A2A_GRPC_ADDRESS",
+    "KAGENT_PRE_RESPONSE_TRACE_FLUSH",
+    TOOLS_URL,
+)
+"""Set here and nowhere else, in this order."""
+
+RESERVED_NAMES = frozenset({*FIXED_NAMES, CONFIG_VARIABLE, CARD_VARIABLE, FILES_VARIABLE})
+
+
+def fixed_variables(name: str, namespace: str, policy: Policy, *, tools: bool) -> tuple[EnvVar, ...]:
+    """The variables that every boundary has; the tools address only where it may call another one."""
+    values = {
+        "KAGENT_NAME": name,
+        "KAGENT_NAMESPACE": namespace,
+        "KAGENT_URL": policy.controller_url,
+        "KAGENT_GRPC_URL": policy.controller_grpc,
+        "PORT": "80",
+        "KAGENT_A2A_GRPC_ADDRESS": "[::]:80",
+        "KAGENT_PRE_RESPONSE_TRACE_FLUSH": "true",
+    }
+    if tools:
+        values[TOOLS_URL] = policy.tools_url
+    return tuple(EnvVar(key, value) for key, value in values.items())
+
+
+def harness_variables(harness: Harness) -> tuple[EnvVar, ...]:
+    """The Harness's own entries, in its order."""
+    return tuple(
+        EnvVar(
+            entry.name,
+            entry.credential if entry.credential is not None else entry.value or "",
+            Provenance(harness.document, ("spec", "env", index, "name")),
+        )
+        for index, entry in enumerate(harness.env)
+    )
+
+
+def order_environment(
+    adapter: Iterable[EnvVar], harness: Iterable[EnvVar], fixed: Iterable[EnvVar]
+) -> tuple[EnvVar, ...]:
+    """Adapter, then Harness, then fixed variables; a later one replaces an earlier one in its place."""
+    return deduplicate((*adapter, *harness, *fixed))
+
+
+def check_harness_env(
+    adapter_env: tuple[EnvVar, ...],
+    harness: tuple[EnvVar, ...],
+    adapter: Adapter,
+    reserved: Mapping[str, str],
+) -> Iterator[Diagnostic]:
+    """Reserved names, and Harness entries that replace what a provider or an MCP server has `brought`.
+
+    `reserved` are names that the target reserves, each with the reason.
+    """
+    provided = {variable.name for variable in adapter_env}
+    for variable in harness:
+        if variable.name in RESERVED_NAMES:
+            yield _variable_diagnostic(
+                variable,
+                Reason.RESERVED_ENV_NAME,
+                f"`{variable.name}` is set for every runtime and cannot be set by a Harness",
+                "remove the entry",
+            )
+        elif variable.name in reserved:
+            message = f"`{variable.name}` {reserved[variable.name]}"
+            yield _variable_diagnostic(variable, Reason.RESERVED_ENV_NAME, message, "remove the entry")
+        elif adapter.is_reserved_env(variable.name):
+            yield _variable_diagnostic(
+                variable,
+                Reason.RESERVED_ENV_NAME,
+                f"`{variable.name}` decides what the `{adapter.NAME}` runtime does, and only what a template"
+                " says may do that",
+                "remove the entry",
+            )
+        elif variable.name in provided:
+            yield _variable_diagnostic(
+                variable,
+                Reason.ENV_OVERRIDES_PROVIDER,
+                f"the Harness sets `{variable.name}`, which replaces what the model or an MCP server gives",
+                "remove the entry unless you mean it for every template of this Harness",
+                Severity.WARNING,
+            )
+
+
+def check_collisions(models: Iterable[ModelVariable], overridden: frozenset[str]) -> Iterator[Diagnostic]:
+    """Variables that agents of one boundary need with two values, at the field of the second agent."""
+    first: dict[str, EnvVar] = {}
+    for model in models:
+        variable, chosen_by = model.variable, model.chosen_by
+        other = first.setdefault(variable.name, variable)
+        if other.value != variable.value and variable.name not in overridden:
+            yield chosen_by.document.diagnostic(
+                Reason.CREDENTIAL_UNSUPPORTED,
+                chosen_by.field,
+                f"`{variable.name}` would need two values in one runtime boundary: of {_describe_origin(variable)}"
+                f" and of {_describe_origin(other)}",
+                hint="use the same ModelConfig settings as the parent, or bind the agent as Dedicated",
+            )
+
+
+def _describe_origin(variable: EnvVar) -> str:
+    """The field that a variable comes from, as a person would name it."""
+    if variable.origin is None:
+        return "a ModelConfig that sets none"
+    field = format_field(variable.origin.field)
+    return f"`{field}` of {variable.origin.document.ref.kind} `{variable.origin.document.ref.name}`"
+
+
+def _variable_diagnostic(
+    variable: EnvVar,
+    reason: Reason,
+    message: str,
+    hint: str,
+    severity: Severity = Severity.ERROR,
+) -> Diagnostic:
+    assert variable.origin is not None
+    return variable.origin.document.diagnostic(
+        reason, variable.origin.field, message, hint=hint, severity=severity
+    )

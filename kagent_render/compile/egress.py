@@ -1,0 +1,199 @@
+"""What a boundary's runtime contacts, and which field asks for it: a bundle's egress with its reasons.
+
+The egress policy of one boundary: a rule for each origin, and what no rule can say (facts 10.3).
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+from kagent_render.api.hub import GitSource, OciSource
+from kagent_render.compile.bundle import DedicatedTool
+from kagent_render.compile.env import Provenance
+from kagent_render.compile.origins import (
+    Destination,
+    artifact_origin,
+    host_problem,
+    parse_destination,
+    url_origin,
+)
+from kagent_render.compile.providers import endpoint_field
+from kagent_render.diagnostics.model import deduplicate
+from kagent_render.diagnostics.reasons import Reason
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from kagent_render.api.hub import McpServer
+    from kagent_render.compile.adapters.base import Adapter
+    from kagent_render.compile.bundle import AgentConfiguration, Bundle, ResolvedSkill
+    from kagent_render.compile.policy import Policy
+    from kagent_render.compile.providers import Provider
+    from kagent_render.diagnostics.model import Diagnostic, FieldPath
+
+
+MAX_RULES: Final = 256
+"""Rules that one egress policy may have (facts 10.3)."""
+
+
+@dataclass(frozen=True, slots=True)
+class EgressUse:
+    """One destination and the field that brings it; `field` is None where RenderConfig alone does.
+
+    `named_by` is the field that the host's name comes from, None where RenderConfig says it.
+    """
+
+    destination: Destination
+    field: Provenance | None
+    host_field: Provenance | None
+
+    @property
+    def caller(self) -> str:
+        """The object that contacts the destination, for messages."""
+        return describe_object(self.field) if self.field is not None else "RenderConfig"
+
+
+def describe_object(origin: Provenance) -> str:
+    """The object that a value comes from, for messages."""
+    return f"{origin.document.ref.kind} `{origin.document.ref.name}`"
+
+
+def egress_uses(bundle: Bundle, adapter: Adapter, policy: Policy | None = None) -> Iterator[EgressUse]:
+    """Every destination of a boundary as often as a field asks for it, in the order of the tree.
+
+    Without `policy` only what manifests ask for by themselves.
+    """
+    if policy is not None:
+        yield from _url_uses(policy.controller_url, None, None)
+        yield from _url_uses(f"http://{policy.controller_grpc}", None, None)
+    for member in bundle.agent.members():
+        yield from model_uses(member.provider, adapter)
+        yield from _tool_uses(member, policy)
+        for skill in member.skills:
+            yield from _skill_uses(skill, policy)
+
+
+def model_uses(provider: Provider, adapter: Adapter) -> Iterator[EgressUse]:
+    """What an adapter's runtime contacts for one model."""
+    endpoint, token = (
+        url_origin(provider.endpoint or ""),
+        url_origin(str(provider.block.get("authUrl") or "")),
+    )
+    for origin in adapter.origins(provider):
+        is_token_url = origin == token != endpoint
+        path: FieldPath = ("spec", "sapAICore", "authUrl") if is_token_url else endpoint_field(provider)
+        field = Provenance(provider.model.document, path)
+        yield EgressUse(parse_destination(origin), field, field)
+
+
+def server_uses(server: McpServer) -> Iterator[EgressUse]:
+    """What a runtime contacts for one MCP server; nothing where its URL has no origin."""
+    path: FieldPath = ("spec", "url")
+    host_field = path
+    if server.ref.kind == "MCPServer":  # its address is made of its Service's name and port
+        path, host_field = ("spec", "deployment", "port"), ("metadata", "name")
+    document = server.document
+    yield from _url_uses(server.url, Provenance(document, path), Provenance(document, host_field))
+
+
+def _tool_uses(member: AgentConfiguration, policy: Policy | None) -> Iterator[EgressUse]:
+    for tool in member.tools:
+        if not isinstance(tool, DedicatedTool):
+            yield from server_uses(tool.server.server)
+        elif policy is not None:
+            yield from _url_uses(policy.tools_url, tool.provenance, None)
+
+
+def _skill_uses(skill: ResolvedSkill, policy: Policy | None) -> Iterator[EgressUse]:
+    origin = skill.source.origin
+    endpoint, region = (policy.s3_endpoint, policy.s3_region) if policy is not None else (None, None)
+    insecure = policy.insecure_registries if policy is not None else ()
+    source: FieldPath = (*skill.provenance.field[:3], "source")
+    if isinstance(origin, GitSource):
+        source = (*source, "git", "url")
+    elif isinstance(origin, OciSource):
+        source = (*source, "oci")
+    else:
+        source = (*source, "bucket", "s3", *(("endpoint",) if origin.endpoint else ()))
+    field = Provenance(skill.provenance.document, source)
+    yield from _url_uses(artifact_origin(origin, endpoint, region, insecure), field, field)
+
+
+def _url_uses(
+    url: str | None, field: Provenance | None, host_field: Provenance | None
+) -> Iterator[EgressUse]:
+    origin = url_origin(url or "")
+    if origin is not None:
+        yield EgressUse(parse_destination(origin), field, host_field)
+
+
+def check_egress(bundle: Bundle, adapter: Adapter, policy: Policy) -> Iterator[Diagnostic]:
+    """What an egress policy cannot allow, once at each field that asks for it."""
+    uses = list(egress_uses(bundle, adapter, policy))
+    yield from deduplicate([*_check_hosts(uses), *_check_schemes(uses), *_check_rule_count(uses)])
+
+
+def config_egress_problem(url: str) -> str | None:
+    """Why an egress policy cannot allow an address of RenderConfig; None where it can."""
+    origin = url_origin(url)
+    if origin is None:
+        return "an egress policy allows `http` and `https` addresses with a host and a port alone"
+    return host_problem(parse_destination(origin).host)
+
+
+def config_schemes_problem(policy: Policy) -> str | None:
+    """Why an egress policy cannot allow RenderConfig's addresses beside each other; None where it can."""
+    tools = parse_destination(url_origin(policy.tools_url) or policy.controller_url)
+    ports = [
+        parse_destination(url).port for url in (policy.controller_url, f"http://{policy.controller_grpc}")
+    ]
+    if tools.scheme == "http" or tools.host != policy.controller_host or tools.port not in ports:
+        return None
+    return (
+        f"port {tools.port} of the controller is called over `http`, and here over `https`, which no egress"
+        " policy allows together"
+    )
+
+
+def _check_hosts(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:
+    for use in uses:
+        problem = host_problem(use.destination.host)
+        if problem is not None and use.host_field is not None:
+            hint = "call the host by a DNS name, such as that of a Service"
+            yield _egress_error(use.host_field, problem, hint)
+
+
+def _check_schemes(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:
+    """Ports that are called with and without TLS, at each field after the first that says otherwise."""
+    first: dict[tuple[str, int], EgressUse] = {}
+    for use in uses:
+        destination = use.destination
+        other = first.setdefault((destination.host, destination.port), use)
+        if use.field is None or other.destination.scheme == destination.scheme:
+            continue
+        yield _egress_error(
+            use.field,
+            f"{use.caller} calls port {destination.port} of `{destination.host}` over `{destination.scheme}`,"
+            f" and {other.caller} over `{other.destination.scheme}`, which no egress policy allows together",
+            "use one scheme for both, or two ports",
+        )
+
+
+def _check_rule_count(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:
+    """More origins than a policy has rules, at the field that brings the first one more."""
+    known: set[Destination] = set()
+    for use in uses:
+        if use.destination not in known and len(known) == MAX_RULES and use.field is not None:
+            yield _egress_error(
+                use.field,
+                f"the runtime would contact more than {MAX_RULES} hosts and ports, and an egress policy has"
+                f" {MAX_RULES} rules",
+                "bind fewer MCP servers, or a Shared agent as Dedicated",
+            )
+            return
+        known.add(use.destination)
+
+
+def _egress_error(origin: Provenance, message: str, hint: str) -> Diagnostic:
+    return origin.document.diagnostic(Reason.EGRESS_UNSUPPORTED, origin.field, message, hint=hint)

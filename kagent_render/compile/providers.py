@@ -1,0 +1,395 @@
+"""The ten model providers: environment, credentials and endpoint of each (facts 2.1, 2.3).
+
+The options of a ModelConfig: what it says of a model beyond which one it is and where it answers.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from kagent_render.api.hub import PROVIDER_BLOCKS, ConfigMapKeyRef, ModelConfig, SecretKeyRef
+from kagent_render.api.syntax import has_userinfo, is_dns_label
+from kagent_render.compile.env import EnvVar, Provenance
+from kagent_render.compile.origins import url_origin
+from kagent_render.diagnostics.model import Severity
+from kagent_render.diagnostics.reasons import Reason
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping
+
+    from kagent_render.api.hub import Secret
+    from kagent_render.diagnostics.model import Diagnostic, FieldPath
+
+
+_OPTIONAL_BLOCKS = frozenset({"OpenAI", "Anthropic", "Gemini"})
+_DEFAULT_ENDPOINTS: Mapping[str, str] = {
+    "OpenAI": "https://api.openai.com",
+    "Anthropic": "https://api.anthropic.com",
+    "Gemini": "https://generativelanguage.googleapis.com",
+}
+_API_KEYS: Mapping[str, str] = {
+    "OpenAI": "OPENAI_API_KEY",
+    "Anthropic": "ANTHROPIC_API_KEY",
+    "AzureOpenAI": "AZURE_OPENAI_API_KEY",
+    "Gemini": "GOOGLE_API_KEY",
+    "Foundry": "FOUNDRY_API_KEY",
+}
+_BEARER = "AWS_BEARER_TOKEN_BEDROCK"
+_SIGV4 = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
+
+
+_ENDPOINT_FIELDS: Mapping[str, str] = {
+    "AzureOpenAI": "azureEndpoint",
+    "Ollama": "host",
+    "GeminiVertexAI": "location",
+    "AnthropicVertexAI": "location",
+    "Bedrock": "region",
+    "Foundry": "endpoint",
+}
+_EXAMPLE_REGIONS: Mapping[str, str] = {
+    "Bedrock": "eu-central-1",
+    "GeminiVertexAI": "europe-west1",
+    "AnthropicVertexAI": "europe-west1",
+}
+
+_CONNECTION_FIELDS: Mapping[str, frozenset[str]] = {
+    "OpenAI": frozenset({"baseUrl", "organization", "apiFormat", "tokenExchange"}),
+    "Anthropic": frozenset({"baseUrl"}),
+    "AzureOpenAI": frozenset({"azureEndpoint", "apiVersion", "azureDeployment", "azureAdToken"}),
+    "Ollama": frozenset({"host"}),
+    "Gemini": frozenset(),
+    "GeminiVertexAI": frozenset({"projectID", "location"}),
+    "AnthropicVertexAI": frozenset({"projectID", "location"}),
+    "Bedrock": frozenset({"region"}),
+    "SAPAICore": frozenset({"baseUrl", "resourceGroup", "authUrl"}),
+    "Foundry": frozenset({"endpoint", "endpointFrom", "deployment", "apiVersion"}),
+}
+"""Fields of a provider's block that are no options (facts 2.1)."""
+
+_OPTION_DEFAULTS: Mapping[tuple[str, str], str] = {("Bedrock", "cacheTTL"): "5m"}
+"""What the API server writes where a manifest says nothing: it asks for nothing."""
+
+_UNSET: tuple[object, ...] = (None, "", 0, False, {}, [])
+
+
+@dataclass(frozen=True, slots=True)
+class Provider:
+    """What a model brings into its boundary.
+
+    `secret_keys` is the (Secret name, key names) list that decided between credential kinds, None where no
+    Secret's key list was looked at; `endpoint_key` the ConfigMap key that gave the endpoint.
+    """
+
+    model: ModelConfig
+    endpoint: str | None
+    env: tuple[EnvVar, ...]
+    origins: tuple[str, ...]
+    secret_keys: tuple[str, tuple[str, ...]] | None = None
+    endpoint_key: ConfigMapKeyRef | None = None
+
+    @property
+    def block(self) -> Mapping[str, Any]:
+        """The provider's own block of `spec`; empty when it is left out."""
+        return provider_block(self.model)
+
+    @property
+    def model_name(self) -> tuple[str, FieldPath]:
+        """The model as its endpoint knows it, with its field: on Azure a deployment stands for it."""
+        if self.model.provider == "AzureOpenAI" and (deployment := self.block.get("azureDeployment")):
+            return str(deployment), ("spec", "azureOpenAI", "azureDeployment")
+        return self.model.model, ("spec", "model")
+
+
+def provider_block(model: ModelConfig) -> Mapping[str, Any]:
+    """The provider's own block of a ModelConfig's spec; empty when it is left out."""
+    block = model.spec.get(PROVIDER_BLOCKS[model.provider])
+    return block if isinstance(block, dict) else {}
+
+
+def resolve_provider(
+    model: ModelConfig,
+    config_map_value: Callable[[ConfigMapKeyRef, ModelConfig], str | Diagnostic],
+    secret: Callable[[str], Secret | None],
+) -> tuple[Provider | None, list[Diagnostic]]:
+    """Resolve a model's endpoint, environment and credentials, or say why this cannot be done."""
+    diagnostics = [*_check_provider_block(model), *_check_credentials(model)] or _check_region(model)
+    if diagnostics:
+        return None, diagnostics
+    endpoint, endpoint_key = _endpoint_url(model), None
+    if model.provider == "Foundry" and not endpoint:
+        chosen = model.spec["foundry"]["endpointFrom"]
+        endpoint_key = ConfigMapKeyRef(chosen["name"], chosen["key"])
+        value = config_map_value(endpoint_key, model)
+        if not isinstance(value, str):
+            return None, [value]
+        endpoint = value.strip()
+        if has_userinfo(endpoint):
+            return None, [_userinfo_error(model)]
+    if endpoint is not None and url_origin(endpoint) is None:
+        return None, [_invalid_endpoint_error(model, endpoint_key)]
+    credentials, secret_keys, warnings = _credential_variables(model, secret)
+    env = (*credentials, *_setting_variables(model, endpoint))
+    origins = tuple(
+        filter(None, (url_origin(url) for url in (endpoint, provider_block(model).get("authUrl")) if url))
+    )
+    return Provider(model, endpoint, env, origins, secret_keys, endpoint_key), warnings
+
+
+def endpoint_field(provider: Provider) -> FieldPath:
+    """The field that a model's endpoint comes from, or would come from where its default is called."""
+    if provider.endpoint_key is not None:
+        return ("spec", "foundry", "endpointFrom")
+    if provider.model.provider == "Gemini":  # it has no field for one
+        return ("spec", "provider")
+    block = PROVIDER_BLOCKS[provider.model.provider]
+    return ("spec", block, _ENDPOINT_FIELDS.get(provider.model.provider, "baseUrl"))
+
+
+def key_variable(provider: str) -> str | None:
+    """The variable that holds a provider's one key; None where it has no such key."""
+    return _BEARER if provider == "Bedrock" else _API_KEYS.get(provider)
+
+
+def _invalid_endpoint_error(model: ModelConfig, key: ConfigMapKeyRef | None) -> Diagnostic:
+    field = "endpointFrom" if key is not None else _ENDPOINT_FIELDS.get(model.provider, "baseUrl")
+    return model.document.diagnostic(
+        Reason.PROVIDER_UNSUPPORTED,
+        ("spec", PROVIDER_BLOCKS[model.provider], field),
+        f"`{field}` gives no `http` or `https` address with a host and a port that can be called",
+        hint="write the whole URL, such as `https://models.example.com`",
+    )
+
+
+def _check_region(model: ModelConfig) -> list[Diagnostic]:
+    """A region that would be more than its part of the endpoint's host."""
+    if model.provider not in _EXAMPLE_REGIONS:
+        return []
+    field = _ENDPOINT_FIELDS[model.provider]
+    if is_dns_label(provider_block(model)[field].lower()):
+        return []
+    return [
+        model.document.diagnostic(
+            Reason.PROVIDER_UNSUPPORTED,
+            ("spec", PROVIDER_BLOCKS[model.provider], field),
+            f"`{field}` becomes a part of the endpoint's host, and is no name of letters, digits and `-`",
+            hint=f"write the name of a {field}, such as `{_EXAMPLE_REGIONS[model.provider]}`",
+        )
+    ]
+
+
+def _userinfo_error(model: ModelConfig) -> Diagnostic:
+    return model.document.diagnostic(
+        Reason.INVALID_SPEC,
+        ("spec", "foundry", "endpointFrom"),
+        "the endpoint in the ConfigMap must not contain user information",
+        hint="remove the part before `@` there and refer to a credential instead",
+    )
+
+
+def _check_provider_block(model: ModelConfig) -> list[Diagnostic]:
+    name = PROVIDER_BLOCKS[model.provider]
+    if model.provider in _OPTIONAL_BLOCKS or isinstance(model.spec.get(name), dict):
+        return []
+    return [
+        model.document.diagnostic(
+            Reason.PROVIDER_UNSUPPORTED,
+            ("spec", name),
+            f"provider `{model.provider}` cannot be used without its block `{name}`",
+            hint=f"add `spec.{name}` to ModelConfig `{model.name}`",
+        )
+    ]
+
+
+def _check_credentials(model: ModelConfig) -> list[Diagnostic]:
+    """Credentials that need a volume, or that the manifest would carry in clear."""
+    document, spec = model.document, model.spec
+    diagnostics = []
+    if (spec.get("tls") or {}).get("caCertSecretRef"):
+        diagnostics.append(
+            _volume_required_error(model, ("spec", "tls", "caCertSecretRef"), "a CA certificate")
+        )
+    if provider_block(model).get("tokenExchange"):
+        diagnostics.append(
+            _volume_required_error(model, ("spec", "openAI", "tokenExchange"), "token exchange")
+        )
+    if model.provider in ("GeminiVertexAI", "AnthropicVertexAI") and spec.get("apiKeySecret"):
+        diagnostics.append(
+            _volume_required_error(model, ("spec", "apiKeySecret"), "a Google service account")
+        )
+    if provider_block(model).get("azureAdToken"):
+        diagnostics.append(
+            document.diagnostic(
+                Reason.CREDENTIAL_UNSUPPORTED,
+                ("spec", "azureOpenAI", "azureAdToken"),
+                "`azureAdToken` is a credential in clear text and would be written to the ActorTemplate",
+                hint="use `apiKeySecret` and `apiKeySecretKey` instead",
+                sensitive=True,
+            )
+        )
+    if model.provider == "Gemini" and not spec.get("apiKeySecret"):
+        diagnostics.append(
+            document.diagnostic(
+                Reason.CREDENTIAL_UNSUPPORTED,
+                ("spec", "apiKeySecret"),
+                "provider `Gemini` needs an API key from a Secret",
+                hint="set `spec.apiKeySecret` and `spec.apiKeySecretKey`",
+            )
+        )
+    return diagnostics
+
+
+def _volume_required_error(model: ModelConfig, field: FieldPath, feature: str) -> Diagnostic:
+    return model.document.diagnostic(
+        Reason.VOLUME_REQUIRED,
+        field,
+        f"{feature} is read from a mounted Secret, and an ActorTemplate cannot mount one",
+        hint="use a credential that fits an environment variable, or an endpoint with a public certificate",
+    )
+
+
+def _endpoint_url(model: ModelConfig) -> str | None:
+    """The URL that the runtime calls; None where it is looked up elsewhere."""
+    block = provider_block(model)
+    match model.provider:
+        case "OpenAI" | "Anthropic" | "Gemini":
+            return block.get("baseUrl") or _DEFAULT_ENDPOINTS[model.provider]
+        case "AzureOpenAI":
+            return str(block["azureEndpoint"])
+        case "Ollama":
+            host = block.get("host") or "localhost:11434"
+            return host if "://" in host else f"http://{host}"
+        case "GeminiVertexAI" | "AnthropicVertexAI":
+            location = block["location"]
+            prefix = "" if location == "global" else f"{location}-"
+            return f"https://{prefix}aiplatform.googleapis.com"
+        case "Bedrock":
+            return f"https://bedrock-runtime.{block['region']}.amazonaws.com"
+        case "SAPAICore":
+            return str(block["baseUrl"])
+        case _:
+            return block.get("endpoint") or None
+
+
+def _setting_variables(model: ModelConfig, endpoint: str | None) -> list[EnvVar]:
+    """The literal variables of a provider, in the order of facts 2.1."""
+    block, name = provider_block(model), PROVIDER_BLOCKS[model.provider]
+
+    def variable(env: str, value: object, field: str) -> EnvVar:
+        return EnvVar(env, str(value), Provenance(model.document, ("spec", name, field)))
+
+    match model.provider:
+        case "OpenAI" if block.get("organization"):
+            return [variable("OPENAI_ORGANIZATION", block["organization"], "organization")]
+        case "AzureOpenAI":
+            return [
+                variable("OPENAI_API_VERSION", block["apiVersion"], "apiVersion"),
+                variable("AZURE_OPENAI_ENDPOINT", block["azureEndpoint"], "azureEndpoint"),
+            ]
+        case "Ollama":
+            return [variable("OLLAMA_API_BASE", endpoint, "host")]
+        case "GeminiVertexAI" | "AnthropicVertexAI":
+            variables = [
+                variable("GOOGLE_CLOUD_PROJECT", block["projectID"], "projectID"),
+                variable("GOOGLE_CLOUD_LOCATION", block["location"], "location"),
+            ]
+            if model.provider == "GeminiVertexAI":
+                variables.append(
+                    EnvVar(
+                        "GOOGLE_GENAI_USE_VERTEXAI", "true", Provenance(model.document, ("spec", "provider"))
+                    )
+                )
+            return variables
+        case "Foundry":
+            return [
+                variable(
+                    "FOUNDRY_ENDPOINT", endpoint, "endpoint" if block.get("endpoint") else "endpointFrom"
+                ),
+                variable("FOUNDRY_DEPLOYMENT", block["deployment"], "deployment"),
+                variable("FOUNDRY_API_VERSION", block["apiVersion"], "apiVersion"),
+            ]
+        case _:
+            return []
+
+
+def _credential_variables(
+    model: ModelConfig, secret: Callable[[str], Secret | None]
+) -> tuple[list[EnvVar], tuple[str, tuple[str, ...]] | None, list[Diagnostic]]:
+    """The Secret references of a provider; Bedrock's and SAP's by key name."""
+    name = model.spec.get("apiKeySecret")
+    origin = Provenance(model.document, ("spec", "apiKeySecret"))
+
+    def reference(env: str, key: str) -> EnvVar:
+        return EnvVar(env, SecretKeyRef(str(name), key), origin)
+
+    if model.provider == "Bedrock":
+        region = EnvVar(
+            "AWS_REGION",
+            provider_block(model)["region"],
+            Provenance(model.document, ("spec", "bedrock", "region")),
+        )
+        if not name or model.spec.get("apiKeyPassthrough"):
+            return [region], None, []
+        keys, warnings = _bedrock_keys(model, secret(name))
+        known = (name, keys) if not warnings else None
+        return [region, *(reference(key, key) for key in keys)], known, warnings
+    if not name or model.spec.get("apiKeyPassthrough"):
+        return [], None, []
+    if model.provider == "SAPAICore":
+        return (
+            [
+                reference("SAP_AI_CORE_CLIENT_ID", "client_id"),
+                reference("SAP_AI_CORE_CLIENT_SECRET", "client_secret"),
+            ],
+            None,
+            [],
+        )
+    env = _API_KEYS.get(model.provider)
+    return ([reference(env, model.spec["apiKeySecretKey"])] if env else []), None, []
+
+
+def _bedrock_keys(model: ModelConfig, secret: Secret | None) -> tuple[tuple[str, ...], list[Diagnostic]]:
+    """Which AWS variables a Bedrock Secret gives, by its key names (DESIGN 10)."""
+    if secret is not None:
+        if _BEARER in secret.keys:
+            return (_BEARER,), []
+        if secret.keys.issuperset(_SIGV4):
+            token = ("AWS_SESSION_TOKEN",) if "AWS_SESSION_TOKEN" in secret.keys else ()
+            return (*_SIGV4, *token), []
+    problem = "has neither kind of AWS key" if secret is not None else "has no manifest that lists its keys"
+    warning = model.document.diagnostic(
+        Reason.CREDENTIAL_KEYS_UNKNOWN,
+        ("spec", "apiKeySecret"),
+        f"Secret `{model.spec['apiKeySecret']}` {problem}, so `{_BEARER}` is assumed",
+        hint="commit a Secret, ExternalSecret or SealedSecret manifest that lists its key names",
+        severity=Severity.WARNING,
+    )
+    return (_BEARER,), [warning]
+
+
+def model_options(provider: Provider) -> Iterator[tuple[str, FieldPath]]:
+    """Each option that a model sets, as `Provider.option`, with its field: the block's own, then the others.
+
+    The same option reaches the models of one provider and not those of another.
+    """
+    model, block = provider.model, PROVIDER_BLOCKS[provider.model.provider]
+    connection_fields = _CONNECTION_FIELDS[model.provider]
+    for name, value in provider.block.items():
+        if (
+            name not in connection_fields
+            and value not in _UNSET
+            and value != _OPTION_DEFAULTS.get((model.provider, name))
+        ):
+            yield f"{model.provider}.{name}", ("spec", block, name)
+    for name, field in _common_options(model.spec):
+        yield f"{model.provider}.{name}", field
+
+
+def _common_options(spec: Mapping[str, Any]) -> Iterator[tuple[str, FieldPath]]:
+    for name in ("apiKeyPassthrough", "defaultHeaders"):
+        if spec.get(name):
+            yield name, ("spec", name)
+    tls = spec.get("tls") or {}
+    for name in ("disableVerify", "disableSystemCAs"):
+        if tls.get(name):
+            yield f"tls.{name}", ("spec", "tls", name)

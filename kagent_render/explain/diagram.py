@@ -1,0 +1,238 @@
+"""An overview as boxes, vertices and arrows: what Mermaid and Graphviz draw in their own ways.
+
+A diagram in the language of Graphviz.
+
+A diagram as a Mermaid flowchart, as GitHub and GitLab draw it in Markdown.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Final
+
+from kagent_render.api.hub import Isolation
+from kagent_render.api.source_identity import abbreviate_hashes
+from kagent_render.diagnostics.text import printable
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from kagent_render.explain.overview import Dependency, Overview, PairView, PlatformView
+
+
+USES: Final = "uses"
+
+_DOT_SHAPES: Final = {"agent": "box", "plugin": "component", "object": "note"}
+_DOT_HEADER: Final = (
+    "rankdir=LR",
+    'graph [fontname="monospace", fontsize=11, style=rounded]',
+    'node [fontname="monospace", fontsize=11]',
+    'edge [fontname="monospace", fontsize=9]',
+)
+
+_MERMAID_SHAPES: Final = {"agent": ('["', '"]'), "plugin": ('[["', '"]]'), "object": ('(["', '"])')}
+_MERMAID_SPECIAL: Final = re.compile(r"[^\w ./:,@()=?-]")
+_MERMAID_STYLES: Final = (
+    "classDef object stroke-dasharray:2 2",
+    "classDef marked stroke:#b35900,stroke-width:3px",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Box:
+    """An outline with a label; `parent` is the id of the one around it."""
+
+    id: str
+    label: str
+    parent: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Vertex:
+    """A node with its lines of text; `kind` is `agent`, `plugin` or `object`, `box` the id of its outline."""
+
+    id: str
+    lines: tuple[str, ...]
+    kind: str
+    box: str | None = None
+    marked: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Arrow:
+    """A line between two vertices; `kind` is the isolation of a binding, or `uses`."""
+
+    source: str
+    target: str
+    kind: str
+
+
+@dataclass
+class Diagram:
+    """Boxes with outer ones first, vertices and arrows, each with an id that is plain text."""
+
+    boxes: list[Box] = field(default_factory=list)
+    vertices: list[Vertex] = field(default_factory=list)
+    arrows: list[Arrow] = field(default_factory=list)
+
+
+def build_diagram(overviews: Iterable[Overview], *, brief: bool = False) -> Diagram:
+    """Every pair and agent; what they use is one vertex for each object, unless `brief` leaves it out."""
+    diagram = Diagram()
+    for overview in overviews:
+        builder = _DiagramBuilder(diagram, overview, brief=brief)
+        for pair in overview.pairs:
+            builder.add_pair(pair)
+        for agent in overview.agents:
+            builder.add_platform(agent)
+    # What a ModelConfig leads to is met again with each agent that uses the model.
+    diagram.arrows = list(dict.fromkeys(diagram.arrows))
+    return diagram
+
+
+class _DiagramBuilder:
+    """One root's part of a diagram in the making; its objects are vertices by namespace and label."""
+
+    def __init__(self, diagram: Diagram, overview: Overview, *, brief: bool) -> None:
+        self.diagram = diagram
+        self._objects: dict[tuple[str, str], str] = {}
+        self._overview = overview
+        self._brief = brief
+
+    def add_pair(self, pair: PairView) -> None:
+        """A box for the pair, one for each runtime in it, and a vertex for each agent."""
+        outer = self._add_box(
+            self._overview.display_name(pair) + (f" ({pair.problem})" if pair.problem else "")
+        )
+        inner = {
+            runtime.path: self._add_box(runtime.actor_template or "a runtime", outer)
+            for runtime in pair.runtimes
+        }
+        ids: dict[str, str] = {}
+        for agent in pair.agents:
+            lines = (agent.name,) if agent.name == agent.template else (agent.name, agent.template)
+            marked = (str(pair.pair), agent.path) in self._overview.marked
+            ids[agent.path] = self._add_vertex(
+                lines, "agent", inner.get(agent.boundary, outer), marked=marked
+            )
+            if agent.parent is not None:
+                self.diagram.arrows.append(Arrow(ids[agent.parent], ids[agent.path], agent.isolation))
+            self._add_uses(ids[agent.path], pair.pair.namespace, agent.uses)
+        if "" in ids:
+            self._add_uses(ids[""], pair.pair.namespace, pair.harness.uses)
+
+    def add_platform(self, agent: PlatformView) -> None:
+        """A box for the PlatformAgent with a vertex for it and for each of its plugins."""
+        box = self._add_box(
+            self._overview.display_name(agent) + (f" ({agent.problem})" if agent.problem else "")
+        )
+        marked = (str(agent.agent), "") in self._overview.marked
+        head = self._add_vertex((agent.agent.name, "PlatformAgent"), "agent", box, marked=marked)
+        for plugin in agent.plugins:
+            lines = tuple(filter(None, (plugin.name, f"AgentPlugin, {plugin.profile}", plugin.status)))
+            marked = (str(agent.agent), plugin.name) in self._overview.marked
+            vertex = self._add_vertex(lines, "plugin", box, marked=marked)
+            self.diagram.arrows.append(Arrow(head, vertex, Isolation.SHARED))
+            self._add_uses(vertex, agent.agent.namespace, plugin.uses)
+
+    def _add_uses(self, user: str, namespace: str, uses: Iterable[Dependency]) -> None:
+        for use in () if self._brief else uses:
+            target = self._object_vertex(use.resolve_namespace(namespace), use.label, use)
+            source = self._object_vertex(namespace, use.through) if use.through else user
+            self.diagram.arrows.append(Arrow(source, target, USES))
+
+    def _object_vertex(self, namespace: str, label: str, use: Dependency | None = None) -> str:
+        vertex = self._objects.get((namespace, label))
+        if vertex is None:
+            kind, _, name = label.partition("/")
+            details = use.details if use is not None and kind == "ModelConfig" else ()
+            vertex = self._add_vertex((abbreviate_hashes(name), kind, *details[:1]), "object", None)
+            self._objects[namespace, label] = vertex
+        return vertex
+
+    def _add_box(self, label: str, parent: str | None = None) -> str:
+        box = Box(f"b{len(self.diagram.boxes)}", label, parent)
+        self.diagram.boxes.append(box)
+        return box.id
+
+    def _add_vertex(self, lines: tuple[str, ...], kind: str, box: str | None, *, marked: bool = False) -> str:
+        vertex = Vertex(f"n{len(self.diagram.vertices)}", lines, kind, box, marked)
+        self.diagram.vertices.append(vertex)
+        return vertex.id
+
+
+_DOT_ARROWS: Final = {
+    Isolation.SHARED: "dir=none",
+    Isolation.DEDICATED: 'style=dashed, label="Dedicated"',
+    USES: 'color="#57606a"',
+}
+
+
+def format_dot(diagram: Diagram) -> str:
+    """The graph; every label is a quoted string in which nothing is markup."""
+    lines = ["digraph agents {", *(f"  {line}" for line in _DOT_HEADER), *_dot_subgraphs(diagram, None, "  ")]
+    lines += [f"  {_dot_vertex(vertex)}" for vertex in diagram.vertices if vertex.box is None]
+    lines += [f"  {arrow.source} -> {arrow.target} [{_DOT_ARROWS[arrow.kind]}]" for arrow in diagram.arrows]
+    return "\n".join((*lines, "}")) + "\n"
+
+
+def _dot_subgraphs(diagram: Diagram, parent: str | None, indent: str) -> Iterator[str]:
+    for box in diagram.boxes:
+        if box.parent == parent:
+            yield f"{indent}subgraph cluster_{box.id} {{"
+            yield f"{indent}  label={_dot_label(box.label)}"
+            yield from _dot_subgraphs(diagram, box.id, f"{indent}  ")
+            yield from (
+                f"{indent}  {_dot_vertex(vertex)}" for vertex in diagram.vertices if vertex.box == box.id
+            )
+            yield f"{indent}}}"
+
+
+def _dot_vertex(vertex: Vertex) -> str:
+    marked = ', color="#b35900", penwidth=3' if vertex.marked else ""
+    return f"{vertex.id} [shape={_DOT_SHAPES[vertex.kind]}, label={_dot_label(*vertex.lines)}{marked}]"
+
+
+def _dot_label(*lines: str) -> str:
+    """A label; Graphviz reads backslashes, quotes and HTML's entities in it, so none is left as it is."""
+    return '"' + "\\n".join(map(_escape_dot, lines)) + '"'
+
+
+def _escape_dot(text: str) -> str:
+    return printable(text).replace("\\", "\\\\").replace('"', '\\"').replace("&", "&amp;")
+
+
+_MERMAID_ARROWS: Final = {Isolation.SHARED: "---", Isolation.DEDICATED: "-. Dedicated .->", USES: "-->"}
+
+
+def format_mermaid(diagram: Diagram) -> str:
+    """The flowchart; labels are texts of Mermaid with everything that it could read as markup encoded."""
+    lines = ["flowchart LR", *_mermaid_subgraphs(diagram, None, "  ")]
+    lines += [f"  {_mermaid_vertex(vertex)}" for vertex in diagram.vertices if vertex.box is None]
+    lines += [f"  {arrow.source} {_MERMAID_ARROWS[arrow.kind]} {arrow.target}" for arrow in diagram.arrows]
+    return "\n".join((*lines, *(f"  {style}" for style in _MERMAID_STYLES))) + "\n"
+
+
+def _mermaid_subgraphs(diagram: Diagram, parent: str | None, indent: str) -> Iterator[str]:
+    for box in diagram.boxes:
+        if box.parent == parent:
+            yield f'{indent}subgraph {box.id}["{_escape_mermaid(box.label)}"]'
+            yield from _mermaid_subgraphs(diagram, box.id, f"{indent}  ")
+            yield from (
+                f"{indent}  {_mermaid_vertex(vertex)}" for vertex in diagram.vertices if vertex.box == box.id
+            )
+            yield f"{indent}end"
+
+
+def _mermaid_vertex(vertex: Vertex) -> str:
+    start, end = _MERMAID_SHAPES[vertex.kind]
+    kind = ":::marked" if vertex.marked else ":::object" if vertex.kind == "object" else ""
+    return f"{vertex.id}{start}{'<br/>'.join(map(_escape_mermaid, vertex.lines))}{end}{kind}"
+
+
+def _escape_mermaid(text: str) -> str:
+    """A text with each character that Mermaid or HTML could take for markup as a number."""
+    # Mermaid makes a new line of a backslash before an `n`, written as a number or not.
+    shown = printable(text).replace("\\", "\N{FULLWIDTH REVERSE SOLIDUS}")
+    return _MERMAID_SPECIAL.sub(lambda match: f"#{ord(match[0])};", shown)

@@ -1,0 +1,216 @@
+"""What an object reaches: which pairs and PlatformAgents depend on it, and on what way.
+
+Edges lead from what is used to who uses it. Keys of ConfigMaps stand between the object and those who read
+them, so that a question about one key is not answered with the readers of another.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+import networkx as nx
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Iterator
+
+    from kagent_render.explain.overview import Dependency, Overview, PairView, PlatformView
+
+    Vertex = tuple[str, ...]
+    Graph = nx.DiGraph[Vertex]
+
+_OBJECT: Final = "object"
+_KEY: Final = "key"
+_ANY_KEY: Final = "any key"
+_FILE: Final = "file"
+_ALIAS: Final = "spelling"
+_AGENT: Final = "agent"
+_SUBJECT: Final = "subject"
+_NO_NAMESPACE: Final = ""
+"""The namespace of what has none."""
+
+_MAX_CHAINS: Final = 64
+
+
+@dataclass(frozen=True, slots=True)
+class DependencyChain:
+    """One way to a subject: labels from what was asked for to the last object, and the agent that uses it.
+
+    `agent` is a binding path or a plugin's name, None where the way leads to the subject as a whole.
+    """
+
+    steps: tuple[str, ...]
+    agent: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Dependent:
+    """One pair or PlatformAgent that is reached; `subject` is its name."""
+
+    subject: str
+    chains: tuple[DependencyChain, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Impact:
+    """What was asked for, as `NAMESPACE/KIND/NAME`, and all that it reaches, in the order of the overview."""
+
+    origins: tuple[str, ...]
+    dependents: tuple[Dependent, ...]
+
+    @property
+    def marked(self) -> frozenset[tuple[str, str]]:
+        """The agents and plugins that are reached, as `make_diagram` takes them."""
+        return frozenset(
+            (dependent.subject, chain.agent or "")
+            for dependent in self.dependents
+            for chain in dependent.chains
+        )
+
+
+class DependencyGraph:
+    """The graph of one root's dependencies."""
+
+    def __init__(self, overview: Overview) -> None:
+        self._graph: Graph = nx.DiGraph()
+        self._subjects: list[str] = []
+        self._config = (_OBJECT, _NO_NAMESPACE, "RenderConfig", "kagent-render")
+        self._add_object(self._config, overview.config)
+        for known in overview.objects:
+            self._add_object((_OBJECT, known.namespace, known.kind, known.name), known.path)
+        for use in overview.settings:
+            self._add_dependency(use, self._config, _NO_NAMESPACE)
+        for pair in overview.pairs:
+            self._add_pair(pair)
+        for view in overview.agents:
+            self._add_platform(view)
+
+    def find(self, query: str) -> list[Vertex]:
+        """What a question is about: `[NAMESPACE/]KIND/NAME[/KEY]`, an artifact, an image, or one's digest."""
+        found = self._find_objects(query)
+        alias = (_ALIAS, query)
+        return found or [vertex for vertex in (alias,) if vertex in self._graph]
+
+    def find_file(self, path: str) -> list[Vertex]:
+        """A source file, by its path from the root."""
+        return [vertex for vertex in ((_FILE, path),) if vertex in self._graph]
+
+    def object_labels(self) -> list[str]:
+        """The label of every object."""
+        return sorted({"/".join(vertex[2:]) for vertex in self._graph if vertex[0] == _OBJECT})
+
+    def impact(self, origins: Collection[Vertex]) -> Impact:
+        """What a change of any of the origins reaches."""
+        chains: dict[str, list[DependencyChain]] = {}
+        for origin in origins:
+            for subject, chain in self._find_chains(origin):
+                known = chains.setdefault(subject, [])
+                if chain not in known and len(known) < _MAX_CHAINS:
+                    known.append(chain)
+        dependents = (Dependent(name, tuple(chains[name])) for name in self._subjects if name in chains)
+        return Impact(tuple(dict.fromkeys(map(_qualified_name, origins))), tuple(dependents))
+
+    def _find_chains(self, origin: Vertex) -> Iterator[tuple[str, DependencyChain]]:
+        """Every simple way to an agent, or to a subject without one."""
+        descendants = nx.descendants(self._graph, origin)
+        targets = {vertex for vertex in descendants if vertex[0] in (_AGENT, _SUBJECT)}
+        subgraph = self._graph.subgraph({origin, *descendants})
+        found: dict[Vertex, list[DependencyChain]] = {}
+        for path in nx.all_simple_paths(subgraph, origin, targets) if targets else ():
+            steps = tuple(dict.fromkeys(filter(None, map(_label, path[:-1]))))
+            agent = path[-1][2] if path[-1][0] == _AGENT else None
+            found.setdefault(path[-1], []).append(DependencyChain(steps, agent))
+        for target in self._graph:
+            yield from ((target[1], chain) for chain in found.get(target, ()))
+
+    def _find_objects(self, query: str) -> list[Vertex]:
+        parts = query.split("/")
+        for start, namespace in ((0, None), (1, parts[0])):
+            kind, rest = "".join(parts[start : start + 1]), parts[start + 1 :]
+            if len(rest) >= 1 and (found := self._find_by_kind(kind, rest, namespace)):
+                return found
+        return []
+
+    def _find_by_kind(self, kind: str, rest: list[str], namespace: str | None) -> list[Vertex]:
+        candidates = [
+            vertex
+            for vertex in self._graph
+            if vertex[0] == _OBJECT
+            and vertex[2].casefold() == kind.casefold()
+            and namespace in (None, vertex[1])
+        ]
+        exact = [vertex for vertex in candidates if vertex[3] == "/".join(rest)]
+        if exact or len(rest) != 2:
+            return exact
+        keyed = [(_KEY, *vertex[1:], rest[1]) for vertex in candidates if vertex[3] == rest[0]]
+        unknown = [(_ANY_KEY, *vertex[1:]) for vertex in candidates if vertex[3] == rest[0]]
+        return [vertex for vertex in (*keyed, *unknown) if vertex in self._graph]
+
+    def _add_pair(self, pair: PairView) -> None:
+        namespace, name = pair.pair.namespace, str(pair.pair)
+        subject = (_SUBJECT, name)
+        self._subjects.append(name)
+        self._graph.add_edge(self._config, subject)
+        harness = (_OBJECT, namespace, "Harness", pair.harness.name)
+        self._graph.add_edge(harness, subject)
+        self._add_object(harness, pair.harness.source)
+        self._add_dependencies(pair.harness.uses, harness, namespace)
+        for agent in pair.agents:
+            template = (_OBJECT, namespace, "AgentTemplate", agent.template)
+            vertex = (_AGENT, name, agent.path)
+            self._add_object(template, agent.source)
+            self._graph.add_edge(template, vertex)
+            self._add_dependencies(agent.uses, template, namespace)
+
+    def _add_platform(self, view: PlatformView) -> None:
+        namespace, name = view.agent.namespace, str(view.agent)
+        subject = (_SUBJECT, name)
+        self._subjects.append(name)
+        self._graph.add_edge(self._config, subject)
+        agent = (_OBJECT, namespace, "PlatformAgent", view.agent.name)
+        self._graph.add_edge(agent, subject)
+        self._add_object(agent, view.source)
+        for plugin in view.plugins:
+            vertex = (_OBJECT, namespace, "AgentPlugin", plugin.name)
+            self._add_object(vertex, plugin.source)
+            self._graph.add_edge(vertex, (_AGENT, name, plugin.name))
+            self._add_dependencies(plugin.uses, vertex, namespace)
+
+    def _add_dependencies(self, uses: Iterable[Dependency], user: Vertex, namespace: str) -> None:
+        for use in uses:
+            self._add_dependency(use, user, namespace)
+
+    def _add_dependency(self, use: Dependency, user: Vertex, namespace: str) -> None:
+        used = (_OBJECT, use.resolve_namespace(namespace), use.kind, use.name)
+        if use.through:
+            kind, _, name = use.through.partition("/")
+            user = (_OBJECT, namespace, kind, name)
+        self._add_object(used, use.path)
+        for alias in (*use.aliases, *((use.name,) if use.aliases else ())):
+            self._graph.add_edge((_ALIAS, alias), used)
+        for key in use.keys or ():
+            self._graph.add_edge(used, (_KEY, *used[1:], key))
+            self._graph.add_edge((_KEY, *used[1:], key), user)
+        if use.keys is None:
+            self._graph.add_edge(used, (_ANY_KEY, *used[1:]))
+            self._graph.add_edge((_ANY_KEY, *used[1:]), user)
+        elif not use.keys:
+            self._graph.add_edge(used, user)
+
+    def _add_object(self, defined: Vertex, path: str | None) -> None:
+        self._graph.add_node(defined)
+        if path:
+            self._graph.add_edge((_FILE, path), defined)
+
+
+def _label(vertex: Vertex) -> str:
+    """An object or a key as it is written in a way; empty for what only leads to one."""
+    if vertex[0] in (_OBJECT, _KEY):
+        return "/".join(vertex[2:])
+    return ""
+
+
+def _qualified_name(vertex: Vertex) -> str:
+    if vertex[0] in (_FILE, _ALIAS):
+        return vertex[1]
+    return "/".join(filter(None, vertex[1:]))

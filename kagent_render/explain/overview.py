@@ -1,0 +1,483 @@
+"""What a root's agents are made of, as values for every drawing: trees, runtimes, and what each uses.
+
+From a preparation to the overview of it, what could not be prepared included.
+
+What a template, a Harness or a plugin uses: declared references, and keys as far as they were followed.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from kagent_render.api.hub import ConfigMapKeyRef, GitSource, Isolation, McpBinding, OciSource, SecretKeyRef
+from kagent_render.net import redact_url
+from kagent_render.pipeline.policy import effective_image, needs_pause_image
+from kagent_render.pipeline.results import derive_conditions
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping
+
+    from kagent_render.agentplugin.model import AgentOutcome, CompiledAgent
+    from kagent_render.api.hub import (
+        AgentPlugin,
+        AgentTemplate,
+        ArtifactSource,
+        Harness,
+        Inventory,
+        ManifestObject,
+        ModelConfig,
+        Origin,
+    )
+    from kagent_render.compile.resolve import ResolvedTemplate
+    from kagent_render.diagnostics.model import Diagnostic, PairRef, PlatformAgentRef
+    from kagent_render.lock.inputs import CompiledPair
+    from kagent_render.pipeline.prepare import PairOutcome, Preparation
+    from kagent_render.source.config import RenderConfig
+
+
+Marked = frozenset[tuple[str, str]]
+"""Agents by pair and binding path, and plugins by PlatformAgent and name."""
+
+
+@dataclass(frozen=True, slots=True)
+class Dependency:
+    """One thing that an agent, a Harness or a plugin uses.
+
+    `kind` is Kubernetes' kind, or `Artifact` or `Image`. `through` names, as `KIND/NAME`, what leads to it
+    where it is not used directly. `keys` are those of a ConfigMap or Secret, None where they are not known;
+    `details` is what is selected: tools, skills, the model. `path` is its source file, None where no manifest
+    is known. `spellings` are other names of an artifact or an image.
+    """
+
+    kind: str
+    name: str
+    details: tuple[str, ...] = ()
+    keys: tuple[str, ...] | None = ()
+    through: str = ""
+    path: str | None = None
+    aliases: tuple[str, ...] = ()
+
+    @property
+    def label(self) -> str:
+        """`KIND/NAME`."""
+        return f"{self.kind}/{self.name}"
+
+    def resolve_namespace(self, namespace: str) -> str:
+        """The namespace of what is used by an object of `namespace`; artifacts and images have none."""
+        return "" if self.kind in ("Artifact", "Image") else namespace
+
+
+@dataclass(frozen=True, slots=True)
+class AgentView:
+    """One agent of a pair's tree: `path` and `parent` are binding paths, `boundary` that of its runtime."""
+
+    path: str
+    name: str
+    template: str
+    isolation: Isolation
+    parent: str | None
+    boundary: str
+    source: str
+    uses: tuple[Dependency, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class RuntimeView:
+    """One boundary; `actor_template` is empty and `egress` too where it could not be compiled.
+
+    `bindings` are the headers of hosts where the egress gateway puts credentials in.
+    """
+
+    path: str
+    actor_template: str = ""
+    egress: tuple[str, ...] = ()
+    bindings: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class HarnessView:
+    """What runs a pair; `variant` is empty where the Harness is not there or not valid."""
+
+    name: str
+    variant: str = ""
+    source: str | None = None
+    uses: tuple[Dependency, ...] = ()
+
+    @property
+    def label(self) -> str:
+        """The name, with the variant in brackets where it is known."""
+        return f"{self.name} ({self.variant})" if self.variant else self.name
+
+
+@dataclass(frozen=True, slots=True)
+class PairView:
+    """One pair; `problem` is the reason that keeps it from being prepared, empty where nothing does.
+
+    `agents` are in tree order, as far as the tree is known, and `runtimes` too.
+    """
+
+    pair: PairRef
+    problem: str
+    harness: HarnessView
+    agents: tuple[AgentView, ...]
+    runtimes: tuple[RuntimeView, ...]
+
+    def children_of(self, path: str) -> tuple[AgentView, ...]:
+        """The agents that the one at a binding path binds."""
+        return tuple(agent for agent in self.agents if agent.parent == path)
+
+    def runtime(self, path: str) -> RuntimeView:
+        """The runtime of a boundary."""
+        return next((runtime for runtime in self.runtimes if runtime.path == path), RuntimeView(path))
+
+
+@dataclass(frozen=True, slots=True)
+class PluginView:
+    """One AgentPlugin of a PlatformAgent; `status` is the reason of its condition, empty where unknown."""
+
+    name: str
+    profile: str
+    status: str
+    ready: bool
+    rendered: bool
+    source: str
+    uses: tuple[Dependency, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class PlatformView:
+    """One PlatformAgent with its plugins, by name."""
+
+    agent: PlatformAgentRef
+    problem: str
+    source: str | None
+    plugins: tuple[PluginView, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class DeclaredObject:
+    """An object of the repository and its file, whether or not anything uses it."""
+
+    namespace: str
+    kind: str
+    name: str
+    path: str
+
+
+@dataclass(frozen=True, slots=True)
+class Overview:
+    """Everything of one root; `config` is the path of its RenderConfig, `settings` what all pairs take of it.
+
+    `objects` are all that the repository has. `root` names it where there are several. `marked` are agents
+    that stand out, by pair and binding path, and plugins, by PlatformAgent and name.
+    """
+
+    pairs: tuple[PairView, ...] = ()
+    agents: tuple[PlatformView, ...] = ()
+    config: str = ""
+    settings: tuple[Dependency, ...] = ()
+    objects: tuple[DeclaredObject, ...] = ()
+    root: str = ""
+    marked: Marked = frozenset()
+
+    def display_name(self, view: PairView | PlatformView) -> str:
+        """The name of one of the views, with the root where there are several."""
+        name = str(view.pair if isinstance(view, PairView) else view.agent)
+        return f"{self.root}: {name}" if self.root else name
+
+
+def build_overview(preparation: Preparation, config: RenderConfig) -> Overview:
+    """Every pair and PlatformAgent of a root with all that it uses."""
+    return Overview(
+        tuple(_pair_view(outcome, preparation) for outcome in preparation.pairs),
+        tuple(_platform_view(outcome, preparation) for outcome in preparation.agents.outcomes),
+        config.document.path,
+        tuple(image_dependency(_pause_image(config))),
+        tuple(_declared_objects(preparation.inventory)),
+    )
+
+
+def _pause_image(config: RenderConfig) -> str:
+    return (config.substrate.pause_image or "") if needs_pause_image(config.target) else ""
+
+
+def _declared_objects(inventory: Inventory) -> Iterator[DeclaredObject]:
+    groups = (
+        inventory.harnesses,
+        inventory.templates,
+        inventory.model_configs,
+        inventory.mcp_servers,
+        inventory.config_maps,
+        inventory.platform_agents,
+        inventory.agent_plugins,
+    )
+    for group in groups:
+        for item in group.values():
+            yield DeclaredObject(item.namespace, item.ref.kind, item.name, item.document.path)
+    for secret in inventory.secrets.values():
+        # An ExternalSecret or a SealedSecret is asked for by the name of the Secret that it makes, too.
+        for kind in dict.fromkeys(("Secret", secret.ref.kind)):
+            yield DeclaredObject(secret.namespace, kind, secret.name, secret.document.path)
+
+
+def _pair_view(outcome: PairOutcome, preparation: Preparation) -> PairView:
+    compiled = outcome.compiled or outcome.attempted
+    resolved = compiled.resolved if compiled is not None else {}
+    nodes = outcome.graph.tree.nodes if outcome.graph.tree is not None else ()
+    return PairView(
+        outcome.pair,
+        "" if outcome.is_prepared else _failure_reason(outcome.diagnostics, blocked=outcome.blocked),
+        _harness_view(outcome, preparation),
+        tuple(
+            AgentView(
+                node.path,
+                node.name,
+                node.template.name,
+                node.isolation,
+                node.parent,
+                node.boundary,
+                node.template.document.path,
+                template_dependencies(node.template, preparation.inventory, resolved.get(node.template.name)),
+            )
+            for node in nodes
+        ),
+        _runtime_views(outcome, compiled),
+    )
+
+
+def _harness_view(outcome: PairOutcome, preparation: Preparation) -> HarnessView:
+    harness = outcome.graph.candidate.harness
+    if harness is None:
+        return HarnessView(outcome.pair.harness)
+    image = effective_image(harness, preparation.policy)
+    uses = harness_dependencies(harness, image, preparation.inventory)
+    return HarnessView(harness.name, harness.variant, harness.document.path, uses)
+
+
+def _runtime_views(outcome: PairOutcome, compiled: CompiledPair | None) -> tuple[RuntimeView, ...]:
+    if compiled is None:
+        return tuple(RuntimeView(boundary.path) for boundary in outcome.graph.boundaries)
+    return tuple(
+        RuntimeView(
+            boundary.bundle.path,
+            manifest.name,
+            boundary.bundle.egress,
+            tuple(f"{binding.header} of {binding.hostname}" for binding in boundary.bindings),
+        )
+        for boundary, manifest in compiled.boundaries
+    )
+
+
+def _platform_view(outcome: AgentOutcome, preparation: Preparation) -> PlatformView:
+    inventory, ref = preparation.inventory, outcome.ref
+    agent = inventory.platform_agents.get((ref.namespace, ref.name))
+    plugins = (plugin for plugin in inventory.agent_plugins.values() if _belongs_to(plugin, ref))
+    problem = "" if outcome.compiled is not None else _failure_reason(outcome.errors, blocked=outcome.blocked)
+    return PlatformView(
+        ref,
+        problem,
+        agent.document.path if agent is not None else None,
+        tuple(
+            _plugin_view(plugin, outcome.compiled, preparation)
+            for plugin in sorted(plugins, key=lambda plugin: plugin.name)
+        ),
+    )
+
+
+def _belongs_to(plugin: AgentPlugin, ref: PlatformAgentRef) -> bool:
+    return (plugin.namespace, plugin.agent) == (ref.namespace, ref.name)
+
+
+def _plugin_view(plugin: AgentPlugin, compiled: CompiledAgent | None, preparation: Preparation) -> PluginView:
+    statuses = compiled.statuses if compiled is not None else ()
+    status = next((item for item in statuses if item.plugin == plugin), None)
+    image = compiled.image_of(plugin) if compiled is not None else None
+    return PluginView(
+        plugin.name,
+        plugin.profile or "default",
+        status.reason if status is not None else "",
+        status.is_ready if status is not None else False,
+        compiled is not None and plugin in compiled.rendered,
+        plugin.document.path,
+        plugin_dependencies(plugin, image.digest if image is not None else "", preparation.inventory),
+    )
+
+
+def _failure_reason(diagnostics: Iterable[Diagnostic], *, blocked: bool) -> str:
+    """The reason of the first condition that is False."""
+    conditions = derive_conditions(diagnostics, blocked=blocked)
+    return next((condition.reason for condition in conditions if not condition.status), "Blocked")
+
+
+def template_dependencies(
+    template: AgentTemplate, inventory: Inventory, resolved: ResolvedTemplate | None
+) -> tuple[Dependency, ...]:
+    """What one template uses; without `resolved`, keys that only a rendered prompt knows are left out."""
+    dependencies = [
+        *_model_dependencies(template, inventory, resolved),
+        *_server_dependencies(template, inventory),
+        *_prompt_dependencies(template, inventory, resolved),
+        *_artifact_dependencies(template),
+    ]
+    return _merge_duplicates(dependencies)
+
+
+def harness_dependencies(harness: Harness, image: str, inventory: Inventory) -> tuple[Dependency, ...]:
+    """The image of a Harness and the Secrets of its environment."""
+    secrets = (entry.credential for entry in harness.env if entry.credential is not None)
+    direct = (_secret(reference, harness.namespace, inventory) for reference in secrets)
+    return _merge_duplicates([*image_dependency(image), *direct])
+
+
+def plugin_dependencies(plugin: AgentPlugin, digest: str, inventory: Inventory) -> tuple[Dependency, ...]:
+    """The image of a plugin, and the Secrets and ConfigMaps of its environment."""
+    dependencies = list(image_dependency(plugin.image, digest))
+    for variable in plugin.env:
+        source = variable.source or {}
+        if secret := _parse_key_ref(source.get("secretKeyRef")):
+            dependencies.append(_secret(SecretKeyRef(*secret), plugin.namespace, inventory))
+        if config_map := _parse_key_ref(source.get("configMapKeyRef")):
+            dependencies.append(_config_map(*config_map, plugin.namespace, inventory))
+    return _merge_duplicates(dependencies)
+
+
+def image_dependency(reference: str, digest: str = "") -> Iterator[Dependency]:
+    """An image by its reference, with the digest behind it where that is known; nothing without a name."""
+    if reference:
+        aliases = _image_aliases(reference)
+        details = () if not digest or reference.endswith(digest) else (digest,)
+        yield Dependency("Image", reference, details, aliases=(*aliases, *filter(None, (digest,))))
+
+
+def _model_dependencies(
+    template: AgentTemplate, inventory: Inventory, resolved: ResolvedTemplate | None
+) -> Iterator[Dependency]:
+    model = inventory.model_configs.get((template.namespace, template.model_config))
+    if model is None:
+        yield Dependency("ModelConfig", template.model_config)
+        return
+    direct = Dependency("ModelConfig", model.name, (model.model, model.provider), path=_path(model))
+    yield direct
+    for reference in _model_secrets(model, resolved):
+        yield _secret(reference, model.namespace, inventory, direct.label)
+    if endpoint := _parse_key_ref((model.spec.get("foundry") or {}).get("endpointFrom")):
+        yield _config_map(*endpoint, model.namespace, inventory, direct.label)
+
+
+def _model_secrets(model: ModelConfig, resolved: ResolvedTemplate | None) -> Iterator[SecretKeyRef]:
+    if resolved is not None:
+        yield from (
+            variable.value for variable in resolved.provider.env if isinstance(variable.value, SecretKeyRef)
+        )
+    elif name := model.spec.get("apiKeySecret"):
+        yield SecretKeyRef(str(name), str(model.spec.get("apiKeySecretKey") or ""))
+    tls = model.spec.get("tls") or {}
+    if name := tls.get("caCertSecretRef"):
+        yield SecretKeyRef(str(name), str(tls.get("caCertSecretKey") or ""))
+
+
+def _server_dependencies(template: AgentTemplate, inventory: Inventory) -> Iterator[Dependency]:
+    for binding in template.tools:
+        if not isinstance(binding, McpBinding):
+            continue
+        key = (binding.server_kind, template.namespace, binding.server_name)
+        server = inventory.mcp_servers.get(key)
+        path = _path(server) if server is not None else None
+        direct = Dependency(binding.server_kind, binding.server_name, binding.tools, path=path)
+        yield direct
+        for header in server.headers if server is not None else ():
+            if isinstance(header.value, SecretKeyRef):
+                yield _secret(header.value, template.namespace, inventory, direct.label)
+            elif isinstance(header.value, ConfigMapKeyRef):
+                reference = (header.value.name, header.value.key)
+                yield _config_map(*reference, template.namespace, inventory, direct.label)
+        if server is not None and server.tls is not None and server.tls.ca_cert is not None:
+            yield _secret(server.tls.ca_cert, template.namespace, inventory, direct.label)
+
+
+def _prompt_dependencies(
+    template: AgentTemplate, inventory: Inventory, resolved: ResolvedTemplate | None
+) -> Iterator[Dependency]:
+    prompt = template.system_prompt
+    if isinstance(prompt, ConfigMapKeyRef):
+        yield _config_map(prompt.name, prompt.key, template.namespace, inventory)
+    for source in template.prompt_sources or ():
+        declared = _config_map(source.config_map, "", template.namespace, inventory)
+        yield declared if resolved is None else replace(declared, keys=())
+    for name, key in resolved.prompt.used if resolved is not None else ():
+        yield _config_map(name, key, template.namespace, inventory)
+
+
+def _artifact_dependencies(template: AgentTemplate) -> Iterator[Dependency]:
+    for skill in template.skills:
+        yield _artifact(skill.source, (skill.name,))
+    for plugin in template.plugins:
+        yield _artifact(plugin.source, plugin.skills)
+
+
+def _artifact(source: ArtifactSource, skills: tuple[str, ...]) -> Dependency:
+    name, *others = _origin_aliases(source.origin)
+    location = f"{name}//{source.path}" if source.path else name
+    return Dependency("Artifact", location, skills, aliases=(name, *others))
+
+
+def _origin_aliases(origin: Origin) -> tuple[str, ...]:
+    """The names of an origin, the whole one first; no URL has user information or a query."""
+    if isinstance(origin, OciSource):
+        reference = origin.reference.rpartition("://")[2]
+        return (reference, *_image_aliases(reference))
+    if isinstance(origin, GitSource):
+        url = redact_url(origin.url)
+        return (f"{url}@{origin.commit}", url, url.removesuffix(".git"), origin.commit)
+    location = f"s3://{origin.bucket}/{origin.key}"
+    return (f"{location}?versionId={origin.version_id}", location, f"s3://{origin.bucket}")
+
+
+def _image_aliases(reference: str) -> tuple[str, ...]:
+    """An image without its digest, without its tag, and the digest alone."""
+    location, _, digest = reference.partition("@")
+    directory, separator, last = location.rpartition("/")
+    untagged = f"{directory}{separator}{last.partition(':')[0]}"
+    return tuple(dict.fromkeys(filter(None, (location, untagged, digest))))
+
+
+def _secret(reference: SecretKeyRef, namespace: str, inventory: Inventory, through: str = "") -> Dependency:
+    secret = inventory.secrets.get((namespace, reference.name))
+    path = _path(secret) if secret is not None else None
+    return Dependency("Secret", reference.name, (), _keys(reference.key), through, path)
+
+
+def _config_map(name: str, key: str, namespace: str, inventory: Inventory, through: str = "") -> Dependency:
+    config_map = inventory.config_maps.get((namespace, name))
+    path = _path(config_map) if config_map is not None else None
+    return Dependency("ConfigMap", name, (), _keys(key), through, path)
+
+
+def _keys(key: str) -> tuple[str, ...] | None:
+    """The keys that a reference means; None where it names none, so that they are not known."""
+    return (key,) if key else None
+
+
+def _parse_key_ref(reference: Mapping[str, object] | None) -> tuple[str, str] | None:
+    """Name and key of a reference in a manifest; None where it is none."""
+    if not isinstance(reference, dict) or not reference.get("name"):
+        return None
+    return str(reference["name"]), str(reference.get("key") or "")
+
+
+def _path(resource: ManifestObject) -> str:
+    return resource.document.path
+
+
+def _merge_duplicates(dependencies: Iterable[Dependency]) -> tuple[Dependency, ...]:
+    """Each thing once for each way to it, with the keys and details of all its uses in their order."""
+    merged: dict[tuple[str, str, str], Dependency] = {}
+    for use in dependencies:
+        existing = merged.setdefault((use.kind, use.name, use.through), use)
+        keys = None
+        if existing.keys is not None and use.keys is not None:
+            keys = tuple(dict.fromkeys((*existing.keys, *use.keys)))
+        details = tuple(dict.fromkeys((*existing.details, *use.details)))
+        merged[use.kind, use.name, use.through] = replace(existing, details=details, keys=keys)
+    return tuple(merged.values())

@@ -1,0 +1,504 @@
+"""Where each value of a pair's output comes from: the field of a manifest, or a rule of the program.
+
+The walk over one boundary that says of each value in its ActorTemplate what it comes from.
+
+Which fields make a boundary contact an origin.
+
+What the egress gateway puts into which requests, with the fields that ask for it.
+
+A pair's capability record in full: every value, what showed it, and which fields of the pair need it.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import defaultdict
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+from kagent_render.api.credentials import looks_like_credential
+from kagent_render.api.hub import ConfigMapKeyRef
+from kagent_render.compile.adapters import get_adapter
+from kagent_render.compile.adapters.base import CARD_VARIABLE, CONFIG_VARIABLE, FILES_VARIABLE
+from kagent_render.compile.assemble import TOOLS_URL
+from kagent_render.compile.bundle import AgentConfiguration, DedicatedTool, McpTool
+from kagent_render.compile.capabilities import CAPABILITY_TYPES, format_capability
+from kagent_render.compile.credentials import secret_headers
+from kagent_render.compile.env import EnvVar, Provenance
+from kagent_render.compile.origins import artifact_origin, parse_destination, url_origin
+from kagent_render.diagnostics.model import format_field
+from kagent_render.formats.json import compact_json
+from kagent_render.pipeline.policy import effective_snapshot_location, effective_worker_pool
+from kagent_render.target.ate_v1alpha1 import BINDING_PATH
+from kagent_render.target.ateapi_v0_4 import PLACEHOLDER
+from kagent_render.target.base import NO_SUBSTITUTION, Setting
+from kagent_render.target.registry import get_target
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from kagent_render.api.hub import Harness, Inventory, McpServer, SecretKeyRef
+    from kagent_render.compile.adapters.base import Adapter, ConfigPaths
+    from kagent_render.compile.bundle import Bundle, Requirement
+    from kagent_render.compile.capabilities import Capability, CapabilityRecord
+    from kagent_render.compile.credentials import CredentialBinding
+    from kagent_render.compile.policy import Policy
+    from kagent_render.diagnostics.model import FieldPath
+    from kagent_render.lock.inputs import CompiledPair
+    from kagent_render.source.config import RenderConfig
+    from kagent_render.target.base import Manifest
+    from kagent_render.target.boundary import CompiledBoundary
+
+
+_ENV_INDEX = re.compile(r"env\[(\d+)\]")
+
+
+CREDENTIALS: Final = "credentials"
+"""Asks for what a boundary has of Secrets, wherever its target has that; so is the lock's field called."""
+
+_FIXED_NOTE = "the same for every boundary of this target"
+_MAX_VALUE_LENGTH = 100
+_SETTINGS: Mapping[str, FieldPath] = {
+    "KAGENT_URL": ("spec", "controller"),
+    "KAGENT_GRPC_URL": ("spec", "controller"),
+    "KAGENT_API_URL": ("spec", "controller"),
+    "KAGENT_GATEWAY_URL": ("spec", "controller"),
+    TOOLS_URL: ("spec", "tools", "url"),
+}
+_HIDDEN_CREDENTIAL = "a literal that looks like a credential, not shown"
+_HIDDEN_LITERAL = "a literal, not shown"
+_MODEL_HEADERS: FieldPath = ("spec", "defaultHeaders")
+_FILES_NOTE = "the files of the runtime's own CLI, made of the same values"
+
+
+@dataclass(frozen=True, slots=True)
+class Explanation:
+    """One value: the boundary and field where it stands, what it is, and what it comes from.
+
+    The boundary is None, and `manifest` a file, in the Component of a PlatformAgent. `sources` are fields of
+    documents; `note` names the rule where no document decides. `credential` is set where the value is a
+    Secret's, or stands for one.
+    """
+
+    boundary: str | None
+    manifest: str
+    field: str
+    value: str
+    sources: tuple[Provenance, ...]
+    note: str = ""
+    credential: bool = False
+
+
+def filter_explanations(
+    explanations: Sequence[Explanation], fields: Mapping[str | None, str]
+) -> list[Explanation]:
+    """Those at or below a boundary's field; else what it is a part of; else those whose field mentions it.
+
+    `fields` has the wanted field by the boundary's path, with environment entries by name; `CREDENTIALS`
+    names no field.
+    """
+    wanted = {path: field.strip().strip(".") for path, field in fields.items()}
+    if CREDENTIALS in wanted.values() and (secret := [e for e in explanations if e.credential]):
+        return secret
+    exact = [e for e in explanations if _is_within(e.field, wanted[e.boundary])]
+    enclosing = [e for e in explanations if _is_within(wanted[e.boundary], e.field)]
+    longest = max((len(e.field) for e in enclosing), default=0)
+    mentioned = (e for e in explanations if wanted[e.boundary].lower() in e.field.lower())
+    return exact or [e for e in enclosing if len(e.field) == longest] or list(mentioned)
+
+
+def _is_within(field: str, outer: str) -> bool:
+    return field == outer or field.startswith((f"{outer}.", f"{outer}["))
+
+
+def resolve_env_indexes(boundary: CompiledBoundary, field: str) -> str:
+    """`env[3]` as `env[NAME]`, which is how explanations write it."""
+
+    def name(match: re.Match[str]) -> str:
+        index = int(match[1])
+        return f"env[{boundary.env[index].name}]" if index < len(boundary.env) else match[0]
+
+    return _ENV_INDEX.sub(name, field)
+
+
+def explain_pair(
+    compiled: CompiledPair, policy: Policy, config: RenderConfig, inventory: Inventory
+) -> list[Explanation]:
+    """Every explained value of a pair, boundary by boundary; what several agents share stands once."""
+    explanations = (
+        explanation
+        for boundary, manifest in compiled.boundaries
+        for explanation in _BoundaryExplainer(
+            boundary, manifest, policy, config, compiled, inventory
+        ).explain()
+    )
+    return list(dict.fromkeys(explanations))
+
+
+class _BoundaryExplainer:
+    """One boundary's values."""
+
+    def __init__(
+        self,
+        boundary: CompiledBoundary,
+        manifest: Manifest,
+        policy: Policy,
+        config: RenderConfig,
+        compiled: CompiledPair,
+        inventory: Inventory,
+    ) -> None:
+        self._boundary = boundary
+        self._bundle = boundary.bundle
+        self._adapter = get_adapter(boundary.bundle.harness.variant)
+        self._manifest = manifest
+        self._target = get_target(compiled.target)
+        self._policy = policy
+        self._config = config
+        self._compiled = compiled
+        self._inventory = inventory
+        self._nodes = {node.path: node for node in compiled.nodes}
+
+    def explain(self) -> Iterator[Explanation]:
+        """Identity, policy, environment, configuration, then what the lock derives."""
+        yield from self._metadata()
+        yield from self._infrastructure(self._bundle.harness)
+        for variable in self._boundary.env:
+            yield self._variable(variable)
+        paths = self._adapter.config_paths(self._bundle)
+        for member in self._bundle.agent.members():
+            yield from self._agent(member, paths[member.path])
+        yield from self._egress()
+        if self._target.INJECTS_CREDENTIALS:
+            yield from self._bindings()
+        yield from self._requirements()
+
+    def _requirements(self) -> Iterator[Explanation]:
+        """What the boundary needs, what the record says of it, and every field that needs it."""
+        record = self._compiled.record
+        by_name: defaultdict[str, list[Requirement]] = defaultdict(list)
+        for requirement in self._bundle.requirements:
+            by_name[str(requirement)].append(requirement)
+        for name in sorted(by_name):
+            found = record.capability(by_name[name][0].capability)
+            value = f"{format_capability(found)} by record {record.name} {record.version}"
+            yield self._entry(f"requirements[{name}]", value, *(need.provenance for need in by_name[name]))
+
+    def _infrastructure(self, harness: Harness) -> Iterator[Explanation]:
+        """What somebody chose of where and in what it runs, then what nobody can choose."""
+        policy, fields = self._policy, self._target.SETTINGS
+        pool, location = ("workerPoolRef", "name"), ("snapshotPolicy", "location")
+        chosen = {
+            Setting.IMAGE: (self._bundle.image, ("workload", "image"), ("images", harness.variant.value)),
+            Setting.WORKER_POOL: (
+                effective_worker_pool(harness, policy),
+                ("substrate", *pool),
+                ("substrate", "workerPool"),
+            ),
+            Setting.SNAPSHOT_LOCATION: (
+                effective_snapshot_location(harness, policy),
+                ("substrate", *location),
+                ("substrate", "snapshotLocation"),
+            ),
+        }
+        if field := fields.get(Setting.PAUSE_IMAGE):
+            source = Provenance(self._config.document, ("spec", "substrate", "pauseImage"))
+            yield self._entry(field, policy.pause_image or "", source, untruncated=True)
+        for setting, (value, harness_field, configured) in chosen.items():
+            source = self._harness_or_config(harness, ("spec", *harness_field), ("spec", *configured))
+            yield self._entry(fields[setting], value, source, untruncated=True)
+        for field, value in self._target.FIXED.items():
+            yield self._entry(
+                field, value if isinstance(value, str) else compact_json(value), note=_FIXED_NOTE
+            )
+
+    def _metadata(self) -> Iterator[Explanation]:
+        """The object's identity, and the labels and annotations that go with it."""
+        template = self._compiled.nodes[0].template
+        name_source = Provenance(template.document, ("metadata", "name"))
+        harness_source = Provenance(self._bundle.harness.document, ("metadata", "name"))
+        name_note = "template, harness, binding path, and a digest over these and the spec"
+        namespace = Provenance(template.document, ("metadata", "namespace"))
+        sources = {
+            "metadata.namespace": (namespace,),
+            "metadata.atespace": (namespace,),
+            "metadata.labels[kagent.dev/agent-template]": (name_source,),
+            "metadata.labels[kagent.dev/harness]": (harness_source,),
+        }
+        for field, value in self._target.identity_fields(self._manifest.built.value):
+            annotation = field.removeprefix("metadata.annotations[").rstrip("]")
+            if field == "metadata.name":
+                yield self._entry(field, value, name_source, harness_source, note=name_note)
+            elif field in sources:
+                yield self._entry(field, value, *sources[field])
+            elif annotation != field:
+                yield self._annotation(annotation, field, value)
+            else:
+                yield self._entry(
+                    field, value, note=name_note if value == self._manifest.name[-12:] else _FIXED_NOTE
+                )
+
+    def _annotation(self, annotation: str, field: str, value: str) -> Explanation:
+        if annotation == BINDING_PATH:
+            return self._entry(field, value, self._identity(self._bundle.agent)[0])
+        if annotation == NO_SUBSTITUTION:
+            return self._entry(field, value, note="a text of this boundary holds `${`")
+        return self._config_entry(field, value, ("spec", "retention", "protect"))
+
+    def _harness_or_config(
+        self, harness: Harness, harness_field: FieldPath, setting: FieldPath
+    ) -> Provenance:
+        """The Harness's field where it has one, else RenderConfig's."""
+        value: object = harness.document.value
+        for step in harness_field:
+            value = value.get(step) if isinstance(value, dict) else None
+        if value is not None:
+            return Provenance(harness.document, harness_field)
+        return Provenance(self._config.document, setting)
+
+    def _config_entry(self, field: str, value: str, setting: FieldPath) -> Explanation:
+        """A value of RenderConfig, or its default where the file leaves it out."""
+        found: object = self._config.document.value
+        for step in setting:
+            found = found.get(step) if isinstance(found, dict) else None
+        if found is None:
+            return self._entry(field, value, note=f"the default of RenderConfig's {format_field(setting)}")
+        return self._entry(field, value, Provenance(self._config.document, setting))
+
+    def _variable(self, variable: EnvVar) -> Explanation:
+        value = variable.value
+        text = value if isinstance(value, str) else f"key {value.key} of Secret {value.name}"
+        field = f"{self._target.CONTAINER}.env[{variable.name}]"
+        if isinstance(value, str) and looks_like_credential(variable.name, value):
+            text = _HIDDEN_CREDENTIAL
+        elif isinstance(value, str) and variable.origin and variable.origin.field == _MODEL_HEADERS:
+            text = _HIDDEN_LITERAL
+        if variable.name in _SETTINGS:
+            return self._config_entry(field, text, _SETTINGS[variable.name])
+        if variable.origin is None:
+            from_target = variable in self._target.variables(self._policy)
+            return self._entry(field, text, note=_FIXED_NOTE if from_target else "set for every runtime")
+        if self._target.INJECTS_CREDENTIALS and not isinstance(value, str):
+            note = placeholder_note(self._boundary, self._adapter, variable.name, value)
+            return self._entry(field, PLACEHOLDER, variable.origin, note=note, credential=True)
+        if variable.name == CARD_VARIABLE:
+            return self._entry(field, text, *self._identity(self._bundle.agent))
+        if variable.name == FILES_VARIABLE:
+            files = ", ".join(json.loads(text))
+            return self._entry(field, f"{len(text.encode())} bytes: {files}", note=_FILES_NOTE)
+        if variable.name == CONFIG_VARIABLE:
+            # It may hold literal headers, of which nothing says that they are no credentials.
+            return self._entry(field, f"{len(text.encode())} bytes of JSON", note="the values below it")
+        return self._entry(field, text, variable.origin, credential=not isinstance(value, str))
+
+    def _agent(self, agent: AgentConfiguration, paths: ConfigPaths) -> Iterator[Explanation]:
+        """One agent's configuration, as far as its runtime has a place for it."""
+        model, chosen = agent.provider.model_name
+        name_source, description_source = self._identity(agent)
+        yield from self._container_entry(paths.name, paths.runtime_name, name_source)
+        yield from self._container_entry(paths.description, agent.description, description_source)
+        yield from self._container_entry(
+            paths.model, model, Provenance(agent.provider.model.document, chosen)
+        )
+        yield from self._container_entry(paths.instruction, agent.instruction, *self._prompt(agent))
+        for tool, path in zip(agent.tools, paths.tools, strict=True):
+            yield from self._tool(tool, path, paths.headers)
+        for skill, path in zip(agent.skills, paths.skills, strict=True):
+            yield from self._container_entry(path, f"{skill.name}, {skill.digest}", skill.provenance)
+
+    def _container_entry(self, path: str, value: str, *sources: Provenance) -> Iterator[Explanation]:
+        if path:
+            yield self._entry(f"{self._target.CONTAINER}.{path}", value, *sources)
+
+    def _tool(self, tool: McpTool | DedicatedTool, path: str, headers: str) -> Iterator[Explanation]:
+        if isinstance(tool, DedicatedTool):
+            yield from self._container_entry(path, f"invoke of {tool.name}", tool.provenance)
+            return
+        server = tool.server.server
+        summary = f"{', '.join(tool.tools)} of {server.name}"
+        yield from self._container_entry(path, summary, tool.provenance, server_address(server))
+        last = {name: index for index, (name, _) in enumerate(tool.server.headers)}
+        for name, index in last.items():
+            value = tool.server.headers[index][1]
+            source = Provenance(server.document, ("spec", "headersFrom", index))
+            text = _HIDDEN_LITERAL if isinstance(value, str) else f"key {value.key} of Secret {value.name}"
+            yield from self._container_entry(f"{path}.{headers}.{name}", text, source)
+
+    def _identity(self, agent: AgentConfiguration) -> tuple[Provenance, Provenance]:
+        """Where an agent's name and description stand: in its binding, or in the root template."""
+        node = self._nodes[agent.path]
+        if node.parent is None or node.tool is None:
+            document = agent.template.document
+            return Provenance(document, ("metadata", "name")), Provenance(document, ("spec", "description"))
+        document = self._nodes[node.parent].template.document
+        binding: FieldPath = ("spec", "tools", node.tool, "agent")
+        return Provenance(document, (*binding, "name")), Provenance(document, (*binding, "description"))
+
+    def _prompt(self, agent: AgentConfiguration) -> list[Provenance]:
+        """The prompt's own field, and the ConfigMap keys that it includes."""
+        template = agent.template
+        inline = not isinstance(template.system_prompt, ConfigMapKeyRef)
+        field: FieldPath = ("spec", "systemPrompt" if inline else "systemPromptFrom")
+        found = [Provenance(template.document, field)]
+        prompt = self._compiled.resolved[template.name].prompt
+        for name, key in prompt.used:
+            config_map = self._inventory.config_maps[template.namespace, name]
+            found.append(Provenance(config_map.document, ("data", key)))
+        return found
+
+    def _egress(self) -> Iterator[Explanation]:
+        for origin in self._bundle.egress:
+            field, value = f"egress[{origin}]", origin
+            if self._target.INJECTS_CREDENTIALS:
+                value = _describe_egress(self._boundary, parse_destination(origin).host)
+            reasons = egress_sources(self._bundle, self._adapter, self._policy, origin)
+            if sources := tuple(dict.fromkeys(reasons)):
+                yield self._entry(field, value, *sources)
+            else:
+                yield self._config_entry(field, value, egress_setting(self._policy, origin))
+
+    def _bindings(self) -> Iterator[Explanation]:
+        """Each header that the egress gateway puts a Secret into, and the variable that has none for it."""
+        for binding, sources in binding_sources(self._boundary, self._adapter):
+            field = f"bindings[{binding.header} of {binding.hostname}]"
+            variables = (f"{self._target.CONTAINER}.env[{name}]" for name in binding.variables)
+            note = f"in place of what stands in {' and '.join(variables)}"
+            yield self._entry(field, _describe_injection(binding), *sources, note=note, credential=True)
+
+    def _entry(
+        self,
+        field: str,
+        value: str,
+        *sources: Provenance,
+        note: str = "",
+        credential: bool = False,
+        untruncated: bool = False,
+    ) -> Explanation:
+        """A value on one line, of which the beginning is enough unless it is wanted `whole`: a digest is."""
+        shown = value if untruncated or len(value) <= _MAX_VALUE_LENGTH else f"{value[:_MAX_VALUE_LENGTH]}…"
+        text = shown.replace("\n", "⏎")
+        return Explanation(self._bundle.path, self._manifest.name, field, text, sources, note, credential)
+
+
+def egress_sources(bundle: Bundle, adapter: Adapter, policy: Policy, origin: str) -> Iterator[Provenance]:
+    """What of the manifests makes it; nothing where RenderConfig alone does."""
+    for member in bundle.agent.members():
+        if origin in adapter.origins(member.provider):
+            yield Provenance(member.provider.model.document, ("spec", "provider"))
+        for tool in member.tools:
+            if not isinstance(tool, DedicatedTool) and tool.server.origin == origin:
+                yield server_address(tool.server.server)
+        for skill in member.skills:
+            skill_origin = artifact_origin(
+                skill.source.origin, policy.s3_endpoint, policy.s3_region, policy.insecure_registries
+            )
+            if skill_origin == origin:
+                yield skill.provenance
+
+
+def egress_setting(policy: Policy, origin: str) -> FieldPath:
+    """The field of RenderConfig that makes it, where no manifest does."""
+    settings: dict[str | None, FieldPath] = {
+        url_origin(policy.controller_url): ("spec", "controller"),
+        url_origin(f"http://{policy.controller_grpc}"): ("spec", "controller"),
+        url_origin(policy.tools_url): ("spec", "tools", "url"),
+    }
+    return settings[origin]
+
+
+def server_address(server: McpServer) -> Provenance:
+    """The field that says where a server is: an MCPServer has only the port of its Service (facts 2.2)."""
+    field: FieldPath = ("spec", "url") if "url" in server.spec else ("spec", "deployment", "port")
+    return Provenance(server.document, field)
+
+
+def binding_sources(
+    boundary: CompiledBoundary, adapter: Adapter
+) -> list[tuple[CredentialBinding, tuple[Provenance, ...]]]:
+    """Each binding of a boundary, with the fields that name its Secret: several agents may share one."""
+    sources: dict[tuple[str, str], dict[Provenance, None]] = {}
+    for use in secret_headers(boundary.bundle, adapter, _env_by_name(boundary)):
+        sources.setdefault((use.destination.host, use.header), {})[use.origin] = None
+    return [
+        (binding, tuple(sources.get((binding.hostname, binding.header), ()))) for binding in boundary.bindings
+    ]
+
+
+def _describe_injection(binding: CredentialBinding) -> str:
+    """What a header gets, a Secret's value by its name and key."""
+    return f"{binding.prefix}{_describe_secret(binding.secret)}"
+
+
+def placeholder_note(boundary: CompiledBoundary, adapter: Adapter, name: str, secret: SecretKeyRef) -> str:
+    """Why a variable has no value of its own, and where the value goes instead."""
+    uses = secret_headers(boundary.bundle, adapter, _env_by_name(boundary))
+    headers = dict.fromkeys(
+        f"header {use.header} of {use.destination.host}" for use in uses if use.variable == name
+    )
+    detail = (
+        f": the egress gateway puts {_describe_secret(secret)} into {' and '.join(headers)}"
+        if headers
+        else ""
+    )
+    return f"a placeholder{detail}"
+
+
+def _describe_egress(boundary: CompiledBoundary, host: str) -> str:
+    """What the policy does with requests to a host."""
+    headers = ", ".join(binding.header for binding in boundary.bindings if binding.hostname == host)
+    return f"allowed, with {headers} put in" if headers else "allowed"
+
+
+def _env_by_name(boundary: CompiledBoundary) -> dict[str, EnvVar]:
+    return {variable.name: variable for variable in boundary.env}
+
+
+def _describe_secret(secret: SecretKeyRef) -> str:
+    return f"key {secret.key} of Secret {secret.name}"
+
+
+@dataclass(frozen=True, slots=True)
+class CapabilityNeed:
+    """One requirement as a lock writes it; `met` is None where nobody has proven that the runtime has it."""
+
+    requirement: str
+    met: bool | None
+
+
+@dataclass(frozen=True, slots=True)
+class CapabilityLine:
+    """One capability: the record's value and evidence, what of the pair needs it, and at which fields."""
+
+    name: str
+    capability: Capability
+    needs: tuple[CapabilityNeed, ...]
+    fields: tuple[Provenance, ...]
+
+    @property
+    def is_denied(self) -> bool:
+        """Whether the pair needs something that the record denies."""
+        return any(need.met is False for need in self.needs)
+
+    @property
+    def is_unproven(self) -> bool:
+        """Whether the pair needs something that nobody has proven."""
+        return any(need.met is None for need in self.needs)
+
+
+def report_capabilities(compiled: CompiledPair) -> list[CapabilityLine]:
+    """Every capability that there is, in the order of the vocabulary."""
+    requirements: defaultdict[str, list[Requirement]] = defaultdict(list)
+    for boundary, _ in compiled.boundaries:
+        for requirement in boundary.bundle.requirements:
+            requirements[requirement.capability].append(requirement)
+    return [_capability_line(name, compiled.record, requirements[name]) for name in CAPABILITY_TYPES]
+
+
+def _capability_line(name: str, record: CapabilityRecord, requirements: list[Requirement]) -> CapabilityLine:
+    needs = {str(need): CapabilityNeed(str(need), _is_met(need, record)) for need in requirements}
+    fields = tuple(dict.fromkeys(need.provenance for need in requirements))
+    return CapabilityLine(name, record.capability(name), tuple(needs.values()), fields)
+
+
+def _is_met(need: Requirement, record: CapabilityRecord) -> bool | None:
+    return None if record.is_unproven(need) else not record.denies(need)

@@ -1,0 +1,208 @@
+"""JSON with one spelling: RFC 8785 for digests, compact text for runtime configurations.
+
+Both are written by the C encoder, which differs from RFC 8785 in three places only: floats, integers that no
+double holds, and the order of keys beyond the Basic Multilingual Plane. Where its text could hold one of
+these, the slower writer of this module decides.
+
+JSON that means one thing only: UTF-8, no duplicate members, no constants beyond the standard.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from json.encoder import encode_basestring
+from typing import TYPE_CHECKING, Any, Final
+
+from kagent_render.diagnostics.model import format_field
+
+if TYPE_CHECKING:
+    from kagent_render.diagnostics.model import FieldPath
+
+
+MAX_SAFE_INTEGER: Final = 2**53
+"""The largest magnitude up to which every integer is exact in a double."""
+
+_SORTED: Final = json.JSONEncoder(ensure_ascii=False, sort_keys=True, separators=(",", ":"))
+_UNSORTED: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
+# A float or a long integer where a value can stand, or text that looks like one: that only costs time.
+_SLOW_PATH_NUMBER: Final = re.compile(
+    r"""[0-9NI] (?: (?<=":.) | (?<=":-.) | (?<=[,\[].) | (?<=[,\[]-.) )
+        (?: [0-9]{15} | [0-9]* (?: \.[0-9] | e[-+] ) | aN | nfinity )""",
+    re.VERBOSE,
+)
+_NON_BMP: Final = re.compile("[\U00010000-\U0010ffff]")
+_INVALID_IN_YAML: Final = re.compile("[\x7f-\x9f\ufffe\uffff]")
+_LONE_SURROGATE: Final = re.compile("[\ud800-\udfff]")
+
+_MAX_DEPTH: Final = 100
+
+
+class CanonicalFormError(ValueError):
+    """A value that has no canonical form; `path` leads to it."""
+
+    def __init__(self, path: FieldPath, problem: str) -> None:
+        super().__init__(f"`{format_field(path)}` {problem}" if path else f"the value {problem}")
+        self.path = path
+        self.problem = problem
+
+
+def json_digest(value: Any) -> str:
+    """`sha256:` and the hex digest over the RFC 8785 form of plain data."""
+    return "sha256:" + hashlib.sha256(canonical_json(value)).hexdigest()
+
+
+def text_digest(text: str) -> str:
+    """`sha256:` and the hex digest over the text's UTF-8 bytes."""
+    return "sha256:" + hashlib.sha256(text.encode()).hexdigest()
+
+
+def canonical_json(value: Any) -> bytes:
+    """The RFC 8785 form of plain data with text keys.
+
+    Raises CanonicalFormError at NaN, infinity, an integer beyond 2^53, a lone surrogate, nesting that is too
+    deep and what is no plain data.
+    """
+    return _encode(value, _SORTED).encode()
+
+
+def compact_json(value: Any) -> str:
+    """Compact JSON in the mapping's own key order; what JSON requires is escaped, and what YAML refuses.
+
+    Numbers are written as RFC 8785 does, but integers of any size are exact. Raises CanonicalFormError.
+    """
+    text = _encode(value, _UNSORTED)
+    if _INVALID_IN_YAML.search(text):
+        return _INVALID_IN_YAML.sub(lambda found: f"\\u{ord(found[0]):04x}", text)
+    return text
+
+
+def format_number(value: float) -> str:
+    """A finite double as ECMAScript writes it (RFC 8785 §3.2.2.3)."""
+    if value == 0:
+        return "0"
+    mantissa, _, exponent = repr(abs(value)).partition("e")
+    whole, _, fraction = mantissa.partition(".")
+    digits = (whole + fraction).lstrip("0")
+    point = int(exponent or 0) + len(whole) - (len(whole + fraction) - len(digits))
+    return ("-" if value < 0 else "") + _insert_decimal_point(digits.rstrip("0"), point)
+
+
+def _insert_decimal_point(digits: str, point: int) -> str:
+    """Write 0.`digits` times ten to the power of `point`."""
+    if len(digits) <= point <= 21:
+        return digits + "0" * (point - len(digits))
+    if 0 < point <= 21:
+        return f"{digits[:point]}.{digits[point:]}"
+    if -6 < point <= 0:
+        return "0." + "0" * -point + digits
+    fraction = f".{digits[1:]}" if len(digits) > 1 else ""
+    return f"{digits[0]}{fraction}e{point - 1:+d}"
+
+
+def _encode(value: Any, encoder: json.JSONEncoder) -> str:
+    if isinstance(value, int | float):
+        return _encode_in_python(value, encoder)
+    try:
+        text = encoder.encode(value)
+    except (TypeError, ValueError, RecursionError):
+        return _encode_in_python(value, encoder)
+    if text.isascii():
+        return _encode_in_python(value, encoder) if _SLOW_PATH_NUMBER.search(text) else text
+    needs_slow_path = _SLOW_PATH_NUMBER.search(text) or _NON_BMP.search(text) or _LONE_SURROGATE.search(text)
+    return _encode_in_python(value, encoder) if needs_slow_path else text
+
+
+def _encode_in_python(value: Any, encoder: json.JSONEncoder) -> str:
+    out: list[str] = []
+    try:
+        _write(value, (), out, encoder.sort_keys)
+    except RecursionError:
+        raise CanonicalFormError((), "is nested too deeply or holds itself") from None
+    return "".join(out)
+
+
+def _write(value: Any, path: FieldPath, out: list[str], canonical: bool) -> None:
+    if isinstance(value, dict):
+        _write_mapping(value, path, out, canonical)
+    elif isinstance(value, list | tuple):
+        opening = "["
+        for index, item in enumerate(value):
+            out.append(opening)
+            _write(item, (*path, index), out, canonical)
+            opening = ","
+        out.append("]" if value else "[]")
+    else:
+        out.append(_format_scalar(value, path, canonical))
+
+
+def _write_mapping(value: dict[Any, Any], path: FieldPath, out: list[str], canonical: bool) -> None:
+    for key in value:
+        if not isinstance(key, str):
+            raise CanonicalFormError(path, "has a key that is not text")
+        if _LONE_SURROGATE.search(key):
+            raise CanonicalFormError(path, "has a key with half a surrogate pair")
+    opening = "{"
+    for key in sorted(value, key=_utf16_units) if canonical else value:
+        out.append(f"{opening}{encode_basestring(key)}:")
+        _write(value[key], (*path, key), out, canonical)
+        opening = ","
+    out.append("}" if value else "{}")
+
+
+def _utf16_units(key: str) -> bytes:
+    return key.encode("utf-16-be")
+
+
+def _format_scalar(value: Any, path: FieldPath, canonical: bool) -> str:
+    if isinstance(value, str):
+        if _LONE_SURROGATE.search(value):
+            raise CanonicalFormError(path, "holds half a surrogate pair")
+        return encode_basestring(value)
+    if value is None or isinstance(value, bool):
+        return {None: "null", True: "true", False: "false"}[value]
+    if isinstance(value, int):
+        if canonical and abs(value) > MAX_SAFE_INTEGER:
+            raise CanonicalFormError(path, "is an integer beyond 2^53")
+        return int.__repr__(value)
+    if isinstance(value, float):
+        if value != value or value in (float("inf"), float("-inf")):
+            raise CanonicalFormError(path, "is not a finite number")
+        return format_number(value)
+    raise CanonicalFormError(path, f"is no plain data but `{type(value).__name__}`")
+
+
+class InvalidJsonError(Exception):  # noqa: N818  (names what is wrong, as every failure here does)
+    """Text that is not of this kind; the message completes `FILE ...`."""
+
+
+def read_json(data: bytes) -> Any:
+    """The value of `data`, whose size the caller has bounded; raises JsonInvalid."""
+    try:
+        value = json.loads(
+            data.decode(), object_pairs_hook=_reject_duplicate_keys, parse_constant=_reject_constant
+        )
+        json.dumps(value, ensure_ascii=False).encode()  # refuses lone surrogates
+    except (ValueError, RecursionError):
+        raise InvalidJsonError("is not JSON in UTF-8") from None
+    if _is_deeper(value, _MAX_DEPTH):
+        raise InvalidJsonError(f"is nested more than {_MAX_DEPTH} deep")
+    return value
+
+
+def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    fields = dict(pairs)
+    if len(fields) != len(pairs):
+        raise InvalidJsonError("has the same member twice in one object")
+    return fields
+
+
+def _reject_constant(name: str) -> None:
+    raise ValueError(name)
+
+
+def _is_deeper(value: object, levels: int) -> bool:
+    if isinstance(value, dict):
+        value = list(value.values())
+    return isinstance(value, list) and (levels == 0 or any(_is_deeper(child, levels - 1) for child in value))

@@ -1,0 +1,489 @@
+"""The faults that reading YAML ends with, before and after their place is known.
+
+Reads YAML as Kubernetes does: bytes to plain data, with the line and column of every field.
+
+Drops what a Secret holds: only its identity and the names of its keys stay.
+
+Our own words for what the YAML parser cannot read; its messages and the text are never repeated.
+
+Where the lines of a literal block stand in its file, each of which is a line of its text.
+
+Follows the events of a YAML document for where its nodes are, as the composer does for their values.
+
+Where the fields of a YAML document are written, found out only when someone asks.
+"""
+
+from __future__ import annotations
+
+import bisect
+import re
+from dataclasses import dataclass
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Final
+
+from yaml.error import MarkedYAMLError, YAMLError
+from yaml.events import AliasEvent, DocumentStartEvent, MappingStartEvent, ScalarEvent, SequenceStartEvent
+from yaml.reader import ReaderError
+
+from kagent_render.formats.yaml_composer import (
+    ComposedDocument,
+    Composer,
+    CompositionError,
+    event_offset,
+    is_merge_key,
+    open_events,
+    reject_incompatible_syntax,
+    scalar_value,
+    text_with_lone_tags,
+)
+from kagent_render.formats.yaml_scalars import KEYWORDS, NUMBER_STARTS, Scalar, to_json_key
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from kagent_render.diagnostics.model import FieldPath
+    from kagent_render.formats.document import Locator
+
+
+MAX_BYTES: Final = 32 * 1024 * 1024
+"""The largest file that is read."""
+
+_MAX_TAG_DIRECTIVES: Final = 100
+_BYTE_ORDER_MARK: Final = b"\xef\xbb\xbf"
+
+_SECRET_TYPE_FIELDS = ("apiVersion", "kind")
+_SECRET_DATA_FIELDS = ("data", "stringData")
+
+_PROBLEMS: Final = (
+    ("block sequence entries", "a list item is not allowed here", "start the list on a line of its own"),
+    ("mapping values", "a second `:` is not allowed here", "quote text that holds `: `"),
+    ("mapping keys", "a mapping key is not allowed here", "start the mapping on a line of its own"),
+    ("unexpected ':'", "a `:` inside `[]` or `{}` has no space after it", "write a space, or quote the text"),
+    ("could not find expected ':'", "a key lacks its `:`", "check the indentation, or quote the text"),
+    (
+        "cannot start any token",
+        "a value starts with a character that has to be quoted",
+        "quote the value; indent with spaces",
+    ),
+    (
+        "did not find expected key",
+        "a mapping's entry is indented unlike the others, or lacks its `:`",
+        "align the keys",
+    ),
+    ("did not find expected '-'", "a list's item is indented unlike the others", "align the dashes"),
+    ("',' or ']'", "a `[` list lacks a `,` or its `]`", "close the list"),
+    ("',' or '}'", "a `{` mapping lacks a `,` or its `}`", "close the mapping"),
+    ("unexpected end of stream", "a quoted text has no end", "close the quotes"),
+    (
+        "unexpected document indicator",
+        "a quoted text has no end before the next document",
+        "close the quotes",
+    ),
+    ("escape", "a `\\` escape in double quotes is not one of YAML's", "write `\\\\` for a backslash"),
+    ("hexdecimal", "a `\\` escape in double quotes lacks its hex digits", "write `\\\\` for a backslash"),
+    ("tab character", "a tab is used for indentation", "indent with spaces"),
+    ("undefined tag handle", "a tag's `!handle!` is not declared", "remove the tag, or quote the text"),
+    ("whitespace or line break", "a `!` tag or `%` directive is malformed", "quote the text"),
+    ("tag", "a `!` tag is malformed", "remove the tag, or quote the text"),
+    (
+        "alphabetic or numeric",
+        "a `&` anchor or `*` alias has a malformed name",
+        "quote text that starts with `&` or `*`",
+    ),
+    ("indentation indicator", "a block text's indentation indicator is out of range", "use 1 to 9"),
+    (
+        "comment or line break",
+        "a block text's header holds more than its indicators",
+        "start the text on the next line",
+    ),
+    ("document start", "text follows the end of the document", "separate documents with `---`"),
+    ("incompatible", "the document asks for another YAML version than 1.1", "remove the `%YAML` directive"),
+    ("directive", "a `%` directive is malformed", "quote text that starts with `%`"),
+    ("node content", "a value or a closing bracket is missing", "write it, or quote the text"),
+    ("depth", "collections are nested too deep", None),
+    (
+        "control characters",
+        "control characters are not allowed",
+        "write the character as an escape in double quotes",
+    ),
+)
+
+_REPORTED_LATE: Final = (
+    "could not find expected ':'",
+    "unexpected end of stream",
+    "unexpected document indicator",
+)
+
+_BLOCK_HEADER: Final = re.compile(r"(?:[&!]\S*+(?:\s|(?<=\s)#[^\r\n]*+)++)*+\|[^\r\n]*+(?:\r\n?|\n)")
+_FIRST_INDENTED: Final = re.compile(r"(?: *+(?:\r\n?|\n))*+( *+)")
+_OTHER_BREAK: Final = re.compile("[\x85\u2028\u2029]")
+
+PositionNode = tuple[int, "dict[str, tuple[int, PositionNode]] | list[PositionNode] | LiteralBlock | None"]
+"""Where a node starts, as characters into the document, and what is in it: entries with keys' starts.
+
+Of a literal block it is the place of its lines.
+"""
+
+
+_MERGE = object()
+
+LineColumn = tuple[int, int]
+"""Line and column, from 1."""
+
+_BREAK = re.compile(r"\r\n?|\n")
+
+
+class YAMLInvalidError(ValueError):
+    """Bytes that Kubernetes' reader would refuse, or that are beyond our bounds; line and column from 1."""
+
+    def __init__(self, message: str, line: int, column: int, hint: str | None = None) -> None:
+        super().__init__(message)
+        self.message = message
+        self.line = line
+        self.column = column
+        self.hint = hint
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class YAMLDocument:
+    """One document of a stream as plain data; a Secret's values are None."""
+
+    value: Any
+    locator: Locator
+
+
+def read_yaml(data: bytes, *, strict: bool = True) -> list[YAMLDocument]:
+    """Every document of a stream, in order; raises YAMLInvalidError.
+
+    Strict refuses keys that are set twice, as the API server's strict decoding does; otherwise the last wins.
+    """
+    source = SourceText(_decode(data))
+    composed = list(_compose(data, source, strict=strict))
+    # The text that lazy positions need may not outlive this call where it holds a Secret.
+    locate = _locate_now if any(contains_secret(document.value) for document in composed) else _locate_later
+    return [locate(document, source) for document in composed]
+
+
+def read_first_value(data: bytes) -> Any:
+    """The value of a stream's first document, None without one; raises YAMLInvalidError.
+
+    Lenient, and the rest of the stream is not looked at, as yaml.v2's `Unmarshal` does for readers of a
+    single value.
+    """
+    first = next(_compose(data, SourceText(_decode(data)), strict=False), None)
+    return first.value if first is not None else None
+
+
+def _compose(data: bytes, source: SourceText, *, strict: bool) -> Iterator[ComposedDocument]:
+    try:
+        events = reject_incompatible_syntax(open_events(data), source.text)
+        yield from Composer(events, source.text, strict=strict).documents()
+    except CompositionError as error:
+        raise YAMLInvalidError(str(error), *source.lines.position(error.index), error.hint) from None
+    except YAMLError as error:
+        message, hint = _translate_problem(getattr(error, "problem", None) or getattr(error, "reason", None))
+        raise YAMLInvalidError(message, *source.lines.position(_error_offset(error, data)), hint) from None
+
+
+def _decode(data: bytes) -> str:
+    if len(data) > MAX_BYTES:
+        raise YAMLInvalidError(f"the file is larger than {MAX_BYTES // 1024 // 1024} MiB", 1, 1)
+    if data.count(b"%TAG") > _MAX_TAG_DIRECTIVES:
+        # libyaml compares every tag directive with all before it.
+        raise YAMLInvalidError(f"the file has more than {_MAX_TAG_DIRECTIVES} `%TAG` directives", 1, 1)
+    try:
+        return data.removeprefix(_BYTE_ORDER_MARK).decode()
+    except UnicodeDecodeError as error:
+        before = SourceText(error.object[: error.start].decode())
+        position = before.lines.position(len(before.text))
+        raise YAMLInvalidError("the file is not UTF-8", *position, "save the file as UTF-8") from None
+
+
+def _locate_later(document: ComposedDocument, source: SourceText) -> YAMLDocument:
+    return YAMLDocument(document.value, LazyLocator(source, document.start, document.end))
+
+
+def _locate_now(document: ComposedDocument, source: SourceText) -> YAMLDocument:
+    value = strip_secret_values(document.value)
+    return YAMLDocument(value, _build_eager_locator(source, document.start, document.end, value))
+
+
+def _error_offset(error: YAMLError, data: bytes) -> int:
+    """The character at which the parser stopped, or where what it cannot read begins."""
+    if isinstance(error, ReaderError):
+        before = data[: error.position].removeprefix(_BYTE_ORDER_MARK)
+        return len(before.decode(errors="ignore"))
+    if not isinstance(error, MarkedYAMLError):
+        return 0
+    marks = [error.problem_mark, error.context_mark]
+    if _is_reported_late(error.problem):
+        marks.reverse()
+    return next((mark.index for mark in marks if mark is not None), 0)
+
+
+def contains_secret(value: Any) -> bool:
+    """Whether a document is a Secret, or a list with one in it."""
+    if not isinstance(value, dict):
+        return False
+    items = value.get("items")
+    return value.get("kind") == "Secret" or (
+        isinstance(items, list) and any(contains_secret(item) for item in items)
+    )
+
+
+def strip_secret_values(value: Any) -> Any:
+    """The document less every Secret's values, annotations and whatever else it holds."""
+    if not contains_secret(value):
+        return value
+    if value.get("kind") != "Secret":
+        return {**value, "items": [strip_secret_values(item) for item in value["items"]]}
+    metadata = value.get("metadata")
+    kept = {name: value[name] for name in _SECRET_TYPE_FIELDS if name in value}
+    if isinstance(metadata, dict):
+        kept["metadata"] = {name: metadata[name] for name in ("name", "namespace") if name in metadata}
+    for name in _SECRET_DATA_FIELDS:
+        if name in value:
+            data = value[name]
+            kept[name] = dict.fromkeys(data) if isinstance(data, dict) else None
+    return kept
+
+
+def _translate_problem(problem: str | None) -> tuple[str, str | None]:
+    """Message and hint for a problem that libyaml names."""
+    for words, message, hint in _PROBLEMS:
+        if problem and words in problem:
+            return message, hint
+    return "the text is not YAML", None
+
+
+def _is_reported_late(problem: str | None) -> bool:
+    """Whether libyaml sees a problem only behind what is at fault, which begins at the context."""
+    return problem is not None and any(words in problem for words in _REPORTED_LATE)
+
+
+@dataclass(frozen=True, slots=True)
+class LiteralBlock:
+    """The character at which a block's first line starts, and the columns of indentation that all have."""
+
+    index: int
+    indentation: int
+
+
+def find_literal(event: Any, text: str) -> LiteralBlock | None:
+    """The lines of a scalar event's literal block in the document `text`; None for any other scalar.
+
+    None also without text, and where a line ends in what ends one for YAML 1.1 alone, unlike for editors.
+    """
+    if event.style != "|" or not event.value.strip():
+        return None
+    start, end = event.start_mark.index, event.end_mark.index
+    header = _BLOCK_HEADER.match(text, start, end)
+    if header is None or _OTHER_BREAK.search(text, start, end):
+        return None
+    return LiteralBlock(header.end(), _indentation(text, header.end()) - _indentation(event.value, 0))
+
+
+def _indentation(text: str, index: int) -> int:
+    """The spaces before the first line from `index` that has more than spaces."""
+    found = _FIRST_INDENTED.match(text, index)
+    return len(found[1]) if found else 0
+
+
+def trace_document(text: str) -> PositionNode:
+    """The places of a document that has been composed without fault before."""
+    get_event = open_events(text.encode())
+    while not isinstance(get_event(), DocumentStartEvent):
+        pass
+    return _Tracer(text).follow(get_event)
+
+
+class _Tracer:
+    def __init__(self, text: str) -> None:
+        self._text = text
+        self._tagged_text = text_with_lone_tags(text)
+        self._anchors: dict[str, tuple[PositionNode, Scalar]] = {}
+
+    def follow(self, get_event: Callable[[], Any]) -> PositionNode:
+        """The next node with all that is in it; like the composer's, a loop with local state."""
+        stack: list[tuple[PositionNode, Any, int]] = []
+        node: PositionNode = (0, [])
+        container: Any = node[1]
+        key: Any = None
+        key_index = 0
+        while True:
+            event = get_event()
+            kind = type(event)
+            if kind is ScalarEvent or kind is AliasEvent:
+                if key is None and type(container) is dict:
+                    key, key_index = self._key(event), event.start_mark.index
+                    continue
+                child = self._leaf(event)
+            elif kind is MappingStartEvent or kind is SequenceStartEvent:
+                stack.append((node, key, key_index))
+                container = {} if kind is MappingStartEvent else []
+                node = (event.start_mark.index, container)
+                key = None
+                if event.anchor is not None:
+                    self._anchors[event.anchor] = node, None
+                continue
+            else:
+                child = node
+                node, key, key_index = stack.pop()
+                container = node[1]
+            if type(container) is list:
+                container.append(child)
+                if not stack:
+                    return child
+            elif key is _MERGE:
+                _merge_positions(child, container)
+            else:
+                container[key] = key_index, child
+            key = None
+
+    def _leaf(self, event: Any) -> PositionNode:
+        if isinstance(event, AliasEvent):
+            return event_offset(event), self._anchors[event.anchor or ""][0][1]
+        node = event_offset(event), find_literal(event, self._text)
+        if event.anchor is None:
+            return node
+        self._anchors[event.anchor] = node, scalar_value(event, self._tagged_text)
+        return node
+
+    def _key(self, event: Any) -> Any:
+        text = getattr(event, "value", "")
+        if (
+            event.anchor is None
+            and event.tag is None
+            and text not in KEYWORDS
+            and text[0] not in NUMBER_STARTS
+        ):
+            return _MERGE if is_merge_key(event) else text
+        if isinstance(event, AliasEvent):
+            return to_json_key(self._anchors[event.anchor or ""][1])
+        if event.anchor is not None:
+            self._leaf(event)
+        return _MERGE if is_merge_key(event) else to_json_key(scalar_value(event, self._tagged_text))
+
+
+def _merge_positions(merged: PositionNode, entries: dict[str, tuple[int, PositionNode]]) -> None:
+    """Entries keep the places of the mapping that they come from."""
+    sources = list(merged[1]) if isinstance(merged[1], list) else [merged]
+    for _, children in reversed(sources):
+        if isinstance(children, dict):
+            entries.update(children)
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class LineIndex:
+    """Which line each character of a file is on, as editors count lines; holds none of the characters."""
+
+    starts: list[int]
+
+    def position(self, index: int) -> LineColumn:
+        """Line and column of the character at `index`."""
+        line = bisect.bisect_right(self.starts, index)
+        return line, index - self.starts[line - 1] + 1
+
+
+@dataclass(eq=False)
+class SourceText:
+    """The characters of one file, and their lines."""
+
+    text: str
+
+    @cached_property
+    def lines(self) -> LineIndex:
+        """The file's lines, found when first asked for."""
+        return LineIndex([0, *(match.end() for match in _BREAK.finditer(self.text))])
+
+
+class LazyLocator:
+    """Locates fields by reading the document's text a second time, at the first question."""
+
+    __slots__ = ("_end", "_root", "_source", "_start")
+
+    def __init__(self, source: SourceText, start: int, end: int) -> None:
+        self._source = source
+        self._start = start
+        self._end = end
+        self._root: PositionNode | None = None
+
+    def locate(self, field: FieldPath) -> LineColumn:
+        """The place of a mapping entry's key, or of a list item's first character."""
+        return self._resolve().locate(field)
+
+    def locate_literal(self, field: FieldPath) -> tuple[int, int] | None:
+        """The first line of a literal block's text, and the indentation of its lines."""
+        return self._resolve().locate_literal(field)
+
+    def _resolve(self) -> EagerLocator:
+        if self._root is None:
+            self._root = trace_document(self._source.text[self._start : self._end])
+        return EagerLocator(self._root, self._start, self._source.lines)
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class EagerLocator:
+    """Locates fields by places that were found before, so that no text is kept."""
+
+    root: PositionNode
+    start: int
+    lines: LineIndex
+
+    def locate(self, field: FieldPath) -> LineColumn:
+        """The place of a mapping entry's key, or of a list item's first character."""
+        return self.lines.position(self.start + _find_offset(self.root, field))
+
+    def locate_literal(self, field: FieldPath) -> tuple[int, int] | None:
+        """The first line of a literal block's text, and the indentation of its lines."""
+        literal = _literal_at(self.root, field)
+        if literal is None:
+            return None
+        return self.lines.position(self.start + literal.index)[0], literal.indentation
+
+
+def _build_eager_locator(source: SourceText, start: int, end: int, value: Any) -> EagerLocator:
+    """The places of the fields that `value` has, in the document between `start` and `end`."""
+    root = trace_document(source.text[start:end])
+    return EagerLocator(_prune_positions(root, value), start, source.lines)
+
+
+def _find_offset(node: PositionNode, field: FieldPath) -> int:
+    """The index of the nearest present ancestor of `field`, the field included."""
+    index, children = node
+    for step in field:
+        if isinstance(children, dict) and isinstance(step, str) and step in children:
+            index, (_, children) = children[step]
+        elif isinstance(children, list) and isinstance(step, int) and 0 <= step < len(children):
+            index, children = children[step]
+        else:
+            break
+    return index
+
+
+def _literal_at(node: PositionNode, field: FieldPath) -> LiteralBlock | None:
+    """The literal block that `field` itself holds."""
+    for step in field:
+        children = node[1]
+        if isinstance(children, dict) and isinstance(step, str) and step in children:
+            node = children[step][1]
+        elif isinstance(children, list) and isinstance(step, int) and 0 <= step < len(children):
+            node = children[step]
+        else:
+            return None
+    return node[1] if isinstance(node[1], LiteralBlock) else None
+
+
+def _prune_positions(node: PositionNode, value: Any) -> PositionNode:
+    """The same node without the fields that `value` lacks, so that not even their names are kept."""
+    index, children = node
+    if isinstance(children, dict) and isinstance(value, dict):
+        entries = {
+            key: (offset, _prune_positions(child, value[key]))
+            for key, (offset, child) in children.items()
+            if key in value
+        }
+        return index, entries
+    if isinstance(children, list) and isinstance(value, list):
+        return index, [_prune_positions(child, item) for child, item in zip(children, value, strict=False)]
+    return index, children if isinstance(children, LiteralBlock) and isinstance(value, str) else None

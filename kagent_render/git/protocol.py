@@ -1,0 +1,302 @@
+"""pkt-lines, the framing of Git's protocol, out of a stream of bytes.
+
+What a server says of itself before it is asked for anything: version, capabilities, refs.
+
+The requests that are made of `git-upload-pack`: objects by id, in either version, and refs by name.
+
+The answer of `git-upload-pack`: a pack, and whether history goes on beyond it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+from kagent_render.git.errors import TruncatedResponseError, UploadPackError, fetch_error, protocol_error
+from kagent_render.git.objects import SHA1, format_by_name
+from kagent_render.net import sanitize_text
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+
+    from kagent_render.git.objects import ObjectFormat
+    from kagent_render.net import ByteStream
+
+
+_DELIMITER: Final = b"0001"
+# Some servers talk to nobody without `multi_ack_detailed`; to a request without haves it makes no difference.
+_CLIENT_CAPABILITIES: Final = ("side-band-64k", "ofs-delta", "no-progress", "multi_ack_detailed")
+
+
+class PktLineReader:
+    """Reads the lines of one answer; a line by which the server refuses is raised as ServerRefused."""
+
+    def __init__(self, stream: ByteStream) -> None:
+        from dulwich.protocol import Protocol
+
+        def read(size: int) -> bytes:
+            data = stream.read(size)
+            if len(data) < size:
+                raise TruncatedResponseError
+            return data
+
+        self._protocol = Protocol(read, len)
+
+    def next(self) -> bytes | None:
+        """The next line; None at the end of a section or of the answer."""
+        from dulwich.errors import GitProtocolError
+
+        try:
+            line = self._protocol.read_pkt_line()
+        except GitProtocolError:
+            raise protocol_error() from None
+        if line is not None and line.startswith(b"ERR "):
+            raise UploadPackError(_decode_server_message(line[4:]))
+        return line
+
+    def section(self) -> Iterator[bytes]:
+        """The lines up to the end of the section."""
+        while (line := self.next()) is not None:
+            yield line
+
+
+def _decode_server_message(text: bytes) -> str:
+    """What a server said, fit to print."""
+    return sanitize_text(text.decode(errors="replace").strip())
+
+
+@dataclass(frozen=True, slots=True)
+class Advertisement:
+    """Protocol version 2, or 0 with the refs by name; capabilities without a value have an empty one."""
+
+    version: int
+    capabilities: Mapping[str, str]
+    refs: Mapping[str, str]
+
+    @property
+    def object_format(self) -> ObjectFormat:
+        """What names the repository's objects; SHA-1 where the server does not say."""
+        return format_by_name(self.capabilities.get("object-format", SHA1.name)) or SHA1
+
+    @property
+    def supports_filter(self) -> bool:
+        """Whether objects may be left out and asked for later, which version 0 hardly ever grants."""
+        return self.version == 2 and "filter" in self._fetch_features
+
+    @property
+    def supports_shallow(self) -> bool:
+        """Whether history may be cut off."""
+        return "shallow" in (self._fetch_features if self.version == 2 else self.capabilities)
+
+    @property
+    def allows_any_commit(self) -> bool:
+        """Whether a commit may be asked for that no ref points at."""
+        return self.version == 2 or not self.capabilities.keys().isdisjoint(
+            {"allow-tip-sha1-in-want", "allow-reachable-sha1-in-want"}
+        )
+
+    @property
+    def _fetch_features(self) -> list[str]:
+        return self.capabilities.get("fetch", "").split()
+
+
+def read_advertisement(packets: PktLineReader, expected: ObjectFormat | None) -> Advertisement:
+    """The advertisement of a repository that has to be of an `expected` format; None takes any."""
+    first = packets.next()
+    if first is not None and first.startswith(b"# service="):
+        if packets.next() is not None:
+            raise protocol_error()
+        first = packets.next()
+    if first is not None and first.rstrip(b"\n") == b"version 2":
+        found = Advertisement(2, _parse_capabilities(packets.section()), {})
+    else:
+        found = _read_v0_advertisement(first, packets)
+    advertised = found.capabilities.get("object-format", SHA1.name)
+    wanted = expected or format_by_name(advertised)
+    if wanted is None or advertised != wanted.name:
+        raise fetch_error(
+            "the repository does not name its commits by "
+            + (expected.name if expected else "any known hash"),
+            "pin the commit by the full id that `git rev-parse` prints in a clone of it",
+        )
+    return Advertisement(found.version, found.capabilities, _validate_refs(found.refs, wanted))
+
+
+def _read_v0_advertisement(first: bytes | None, packets: PktLineReader) -> Advertisement:
+    if first is None:
+        return Advertisement(0, {}, {})  # an empty repository of an old server
+    line, zero, capabilities = first.partition(b"\0")
+    if not zero:
+        raise protocol_error()
+    refs = {}
+    for entry in (line, *packets.section()):
+        target, _, name = _decode_line(entry).partition(" ")
+        if target != "shallow" and name != "capabilities^{}":
+            refs[name] = target
+    return Advertisement(0, _parse_capabilities(capabilities.split()), refs)
+
+
+def _validate_refs(refs: Mapping[str, str], expected: ObjectFormat) -> Mapping[str, str]:
+    if not all(expected.is_id(target) for target in refs.values()):
+        raise protocol_error()
+    return refs
+
+
+def _parse_capabilities(words: Iterable[bytes]) -> dict[str, str]:
+    return dict(_decode_line(word).partition("=")[::2] for word in words)
+
+
+def _decode_line(line: bytes) -> str:
+    return line.decode(errors="replace").rstrip("\n")
+
+
+@dataclass(frozen=True, slots=True)
+class FetchRequest:
+    """Objects by id; commits with as many generations as `depth` says, with all blobs or without any.
+
+    `haves` are commits that are here already, and with a `depth` not those before them.
+    """
+
+    ids: Sequence[str]
+    depth: int | None = None
+    blobless: bool = False
+    haves: Sequence[str] = ()
+
+
+def encode_fetch(request: FetchRequest, advertisement: Advertisement) -> bytes:
+    """The request for what is `wanted` as the server that sent `advertisement` reads it."""
+    if advertisement.version == 2:
+        return _encode_v2_fetch(request, advertisement)
+    return _encode_v0_fetch(request, advertisement)
+
+
+def _encode_v2_fetch(request: FetchRequest, advertisement: Advertisement) -> bytes:
+    from dulwich.protocol import pkt_line, pkt_seq
+
+    command = [
+        b"command=fetch\n",
+        *(f"{word}\n".encode() for word in _object_format_arguments(advertisement)),
+    ]
+    arguments = [
+        "ofs-delta",
+        "no-progress",
+        *_depth_and_filter_arguments(request),
+        *(f"want {name}" for name in request.ids),
+        *(f"have {name}" for name in request.haves),
+        "done",
+    ]
+    return b"".join((*map(pkt_line, command), _DELIMITER, pkt_seq(*_encode_lines(arguments))))
+
+
+def _encode_v0_fetch(request: FetchRequest, advertisement: Advertisement) -> bytes:
+    from dulwich.protocol import pkt_line, pkt_seq
+
+    known = [word for word in _CLIENT_CAPABILITIES if word in advertisement.capabilities]
+    if "shallow" in advertisement.capabilities:
+        known.append("shallow")
+    first, *others = request.ids
+    capabilities = " ".join((*known, *_object_format_arguments(advertisement)))
+    wants = [f"want {first} {capabilities}", *(f"want {name}" for name in others)]
+    haves = b"".join(map(pkt_line, _encode_lines([f"have {name}" for name in request.haves])))
+    return (
+        pkt_seq(*_encode_lines([*wants, *_depth_and_filter_arguments(request)])) + haves + pkt_line(b"done\n")
+    )
+
+
+def encode_ls_refs(names: Sequence[str], advertisement: Advertisement) -> bytes:
+    """The request of protocol version 2 for refs by their full names, with what tags lead to."""
+    from dulwich.protocol import pkt_line, pkt_seq
+
+    command = [
+        b"command=ls-refs\n",
+        *(f"{word}\n".encode() for word in _object_format_arguments(advertisement)),
+    ]
+    arguments = ["peel", *(f"ref-prefix {name}" for name in names)]
+    return b"".join((*map(pkt_line, command), _DELIMITER, pkt_seq(*_encode_lines(arguments))))
+
+
+def _depth_and_filter_arguments(request: FetchRequest) -> list[str]:
+    shallow = [f"shallow {name}" for name in request.haves]
+    depth = [] if request.depth is None else [*shallow, f"deepen {request.depth}"]
+    return [*depth, "filter blob:none"] if request.blobless else depth
+
+
+def _object_format_arguments(advertisement: Advertisement) -> list[str]:
+    advertised = advertisement.capabilities.get("object-format")
+    return [f"object-format={advertised}"] if advertised else []
+
+
+def _encode_lines(words: Sequence[str]) -> list[bytes]:
+    return [f"{word}\n".encode() for word in words]
+
+
+@dataclass(frozen=True, slots=True)
+class FetchResponse:
+    """The bytes of a pack; `shallow` where the history of what was asked for was cut off."""
+
+    pack: bytes | bytearray
+    shallow: bool
+
+
+def read_v2_response(packets: PktLineReader) -> FetchResponse:
+    """The answer to a request that ended all negotiation, in protocol version 2."""
+    shallow = False
+    header = packets.next()
+    if header == b"shallow-info\n":
+        shallow = _read_shallow_section(packets)
+        header = packets.next()
+    if header != b"packfile\n":
+        raise protocol_error()
+    return FetchResponse(_read_sideband(packets), shallow)
+
+
+def read_v0_response(packets: PktLineReader, *, deepened: bool) -> FetchResponse:
+    """The same in protocol version 0, where shallow lines come when a depth was asked for."""
+    shallow = _read_shallow_section(packets) if deepened else False
+    # With `multi_ack_detailed`, each commit that both have is told by a line of its own.
+    while (line := packets.next()) is not None and line.rstrip(b"\n").endswith((b" common", b" ready")):
+        pass
+    if line is None or not line.startswith((b"NAK", b"ACK ")):
+        raise protocol_error()
+    return FetchResponse(_read_sideband(packets), shallow)
+
+
+def read_refs(packets: PktLineReader, names: Collection[str]) -> dict[str, str]:
+    """The refs of some names in an answer: ids by name, what a tag leads to by its name and `^{}`.
+
+    A server may tell of more than it was asked for, and of so many that they would not fit.
+    """
+    refs = {}
+    for line in packets.section():
+        target, _, rest = line.decode(errors="replace").rstrip("\n").partition(" ")
+        name, *attributes = rest.split(" ")
+        if not name:
+            raise protocol_error()
+        if name not in names:
+            continue
+        refs[name] = target
+        peeled = next((word[7:] for word in attributes if word.startswith("peeled:")), None)
+        if peeled is not None:
+            refs[f"{name}^{{}}"] = peeled
+    return refs
+
+
+def _read_shallow_section(packets: PktLineReader) -> bool:
+    shallow = False
+    for line in packets.section():
+        shallow = shallow or line.startswith(b"shallow ")
+    return shallow
+
+
+def _read_sideband(packets: PktLineReader) -> bytearray:
+    """What comes on the first band; the second is progress, the third an error that ends it all."""
+    pack = bytearray()
+    for line in packets.section():
+        band = line[:1]
+        if band == b"\1":
+            pack += line[1:]
+        elif band == b"\3":
+            raise UploadPackError(_decode_server_message(line[1:]))
+        elif band != b"\2":
+            raise protocol_error()
+    return pack

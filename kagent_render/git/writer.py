@@ -1,0 +1,151 @@
+"""Writes a tree that differs from another one in some files, as loose objects.
+
+Nothing refers to them before a reference moves, so that a kill at any point leaves nothing that can be seen.
+Objects are written under a name of their own and renamed: a lock file that a killed run left behind would
+keep every later run from writing that object.
+"""
+
+from __future__ import annotations
+
+import os
+import secrets
+import stat
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from kagent_render.fs import OutputBlockedError, OutputError, ReadError
+from kagent_render.git.repository import translate_object_errors
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from dulwich.objects import ObjectID, ShaFile, Tree
+    from dulwich.repo import Repo
+
+
+_FILE_MODE: Final = 0o100644
+_DIRECTORY_MODE: Final = 0o040000
+_OBJECT_MODE: Final = 0o444
+_CREATE_FLAGS: Final = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
+
+_Changes = dict[str, "bytes | _Changes | None"]
+
+
+def write_tree(repository: Repo, base: ObjectID | None, changes: Mapping[str, bytes | None]) -> ObjectID:
+    """The id of `base` with files written, or removed where their content is None; empty folders go.
+
+    Raises OutputBlockedError where a link or something else stands where a file or a folder has to be, and
+    OutputError where an object cannot be read or written.
+    """
+    nested: _Changes = {}
+    for path, content in changes.items():
+        _insert_change(nested, path.split("/"), content)
+    found = _write_subtree(repository, base, nested, "")
+    return found if found is not None else _store_object(repository, _new_tree(repository))
+
+
+def _insert_change(changes: _Changes, parts: list[str], content: bytes | None) -> None:
+    *directories, name = parts
+    for directory in directories:
+        inner = changes.setdefault(directory, {})
+        assert isinstance(inner, dict)
+        changes = inner
+    changes[name] = content
+
+
+def _write_subtree(repository: Repo, base: ObjectID | None, changes: _Changes, path: str) -> ObjectID | None:
+    """The id of a changed folder; None where nothing is left in it."""
+    tree = _copy_tree(repository, base, path)
+    entries = {item.path: item for item in tree.items()}
+    for name, change in changes.items():
+        child_path, key = f"{path}/{name}" if path else name, name.encode()
+        entry = entries.get(key)
+        if isinstance(change, dict):
+            if entry is not None and not stat.S_ISDIR(entry.mode):
+                raise OutputBlockedError(child_path, "is no folder on the branch", "remove it there")
+            inner = _write_subtree(repository, entry.sha if entry is not None else None, change, child_path)
+            _set_entry(tree, key, _DIRECTORY_MODE, inner)
+        elif entry is not None and not stat.S_ISREG(entry.mode):
+            raise OutputBlockedError(child_path, "is no file on the branch", "remove it there")
+        else:
+            _set_entry(tree, key, _FILE_MODE, _store_blob(repository, change) if change is not None else None)
+    return _store_object(repository, tree) if len(tree) else None
+
+
+def _set_entry(tree: Tree, name: bytes, mode: int, object_id: ObjectID | None) -> None:
+    if object_id is not None:
+        tree[name] = (mode, object_id)
+    elif name in tree:
+        del tree[name]
+
+
+def _copy_tree(repository: Repo, object_id: ObjectID | None, path: str) -> Tree:
+    from dulwich.objects import Tree
+
+    if object_id is None:
+        return _new_tree(repository)
+    try:
+        with translate_object_errors(path or "."):
+            found = repository.object_store[object_id]
+            if not isinstance(found, Tree):
+                raise KeyError(object_id)
+    except ReadError as error:
+        raise OutputError(error.path, error.problem) from None
+    copy = _new_tree(repository)
+    for item in found.items():
+        copy[item.path] = (item.mode, item.sha)
+    return copy
+
+
+def _new_tree(repository: Repo) -> Tree:
+    from dulwich.objects import Tree
+
+    tree = Tree()
+    tree.object_format = repository.object_format
+    return tree
+
+
+def _store_blob(repository: Repo, content: bytes) -> ObjectID:
+    from dulwich.objects import Blob
+
+    blob = Blob.from_string(content)
+    blob.object_format = repository.object_format
+    return _store_object(repository, blob)
+
+
+def _store_object(repository: Repo, stored: ShaFile) -> ObjectID:
+    """Write one object where it is not there yet."""
+    from dulwich.file import adjust_shared_perm
+    from dulwich.objects import ObjectID
+
+    object_id = ObjectID(stored.get_id(repository.object_format))
+    name = object_id.decode("ascii")
+    directory = Path(os.fsdecode(repository.object_store.path)) / name[:2]
+    path = directory / name[2:]
+    try:
+        if path.exists():
+            os.utime(path)  # so that `git gc` does not take it for garbage before a reference leads to it
+        elif object_id not in repository.object_store:
+            directory.mkdir(exist_ok=True)
+            _write_file(directory, path, stored.as_legacy_object())
+            # Several users may share the store, as `core.sharedRepository` says.
+            for created in (directory, path):
+                adjust_shared_perm(created, repository.object_store.shared_perm)
+    except OSError as error:
+        problem = f"cannot be written: {(error.strerror or 'it vanished').lower()}"
+        raise OutputError("the object store of the repository", problem) from None
+    return object_id
+
+
+def _write_file(directory: Path, path: Path, data: bytes) -> None:
+    # Git's own name for an unfinished object, which `git gc` removes.
+    temporary = directory / f"tmp_obj_{secrets.token_hex(8)}"
+    try:
+        with open(os.open(temporary, _CREATE_FLAGS, _OBJECT_MODE), "wb") as file:
+            file.write(data)
+        temporary.replace(path)
+    except BaseException:
+        with suppress(OSError):
+            temporary.unlink()
+        raise

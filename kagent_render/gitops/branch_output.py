@@ -1,0 +1,639 @@
+"""Records of the source revision on an output branch: one file for each pair and PlatformAgent.
+
+They are written by `commit` alone, so that no two renders ever change one file for different pairs, and an
+unrelated source commit changes none.
+
+A folder of a commit as an output folder: everything in it, links and submodules included.
+
+The two ends of `commit`: the revision that is rendered, and the branch that gets the output.
+
+Renders the roots of a revision as they should be on an output branch whose tip is known.
+
+What earlier commits left on an output branch: folders of roots that are gone, or write elsewhere now.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import re
+import stat
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Final
+
+from kagent_render.api.source_identity import abbreviate_hashes
+from kagent_render.diagnostics.model import PairRef, PlatformAgentRef
+from kagent_render.diagnostics.text import printable
+from kagent_render.errors import RenderError
+from kagent_render.formats.yaml_reader import YAMLInvalidError
+from kagent_render.formats.yaml_writer import dump_yaml
+from kagent_render.fs import (
+    MemoryFiles,
+    MovedDirectory,
+    OutputBlockedError,
+    OutputEntry,
+    OutputEntryKind,
+    OutputError,
+    ReadError,
+    Subdirectory,
+)
+from kagent_render.git.repository import open_repository, translate_object_errors
+from kagent_render.output.layout import (
+    MAX_OUTPUT_DEPTH,
+    classify_path,
+    lock_path,
+    manifest_path,
+    owner_directory,
+)
+from kagent_render.output.plan import HEADER, PairOutput, plan_output
+from kagent_render.output.sync import compare_output
+from kagent_render.pipeline.check import plan_and_compare, prepare_root
+from kagent_render.pipeline.options import network_guard
+from kagent_render.pipeline.plan import find_orphans_in_use, find_other_target_manifests, uses_config_maps
+from kagent_render.pipeline.render import can_write, report_failure, report_plan
+from kagent_render.pipeline.results import RootReport
+from kagent_render.pipeline.usage import check_in_use, names_in_use
+from kagent_render.source.config import config_path, output_path, rank_previous_outputs
+from kagent_render.source.discovery import IN_USE_DIRECTORY
+from kagent_render.source.objects import read_objects
+from kagent_render.source.readers import GitRevision
+from kagent_render.target.registry import newest_target
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+    from pathlib import Path
+
+    from dulwich.objects import ObjectID, ShaFile, Tree
+    from dulwich.repo import Repo
+
+    from kagent_render.cli.progress import Progress
+    from kagent_render.fs import Reader
+    from kagent_render.output.layout import Owner
+    from kagent_render.output.plan import OutputPlan
+    from kagent_render.pipeline.check import RootRun
+    from kagent_render.pipeline.options import RunOptions
+    from kagent_render.pipeline.roots import Root
+
+
+RECORD_DIRECTORY: Final = ".kagent/rendered-from"
+"""The folder of a root's records, from the root."""
+
+MAX_RECORD_BYTES: Final = 64 * 1024
+"""Bytes that are read of a record: ours are far shorter."""
+
+_API_VERSION: Final = "render.kagent.dev/v1alpha1"
+_KIND: Final = "RenderedFrom"
+_COMMIT: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
+_RECORD_PATH: Final = re.compile(
+    rf"(?:(?P<root>.+)/)?{re.escape(RECORD_DIRECTORY)}/(?P<owner>[^/]+/[^/]+/[^/]+)\.yaml"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class SourceRecord:
+    """Which commit an owner's output was rendered from when it last changed.
+
+    `output` is the root's output folder then, `revision` the prepared revision; None where only manifests
+    that instances need are left.
+    """
+
+    commit: str
+    output: str
+    revision: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class RecordLocation:
+    """Whose record stands at a path: the `root` is a folder of the repository."""
+
+    root: str
+    owner: Owner
+
+
+def record_path(owner: Owner) -> str:
+    """The path of an owner's record, from its root."""
+    return f"{RECORD_DIRECTORY}/{owner_directory(owner)}.yaml"
+
+
+def parse_record_path(path: str) -> RecordLocation | None:
+    """Whose record a path of the repository is by its shape; None where it is none."""
+    match = _RECORD_PATH.fullmatch(path)
+    location = classify_path(f"{match['owner']}/kustomization.yaml") if match else None
+    if match is None or location is None or location.owner is None:
+        return None
+    return RecordLocation(match["root"] or "", location.owner)
+
+
+def dump_record(owner: Owner, record: SourceRecord) -> bytes:
+    """The file of a record."""
+    spec = {"commit": record.commit, "output": record.output}
+    if record.revision is not None:
+        spec["revision"] = record.revision
+    document = {
+        "apiVersion": _API_VERSION,
+        "kind": _KIND,
+        "metadata": {"namespace": owner.namespace, "name": _record_name(owner)},
+        "spec": spec,
+    }
+    return (HEADER + dump_yaml(document)).encode()
+
+
+def read_record(text: bytes) -> SourceRecord | None:
+    """The record in a file; None where this program did not write it."""
+    from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
+
+    if not text.startswith(HEADER.encode()):
+        return None
+    try:
+        values = [document.value for document in read_yaml(text)]
+    except YAMLInvalidError:
+        return None
+    return _decode_record(values[0]) if len(values) == 1 else None
+
+
+def _decode_record(value: Any) -> SourceRecord | None:
+    if not isinstance(value, dict) or value.get("kind") != _KIND or value.get("apiVersion") != _API_VERSION:
+        return None
+    spec = value.get("spec")
+    spec = spec if isinstance(spec, dict) else {}
+    commit, output, revision = spec.get("commit"), spec.get("output"), spec.get("revision")
+    if not isinstance(commit, str) or not _COMMIT.fullmatch(commit):
+        return None
+    if not isinstance(output, str) or not _is_safe_relative_path(output):
+        return None
+    if revision is not None and not isinstance(revision, str):
+        return None
+    return SourceRecord(commit, output, revision)
+
+
+def _is_safe_relative_path(path: str) -> bool:
+    """Whether a path cannot lead out of its root."""
+    return path.isprintable() and all(part not in ("", ".", "..") for part in path.split("/"))
+
+
+def _record_name(owner: Owner) -> str:
+    if isinstance(owner, PlatformAgentRef):
+        return owner.name
+    assert isinstance(owner, PairRef)
+    return f"{owner.template}-{owner.harness}"
+
+
+class TreeOutputReader:
+    """The folder `output` of a tree; one that is not there is empty.
+
+    Raises OutputBlockedError where something else stands at it or above it, and OutputError where an object
+    cannot be read. Folders as deep as `deepest` are listed as they are, and not what is in them.
+    """
+
+    def __init__(
+        self, repository: Repo, tree: ObjectID | None, output: str, max_depth: int = MAX_OUTPUT_DEPTH
+    ) -> None:
+        self._repository = repository
+        self._output = output
+        self._deepest = max_depth
+        self._blobs: dict[str, ObjectID] = {}
+        self._entries = list(self._list(self._open(tree), "")) if tree is not None else []
+
+    def entries(self) -> list[OutputEntry]:
+        """Everything below the folder."""
+        return self._entries
+
+    def read(self, path: str, limit: int) -> bytes:
+        """The first `limit` bytes of a file."""
+        data: bytes = self._object(self._blobs[path], path).as_raw_string()
+        return data[:limit]
+
+    def _open(self, tree: ObjectID) -> ObjectID | None:
+        """The tree at the folder; None where there is none."""
+        current = tree
+        walked: list[str] = []
+        for name in self._output.split("/") if self._output else ():
+            walked.append(name)
+            found = {item.path: item for item in self._tree(current, "").items()}
+            entry = found.get(name.encode())
+            if entry is None:
+                return None
+            if not stat.S_ISDIR(entry.mode):
+                raise OutputBlockedError("/".join(walked), "is no folder on the branch", "remove it there")
+            current = entry.sha
+        return current
+
+    def _list(self, tree: ObjectID | None, path: str) -> Iterator[OutputEntry]:
+        for item in self._tree(tree, path).items() if tree is not None else ():
+            child = _join_path(path, item.path)
+            if stat.S_ISREG(item.mode):
+                self._blobs[child] = item.sha
+                yield OutputEntry(child)
+            elif not stat.S_ISDIR(item.mode) or child.count("/") + 1 >= self._deepest:
+                yield OutputEntry(child, OutputEntryKind.OTHER)
+            else:
+                yield from self._list(item.sha, child)
+
+    def _tree(self, identifier: ObjectID, path: str) -> Tree:
+        from dulwich.objects import Tree
+
+        found = self._object(identifier, path)
+        if not isinstance(found, Tree):
+            raise OutputError(self._full_path(path), "has a damaged Git object")
+        return found
+
+    def _object(self, identifier: ObjectID, path: str) -> ShaFile:
+        try:
+            with translate_object_errors(path):
+                return self._repository.object_store[identifier]
+        except ReadError as error:
+            raise OutputError(self._full_path(path), error.problem) from None
+
+    def _full_path(self, path: str) -> str:
+        return "/".join(part for part in (self._output, path) if part)
+
+
+def _join_path(prefix: str, name: bytes) -> str:
+    """A path to show; a name that is not UTF-8 is no name of ours."""
+    readable = name.decode(errors="replace")
+    return f"{prefix}/{readable}" if prefix else readable
+
+
+@dataclass(frozen=True, slots=True)
+class SourceCommit:
+    """The commit that is rendered, with all its files, the roots that PATH means, and where PATH is."""
+
+    commit: str
+    files: Reader
+    roots: Sequence[Root]
+    selected_path: str
+
+    def has_root(self, path: str) -> bool:
+        """Whether a folder is a root at the revision."""
+        return self.files.exists(config_path(path))
+
+
+@dataclass(frozen=True, slots=True)
+class BranchTip:
+    """Where an output branch is: a commit with its files, or nothing yet."""
+
+    repository: Path
+    commit: str | None
+    files: Reader
+    paths: tuple[str, ...]
+
+    def open_directory(self, path: str) -> TreeOutputReader:
+        """A folder of the commit, links and all."""
+        from dulwich.objects import Commit, ObjectID
+
+        opened = open_repository(self.repository)
+        if self.commit is None:
+            return TreeOutputReader(opened, None, path)
+        commit = opened[ObjectID(self.commit.encode("ascii"))]
+        assert isinstance(commit, Commit)
+        return TreeOutputReader(opened, commit.tree, path)
+
+
+def open_tip(repository: Path, commit: str | None) -> BranchTip:
+    """The files of a branch at a commit; raises RepositoryError."""
+    if commit is None:
+        return BranchTip(repository, None, MemoryFiles({}), ())
+    files = GitRevision(repository, commit)
+    return BranchTip(repository, commit, files, files.files(hidden=True).paths)
+
+
+@dataclass(frozen=True, slots=True)
+class BranchUpdate:
+    """What a revision gives on a tip: `changes` are files of the repository, None where one goes.
+
+    `stopped`: an error keeps it from being committed. `subjects` are whose output changed, in words.
+    """
+
+    reports: tuple[RootReport, ...]
+    changes: Mapping[str, bytes | None]
+    subjects: tuple[str, ...]
+    blocked: bool
+
+
+def plan_branch_update(
+    tip: BranchTip,
+    source: SourceCommit,
+    settings: RunOptions,
+    progress: Progress,
+    *,
+    keep_going: bool,
+) -> BranchUpdate:
+    """Render every root of the source as it should be on the tip."""
+    directories = find_abandoned_outputs(tip, source)
+    with network_guard(enabled=settings.offline):
+        planned = [
+            _plan_root(
+                tip,
+                root,
+                _previous_directories(root, tip, directories),
+                settings,
+                progress,
+                keep_going=keep_going,
+            )
+            for root in source.roots
+        ]
+    reports = tuple(item.report for item in planned)
+    if any(item.plan is None for item in planned):
+        return BranchUpdate(reports, {}, (), blocked=True)
+    cleanups = [_plan_cleanup(item, tip, source, planned) for item in directories]
+    return _combine_plans(planned, cleanups, source.commit)
+
+
+@dataclass(frozen=True, slots=True)
+class _RootPlan:
+    """One root: the plan of its output folder and what differs; no plan where nothing may be written.
+
+    `origins` are folders of the branch from which its output may have moved.
+    """
+
+    report: RootReport
+    tip: BranchTip
+    plan: OutputPlan | None = None
+    run: RootRun | None = None
+    origins: tuple[str, ...] = ()
+
+    @property
+    def directory(self) -> str | None:
+        """The output folder as a path of the repository."""
+        config = self.report.root.config
+        return self.path(config.output) if config is not None else None
+
+    def path(self, path: str) -> str:
+        """A path of the root as one of the repository."""
+        return f"{self.report.root.repo_path}/{path}" if self.report.root.repo_path else path
+
+
+def _previous_directories(
+    root: Root, tip: BranchTip, abandoned: Iterable[AbandonedOutput]
+) -> tuple[str, ...]:
+    """Folders of the branch from which a root's output may have moved; none where it is there already."""
+    if root.config is None or tip.files.files(output_path(root.repo_path, root.config.output)).paths:
+        return ()
+    return rank_previous_outputs(
+        root.repo_path, [(directory.root_path, directory.output) for directory in abandoned]
+    )
+
+
+def _plan_cleanup(
+    abandoned: AbandonedOutput, tip: BranchTip, source: SourceCommit, planned: Iterable[_RootPlan]
+) -> Cleanup:
+    if abandoned.directory in {item.directory for item in planned}:
+        return Cleanup(
+            {}, (), dict.fromkeys(abandoned.records)
+        )  # another root has it now, and looks after it
+    successors = [item for item in planned if abandoned.directory in item.origins]
+    moved = {pair for item in successors if item.run is not None for pair in item.run.planned.pairs}
+    return _plan_removal(abandoned, tip, source, [item.report.root.repo_path for item in successors], moved)
+
+
+def _plan_root(
+    tip: BranchTip,
+    root: Root,
+    origins: tuple[str, ...],
+    settings: RunOptions,
+    progress: Progress,
+    *,
+    keep_going: bool,
+) -> _RootPlan:
+    if root.config is None:
+        return _RootPlan(RootReport(root, (), root.diagnostics, (), aborted=True), tip)
+    if tip.files.exists(config_path(root.repo_path)):
+        raise RenderError(
+            f"`{printable(config_path(root.repo_path))}` is on the branch: it holds sources, not output alone",
+            "choose another branch; one that does not exist is made",
+        )
+    config = root.config
+    directory = output_path(root.repo_path, config.output)
+    files = MovedDirectory(tip.files, origins, directory) if origins else tip.files
+    # The branch is where the output is, and what a folder of another name retains moves along.
+    root = dataclasses.replace(root, output_files=Subdirectory(files, root.repo_path))
+    keep_going = keep_going and not origins  # what is kept would not move along
+    preparation = prepare_root(root, config, settings, progress)
+    progress.say("Comparing with the branch")
+    output = tip.open_directory(directory)
+    run = plan_and_compare(root, config, settings, preparation, output)
+    if not can_write(preparation, keep_going=keep_going):
+        return _RootPlan(report_failure(run), tip)
+    blocked = run.blocked
+    if keep_going and blocked:
+        run = plan_and_compare(root, config, settings, preparation, output, skip=blocked)
+    report = report_plan(run, blocked, run.blockers, strict=settings.strict)
+    return _RootPlan(report, tip, None if report.aborted else run.planned.plan, run, origins)
+
+
+def _combine_plans(planned: Sequence[_RootPlan], cleanups: Sequence[Cleanup], source: str) -> BranchUpdate:
+    """Everything that a commit has to change; records alone are nothing to commit for."""
+    changes: dict[str, bytes | None] = {}
+    for cleanup in cleanups:
+        changes.update(cleanup.changes)
+    for item in planned:
+        changes.update(_output_changes(item))
+    reports = [item.report for item in planned]
+    subjects = [f"{owner} removed" for cleanup in cleanups for owner in cleanup.owners]
+    if changes:
+        for cleanup in cleanups:
+            changes.update(cleanup.records)
+        for index, item in enumerate(planned):
+            records = {item.path(path): text for path, text in _record_changes(item, source)}
+            paths = [*_output_changes(item), *records]
+            start = len(item.path(""))
+            reports[index] = dataclasses.replace(item.report, changed=sorted(path[start:] for path in paths))
+            changes.update(records)
+            subjects += _describe_changes(item)
+    return BranchUpdate(tuple(reports), changes, tuple(subjects), blocked=False)
+
+
+def _output_changes(item: _RootPlan) -> dict[str, bytes | None]:
+    run, plan = item.run, item.plan
+    assert run is not None
+    assert plan is not None
+    comparison, files = run.drift.comparison, plan.files
+    changed = {path: files.get(path) for path in (*comparison.stale, *comparison.leftovers)}
+    return {item.path(f"{run.config.output}/{path}"): content for path, content in changed.items()}
+
+
+def _changed_owners(item: _RootPlan) -> set[Owner]:
+    assert item.run is not None
+    locations = (classify_path(path) for path in item.run.drift.comparison.stale)
+    return {location.owner for location in locations if location is not None and location.owner is not None}
+
+
+def _record_changes(item: _RootPlan, source: str) -> Iterator[tuple[str, bytes | None]]:
+    """Records of owners whose output changed, of those that have none, and of those that are gone."""
+    run, plan = item.run, item.plan
+    assert run is not None
+    assert plan is not None
+    changed = _changed_owners(item)
+    owners = _planned_owners(plan)
+    for owner in sorted(owners, key=str):
+        path = record_path(owner)
+        if owner in changed or _existing_record(run.root, path) is None:
+            yield (
+                path,
+                dump_record(owner, SourceRecord(source, run.config.output, _owner_revision(run, owner))),
+            )
+    for owner in changed - owners - plan.kept:
+        if _existing_record(run.root, record_path(owner)) is not None:
+            yield record_path(owner), None
+
+
+def _planned_owners(plan: OutputPlan) -> set[Owner]:
+    locations = (classify_path(path) for path in plan.files)
+    return {location.owner for location in locations if location is not None and location.owner is not None}
+
+
+def _existing_record(root: Root, path: str) -> SourceRecord | None:
+    try:
+        return read_record(root.output_files.read(path, MAX_RECORD_BYTES))
+    except ReadError:
+        return None
+
+
+def _owner_revision(run: RootRun, owner: Owner) -> str | None:
+    if isinstance(owner, PairRef):
+        locked = run.planned.pairs.get(owner)
+        return locked.revision if locked is not None else None
+    agent = run.agents.get(owner)
+    return agent.lock.revision if agent is not None else None
+
+
+def _describe_changes(item: _RootPlan) -> list[str]:
+    """Each changed pair and PlatformAgent with its revision, as a commit's message names it."""
+    run, plan = item.run, item.plan
+    assert run is not None
+    assert plan is not None
+    return [_describe_change(run, plan.locks, owner) for owner in sorted(_changed_owners(item), key=str)]
+
+
+def _describe_change(run: RootRun, locks: Collection[str], owner: Owner) -> str:
+    if lock_path(owner) not in locks:
+        return f"{owner} removed"
+    return f"{owner} {abbreviate_hashes(_owner_revision(run, owner) or '')}"
+
+
+@dataclass(frozen=True, slots=True)
+class Cleanup:
+    """An output folder that no root has any more: what goes, whose it was, and its records."""
+
+    changes: Mapping[str, bytes | None]
+    owners: tuple[Owner, ...]
+    records: Mapping[str, None]
+
+
+@dataclass(frozen=True, slots=True)
+class AbandonedOutput:
+    """The folder `output` that records of the root at `place` name, and the paths of these by owner."""
+
+    root_path: str
+    output: str
+    records: Mapping[str, Owner]
+
+    @property
+    def directory(self) -> str:
+        """The folder as a path of the repository."""
+        return output_path(self.root_path, self.output)
+
+
+def find_abandoned_outputs(tip: BranchTip, source: SourceCommit) -> list[AbandonedOutput]:
+    """Output folders that records name and no root of the revision writes, as far as PATH means them."""
+    current = {(root.repo_path, root.config.output) for root in source.roots if root.config is not None}
+    rendered = {root.repo_path for root in source.roots}
+    by_output: dict[tuple[str, str], dict[str, Owner]] = {}
+    for path, location, output in _read_records(tip):
+        gone = location.root in rendered or (
+            _is_selected(location.root, source.selected_path) and not source.has_root(location.root)
+        )
+        if gone and (location.root, output) not in current:
+            by_output.setdefault((location.root, output), {})[path] = location.owner
+    return [AbandonedOutput(*key, records) for key, records in sorted(by_output.items())]
+
+
+def _read_records(tip: BranchTip) -> Iterator[tuple[str, RecordLocation, str]]:
+    for path in tip.paths:
+        location = parse_record_path(path)
+        if location is None:
+            continue
+        try:
+            record = read_record(tip.files.read(path, MAX_RECORD_BYTES))
+        except ReadError:
+            continue
+        if record is not None:
+            yield path, location, record.output
+
+
+def _is_selected(root_path: str, selected_path: str) -> bool:
+    """Whether PATH could mean a root: it is at PATH, above or below."""
+    return (
+        not selected_path
+        or not root_path
+        or f"{root_path}/".startswith(f"{selected_path}/")
+        or f"{selected_path}/".startswith(f"{root_path}/")
+    )
+
+
+def _plan_removal(
+    abandoned: AbandonedOutput,
+    tip: BranchTip,
+    source: SourceCommit,
+    successors: Collection[str],
+    moved: Collection[Owner],
+) -> Cleanup:
+    """What of a folder goes: everything of ours but the ActorTemplates that instances still need.
+
+    `heirs` are the roots that may have been this one, and say what is in use, too; `moved` are the pairs that
+    they have, whose ActorTemplates moved along.
+    """
+    full = abandoned.directory
+    directory = tip.open_directory(full)
+    in_use = _collect_in_use(source, {abandoned.root_path, *successors})
+    needed = find_orphans_in_use(directory, moved, in_use)
+    manifests = {
+        pair: {name: directory.read(manifest_path(pair, name), 1 << 24) for name in names}
+        for pair, names in needed.items()
+    }
+    plan = plan_output([_retained_output(pair, kept) for pair, kept in manifests.items()])
+    comparison, files = compare_output(plan, directory), plan.files
+    changed = (*comparison.stale, *comparison.leftovers)
+    owners = {location.owner for path in changed if (location := classify_path(path)) and location.owner}
+    records = {path: None for path, owner in abandoned.records.items() if owner not in manifests}
+    return Cleanup(
+        {f"{full}/{path}": files.get(path) for path in changed}, tuple(sorted(owners, key=str)), records
+    )
+
+
+def _retained_output(pair: PairRef, manifests: Mapping[str, bytes]) -> PairOutput:
+    """The manifests that stay of a pair; nobody says for which target, so that their form does."""
+    target = newest_target(manifests.values())
+    foreign = find_other_target_manifests(manifests, target)
+    return PairOutput(pair, None, {}, manifests, packaged=uses_config_maps(target), other_target=foreign)
+
+
+def _collect_in_use(source: SourceCommit, root_paths: Collection[str]) -> dict[str, frozenset[str]]:
+    """The ActorTemplates that the InUse documents of several places name, by namespace."""
+    in_use: dict[str, frozenset[str]] = {}
+    for root_path in root_paths:
+        for namespace, names in _read_in_use(Subdirectory(source.files, root_path)).items():
+            in_use[namespace] = in_use.get(namespace, frozenset()) | names
+    return in_use
+
+
+def _read_in_use(reader: Reader) -> dict[str, frozenset[str]]:
+    """The ActorTemplates that a root's InUse documents name, whether or not the root is one any more."""
+    documents = []
+    for path in reader.files(IN_USE_DIRECTORY).paths:
+        if path.endswith((".yaml", ".yml")):
+            try:
+                documents += read_objects(path, reader.read(path))
+            except (ReadError, YAMLInvalidError):
+                raise _invalid_in_use_error(path) from None
+    for diagnostic in check_in_use(documents):
+        raise _invalid_in_use_error(
+            diagnostic.source.path if diagnostic.source is not None else IN_USE_DIRECTORY
+        )
+    return names_in_use(documents)
+
+
+def _invalid_in_use_error(path: str) -> RenderError:
+    return RenderError(
+        f"`{printable(path)}` does not say which ActorTemplates are in use, so that none can go",
+        "correct that file, or remove it where nothing runs any more",
+    )

@@ -1,0 +1,318 @@
+"""Go's literals of strings and characters: read like `strconv.Unquote`, written like `strconv.Quote`.
+
+Go's number literals, with the type that a template gives them.
+
+Floating-point numbers as text: Go's `strconv.FormatFloat` for finite float64 values.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from typing import Final
+
+from kagent_render.gotemplate import runes
+from kagent_render.gotemplate.errors import EvaluationError, quote_snippet
+
+_ESCAPES: Final = {
+    "a": 0x07,
+    "b": 0x08,
+    "f": 0x0C,
+    "n": 0x0A,
+    "r": 0x0D,
+    "t": 0x09,
+    "v": 0x0B,
+    "\\": 0x5C,
+}
+_CODE_DIGITS: Final = {"x": 2, "u": 4, "U": 8}
+_HEX: Final = frozenset("0123456789abcdefABCDEF")
+_OCTAL: Final = frozenset("01234567")
+
+Number = int | float | complex
+
+_BASES: Final = {"b": 2, "o": 8, "x": 16}
+_DIGITS: Final = "0123456789abcdef"
+_MAX_INTEGER_DIGITS: Final = 64
+
+_MANTISSA_BITS: Final = 52
+_MIN_EXPONENT: Final = -1074
+_POINT_BIT: Final = 60
+_MIN_PLAIN_EXPONENT: Final = -4
+_MAX_PLAIN_EXPONENT: Final = 5
+_ESCAPE_OF: Final = {rune: "\\" + letter for letter, rune in _ESCAPES.items()}
+
+
+def unquote(literal: str) -> bytes:
+    """The string that a quoted or raw literal stands for; raises Refusal when Go would not read it."""
+    inner = literal[1:-1]
+    if literal[0] == "`":
+        return inner.replace("\r", "").encode()
+    if "\\" not in inner:
+        return inner.encode()
+    parts: list[bytes] = []
+    pos = 0
+    while pos < len(inner):
+        escape = inner.find("\\", pos)
+        if escape < 0:
+            escape = len(inner)
+        parts.append(inner[pos:escape].encode())
+        if escape == len(inner):
+            break
+        value, is_byte, pos = _parse_escape(inner, escape, '"')
+        parts.append(bytes([value]) if is_byte else runes.encode(value))
+    return b"".join(parts)
+
+
+def unquote_character(literal: str) -> int:
+    """The code point of a character constant such as `'a'`; raises Refusal when Go would not read it."""
+    inner = literal[1:-1]
+    if not inner.startswith("\\"):
+        if len(inner) != 1:
+            raise EvaluationError("a character constant holds exactly one character")
+        return ord(inner)
+    value, _, end = _parse_escape(inner, 0, "'")
+    if end != len(inner):
+        raise EvaluationError("a character constant holds exactly one character")
+    return value
+
+
+def _parse_escape(text: str, pos: int, quote: str) -> tuple[int, bool, int]:
+    """Read the escape at `at`: its value, whether that is a byte and no rune, and where it ends."""
+    letter = text[pos + 1 : pos + 2]
+    pos += 2
+    if letter in _ESCAPES:
+        return _ESCAPES[letter], False, pos
+    if letter == quote:
+        return ord(quote), False, pos
+    if letter in _CODE_DIGITS:
+        return (
+            _parse_code_point(text[pos : pos + _CODE_DIGITS[letter]], letter),
+            letter == "x",
+            pos + _CODE_DIGITS[letter],
+        )
+    if letter in _OCTAL:
+        digits = text[pos - 1 : pos + 2]
+        if len(digits) == 3 and _OCTAL.issuperset(digits) and int(digits, 8) < 0x100:
+            return int(digits, 8), True, pos + 2
+    raise EvaluationError(f"`\\{letter}` is no escape of Go")
+
+
+def _parse_code_point(digits: str, letter: str) -> int:
+    if len(digits) == _CODE_DIGITS[letter] and _HEX.issuperset(digits):
+        value = int(digits, 16)
+        if letter == "x" or runes.is_valid(value):
+            return value
+    raise EvaluationError(
+        f"`\\{letter}` needs {_CODE_DIGITS[letter]} hexadecimal digits of a valid code point"
+    )
+
+
+def quote(text: bytes, *, ascii_only: bool = False) -> bytes:
+    """Write `text` as a double-quoted Go literal; `ascii_only` escapes what is not ASCII."""
+    return '"{}"'.format("".join(_escape_character(c, '"', ascii_only) for c in runes.decode(text))).encode()
+
+
+def quote_rune(rune: int, *, ascii_only: bool = False) -> bytes:
+    """Write `rune` as a single-quoted Go literal; one that is not valid becomes U+FFFD."""
+    valid = rune if runes.is_valid(rune) else runes.REPLACEMENT
+    return "'{}'".format(_escape_character(chr(valid), "'", ascii_only)).encode()
+
+
+def can_backquote(text: bytes) -> bool:
+    """Whether `text` can stand unchanged in a raw Go literal of one line."""
+    return all(
+        (rune >= 0x20 or rune == 0x09) and rune not in {0x60, 0x7F, 0xFEFF} and runes.is_valid(rune)
+        for rune in map(ord, runes.decode(text))
+    )
+
+
+def _escape_character(character: str, quote: str, ascii_only: bool) -> str:
+    rune = ord(character)
+    byte = runes.invalid_byte(character)
+    if byte is not None:
+        shown = f"\\x{byte:02x}"
+    elif character in (quote, "\\"):
+        shown = "\\" + character
+    elif runes.is_printable(rune) and (rune < 0x80 or not ascii_only):
+        shown = character
+    elif rune in _ESCAPE_OF:
+        shown = _ESCAPE_OF[rune]
+    elif rune < 0x20 or rune == 0x7F:
+        shown = f"\\x{rune:02x}"
+    else:
+        shown = f"\\u{rune:04x}" if rune < 0x10000 else f"\\U{rune:08x}"
+    return shown
+
+
+@dataclass(frozen=True, slots=True)
+class Overflow:
+    """An integer literal that an int cannot hold: an error, but only once it is reached."""
+
+    text: str
+
+
+def parse_number(text: str) -> Number | Overflow:
+    """The value of a literal as Go's idealised constant; raises Refusal when it is not one."""
+    if text[0] == "'":
+        return unquote_character(text)
+    if text[-1] == "i":
+        return _parse_complex(text)
+    integer = _parse_integer(text)
+    if integer is not None:
+        return _integer_constant(text, integer)
+    real = _parse_float(text)
+    if real is None:
+        raise EvaluationError(f"{quote_snippet(text)} is no number of Go")
+    if not _looks_like_float(text):
+        raise EvaluationError(f"{quote_snippet(text)} overflows every integer type")
+    return real
+
+
+def _integer_constant(text: str, integer: int) -> Number | Overflow:
+    # Go tells `0x1E` from a float by its first two characters, which a sign displaces.
+    if _looks_like_float(text) and text[:2].lower() != "0x":
+        return float(integer)
+    return integer if integer < 1 << 63 else Overflow(text)
+
+
+def _looks_like_float(text: str) -> bool:
+    return any(c in ".eEpP" for c in text)
+
+
+def _parse_complex(text: str) -> complex:
+    split = next((i for i in range(len(text) - 2, 0, -1) if text[i] in "+-" and text[i - 1] not in "eEpP"), 0)
+    real = _parse_float(text[:split]) if split else 0.0
+    imaginary = _parse_float(text[split:-1])
+    if real is None or imaginary is None:
+        raise EvaluationError(f"{quote_snippet(text)} is no number of Go")
+    return complex(real, imaginary)
+
+
+def _parse_integer(text: str) -> int | None:
+    """The value of an integer literal, or None where it is none or fits neither an int nor a uint."""
+    sign, digits = _split_sign(text)
+    if not _has_valid_underscores(digits):
+        return None
+    base = 10
+    if len(digits) > 2 and digits[0] == "0" and digits[1].lower() in _BASES:
+        base, digits = _BASES[digits[1].lower()], digits[2:]
+    elif digits[:1] == "0":
+        base = 8
+    digits = digits.replace("_", "").lower()
+    if not digits or any(d not in _DIGITS[:base] for d in digits):
+        return None
+    digits = digits.lstrip("0") or "0"
+    if len(digits) > _MAX_INTEGER_DIGITS:
+        return None
+    value = int(digits, base)
+    if sign:
+        value = -value if sign == "-" else value
+        return value if -(1 << 63) <= value < 1 << 63 else None
+    return value if value < 1 << 64 else None
+
+
+def _parse_float(text: str) -> float | None:
+    """The value of a floating-point literal, or None where it is none or too large."""
+    sign, digits = _split_sign(text)
+    if not _has_valid_underscores(digits):
+        return None
+    digits = sign + digits.replace("_", "").lower()
+    is_hex = "x" in digits
+    if is_hex and "p" not in digits:
+        return None
+    try:
+        value = float.fromhex(digits) if is_hex else float(digits)
+    except (ValueError, OverflowError):
+        return None
+    return value if math.isfinite(value) else None
+
+
+def _split_sign(text: str) -> tuple[str, str]:
+    return (text[0], text[1:]) if text[:1] in ("+", "-") else ("", text)
+
+
+def _has_valid_underscores(digits: str) -> bool:
+    """Go's rule for `_` in a number; the prefix of a base counts as a digit."""
+    if "_" not in digits:
+        return True
+    prefixed = digits[:1] == "0" and digits[1:2].lower() in _BASES
+    allowed = "0123456789abcdefABCDEF" if digits[1:2].lower() == "x" and prefixed else "0123456789"
+    rest = "0" + digits[2:] if prefixed else digits
+    return not any(
+        c == "_" and not (i and rest[i - 1] in allowed and rest[i + 1 : i + 2] in tuple(allowed))
+        for i, c in enumerate(rest)
+    )
+
+
+def format_float(value: float, verb: str, precision: int | None) -> str:
+    """`value` as `verb` of e, E, f, g, G, b, x or X writes it; precision None is the shortest exact form."""
+    if verb == "b":
+        return _format_binary(value)
+    if verb in "xX":
+        return _format_hex(value, verb, precision)
+    if precision is None:
+        return _format_shortest(value, verb)
+    return f"%.{precision}{verb}" % value
+
+
+def _format_shortest(value: float, verb: str) -> str:
+    """The `g` form with the fewest digits that read back as `value`."""
+    digits, exponent = _shortest_digits(value)
+    sign = "-" if math.copysign(1, value) < 0 else ""
+    if not _MIN_PLAIN_EXPONENT <= exponent <= _MAX_PLAIN_EXPONENT:
+        tail = "." + digits[1:] if len(digits) > 1 else ""
+        return f"{sign}{digits[0]}{tail}{'E' if verb == 'G' else 'e'}{exponent:+03d}"
+    if exponent < 0:
+        return f"{sign}0.{'0' * (-exponent - 1)}{digits}"
+    whole = digits[: exponent + 1].ljust(exponent + 1, "0")
+    fraction = digits[exponent + 1 :]
+    return f"{sign}{whole}.{fraction}" if fraction else sign + whole
+
+
+def _shortest_digits(value: float) -> tuple[str, int]:
+    """The shortest decimal digits of a value and the exponent of the first."""
+    mantissa, _, exponent = repr(abs(value)).partition("e")
+    whole, _, fraction = mantissa.partition(".")
+    power = int(exponent or "0") + len(whole) - 1
+    digits = whole + fraction
+    stripped = digits.lstrip("0")
+    power -= len(digits) - len(stripped)
+    return (stripped.rstrip("0"), power) if stripped else ("0", 0)
+
+
+def _format_binary(value: float) -> str:
+    fraction, exponent = _split_mantissa(value)
+    return f"{fraction}p{exponent:+d}"
+
+
+def _split_mantissa(value: float) -> tuple[str, int]:
+    """The mantissa as a signed integer and the power of two that it is multiplied by."""
+    sign = "-" if math.copysign(1, value) < 0 else ""
+    _, exponent = math.frexp(value)
+    power = max(exponent - _MANTISSA_BITS - 1, _MIN_EXPONENT) if value else _MIN_EXPONENT
+    return sign + str(int(math.ldexp(abs(value), -power))), power
+
+
+def _format_hex(value: float, verb: str, precision: int | None) -> str:
+    sign = "-" if math.copysign(1, value) < 0 else ""
+    mantissa, exponent = 0, 0
+    if value:
+        fraction, exponent = math.frexp(abs(value))
+        mantissa, exponent = int(math.ldexp(fraction, _POINT_BIT + 1)), exponent - 1
+    if precision is not None and precision < 15:
+        mantissa, exponent = _round_mantissa(mantissa, exponent, precision)
+    digits = f"{mantissa & ((1 << _POINT_BIT) - 1):015x}"
+    digits = digits.rstrip("0") if precision is None else digits.ljust(precision, "0")[:precision]
+    point = "." + digits if digits else ""
+    text = f"{sign}0x{mantissa >> _POINT_BIT}{point}p{'-' if exponent < 0 else '+'}{abs(exponent):02d}"
+    return text.upper() if verb == "X" else text
+
+
+def _round_mantissa(mantissa: int, exponent: int, precision: int) -> tuple[int, int]:
+    """Round to `precision` hexadecimal digits behind the point, half to even."""
+    drop = _POINT_BIT - 4 * precision
+    kept, rest = mantissa >> drop, mantissa & ((1 << drop) - 1)
+    if rest | (kept & 1) > 1 << (drop - 1):
+        kept += 1
+    mantissa = kept << drop
+    return (mantissa >> 1, exponent + 1) if mantissa >> (_POINT_BIT + 1) else (mantissa, exponent)

@@ -1,1 +1,0 @@
-"""The KRM functions specification: ResourceLists, their items, and results."""

@@ -1,0 +1,427 @@
+"""The files of an output folder that are not as planned, by their owners, and how each is told.
+
+Whether the output is current: what is missing, stale or edited, and which input made it so.
+
+Whether the Component of each PlatformAgent is current, and which input made it stale.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import re
+from collections import defaultdict
+from typing import TYPE_CHECKING, Final
+
+from kagent_render.diagnostics.model import Diagnostic, PairRef, PlatformAgentRef, SourcePosition
+from kagent_render.diagnostics.reasons import Condition, Reason
+from kagent_render.diagnostics.wording import find_first_differing_line
+from kagent_render.output.layout import ATTRIBUTES, FileRole, classify_path, lock_path, manifest_path
+from kagent_render.output.plan import attributes_text
+from kagent_render.output.sync import compare_output, report_unmanaged
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from kagent_render.agentplugin.component import LockedPlatformAgent
+    from kagent_render.api.hub import AgentTemplate, ArtifactSource, Inventory, ManifestObject
+    from kagent_render.diagnostics.model import FieldPath
+    from kagent_render.formats.document import Document
+    from kagent_render.fs import OutputReader
+    from kagent_render.lock.model import Lock, LockedArtifact
+    from kagent_render.lock.staleness import StaleCause
+    from kagent_render.output.layout import Owner
+    from kagent_render.output.plan import OutputPlan
+    from kagent_render.output.sync import Comparison
+    from kagent_render.pipeline.plan import LockedPair, PlannedOutput
+    from kagent_render.source.config import RenderConfig
+
+
+RENDER_HINT: Final = "run `kagent-render render` and commit the result"
+"""The hint of everything that rendering again would mend."""
+
+_CONFLICT_MARKER: Final = re.compile(rb"^(?:<{7}|={7}|>{7})", re.MULTILINE)
+_MAX_FILE_BYTES: Final = 64 * 1024 * 1024
+
+_MAX_LISTED_PAIRS = 3
+
+
+_UPDATE_IMAGES_HINT: Final = "run `kagent-render render --update-images` and commit the result"
+"""The hint against what a registry says otherwise than the lock: the lock's word counts without it."""
+
+_IMAGE_FIELD: Final = ("spec", "image")
+
+
+class OutputDiff:
+    """One folder held against one plan; paths are relative to the folder, which has the name `folder`."""
+
+    def __init__(self, plan: OutputPlan, output: OutputReader, directory: str) -> None:
+        self.comparison = compare_output(plan, output)
+        self.missing = frozenset(self.comparison.missing)
+        self.changed = frozenset(self.comparison.changed)
+        self.paths_by_owner: defaultdict[Owner | None, list[str]] = defaultdict(list)
+        self._plan = plan
+        self._output = output
+        self._directory = directory
+        for path in sorted(self.missing | self.changed):
+            parsed = classify_path(path)
+            self.paths_by_owner[parsed.owner if parsed is not None else None].append(path)
+
+    def root_path(self, path: str) -> str:
+        """A path from the root."""
+        return f"{self._directory}/{path}"
+
+    def read(self, path: str) -> bytes:
+        """What a file of the folder holds."""
+        return self._output.read(path, _MAX_FILE_BYTES)
+
+    def has_content(self, path: str, content: bytes) -> bool:
+        """Whether a file of the folder holds exactly `content`."""
+        return self._output.read(path, len(content) + 1) == content
+
+    def diagnostic(
+        self, path: str, reason: Reason, message: str, owner: Owner | None = None, line: int = 1
+    ) -> Diagnostic:
+        """A diagnostic about a line of a file that rendering again would mend."""
+        source = SourcePosition(self.root_path(path), line, 1)
+        pair = owner if isinstance(owner, PairRef) else None
+        # A Component has the literals of plugins, of which nothing says that they are no credentials.
+        sensitive = isinstance(owner, PlatformAgentRef)
+        return Diagnostic(reason, message, hint=RENDER_HINT, source=source, pair=pair, sensitive=sensitive)
+
+    def report_drift(self, path: str, owner: Owner | None = None) -> Diagnostic:
+        """A file that is gone, or the first of its lines that is not as it was written."""
+        if path in self.missing:
+            return self.diagnostic(path, Reason.OUTPUT_DRIFT, f"`{self.root_path(path)}` is missing", owner)
+        expected = self._plan.files[path]
+        content = self._output.read(path, len(expected) + 1)
+        line = find_first_differing_line(expected, content)
+        if _CONFLICT_MARKER.search(content):
+            message = f"`{self.root_path(path)}` holds the conflict markers of a merge"
+            return self.diagnostic(path, Reason.LOCK_CONFLICT, message, owner, line)
+        message = f"`{self.root_path(path)}` was edited by hand, first in line {line}"
+        return self.diagnostic(path, Reason.OUTPUT_DRIFT, message, owner, line)
+
+
+class DriftReport:
+    """The findings of one comparison: by pair, and of the output folder as a whole."""
+
+    def __init__(
+        self,
+        planned: PlannedOutput,
+        files: OutputDiff,
+        inventory: Inventory,
+        config: RenderConfig,
+        records: Mapping[str, Document],
+    ) -> None:
+        self.comparison = files.comparison
+        self._files = files
+        self._inventory = inventory
+        self._config = config
+        self._records = records
+        self.newer: set[PairRef] = set()
+        self._causes: dict[object, tuple[str, list[PairRef]]] = {}
+        self._failed = any(isinstance(owner, PairRef) for owner in planned.plan.kept)
+        # What cannot be written as it is prepared is not current, and to render would not make it so.
+        incompatible = {
+            found.pair for found in planned.diagnostics if found.reason.condition is Condition.COMPATIBLE
+        }
+        self.by_pair: dict[PairRef, list[Diagnostic]] = {
+            pair: [] if pair in incompatible else list(self._check_pair(pair, locked))
+            for pair, locked in planned.pairs.items()
+        }
+        self.general = [
+            *self._check_orphans(),
+            *self._check_shared_files(),
+            *report_unmanaged(self.comparison, config.output),
+        ]
+
+    @property
+    def findings(self) -> list[Diagnostic]:
+        """Every finding; an edit that makes several locks stale is one, which names their pairs."""
+        per_pair = [found for pair in self.by_pair.values() for found in pair]
+        return [*map(self._group_by_cause, per_pair), *self.general]
+
+    def _group_by_cause(self, diagnostic: Diagnostic) -> Diagnostic:
+        cause, pairs = self._causes.get((diagnostic.reason, diagnostic.object, diagnostic.field), ("", []))
+        if len(pairs) < 2:
+            return diagnostic
+        named = ", ".join(f"`{pair}`" for pair in pairs[:_MAX_LISTED_PAIRS])
+        more = f" and {len(pairs) - _MAX_LISTED_PAIRS} more" if len(pairs) > _MAX_LISTED_PAIRS else ""
+        message = f"{len(pairs)} locks are stale: {cause}; they are those of {named}{more}"
+        return dataclasses.replace(diagnostic, message=message, pair=None)
+
+    def _check_pair(self, pair: PairRef, locked: LockedPair) -> Iterator[Diagnostic]:
+        path = lock_path(pair)
+        if path in self._files.missing:
+            yield self._files.diagnostic(path, Reason.LOCK_MISSING, f"`{pair}` has no lock", pair)
+        elif path in self._files.changed:
+            yield from self._explain_stale_lock(path, pair, locked)
+        else:
+            yield from self._check_manifests(pair, locked)
+
+    def _explain_stale_lock(self, path: str, pair: PairRef, locked: LockedPair) -> Iterator[Diagnostic]:
+        """Why the lock on disk is not the one prepared now."""
+        from kagent_render.lock.io import LockProblem, LockProblemKind, dump_lock, read_lock
+        from kagent_render.lock.model import LockSchema
+        from kagent_render.lock.staleness import find_causes
+
+        existing = read_lock(self._files.read(path), self._files.root_path(path))
+        lock = existing.lock if isinstance(existing, LockProblem) else existing
+        mismatches = list(self._check_artifact_digests(lock, locked)) if lock is not None else []
+        yield from mismatches
+        if isinstance(existing, LockProblem):
+            if existing.kind is LockProblemKind.NEWER_SCHEMA:
+                self.newer.add(pair)
+            yield existing.diagnostic.with_pair(pair)
+        elif dump_lock(dataclasses.replace(existing, schema=LockSchema())).encode() == locked.output.lock:
+            return  # written by a later revision of the schema, which says the same and more
+        elif not mismatches:
+            for cause in find_causes(existing, locked.lock):
+                yield self._report_cause(cause, path, pair)
+
+    def _check_artifact_digests(self, lock: Lock, locked: LockedPair) -> Iterator[Diagnostic]:
+        """Immutable sources that give other content than what is locked (DESIGN 8)."""
+        from kagent_render.lock.staleness import changed_artifacts
+        from kagent_render.pipeline.fetch import digest_mismatch_error
+
+        for other in changed_artifacts(lock, locked.lock):
+            field, source, template, origin = _find_artifact_use(other.artifact, locked)
+            failure = digest_mismatch_error(source, other.expected, other.actual, origin, other.skill)
+            diagnostic = template.document.diagnostic(
+                failure.reason, field, failure.message, hint=failure.hint
+            )
+            yield diagnostic.with_pair(locked.outcome.pair)
+
+    def _report_cause(self, cause: StaleCause, path: str, pair: PairRef) -> Diagnostic:
+        document = self._find_document(cause, pair.namespace)
+        message = f"the lock of `{pair}` is stale: {cause.message}"
+        if document is None:
+            return self._files.diagnostic(path, Reason.LOCK_STALE, message, pair)
+        diagnostic = document.diagnostic(Reason.LOCK_STALE, cause.field, message, hint=RENDER_HINT).with_pair(
+            pair
+        )
+        key = diagnostic.reason, diagnostic.object, diagnostic.field
+        self._causes.setdefault(key, (cause.message, []))[1].append(pair)
+        return diagnostic
+
+    def _find_document(self, cause: StaleCause, namespace: str) -> Document | None:
+        inventory, key = self._inventory, (namespace, cause.name)
+        match cause.kind:
+            case "RenderConfig":
+                return self._config.document
+            case "CapabilityRecord":
+                return self._records.get(cause.name)
+            case "Harness":
+                found: ManifestObject | None = inventory.harnesses.get(key)
+            case "AgentTemplate":
+                found = inventory.templates.get(key)
+            case "ModelConfig":
+                found = inventory.model_configs.get(key)
+            case "ConfigMap":
+                found = inventory.config_maps.get(key)
+            case "RemoteMCPServer" | "MCPServer":
+                found = inventory.mcp_servers.get((cause.kind, *key))
+            case _:
+                found = inventory.secrets.get(key)
+        return found.document if found is not None else None
+
+    def _check_manifests(self, pair: PairRef, locked: LockedPair) -> Iterator[Diagnostic]:
+        """Files of a pair whose lock is current although they are not."""
+        protection_changed = list(self._find_protection_changes(pair, locked))
+        if protection_changed:
+            message = f"the manifests of `{pair}` have the annotations of another `spec.retention.protect`"
+            field = ("spec", "retention", "protect")
+            yield self._config.document.diagnostic(
+                Reason.LOCK_STALE, field, message, hint=RENDER_HINT
+            ).with_pair(pair)
+        for path in self._files.paths_by_owner[pair]:
+            if path not in protection_changed:
+                yield self._files.report_drift(path, pair)
+
+    def _find_protection_changes(self, pair: PairRef, locked: LockedPair) -> Iterator[str]:
+        """Manifests that are what the other setting of `retention.protect` would give."""
+        from kagent_render.target.registry import get_target
+
+        compiled = locked.outcome.compiled
+        assert compiled is not None
+        target = get_target(compiled.target)
+        for _, manifest in compiled.boundaries if self._files.paths_by_owner[pair] else ():
+            path = manifest_path(pair, manifest.name)
+            if path in self._files.changed:
+                other = target.toggle_protection(manifest.built.value)
+                content = dataclasses.replace(manifest.built, value=other).content if other else None
+                if content is not None and self._files.has_content(path, content):
+                    yield path
+
+    def _check_orphans(self) -> Iterator[Diagnostic]:
+        """Locks and manifests of pairs that nothing asks for, and manifests that nothing needs any more."""
+        owners = {path: parsed.pair for path in self.comparison.orphaned if (parsed := classify_path(path))}
+        orphaned_locks = {
+            pair: path for path, pair in owners.items() if pair and _role(path) is FileRole.LOCK
+        }
+        for pair, path in orphaned_locks.items():
+            yield self._files.diagnostic(
+                path, Reason.LOCK_STALE, f"nothing asks for the pair `{pair}` any more", pair
+            )
+        reported = {*orphaned_locks, *(pair for pair, found in self.by_pair.items() if found)}
+        for path, owner in owners.items():
+            if owner is not None and owner not in reported:
+                message = f"`{self._files.root_path(path)}` belongs to no revision of `{owner}`"
+                yield self._files.diagnostic(path, Reason.OUTPUT_DRIFT, message, owner)
+        for differing, paths in self._files.paths_by_owner.items():
+            if (
+                isinstance(differing, PairRef)
+                and differing not in orphaned_locks
+                and differing not in self.by_pair
+            ):
+                yield from (self._files.report_drift(path, differing) for path in paths)
+
+    def _check_shared_files(self) -> Iterator[Diagnostic]:
+        """Files that serve several pairs: a finding of their own only where the pairs are the same."""
+        if any(
+            _role(path) is FileRole.LOCK for path in (*self.comparison.missing, *self.comparison.orphaned)
+        ):
+            return
+        for path in self._files.paths_by_owner[None]:
+            if path != ATTRIBUTES or path in self._files.missing or not self._attributes_match_any_target():
+                yield self._files.report_drift(path)
+            elif not self._target_change_reported():
+                message = f"`{self._files.root_path(path)}` is what another `spec.target` gives"
+                yield self._files.diagnostic(path, Reason.OUTPUT_DRIFT, message)
+
+    def _attributes_match_any_target(self) -> bool:
+        texts = (attributes_text(packaged=packaged) for packaged in (True, False))
+        return any(self._files.has_content(ATTRIBUTES, text) for text in texts)
+
+    def _target_change_reported(self) -> bool:
+        """Whether locks are told to be stale, too, or cannot be: their pairs failed, and say why."""
+        found = (found.reason for pair in self.by_pair.values() for found in pair)
+        return self._failed or Reason.LOCK_STALE in found
+
+
+def _role(path: str) -> FileRole | None:
+    parsed = classify_path(path)
+    return parsed.role if parsed is not None else None
+
+
+def changed_paths(comparison: Comparison, output: str) -> list[str]:
+    """Every path that rendering would write or remove, from the root."""
+    return [f"{output}/{path}" for path in comparison.stale]
+
+
+def _find_artifact_use(
+    artifact: LockedArtifact, locked: LockedPair
+) -> tuple[FieldPath, ArtifactSource, AgentTemplate, str]:
+    """The first field of the pair's templates that names an artifact's source, and where it was read."""
+    from kagent_render.api.source_identity import source_identity
+    from kagent_render.compile.skills import artifact_fields
+
+    compiled = locked.outcome.compiled
+    assert compiled is not None
+    for node in compiled.nodes:
+        pins = compiled.resolved[node.template.name].artifacts
+        origins = {pin.tree_digest: pin.location for pin in pins if pin.identity == artifact.source}
+        for field, source in artifact_fields(node.template):
+            if source_identity(source) == artifact.source:
+                return field, source, node.template, origins.get(artifact.tree_digest, "")
+    raise LookupError("a lock names only sources of its own templates")
+
+
+class AgentDriftReport:
+    """The findings of one comparison: by agent, and about agents that are gone.
+
+    `newer` are agents whose lock a newer release wrote. `asked_anew`: the run took no lock's word of images.
+    """
+
+    def __init__(
+        self,
+        agents: Mapping[PlatformAgentRef, LockedPlatformAgent],
+        files: OutputDiff,
+        inventory: Inventory,
+        config: RenderConfig,
+        *,
+        tags_resolved: bool = False,
+    ) -> None:
+        self._image_hint = _UPDATE_IMAGES_HINT if tags_resolved else RENDER_HINT
+        self._files = files
+        self._inventory = inventory
+        self._config = config
+        self.newer: set[PlatformAgentRef] = set()
+        self.by_agent = {ref: list(self._check(ref, locked)) for ref, locked in agents.items()}
+        self.orphans = list(self._check_orphans())
+
+    @property
+    def findings(self) -> list[Diagnostic]:
+        """Every finding."""
+        return [*(diagnostic for group in self.by_agent.values() for diagnostic in group), *self.orphans]
+
+    def blockers(self, ref: PlatformAgentRef) -> Iterator[Diagnostic]:
+        """Why an agent must not be overwritten."""
+        if ref in self.newer:
+            yield from self.by_agent[ref]
+
+    def _check(self, ref: PlatformAgentRef, locked: LockedPlatformAgent) -> Iterator[Diagnostic]:
+        path, files = lock_path(ref), self._files
+        if path in files.missing:
+            yield files.diagnostic(path, Reason.LOCK_MISSING, f"the platform agent `{ref}` has no lock")
+        elif path in files.changed:
+            yield from self._explain_stale_lock(path, ref, locked)
+        else:
+            yield from (files.report_drift(other, ref) for other in files.paths_by_owner[ref])
+
+    def _explain_stale_lock(
+        self, path: str, ref: PlatformAgentRef, locked: LockedPlatformAgent
+    ) -> Iterator[Diagnostic]:
+        """Why the lock on disk is not the one prepared now."""
+        from kagent_render.agentplugin.lock import find_agent_causes, read_agent_lock
+        from kagent_render.lock.io import LockProblem, LockProblemKind
+
+        text = self._files.read(path)
+        existing = read_agent_lock(text, self._files.root_path(path))
+        if isinstance(existing, LockProblem):
+            if existing.kind is LockProblemKind.NEWER_SCHEMA:
+                self.newer.add(ref)
+            yield existing.diagnostic
+            return
+        for cause in find_agent_causes(existing, locked.lock):
+            yield self._report_cause(cause, path, ref, text)
+
+    def _report_cause(self, cause: StaleCause, path: str, ref: PlatformAgentRef, text: bytes) -> Diagnostic:
+        message = f"the lock of the platform agent `{ref}` is stale: {cause.message}"
+        document = self._find_document(cause, ref.namespace)
+        if document is None:
+            return self._files.diagnostic(path, Reason.LOCK_STALE, message, line=_entry_line(text, cause))
+        hint = self._image_hint if cause.field == _IMAGE_FIELD else RENDER_HINT
+        # What was edited may be a variable or a config, and its line may hold a credential.
+        return document.diagnostic(Reason.LOCK_STALE, cause.field, message, hint=hint, sensitive=True)
+
+    def _find_document(self, cause: StaleCause, namespace: str) -> Document | None:
+        key = (namespace, cause.name)
+        match cause.kind:
+            case "RenderConfig":
+                return self._config.document
+            case "AgentPlugin":
+                plugin = self._inventory.agent_plugins.get(key)
+                return plugin.document if plugin is not None else None
+            case "PlatformAgent":
+                agent = self._inventory.platform_agents.get(key)
+                return agent.document if agent is not None else None
+        return None
+
+    def _check_orphans(self) -> Iterator[Diagnostic]:
+        """Components of agents that have no manifest any more."""
+        for path in self._files.comparison.orphaned:
+            parsed = classify_path(path)
+            if parsed is None or not isinstance(parsed.owner, PlatformAgentRef):
+                continue
+            if parsed.role is FileRole.LOCK:
+                message = f"no manifest of the platform agent `{parsed.owner}` is left"
+                yield self._files.diagnostic(path, Reason.LOCK_STALE, message)
+            elif lock_path(parsed.owner) not in self._files.comparison.orphaned:
+                message = f"`{self._files.root_path(path)}` belongs to no platform agent"
+                yield self._files.diagnostic(path, Reason.OUTPUT_DRIFT, message)
+
+
+def _entry_line(text: bytes, cause: StaleCause) -> int:
+    """Where a lock names a plugin that has no manifest any more; its first line for anything else."""
+    return text.count(b"\n", 0, text.find(f"\n  - name: {cause.name}\n".encode()) + 1) + 1

@@ -1,0 +1,219 @@
+"""The capability records of a root: those of this release, and those that RenderConfig names beside them.
+
+The files that `spec.capabilities` of a RenderConfig names, and what is wrong with its patterns.
+
+Capability records of a repository that decide nothing: their author expects otherwise.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from kagent_render.compile.adapters import get_adapter
+from kagent_render.compile.capabilities import UNPROVEN
+from kagent_render.compile.capabilities.loader import (
+    RECORD_API_VERSION,
+    RECORD_KIND,
+    RecordInvalidError,
+    declared_capabilities,
+    read_derived_record,
+    read_record,
+    transcript_digest,
+)
+from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.formats.document import Document
+from kagent_render.formats.json import CanonicalFormError, json_digest
+from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.fs import ReadError
+from kagent_render.pipeline.policy import effective_image
+from kagent_render.source.config import is_in_nested_root
+from kagent_render.source.globs import compile_filter, literal_prefix
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+    from kagent_render.api.hub import Harness
+    from kagent_render.compile.capabilities import CapabilityRecord
+    from kagent_render.compile.policy import Policy
+    from kagent_render.diagnostics.model import FieldPath
+    from kagent_render.fs import Listing, Reader
+    from kagent_render.source.config import RenderConfig
+
+
+@dataclass(frozen=True, slots=True)
+class RecordSet:
+    """What the pairs of a root are held against, and what is wrong with the records that the root adds.
+
+    `own` holds the documents of the latter by the names of the records.
+    """
+
+    known: tuple[CapabilityRecord, ...]
+    errors: tuple[Diagnostic, ...] = ()
+    custom: Mapping[str, Document] = field(default_factory=dict)
+
+
+def read_records(reader: Reader, config: RenderConfig, built_in: Sequence[CapabilityRecord]) -> RecordSet:
+    """The shipped records and those of the files that `spec.capabilities` names (DESIGN 11)."""
+    loader = _RecordLoader(built_in)
+    paths, errors = find_record_files(reader, config)
+    for path in paths:
+        loader.add_file(reader, path)
+    return RecordSet(tuple(loader.known.values()), (*errors, *loader.errors), loader.custom)
+
+
+class _RecordLoader:
+    """Records by name as they are read."""
+
+    def __init__(self, built_in: Sequence[CapabilityRecord]) -> None:
+        self.known = {record.name: record for record in built_in}
+        self.custom: dict[str, Document] = {}
+        self.errors: list[Diagnostic] = []
+        self._built_in = dict(self.known)
+        self._images = {(record.adapter, image): record for record in built_in for image in record.images}
+
+    def add_file(self, reader: Reader, path: str) -> None:
+        """Read the one record of a file."""
+        try:
+            documents = [document for document in read_yaml(reader.read(path)) if document.value is not None]
+        except ReadError as error:
+            self._add_error(path, 1, 1, str(error), "correct the path or the file's permissions")
+            return
+        except YAMLInvalidError as error:
+            self._add_error(path, error.line, error.column, error.message, error.hint or "correct the file")
+            return
+        if len(documents) != 1 or not isinstance(documents[0].value, dict):
+            self._add_error(path, 1, 1, "the file must hold one CapabilityRecord", "keep one document in it")
+            return
+        document = Document(path, documents[0].value, documents[0].locator)
+        try:
+            self._add(document)
+        except RecordInvalidError as error:
+            diagnostic = document.diagnostic(
+                Reason.CONFIG_INVALID, error.field, error.message, hint=error.hint
+            )
+            self.errors.append(diagnostic)
+
+    def _add(self, document: Document) -> None:
+        record = self._decode(document.value)
+        if record.name in self.known:
+            hint = "choose a name of your own"
+            raise RecordInvalidError(("metadata", "name"), f"there is a record `{record.name}` already", hint)
+        message = "a record of a repository holds for the images that it names, and for no others"
+        if record.default:
+            raise RecordInvalidError(("spec", "default"), message, "remove `default`")
+        if not record.images:
+            raise RecordInvalidError(("spec", "images"), message, "list the digests of your images")
+        for image in sorted(record.images):
+            other = self._images.setdefault((record.adapter, image), record)
+            if other is not record:
+                message = f"the record `{other.name}` names the image `{image}`, too"
+                raise RecordInvalidError(("spec", "images"), message, "name each image in one record")
+        self.known[record.name] = record
+        self.custom[record.name] = document
+
+    def _decode(self, value: Any) -> CapabilityRecord:
+        identity = _digest(value)
+        record = read_derived_record(value, identity, self._built_in) or read_record(value, identity)
+        proven = any(found.value not in (False, UNPROVEN) for found in declared_capabilities(value).values())
+        if transcript_digest(value) is None and proven:
+            message = "a record that proves anything carries the digest of its conformance transcript"
+            hint = "set `spec.transcript`, or write `unproven` for what no run has shown"
+            raise RecordInvalidError(("spec", "transcript"), message, hint)
+        return record
+
+    def _add_error(self, path: str, line: int, column: int, message: str, hint: str) -> None:
+        source = SourcePosition(path, line, column)
+        self.errors.append(Diagnostic(Reason.CONFIG_INVALID, message, hint=hint, source=source))
+
+
+def _digest(value: Any) -> str:
+    try:
+        return json_digest(value)
+    except CanonicalFormError as error:
+        raise RecordInvalidError(error.path, f"the value {error.problem}", "write another value") from None
+
+
+def find_record_files(reader: Reader, config: RenderConfig) -> tuple[list[str], list[Diagnostic]]:
+    """Every file that the patterns name, each once, and each pattern that names none."""
+    paths: dict[str, None] = {}
+    errors: list[Diagnostic] = []
+    excluded = [pattern for pattern in config.capabilities if pattern.startswith("!")]
+    for index, pattern in enumerate(config.capabilities):
+        if pattern in excluded:
+            continue
+        listing = _list_candidates(reader, pattern)
+        path_filter = compile_filter([pattern, *excluded])
+        matches = [
+            path
+            for path in listing.paths
+            if path_filter.matches(path) and _is_root_input(reader, path, config)
+        ]
+        paths.update(dict.fromkeys(matches))
+        errors += [_unreadable_directory_error(error) for error in listing.unreadable]
+        if not matches:
+            errors.append(_no_match_error(config, (index,), f"no file matches `{pattern}`"))
+    if excluded and len(excluded) == len(config.capabilities):
+        errors.append(_no_match_error(config, (), "every pattern leaves files out, and none names any"))
+    return list(paths), errors
+
+
+def _list_candidates(reader: Reader, pattern: str) -> Listing:
+    """The files where a pattern may find some: hidden folders are looked into where it begins with one."""
+    directory = literal_prefix(pattern)
+    return reader.files(directory, hidden=directory.startswith("."))
+
+
+def _is_root_input(reader: Reader, path: str, config: RenderConfig) -> bool:
+    """Whether a file is the root's own input: not its output, and in no root below it (DESIGN 4)."""
+    return not path.startswith(f"{config.output}/") and not is_in_nested_root(reader, path)
+
+
+def _no_match_error(config: RenderConfig, entry: FieldPath, message: str) -> Diagnostic:
+    return config.document.diagnostic(
+        Reason.CONFIG_INVALID,
+        ("spec", "capabilities", *entry),
+        message,
+        hint="correct the pattern, or remove it",
+    )
+
+
+def _unreadable_directory_error(error: ReadError) -> Diagnostic:
+    """A folder that may hold a record: without it an image could get a record that claims more."""
+    return Diagnostic(
+        Reason.CONFIG_INVALID,
+        str(error),
+        hint="correct the folder's permissions, or the patterns in `spec.capabilities`",
+        source=SourcePosition(error.path, 1, 1),
+    )
+
+
+def check_records_used(
+    records: RecordSet, harnesses: Iterable[Harness], documents: Iterable[Document], policy: Policy
+) -> Iterator[Diagnostic]:
+    """Records that hold for no Harness of the root, and those that stand where nothing reads them."""
+    runtimes = {
+        (get_adapter(harness.variant).NAME, effective_image(harness, policy).rpartition("@")[2])
+        for harness in harnesses
+    }
+    for record in records.known:
+        covered = {(record.adapter, image) for image in record.images}
+        if record.name in records.custom and not covered & runtimes:
+            message = f"no Harness of the adapter `{record.adapter}` runs an image of `{record.name}`"
+            hint = "correct its images or what it is the same as, or remove the record"
+            yield _unused_warning(records.custom[record.name], ("spec", "images"), message, hint)
+    read = {document.path for document in records.custom.values()}
+    for document in documents:
+        is_record = (document.ref.api_version, document.ref.kind) == (RECORD_API_VERSION, RECORD_KIND)
+        if is_record and document.path not in read:
+            message = "RenderConfig does not name this file, so that the record is not read"
+            yield _unused_warning(
+                document, ("kind",), message, f"add `{document.path}` to `spec.capabilities`"
+            )
+
+
+def _unused_warning(document: Document, field: tuple[str, ...], message: str, hint: str) -> Diagnostic:
+    return document.diagnostic(
+        Reason.CAPABILITY_RECORD_UNUSED, field, message, hint=hint, severity=Severity.WARNING
+    )

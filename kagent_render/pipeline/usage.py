@@ -1,0 +1,262 @@
+"""InUse documents: the ActorTemplates that running instances still need, as `kagent-apply` notes them.
+
+Which pairs and PlatformAgents the documents of a root ask for, without preparing any.
+
+Which artifacts the templates of a root's pairs use, and at which fields.
+
+What can still be read of invalid Harnesses and AgentTemplates, so that their pairs are listed.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+from kagent_render.api.decoding import decode_document, decode_documents
+from kagent_render.compile.skills import artifact_fields
+from kagent_render.diagnostics.model import PlatformAgentRef
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.graph.attachment import BrokenHarness, BrokenTemplate, find_candidates, resolve_pairs
+from kagent_render.lock.inputs import digest_specs
+from kagent_render.source.discovery import IN_USE_DIRECTORY
+from kagent_render.source.objects import PRIMARY_KINDS
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Sequence
+
+    from kagent_render.api.decoding import DecodedDocument
+    from kagent_render.api.hub import AgentTemplate, ArtifactSource, Inventory, LabelSelector
+    from kagent_render.artifacts.errors import ArtifactError
+    from kagent_render.diagnostics.model import Diagnostic, FieldPath
+    from kagent_render.formats.document import Document
+    from kagent_render.graph.attachment import PairGraph
+    from kagent_render.output.layout import Owner
+
+
+IN_USE_KIND: Final = "InUse"
+_IN_USE_GROUP: Final = "render.kagent.dev"
+
+_PAIR_KINDS: Final = ("AgentTemplate", "Harness")
+
+
+def names_in_use(documents: Sequence[Document]) -> dict[str, frozenset[str]]:
+    """The ActorTemplates that valid InUse documents name, by namespace."""
+    by_namespace: dict[str, frozenset[str]] = {}
+    for document in _in_use_documents(documents):
+        namespace, names = document.ref.namespace, _read_in_use_names(document)
+        if namespace and names is not None:
+            by_namespace[namespace] = by_namespace.get(namespace, frozenset()) | frozenset(names)
+    return by_namespace
+
+
+def find_in_use_files(documents: Sequence[Document]) -> dict[tuple[str, str], tuple[str, ...]]:
+    """The files of the InUse documents that name each ActorTemplate, by its namespace and name."""
+    files: dict[tuple[str, str], tuple[str, ...]] = {}
+    for document in _in_use_documents(documents):
+        for name in _read_in_use_names(document) or ():
+            key = (document.ref.namespace or "", name)
+            files[key] = tuple(dict.fromkeys((*files.get(key, ()), document.path)))
+    return files
+
+
+def check_in_use(documents: Sequence[Document]) -> Iterator[Diagnostic]:
+    """InUse documents from which nobody can tell what instances need."""
+    for document in _in_use_documents(documents):
+        if not document.ref.namespace:
+            yield document.diagnostic(
+                Reason.INVALID_SPEC,
+                ("metadata", "namespace"),
+                "an InUse document needs the namespace of the instances",
+                hint="set `metadata.namespace`",
+            )
+        if _read_in_use_names(document) is None:
+            yield document.diagnostic(
+                Reason.INVALID_SPEC,
+                ("spec", "actorTemplates"),
+                "`actorTemplates` is not a list of names",
+                hint="write the names of the ActorTemplates in use, or `[]` where there are none",
+            )
+
+
+def in_use_documents_valid(diagnostics: Iterable[Diagnostic]) -> bool:
+    """Whether every InUse document could be read: without one, a manifest that is needed might go."""
+    return not any(
+        diagnostic.is_error
+        and (
+            (diagnostic.object is not None and diagnostic.object.kind == IN_USE_KIND)
+            or (diagnostic.source is not None and diagnostic.source.path.startswith(f"{IN_USE_DIRECTORY}/"))
+        )
+        for diagnostic in diagnostics
+    )
+
+
+def _in_use_documents(documents: Sequence[Document]) -> Iterator[Document]:
+    return (
+        document
+        for document in documents
+        if document.ref.kind == IN_USE_KIND and document.ref.group == _IN_USE_GROUP
+    )
+
+
+def _read_in_use_names(document: Document) -> list[str] | None:
+    spec = document.value.get("spec")
+    names = spec.get("actorTemplates") if isinstance(spec, dict) else None
+    if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
+        return None
+    return names
+
+
+@dataclass(frozen=True, slots=True)
+class DeclaredOwners:
+    """Who is asked for; `doubts` are the faults of documents that may ask for others."""
+
+    owners: frozenset[Owner]
+    source_errors: tuple[Diagnostic, ...]
+
+
+def find_declared_owners(
+    documents: Sequence[Document], decode_one: Callable[[Document], DecodedDocument] = decode_document
+) -> DeclaredOwners:
+    """Every pair and every PlatformAgent that a document asks for, whether or not it can be prepared."""
+    decoded, diagnostics = decode_documents(documents, decode_one)
+    digested, digest_errors = digest_specs(decoded)
+    inventory = digested.inventory
+    candidates = find_candidates(
+        inventory, find_invalid_templates(documents, inventory), find_invalid_harnesses(documents, inventory)
+    )
+    owners: set[Owner] = {candidate.pair for candidate in candidates}
+    owners |= {PlatformAgentRef(*key) for key in inventory.platform_agents}
+    owners |= {
+        PlatformAgentRef(namespace, name)
+        for kind, namespace, name in inventory.broken
+        if kind == "PlatformAgent"
+    }
+    errors = (
+        diagnostic
+        for diagnostic in (*diagnostics, *digest_errors, *check_in_use(documents))
+        if diagnostic.is_error
+    )
+    return DeclaredOwners(frozenset(owners), tuple(errors))
+
+
+@dataclass(frozen=True, slots=True)
+class ArtifactUse:
+    """One field of a template that names an artifact."""
+
+    source: ArtifactSource
+    template: AgentTemplate
+    field: FieldPath
+
+    def diagnostic(self, failure: ArtifactError) -> Diagnostic:
+        """A failure of the artifact, told at the field."""
+        return self.template.document.diagnostic(
+            failure.reason, self.field, failure.message, hint=failure.hint
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class ArtifactUses:
+    """Every use that is known; `doubts` are the faults of documents that may hold more."""
+
+    known: tuple[ArtifactUse, ...]
+    source_errors: tuple[Diagnostic, ...]
+
+    @property
+    def sources(self) -> list[ArtifactSource]:
+        """Each source once, in the order of its first use."""
+        return list(dict.fromkeys(use.source for use in self.known))
+
+
+def find_artifact_uses(
+    documents: Sequence[Document], decode_one: Callable[[Document], DecodedDocument] = decode_document
+) -> ArtifactUses:
+    """The uses in all pairs of a root, whatever else is wrong with the pairs."""
+    decoded, diagnostics = decode_documents(documents, decode_one)
+    digested, digest_errors = digest_specs(decoded)
+    inventory = digested.inventory
+    graphs = resolve_pairs(
+        inventory, find_invalid_templates(documents, inventory), find_invalid_harnesses(documents, inventory)
+    )
+    uses = (
+        ArtifactUse(source, template, field)
+        for template in collect_templates(graphs).values()
+        for field, source in artifact_fields(template)
+    )
+    return ArtifactUses(
+        tuple(uses),
+        tuple(diagnostic for diagnostic in [*diagnostics, *digest_errors] if _may_hide_artifacts(diagnostic)),
+    )
+
+
+def collect_templates(graphs: Iterable[PairGraph]) -> dict[tuple[str, str], AgentTemplate]:
+    """Every template of every tree, once, by namespace and name."""
+    return {
+        (node.template.namespace, node.template.name): node.template
+        for graph in graphs
+        if graph.tree is not None
+        for node in graph.tree.nodes
+    }
+
+
+def _may_hide_artifacts(diagnostic: Diagnostic) -> bool:
+    """Whether a fault keeps a template or a Harness, however it is spelt, from being known."""
+    if not diagnostic.is_error or diagnostic.object is None:
+        return diagnostic.is_error
+    kind = diagnostic.object.kind
+    return kind in _PAIR_KINDS or (diagnostic.object.group, kind) not in PRIMARY_KINDS
+
+
+def find_invalid_templates(documents: Sequence[Document], inventory: Inventory) -> Iterator[BrokenTemplate]:
+    """Every AgentTemplate among the inventory's broken, with the Harnesses that it asks for."""
+    for document, namespace, name in _invalid_documents("AgentTemplate", documents, inventory):
+        yield BrokenTemplate(namespace, name, _read_includes(document), _read_labels(document))
+
+
+def find_invalid_harnesses(documents: Sequence[Document], inventory: Inventory) -> Iterator[BrokenHarness]:
+    """Every Harness among the inventory's broken, with the templates that it admits."""
+    for document, namespace, name in _invalid_documents("Harness", documents, inventory):
+        yield BrokenHarness(namespace, name, _read_selector(document))
+
+
+def _invalid_documents(
+    kind: str, documents: Sequence[Document], inventory: Inventory
+) -> Iterator[tuple[Document, str, str]]:
+    for document in documents:
+        ref = document.ref
+        identity = (ref.kind, ref.namespace or "", ref.name or "")
+        if ref.kind == kind and identity in inventory.broken:
+            yield document, identity[1], identity[2]
+
+
+def _read_selector(document: Document) -> LabelSelector | None:
+    """The selector of an invalid Harness; None where it is itself invalid."""
+    from kagent_render.api.harness import Admission, convert_admission
+    from kagent_render.api.shape import apply_defaults
+    from kagent_render.api.validation import validate_spec
+
+    typed, _ = validate_spec(
+        Admission, apply_defaults(Admission, _get_nested(document.value, "spec", "allowedAgentTemplates"))
+    )
+    return convert_admission(typed) if isinstance(typed, Admission) else None
+
+
+def _read_includes(document: Document) -> tuple[str, ...] | None:
+    """The Harness names that an invalid template asks for, as far as they are names."""
+    if not document.ref.api_version.endswith("/v1alpha2"):
+        return None
+    entries = _get_nested(document.value, "spec", "harnesses", "include")
+    entries = entries if isinstance(entries, list) else []
+    names = (entry.get("name") for entry in entries if isinstance(entry, dict))
+    return tuple(dict.fromkeys(name for name in names if isinstance(name, str) and name))
+
+
+def _read_labels(document: Document) -> dict[str, str]:
+    labels = _get_nested(document.value, "metadata", "labels")
+    labels = labels if isinstance(labels, dict) else {}
+    return {key: value for key, value in labels.items() if isinstance(value, str)}
+
+
+def _get_nested(value: object, *steps: str) -> object:
+    for step in steps:
+        value = value.get(step) if isinstance(value, dict) else None
+    return value

@@ -1,1 +1,0 @@
-"""What was made of what: in-toto statements with SLSA provenance."""

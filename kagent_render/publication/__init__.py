@@ -1,1 +1,0 @@
-"""The output on a branch of its own: its files and records there, its commits, its way to a remote."""

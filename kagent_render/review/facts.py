@@ -1,0 +1,539 @@
+"""One fact about an agent, and what of it may be shown.
+
+The facts that a pair's lock tells by itself: no tool lists and no model names are among them.
+
+The facts of a compiled pair that its lock has only as digests: models, servers, tools, settings.
+
+Which row of the table a parameter belongs to, by the path of its field.
+
+The facts of a PlatformAgent and its plugins; no literal of theirs is ever shown.
+
+The facts of a root's RenderConfig; most are told again by the pairs that they reach.
+
+The facts of a root's target: what all its ActorTemplates have in common, told once and part by part.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Final
+
+from kagent_render.agentplugin.model import DEFAULT_PROFILE
+from kagent_render.api.credentials import may_be_credential
+from kagent_render.api.hub import Variant
+from kagent_render.api.source_identity import format_source, parse_safe_identity
+from kagent_render.compile.assemble import RESERVED_NAMES
+from kagent_render.compile.bundle import DedicatedTool
+from kagent_render.formats.json import compact_json
+from kagent_render.net import redact_url
+from kagent_render.pipeline.policy import effective_snapshot_location, effective_worker_pool
+from kagent_render.review import topics
+from kagent_render.review.topics import DEDICATED, EGRESS_ENFORCED, MOUNTED, PLACEHOLDER_SUFFIX, READY
+from kagent_render.target.base import Setting
+from kagent_render.target.registry import get_target
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from kagent_render.agentplugin.lock import AgentLock, LockedPlugin
+    from kagent_render.agentplugin.model import CompiledAgent
+    from kagent_render.api.hub import AgentPlugin, ConfigMapKeyRef, McpServer, PlatformAgent, SecretKeyRef
+    from kagent_render.compile.bundle import AgentConfiguration, McpTool
+    from kagent_render.compile.policy import Policy
+    from kagent_render.compile.providers import Provider
+    from kagent_render.lock.inputs import CompiledPair
+    from kagent_render.lock.model import Lock, LockedArtifact, LockedEgress
+    from kagent_render.review.topics import Topic
+    from kagent_render.source.config import RenderConfig
+    from kagent_render.target.base import Target
+    from kagent_render.target.boundary import CompiledBoundary
+
+
+REDACTED: Final = "(not shown)"
+"""What stands for a value that may be a credential."""
+
+_BOOLEANS: Final = ("true", "false")
+_MAX_DEPTH: Final = 32
+_TOO_DEEP: Final = "(nested too deeply to be told)"
+_PLAIN_KEY: Final = re.compile(r"[^.\[\]\"\\]+")
+_NEEDS_QUOTES: Final = re.compile(
+    r"[-+]?(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|[-+]?inf|nan|null|true|false|\{\}|\[\]|\(nested.*|\".*",
+    re.IGNORECASE | re.DOTALL,
+)
+"""Texts that read as a value of another type, and those that are written as such texts are."""
+
+_ADK_VARIANTS: Final = (Variant.PYTHON, Variant.KAGENT)
+_ADK_LABEL: Final = "python, or kagent"
+"""The runtime that v1alpha2 and v1alpha3 call differently, so that only another one is a change."""
+
+_ROOT_LABEL = "the root"
+"""What the root of a tree is called where its binding path would be empty."""
+
+_MODEL_FIELDS_WITH_TOPIC: Final = frozenset(
+    {"provider", "model", "tls.disableVerify", "apiKeySecret", "apiKeySecretKey"}
+)
+_SERVER_FIELDS_WITH_TOPIC: Final = frozenset(
+    {"url", "protocol", "headersFrom", "timeout", "sseReadTimeout", "tls", "terminateOnClose"}
+)
+"""Fields of MCP servers that have facts of their own."""
+
+_URL_FIELDS: Final = frozenset({"baseUrl", "azureEndpoint", "host", "endpoint", "authUrl"})
+
+LIMIT_PARAMETERS: Final = frozenset({"maxTokens", "maxCompletionTokens", "maxOutputTokens", "n", "timeout"})
+"""Numbers of a model of which more is more."""
+
+TUNING_PARAMETERS: Final = frozenset(
+    {
+        *("temperature", "topP", "topK", "seed", "reasoningEffort"),
+        *("frequencyPenalty", "presencePenalty"),
+    }
+)
+"""What changes answers and neither reach nor amount."""
+
+_PROVIDER_FIELD: Final = re.compile(r"(?!defaultHeaders\.)\w+\.(\w+)")
+"""A field of a provider's block; the names of headers are anyone's to choose."""
+
+_AGENT_LIMIT_FIELD: Final = re.compile(
+    r"harness\.tuning\.(?:(?:default|platform|cluster)\.(?:apiMaxRetries|maxTurns)|maxInProgress)"
+    r"|deployment\.availability\.replicas"
+)
+
+FIXED_FIELD_GROUPS: Final[Mapping[str, str]] = {
+    "name": "container",
+    "onCommit": "snapshots",
+    "onPause": "snapshots",
+    "onResume": "snapshots",
+    "readyz": "readiness",
+    "sandboxClass": "sandbox",
+    "sandboxConfig": "sandbox",
+    "volumeMounts": "mounts",
+    "volumes": "volumes",
+    "wakeupProbe": "readiness",
+}
+"""What a fixed field of an ActorTemplate is about, by its last name: each generation has its own."""
+
+
+@dataclass(frozen=True, slots=True)
+class Fact:
+    """What one side says of one thing.
+
+    `place` is a binding path, or the name of a plugin; `name` tells facts of one topic and place apart.
+    `value` is shown, `seal` is only compared: a digest of what must not be shown. `inside` names what the
+    fact goes away with, such as a server or a boundary; the place itself unless told. `detail` is shown with
+    it, and not compared.
+    """
+
+    topic: Topic
+    path: str
+    name: str
+    value: str = ""
+    fingerprint: str = ""
+    parent: str = ""
+    detail: str = ""
+
+    @property
+    def key(self) -> tuple[str, str, str]:
+        """What makes two facts of two sides one thing: identity alone, never likeness."""
+        return self.topic.name, self.path, self.name
+
+    @property
+    def scope(self) -> str:
+        """What the fact goes away with."""
+        return self.parent or f"agent {self.path}"
+
+
+def _hash_text(text: str) -> str:
+    """What stands for a text in a comparison."""
+    return hashlib.sha256(text.encode(errors="surrogatepass")).hexdigest()
+
+
+def literal_fact(topic: Topic, path: str, name: str, value: str, parent: str = "") -> Fact:
+    """The fact of a literal, which is shown unless its name or its value says that it may be a credential."""
+    shown = REDACTED if value not in _BOOLEANS and may_be_credential(name, value) else value
+    return Fact(topic, path, name, shown, _hash_text(value), parent)
+
+
+def redacted_fact(topic: Topic, path: str, name: str, value: str, parent: str = "") -> Fact:
+    """The fact of a literal that is never shown."""
+    return Fact(topic, path, name, REDACTED, _hash_text(value), parent)
+
+
+def flatten(value: Any, path: str = "", depth: int = _MAX_DEPTH) -> Iterator[tuple[str, str]]:
+    """Every scalar of nested data as text, by its path; what is empty or too deep is one leaf.
+
+    No two data give the same: a key with a dot is quoted, and so is a text that reads as something else.
+    """
+    if isinstance(value, Mapping) and value and depth:
+        for name in sorted(value):
+            yield from flatten(value[name], _child_path(path, str(name)), depth - 1)
+    elif isinstance(value, list | tuple) and value and depth:
+        for index, item in enumerate(value):
+            yield from flatten(item, f"{path}[{index}]", depth - 1)
+    else:
+        yield path, _format_scalar(value)
+
+
+def _hash_nested(value: Any) -> str:
+    """What stands for nested data of any depth."""
+    hasher, pending = hashlib.sha256(), [value]
+    while pending:
+        item = pending.pop()
+        if isinstance(item, Mapping):
+            hasher.update(f"{len(item)} fields\0".encode())
+            pending += (part for name in sorted(item) for part in (item[name], name))
+        elif isinstance(item, list | tuple):
+            hasher.update(f"{len(item)} items\0".encode())
+            pending += item
+        else:
+            hasher.update(f"{item!r}\0".encode(errors="surrogatepass"))
+    return hasher.hexdigest()
+
+
+def _child_path(path: str, name: str) -> str:
+    if not _PLAIN_KEY.fullmatch(name):
+        return f"{path}[{json.dumps(name, ensure_ascii=False)}]"
+    return f"{path}.{name}" if path else name
+
+
+def _format_scalar(value: Any) -> str:
+    if value and isinstance(value, Mapping | list | tuple):
+        return f"{_TOO_DEEP} sha256:{_hash_nested(value)[:12]}"
+    if isinstance(value, bool):
+        return "true" if value else "false"
+    if isinstance(value, str):
+        return json.dumps(value, ensure_ascii=False) if _NEEDS_QUOTES.fullmatch(value) else value
+    return "null" if value is None else str(value)
+
+
+def lock_facts(lock: Lock) -> Iterator[Fact]:
+    """Every fact of a lock."""
+    yield Fact(topics.TARGET, "", "", lock.target)
+    variant = lock.harness.variant
+    yield Fact(topics.VARIANT, "", "", _ADK_LABEL if variant in _ADK_VARIANTS else variant)
+    yield Fact(topics.IMAGE, "", "", lock.harness.image)
+    yield Fact(topics.VERSION, "", f"Harness {lock.harness.name}", lock.harness.api_version)
+    record = lock.capabilities
+    yield Fact(topics.RECORD, "", "", f"{record.record} {record.version}", record.digest)
+    yield from _tree_facts(lock)
+    for artifact in lock.artifacts:
+        yield from _artifact_facts(artifact)
+    yield from _boundary_facts(lock)
+    for earlier in lock.retained:
+        yield Fact(topics.RETAINED, "", earlier.revision, " ".join(sorted(earlier.actor_templates)))
+
+
+def _tree_facts(lock: Lock) -> Iterator[Fact]:
+    for template in lock.templates:
+        if template.path:
+            yield Fact(topics.AGENT, template.path, "", template.name)
+        yield Fact(topics.VERSION, template.path, f"AgentTemplate {template.name}", template.api_version)
+        if template.description:
+            yield Fact(topics.DESCRIPTION, template.path, "of the template", template.description)
+        for name, value in template.labels.items():
+            yield Fact(topics.LABEL, template.path, name, value)
+    for binding in lock.bindings:
+        shared = f"Shared with {binding.boundary or _ROOT_LABEL}"
+        isolation = DEDICATED if binding.isolation == DEDICATED else shared
+        yield Fact(topics.ISOLATION, binding.path, "", isolation)
+        if binding.description:
+            yield Fact(topics.DESCRIPTION, binding.path, "of the binding", binding.description)
+    for prompt in lock.prompts:
+        yield Fact(topics.PROMPT, prompt.path, "", prompt.text)
+
+
+def _artifact_facts(artifact: LockedArtifact) -> Iterator[Fact]:
+    source = parse_safe_identity(dict(artifact.source))
+    text = format_source(source).replace("`", "") if source is not None else ""
+    for skill in artifact.skills:
+        parent = f"skill {skill.path} {skill.name}"
+        yield Fact(topics.SKILL, skill.path, skill.name, skill.digest, parent=parent)
+        yield Fact(topics.SOURCE, skill.path, skill.name, text, str(artifact.source), parent)
+        if (manifest := artifact.manifest) is not None:
+            package = f"{manifest.name} {manifest.version or ''}".strip()
+            yield Fact(topics.PACKAGE, skill.path, skill.name, package, artifact.tree_digest, parent)
+
+
+def _boundary_facts(lock: Lock) -> Iterator[Fact]:
+    for boundary in lock.boundaries:
+        parent = _boundary_scope(boundary.path)
+        adapter = f"{boundary.adapter.name} {boundary.adapter.format}"
+        yield Fact(topics.VERSION, boundary.path, "adapter", adapter, parent=parent)
+        for requirement in boundary.requirements:
+            yield Fact(topics.REQUIREMENT, boundary.path, requirement, parent=parent)
+    injected = get_target(lock.target).INJECTS_CREDENTIALS
+    for credential in lock.credentials:
+        secret = (
+            f"Secret {credential.name}, key {credential.key}{', optional' if credential.optional else ''}"
+        )
+        parent = _boundary_scope(credential.boundary)
+        description = f"{secret}{PLACEHOLDER_SUFFIX if injected else ''}"
+        yield Fact(topics.CREDENTIAL, credential.boundary, credential.env, description, parent=parent)
+        for binding in credential.bindings:
+            value = f"{binding.prefix}{secret}"
+            name = f"{binding.header} of {binding.hostname}"
+            yield Fact(topics.BINDING, credential.boundary, name, value, parent=parent)
+    for egress in lock.egress:
+        yield from _egress_facts(egress)
+
+
+def _egress_facts(egress: LockedEgress) -> Iterator[Fact]:
+    parent = _boundary_scope(egress.boundary)
+    for origin in egress.origins:
+        yield Fact(topics.HOST, egress.boundary, origin, parent=parent)
+    enforcement, hosts = (
+        (EGRESS_ENFORCED if egress.rules is not None else "recorded only"),
+        ", ".join(egress.origins),
+    )
+    yield Fact(topics.EGRESS, egress.boundary, "", enforcement, parent=parent, detail=hosts)
+
+
+def _boundary_scope(path: str) -> str:
+    """What facts of a runtime boundary go away with."""
+    return f"boundary {path}"
+
+
+def pair_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
+    """Every fact of a compiled pair that its lock does not tell."""
+    harness, target = compiled.harness, get_target(compiled.target)
+    yield Fact(topics.SUBSTRATE, "", "worker pool", effective_worker_pool(harness, policy))
+    yield Fact(topics.SUBSTRATE, "", "snapshot location", effective_snapshot_location(harness, policy))
+    if Setting.PAUSE_IMAGE in target.SETTINGS:
+        yield Fact(topics.SUBSTRATE, "", "pause image", policy.pause_image or "")
+    yield _url_fact(topics.ADDRESS, "", "controller", policy.controller_url)
+    for boundary, _ in compiled.boundaries:
+        if boundary.bundle.dedicated:
+            parent = _boundary_scope(boundary.bundle.path)
+            yield _url_fact(topics.ADDRESS, boundary.bundle.path, "tools", policy.tools_url, parent)
+        yield from _env_facts(boundary, frozenset(variable.name for variable in target.variables(policy)))
+        for agent in boundary.bundle.agent.members():
+            yield from _member_facts(agent)
+
+
+def _env_facts(boundary: CompiledBoundary, builtin_names: frozenset[str]) -> Iterator[Fact]:
+    """Literals that a manifest brings; what every runtime is `given` is told by other facts."""
+    path = boundary.bundle.path
+    for variable in boundary.env:
+        if isinstance(variable.value, str) and variable.name not in RESERVED_NAMES | builtin_names:
+            parent = _boundary_scope(path)
+            yield literal_fact(topics.VARIABLE, path, variable.name, variable.value, parent)
+
+
+def _member_facts(agent: AgentConfiguration) -> Iterator[Fact]:
+    yield from _model_facts(agent.path, agent.provider)
+    for tool in agent.tools:
+        if not isinstance(tool, DedicatedTool):
+            yield from _tool_facts(agent.path, tool)
+
+
+def _model_facts(path: str, provider: Provider) -> Iterator[Fact]:
+    model = provider.model
+    name, _ = provider.model_name
+    yield Fact(topics.MODEL, path, "", f"{model.provider} {name}")
+    yield _url_fact(topics.ENDPOINT, path, "", provider.endpoint or "")
+    if (model.spec.get("tls") or {}).get("disableVerify"):
+        yield Fact(topics.TLS, path, "model")
+    for field, value in flatten(model.spec):
+        last = field.rpartition(".")[2]
+        if field in _MODEL_FIELDS_WITH_TOPIC:
+            continue
+        if last in _URL_FIELDS:
+            yield _url_fact(topics.SETTING, path, f"model {field}", value)
+        else:
+            yield literal_fact(model_topic(field), path, f"model {field}", value)
+
+
+def _tool_facts(path: str, tool: McpTool) -> Iterator[Fact]:
+    server = tool.server.server
+    parent = f"server {path} {server.ref.kind} {server.name}"
+    label = f"{server.ref.kind} {server.name}"
+    yield from _server_facts(path, label, server, parent)
+    for name, value in tool.server.headers:
+        yield _header_fact(path, f"{label}: {name}", value, parent)
+    for name in tool.tools:
+        yield Fact(topics.TOOL, path, f"{label}: {name}", parent=parent)
+
+
+def _server_facts(path: str, label: str, server: McpServer, parent: str) -> Iterator[Fact]:
+    address = f"{redact_url(server.url)} {server.protocol}"
+    yield Fact(topics.SERVER, path, label, address, server.url, parent)
+    if server.tls is not None and server.tls.disable_verify:
+        yield Fact(topics.TLS, path, label, parent=parent)
+    if server.tls is not None and server.tls.disable_system_cas:
+        yield Fact(topics.SETTING, path, f"{label}: disableSystemCAs", "true", parent=parent)
+    if server.terminate_on_close is False:
+        yield Fact(topics.SETTING, path, f"{label}: terminateOnClose", "false", parent=parent)
+    for name, seconds in (("timeout", server.timeout), ("sseReadTimeout", server.sse_read_timeout)):
+        if seconds is not None:
+            yield Fact(topics.LIMIT, path, f"{label}: {name}", f"{seconds:g}", parent=parent)
+    for field, value in flatten(
+        {name: server.spec[name] for name in server.spec if name not in _SERVER_FIELDS_WITH_TOPIC}
+    ):
+        if field == "description":
+            yield Fact(topics.DESCRIPTION, path, label, value, parent=parent)
+        elif field:
+            yield literal_fact(topics.SETTING, path, f"{label}: {field}", value, parent)
+
+
+def _header_fact(path: str, name: str, value: str | SecretKeyRef | ConfigMapKeyRef, parent: str) -> Fact:
+    if isinstance(value, str):
+        return literal_fact(topics.HEADER, path, name, value, parent)
+    return Fact(topics.HEADER, path, name, f"{value.name}, key {value.key}", parent=parent)
+
+
+def _url_fact(topic: Topic, path: str, name: str, url: str, parent: str = "") -> Fact:
+    """The fact of an address: its query may hold a credential, and is compared only."""
+    return Fact(topic, path, name, redact_url(url) if url else "", url, parent)
+
+
+def model_topic(path: str) -> Topic:
+    """The topic of a field of a ModelConfig; what has no rule is a setting, which widens."""
+    match = _PROVIDER_FIELD.fullmatch(path)
+    name = match[1] if match else ""
+    if name in LIMIT_PARAMETERS:
+        return topics.LIMIT
+    return topics.TUNING if name in TUNING_PARAMETERS else topics.SETTING
+
+
+def agent_topic(path: str) -> Topic:
+    """The topic of a field of a PlatformAgent, likewise."""
+    return topics.LIMIT if _AGENT_LIMIT_FIELD.fullmatch(path) else topics.SETTING
+
+
+def agent_lock_facts(lock: AgentLock) -> Iterator[Fact]:
+    """Every fact that a PlatformAgent's lock tells by itself."""
+    yield Fact(topics.VERSION, "", "operator", lock.upstream)
+    yield Fact(topics.VERSION, "", "PlatformAgent", lock.agent.api_version)
+    volumes = lock.image_volumes
+    yield Fact(topics.IMAGE_VOLUMES, "", "", MOUNTED if volumes.supported else "not mounted")
+    for plugin in lock.plugins:
+        yield from _locked_plugin_facts(plugin)
+
+
+def _locked_plugin_facts(plugin: LockedPlugin) -> Iterator[Fact]:
+    name, parent = plugin.name, _plugin_scope(plugin.name)
+    yield Fact(topics.PLUGIN, name, "", parent=parent)
+    yield Fact(topics.VERSION, name, "AgentPlugin", plugin.api_version, parent=parent)
+    yield Fact(topics.PROFILE, name, "", plugin.profile or DEFAULT_PROFILE, parent=parent)
+    state = READY if plugin.phase == READY else f"{plugin.phase}: {plugin.reason}"
+    yield Fact(topics.STATUS, name, "", state, parent=parent)
+    if plugin.image is not None:
+        reference = plugin.image.reference.partition("@")[0]
+        yield Fact(topics.IMAGE, name, "", plugin.image.digest, parent=parent)
+        yield Fact(topics.REFERENCE, name, "", reference, parent=parent)
+        if (manifest := plugin.image.manifest) is not None:
+            described = f"{manifest.name} {manifest.version}".strip()
+            fingerprint = f"{manifest.requires_plugins} {manifest.requires_env}"
+            yield Fact(topics.PACKAGE, name, "", described, fingerprint, parent)
+
+
+def agent_facts(compiled: CompiledAgent) -> Iterator[Fact]:
+    """Every fact of a compiled PlatformAgent that its lock has only as a digest."""
+    yield from _platform_agent_spec_facts(compiled.agent)
+    for plugin in compiled.selected:
+        yield from _plugin_env_facts(plugin)
+        yield from _plugin_metadata_facts(plugin)
+    for plugin, config in compiled.configured:
+        for field, value in flatten(config.values) if config.values else ():
+            yield redacted_fact(topics.CONFIG_KEY, plugin.name, field, value, _plugin_scope(plugin.name))
+    for volume in compiled.volumes:
+        name, path = volume.plugin.name, volume.mount_path
+        yield Fact(topics.VOLUME, name, "", path, parent=_plugin_scope(name))
+
+
+def _platform_agent_spec_facts(agent: PlatformAgent) -> Iterator[Fact]:
+    """The agent's own fields; a literal of its environment has its name in another field."""
+    for field, value in flatten(agent.spec):
+        is_variable = field.startswith("deployment.env[")
+        yield (redacted_fact if is_variable else literal_fact)(agent_topic(field), "", field, value)
+
+
+def _plugin_env_facts(plugin: AgentPlugin) -> Iterator[Fact]:
+    parent = _plugin_scope(plugin.name)
+    for variable in plugin.env:
+        match variable.source:
+            case None:
+                yield redacted_fact(topics.VARIABLE, plugin.name, variable.name, variable.value or "", parent)
+            case {"secretKeyRef": {"name": name, "key": key, **more}}:
+                optional = ", optional" if more.get("optional") else ""
+                secret = f"Secret {name}, key {key}{optional}"
+                yield Fact(topics.CREDENTIAL, plugin.name, variable.name, secret, parent=parent)
+            case other:
+                for field, value in flatten(other):
+                    name = f"{variable.name} {field}"
+                    yield Fact(topics.VARIABLE, plugin.name, name, value, parent=parent)
+
+
+def _plugin_metadata_facts(plugin: AgentPlugin) -> Iterator[Fact]:
+    parent = _plugin_scope(plugin.name)
+    if plugin.pull_policy is not None:
+        yield Fact(topics.REFERENCE, plugin.name, "pull policy", plugin.pull_policy, parent=parent)
+    if plugin.generation is not None:
+        yield Fact(topics.VERSION, plugin.name, "generation", str(plugin.generation), parent=parent)
+
+
+def _plugin_scope(plugin: str) -> str:
+    """What facts of a plugin go away with."""
+    return f"plugin {plugin}"
+
+
+def config_facts(config: RenderConfig) -> Iterator[Fact]:
+    """Every fact of a configuration."""
+    yield Fact(topics.OUTPUT, "", "output", config.output)
+    yield Fact(topics.LIMIT, "", "retention.revisions", str(config.retention.revisions))
+    yield Fact(topics.PROTECTION, "", "retention.protect", "true" if config.retention.protect else "false")
+    spec = config.document.value.get("spec")
+    for field, value in flatten(spec if isinstance(spec, dict) else {}):
+        if field == "target":  # one of a few names, which is no credential however it looks
+            yield Fact(topics.CONFIGURATION, "", field, value)
+        elif field != "output" and not field.startswith("retention."):
+            yield literal_fact(topics.CONFIGURATION, "", field, value)
+
+
+def target_facts(policy: Policy) -> Iterator[Fact]:
+    """What the target writes into every ActorTemplate, and who acts on it."""
+    target = get_target(policy.target)
+    for name, value in _describe_target(target):
+        yield _target_fact(name, value)
+    fixed: defaultdict[str, list[str]] = defaultdict(list)
+    for field, value in target.FIXED.items():
+        text = value if isinstance(value, str) else compact_json(value)
+        fixed[FIXED_FIELD_GROUPS[field.rpartition(".")[2]]].append(f"{field} = {text}")
+    for part, texts in fixed.items():
+        yield _target_fact(part, ", ".join(texts))
+    fields = (f"{setting} = {field}" for setting, field in target.SETTINGS.items())
+    yield _target_fact("settings", ", ".join(fields))
+    if variables := _format_builtin_env(target, policy):
+        yield _target_fact("variables", variables)
+
+
+def _target_fact(name: str, value: str) -> Fact:
+    """One part; a target that comes or goes with its root is no change of one."""
+    return Fact(topics.SHAPE, "", name, value, parent="target")
+
+
+def _describe_target(target: Target) -> Iterable[tuple[str, str]]:
+    gateway = target.INJECTS_CREDENTIALS
+    return (
+        (
+            "manifests",
+            "objects, which GitOps tools apply"
+            if target.IS_RESOURCE
+            else "of Substrate's own API, carried by ConfigMaps",
+        ),
+        ("credentials", "put in by the egress gateway" if gateway else "in the environment"),
+        ("hosts", "no others can be reached" if gateway else "recorded, and not enforced"),
+    )
+
+
+def _format_builtin_env(target: Target, policy: Policy) -> str:
+    """What every runtime is given besides; the controller's address has a row of its own."""
+    names: defaultdict[str, list[str]] = defaultdict(list)
+    for variable in target.variables(policy):
+        value = "the controller" if variable.value == policy.controller_url else str(variable.value)
+        names[value].append(variable.name)
+    return "; ".join(f"{', '.join(group)} = {value}" for value, group in names.items())

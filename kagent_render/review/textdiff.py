@@ -1,0 +1,177 @@
+"""The difference of two texts, line by line, in time that no text can make long.
+
+Lines by which two long texts are held against each other.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from difflib import SequenceMatcher
+from typing import Final
+
+from kagent_render.api.credentials import looks_like_credential
+
+_CONTEXT_LINES: Final = 3
+_BASE_COMPARISON_BUDGET: Final = 1_000_000
+"""Lines of one side times lines of the other that are compared, in texts that are not very long."""
+_COMPARISON_BUDGET_PER_LINE: Final = 100
+"""The same for each line of longer ones; beyond it, all are replaced."""
+_AUTOJUNK_LINES: Final = 200
+"""Lines from which on `SequenceMatcher` takes no notice of those that are there often."""
+
+Opcode = tuple[str, int, int, int, int]
+
+Anchor = tuple[int, int]
+"""One line's place in either text."""
+
+REDACTED_LINE: Final = "(this line looks like a credential and is not shown)"
+"""What stands for a line of a text that has the shape of a credential."""
+
+
+_KEY_BEGINS: Final = "-----BEGIN"
+_KEY_ENDS: Final = "-----END"
+_KEY: Final = "PRIVATE KEY"
+
+
+def unified_diff(
+    before: str,
+    after: str,
+    hide: Callable[[list[str], list[str]], tuple[list[str], list[str]]] = lambda old, new: (old, new),
+) -> tuple[str, ...]:
+    """Hunks as `diff -u` writes them, without a head; lines that look like credentials are masked.
+
+    `hide` gives what is shown of the lines of both sides.
+
+    Where one text alone ends in a line feed it has an empty last line, so that no end of line gets lost.
+    """
+    old, new = before.split("\n") if before else [], after.split("\n") if after else []
+    if before.endswith("\n") and after.endswith("\n"):
+        del old[-1], new[-1]
+    shown_old, shown_new = hide(old, new)
+    return tuple(_format_hunks(old, new, redact_lines(shown_old), redact_lines(shown_new)))
+
+
+def _format_hunks(
+    old: list[str], new: list[str], shown_old: list[str], shown_new: list[str]
+) -> Iterator[str]:
+    for group in _group_opcodes(_compute_opcodes(old, new)):
+        (_, old_start, _, new_start, _), (_, _, old_end, _, new_end) = group[0], group[-1]
+        yield f"@@ -{_format_range(old_start, old_end)} +{_format_range(new_start, new_end)} @@"
+        for kind, start, end, new_from, new_to in group:
+            if kind == "equal":
+                yield from (f" {line}" for line in shown_old[start:end])
+                continue
+            yield from (f"-{line}" for line in shown_old[start:end])
+            yield from (f"+{line}" for line in shown_new[new_from:new_to])
+
+
+def _compute_opcodes(old: Sequence[str], new: Sequence[str]) -> list[Opcode]:
+    """What is equal at both ends is found first: most edits leave little between."""
+    head = _common_prefix_length(old, new)
+    tail = _common_prefix_length(old[head:][::-1], new[head:][::-1])
+    old_end, new_end = len(old) - tail, len(new) - tail
+    inner = _diff_between_anchors(old[head:old_end], new[head:new_end])
+    moved = [(kind, a + head, b + head, c + head, d + head) for kind, a, b, c, d in inner]
+    ends: list[Opcode] = [
+        ("equal", 0, head, 0, head),
+        *moved,
+        ("equal", old_end, len(old), new_end, len(new)),
+    ]
+    return _merge_equal_runs(opcode for opcode in ends if opcode[1] < opcode[2] or opcode[3] < opcode[4])
+
+
+def _diff_between_anchors(old: Sequence[str], new: Sequence[str]) -> Iterator[Opcode]:
+    """Texts that are not short are compared between the lines that are once in both."""
+    budget = max(_BASE_COMPARISON_BUDGET, (len(old) + len(new)) * _COMPARISON_BUDGET_PER_LINE)
+    shared = find_anchors(old, new) if len(new) >= _AUTOJUNK_LINES else []
+    a = c = 0
+    for b, d in [*shared, (len(old), len(new))]:
+        budget -= (cost := (b - a) * (d - c))
+        if budget < 0:
+            budget += cost
+            yield "replace", a, b, c, d
+        else:
+            for kind, *offsets in SequenceMatcher(None, old[a:b], new[c:d]).get_opcodes():
+                yield kind, offsets[0] + a, offsets[1] + a, offsets[2] + c, offsets[3] + c
+        yield "equal", b, min(b + 1, len(old)), d, min(d + 1, len(new))
+        a, c = b + 1, d + 1
+
+
+def _merge_equal_runs(opcodes: Iterable[Opcode]) -> list[Opcode]:
+    """Neighbours that are equal as one."""
+    joined: list[Opcode] = []
+    for opcode in opcodes:
+        if joined and opcode[0] == "equal" == joined[-1][0]:
+            _, old_start, _, new_start, _ = joined.pop()
+            joined.append(("equal", old_start, opcode[2], new_start, opcode[4]))
+        else:
+            joined.append(opcode)
+    return joined
+
+
+def _common_prefix_length(old: Sequence[str], new: Sequence[str]) -> int:
+    pairs = enumerate(zip(old, new, strict=False))
+    return next((index for index, (ours, theirs) in pairs if ours != theirs), min(len(old), len(new)))
+
+
+def _group_opcodes(opcodes: list[Opcode]) -> Iterator[list[Opcode]]:
+    """Neighbouring changes with the lines around them."""
+    group: list[Opcode] = []
+    for index, (kind, a, b, c, d) in enumerate(opcodes):
+        if kind != "equal":
+            group.append((kind, a, b, c, d))
+            continue
+        before, after = _CONTEXT_LINES if index else 0, _CONTEXT_LINES if index < len(opcodes) - 1 else 0
+        if b - a <= before + after:
+            group.append((kind, a, b, c, d))
+            continue
+        if index:
+            group.append((kind, a, a + before, c, c + before))
+            yield group
+        group = [(kind, b - after, b, d - after, d)] if after else []
+    if any(kind != "equal" for kind, *_ in group):
+        yield group
+
+
+def _format_range(start: int, end: int) -> str:
+    """A range of lines as `diff -u` counts them."""
+    length = end - start
+    begin = start + 1 if length else start
+    return str(begin) if length == 1 else f"{begin},{length}"
+
+
+def find_anchors(old: Sequence[str], new: Sequence[str]) -> list[Anchor]:
+    """As many lines as patience sorting finds that are once in either text, and in the same order."""
+    old_counts, new_counts = Counter(old), Counter(new)
+    new_indexes = {line: index for index, line in enumerate(new) if new_counts[line] == 1}
+    lowest: list[int] = []
+    ends: list[Anchor] = []
+    previous: dict[Anchor, Anchor | None] = {}
+    for index, line in enumerate(old):
+        if old_counts[line] == 1 and line in new_indexes:
+            anchor = index, new_indexes[line]
+            length = bisect_left(lowest, anchor[1])
+            previous[anchor] = ends[length - 1] if length else None
+            lowest[length : length + 1] = [anchor[1]]
+            ends[length : length + 1] = [anchor]
+    return _backtrack(ends[-1] if ends else None, previous)
+
+
+def _backtrack(last: Anchor | None, previous: dict[Anchor, Anchor | None]) -> list[Anchor]:
+    chain = []
+    while last is not None:
+        chain.append(last)
+        last = previous[last]
+    return chain[::-1]
+
+
+def redact_lines(lines: Sequence[str]) -> list[str]:
+    """Lines of a text, those in the shape of a credential replaced; private keys over all their lines."""
+    shown, parent = [], False
+    for line in lines:
+        parent = parent or (_KEY_BEGINS in line and _KEY in line)
+        shown.append(REDACTED_LINE if parent or looks_like_credential("", line) else line)
+        parent = parent and _KEY_ENDS not in line
+    return shown

@@ -1,0 +1,335 @@
+"""Reads files from a folder on disk without following links.
+
+Reads files from the Git index: what the next commit would hold.
+
+Reads files from a Git revision: objects only, never the work tree.
+"""
+
+from __future__ import annotations
+
+import os
+import stat
+from typing import TYPE_CHECKING, Final
+
+from kagent_render.fs import (
+    MAX_READ_BYTES,
+    UNRESOLVED_CONFLICT,
+    Listing,
+    ReadError,
+    check_size,
+    is_listed,
+    split_path,
+)
+from kagent_render.git.repository import (
+    RepositoryError,
+    open_repository,
+    resolve_commit,
+    translate_object_errors,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+    from pathlib import Path
+
+    from dulwich.index import ConflictedIndexEntry, IndexEntry
+    from dulwich.objects import ObjectID
+    from dulwich.repo import Repo
+
+
+# A pipe that lies about being a file must not block; on Windows neither flag exists.
+_OPEN_FLAGS: Final = (
+    os.O_RDONLY | getattr(os, "O_NOFOLLOW", 0) | getattr(os, "O_NONBLOCK", 0) | getattr(os, "O_BINARY", 0)
+)
+
+INDEX_UNREADABLE: Final = "the Git index cannot be read"
+"""What is wrong with one that is damaged, or of a sort that dulwich does not know."""
+
+_Entry = tuple[int, "ObjectID"]
+_UNSAFE: Final = frozenset(("", ".", ".."))
+
+
+class WorkTree:
+    """The files below a folder on disk; the folder itself may be reached through a link."""
+
+    def __init__(self, root: Path) -> None:
+        self._root = os.fspath(root)
+        self._directories = {""}
+
+    def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
+        """Every regular file below `folder`."""
+        paths: list[str] = []
+        unreadable: list[ReadError] = []
+        pending = [directory] if self._is_directory(split_path(directory)) else []
+        while pending:
+            current = pending.pop()
+            try:
+                found, directories = self._scan(current, hidden=hidden)
+            except FileNotFoundError:
+                continue
+            except OSError as error:
+                unreadable.append(ReadError(current, f"cannot be read: {_describe_os_error(error)}"))
+                continue
+            paths += found
+            pending += [path for path in directories if path not in without]
+        return Listing(tuple(sorted(paths)), tuple(sorted(unreadable, key=lambda error: error.path)))
+
+    def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
+        """A file's bytes."""
+        parts = split_path(path)
+        if not parts or not self._is_directory(parts[:-1]):
+            raise ReadError(path, "does not exist")
+        try:
+            return self._read(path, limit)
+        except OSError as error:
+            raise ReadError(path, f"cannot be read: {_describe_os_error(error)}") from None
+
+    def exists(self, path: str) -> bool:
+        """Whether `path` is a regular file."""
+        return self.mode(path) is not None
+
+    def mode(self, path: str) -> int | None:
+        """The file's mode."""
+        parts = split_path(path)
+        if not parts or not self._is_directory(parts[:-1]):
+            return None
+        try:
+            status = os.lstat(self._on_disk(path))
+        except OSError:
+            return None
+        if not stat.S_ISREG(status.st_mode):
+            return None
+        return 0o755 if status.st_mode & stat.S_IXUSR else 0o644
+
+    def _on_disk(self, path: str) -> str:
+        return f"{self._root}/{path}" if path else self._root
+
+    def _is_directory(self, parts: tuple[str, ...]) -> bool:
+        """Whether every step is a folder rather than a link to one."""
+        for length in range(1, len(parts) + 1):
+            path = "/".join(parts[:length])
+            if path in self._directories:
+                continue
+            try:
+                if not stat.S_ISDIR(os.lstat(self._on_disk(path)).st_mode):
+                    return False
+            except OSError:
+                return False
+            self._directories.add(path)
+        return True
+
+    def _scan(self, directory: str, *, hidden: bool) -> tuple[list[str], list[str]]:
+        files: list[str] = []
+        directories: list[str] = []
+        prefix = f"{directory}/" if directory else ""
+        with os.scandir(self._on_disk(directory)) as entries:
+            for entry in entries:
+                if not _is_utf8(entry.name):
+                    continue
+                if entry.is_file(follow_symlinks=False):
+                    files.append(prefix + entry.name)
+                elif entry.is_dir(follow_symlinks=False) and (hidden or not entry.name.startswith(".")):
+                    directories.append(prefix + entry.name)
+        return files, directories
+
+    def _read(self, path: str, limit: int) -> bytes:
+        descriptor = os.open(self._on_disk(path), _OPEN_FLAGS)
+        with os.fdopen(descriptor, "rb", buffering=0) as file:
+            status = os.fstat(descriptor)
+            if not stat.S_ISREG(status.st_mode):
+                raise ReadError(path, "is not a regular file")
+            if status.st_size > limit:
+                raise ReadError(path, f"is larger than {limit:,} bytes")
+            data = file.read(status.st_size + 1)
+            if len(data) != status.st_size:
+                raise ReadError(path, "changed while it was read")
+            return data
+
+
+def _is_utf8(name: str) -> bool:
+    if name.isascii():
+        return True
+    try:
+        name.encode()
+    except UnicodeEncodeError:
+        return False
+    return True
+
+
+def _describe_os_error(error: OSError) -> str:
+    return (error.strerror or "it vanished").lower()
+
+
+class GitIndex:
+    """The staged files of one work tree. Raises RepositoryError when opened in vain.
+
+    `index` is another file than the repository's own: Git names one to the hooks of a partial commit.
+    """
+
+    def __init__(self, repository: Path, index: Path | None = None) -> None:
+        self._repository = open_repository(repository)
+        self._entries, self._conflicts = _read_entries(self._repository, index)
+
+    def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
+        """Every regular file below `folder`, and those with a merge conflict, which cannot be read."""
+        split_path(directory)
+        paths = sorted([*self._entries, *self._conflicts])
+        return Listing(
+            tuple(path for path in paths if is_listed(path, directory, hidden=hidden, without=without))
+        )
+
+    def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
+        """A file's bytes."""
+        split_path(path)
+        if path in self._conflicts:
+            raise ReadError(path, UNRESOLVED_CONFLICT)
+        if path not in self._entries:
+            raise ReadError(path, "is not in the Git index")
+        with translate_object_errors(path):
+            data = self._repository.object_store[self._entries[path][1]].as_raw_string()
+        return check_size(path, data, limit)
+
+    def exists(self, path: str) -> bool:
+        """Whether `path` is a regular file in the index."""
+        return path in self._entries
+
+    def mode(self, path: str) -> int | None:
+        """The file's mode."""
+        if path not in self._entries:
+            return None
+        return 0o755 if self._entries[path][0] & stat.S_IXUSR else 0o644
+
+
+def _read_entries(repository: Repo, index: Path | None) -> tuple[dict[str, _Entry], frozenset[str]]:
+    """Mode and blob of every regular file, links and submodules left out; and the paths in conflict."""
+    from dulwich.index import EXTENDED_FLAG_INTEND_TO_ADD, ConflictedIndexEntry
+
+    entries: dict[str, _Entry] = {}
+    conflicts: set[str] = set()
+    for raw, entry in _open_index(repository, index):
+        path = raw.decode(errors="ignore")
+        if path.encode() != raw or not _is_safe(path):
+            continue
+        if isinstance(entry, ConflictedIndexEntry):
+            conflicts.add(path)
+        elif stat.S_ISREG(entry.mode) and not entry.extended_flags & EXTENDED_FLAG_INTEND_TO_ADD:
+            entries[path] = entry.mode, entry.sha
+    return entries, frozenset(conflicts)
+
+
+def _open_index(
+    repository: Repo, index: Path | None
+) -> list[tuple[bytes, IndexEntry | ConflictedIndexEntry]]:
+    from dulwich.index import Index
+
+    if repository.bare:
+        raise RepositoryError("a bare Git repository has no index")
+    try:
+        # Not `Repo.open_index`: that consults the user's configuration.
+        path = repository.index_path() if index is None else str(index)
+        return list(Index(path, object_format=repository.object_format).items())
+    except Exception as error:
+        # dulwich raises assertions and struct errors for a damaged file.
+        raise RepositoryError(INDEX_UNREADABLE) from error
+
+
+def _is_safe(path: str) -> bool:
+    try:
+        return bool(split_path(path))
+    except ReadError:
+        return False
+
+
+class GitRevision:
+    """The files of one commit; `commit` is its full id. Raises RepositoryError when opened in vain."""
+
+    def __init__(self, repository: Path, revision: str) -> None:
+        self._repository = open_repository(repository)
+        commit = resolve_commit(self._repository, revision)
+        self.commit = commit.id.decode("ascii")
+        self._root: str = commit.tree.decode("ascii")
+        self._trees: dict[str, dict[str, _Entry]] = {}
+        with translate_object_errors(revision):
+            self._trees[""] = _read_tree(self._repository, commit.tree)
+
+    def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
+        """Every regular file below `folder`."""
+        split_path(directory)
+        paths: list[str] = []
+        unreadable: list[ReadError] = []
+        pending = [directory]
+        while pending:
+            current = pending.pop()
+            prefix = f"{current}/" if current else ""
+            try:
+                tree = self._tree(current)
+            except ReadError as error:
+                unreadable.append(error)
+                continue
+            for name, (mode, _) in tree.items():
+                if stat.S_ISREG(mode):
+                    paths.append(prefix + name)
+                elif (
+                    stat.S_ISDIR(mode)
+                    and (hidden or not name.startswith("."))
+                    and prefix + name not in without
+                ):
+                    pending.append(prefix + name)
+        return Listing(tuple(sorted(paths)), tuple(sorted(unreadable, key=lambda error: error.path)))
+
+    def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
+        """A file's bytes."""
+        entry = self._entry(path)
+        if entry is None or not stat.S_ISREG(entry[0]):
+            raise ReadError(path, "does not exist")
+        with translate_object_errors(path):
+            data = self._repository.object_store[entry[1]].as_raw_string()
+        return check_size(path, data, limit)
+
+    def exists(self, path: str) -> bool:
+        """Whether `path` is a regular file."""
+        return self.mode(path) is not None
+
+    def mode(self, path: str) -> int | None:
+        """The file's mode."""
+        entry = self._entry(path)
+        if entry is None or not stat.S_ISREG(entry[0]):
+            return None
+        return 0o755 if entry[0] & stat.S_IXUSR else 0o644
+
+    def tree(self, directory: str) -> str | None:
+        """The id of a folder's tree: two with one id hold the same files; None where no folder is."""
+        if not directory:
+            return self._root
+        entry = self._entry(directory)
+        if entry is None or not stat.S_ISDIR(entry[0]):
+            return None
+        return str(entry[1].decode("ascii"))
+
+    def _entry(self, path: str) -> _Entry | None:
+        split_path(path)
+        directory, _, name = path.rpartition("/")
+        return self._tree(directory).get(name)
+
+    def _tree(self, directory: str) -> dict[str, _Entry]:
+        if directory not in self._trees:
+            entry = self._entry(directory)
+            if entry is None or not stat.S_ISDIR(entry[0]):
+                return {}
+            with translate_object_errors(directory):
+                self._trees[directory] = _read_tree(self._repository, entry[1])
+        return self._trees[directory]
+
+
+def _read_tree(repository: Repo, identifier: ObjectID) -> dict[str, _Entry]:
+    """A tree's entries; names that are not UTF-8, or that Git itself would refuse, are left out."""
+    from dulwich.objects import Tree
+
+    tree = repository.object_store[identifier]
+    if not isinstance(tree, Tree):
+        raise KeyError(identifier)
+    entries: dict[str, _Entry] = {}
+    for item in tree.items():
+        name = item.path.decode(errors="ignore")
+        if name.encode() == item.path and name not in _UNSAFE and "/" not in name:
+            entries[name] = item.mode, item.sha
+    return entries

@@ -1,0 +1,404 @@
+"""A committed resource of `ateapi`, read: protojson as a YAML document, in the names of one release.
+
+Loading this loads protobuf.
+
+Whether plain data has the shape of a message in protojson, spelled in the one way that we commit.
+
+protojson's own readers take `snake_case` names, numbers for enums, texts for numbers, and null for what is
+not set. A file that is reviewed, compared and digested has one spelling.
+
+Whether a message keeps the limits of its fields (facts 10.2, 10.3).
+
+Whether the fields of a message agree with each other (facts 10.2, 10.3).
+
+Egress rules of which neither is more specific than the other: Substrate refuses both.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import re
+from collections.abc import Mapping
+from itertools import chain
+from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
+
+from google.protobuf import json_format
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from kagent_render.api.syntax import is_label_key, is_label_value
+from kagent_render.diagnostics.wording import suggest_field
+from kagent_render.target.ateapi_rules import RELEASED, UNCONSTRAINED, FieldRule, check_count
+from kagent_render.target.base import SchemaViolation, is_safe_field_name
+from kagent_render.target.messages import ateapi_pb2
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Sequence
+
+    from google.protobuf.descriptor import Descriptor, EnumDescriptor, FieldDescriptor
+    from google.protobuf.message import Message
+
+    from kagent_render.diagnostics.model import FieldPath
+    from kagent_render.target.ateapi_rules import Release
+
+
+_Read = TypeVar("_Read", bound="Message")
+
+_WORD_BREAK: Final = re.compile("_([a-z])")
+_SURROGATE: Final = re.compile("[\ud800-\udfff]")
+_DECIMAL: Final = re.compile(r"0|-?[1-9][0-9]{0,18}")
+_TIME: Final = "google.protobuf.Timestamp"
+
+_TYPE_NAMES: Final = {3: "a whole number", 5: "a whole number", 8: "`true` or `false`", 9: "text"}
+
+
+_SNAKE: Final = {"mountPath": "mount_path"}
+
+_ONE_OF: Final = {
+    "Volume": ("durableDir", "externalVolumeTemplate", "systemInfo", "image"),
+    "SystemInfoDataSource": ("actorMetadata", "trustBundle"),
+    "EgressRule": ("http", "https", "tlsPassthrough"),
+    "Ports": ("all", "numbers"),
+    "CredentialHeader": ("credentialUri", "actorJwt"),
+}
+"""Fields of which a message has exactly one."""
+
+_PORTS = {"http": 80, "https": 443}
+
+
+def read_template(
+    value: Mapping[str, Any], release: Release = RELEASED
+) -> ateapi_pb2.ActorTemplate | list[SchemaViolation]:
+    """The ActorTemplate, or everything that keeps the document from being one."""
+    if isinstance(value, Mapping) and "spec" in value:
+        return [_kubernetes_object(value)]
+    return _read(value, ateapi_pb2.ActorTemplate(), release)
+
+
+def read_rules(value: Sequence[Any]) -> ateapi_pb2.EgressPolicyTemplate | list[SchemaViolation]:
+    """The rules of an EgressPolicy, or everything that keeps the list from being some.
+
+    The paths of faults begin at the list: `[0].https.hostnames[1]`.
+    """
+    read = _read({"rules": value}, ateapi_pb2.EgressPolicyTemplate(), RELEASED)
+    if isinstance(read, list):
+        return [dataclasses.replace(violation, field=violation.field[1:]) for violation in read]
+    return read
+
+
+def _read(value: Mapping[str, Any], message: _Read, release: Release) -> _Read | list[SchemaViolation]:
+    if violations := list(check_shape(value, cast("Descriptor", message.DESCRIPTOR), release)):
+        return violations
+    json_format.ParseDict(_to_builtin_types(value), message)
+    return list(check_limits(message, release)) or message
+
+
+def _kubernetes_object(value: Mapping[str, Any]) -> SchemaViolation:
+    """Of the custom resources that ActorTemplates were, June's has a pause image, and must have one."""
+    kind, spec = "a Kubernetes object", value["spec"]
+    if str(value.get("apiVersion")).startswith("ate.dev/") and isinstance(spec, Mapping):
+        kind = f"the custom resource of {'June' if 'pauseImage' in spec else 'August'} 2026"
+    return SchemaViolation(
+        ("spec",),
+        f"this is {kind}, not a resource of `ateapi`",
+        "render for the target `ateapi/v0.4`, whose files have neither `apiVersion`, `kind` nor `spec`",
+    )
+
+
+def _to_builtin_types(value: Any) -> Any:
+    """The same in the dictionaries and lists that protobuf's reader asks for."""
+    if isinstance(value, Mapping):
+        return {key: _to_builtin_types(inner) for key, inner in value.items()}
+    return [_to_builtin_types(inner) for inner in value] if isinstance(value, list | tuple) else value
+
+
+def check_shape(
+    value: object, message: Descriptor, release: Release, path: FieldPath = ()
+) -> Iterator[SchemaViolation]:
+    """Every field that `message` has not in a release, and every value that its field does not take."""
+    if message.full_name == _TIME:
+        yield from _check_timestamp(value, path)
+    elif not isinstance(value, Mapping):
+        yield _wrong_type(value, path, "a mapping")
+    else:
+        fields = {field.json_name: field for field in message.fields}
+        for key, inner in value.items():
+            known = fields.get(key) if isinstance(key, str) else None
+            if known is None or f"{message.name}.{key}" in release.refused:
+                yield _unknown_field(key, message, release, path)
+            else:
+                yield from _check_field_shape(inner, known, release, (*path, key))
+
+
+def _unknown_field(key: object, message: Descriptor, release: Release, path: FieldPath) -> SchemaViolation:
+    """A field that is none, with the name that it has here where one is known."""
+    if not isinstance(key, str) or not is_safe_field_name(key):
+        return SchemaViolation(path, f"a key is the name of no field of `{message.name}`", "remove it")
+    at = (*path, key)
+    name = _WORD_BREAK.sub(lambda letter: letter[1].upper(), key)
+    if former := release.refused.get(f"{message.name}.{name}"):
+        return SchemaViolation(at, f"`{key}` is no field of `{message.name}`: {former[0]}", former[1])
+    current = [
+        field.json_name
+        for field in message.fields
+        if f"{message.name}.{field.json_name}" not in release.refused
+    ]
+    if name in current:
+        return SchemaViolation(at, f"`{key}` is another spelling of `{name}`", f"write `{name}`")
+    near = suggest_field(key, current)
+    hint = f"write `{near}`" if near else "remove the field"
+    return SchemaViolation(at, f"`{key}` is no field of `{message.name}`", hint)
+
+
+def _check_field_shape(
+    value: object, field: FieldDescriptor, release: Release, path: FieldPath
+) -> Iterator[SchemaViolation]:
+    if field.message_type and field.message_type.GetOptions().map_entry:
+        yield from _check_map(value, path)
+    elif not field.is_repeated:
+        yield from _check_value_type(value, field, release, path)
+    elif not isinstance(value, list | tuple):
+        yield _wrong_type(value, path, "a list")
+    elif violations := list(_check_list_length(value, field, release, path)):
+        yield from violations
+    else:
+        for index, inner in enumerate(value):
+            yield from _check_value_type(inner, field, release, (*path, index))
+
+
+def _check_list_length(
+    value: Sequence[object], field: FieldDescriptor, release: Release, path: FieldPath
+) -> Iterator[SchemaViolation]:
+    """Of a list too long for a look at its items: nobody reads a fault for each of a million."""
+    message = cast("Descriptor", field.containing_type)
+    rule = release.rules.get(f"{message.name}.{field.json_name}", UNCONSTRAINED)
+    if value:
+        yield from check_count(len(value), rule, path)
+
+
+def _check_map(value: object, path: FieldPath) -> Iterator[SchemaViolation]:
+    """Of a map of texts, which all maps of this generation are."""
+    if not isinstance(value, Mapping):
+        yield _wrong_type(value, path, "a mapping")
+    elif not all(_is_text(text) for entry in value.items() for text in entry):
+        yield SchemaViolation(path, "keys and values must be texts", "quote them")
+
+
+def _check_value_type(
+    value: object, field: FieldDescriptor, release: Release, path: FieldPath
+) -> Iterator[SchemaViolation]:
+    if field.message_type:
+        yield from check_shape(value, field.message_type, release, path)
+    elif field.enum_type:
+        yield from _check_enum(value, field.enum_type, path)
+    elif not _TYPE_CHECKS[field.type](value):
+        yield _wrong_type(value, path, _TYPE_NAMES[field.type])
+
+
+def _check_enum(value: object, enum: EnumDescriptor, path: FieldPath) -> Iterator[SchemaViolation]:
+    names = [known.name for known in enum.values if known.number]
+    if value not in names or not isinstance(value, str):
+        hint = f"write `{'`, `'.join(names[:-1])}` or `{names[-1]}`"
+        yield SchemaViolation(path, f"the value must be a name that `{enum.name}` has", hint)
+
+
+def _check_timestamp(value: object, path: FieldPath) -> Iterator[SchemaViolation]:
+    if not isinstance(value, str) or not _is_time(value):
+        yield _wrong_type(value, path, "a time such as `2026-09-01T12:00:00Z`")
+
+
+def _is_time(text: str) -> bool:
+    """Whether a text is a time as protojson writes it, in UTC."""
+    time = Timestamp()
+    try:
+        time.FromJsonString(text)
+    except (ValueError, OverflowError):
+        return False
+    return time.ToJsonString() == text
+
+
+def _wrong_type(value: object, path: FieldPath, expected: str) -> SchemaViolation:
+    if value is None:
+        return SchemaViolation(path, "null is no value", f"write {expected}, or leave the field out")
+    return SchemaViolation(path, f"the value must be {expected}", f"write {expected}")
+
+
+def _is_text(value: Any) -> bool:
+    """Whether a value is text that UTF-8 can hold, which a lone surrogate is not."""
+    return isinstance(value, str) and (value.isascii() or not _SURROGATE.search(value))
+
+
+def _is_integer(bits: int, value: Any, *, text: bool) -> bool:
+    if text and isinstance(value, str) and _DECIMAL.fullmatch(value):
+        value = int(value)
+    return type(value) is int and -(1 << bits - 1) <= value < 1 << bits - 1
+
+
+_TYPE_CHECKS: Final = {
+    3: lambda value: _is_integer(64, value, text=True),
+    5: lambda value: _is_integer(32, value, text=False),
+    8: lambda value: isinstance(value, bool),
+    9: _is_text,
+}
+"""By the number of a field's type (google.protobuf.FieldDescriptorProto.Type)."""
+
+
+def check_limits(message: Message, release: Release, path: FieldPath = ()) -> Iterator[SchemaViolation]:
+    """Every field of the message, and of those in it, that is missing, too much or written otherwise."""
+    for field in cast("Descriptor", message.DESCRIPTOR).fields:
+        yield from _check_field_limits(message, field, release, (*path, field.json_name))
+    yield from _check_cross_field(message, path)
+
+
+def _check_field_limits(
+    message: Message, field: FieldDescriptor, release: Release, path: FieldPath
+) -> Iterator[SchemaViolation]:
+    rule = release.rules.get(f"{message.DESCRIPTOR.name}.{field.json_name}", UNCONSTRAINED)
+    value = getattr(message, field.name)
+    if field.is_repeated:
+        yield from _check_list(value, field, rule, release, path)
+    elif not (message.HasField(field.name) if field.has_presence else value):
+        if rule.required:
+            yield SchemaViolation(path, f"`{field.json_name}` is required", f"set `{field.json_name}`")
+    elif field.message_type:
+        yield from _check_nested(value, release, path)
+    else:
+        yield from _check_value_limits(value, rule, path)
+
+
+def _check_nested(value: Message, release: Release, path: FieldPath) -> Iterator[SchemaViolation]:
+    # A template's status, and times, are the server's own.
+    if value.DESCRIPTOR.name not in ("ActorTemplateStatus", "Timestamp"):
+        yield from check_limits(value, release, path)
+
+
+def _check_list(
+    value: Any, field: FieldDescriptor, rule: FieldRule, release: Release, path: FieldPath
+) -> Iterator[SchemaViolation]:
+    if violations := list(check_count(len(value), rule, path)):
+        yield from violations
+    elif field.message_type and field.message_type.GetOptions().map_entry:
+        yield from _check_labels(value, path)
+    else:
+        for index, item in enumerate(value):
+            at = (*path, index)
+            yield from (
+                check_limits(item, release, at) if field.message_type else _check_value_limits(item, rule, at)
+            )
+        if rule.unique is not None:
+            yield from _check_unique(value, rule.unique, path)
+
+
+def _check_labels(labels: dict[str, str], path: FieldPath) -> Iterator[SchemaViolation]:
+    if not all(is_label_key(key) and is_label_value(value) for key, value in labels.items()):
+        yield SchemaViolation(path, "a key or a value is not that of a label", "write labels of a WorkerPool")
+
+
+def _check_value_limits(value: Any, rule: FieldRule, path: FieldPath) -> Iterator[SchemaViolation]:
+    if rule.max_length is not None and len(value) > rule.max_length:
+        yield SchemaViolation(
+            path, f"the text has {len(value)} characters, and {rule.max_length} are allowed", "shorten it"
+        )
+    elif rule.form and not rule.form.matches(value):
+        yield SchemaViolation(path, f"the value must be {rule.form.description}", "correct the value")
+    elif rule.between and not rule.between[0] <= value <= rule.between[1]:
+        minimum, maximum = rule.between
+        yield SchemaViolation(path, f"the number must be from {minimum} to {maximum}", "correct the number")
+
+
+def _check_unique(value: Iterable[Any], name: str, path: FieldPath) -> Iterator[SchemaViolation]:
+    """Items that say again what an earlier one said; of headers whatever their case."""
+    seen = set()
+    for index, item in enumerate(value):
+        key = getattr(item, _SNAKE.get(name, name)) if name else item
+        key = key.lower() if name == "header" else key
+        if key and key in seen:
+            at = (*path, index, name) if name else (*path, index)
+            yield SchemaViolation(at, "an earlier entry has the same value", "remove one of the two")
+        seen.add(key)
+
+
+def _check_cross_field(message: Message, path: FieldPath) -> Iterator[SchemaViolation]:
+    """What is wrong between the fields of one message, not within them."""
+    yield from _check_one_of(message, path)
+    if check := _CROSS_FIELD_CHECKS.get(message.DESCRIPTOR.name):
+        yield from check(message, path)
+
+
+def _check_one_of(message: Message, path: FieldPath) -> Iterator[SchemaViolation]:
+    names = _ONE_OF.get(message.DESCRIPTOR.name, ())
+    found = [field.json_name for field, _ in message.ListFields() if field.json_name in names]
+    if names and len(found) != 1:
+        listed = f"`{'`, `'.join(names[:-1])}` or `{names[-1]}`"
+        has = f"there are {len(found)}" if found else "there is none"
+        yield SchemaViolation(
+            path, f"exactly one of {listed} is needed, and {has}", "keep or write one of them"
+        )
+
+
+def _check_mounts(container: Any, path: FieldPath) -> Iterator[SchemaViolation]:
+    """Mounts below another, whichever of the two comes first."""
+    paths = {mount.mount_path for mount in container.volume_mounts}
+    for index, mount in enumerate(container.volume_mounts):
+        parts = mount.mount_path.split("/")
+        if any("/".join(parts[:end]) in paths for end in range(2, len(parts))):
+            at = (*path, "volumeMounts", index, "mountPath")
+            yield SchemaViolation(at, "the path is below that of another mount", "mount it elsewhere")
+
+
+def _check_volumes(template: Any, path: FieldPath) -> Iterator[SchemaViolation]:
+    """Mounts of volumes that the template has not."""
+    names = {volume.name for volume in template.volumes}
+    for index, container in enumerate(template.containers):
+        for position, mount in enumerate(container.volume_mounts):
+            if mount.name and mount.name not in names:
+                at = (*path, "containers", index, "volumeMounts", position, "name")
+                yield SchemaViolation(at, "no volume has this name", "add the volume, or correct the name")
+
+
+def _check_projections(volume: Any, path: FieldPath) -> Iterator[SchemaViolation]:
+    """Files of a volume that are written twice, and identities that are."""
+    at = (*path, "dataSources")
+    files = chain.from_iterable(
+        [source.trust_bundle.path] if source.HasField("trust_bundle") else _paths(source)
+        for source in volume.data_sources
+    )
+    written = [file for file in files if file]
+    if len(set(written)) < len(written):
+        yield SchemaViolation(at, "two entries write the same path", "write each file at a path of its own")
+    if sum(source.HasField("actor_metadata") for source in volume.data_sources) > 1:
+        yield SchemaViolation(at, "there are several `actorMetadata`", "write one with all the items")
+
+
+def _paths(source: Any) -> list[str]:
+    return [item.path for item in source.actor_metadata.items]
+
+
+_CROSS_FIELD_CHECKS: Final[dict[str, Callable[[Any, FieldPath], Iterator[SchemaViolation]]]] = {
+    "ActorTemplate": _check_volumes,
+    "Container": _check_mounts,
+    "SystemInfoVolumeSource": _check_projections,
+    "EgressPolicyTemplate": lambda policy, path: _check_rule_overlap(policy.rules, (*path, "rules")),
+}
+
+
+def _check_rule_overlap(rules: Iterable[Any], path: FieldPath) -> Iterator[SchemaViolation]:
+    """Each host of a rule that an earlier rule has on the same port, whatever the protocol of either."""
+    taken: set[tuple[str, int]] = set()
+    for index, rule in enumerate(rules):
+        current: set[tuple[str, int]] = set()
+        for field, inner in rule.ListFields():
+            for position, host in enumerate(inner.hostnames):
+                endpoints = {(host, port) for port in _ports(field.json_name, inner)}
+                if not taken.isdisjoint(endpoints):
+                    at = (*path, index, field.json_name, "hostnames", position)
+                    message = "an earlier rule has this host on the same port"
+                    yield SchemaViolation(at, message, "join the two rules, or remove one")
+                current |= endpoints
+        taken |= current
+
+
+def _ports(protocol: str, rule: Any) -> Iterable[int]:
+    """The ports of a rule; 0 stands for all of them, which is a place of its own."""
+    if rule.ports.HasField("all"):
+        return [0]
+    return rule.ports.numbers or [_PORTS.get(protocol, 0)]

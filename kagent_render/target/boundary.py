@@ -1,0 +1,116 @@
+"""One boundary compiled: its bundle, its runtime's configuration and its environment, or its faults."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from kagent_render.compile.adapters import get_adapter
+from kagent_render.compile.assemble import (
+    check_collisions,
+    check_harness_env,
+    fixed_variables,
+    harness_variables,
+    order_environment,
+)
+from kagent_render.compile.env import EnvVar
+from kagent_render.compile.requirements import check_requirements
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.target.base import base_name
+from kagent_render.target.registry import get_target
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from kagent_render.compile.adapters.base import Adapter, AdapterOutput
+    from kagent_render.compile.bundle import Bundle, ResolvedSkill
+    from kagent_render.compile.capabilities import CapabilityRecord
+    from kagent_render.compile.credentials import CredentialBinding
+    from kagent_render.compile.policy import Policy
+    from kagent_render.diagnostics.model import Diagnostic
+
+
+@dataclass(frozen=True, slots=True)
+class CompiledBoundary:
+    """What a target needs of one boundary; `env` is in its final order, documents last.
+
+    `bindings` say where the egress gateway puts its credentials in, for a target that has one.
+    """
+
+    bundle: Bundle
+    adapter: AdapterOutput
+    env: tuple[EnvVar, ...]
+    bindings: tuple[CredentialBinding, ...] = ()
+
+    @property
+    def credentials(self) -> tuple[EnvVar, ...]:
+        """The variables that are Secret references."""
+        return tuple(variable for variable in self.env if not isinstance(variable.value, str))
+
+
+def compile_boundary(
+    bundle: Bundle, record: CapabilityRecord, policy: Policy
+) -> tuple[CompiledBoundary, list[Diagnostic]]:
+    """Configure the runtime of one boundary and check it against its record and its own environment."""
+    adapter = get_adapter(bundle.harness.variant)
+    output = adapter.adapt(bundle, policy, record)
+    harness_env = harness_variables(bundle.harness)
+    name = base_name(bundle.root_template, bundle.harness.name, bundle.path)
+    target = get_target(policy.target)
+    fixed = (
+        *fixed_variables(name, bundle.namespace, policy, tools=bool(bundle.dedicated)),
+        *target.variables(policy),
+    )
+    env = (*order_environment(output.env, harness_env, fixed), *output.documents)
+    bindings, gateway_diagnostics = (
+        _bind_and_check_egress(bundle, adapter, env, policy) if target.INJECTS_CREDENTIALS else ((), [])
+    )
+    diagnostics = [
+        *output.diagnostics,
+        *_drop_already_reported(output.diagnostics, check_requirements(bundle.requirements, record, adapter)),
+        *check_harness_env(output.env, harness_env, adapter, target.RESERVED),
+        *check_collisions(output.models, frozenset(variable.name for variable in harness_env)),
+        *_check_skills(bundle),
+        *gateway_diagnostics,
+    ]
+    return CompiledBoundary(bundle, output, env, bindings), diagnostics
+
+
+def _bind_and_check_egress(
+    bundle: Bundle, adapter: Adapter, env: tuple[EnvVar, ...], policy: Policy
+) -> tuple[tuple[CredentialBinding, ...], list[Diagnostic]]:
+    """Where the egress gateway puts credentials in, and what it cannot do or let through."""
+    from kagent_render.compile.credentials import bind_credentials
+    from kagent_render.compile.egress import check_egress
+
+    bindings, diagnostics = bind_credentials(bundle, adapter, env, policy)
+    return bindings, [*check_egress(bundle, adapter, policy), *diagnostics]
+
+
+def _drop_already_reported(
+    diagnostics: Iterable[Diagnostic], candidates: Iterable[Diagnostic]
+) -> Iterator[Diagnostic]:
+    """What a record says where the adapter has said nothing: what is not even written needs no capability."""
+    reported = {(diagnostic.object, diagnostic.field) for diagnostic in diagnostics}
+    rejected = {(diagnostic.object, diagnostic.field) for diagnostic in diagnostics if diagnostic.is_error}
+    for found in candidates:
+        if (found.object, found.field) not in (rejected if found.is_error else reported):
+            yield found
+
+
+def _check_skills(bundle: Bundle) -> Iterator[Diagnostic]:
+    """Skills of one name that are not one skill: a runtime has one place for a name."""
+    known: dict[str, tuple[ResolvedSkill, str]] = {}
+    for member in bundle.agent.members():
+        for skill in member.skills:
+            other, owner = known.setdefault(skill.name, (skill, member.template.name))
+            if owner == member.template.name or (skill.source, skill.digest) == (other.source, other.digest):
+                continue
+            which = "another skill" if skill.digest != other.digest else "the skill"
+            source = " from another source" if skill.source != other.source else ""
+            yield skill.provenance.document.diagnostic(
+                Reason.DUPLICATE_SKILL_NAME,
+                skill.provenance.field,
+                f"AgentTemplate `{owner}` has {which} `{skill.name}`{source} in the same runtime boundary",
+                hint="select it from the same source in both, or bind the agent as Dedicated",
+            )

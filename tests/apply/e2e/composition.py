@@ -1,0 +1,68 @@
+"""The service as `kagent-apply serve` puts it together, with something of a test's around its outer parts."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, TypeVar
+from unittest.mock import patch
+
+from kagent_apply.local.driver import open_control
+from kagent_apply.operations.lease import OperationLimits
+from kagent_apply.operations.service import Operations
+from kagent_apply.server import components
+from kagent_apply.server.components import open_served
+from kagent_apply.server.listener import build_server
+from kagent_apply.settings.model import Settings
+from kagent_apply.store.sql import open_store
+
+if TYPE_CHECKING:
+    from kagent_apply.local.control import LocalControl
+    from kagent_apply.server.components import Components
+    from kagent_apply.server.listener import Server
+    from kagent_apply.store.interface import Store
+    from kagent_apply.substrate.transport import Transport
+
+
+T = TypeVar("T")
+
+QUICK = OperationLimits(lease_seconds=0.8, rpc_timeout=0.55, recovery_interval=0.2, max_backoff=0.4)
+"""So short that what a killed process held is taken over soon, whichever store holds it."""
+
+
+def as_it_is(part: T) -> T:
+    """Nothing around a part."""
+    return part
+
+
+@contextmanager
+def composed(
+    settings: Settings,
+    directory: Path,
+    *,
+    store: Callable[[Store], Store] = as_it_is,
+    transport: Callable[[Transport], Transport] = as_it_is,
+    control: Callable[[LocalControl], LocalControl] = as_it_is,
+) -> Iterator[tuple[Server, Components]]:
+    """A server that takes calls."""
+
+    def served(given: Settings, place: Path, measured: Callable[[Transport], Transport], headers: Any) -> Any:
+        return open_served(given, place, lambda own: transport(measured(own)), headers)
+
+    with (
+        patch.object(components, "open_store", lambda url: store(open_store(url))),
+        patch.object(components, "open_served", served),
+        patch.object(components, "Operations", partial(Operations, limits=QUICK)),
+        patch.object(components, "open_control", lambda given, place: control(open_control(given, place))),
+        components.open_components(settings, directory) as assembled,
+    ):
+        server = build_server(assembled.dependencies, settings.listen, None, None, assembled.extensions)
+        server.start()
+        assembled.start()
+        try:
+            yield server, assembled
+        finally:
+            server.drain(5)
+            assembled.drain(5)
