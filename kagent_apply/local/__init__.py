@@ -1,1 +1,1 @@
-"""Substrate's Control service in this process, with actors as local processes."""
+"""An in-process replacement for Substrate, for development. See docs/guides/local-backend.md."""

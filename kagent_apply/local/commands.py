@@ -1,7 +1,4 @@
-"""Which command stands in for which image, as the configuration says it.
-
-The variables and the arguments that a local process gets.
-"""
+"""Map container images to local commands, and build each process's arguments and environment."""
 
 from __future__ import annotations
 
@@ -19,10 +16,10 @@ if TYPE_CHECKING:
 
 
 _SPEC_KEY: Final = "spec"
-"""What June's manifests have their containers below."""
+"""`ate.dev/v1alpha1` manifests nest their containers under this key."""
 
 READYZ_PORT: Final = "KAGENT_READYZ_PORT"
-"""The variable with the port that a process answers its probe at: ours, since images have a fixed one."""
+"""Passes the probe port to a process. Local processes cannot all use the image's fixed port."""
 
 _CARD_VARIABLE: Final = "KAGENT_AGENT_CARD_JSON"
 _INHERITED: Final = ("PATH", "LANG")
@@ -34,16 +31,16 @@ _UNSAFE_VARIABLES: Final = re.compile(
     r"|EXEC_PATH|CONFIG.*)|GCONV_PATH|_?JAVA_(TOOL_)?OPTIONS|JDK_JAVA_OPTIONS|CLASSPATH|NODE_OPTIONS|NODE_PATH"
     r"|BASH_ENV|ENV|SHELLOPTS|BASHOPTS|PROMPT_COMMAND|PS4|IFS|CDPATH|SHELL|EDITOR|VISUAL|PAGER|BROWSER"
     r"|SSH_ASKPASS|OPENSSL_CONF|OPENSSL_MODULES|OPENSSL_ENGINES|SSLKEYLOGFILE"
-    # what runs a package chooses where it comes from by these, and what its scripts run in
+    # Package managers and runtimes read their download sources and startup code from these.
     r"|(UV|PIP|PIPX|POETRY|CONDA|MAMBA|NPM_CONFIG|PNPM|YARN|BUN|DENO|COREPACK|CARGO|RUSTUP|GEM|BUNDLE)_.*"
     r"|RUSTC(_.*)?|RUSTFLAGS|GOPROXY|GOFLAGS|GOENV|GOTOOLCHAIN|VIRTUAL_ENV|MAVEN_OPTS|GRADLE_OPTS"
     r"|(DOTNET|CORECLR|COR|COMPLUS|MONO)_.*|(ERL|ELIXIR)_.*|TCLLIBPATH|ZDOTDIR|FPATH|INPUTRC|MANPAGER|LESSOPEN"
     r"|LOCPATH|NLSPATH|GLIBC_TUNABLES|GIO_(EXTRA_)?MODULE.*|GTK_(PATH|MODULES)|QT_PLUGIN_PATH"
     r"|XDG_(CONFIG|DATA)_(HOME|DIRS)|CODEX_HOME|CLAUDE_CONFIG_DIR"
-    # files that name programs which hand out credentials
+    # These point to configuration files that can name credential helper programs.
     r"|AWS_(CONFIG|SHARED_CREDENTIALS)_FILE|KUBECONFIG|DOCKER_CONFIG|CLOUDSDK_.*|GOOGLE_APPLICATION_CREDENTIALS"
 )
-"""Variables that make an ordinary program load or run something else, which a repository must not decide."""
+"""Variables that would let a repository make a local process load or run arbitrary code."""
 
 _SAFE_VARIABLES: Final = frozenset(
     {
@@ -58,12 +55,12 @@ _SAFE_VARIABLES: Final = frozenset(
 
 
 class InvalidCommandsError(Exception):
-    """The configured commands cannot be used; the message names the entry."""
+    """The commands file is invalid."""
 
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """A program with its arguments, and variables that it gets besides those of its template."""
+    """A command line and the environment variables that override the template's."""
 
     arguments: Sequence[str]
     environment: Mapping[str, str] = field(default_factory=dict)
@@ -71,23 +68,24 @@ class Command:
 
 @dataclass(frozen=True, slots=True)
 class Commands:
-    """Commands by `sha256:` digest of an image, or by its whole reference, which is asked for first."""
+    """Commands keyed by full image reference or by `sha256:` digest."""
 
     entries: Mapping[str, Command]
 
     def for_image(self, image: str) -> Command | None:
-        """The command for an image; None where there is none."""
+        """Return the command for an image, preferring the full reference over the digest."""
         return self.entries.get(image) or self.entries.get(image.rpartition("@")[2])
 
     def missing(self, images: Iterable[str]) -> tuple[str, ...]:
-        """The images that have no command, each once."""
+        """Return the distinct images that have no command."""
         return tuple(dict.fromkeys(image for image in images if self.for_image(image) is None))
 
 
 def parse_commands(value: Any) -> Commands:
-    """Commands as YAML or a dictionary has them: `{IMAGE: {command: [..], env: {..}}}`.
+    """Parse `{IMAGE: {command: [...], env: {...}}}` or the short form `{IMAGE: [...]}`.
 
-    A list alone may stand for the command. Raises CommandsInvalidError.
+    Raises:
+        InvalidCommandsError: The value has any other shape.
     """
     if not isinstance(value, Mapping):
         raise InvalidCommandsError("`commands` must map images to commands")
@@ -95,7 +93,7 @@ def parse_commands(value: Any) -> Commands:
 
 
 def list_images(manifest: Mapping[str, Any]) -> Iterator[str]:
-    """The images of an ActorTemplate's manifest, whichever target it is for."""
+    """Yield the container images in an ActorTemplate manifest of any target."""
     body = manifest.get(_SPEC_KEY, manifest)
     for container in body.get("containers", ()) if isinstance(body, Mapping) else ():
         yield str(container.get("image", ""))
@@ -112,9 +110,9 @@ def _parse_command(image: str, entry: Any) -> Command:
         or not all(map(_is_text, arguments))
         or not arguments[0]
     ):
-        raise InvalidCommandsError(f"`commands[{image}].command` must be a list of texts, the program first")
+        raise InvalidCommandsError(f"`commands[{image}].command` must be a non-empty list of strings")
     if not isinstance(environment, Mapping) or not all(map(_is_variable, environment.items())):
-        raise InvalidCommandsError(f"`commands[{image}].env` must map names of variables to texts")
+        raise InvalidCommandsError(f"`commands[{image}].env` must map variable names to strings")
     return Command(tuple(arguments), dict(environment))
 
 
@@ -129,7 +127,7 @@ def _is_variable(entry: tuple[object, object]) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Ports:
-    """The loopback ports of one process: for A2A, and for its probe."""
+    """The loopback ports on which a process serves A2A and its readiness probe."""
 
     agent: int
     ready: int
@@ -137,7 +135,7 @@ class Ports:
 
 @dataclass(frozen=True, slots=True)
 class Workspace:
-    """Where one process runs."""
+    """The directories and ports assigned to a process."""
 
     data: Path
     scratch: Path
@@ -145,7 +143,7 @@ class Workspace:
 
 
 def find_unsafe_variables(template: ActorTemplate, command: Command) -> tuple[str, ...]:
-    """Variables of a template that would have another program run, unless the command's own replace them."""
+    """Return the template's code-loading variables that the command does not override."""
     return tuple(
         entry.name
         for container in template.containers
@@ -159,7 +157,7 @@ def find_unsafe_variables(template: ActorTemplate, command: Command) -> tuple[st
 def build_environment(
     template: ActorTemplate, command: Command, workspace: Workspace, inherited: Mapping[str, str]
 ) -> dict[str, str]:
-    """All variables of a process: the template's, the command's, and then its own place."""
+    """Merge the template, command, inherited and workspace variables. Later sources take precedence."""
     variables = dict(_template_variables(template, workspace.ports))
     variables.update(command.environment)
     variables.update({name: inherited[name] for name in _INHERITED if name in inherited})
@@ -172,7 +170,7 @@ def build_environment(
 
 
 def build_arguments(container: Container, command: Command, variables: Mapping[str, str]) -> Sequence[str]:
-    """The command with the container's `args`, and `$(NAME)` in them replaced as Kubernetes does."""
+    """Append the container's `args` to the command and expand `$(NAME)` as Kubernetes does."""
     return [_expand_references(text, variables) for text in (*command.arguments, *container.args)]
 
 
@@ -184,9 +182,10 @@ def _expand_references(text: str, variables: Mapping[str, str]) -> str:
 
 
 def _template_variables(template: ActorTemplate, ports: Ports) -> Iterator[tuple[str, str]]:
-    """Those of the one container, with the ports that are free here (facts 4.1).
+    """Yield the container's variables with their ports replaced by local ones.
 
-    Paths in a `systemInfo` volume are left out: nothing mounts it, and a missing trust bundle ends all TLS.
+    Paths into `systemInfo` volumes are dropped. Those volumes are not mounted, and a missing trust bundle
+    would break every TLS connection.
     """
     private = {
         "PORT": str(ports.agent),
@@ -211,7 +210,7 @@ def _system_paths(template: ActorTemplate) -> Iterator[str]:
 
 
 def _rewrite_card(text: str, ports: Ports) -> str:
-    """The card with its loopback address at the process's own port; as it is where it cannot be read."""
+    """Set the local port in the agent card's loopback URL. Leave a malformed card unchanged."""
     try:
         card: Any = json.loads(text)
         for interface in card["supportedInterfaces"]:

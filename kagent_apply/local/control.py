@@ -1,4 +1,4 @@
-"""The newest generation's Control service in this process: what clients call, and what it runs."""
+"""An in-process implementation of Substrate's v0.4 Control service."""
 
 from __future__ import annotations
 
@@ -27,21 +27,21 @@ if TYPE_CHECKING:
 _AUTHORITY_SUFFIX: Final = "actors.resources.substrate.ate.dev"
 _PAGE_SIZE: Final = 500
 _MAX_TIMEOUT_SECONDS: Final = 86_400.0
-"""Seconds that a call may wait, whatever it says: there are clocks that do not go further."""
+"""Upper limit for call timeouts, because very large values overflow some platforms' timers."""
 
 Reply = TypeVar("Reply", bound="Message")
 
 
 class LocalControl:
-    """One folder's atespaces, templates, actors and policies; all may be called from several threads.
+    """A thread-safe `Transport` that serves Control RPCs from a local directory.
 
-    Opening it carries on what a killed process left, and waits until the actors of that are gone.
+    On startup it waits for a previous server's actors to exit and completes any interrupted calls.
     """
 
     def __init__(
         self, directory: Path, runner_for: Callable[[LocalControl, int], Runner], lock_timeout: float = 10.0
     ) -> None:
-        """Open a folder, or begin it; raises ControlError where it cannot be, or another process uses it."""
+        """Open or create `directory`. Raise ControlError if it is locked or inaccessible."""
         self._closing = threading.Lock()
         self._lock = _create_and_lock(directory, lock_timeout)
         try:
@@ -62,41 +62,41 @@ class LocalControl:
             raise
 
     def call(self, method: str, request: Message, reply_type: type[Reply], timeout: float) -> Reply:
-        """Call a method by its name, `GetActor`, and wait `timeout` seconds at most; raises ControlError."""
+        """Call a method such as `GetActor` with a timeout in seconds. Raise ControlError on failure."""
         handler = self._handlers.get(method)
         if handler is None:
-            raise ControlError("UNIMPLEMENTED", f"the embedded Control does not serve `{method}`")
+            raise ControlError("UNIMPLEMENTED", f"the local backend does not implement `{method}`")
         try:
             reply = handler(request, time.monotonic() + min(timeout, _MAX_TIMEOUT_SECONDS))
         except OSError as error:
-            raise ControlError("UNAVAILABLE", "the embedded Control cannot use its folder") from error
+            raise ControlError("UNAVAILABLE", "cannot access the local backend's directory") from error
         if not isinstance(reply, reply_type):
-            raise ControlError("INTERNAL", f"`{method}` replies with another message")
+            raise ControlError("INTERNAL", f"unexpected response type for `{method}`")
         return reply
 
     def missing_commands(self, manifest: Mapping[str, Any]) -> tuple[str, ...]:
-        """The images of an ActorTemplate's manifest, of either target, that nothing here can run."""
+        """Return the images in an ActorTemplate manifest that the backend cannot run."""
         return self._runner.missing_commands(list_images(manifest))
 
     def endpoint(self, atespace: str, name: str, timeout: float) -> Endpoint:
-        """Where a RUNNING actor is reached, once it does run; raises ControlError."""
+        """Return the endpoint of a RUNNING actor, restarting its process if needed."""
         try:
             actor = self._lifecycle.ensure_running(Key("actor", atespace, name), time.monotonic() + timeout)
         except OSError as error:
-            raise ControlError("UNAVAILABLE", "the embedded Control cannot use its folder") from error
+            raise ControlError("UNAVAILABLE", "cannot access the local backend's directory") from error
         return Endpoint(self._runner.target(actor.metadata.uid), authority(atespace, name))
 
     def get_running_actor(self, host: str) -> tuple[ateapi_pb2.Actor, ateapi_pb2.ActorTemplate]:
-        """The RUNNING actor that an `:authority` names, with its template; raises ControlError."""
+        """Return the actor and template for an `:authority`. Raise ControlError unless it is RUNNING."""
         ref = parse_authority(host)
         actor = self.call("GetActor", ateapi_pb2.GetActorRequest(actor=ref), ateapi_pb2.Actor, 0)
         if actor.status.state != ateapi_pb2.ACTOR_STATE_RUNNING:
-            raise ControlError("UNAVAILABLE", f"actor `{ref.name}` does not run")
+            raise ControlError("UNAVAILABLE", f"actor `{ref.name}` is not running")
         request = ateapi_pb2.GetActorTemplateRequest(actor_template=actor.actor_template)
         return actor, self.call("GetActorTemplate", request, ateapi_pb2.ActorTemplate, 0)
 
     def close(self) -> None:
-        """End every process and let go of the folder; what ran runs again when it is next used."""
+        """Stop all processes and unlock the directory. RUNNING actors restart on their next use."""
         self._runner.close()
         self._database.close()
         with self._closing:
@@ -136,7 +136,7 @@ class LocalControl:
         known = set()
         for actor in self._actors():
             known.add(actor.metadata.uid)
-            with contextlib.suppress(OSError):  # of one actor's folder, which the next call on it meets again
+            with contextlib.suppress(OSError):  # The next call on this actor reports the error.
                 self._lifecycle.recover(actor)
         self.directories.sweep(known.__contains__)
 
@@ -159,16 +159,16 @@ def _create_and_lock(directory: Path, lock_timeout: float) -> int:
         directory.chmod(0o700)
         return lock_directory(directory, lock_timeout)
     except OSError as error:
-        raise ControlError("UNAVAILABLE", "the folder of the embedded Control cannot be used") from error
+        raise ControlError("UNAVAILABLE", "cannot access the local backend's directory") from error
 
 
 def authority(atespace: str, name: str) -> str:
-    """What a request to an actor is addressed to (facts 8.3)."""
+    """Return the gRPC `:authority` that routes a request to an actor."""
     return f"{name}.{atespace}.{_AUTHORITY_SUFFIX}"
 
 
 def parse_authority(host: str) -> ateapi_pb2.ObjectRef:
-    """The actor that an `:authority` names, with or without a port; empty where it names none."""
+    """Extract the actor name and atespace from an `:authority`, ignoring any port."""
     name, _, rest = host.partition(":")[0].removesuffix(f".{_AUTHORITY_SUFFIX}").partition(".")
     return ateapi_pb2.ObjectRef(atespace=rest, name=name)
 

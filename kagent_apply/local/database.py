@@ -1,11 +1,4 @@
-"""What the Control service answers where it gives no reply: a gRPC status, by the name of its code.
-
-What the Control service keeps, as it is looked at.
-
-Changes of many callers within one transaction, written with as few statements as there can be.
-
-What the Control service keeps: resources in one SQLite file, in transactions that share commits.
-"""
+"""Store the local backend's resources in SQLite, with group commit and a cache of recent writes."""
 
 from __future__ import annotations
 
@@ -42,18 +35,18 @@ Kind = Literal["atespace", "template", "actor", "policy"]
 
 
 Query = Callable[[str, "tuple[object, ...]"], list[Any]]
-"""The first column of what a statement finds."""
+"""Runs a statement and returns the first column of each row."""
 
 _DELETE: Final = "DELETE FROM resource WHERE kind = ? AND atespace = ? AND name = ?"
 
 _MAX_BATCH_SIZE: Final = 1024
-"""Changes that one commit takes at most."""
+"""Maximum number of changes per commit."""
 
 _MAX_CACHED_RESOURCES: Final = 4096
-"""Resources that are in memory as well: there may be more actors, few of which are asked for at once."""
+"""The cache is cleared when it exceeds this size."""
 
 SCHEMA_VERSION: Final = 1
-"""The version of the tables, as the file says it."""
+"""Stored in SQLite's `user_version`."""
 
 _SCHEMA: Final = """
 CREATE TABLE IF NOT EXISTS resource (
@@ -71,7 +64,7 @@ Result = TypeVar("Result")
 
 
 class ControlError(StatusError):
-    """A status other than OK; `text` is one sentence, fit for any caller."""
+    """An error status from the local backend. Its text is safe to show to clients."""
 
     def __init__(self, code: Code, text: str) -> None:
         super().__init__(code, text)
@@ -79,7 +72,7 @@ class ControlError(StatusError):
 
 @dataclass(frozen=True, slots=True)
 class Key:
-    """What a resource is found by; `atespace` is empty for atespaces themselves."""
+    """The primary key of a resource. `atespace` is empty if the resource is itself an atespace."""
 
     kind: Kind
     atespace: str
@@ -87,14 +80,14 @@ class Key:
 
 
 class View:
-    """The resources as they are committed, each the bytes of its message; some are known without asking."""
+    """Read access to committed resources, as serialized protobuf messages."""
 
     def __init__(self, query: Query, cache: Mapping[Key, bytes]) -> None:
         self._query = query
         self._cache = cache
 
     def get(self, key: Key) -> bytes | None:
-        """One resource; None where there is none."""
+        """Return a resource, or None if it does not exist."""
         if (body := self._cache.get(key)) is not None:
             return body
         found = self._query(
@@ -104,7 +97,7 @@ class View:
         return found[0] if found else None
 
     def page(self, kind: Kind, atespace: str, after: tuple[str, str], limit: int) -> Sequence[bytes]:
-        """The next of a kind behind `after`, by atespace and name; of every atespace where that is empty."""
+        """Return the resources that sort after `after`. An empty `atespace` selects all atespaces."""
         where, values = ("AND atespace = ?", (atespace,)) if atespace else ("", ())
         return self._query(
             f"SELECT body FROM resource WHERE kind = ? {where} AND (atespace, name) > (?, ?)"  # noqa: S608
@@ -113,11 +106,11 @@ class View:
         )
 
     def any_in(self, kind: Kind, atespace: str) -> bool:
-        """Whether an atespace has something of a kind."""
+        """Return whether an atespace contains a resource of this kind."""
         return bool(self.page(kind, atespace, ("", ""), 1))
 
     def any_referring(self, kind: Kind, atespace: str, name: str) -> bool:
-        """Whether something of a kind refers to `name`."""
+        """Return whether a resource of this kind refers to `name`."""
         found = self._query(
             "SELECT 1 FROM resource WHERE kind = ? AND atespace = ? AND refers = ? AND refers <> '' LIMIT 1",
             (kind, atespace, name),
@@ -127,20 +120,20 @@ class View:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """A resource, and the name of what it refers to in its atespace."""
+    """A serialized resource and, for an actor, the name of its template."""
 
     body: bytes
     refers: str
 
 
 Writes = dict[Key, "Row | None"]
-"""What became of resources; None where one is gone."""
+"""Pending writes by key. None represents a deletion."""
 
 
 class Change(View):
-    """What one caller looks at and changes; that holds where nothing raised.
+    """One caller's buffered writes, which are discarded if the caller raises.
 
-    What is looked at is as it was before, with what others of the batch changed.
+    Reads see earlier changes in the same batch, but not this change's own writes.
     """
 
     def __init__(self, batch: Batch) -> None:
@@ -150,36 +143,36 @@ class Change(View):
         self.emptied: list[tuple[Kind, str]] = []
 
     def get(self, key: Key) -> bytes | None:
-        """One resource; None where there is none."""
+        """Return a resource, or None if it does not exist."""
         return self._batch.found[key] if key in self._batch.found else super().get(key)
 
     def page(self, kind: Kind, atespace: str, after: tuple[str, str], limit: int) -> Sequence[bytes]:
-        """As a view has it, once everything is written."""
+        """Flush earlier changes, then return a page of resources."""
         self._batch.flush()
         return super().page(kind, atespace, after, limit)
 
     def any_referring(self, kind: Kind, atespace: str, name: str) -> bool:
-        """As a view has it, once everything is written."""
+        """Flush earlier changes, then check for references to `name`."""
         self._batch.flush()
         return super().any_referring(kind, atespace, name)
 
     def put(self, key: Key, body: bytes, refers: str = "") -> None:
-        """Keep a resource in the place of what is there; `refers` names one of its atespace."""
+        """Insert or replace a resource. `refers` names a resource that it depends on."""
         self.writes[key] = Row(body, refers)
 
     def drop(self, key: Key) -> None:
-        """Forget a resource."""
+        """Delete a resource."""
         self.writes[key] = None
 
     def drop_in(self, kind: Kind, atespace: str) -> None:
-        """Forget everything of a kind in an atespace, but for what this change puts there."""
+        """Delete all resources of a kind in an atespace, except those written by this change."""
         self.emptied.append((kind, atespace))
 
 
 class Batch:
-    """What the changes of one transaction did so far.
+    """Collects the changes in one transaction so that they can be written with few statements.
 
-    `found` is what became of each resource, or what was there before; `known` is the same of many others.
+    `found` contains the resources prefetched or written in this batch, and takes precedence over `cache`.
     """
 
     def __init__(self, connection: sqlite3.Connection, cache: Mapping[Key, bytes]) -> None:
@@ -190,7 +183,7 @@ class Batch:
         self._unwritten: Writes = {}
 
     def prefetch(self, keys: Iterable[Key]) -> None:
-        """Find resources that changes will ask for, all of them at once."""
+        """Load uncached resources with one query."""
         wanted = [key for key in keys if key not in self.cache]
         if wanted:
             self.found.update(dict.fromkeys(wanted))
@@ -198,13 +191,13 @@ class Batch:
                 self.found[Key(*name)] = body
 
     def query(self, statement: str, values: tuple[object, ...]) -> list[Any]:
-        """The first column of what a statement finds."""
+        """Run a statement and return the first column of each row."""
         return [row[0] for row in self._connection.execute(statement, values)]
 
     def apply(self, change: Change) -> None:
-        """Have those that come next see a change."""
-        if not self._connection.in_transaction:  # nothing may be written outside of it
-            raise sqlite3.OperationalError("the transaction is over")
+        """Add a change to the batch and make it visible to later changes."""
+        if not self._connection.in_transaction:  # SQLite rolls back automatically after some errors.
+            raise sqlite3.OperationalError("the transaction has already ended")
         for kind, atespace in change.emptied:
             self._empty(kind, atespace)
         self.writes.update(change.writes)
@@ -212,7 +205,7 @@ class Batch:
         self.found.update({key: row.body if row else None for key, row in change.writes.items()})
 
     def flush(self) -> None:
-        """Write what is not in the tables yet."""
+        """Write the buffered changes to the database."""
         deletes = [_values([key]) for key, row in self._unwritten.items() if row is None]
         self._connection.executemany(_DELETE, deletes)
         if upserts := {key: row for key, row in self._unwritten.items() if row is not None}:
@@ -226,7 +219,6 @@ class Batch:
         self._unwritten.clear()
 
     def _empty(self, kind: Kind, atespace: str) -> None:
-        """Nothing is known any more but what the tables have."""
         self.flush()
         statement = "DELETE FROM resource WHERE kind = ? AND atespace = ?"
         self._connection.execute(statement, (kind, atespace))
@@ -236,7 +228,7 @@ class Batch:
 
 
 def _prefetch_statement(count: int) -> str:
-    """A join, since SQLite reads the whole table for rows that are IN others."""
+    """Build a join, because SQLite scans the whole table for a multi-column IN."""
     wanted = f"WITH wanted (kind, atespace, name) AS (VALUES {_placeholders(3, count)})"
     found = "SELECT kind, atespace, name, body FROM wanted CROSS JOIN resource USING (kind, atespace, name)"
     return f"{wanted} {found}"
@@ -252,17 +244,17 @@ def _values(keys: Iterable[Key]) -> list[str]:
 
 @dataclass(frozen=True, slots=True)
 class _Work:
-    """What one caller does in a transaction, and the resources that it will ask for."""
+    """A caller's function and the keys to load before running it."""
 
     action: Callable[[Change], Any]
     prefetch: tuple[Key, ...]
 
 
 class ResourceDatabase:
-    """The file, open; every method may be called from several threads at once."""
+    """Thread-safe access to the local backend's SQLite file."""
 
     def __init__(self, path: Path) -> None:
-        """Open the file, or begin it; raises ControlError where another version wrote it."""
+        """Open or create the file. Raise ControlError if its schema version is unsupported."""
         with _as_unavailable():
             self._write = _connect(path)
             _ensure_schema(self._write)
@@ -273,19 +265,19 @@ class ResourceDatabase:
         self._reading = threading.Lock()
 
     def read(self, action: Callable[[View], Result]) -> Result:
-        """What `look` finds in what was committed last, which is in memory where it was written lately."""
+        """Run `action` on the committed state and return its result."""
         with _as_unavailable():
             return action(View(self._query, self._cache))
 
     def change(self, action: Callable[[Change], Result], *prefetch: Key) -> Result:
-        """What `do` gives, once all that it changed is on disk; nothing of it is where it raised.
+        """Run `action` atomically and return its result once it is committed.
 
-        What it `asks_for` is found together with what others ask for.
+        The `prefetch` keys of all changes in a batch are loaded with one query.
         """
         return cast("Result", self._batcher.run(_Work(action, prefetch)))
 
     def close(self) -> None:
-        """Let go of the file."""
+        """Close the connections."""
         with self._writing, self._reading:
             self._write.close()
             self._read.close()
@@ -309,7 +301,7 @@ class ResourceDatabase:
             self._update_cache(batch)
 
     def _update_cache(self, batch: Batch) -> None:
-        """Know what is committed, before anybody is told that it is."""
+        """Cache committed writes. This must happen before their callers are woken."""
         if len(self._cache) > _MAX_CACHED_RESOURCES:
             self._cache.clear()
         for key, row in batch.writes.items():
@@ -320,13 +312,13 @@ class ResourceDatabase:
 
 
 def _run_item(item: BatchItem[_Work], batch: Batch) -> None:
-    """Have a change be one of the batch where it did not raise; an error of SQLite's is everybody's."""
+    """Run one change. A SQLite error fails the whole batch; other errors fail only this change."""
     change = Change(batch)
     try:
         item.result = item.work.action(change)
     except sqlite3.Error:
         raise
-    except Exception as error:  # whatever it is, it is its caller's
+    except Exception as error:  # Re-raised in the caller's thread.
         item.error = error
     else:
         batch.apply(change)
@@ -343,7 +335,7 @@ def _connect(path: Path) -> sqlite3.Connection:
 def _ensure_schema(connection: sqlite3.Connection) -> None:
     (found,) = connection.execute("PRAGMA user_version").fetchone()
     if found not in (0, SCHEMA_VERSION):
-        raise ControlError("FAILED_PRECONDITION", "another version wrote the state of the embedded Control")
+        raise ControlError("FAILED_PRECONDITION", "the local backend's database has an unsupported version")
     connection.executescript(_SCHEMA)
     connection.execute(f"PRAGMA user_version = {SCHEMA_VERSION}")
 
@@ -364,4 +356,4 @@ def _as_unavailable() -> Iterator[None]:
     try:
         yield
     except sqlite3.Error as error:
-        raise ControlError("UNAVAILABLE", "the state of the embedded Control cannot be used") from error
+        raise ControlError("UNAVAILABLE", "the local backend's database is unavailable") from error

@@ -1,18 +1,11 @@
-"""The folders of actors: one that is worked in, or one that is kept, and logs beside them.
+"""Manage the local backend's directories.
 
-```
-actors/UID/live/data      working folder and home: what is durable
-actors/UID/live/scratch   temporary files
-actors/UID/snapshot/      `live` as it was when the actor was suspended
-actors/UID/log/           what the process wrote
-```
+    actors/UID/live/data      working directory and HOME
+    actors/UID/live/scratch   temporary files
+    actors/UID/snapshot/      the `live` directory of a suspended actor
+    actors/UID/log/           process output
 
-Folders are moved, never copied, so that there is one of the two at any time; whoever is killed in between
-leaves what the next call can tell from the other.
-
-Removes a folder whatever an agent made of it: modes without access, links, and folders of any depth.
-
-One Control for one folder, and none while actors of an earlier one are still being ended.
+Suspending and resuming rename the directory atomically, so a crash never leaves a partial snapshot.
 """
 
 from __future__ import annotations
@@ -40,37 +33,37 @@ _LOCK_POLL_SECONDS: Final = 0.02
 
 @dataclass(frozen=True, slots=True)
 class ActorDirectories:
-    """Those of all actors, by uid, which the server itself chose; all have mode 0700."""
+    """The directories of all actors, named by server-assigned UID and created with mode 0700."""
 
     root: Path
 
     def prepare(self) -> None:
-        """Make the folder that the others are in."""
+        """Create the root directory."""
         self.root.mkdir(mode=0o700, parents=True, exist_ok=True)
 
     def live(self, uid: str) -> Path:
-        """What an actor works in while it runs."""
+        """Return the directory that contains a running actor's files."""
         return self._actor_root(uid) / "live"
 
     def data(self, uid: str) -> Path:
-        """What an actor keeps."""
+        """Return the directory for an actor's persistent data."""
         return self.live(uid) / "data"
 
     def scratch(self, uid: str) -> Path:
-        """What an actor does not need again, unless its snapshots are of everything."""
+        """Return the directory for temporary files, which only full snapshots include."""
         return self.live(uid) / "scratch"
 
     def log(self, uid: str) -> Path:
-        """What an actor's process wrote to its streams."""
+        """Return the directory for an actor's process output."""
         return self._actor_root(uid) / "log"
 
     def restore(self, uid: str) -> None:
-        """Have the snapshot, if there is one, be what is worked in."""
+        """Rename the snapshot, if any, to the live directory."""
         if self._snapshot(uid).exists() and not self.live(uid).exists():
             self._snapshot(uid).rename(self.live(uid))
 
     def create(self, uid: str) -> None:
-        """Make what a process needs that is not there yet."""
+        """Create an actor's missing directories."""
         for directory in (
             self._actor_root(uid),
             self.live(uid),
@@ -81,7 +74,7 @@ class ActorDirectories:
             directory.mkdir(mode=0o700, exist_ok=True)
 
     def save_snapshot(self, uid: str, *, include_scratch: bool) -> None:
-        """Turn what was worked in into the snapshot, without the scratch folder unless with `everything`."""
+        """Rename the live directory to the snapshot."""
         live, snapshot = self.live(uid), self._snapshot(uid)
         if not live.exists():
             return
@@ -91,11 +84,11 @@ class ActorDirectories:
         live.rename(snapshot)
 
     def remove(self, uid: str) -> None:
-        """Remove all of an actor's."""
+        """Remove all files of an actor."""
         remove_directory(self._actor_root(uid))
 
     def sweep(self, is_known: Callable[[str], bool]) -> None:
-        """Remove the folders of actors that are no more; what cannot be removed stays for the next time."""
+        """Remove the directories of deleted actors, ignoring errors."""
         for directory in self.root.iterdir():
             if _UID.fullmatch(directory.name) and not is_known(directory.name):
                 with contextlib.suppress(OSError):
@@ -103,7 +96,7 @@ class ActorDirectories:
 
     def _actor_root(self, uid: str) -> Path:
         if not _UID.fullmatch(uid):
-            raise ControlError("INTERNAL", "an actor has no uid")
+            raise ControlError("INTERNAL", "the actor's UID is invalid")
         return self.root / uid
 
     def _snapshot(self, uid: str) -> Path:
@@ -111,9 +104,10 @@ class ActorDirectories:
 
 
 def remove_directory(directory: Path) -> None:
-    """Remove a folder, if there is one, with all in it; of a link only the link. Raises OSError.
+    """Remove a directory tree if it exists, without following symbolic links.
 
-    What is below is brought up first: neither a path nor a recursion grows with the depth.
+    Unlike `shutil.rmtree`, this handles unreadable directories and any nesting depth. It moves subdirectories
+    up to the root instead of recursing.
     """
     if directory.is_symlink() or directory.is_file():
         directory.unlink()
@@ -126,13 +120,13 @@ def remove_directory(directory: Path) -> None:
 
 def _hoist_subdirectories(directory: Path, root: Path) -> None:
     for child in _remove_files(directory):
-        child.chmod(0o700)  # moving a folder writes to it
+        child.chmod(0o700)  # Renaming a directory requires write permission on it.
         child.rename(root / uuid.uuid4().hex)
     directory.rmdir()
 
 
 def _remove_files(directory: Path) -> list[Path]:
-    """The folders in a folder, once everything else in it is removed."""
+    """Remove all entries except subdirectories, and return the subdirectories."""
     directory.chmod(0o700)
     found = []
     with os.scandir(directory) as entries:
@@ -145,9 +139,10 @@ def _remove_files(directory: Path) -> list[Path]:
 
 
 def lock_directory(directory: Path, timeout: float) -> int:
-    """A descriptor that holds the lock as long as it, or one that a child inherited, is open.
+    """Lock a directory and return the descriptor. Child processes that inherit it share the lock.
 
-    Raises ControlError where another process holds it longer than `patience` seconds.
+    Raises:
+        ControlError: Another process still holds the lock after `timeout` seconds.
     """
     descriptor = os.open(directory / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
     until = time.monotonic() + timeout
@@ -158,7 +153,7 @@ def lock_directory(directory: Path, timeout: float) -> int:
             if time.monotonic() >= until:
                 os.close(descriptor)
                 raise ControlError(
-                    "UNAVAILABLE", "another process uses the folder of the embedded Control"
+                    "UNAVAILABLE", "the local backend's directory is in use by another process"
                 ) from None
             time.sleep(_LOCK_POLL_SECONDS)
         else:

@@ -1,9 +1,4 @@
-"""The Substrate that is a part of this process, as the port that makes actors.
-
-Opening a Control: with actors in this process, or as processes of their own.
-
-June's custom resource as the newest generation's ActorTemplate, so that its revisions run here as well.
-"""
+"""Open the local backend and adapt it to the `ActorDriver` protocol."""
 
 from __future__ import annotations
 
@@ -15,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from google.protobuf import json_format
 
+from kagent_apply.errors import ApplyError
 from kagent_apply.local.commands import Commands, InvalidCommandsError, parse_commands
 from kagent_apply.local.control import LocalControl
 from kagent_apply.local.database import ControlError
@@ -24,7 +20,6 @@ from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.revisions.status import NotServed
 from kagent_apply.substrate.templates import committed_document, committed_template
 from kagent_apply.substrate.v0_4 import IdentityCache, V04Driver
-from kagent_render.errors import RenderError
 from kagent_render.target.ateapi_v0_4 import PLACEHOLDER
 from kagent_render.target.messages import ateapi_pb2
 
@@ -42,7 +37,7 @@ if TYPE_CHECKING:
 _LOGGER: Final = logging.getLogger(__name__)
 
 ECHO_LABELS: Final = {"kagent.dev/runtime": "echo"}
-"""What an instance has that repeats what it is told, whatever its image is."""
+"""Marks instances that run the echo agent instead of their image."""
 
 _V1ALPHA1: Final = "ate.dev/v1alpha1"
 
@@ -54,7 +49,11 @@ _SNAPSHOT_SCOPES: Final = {"Full": "SNAPSHOT_CONTENT_SCOPE_FULL", "Data": "SNAPS
 
 
 def open_control(settings: Settings, directory: Path) -> LocalControl:
-    """A Control of this process with its state in a folder; raises EnvironmentFailure."""
+    """Open the backend selected by `settings`, with its state in `directory`.
+
+    Raises:
+        ApplyError: The directory is unavailable or the commands file is invalid.
+    """
     try:
         if settings.echo:
             return open_echo(directory)
@@ -63,18 +62,20 @@ def open_control(settings: Settings, directory: Path) -> LocalControl:
             directory, parse_commands(entries) if entries else Commands({}), os.environ, on_crash=_log_crash
         )
     except ControlError as error:
-        raise RenderError(error.text, "end the other server, or give another `--state`") from None
+        raise ApplyError(
+            error.text, "stop any other server that uses this directory, or change `--state`"
+        ) from None
     except InvalidCommandsError as error:
-        raise RenderError(f"`--commands`: {error}", "write `IMAGE: {command: [PROGRAM]}`") from None
+        raise ApplyError(f"`--commands`: {error}", "use the format `IMAGE: {command: [PROGRAM]}`") from None
 
 
 def _log_crash(crash: Crash) -> None:
     fields = {"namespace": crash.atespace, "actor": crash.actor, "how": crash.cause, "log": str(crash.log)}
-    _LOGGER.warning("the process of an Actor ended by itself, or was never ready", extra=fields)
+    _LOGGER.warning("actor process exited unexpectedly or failed its readiness probe", extra=fields)
 
 
 class LocalDriver(V04Driver):
-    """The port over a Control of this process, which takes revisions of every target (DESIGN 15)."""
+    """An `ActorDriver` for the local backend. It accepts revisions of every target."""
 
     def __init__(self, control: LocalControl, transport: Transport) -> None:
         super().__init__(transport, template_of=_member_template)
@@ -82,12 +83,12 @@ class LocalDriver(V04Driver):
         self._missing: IdentityCache[tuple[str, ...]] = IdentityCache()
 
     def check(self, revision: PreparedRevision) -> None:
-        """Refuse a revision with an image that no command stands for, naming its digest."""
+        """Reject a revision if one of its images has no configured command."""
         for member in revision.members:
             if missing := self._missing.get(member, None, partial(self._missing_commands, member)):
                 raise DriverRejectedError(
-                    f"no command stands for the image `{missing[0]}`",
-                    "give it one in the file of `--commands`, or serve with `--echo`",
+                    f"no command is configured for the image `{missing[0]}`",
+                    "add the image to the `--commands` file, or use `--echo`",
                 )
 
     def _missing_commands(self, member: PreparedMember) -> tuple[str, ...]:
@@ -96,47 +97,48 @@ class LocalDriver(V04Driver):
 
 @dataclass(frozen=True, slots=True)
 class EchoRevisions:
-    """Revisions whose instances say by a label that they are echoes."""
+    """A `Revisions` wrapper that adds `ECHO_LABELS` to new instances."""
 
     revisions: Revisions
 
     def serving(self, agent: AgentName) -> PreparedRevision | NotServed:
-        """What a new instance is created from, with that label."""
+        """Return the served revision with the echo label added."""
         found = self.revisions.serving(agent)
         if isinstance(found, NotServed):
             return found
         return replace(found, labels={**found.labels, **ECHO_LABELS})
 
     def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
-        """As they are."""
+        """Return the pair statuses of the wrapped index."""
         return self.revisions.pairs(namespace)
 
     def problem(self) -> str:
-        """As it is."""
+        """Return the wrapped index's last error from reading the ref."""
         return self.revisions.problem()
 
 
 def _member_template(revision: PreparedRevision, member: PreparedMember) -> ateapi_pb2.ActorTemplate:
-    """A member's ActorTemplate in the newest words, whatever its target."""
+    """Return a member's ActorTemplate in v0.4 format, converting it if needed."""
     if revision.target != _V1ALPHA1:
         return committed_template(revision, member)
     try:
         return from_custom_resource(committed_document(member))
     except ControlError as error:
-        raise DriverRejectedError(error.text, "render the agent again, and commit it") from None
+        raise DriverRejectedError(error.text, "render the agent again and commit the output") from None
 
 
 def _read_commands_file(path: Path) -> Any:
-    import yaml
 
     try:
         return yaml.safe_load(path.read_bytes())
     except yaml.YAMLError:
-        raise RenderError(f"`{path}` is no YAML", "write `IMAGE: {command: [PROGRAM]}`") from None
+        raise ApplyError(
+            f"`{path}` is not valid YAML", "use the format `IMAGE: {command: [PROGRAM]}`"
+        ) from None
 
 
 def open_echo(directory: Path, lock_timeout: float = 10.0) -> LocalControl:
-    """A Control whose actors all are the echo agent, in this process."""
+    """Open a backend that serves every actor with the in-process echo agent."""
     return LocalControl(directory, lambda control, _lock: EchoRunner(EchoListener(control)), lock_timeout)
 
 
@@ -149,10 +151,10 @@ def open_processes(
     lock_timeout: float = 10.0,
     on_crash: Callable[[Crash], None] = lambda _crash: None,
 ) -> LocalControl:
-    """A Control whose actors are local processes; of `inherited`, they get PATH and LANG.
+    """Open a backend that runs actors as local processes.
 
-    `grace` are the seconds between SIGTERM and SIGKILL, `patience` those that another Control has to end.
-    `on_crash` is called once for each process that ends, or is ended, because something is wrong with it.
+    Processes inherit only PATH and LANG from `inherited`. `grace` is the number of seconds between SIGTERM
+    and SIGKILL. `on_crash` is called once for each process that exits unexpectedly or never becomes ready.
     """
     return LocalControl(
         directory,
@@ -162,16 +164,18 @@ def open_processes(
 
 
 def from_custom_resource(manifest: Mapping[str, Any]) -> ateapi_pb2.ActorTemplate:
-    """What `ate.dev/v1alpha1` says, in the newest words (facts 4.2, 10.1, 10.2); raises ControlError.
+    """Convert an `ate.dev/v1alpha1` ActorTemplate to the v0.4 message.
 
-    In the place of a Secret's value is what containers of `ateapi` have. The pause image and the labels are
-    left out, and so is what a pause keeps, which v0.4.0 does not ask.
+    Secret references become placeholders. Labels, the pause image and the `onPause` setting are dropped.
+
+    Raises:
+        ControlError: The manifest is invalid.
     """
     try:
         return json_format.ParseDict(_convert_template(manifest), ateapi_pb2.ActorTemplate())
     except (KeyError, TypeError, AttributeError, ValueError, json_format.ParseError) as error:
         raise ControlError(
-            "INVALID_ARGUMENT", "the manifest is no ActorTemplate of `ate.dev/v1alpha1`"
+            "INVALID_ARGUMENT", "the manifest is not a valid `ate.dev/v1alpha1` ActorTemplate"
         ) from error
 
 

@@ -1,7 +1,4 @@
-"""Actors that are no processes: the built-in echo agent, one listener for all of them.
-
-The one listener of all echo actors: a call's `:authority` says which of them it is for.
-"""
+"""Serve all actors with the built-in echo agent, without starting processes."""
 
 from __future__ import annotations
 
@@ -27,14 +24,14 @@ if TYPE_CHECKING:
 
 
 _MAX_SOCKET_DIRECTORY_BYTES: Final = 90
-"""Bytes of a folder's path that leave room for the name of a socket, on Linux and on macOS."""
+"""Leaves room for the file name within the Unix socket path limit on Linux and macOS."""
 
 _THREADS: Final = 8
 _CARD_VARIABLE: Final = "KAGENT_AGENT_CARD_JSON"
 
 
 class EchoRunner:
-    """Runs any image at once, by answering for it: what runs is what the Control's state says."""
+    """A `Runner` that serves every actor from one shared listener."""
 
     is_instant = True
 
@@ -42,43 +39,43 @@ class EchoRunner:
         self._listener = listener
 
     def missing_commands(self, images: Iterable[str]) -> tuple[str, ...]:  # noqa: ARG002
-        """None is missing."""
+        """Return no images, because the echo agent can replace any image."""
         return ()
 
     def rejection_reason(self, template: ActorTemplate) -> str:  # noqa: ARG002
-        """Nothing is refused."""
+        """Accept every template."""
         return ""
 
     def run(self, spec: RunSpec, deadline: float) -> str:  # noqa: ARG002
-        """There is nothing to start."""
+        """Succeed immediately, because there is no process to start."""
         return ""
 
     def stop(self, uid: str, deadline: float) -> None:
-        """There is nothing to end."""
+        """Do nothing, because there is no process to stop."""
 
     def is_running(self, uid: str) -> bool:  # noqa: ARG002
-        """Always: there is nothing that could have ended."""
+        """Return True, because echo actors cannot exit."""
         return True
 
     def forget(self, uid: str) -> None:
-        """There is nothing to forget."""
+        """Do nothing, because this runner keeps no per-actor state."""
 
     def target(self, uid: str) -> str:  # noqa: ARG002
-        """The one listener."""
+        """Return the address of the shared listener."""
         return self._listener.target()
 
     def watch(self, ended: Callable[[RunSpec, str], None]) -> None:
-        """Nothing ends by itself."""
+        """Ignore the callback, because echo actors cannot crash."""
 
     def close(self) -> None:
-        """End the listener."""
+        """Stop the listener."""
         self._listener.close()
 
 
 class EchoListener:
-    """A Unix socket in a folder that only this user can enter, begun with the first call of `target`.
+    """An A2A server on a private Unix socket that routes calls to actors by `:authority`.
 
-    That is the Control's folder, unless its path is too long for a socket.
+    The socket is in the backend's directory, or in a temporary directory if that path is too long.
     """
 
     def __init__(self, control: LocalControl) -> None:
@@ -89,7 +86,7 @@ class EchoListener:
         self._temporary: tempfile.TemporaryDirectory[str] | None = None
 
     def target(self) -> str:
-        """What a gRPC channel is opened to."""
+        """Return the gRPC target, starting the server on first use."""
         with self._guard:
             if self._server is None:
                 self._socket = self._socket_directory() / "a2a.sock"
@@ -97,7 +94,7 @@ class EchoListener:
             return f"unix:{self._socket}"
 
     def close(self) -> None:
-        """End the listener."""
+        """Stop the server and remove its socket."""
         with self._guard:
             if self._server is not None:
                 self._server.stop(None).wait()
@@ -134,16 +131,16 @@ class EchoListener:
 
 
 class _GenericHandlersOnly:
-    """A server whose methods are found by path: grpcio tells no authority of those it has registered."""
+    """Forces generic handlers, because grpcio does not expose the authority for registered methods."""
 
     def __init__(self, server: grpc.Server) -> None:
         self.add_generic_rpc_handlers = server.add_generic_rpc_handlers
 
     def add_registered_method_handlers(self, service: str, handlers: object) -> None:
-        """Register nothing."""
+        """Skip the registration."""
 
 
 def _read_authority(context: Any) -> str:
-    """The call's `:authority`, which grpcio keeps and has no public name for."""
+    """Return the call's `:authority`, for which grpcio has no public API."""
     host: bytes = context._rpc_event.call_details.host
     return host.decode(errors="replace")

@@ -1,8 +1,6 @@
-"""What runs actors, whatever they are: the protocol, and where a running one is reached.
+"""Resume, suspend, pause and delete local actors.
 
-The calls that move actors: each is stored before and after what it does, and goes on where it was left.
-
-One lifecycle call at a time for each actor, and none that waits for another's.
+A transitional state is stored before each slow action, so an interrupted call can be completed later.
 """
 
 from __future__ import annotations
@@ -52,7 +50,7 @@ _DELETABLE: Final = (ACTOR_STATE_SUSPENDED, ACTOR_STATE_CRASHED, ACTOR_STATE_DEL
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """Where an actor is reached by gRPC: a target, and the `:authority` that names it there."""
+    """The gRPC target and `:authority` for reaching an actor."""
 
     target: str
     authority: str
@@ -60,7 +58,7 @@ class Endpoint:
 
 @dataclass(frozen=True, slots=True)
 class RunSpec:
-    """An actor that is to run."""
+    """The identity and template of an actor to start."""
 
     uid: str
     atespace: str
@@ -69,50 +67,54 @@ class RunSpec:
 
 
 class Runner(Protocol):
-    """Starts actors and ends them; all may be called from several threads, for one actor one at a time.
+    """Starts and stops actors. Calls for different actors may be concurrent.
 
-    `is_instant` says that neither takes any time. Times are monotonic seconds.
+    Deadlines are in monotonic seconds. If `is_instant` is true, starting and stopping take no time, so
+    transitional states are not stored.
     """
 
     is_instant: bool
 
     def missing_commands(self, images: Iterable[str]) -> tuple[str, ...]:
-        """Those of the images that nothing here can run."""
+        """Return the images that this runner cannot run."""
         ...
 
     def rejection_reason(self, template: ActorTemplate) -> str:
-        """Why actors of a template cannot run here; empty where they can."""
+        """Return why a template cannot run, or an empty string if it can."""
         ...
 
     def run(self, spec: RunSpec, deadline: float) -> str:
-        """Have an actor run unless it does, and wait until it is ready; empty then, else how it crashed.
+        """Start an actor if needed and wait until it is ready.
 
-        Raises TimeoutError at the deadline; calling it again goes on with what was begun.
+        Returns a crash message, or an empty string on success.
+
+        Raises:
+            TimeoutError: The deadline passed. Call again to keep waiting.
         """
         ...
 
     def stop(self, uid: str, deadline: float) -> None:
-        """Have an actor not run any more, and wait until it does not; TimeoutError as before."""
+        """Stop an actor and wait for it to exit. Raise TimeoutError at the deadline."""
         ...
 
     def is_running(self, uid: str) -> bool:
-        """Whether an actor that was started still runs; how it ended is told by `run` otherwise."""
+        """Return whether the actor is ready and has not exited."""
         ...
 
     def forget(self, uid: str) -> None:
-        """Keep nothing of an actor that is deleted."""
+        """Discard any state held for a deleted actor."""
         ...
 
     def target(self, uid: str) -> str:
-        """Where a running actor is reached."""
+        """Return the gRPC target of a running actor."""
         ...
 
     def watch(self, ended: Callable[[RunSpec, str], None]) -> None:
-        """Have `ended` called for each actor that ends by itself, and how it did."""
+        """Register a callback that receives the spec and crash message when an actor crashes."""
         ...
 
     def close(self) -> None:
-        """End everything that runs."""
+        """Stop all actors."""
         ...
 
 
@@ -121,7 +123,7 @@ _SUSPENDABLE: Final = (*_RESUMABLE, ACTOR_STATE_SUSPENDING, ACTOR_STATE_PAUSING)
 
 @dataclass(frozen=True, slots=True)
 class ActorLifecycle:
-    """Resuming, pausing, suspending and deleting; deadlines are monotonic seconds."""
+    """Handlers for the RPCs that change an actor's state. Deadlines are in monotonic seconds."""
 
     database: ResourceDatabase
     runner: Runner
@@ -131,7 +133,7 @@ class ActorLifecycle:
     def resume(
         self, request: ateapi_pb2.ResumeActorRequest, deadline: float
     ) -> ateapi_pb2.ResumeActorResponse:
-        """Have an actor run; the reply's actor has CRASHED where it did not become ready."""
+        """Start an actor. The returned actor is CRASHED if it did not become ready."""
         with self._lock_actor(request.actor, deadline) as key:
             actor = self._require_state(key, _RESUMABLE, "resumed")
             if actor.status.state == ACTOR_STATE_RUNNING and self.runner.is_running(actor.metadata.uid):
@@ -141,7 +143,7 @@ class ActorLifecycle:
     def suspend(
         self, request: ateapi_pb2.SuspendActorRequest, deadline: float
     ) -> ateapi_pb2.SuspendActorResponse:
-        """End an actor, and keep its folder as its snapshot; one that is suspended stays as it is."""
+        """Stop an actor and save its directory as a snapshot, unless it is already suspended."""
         with self._lock_actor(request.actor, deadline) as key:
             actor = self._require_state(key, _SUSPENDABLE, "suspended")
             if actor.status.state != ACTOR_STATE_SUSPENDED:
@@ -149,7 +151,7 @@ class ActorLifecycle:
             return ateapi_pb2.SuspendActorResponse(actor=actor)
 
     def pause(self, request: ateapi_pb2.PauseActorRequest, deadline: float) -> ateapi_pb2.PauseActorResponse:
-        """End an actor whose folder stays where it is; one that is paused stays as it is."""
+        """Stop an actor and leave its directory in place, unless it is already paused."""
         with self._lock_actor(request.actor, deadline) as key:
             actor = self._require_state(
                 key, (ACTOR_STATE_RUNNING, ACTOR_STATE_PAUSING, ACTOR_STATE_PAUSED), "paused"
@@ -159,7 +161,7 @@ class ActorLifecycle:
             return ateapi_pb2.PauseActorResponse(actor=actor)
 
     def delete(self, request: ateapi_pb2.DeleteActorRequest, deadline: float) -> Actor:
-        """Delete an actor with its policy and its folders; one that may run only with `any_state`."""
+        """Delete an actor, its policy and its files. Deleting an active actor requires `any_state`."""
         with self._lock_actor(request.actor, deadline) as key:
             actor = self._read(key)
             resources.check_delete_options(actor.metadata, request.options)
@@ -170,7 +172,7 @@ class ActorLifecycle:
             return self._remove(actor)
 
     def ensure_running(self, key: Key, deadline: float) -> Actor:
-        """A RUNNING actor that does run: started again where the process that ran it is gone."""
+        """Return a RUNNING actor, restarting its process if the server was restarted."""
         actor = self._require_state(key, (ACTOR_STATE_RUNNING,), "used")
         if self.runner.is_running(actor.metadata.uid):
             return actor
@@ -181,19 +183,19 @@ class ActorLifecycle:
         return self._require_state(key, (ACTOR_STATE_RUNNING,), "used") if _has_crashed(actor) else actor
 
     def record_crash(self, key: Key, uid: str, message: str) -> None:
-        """Store that an actor ended by itself, unless it was to end anyway."""
+        """Mark an actor CRASHED if it is still RUNNING and has the given UID."""
 
-        def keep(change: Change) -> None:
+        def write(change: Change) -> None:
             actor = resources.find_resource(change, key, Actor)
             if actor and actor.metadata.uid == uid and actor.status.state == ACTOR_STATE_RUNNING:
                 _set_crashed(actor, message)
                 resources.bump_version(actor.metadata)
                 put_actor(change, actor)
 
-        self.database.change(keep)
+        self.database.change(write)
 
     def recover(self, actor: Actor) -> None:
-        """Carry on what a killed process left half done, as far as it needs no actor to run."""
+        """Complete a suspend, pause or delete that was interrupted by a server crash."""
         if actor.status.state == ACTOR_STATE_SUSPENDING:
             self._suspend(actor)
         elif actor.status.state == ACTOR_STATE_PAUSING:
@@ -238,7 +240,9 @@ class ActorLifecycle:
             actor = self._update(actor, _set_running)
         if self.runner.is_running(actor.metadata.uid):
             return actor
-        self.record_crash(actor_key(actor.metadata), actor.metadata.uid, "it ended as soon as it was ready")
+        self.record_crash(
+            actor_key(actor.metadata), actor.metadata.uid, "the process exited right after becoming ready"
+        )
         return self._read(actor_key(actor.metadata))
 
     def _stop(self, actor: Actor, transitional_state: ActorState, deadline: float) -> Actor:
@@ -267,20 +271,20 @@ class ActorLifecycle:
         return self._update(actor, suspended)
 
     def _update(self, actor: Actor, move: Callable[[Actor], None]) -> Actor:
-        """Store another state, unless the actor crashed; ABORTED where something else came between."""
+        """Apply `move` to the stored actor unless it has crashed. Raise ABORTED on a concurrent change."""
 
-        def keep(change: Change) -> Actor:
+        def write(change: Change) -> Actor:
             current = read_actor(change, actor_key(actor.metadata))
             if current.metadata.uid == actor.metadata.uid and _has_crashed(current):
                 return current
             if current.metadata.uid != actor.metadata.uid or current.status.state != actor.status.state:
-                raise ControlError("ABORTED", f"actor `{actor.metadata.name}` changed meanwhile")
+                raise ControlError("ABORTED", f"actor `{actor.metadata.name}` was modified concurrently")
             move(current)
             resources.bump_version(current.metadata)
             put_actor(change, current)
             return current
 
-        return self.database.change(keep)
+        return self.database.change(write)
 
     def _remove(self, actor: Actor) -> Actor:
         key = actor_key(actor.metadata)
@@ -307,7 +311,7 @@ def _run_spec(view: View, actor: Actor) -> RunSpec:
 
 
 def _snapshot_scope(template: ateapi_pb2.ActorTemplate) -> ateapi_pb2.SnapshotContentScope:
-    """What a suspension keeps; everything where the template does not say (facts 10.1)."""
+    """Return the snapshot scope, which defaults to FULL as in Substrate."""
     return template.snapshot_config.on_commit or SNAPSHOT_CONTENT_SCOPE_FULL
 
 
@@ -341,11 +345,11 @@ def _has_crashed(actor: Actor) -> bool:
 
 
 def _timeout_error(actor: Actor) -> ControlError:
-    return ControlError("DEADLINE_EXCEEDED", f"actor `{actor.metadata.name}` takes longer than the call may")
+    return ControlError("DEADLINE_EXCEEDED", f"timed out waiting for actor `{actor.metadata.name}`")
 
 
 class ActorLocks:
-    """A lock for each actor that is worked on, and nothing for the others."""
+    """Per-actor locks that are discarded when no thread uses them."""
 
     def __init__(self) -> None:
         self._guard = threading.Lock()
@@ -353,11 +357,13 @@ class ActorLocks:
 
     @contextlib.contextmanager
     def hold(self, actor: Key, deadline: float) -> Iterator[None]:
-        """Keep others from an actor; DEADLINE_EXCEEDED where they do not end in time (monotonic seconds)."""
+        """Lock an actor. Raise DEADLINE_EXCEEDED if the lock is not free by the monotonic `deadline`."""
         lock = self._add_user(actor)
         try:
             if not lock.acquire(timeout=max(0.0, deadline - time.monotonic())):
-                raise ControlError("DEADLINE_EXCEEDED", f"another call on actor `{actor.name}` did not end")
+                raise ControlError(
+                    "DEADLINE_EXCEEDED", f"timed out waiting for another call on actor `{actor.name}`"
+                )
             try:
                 yield
             finally:

@@ -1,11 +1,4 @@
-"""Actors as processes of this machine, below a supervisor.
-
-The Control's end of the supervisor: orders out, and the ends of runs in.
-
-Whether a process answers its probe.
-
-Loopback ports that nobody listens at.
-"""
+"""Run actors as local processes through the supervisor, and probe their readiness."""
 
 from __future__ import annotations
 
@@ -42,18 +35,18 @@ if TYPE_CHECKING:
 
 
 GRACE_SECONDS: Final = 5.0
-"""Seconds between SIGTERM and SIGKILL."""
+"""Time between SIGTERM and SIGKILL."""
 
-_SUPERVISOR_EXITED: Final = "the supervisor of its process ended"
+_SUPERVISOR_EXITED: Final = "the process supervisor exited"
 _MIN_SECRET_LENGTH: Final = 8
 _PROBE_DELAYS: Final = (0.02, 0.04, 0.08, 0.16)
-"""Seconds between two looks whether a process is ready; the last for all that follow."""
+"""Seconds between readiness probes. The last value repeats."""
 
 _CLOSE_TIMEOUT_SECONDS: Final = 5.0
-"""Seconds that the supervisor has to end everything, which takes it about one."""
+"""Time allowed for the supervisor to shut down, which takes about one second."""
 
 _PROBE_TIMEOUT_SECONDS: Final = 1.0
-"""Seconds that an answer may take in all, however slowly it comes."""
+"""Total timeout for one probe, even if the response arrives byte by byte."""
 
 _HTTP_OK: Final = re.compile(rb"HTTP/1\.[01] 200[ \r]")
 _MAX_STATUS_LINE_BYTES: Final = 64
@@ -61,7 +54,7 @@ _MAX_STATUS_LINE_BYTES: Final = 64
 
 @dataclass(frozen=True, slots=True)
 class Crash:
-    """An actor that ended by itself, or was never ready: how, without what it wrote, and its log."""
+    """A crash report for the server log. `cause` never includes process output."""
 
     atespace: str
     actor: str
@@ -74,10 +67,10 @@ def _ignore_crash(_crash: Crash) -> None:
 
 
 class SupervisorLink:
-    """A supervisor of its own, which is started at once and ends with `close`, or with this process.
+    """Starts a supervisor process and communicates with it.
 
-    `ended` is called in a thread of the link's with each run that is over, how, and its last line; `lost`
-    once, where the supervisor itself is over.
+    A reader thread calls `ended` with the run ID, cause and last output line of each process that exits. It
+    calls `lost` once when the supervisor exits.
     """
 
     def __init__(
@@ -86,7 +79,7 @@ class SupervisorLink:
         self._ended, self._lost = ended, lost
         self._link, child_end = socket.socketpair()
         with child_end:
-            self._process = subprocess.Popen(  # noqa: S603 - our own module, by this Python
+            self._process = subprocess.Popen(  # noqa: S603 - fixed command line
                 [sys.executable, "-P", "-m", "kagent_apply.local.supervisor", str(child_end.fileno())],
                 pass_fds=(child_end.fileno(), lock),
                 stdin=subprocess.DEVNULL,
@@ -100,18 +93,18 @@ class SupervisorLink:
 
     @property
     def is_alive(self) -> bool:
-        """Whether orders can be given."""
+        """Whether the supervisor is still running."""
         return not self._exited.is_set()
 
     def send(self, request: Mapping[str, Any]) -> bool:
-        """Give an order; False where the supervisor is gone."""
+        """Send a request. Return False if the supervisor has exited."""
         with self._sending, contextlib.suppress(OSError):
             self._link.sendall(json.dumps(request).encode() + b"\n")
             return True
         return False
 
     def close(self) -> None:
-        """End the supervisor, which ends everything before."""
+        """Stop the supervisor and all its processes."""
         with contextlib.suppress(OSError):
             self._link.shutdown(socket.SHUT_RDWR)
         try:
@@ -134,7 +127,7 @@ class SupervisorLink:
 
 @dataclass(slots=True)
 class _Run:
-    """One start of one actor."""
+    """The state of one actor process."""
 
     spec: RunSpec
     link: SupervisorLink
@@ -151,9 +144,9 @@ class _Run:
 
 
 class ProcessRunner:
-    """Starts the command that the configuration has for an image, one process group for each actor.
+    """A `Runner` that starts each actor's configured command in a separate process group.
 
-    `lock` is the descriptor of the lock on the Control's folder, which the supervisor holds as well.
+    `lock` is the descriptor of the directory lock, which the supervisor inherits.
     """
 
     is_instant = False
@@ -176,11 +169,11 @@ class ProcessRunner:
         self._on_exit: Callable[[RunSpec, str], None] = lambda _order, _message: None
 
     def missing_commands(self, images: Iterable[str]) -> tuple[str, ...]:
-        """The images that the configuration has no command for."""
+        """Return the images that have no configured command."""
         return self._commands.missing(images)
 
     def rejection_reason(self, template: ActorTemplate) -> str:
-        """Several containers, no command, or variables that would have another program run."""
+        """Return why a template cannot run as a local process, or an empty string if it can."""
         if len(template.containers) != 1:
             return "an actor with several containers cannot run as a local process"
         image = template.containers[0].image
@@ -188,11 +181,11 @@ class ProcessRunner:
         if command is None:
             return f"no command is configured for the image `{image.rpartition('@')[2]}`"
         if names := find_unsafe_variables(template, command):
-            return f"the template sets `{names[0]}`, which decides what a local process loads or runs"
+            return f"the template sets `{names[0]}`, which can make a local process run arbitrary code"
         return ""
 
     def run(self, spec: RunSpec, deadline: float) -> str:
-        """Start a process unless there is one, and ask its probe until it answers."""
+        """Start the process if needed and poll its readiness probe."""
         run = self._runs.get(spec.uid) or self._start(spec)
         container = spec.template.containers[0]
         for attempt in range(1 << 30):
@@ -210,7 +203,7 @@ class ProcessRunner:
         raise AssertionError
 
     def stop(self, uid: str, deadline: float) -> None:
-        """SIGTERM to the group, and SIGKILL where that does not help."""
+        """Send SIGTERM to the process group, followed by SIGKILL after the grace period."""
         run = self._runs.get(uid)
         if run is None:
             return
@@ -222,25 +215,25 @@ class ProcessRunner:
         self._drop(run)
 
     def is_running(self, uid: str) -> bool:
-        """Whether a process was started that has not ended."""
+        """Return whether the process is ready and has not exited."""
         run = self._runs.get(uid)
         return run is not None and run.is_ready and not run.ended.is_set()
 
     def forget(self, uid: str) -> None:
-        """Keep nothing of an actor that is deleted."""
+        """Discard the state of a deleted actor."""
         if run := self._runs.get(uid):
             self._drop(run)
 
     def target(self, uid: str) -> str:
-        """The loopback port that the process serves A2A at."""
+        """Return the loopback address on which the process serves A2A."""
         return f"127.0.0.1:{self._runs[uid].ports.agent}"
 
     def watch(self, ended: Callable[[RunSpec, str], None]) -> None:
-        """Have `ended` called for each process that ends by itself once it was ready."""
+        """Register a callback for processes that exit unexpectedly after becoming ready."""
         self._on_exit = ended
 
     def close(self) -> None:
-        """End every process; their actors run again when they are next used."""
+        """Stop all processes without marking their actors as crashed."""
         self._is_closed = True
         with self._guard:
             link, self._link = self._link, None
@@ -248,9 +241,9 @@ class ProcessRunner:
             link.close()
 
     def _check_open(self) -> None:
-        """Refuse to tell of an end that is the Control's, not the actor's."""
+        """Raise during shutdown, so that a stopped process is not reported as a crash."""
         if self._is_closed:
-            raise ControlError("UNAVAILABLE", "the embedded Control is being closed")
+            raise ControlError("UNAVAILABLE", "the local backend is shutting down")
 
     def _start(self, spec: RunSpec) -> _Run:
         container = spec.template.containers[0]
@@ -295,7 +288,7 @@ class ProcessRunner:
         self._check_open()
         self._drop(run)
         return self._report_crash(
-            run, f"it was not ready within {container.wakeup_probe.timeout_seconds} seconds"
+            run, f"the process was not ready within {container.wakeup_probe.timeout_seconds} seconds"
         )
 
     def _collect_exit(self, run: _Run) -> str:
@@ -303,7 +296,7 @@ class ProcessRunner:
         return self._report_crash(run, run.cause)
 
     def _report_crash(self, run: _Run, cause: str) -> str:
-        """How an actor crashed, with its last line; without that it is told to the operator."""
+        """Call `on_crash` once, and return the cause with the last output line appended."""
         spec = run.spec
         if not run.is_reported:
             run.is_reported = True
@@ -322,7 +315,7 @@ class ProcessRunner:
             self._end_run(run, cause, last_line)
 
     def _handle_supervisor_exit(self, link: SupervisorLink) -> None:
-        """All is over with a supervisor: the kernel kills what it leaves, or it ended that itself."""
+        """Mark all of a supervisor's runs as ended, since its processes die with it."""
         with self._guard:
             runs = [run for run in self._runs.values() if run.link is link and not run.ended.is_set()]
         for run in runs:
@@ -344,13 +337,13 @@ def _passes_probe(container: Container, run: _Run) -> bool:
 
 
 def _secrets(command: Command) -> tuple[str, ...]:
-    """Configured values, which may be credentials, longest first."""
+    """Return the configured environment values to redact, longest first."""
     values = {value for value in command.environment.values() if len(value) >= _MIN_SECRET_LENGTH}
     return tuple(sorted(values, key=len, reverse=True))
 
 
 def is_ready(port: int, path: str) -> bool:
-    """Whether `GET path` at a loopback port is answered with 200."""
+    """Return whether `GET path` on a loopback port responds with status 200."""
     until = time.monotonic() + _PROBE_TIMEOUT_SECONDS
     with (
         contextlib.suppress(OSError),
@@ -372,7 +365,7 @@ def _status_line(connection: socket.socket, until: float) -> bytes:
 
 
 def find_free_ports(count: int, taken: Collection[int]) -> list[int]:
-    """Ports that are free now and none of `taken`, which were given out but may not be listened at yet."""
+    """Find free loopback ports, excluding those in `taken`, which may not be bound yet."""
     found: list[int] = []
     with contextlib.ExitStack() as open_sockets:
         while len(found) < count:

@@ -1,13 +1,4 @@
-"""The calls on atespaces.
-
-The calls on actor templates, which never change once they are made.
-
-The calls on actors that move nothing: making, reading, listing.
-
-The calls on egress policies: kept and compared here, and enforced by nothing.
-
-What all resources have in common: names, metadata, what a caller must have seen, and pages.
-"""
+"""Create, read, list and delete the local backend's atespaces, templates, actors and egress policies."""
 
 from __future__ import annotations
 
@@ -34,25 +25,24 @@ if TYPE_CHECKING:
 
 
 DEFAULT_PROBE_SECONDS: Final = 30
-"""How long a container may take to be ready where its template does not say (facts 10.2)."""
+"""Substrate's default readiness timeout."""
 
 GOLDEN_ATESPACE: Final = "ate-golden"
-"""Where Substrate keeps the tags that templates are ready by (facts 10.2)."""
+"""The atespace in which Substrate stores golden snapshot tags."""
 
 _MAX_ENV_VALUE_LENGTH: Final = 131_071
-"""What one argument or variable of a process can have on Linux, and June's resource allows."""
+"""Linux's limit for one argument or environment entry. `ate.dev/v1alpha1` allows values this long."""
 
 POLICY_NAME: Final = "default"
-"""The name of every policy (facts 10.3)."""
+"""Substrate allows one egress policy per actor, always with this name."""
 
 _MAX_CACHED_RULE_SETS: Final = 256
-"""Sets of rules that are remembered as valid."""
 
 DEFAULT_PAGE_SIZE: Final = 100
-"""Items of a page whose size is 0."""
+"""Page size used when the request specifies 0."""
 
 MAX_PAGE_SIZE: Final = 1000
-"""The most items of a page; more are cut to that."""
+"""Larger requested page sizes are reduced to this value."""
 
 Resource = TypeVar("Resource", bound="Message")
 
@@ -61,52 +51,52 @@ _KIND_NAMES: Final = {
     "atespace": "atespace",
     "template": "actor template",
     "actor": "actor",
-    "policy": "egress policy of actor",
+    "policy": "egress policy for actor",
 }
 
 
 @dataclass(frozen=True, slots=True)
 class Atespaces:
-    """What actors, their templates and policies are in."""
+    """Handlers for the atespace RPCs."""
 
     database: ResourceDatabase
 
     def create(self, request: ateapi_pb2.CreateAtespaceRequest) -> ateapi_pb2.Atespace:
-        """Make one; its name is global."""
+        """Create an atespace."""
         check_name("atespace.metadata.name", request.atespace.metadata.name)
         if request.atespace.metadata.atespace:
-            raise ControlError("INVALID_ARGUMENT", "an atespace is in no other: leave `atespace` empty")
+            raise ControlError("INVALID_ARGUMENT", "`metadata.atespace` must be empty for an atespace")
         created = ateapi_pb2.Atespace()
         created.metadata.name = request.atespace.metadata.name
         init_metadata(created.metadata)
         key = _atespace_key(created.metadata.name)
 
-        def keep(change: Change) -> ateapi_pb2.Atespace:
+        def write(change: Change) -> ateapi_pb2.Atespace:
             check_absent(change, key)
             change.put(key, created.SerializeToString())
             return created
 
-        return self.database.change(keep)
+        return self.database.change(write)
 
     def get(self, request: ateapi_pb2.GetAtespaceRequest) -> ateapi_pb2.Atespace:
-        """One atespace."""
+        """Return an atespace."""
         key = _parse_atespace_ref(request.atespace)
         return self.database.read(lambda view: require_resource(view, key, ateapi_pb2.Atespace))
 
     def list(self, request: ateapi_pb2.ListAtespacesRequest) -> ateapi_pb2.ListAtespacesResponse:
-        """A page of all, by name."""
+        """Return a page of atespaces, ordered by name."""
         page = self.database.read(lambda view: list_page(view, "atespace", ateapi_pb2.Atespace, request))
         return ateapi_pb2.ListAtespacesResponse(atespaces=page.items, next_page_token=page.token)
 
     def delete(self, request: ateapi_pb2.DeleteAtespaceRequest) -> ateapi_pb2.Atespace:
-        """Delete one with its templates, which must have no actors any more (facts 10.3)."""
+        """Delete an atespace and its templates. The atespace must contain no actors."""
         key = _parse_atespace_ref(request.atespace)
 
         def drop(change: Change) -> ateapi_pb2.Atespace:
             current = require_resource(change, key, ateapi_pb2.Atespace)
             check_delete_options(current.metadata, request.options)
             if change.any_in("actor", key.name):
-                raise ControlError("FAILED_PRECONDITION", f"atespace `{key.name}` has actors")
+                raise ControlError("FAILED_PRECONDITION", f"atespace `{key.name}` still has actors")
             change.drop_in("template", key.name)
             change.drop(key)
             return current
@@ -132,17 +122,17 @@ _LOCAL_RULES: Final = Release(
         "TrustBundleDataSource.names": UNCONSTRAINED,
     },
 )
-"""What templates of every target keep to, so that revisions of each run here."""
+"""Validation rules relaxed to accept templates of every target."""
 
 
 @dataclass(frozen=True, slots=True)
 class ActorTemplates:
-    """What actors are made from. There is no start to wait for: each is ready once it is made."""
+    """Handlers for the ActorTemplate RPCs. Templates are immutable and ready immediately."""
 
     database: ResourceDatabase
 
     def create(self, request: ateapi_pb2.CreateActorTemplateRequest) -> ateapi_pb2.ActorTemplate:
-        """Make one, with the server's defaults written in."""
+        """Create a template, applying Substrate's defaults."""
         created = ateapi_pb2.ActorTemplate()
         created.CopyFrom(request.actor_template)
         _apply_defaults(created)
@@ -153,33 +143,33 @@ class ActorTemplates:
         golden.atespace, golden.name = GOLDEN_ATESPACE, created.metadata.uid
         key = template_key(created.metadata.atespace, created.metadata.name)
 
-        def keep(change: Change) -> ateapi_pb2.ActorTemplate:
+        def write(change: Change) -> ateapi_pb2.ActorTemplate:
             check_atespace(change, key.atespace)
             check_absent(change, key)
             change.put(key, created.SerializeToString())
             return created
 
-        return self.database.change(keep)
+        return self.database.change(write)
 
     def get(self, request: ateapi_pb2.GetActorTemplateRequest) -> ateapi_pb2.ActorTemplate:
-        """One template."""
+        """Return a template."""
         key = _parse_template_ref(request.actor_template)
         return self.database.read(lambda view: require_resource(view, key, ateapi_pb2.ActorTemplate))
 
     def list(self, request: ateapi_pb2.ListActorTemplatesRequest) -> ateapi_pb2.ListActorTemplatesResponse:
-        """A page of those of one atespace, or of all."""
+        """Return a page of templates from one or all atespaces."""
         page = self.database.read(lambda view: list_page(view, "template", ateapi_pb2.ActorTemplate, request))
         return ateapi_pb2.ListActorTemplatesResponse(actor_templates=page.items, next_page_token=page.token)
 
     def delete(self, request: ateapi_pb2.DeleteActorTemplateRequest) -> ateapi_pb2.ActorTemplate:
-        """Delete one that no actor is of: without it none could run again."""
+        """Delete a template that no actor uses."""
         key = _parse_template_ref(request.actor_template)
 
         def drop(change: Change) -> ateapi_pb2.ActorTemplate:
             current = require_resource(change, key, ateapi_pb2.ActorTemplate)
             check_delete_options(current.metadata, request.options)
             if change.any_referring("actor", key.atespace, key.name):
-                raise ControlError("FAILED_PRECONDITION", f"actor template `{key.name}` has actors")
+                raise ControlError("FAILED_PRECONDITION", f"actor template `{key.name}` is still in use")
             change.drop(key)
             return current
 
@@ -187,7 +177,7 @@ class ActorTemplates:
 
 
 def template_key(atespace: str, name: str) -> Key:
-    """What a template is kept by."""
+    """Return the database key of a template."""
     return Key("template", atespace, name)
 
 
@@ -207,7 +197,7 @@ def _validate_template(template: ateapi_pb2.ActorTemplate) -> None:
     for violation in check_limits(template, _LOCAL_RULES):
         raise ControlError("INVALID_ARGUMENT", f"`actor_template.{violation.path}`: {violation.message}")
     if b"\0" in b"".join(_process_strings(template)):
-        raise ControlError("INVALID_ARGUMENT", "a command, an argument or a variable has a null character")
+        raise ControlError("INVALID_ARGUMENT", "a command, argument or variable contains a null character")
 
 
 def _process_strings(template: ateapi_pb2.ActorTemplate) -> list[bytes]:
@@ -220,16 +210,16 @@ def _process_strings(template: ateapi_pb2.ActorTemplate) -> list[bytes]:
 
 @dataclass(frozen=True, slots=True)
 class Actors:
-    """The actors, as they are kept."""
+    """Handlers for creating and reading actors. `ActorLifecycle` handles state changes."""
 
     database: ResourceDatabase
 
     def create(self, request: ateapi_pb2.CreateActorRequest) -> ateapi_pb2.Actor:
-        """Make an actor that does not run yet, with the policy that its template gives it."""
+        """Create a suspended actor with its template's default egress policy."""
         created = _new_actor(request.actor)
         key = actor_key(created.metadata)
 
-        def keep(change: Change) -> ateapi_pb2.Actor:
+        def write(change: Change) -> ateapi_pb2.Actor:
             check_atespace(change, key.atespace)
             check_absent(change, key)
             template = _require_template(change, created.actor_template)
@@ -239,37 +229,37 @@ class Actors:
                 change.put(policy_key(key.atespace, key.name), policy.SerializeToString())
             return created
 
-        return self.database.change(keep, key)
+        return self.database.change(write, key)
 
     def get(self, request: ateapi_pb2.GetActorRequest) -> ateapi_pb2.Actor:
-        """One actor as it is now."""
+        """Return an actor."""
         key = parse_actor_ref(request.actor)
         return self.database.read(lambda view: read_actor(view, key))
 
     def list(self, request: ateapi_pb2.ListActorsRequest) -> ateapi_pb2.ListActorsResponse:
-        """A page of those of one atespace, or of all."""
+        """Return a page of actors from one or all atespaces."""
         page = self.database.read(lambda view: list_page(view, "actor", ateapi_pb2.Actor, request))
         return ateapi_pb2.ListActorsResponse(actors=page.items, next_page_token=page.token)
 
 
 def actor_key(named: ateapi_pb2.ResourceMetadata | ateapi_pb2.ObjectRef) -> Key:
-    """What an actor is kept by."""
+    """Return the database key of an actor."""
     return Key("actor", named.atespace, named.name)
 
 
 def parse_actor_ref(ref: ateapi_pb2.ObjectRef) -> Key:
-    """The same of what a caller sent; INVALID_ARGUMENT where it names none."""
+    """Validate an actor reference from a request and return its database key."""
     check_names("actor", ref)
     return actor_key(ref)
 
 
 def read_actor(view: View, key: Key) -> ateapi_pb2.Actor:
-    """An actor, or NOT_FOUND."""
+    """Return an actor, or raise NOT_FOUND."""
     return require_resource(view, key, ateapi_pb2.Actor)
 
 
 def put_actor(change: Change, actor: ateapi_pb2.Actor) -> None:
-    """Keep an actor."""
+    """Write an actor and its reference to its template."""
     change.put(actor_key(actor.metadata), actor.SerializeToString(), actor.actor_template.name)
 
 
@@ -277,9 +267,9 @@ def _new_actor(requested: ateapi_pb2.Actor) -> ateapi_pb2.Actor:
     check_names("actor.metadata", requested.metadata)
     check_names("actor.actor_template", requested.actor_template)
     if requested.actor_template.atespace != requested.metadata.atespace:
-        raise ControlError("INVALID_ARGUMENT", "an actor is in the atespace of its template")
+        raise ControlError("INVALID_ARGUMENT", "an actor must be in the same atespace as its template")
     if requested.HasField("source_tag"):
-        raise ControlError("UNIMPLEMENTED", "the embedded Control has no tags: leave `source_tag` out")
+        raise ControlError("UNIMPLEMENTED", "the local backend does not support `source_tag`")
     created = ateapi_pb2.Actor(actor_template=requested.actor_template)
     if requested.HasField("worker_selector"):
         created.worker_selector.CopyFrom(requested.worker_selector)
@@ -292,42 +282,42 @@ def _new_actor(requested: ateapi_pb2.Actor) -> ateapi_pb2.Actor:
 def _require_template(view: View, ref: ateapi_pb2.ObjectRef) -> ateapi_pb2.ActorTemplate:
     template = find_resource(view, template_key(ref.atespace, ref.name), ateapi_pb2.ActorTemplate)
     if template is None:
-        raise ControlError("FAILED_PRECONDITION", f"there is no actor template `{ref.atespace}/{ref.name}`")
+        raise ControlError("FAILED_PRECONDITION", f"actor template `{ref.atespace}/{ref.name}` not found")
     return template
 
 
 @dataclass(frozen=True, slots=True)
 class EgressPolicies:
-    """What actors may reach; one each."""
+    """Handlers for the egress policy RPCs. Policies are stored but not enforced."""
 
     database: ResourceDatabase
     _valid: set[bytes] = field(default_factory=set)
-    """Rules that were found valid, since all actors of a template have the same."""
+    """Rule sets that passed validation. All actors of a template use the same rules."""
 
     def create(self, request: ateapi_pb2.CreateActorEgressPolicyRequest) -> ateapi_pb2.EgressPolicy:
-        """Give an actor its policy."""
+        """Create an actor's policy."""
         key = _parse_policy_ref(request.actor)
         created = new_policy(key.atespace, self._validate_rules(request.egress_policy))
 
-        def keep(change: Change) -> ateapi_pb2.EgressPolicy:
+        def write(change: Change) -> ateapi_pb2.EgressPolicy:
             _require_actor(change, key)
             check_absent(change, key)
             change.put(key, created.SerializeToString())
             return created
 
-        return self.database.change(keep, key)
+        return self.database.change(write, key)
 
     def get(self, request: ateapi_pb2.GetActorEgressPolicyRequest) -> ateapi_pb2.EgressPolicy:
-        """The policy of an actor."""
+        """Return an actor's policy."""
         key = _parse_policy_ref(request.actor)
         return self.database.read(lambda view: require_resource(view, key, ateapi_pb2.EgressPolicy))
 
     def update(self, request: ateapi_pb2.UpdateActorEgressPolicyRequest) -> ateapi_pb2.EgressPolicy:
-        """Put other rules in; `uid` and `version` must be those that the caller saw."""
+        """Replace a policy's rules if its `uid` and `version` match the request."""
         key, wanted = _parse_policy_ref(request.actor), request.egress_policy.metadata
         rules = self._validate_rules(request.egress_policy)
         if not (wanted.uid and wanted.version):
-            raise ControlError("INVALID_ARGUMENT", "an update needs `uid` and `version` of what was read")
+            raise ControlError("INVALID_ARGUMENT", "an update requires the current `uid` and `version`")
 
         def replace(change: Change) -> ateapi_pb2.EgressPolicy:
             current = require_resource(change, key, ateapi_pb2.EgressPolicy)
@@ -341,7 +331,7 @@ class EgressPolicies:
         return self.database.change(replace)
 
     def delete(self, request: ateapi_pb2.DeleteActorEgressPolicyRequest) -> ateapi_pb2.EgressPolicy:
-        """Take an actor's policy away."""
+        """Delete an actor's policy."""
         key = _parse_policy_ref(request.actor)
 
         def drop(change: Change) -> ateapi_pb2.EgressPolicy:
@@ -354,7 +344,7 @@ class EgressPolicies:
 
     def _validate_rules(self, policy: ateapi_pb2.EgressPolicy) -> ateapi_pb2.EgressPolicyTemplate:
         if policy.metadata.name not in ("", POLICY_NAME):
-            raise ControlError("INVALID_ARGUMENT", f"the name of an egress policy is `{POLICY_NAME}`")
+            raise ControlError("INVALID_ARGUMENT", f"an egress policy must be named `{POLICY_NAME}`")
         rules = ateapi_pb2.EgressPolicyTemplate(rules=policy.rules)
         if (serialized := rules.SerializeToString(deterministic=True)) not in self._valid:
             for violation in check_limits(rules, RELEASED):
@@ -368,7 +358,7 @@ class EgressPolicies:
 
 
 def new_policy(atespace: str, rules: ateapi_pb2.EgressPolicyTemplate) -> ateapi_pb2.EgressPolicy:
-    """A policy that is not kept yet."""
+    """Build a policy with fresh metadata."""
     created = ateapi_pb2.EgressPolicy(rules=rules.rules)
     created.metadata.atespace, created.metadata.name = atespace, POLICY_NAME
     init_metadata(created.metadata)
@@ -376,7 +366,7 @@ def new_policy(atespace: str, rules: ateapi_pb2.EgressPolicyTemplate) -> ateapi_
 
 
 def policy_key(atespace: str, actor: str) -> Key:
-    """What the policy of an actor is kept by."""
+    """Return the database key of an actor's policy."""
     return Key("policy", atespace, actor)
 
 
@@ -390,24 +380,24 @@ def _require_actor(view: View, policy: Key) -> None:
 
 
 def utc_now() -> datetime.datetime:
-    """The time in UTC."""
+    """Return the current time in UTC."""
     return datetime.datetime.now(datetime.UTC)
 
 
 def check_names(field: str, named: ObjectRef | ResourceMetadata) -> None:
-    """Refuse what is no name in an atespace: nothing else becomes a key or an authority."""
+    """Raise INVALID_ARGUMENT unless both the atespace and the name are DNS labels."""
     check_name(f"{field}.atespace", named.atespace)
     check_name(f"{field}.name", named.name)
 
 
 def check_name(field: str, name: str) -> None:
-    """Refuse what is no DNS label of at most 63 characters."""
+    """Raise INVALID_ARGUMENT unless `name` is a DNS label."""
     if not is_dns_label(name):
         raise ControlError("INVALID_ARGUMENT", f"`{field}` must be a DNS label of at most 63 characters")
 
 
 def init_metadata(metadata: ResourceMetadata) -> None:
-    """Write the server's own metadata of a new resource over whatever was sent."""
+    """Set a new resource's UID, version and timestamps, overwriting any client values."""
     created = utc_now()
     metadata.uid = str(uuid.uuid4())
     metadata.version = 1
@@ -416,62 +406,60 @@ def init_metadata(metadata: ResourceMetadata) -> None:
 
 
 def bump_version(metadata: ResourceMetadata) -> None:
-    """Count a change."""
+    """Increment the version and set the update time."""
     metadata.version += 1
     metadata.update_time.FromDatetime(utc_now())
 
 
 def check_preconditions(metadata: ResourceMetadata, uid: str, version: int) -> None:
-    """Refuse a change to anything but what the caller saw; empty and 0 ask for nothing (facts 10.3)."""
+    """Raise FAILED_PRECONDITION if `uid` or `version` is set and does not match."""
     if uid and uid != metadata.uid:
-        raise ControlError("FAILED_PRECONDITION", f"`{metadata.name}` has another `uid`")
+        raise ControlError("FAILED_PRECONDITION", f"`{metadata.name}` has a different `uid`")
     if version and version != metadata.version:
-        raise ControlError("FAILED_PRECONDITION", f"`{metadata.name}` has another `version`")
+        raise ControlError("FAILED_PRECONDITION", f"`{metadata.name}` has a different `version`")
 
 
 def check_delete_options(metadata: ResourceMetadata, options: DeleteOptions) -> None:
-    """Refuse to delete anything but what the caller saw."""
+    """Check the UID and version preconditions of a deletion."""
     check_preconditions(metadata, options.uid, options.version)
 
 
 def require_resource(view: View, key: Key, message: type[Resource]) -> Resource:
-    """A resource, or NOT_FOUND."""
+    """Return a resource, or raise NOT_FOUND."""
     resource = find_resource(view, key, message)
     if resource is None:
-        raise ControlError("NOT_FOUND", f"there is no {_KIND_NAMES[key.kind]} `{_format_key(key)}`")
+        raise ControlError("NOT_FOUND", f"{_KIND_NAMES[key.kind]} `{_format_key(key)}` not found")
     return resource
 
 
 def find_resource(view: View, key: Key, message: type[Resource]) -> Resource | None:
-    """A resource, or None."""
+    """Return a resource, or None if it does not exist."""
     body = view.get(key)
     return None if body is None else message.FromString(body)
 
 
 def check_absent(view: View, key: Key) -> None:
-    """Refuse to make what is there."""
+    """Raise ALREADY_EXISTS if the resource exists."""
     if view.get(key) is not None:
-        raise ControlError(
-            "ALREADY_EXISTS", f"there is a {_KIND_NAMES[key.kind]} `{_format_key(key)}` already"
-        )
+        raise ControlError("ALREADY_EXISTS", f"{_KIND_NAMES[key.kind]} `{_format_key(key)}` already exists")
 
 
 def check_atespace(view: View, atespace: str) -> None:
-    """Refuse to make something where there is no atespace."""
+    """Raise FAILED_PRECONDITION if the atespace does not exist."""
     if view.get(Key("atespace", "", atespace)) is None:
-        raise ControlError("FAILED_PRECONDITION", f"there is no atespace `{atespace}`")
+        raise ControlError("FAILED_PRECONDITION", f"atespace `{atespace}` not found")
 
 
 @dataclass(frozen=True, slots=True)
 class ResourcePage:
-    """Some resources, and what asks for those behind them."""
+    """A page of resources and the token for the next page."""
 
     items: Sequence[Any]
     token: str
 
 
 def list_page(view: View, kind: Kind, message: type[Message], request: Any) -> ResourcePage:
-    """The page that a List request asks for, of one atespace or of all."""
+    """Return the page selected by a List request."""
     limit = _page_size(request.page_size)
     atespace = getattr(request, "atespace", "")
     bodies = view.page(kind, atespace, _decode_token(request.page_token), limit + 1)
@@ -497,7 +485,7 @@ def _decode_token(token: str) -> tuple[str, str]:
     except (binascii.Error, ValueError):
         slash = ""
     if not slash:
-        raise ControlError("INVALID_ARGUMENT", "`page_token` is not one that this server replied with")
+        raise ControlError("INVALID_ARGUMENT", "`page_token` is invalid")
     return atespace, name
 
 

@@ -1,19 +1,16 @@
-"""A log that is never larger than its bound, whatever is written to it.
+"""A helper process that starts actor processes and stops them when the server exits or is killed.
 
-One process of the supervisor's: its group, its output, and how it is ended.
-
-Processes that left the group of their actor, which are found by who becomes their parent. Linux only.
-
-The process that all processes of actors are children of, and that ends them when the Control is gone.
-
-`python -m kagent_apply.local.supervisor FD` reads orders from the socket FD, a JSON object in each line:
+`python -m kagent_apply.local.supervisor FD` reads JSON requests from the socket FD, one per line:
 
 - `{"start": RUN, "run", "command", "environment", "data", "log"}`
 - `{"stop": RUN, "grace": SECONDS}`
 
-and writes `{"ended": RUN, "how", "last"}` for each run once, `last` being the last line of its output. At the
-end of the socket it ends everything, and then itself. The lock on the Control's folder is inherited here, so
-that nobody opens it before that.
+When a process exits, the supervisor writes `{"ended": RUN, "how": CAUSE, "last": LAST_OUTPUT_LINE}`. When the
+socket closes, it stops all processes and exits. It inherits the directory lock, so a new server cannot start
+until the old actors are gone.
+
+The server cannot rely on Linux's parent-death signal instead: that signal fires when the parent thread exits,
+and does not reach grandchildren. This module must stay single-threaded because it uses `preexec_fn`.
 """
 
 from __future__ import annotations
@@ -37,15 +34,14 @@ if TYPE_CHECKING:
 
 
 MAX_LOG_BYTES: Final = 1 << 20
-"""Bytes of the log; as many are kept of what was before."""
+"""Size at which a log is rotated. One older file is kept."""
 
 LOG_NAME: Final = "actor.log"
-"""The file of it."""
 
 _MAX_LINE_LENGTH: Final = 512
 
 RUN_VARIABLE: Final = "KAGENT_EMBEDDED_RUN"
-"""The variable that tells which run a process came of, also one that left its group."""
+"""Identifies the run that a process belongs to, even after it leaves its process group."""
 
 _READ_BYTES: Final = 1 << 16
 _PR_SET_PDEATHSIG: Final = 1
@@ -54,22 +50,22 @@ _PR_SET_CHILD_SUBREAPER: Final = 36
 _REAP_POLL_SECONDS: Final = 0.005
 
 _SHUTDOWN_GRACE_SECONDS: Final = 1.0
-"""Seconds that processes have to end once the Control is gone."""
+"""Time between SIGTERM and SIGKILL after the server has exited."""
 
 
 class RotatingLog:
-    """Appends to `actor.log`, which becomes `actor.log.1` when it is full; both have mode 0600."""
+    """Appends to `actor.log` and renames it to `actor.log.1` when it is full."""
 
     def __init__(self, directory: Path) -> None:
         self._path = directory / LOG_NAME
         self._file = -1
         self._size = 0
         self._tail = b""
-        with contextlib.suppress(OSError):  # an actor without a log is better than none
+        with contextlib.suppress(OSError):  # Run the actor even if its log cannot be opened.
             self._open()
 
     def write(self, data: bytes) -> None:
-        """Append; what cannot be written is lost, so that the actor can go on."""
+        """Append data, ignoring write errors so that the actor keeps running."""
         self._tail = (self._tail + data)[-2 * _MAX_LINE_LENGTH :]
         with contextlib.suppress(OSError):
             if self._size + len(data) > MAX_LOG_BYTES:
@@ -80,7 +76,7 @@ class RotatingLog:
                 self._size += os.write(self._file, data[-MAX_LOG_BYTES:])
 
     def last_line(self) -> str:
-        """The last line that says something, of printable characters, at most 512 of them."""
+        """Return the last non-blank line, limited to 512 printable characters."""
         for line in reversed(self._tail.decode(errors="replace").splitlines()):
             shown = "".join(character if character.isprintable() else " " for character in line).strip()
             if shown:
@@ -88,7 +84,7 @@ class RotatingLog:
         return ""
 
     def close(self) -> None:
-        """Let go of the file."""
+        """Close the file."""
         if self._file >= 0:
             os.close(self._file)
             self._file = -1
@@ -101,7 +97,7 @@ class RotatingLog:
 
 @dataclass(slots=True)
 class ChildProcess:
-    """A process that leads its own group; `kill_at` is when patience with it ends, in monotonic seconds."""
+    """A process group leader. `kill_at` is the monotonic time at which to send SIGKILL."""
 
     run: str
     process: subprocess.Popen[bytes]
@@ -110,7 +106,7 @@ class ChildProcess:
     kill_at: float | None = None
 
     def stop(self, grace: float) -> None:
-        """Ask the group to end, and allow it some seconds; asking again allows it no more."""
+        """Send SIGTERM and schedule SIGKILL after `grace` seconds. Later calls cannot postpone it."""
         at = time.monotonic() + grace
         if self.kill_at is None:
             self.signal(signal.SIGTERM)
@@ -118,12 +114,12 @@ class ChildProcess:
         self.kill_at = min(at, self.kill_at)
 
     def signal(self, number: signal.Signals) -> None:
-        """Signal the whole group."""
+        """Send a signal to the process group."""
         with contextlib.suppress(ProcessLookupError, PermissionError):
             os.killpg(self.process.pid, number)
 
     def pump(self) -> bool:
-        """Move what was written to the log; False once nothing more can come."""
+        """Copy available output to the log. Return False at end of file."""
         try:
             data = os.read(self.output, _READ_BYTES)
         except BlockingIOError:
@@ -134,8 +130,8 @@ class ChildProcess:
         return bool(data)
 
     def close(self) -> None:
-        """Take what is left of the output, and let go of the files."""
-        for _ in range(16):  # who left the group may write on for ever
+        """Log the remaining output and close the files."""
+        for _ in range(16):  # A process that left the group could keep writing forever.
             if not self.pump():
                 break
         os.close(self.output)
@@ -143,11 +139,11 @@ class ChildProcess:
 
 
 def spawn(request: Mapping[str, Any]) -> ChildProcess:
-    """Start what an order names; raises OSError or ValueError where that cannot be."""
+    """Start the requested process. Raise OSError or ValueError on failure."""
     reading, writing = os.pipe2(os.O_CLOEXEC) if hasattr(os, "pipe2") else os.pipe()
     os.set_blocking(reading, False)
     try:
-        process = subprocess.Popen(  # noqa: S603 - the configured command, and no shell
+        process = subprocess.Popen(  # noqa: S603 - runs the user's command without a shell
             request["command"],
             cwd=request["data"],
             env={**request["environment"], RUN_VARIABLE: request["run"]},
@@ -155,7 +151,7 @@ def spawn(request: Mapping[str, Any]) -> ChildProcess:
             stdout=writing,
             stderr=writing,
             start_new_session=True,
-            preexec_fn=_die_with_parent(),  # noqa: PLW1509 - this process has one thread
+            preexec_fn=_die_with_parent(),  # noqa: PLW1509 - the supervisor is single-threaded
         )
     except BaseException:
         os.close(reading)
@@ -166,29 +162,29 @@ def spawn(request: Mapping[str, Any]) -> ChildProcess:
 
 
 def _die_with_parent() -> Callable[[], None] | None:
-    """Have the kernel kill the process if the supervisor is killed; only Linux can."""
+    """Return a `preexec_fn` that makes Linux kill the child if the supervisor dies."""
     if sys.platform != "linux":
         return None
     prctl, parent = ctypes.CDLL(None).prctl, os.getpid()
 
     def bind() -> None:
         prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
-        if os.getppid() != parent:  # it was killed before this process could ask to be told
+        if os.getppid() != parent:  # The supervisor died before prctl took effect.
             os._exit(1)
 
     return bind
 
 
 def become_subreaper() -> None:
-    """Have this process be the parent of what its children leave behind."""
+    """Adopt orphaned descendants on Linux, so that they can be found and killed."""
     if sys.platform == "linux":
         ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 
 
 def kill_orphans(leaders: Collection[int], runs: Collection[str]) -> bool:
-    """Kill adopted processes whose run is not one of `runs`; whether there were any.
+    """Kill adopted processes that belong to none of `runs`, and return whether there were any.
 
-    The children of those are adopted once they are dead, so that this is to be done again then.
+    Call this again after they exit, because their children are then adopted in turn.
     """
     orphans = [pid for pid in _children() if pid not in leaders and not _belongs_to_run(pid, runs)]
     for pid in orphans:
@@ -198,7 +194,7 @@ def kill_orphans(leaders: Collection[int], runs: Collection[str]) -> bool:
 
 
 def kill_all_orphans(timeout: float) -> None:
-    """Kill everything that is adopted, generation after generation, for so many seconds at most."""
+    """Kill adopted processes until none remain or `timeout` seconds pass."""
     until = time.monotonic() + timeout
     while kill_orphans((), ()) and time.monotonic() < until:
         with contextlib.suppress(ChildProcessError):
@@ -222,7 +218,7 @@ def _belongs_to_run(pid: int, runs: Collection[str]) -> bool:
 
 
 class Supervisor:
-    """One loop over the socket, the outputs, and the ends of children."""
+    """An event loop that handles requests, process output and process exits."""
 
     def __init__(self, link: socket.socket) -> None:
         self._link = link
@@ -232,7 +228,7 @@ class Supervisor:
         self._selector = selectors.DefaultSelector()
 
     def serve(self) -> None:
-        """Do as is ordered until the socket ends, and everything else with it."""
+        """Handle requests until the socket closes, then stop all processes."""
         woken = _wake_on_child()
         self._selector.register(self._link, selectors.EVENT_READ, self._receive)
         self._selector.register(woken, selectors.EVENT_READ, lambda: _drain(woken))
@@ -266,8 +262,8 @@ class Supervisor:
         try:
             started = spawn(request)
         except (OSError, ValueError) as error:
-            reason = error.strerror if isinstance(error, OSError) and error.strerror else "it cannot be run"
-            self._report_exit(request["run"], f"the command could not be started: {reason}", "")
+            reason = error.strerror if isinstance(error, OSError) and error.strerror else "invalid command"
+            self._report_exit(request["run"], f"cannot start the command: {reason}", "")
             return
         self._running[started.run] = started
         self._selector.register(started.output, selectors.EVENT_READ, lambda: self._pump(started))
@@ -290,7 +286,7 @@ class Supervisor:
                 self._handle_exit(ended, os.waitstatus_to_exitcode(status))
             else:
                 reaped_orphan = True
-        if reaped_orphan:  # whose children are ours from now on
+        if reaped_orphan:  # The orphan's children have now been adopted.
             self._kill_orphans()
 
     def _kill_orphans(self) -> None:
@@ -304,7 +300,11 @@ class Supervisor:
             self._selector.unregister(ended.output)
         ended.close()
         self._kill_orphans()
-        cause = f"it exited with status {code}" if code >= 0 else f"signal {-code} ended it"
+        cause = (
+            f"the process exited with status {code}"
+            if code >= 0
+            else f"the process was killed by signal {-code}"
+        )
         self._report_exit(ended.run, cause, ended.log.last_line())
 
     def _kill_overdue(self) -> None:
@@ -330,7 +330,7 @@ class Supervisor:
 
 
 def _wake_on_child() -> socket.socket:
-    """A socket that can be read after a child ended."""
+    """Return a socket that becomes readable on SIGCHLD."""
     reading, writing = socket.socketpair()
     reading.setblocking(False)
     writing.setblocking(False)
@@ -346,9 +346,9 @@ def _drain(woken: socket.socket) -> None:
 
 
 def main() -> None:
-    """Supervise for the Control at the other end of the socket that is inherited."""
+    """Run the supervisor on the socket descriptor given as the first argument."""
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, lambda *_: None)  # what is ignored would be ignored by the processes, too
+        signal.signal(number, lambda *_: None)  # Not SIG_IGN, which child processes would inherit.
     become_subreaper()
     Supervisor(socket.socket(fileno=int(sys.argv[1]))).serve()
 

@@ -1,1 +1,1 @@
-"""Instances of prepared agents: what a request asks for, and what may become of an instance."""
+"""Data types, request validation and the lifecycle state machine. This package performs no I/O."""

@@ -1,7 +1,4 @@
-"""Why a call is refused, in one word for programs: all that there are.
-
-What is wrong with one field of a request.
-"""
+"""Reason codes, status codes and exceptions shared by the applier's packages."""
 
 from __future__ import annotations
 
@@ -10,9 +7,10 @@ from enum import StrEnum
 
 
 class Reason(StrEnum):
-    """The `reason` of a refusal's ErrorInfo; none changes its meaning, and more may be added.
+    """Machine-readable cause of a failed RPC, sent as `ErrorInfo.reason`.
 
-    A FAILED instance is refused with its own FailureReason. docs/kagent-apply.md tells of each.
+    Values may be added, but existing values keep their meaning. If an operation leaves an instance FAILED,
+    the error carries a `FailureReason` instead. See docs/reference/instance-api.md.
     """
 
     INVALID_REQUEST = "INVALID_REQUEST"
@@ -29,14 +27,14 @@ class Reason(StrEnum):
     NO_REVISION_SERVES = "NO_REVISION_SERVES"
     REVISION_UNKNOWN = "REVISION_UNKNOWN"
     WRONG_STATE = "WRONG_STATE"
-    OPERATION_IN_PROGRESS = "OPERATION_UNDER_WAY"
+    OPERATION_IN_PROGRESS = "OPERATION_IN_PROGRESS"
     OPERATION_SUPERSEDED = "OPERATION_SUPERSEDED"
 
     SUBSTRATE_REFUSED = "SUBSTRATE_REFUSED"
     SUBSTRATE_DENIED = "SUBSTRATE_DENIED"
     SUBSTRATE_UNAVAILABLE = "SUBSTRATE_UNAVAILABLE"
     TEMPLATES_NOT_READY = "TEMPLATES_NOT_READY"
-    OPERATION_ABANDONED = "OPERATION_GIVEN_UP"
+    OPERATION_ABANDONED = "OPERATION_ABANDONED"
     TOO_MANY_OPERATIONS = "TOO_MANY_OPERATIONS"
     SERVER_STOPPING = "SERVER_STOPPING"
 
@@ -49,7 +47,7 @@ class Reason(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class FieldViolation:
-    """A field by its name in the API, one sentence about it, and what to do; neither quotes what was sent."""
+    """A validation error for one request field. The message and hint never quote the invalid value."""
 
     field: str
     message: str
@@ -60,7 +58,7 @@ class FieldViolation:
 
 
 class StatusCode(StrEnum):
-    """The gRPC status of a refusal or of trouble, by its name."""
+    """The gRPC status codes that a lifecycle operation can fail with."""
 
     NOT_FOUND = "NOT_FOUND"
     ALREADY_EXISTS = "ALREADY_EXISTS"
@@ -72,7 +70,7 @@ class StatusCode(StrEnum):
 
 
 class DriverError(Exception):
-    """Something of Substrate's that a caller is told of: one sentence, and what to do."""
+    """Base class for `ActorDriver` errors. The message and hint are safe to show to API clients."""
 
     def __init__(self, message: str, hint: str) -> None:
         super().__init__(message)
@@ -81,19 +79,19 @@ class DriverError(Exception):
 
 
 class DriverUnavailableError(DriverError):
-    """No answer, or one that says to try again; whether there was an effect is not known."""
+    """Substrate was unreachable or returned a transient error. The call may have taken effect."""
 
 
 class DriverDeniedError(DriverError):
-    """Substrate does it not for this service: its credentials, its role, or the release are not right.
+    """Substrate denied the call because of this service's credentials, role or API version.
 
-    That is for an operator to change, and then the same may be asked for again.
+    The call can succeed after an operator fixes the configuration.
     """
 
 
 class DriverRejectedError(DriverError):
-    """It will not be so however often it is tried: a template that differs, an image without a command."""
+    """The request cannot succeed on retry, for example because an ActorTemplate has drifted."""
 
 
 class ActorGoneError(DriverError):
-    """There is no such actor, or not the one with that UID."""
+    """The actor does not exist, is being deleted or has a different UID."""

@@ -1,13 +1,4 @@
-"""What an instance can be, what can be done to it, and what a share permits, by the numbers of the API.
-
-What is stored of an instance's life.
-
-What an instance is made from: one pair's prepared revision, as far as running it goes.
-
-What is stored of an instance, whole: it is replaced by compare and set, never changed in part.
-
-The token of a share: shown once, and kept as a digest.
-"""
+"""Immutable records for instances, their members, prepared revisions and shares."""
 
 from __future__ import annotations
 
@@ -27,14 +18,14 @@ if TYPE_CHECKING:
 _AUTHORITY_SUFFIX: Final = "actors.resources.substrate.ate.dev"
 
 RandomBytes = Callable[[int], bytes]
-"""So many bytes that nobody can guess: `secrets.token_bytes`."""
+"""A secure random source, such as `secrets.token_bytes`."""
 
 _TOKEN_BYTES: Final = 32
 _TOKEN_PATTERN: Final = re.compile("[-0-9A-Za-z_]{43}")
 
 
 class State(IntEnum):
-    """Where an instance is in its life, as of the last operation that ended (`AgentInstanceState`)."""
+    """The lifecycle state of an instance. Values match the `AgentInstanceState` protobuf enum."""
 
     CREATING = 1
     READY = 2
@@ -45,7 +36,7 @@ class State(IntEnum):
 
 
 class Operation(IntEnum):
-    """What is done to an instance (`AgentInstanceOperation`)."""
+    """A lifecycle operation. Values match the `AgentInstanceOperation` protobuf enum."""
 
     CREATE = 1
     SUSPEND = 2
@@ -54,25 +45,25 @@ class Operation(IntEnum):
 
 
 class Permission(IntEnum):
-    """What the bearer of a share's token may do (`AgentInstanceSharePermission`)."""
+    """Access granted by a share token. Values match the `AgentInstanceSharePermission` protobuf enum."""
 
     READ_ONLY = 1
     READ_WRITE = 2
 
 
 class FailureReason(StrEnum):
-    """Why an instance became FAILED: what was found in the place of one of its Actors."""
+    """The Actor problem that caused an instance to become FAILED."""
 
     ACTOR_MISSING = "ActorMissing"
     ACTOR_MISMATCH = "ActorMismatch"
     ACTOR_CRASHED = "ActorCrashed"
     ACTOR_REFUSED = "ActorRefused"
-    """Substrate will not make or run it, however often it is asked."""
+    """Substrate permanently rejected the request to create or start the Actor."""
 
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """A reason, and one sentence for people that names the member."""
+    """The reason code and human-readable message of a FAILED instance."""
 
     reason: FailureReason
     message: str
@@ -80,10 +71,10 @@ class Failure:
 
 @dataclass(frozen=True, slots=True)
 class LifecycleStatus:
-    """A state, and the operation that is under way, with the number of its claim.
+    """An instance's state and the operation in progress, if any.
 
-    `claim` stays as it is when the operation ends, and the next counts on from it. `issued` says that the
-    operation may have had an effect outside, so that nobody can take it back.
+    `claim` is incremented each time an operation begins. `issued` is true once the operation may have changed
+    something in Substrate; it can then no longer be abandoned.
     """
 
     state: State
@@ -95,25 +86,24 @@ class LifecycleStatus:
 
 @dataclass(frozen=True, slots=True)
 class Reservation:
-    """What a caller's `request_id` was used for: an agent, and the instance that came of it."""
+    """The agent and status of the instance that already uses a `request_id`."""
 
     agent: AgentName
     status: LifecycleStatus
 
 
 def admits_messages(status: LifecycleStatus) -> bool:
-    """Whether the agent may be sent a message: it is READY, and nothing else is about to become of it."""
+    """Return whether the instance is READY and has no operation in progress."""
     return status.state is State.READY and status.operation is None
 
 
 @dataclass(frozen=True, slots=True)
 class PreparedMember:
-    """One runtime boundary: an ActorTemplate, and what its actors may reach.
+    """The ActorTemplate and egress rules for one runtime boundary.
 
-    `path` is the boundary's binding path, empty for the root. `actor_template` names the ActorTemplate, whose
-    namespace, or atespace, is the agent's. `manifest` has the bytes that were committed, and `spec_digest` is
-    the lock's over their spec. `egress` holds the rules of the actors' policy in protojson form; None where
-    the target has no policy.
+    `path` is the binding path, which is empty for the root. `actor_template` is the template's name and
+    `manifest` is its committed file. `spec_digest` comes from the lock. `egress` contains protojson rules, or
+    None if the target has no egress policies.
     """
 
     path: str
@@ -125,11 +115,10 @@ class PreparedMember:
 
 @dataclass(frozen=True, slots=True)
 class PreparedRevision:
-    """A pair's lock, and the manifests that it names.
+    """The data from a pair's lock and manifests that is needed to create an instance.
 
-    `revision` is the lock's `sha256:<64 hex>`, `target` a Substrate generation as RenderConfig names it.
-    `labels` are the root template's and are not part of the revision. `members` are in the order of their
-    paths, the root first.
+    `revision` is the lock digest, `sha256:<hex>`. `labels` come from the root AgentTemplate and do not affect
+    the digest. `members` are sorted by path, so the root is first.
     """
 
     agent: AgentName
@@ -140,20 +129,20 @@ class PreparedRevision:
 
 
 class MemberProgress(StrEnum):
-    """How far a member is, as was last stored: the actor may be further, never less far."""
+    """The last recorded step for a member. The actor itself may already be further along."""
 
     PLANNED = "planned"
     CREATED = "created"
     RUNNING = "running"
     FENCED = "fenced"
-    """It admits nothing any more, and is about to be suspended or deleted."""
+    """Closed to new messages before being suspended or deleted."""
     SUSPENDED = "suspended"
     DELETED = "deleted"
 
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """One actor of the tree; `uid` is Substrate's once it is known, and never changes after that."""
+    """One actor of an instance. `uid` is empty until Substrate assigns it, and then never changes."""
 
     path: str
     actor: str
@@ -164,7 +153,7 @@ class Member:
 
 @dataclass(frozen=True, slots=True)
 class Lease:
-    """Who carries the operation on. `lapsed`, as of the reading and by the store's clock: nobody does."""
+    """The replica that holds an operation. `expired` is evaluated at read time by the database clock."""
 
     holder: str
     expired: bool = False
@@ -172,9 +161,9 @@ class Lease:
 
 @dataclass(frozen=True, slots=True)
 class Instance:
-    """One instance; `version` counts its replacements, and times are in UTC.
+    """A stored agent instance, updated by compare-and-swap on `version`.
 
-    `revision` is the id of the PreparedRevision that it was created from, pinned for life.
+    `revision` is the digest of the revision it was created from and never changes. Timestamps are in UTC.
     """
 
     id: str
@@ -192,13 +181,13 @@ class Instance:
 
     @property
     def authority(self) -> str:
-        """What a request to the root's actor is addressed to."""
+        """The gRPC `:authority` that routes a request to the root actor."""
         return f"{self.members[0].actor}.{self.agent.namespace}.{_AUTHORITY_SUFFIX}"
 
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """One share of an instance; `digest` is of the token, which is kept nowhere."""
+    """A grant of access to an instance. Only the token's digest is stored."""
 
     id: str
     namespace: str
@@ -210,9 +199,9 @@ class Share:
 
 
 def plan_members(instance_id: str, revision: PreparedRevision) -> tuple[Member, ...]:
-    """An actor for every boundary of a revision: the root's is named as upstream does (facts 8.3).
+    """Assign an actor name to each member of a revision.
 
-    The others are told apart by their place among the boundaries, which the revision fixes.
+    The root is named `ai-<instance ID>`, as in kagent. Other members add their index as a suffix.
     """
     return tuple(
         Member(member.path, f"ai-{instance_id}" + (f"-{index}" if index else ""), member.actor_template)
@@ -222,34 +211,34 @@ def plan_members(instance_id: str, revision: PreparedRevision) -> tuple[Member, 
 
 @dataclass(frozen=True, slots=True)
 class ShareToken:
-    """What the caller is told, which no text of this value shows, and the digest that is stored."""
+    """A share's secret token, which is excluded from `repr`, and the digest to store."""
 
     text: str = field(repr=False)
     digest: bytes
 
 
 def new_share_token(random_bytes: RandomBytes) -> ShareToken:
-    """A token of 32 random bytes in base64url without padding; ValueError where the source gives others."""
+    """Generate a token of 32 random bytes, encoded as unpadded base64url."""
     data = random_bytes(_TOKEN_BYTES)
     if len(data) != _TOKEN_BYTES:
-        raise ValueError(f"a source of random bytes gave {len(data)} instead of {_TOKEN_BYTES}")
+        raise ValueError(f"the random source returned {len(data)} bytes instead of {_TOKEN_BYTES}")
     text = base64.urlsafe_b64encode(data).rstrip(b"=").decode()
     return ShareToken(text, _hash_token(text))
 
 
 def share_digest(presented: str) -> bytes | None:
-    """What to look a presented token up by, or None for text that is no token of ours."""
+    """Return the digest used to look up a token, or None if the token is malformed."""
     return _hash_token(presented) if _TOKEN_PATTERN.fullmatch(presented) else None
 
 
 def _hash_token(text: str) -> bytes:
-    """The sha256 of the token as it is written, not of what it encodes (facts 8.2)."""
+    """Hash the encoded text rather than the raw bytes, for compatibility with kagent."""
     return hashlib.sha256(text.encode("ascii")).digest()
 
 
 @dataclass(frozen=True, slots=True)
 class InstanceName:
-    """One instance: to get, suspend, resume or delete."""
+    """The namespace and ID of an instance."""
 
     namespace: str
     id: str
@@ -257,7 +246,7 @@ class InstanceName:
 
 @dataclass(frozen=True, slots=True)
 class AgentName:
-    """What an instance is created of: a pair, by its Harness and its AgentTemplate."""
+    """Identifies a pair by its namespace, Harness and AgentTemplate."""
 
     namespace: str
     harness: str

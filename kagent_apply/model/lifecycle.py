@@ -1,10 +1,11 @@
-"""What asking for an operation gives.
+"""The instance state machine.
 
-What may become of an instance: which operation may begin where, and how it goes on and ends.
+Each function takes the stored status and returns the next one. The caller writes the result by
+compare-and-swap, and starts again from a fresh read on conflict.
 
-A function takes what is stored and gives what to store in its place, by compare and set; who loses that race
-reads again and asks again. An operation is claimed, issued before its first effect outside, and finished.
-Each claim has a number, so that whoever comes late to one cannot end another (facts 8.3, 8.4).
+An operation is first claimed, then issued just before it changes anything in Substrate, and then finished.
+Claims are numbered so that a delayed worker cannot finish a later operation. See
+docs/design/instance-lifecycle.md.
 """
 
 from __future__ import annotations
@@ -20,14 +21,14 @@ if TYPE_CHECKING:
 
 
 ChangeOperation = Literal[Operation.SUSPEND, Operation.RESUME, Operation.DELETE]
-"""An operation on an instance that is there."""
+"""An operation on an existing instance."""
 
 START_STATES: Final = {
     Operation.SUSPEND: frozenset({State.READY}),
     Operation.RESUME: frozenset({State.SUSPENDED}),
     Operation.DELETE: frozenset({State.READY, State.SUSPENDED, State.FAILED}),
 }
-"""From where an operation may begin while no other is under way; in CREATING and DELETING always one is."""
+"""The states in which each operation may begin, provided no other operation is in progress."""
 
 END_STATES: Final = {
     Operation.CREATE: State.READY,
@@ -35,7 +36,7 @@ END_STATES: Final = {
     Operation.RESUME: State.READY,
     Operation.DELETE: State.DELETED,
 }
-"""Where an operation leads."""
+"""The state after each operation succeeds."""
 
 FAILURE_REASONS: Final = {
     Operation.CREATE: frozenset(FailureReason),
@@ -43,43 +44,43 @@ FAILURE_REASONS: Final = {
     Operation.RESUME: frozenset(FailureReason) - {FailureReason.ACTOR_REFUSED},
     Operation.DELETE: frozenset({FailureReason.ACTOR_MISMATCH}),
 }
-"""What an operation can fail for: creating misses only what it had made, and deleting does without.
+"""The reasons for which each operation may mark an instance FAILED.
 
-What Substrate refuses ends a creation, so that it can be deleted, and never what has lived.
+A rejection by Substrate fails only CREATE, because failing an existing instance would lose its state. DELETE
+tolerates missing and crashed actors.
 """
 
 INITIAL_STATUS: Final = LifecycleStatus(State.CREATING, Operation.CREATE, claim=1)
-"""How an instance begins."""
 
-_WAIT_HINT: Final = "wait until it has ended"
+_WAIT_HINT: Final = "wait for the operation to finish"
 
-_NEW_REQUEST_HINT: Final = "create an instance with another `request_id`"
+_NEW_REQUEST_HINT: Final = "create an instance with a new `request_id`"
 
 
 @dataclass(frozen=True, slots=True)
 class Claimed:
-    """Store `standing` in the place of what was asked about, then carry the operation out."""
+    """The operation may begin. The caller must store `status` and then execute it."""
 
     status: LifecycleStatus
 
 
 @dataclass(frozen=True, slots=True)
 class Joined:
-    """The operation is under way: carry it on, and leave its claim to whoever has it if that fails."""
+    """The same operation is already in progress. The caller may wait for it or take it over."""
 
     status: LifecycleStatus
 
 
 @dataclass(frozen=True, slots=True)
 class AlreadyDone:
-    """What was asked for is so already: reply with it."""
+    """An earlier request already produced the requested result."""
 
     status: LifecycleStatus
 
 
 @dataclass(frozen=True, slots=True)
 class Rejected:
-    """A status, its reason, one sentence, and what to do."""
+    """The operation is not allowed. The fields describe the error to return to the client."""
 
     code: StatusCode
     reason: Reason
@@ -92,22 +93,22 @@ Outcome = Claimed | Joined | AlreadyDone | Rejected
 INSTANCE_NOT_FOUND: Final = Rejected(
     StatusCode.NOT_FOUND,
     Reason.INSTANCE_NOT_FOUND,
-    "there is no such AgentInstance",
-    "list those of the namespace",
+    "AgentInstance not found",
+    "list the instances in the namespace to check the ID",
 )
-"""For one that never was, is deleted, or is somebody else's: nobody can tell which."""
+"""Used for unknown, deleted and other users' instances alike, so that clients cannot probe for IDs."""
 _WAIT_TO_DELETE_HINT: Final = (
-    f"{_WAIT_HINT}; one that has trouble gives way when you ask again between two attempts"
+    f"{_WAIT_HINT}; if it is stuck, retry the deletion in a few seconds to interrupt it"
 )
 
 
 def begin_creation(agent: AgentName, existing: Reservation | None, *, prepared: bool) -> Outcome:
-    """Begin or go on with what the caller's `request_id` stands for.
+    """Decide how to handle a create request, given any existing use of its `request_id`.
 
-    `prepared` says whether the agent has a revision now; an instance that is there keeps its own.
+    `prepared` is true if the agent currently has a revision. It matters only for new instances.
     """
     if existing is not None and existing.agent != agent:
-        message = "`request_id` was used for another agent"
+        message = "`request_id` was already used for a different agent"
         return Rejected(StatusCode.ALREADY_EXISTS, Reason.REQUEST_ID_USED, message, _NEW_REQUEST_HINT)
     if existing is not None:
         return _repeat_creation(existing.status)
@@ -116,17 +117,16 @@ def begin_creation(agent: AgentName, existing: Reservation | None, *, prepared: 
             StatusCode.FAILED_PRECONDITION,
             Reason.NO_REVISION_SERVES,
             "the Harness and the AgentTemplate have no prepared revision",
-            "commit their rendered lock, and wait until the server reads it",
+            "render and commit the pair, then wait for the server to load the commit",
         )
     return Claimed(INITIAL_STATUS)
 
 
 def begin(operation: ChangeOperation, existing: LifecycleStatus | None, *, stalled: bool = False) -> Outcome:
-    """Begin an operation, or join it; what is deleted is not found, and another is not disturbed.
+    """Decide whether to claim, join or reject an operation on an existing instance.
 
-    `resting` says that nobody carries out the one that is under way just now: it had trouble, or who did it
-    is gone. Then a deletion takes its place, since it might be in the way for ever; what it issued stays
-    issued.
+    `stalled` is true if no worker is executing the current operation. DELETE may preempt a stalled operation,
+    which could otherwise block it forever, and inherits its `issued` flag.
     """
     if existing is None or existing.state is State.DELETED:
         return INSTANCE_NOT_FOUND
@@ -134,23 +134,23 @@ def begin(operation: ChangeOperation, existing: LifecycleStatus | None, *, stall
         return Joined(existing)
     takes_over = stalled and operation is Operation.DELETE
     if existing.operation is not None and not takes_over:
-        busy = f"`{existing.operation.name}` of the AgentInstance is under way"
+        busy = f"a `{existing.operation.name}` operation is in progress on the AgentInstance"
         hint = _WAIT_TO_DELETE_HINT if operation is Operation.DELETE else _WAIT_HINT
         return Rejected(StatusCode.ABORTED, Reason.OPERATION_IN_PROGRESS, busy, hint)
     if existing.operation is None and existing.state not in START_STATES[operation]:
         needed = " or ".join(f"`{state.name}`" for state in sorted(START_STATES[operation]))
         message = (
-            f"`{operation.name}` needs an AgentInstance that is {needed}, and it is `{existing.state.name}`"
+            f"`{operation.name}` requires state {needed}, but the AgentInstance is `{existing.state.name}`"
         )
         return Rejected(StatusCode.ABORTED, Reason.WRONG_STATE, message, _wrong_state_hint(existing.state))
     return Claimed(replace(existing, operation=operation, claim=existing.claim + 1))
 
 
 def issue(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatus | Rejected:
-    """Before the first effect outside: from here on the operation is not given up, whatever happens.
+    """Mark the operation as issued, after which it cannot be abandoned.
 
-    `mine` is what the worker claimed or joined. What is being deleted is DELETING, since part of it is gone,
-    and has no failure any more.
+    `claimed` is the status at the time the worker claimed or joined the operation. Issuing DELETE also sets
+    the state to DELETING and clears any failure.
     """
     if not is_in_progress(current, claimed):
         return _SUPERSEDED
@@ -160,10 +160,10 @@ def issue(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatus
 
 
 def abandon(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatus:
-    """After trouble of who claimed the operation: as before it, if nothing was issued; else it stays.
+    """Cancel an operation that has not been issued; otherwise return `current` unchanged.
 
-    A creation stays, too: the same `request_id` goes on with it. So does a deletion in its place, since what
-    is CREATING has to be under way. Who joined an operation never gives it up.
+    Only the worker that claimed the operation may call this. A CREATING instance must always have an
+    operation in progress, so its operation is never abandoned.
     """
     if not is_in_progress(current, claimed) or current.issued or current.state is State.CREATING:
         return current
@@ -171,9 +171,13 @@ def abandon(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStat
 
 
 def finish(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatus | Rejected:
-    """Where the operation leads; who comes late gets what others made of it, if it is what was asked for."""
+    """Return the status after the claimed operation succeeds.
+
+    If the operation has already ended, the result is `current` when it has the intended state, and a
+    rejection otherwise.
+    """
     if claimed.operation is None:
-        raise ValueError("an operation that was not claimed cannot be finished")
+        raise ValueError("cannot finish an operation that was not claimed")
     end = END_STATES[claimed.operation]
     if is_in_progress(current, claimed):
         return LifecycleStatus(end, claim=current.claim)
@@ -181,16 +185,20 @@ def finish(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatu
 
 
 def fail(current: LifecycleStatus, claimed: LifecycleStatus, failure: Failure) -> LifecycleStatus | Rejected:
-    """FAILED, from where only deleting leads on; ValueError for a reason that the operation does not have."""
+    """Return a FAILED status, or a rejection if the operation has already ended.
+
+    Raises:
+        ValueError: The reason is not in `FAILURE_REASONS` for this operation.
+    """
     if claimed.operation is None or failure.reason not in FAILURE_REASONS[claimed.operation]:
-        raise ValueError(f"{claimed.operation} does not fail for {failure.reason}")
+        raise ValueError(f"{failure.reason} is not a valid failure reason for {claimed.operation}")
     if not is_in_progress(current, claimed):
         return _SUPERSEDED
     return LifecycleStatus(State.FAILED, claim=current.claim, failure=failure)
 
 
 def is_in_progress(current: LifecycleStatus, claimed: LifecycleStatus) -> bool:
-    """Whether the very operation that was claimed or joined has not ended."""
+    """Return whether the claimed operation is still the instance's current operation."""
     return current.operation is not None and (current.operation, current.claim) == (
         claimed.operation,
         claimed.claim,
@@ -200,21 +208,21 @@ def is_in_progress(current: LifecycleStatus, claimed: LifecycleStatus) -> bool:
 _SUPERSEDED: Final = Rejected(
     StatusCode.ABORTED,
     Reason.OPERATION_SUPERSEDED,
-    "the operation on the AgentInstance was ended by another request",
-    "get the instance to see what became of it",
+    "the operation was superseded by another request",
+    "get the instance to check its current state",
 )
 
 
 def _repeat_creation(status: LifecycleStatus) -> Outcome:
-    """What creating again gives: the instance where it may yet be READY, else a refusal that says why not."""
+    """Decide the outcome of a repeated create request."""
     if status.state is State.CREATING and status.operation is Operation.DELETE:
-        message = "the AgentInstance of `request_id` is being deleted"
+        message = "the AgentInstance with this `request_id` is being deleted"
         return Rejected(StatusCode.FAILED_PRECONDITION, Reason.WRONG_STATE, message, _NEW_REQUEST_HINT)
     if status.state is State.CREATING:
         return Joined(status)
     if status.state is State.READY:
         return AlreadyDone(status)
-    message = f"the AgentInstance of `request_id` is `{status.state.name}`"
+    message = f"the AgentInstance with this `request_id` is `{status.state.name}`"
     return Rejected(
         StatusCode.FAILED_PRECONDITION, Reason.WRONG_STATE, message, _repeat_creation_hint(status.state)
     )
@@ -222,14 +230,14 @@ def _repeat_creation(status: LifecycleStatus) -> Outcome:
 
 def _repeat_creation_hint(state: State) -> str:
     return {
-        State.SUSPENDED: "resume it",
-        State.FAILED: f"see its `failure`, delete it, and {_NEW_REQUEST_HINT}",
+        State.SUSPENDED: "resume the instance",
+        State.FAILED: f"check its `failure` field, delete it, and {_NEW_REQUEST_HINT}",
     }.get(state, _NEW_REQUEST_HINT)
 
 
 def _wrong_state_hint(state: State) -> str:
     return {
-        State.READY: "there is nothing to do",
-        State.SUSPENDED: "there is nothing to do",
-        State.FAILED: "see its `failure`, and delete it",
+        State.READY: "the instance is already running",
+        State.SUSPENDED: "the instance is already suspended",
+        State.FAILED: "check the instance's `failure` field, then delete the instance",
     }[state]

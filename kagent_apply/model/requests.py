@@ -1,12 +1,7 @@
-"""Requests whose fields are all as they should be, with ids in their canonical spelling.
+"""Parse and validate the fields of API requests.
 
-The spellings of a UUID, of which instances, shares, checkpoints and page tokens use one.
-
-Requests as a client sends them, field by field: each becomes a value, or the list of all its faults.
-
-This comes before anyone asks who the caller is, so that it knows of nothing but the request (facts 8.2).
-
-What each field of a request has to be: a fault where it is not.
+Each `parse_*` function returns a typed request with canonical IDs, or a list of all violations. Validation
+depends only on the request, so its errors reveal nothing about stored data.
 """
 
 from __future__ import annotations
@@ -28,37 +23,35 @@ if TYPE_CHECKING:
 _HYPHENATED_UUID: Final = r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}"
 _MAX_UUID_LENGTH: Final = len("urn:uuid:") + 36
 _PAGE_TOKEN_PATTERN: Final = re.compile("[-0-9A-Za-z_]{1,64}")
-"""No longer than any spelling of a UUID is in base64."""
+"""Matches base64url text long enough for any accepted UUID format."""
 
 DEFAULT_PAGE_SIZE: Final = 50
-"""Items of a page whose limit is 0."""
+"""Page size used when the request's limit is 0."""
 
 MAX_PAGE_SIZE: Final = 100
-"""The most items of a page."""
 
 MAX_REQUEST_ID_BYTES: Final = 128
-"""Bytes of UTF-8."""
+"""Maximum length of `request_id`, measured in UTF-8."""
 
 MAX_MATCH_LABELS: Final = 32
-"""Labels that a list can ask for: each is a part of the question to the store."""
+"""Maximum number of labels in a list filter. Each label adds a subquery."""
 
 _WHITE_SPACE: Final = (
     "\t\n\v\f\r \x85\xa0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a"
     "\u2028\u2029\u202f\u205f\u3000"
 )
-"""Unicode's `White_Space`, as kagent trims it; Python's `strip` takes four control characters more."""
+"""Unicode `White_Space`, which kagent trims. Python's `str.strip` also trims four control characters."""
 
 INVALID_PAGE_TOKEN: Final = FieldViolation(
     "page.page_token",
-    "`page.page_token` is not one that this server replied with",
-    "give the `next_page_token` of the page before, or leave it out for the first page",
+    "`page.page_token` is invalid",
+    "use `next_page_token` from the previous response, or omit it for the first page",
 )
-"""Of a page that no reply had, whatever is listed."""
 
 
 @dataclass(frozen=True, slots=True)
 class CheckpointName:
-    """One checkpoint: to get or delete."""
+    """The namespace and ID of a checkpoint."""
 
     namespace: str
     id: str
@@ -66,7 +59,7 @@ class CheckpointName:
 
 @dataclass(frozen=True, slots=True)
 class ShareName:
-    """One share: to revoke."""
+    """The namespace and ID of a share."""
 
     namespace: str
     id: str
@@ -74,7 +67,7 @@ class ShareName:
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """At most `limit` items, those with ids after `after`; empty for the first page."""
+    """Selects up to `limit` items with IDs greater than `after`, which is empty for the first page."""
 
     limit: int
     after: str
@@ -82,7 +75,7 @@ class Page:
 
 @dataclass(frozen=True, slots=True)
 class CreateRequest:
-    """A new instance of an agent; the same `request_id` of the same caller means the same instance."""
+    """A request to create an instance. `request_id` is the caller's idempotency key."""
 
     agent: AgentName
     request_id: str
@@ -90,7 +83,7 @@ class CreateRequest:
 
 @dataclass(frozen=True, slots=True)
 class ListInstancesRequest:
-    """A page of instances that have all of `match_labels`."""
+    """A request to list the instances that have every label in `match_labels`."""
 
     namespace: str
     match_labels: Mapping[str, str]
@@ -100,7 +93,7 @@ class ListInstancesRequest:
 
 @dataclass(frozen=True, slots=True)
 class CreateShareRequest:
-    """A new share of an instance."""
+    """A request to share an instance."""
 
     instance: InstanceName
     permission: Permission
@@ -108,7 +101,7 @@ class CreateShareRequest:
 
 @dataclass(frozen=True, slots=True)
 class ListSharesRequest:
-    """A page of an instance's shares."""
+    """A request to list the shares of an instance."""
 
     instance: InstanceName
     page: Page
@@ -116,7 +109,7 @@ class ListSharesRequest:
 
 @dataclass(frozen=True, slots=True)
 class CreateCheckpointRequest:
-    """A new checkpoint of an instance."""
+    """A request to create a checkpoint of an instance."""
 
     instance: InstanceName
     request_id: str
@@ -124,7 +117,7 @@ class CreateCheckpointRequest:
 
 @dataclass(frozen=True, slots=True)
 class ListCheckpointsRequest:
-    """A page of an instance's checkpoints."""
+    """A request to list the checkpoints of an instance."""
 
     instance: InstanceName
     page: Page
@@ -132,7 +125,7 @@ class ListCheckpointsRequest:
 
 @dataclass(frozen=True, slots=True)
 class ForkRequest:
-    """A new instance out of a checkpoint."""
+    """A request to create an instance from a checkpoint."""
 
     checkpoint: CheckpointName
     request_id: str
@@ -145,9 +138,9 @@ _UUID_PATTERN: Final = re.compile(
 
 
 def canonical_uuid(text: str) -> str:
-    """The one spelling that is stored and compared: lower case with hyphens; empty where `text` is no UUID.
+    """Normalize a UUID to lower case with hyphens, or return an empty string if it is invalid.
 
-    Taken are that of RFC 9562 in either case, after `urn:uuid:` or in braces, and 32 digits without hyphens.
+    Accepts the RFC 9562 format, optionally in braces or after `urn:uuid:`, and 32 plain hex digits.
     """
     if len(text) > _MAX_UUID_LENGTH or (match := _UUID_PATTERN.fullmatch(text)) is None:
         return ""
@@ -156,12 +149,12 @@ def canonical_uuid(text: str) -> str:
 
 
 def encode_page_token(last_id: str) -> str:
-    """What says that a list goes on after an id: its text in base64url without padding."""
+    """Encode the last ID of a page as unpadded base64url."""
     return base64.urlsafe_b64encode(last_id.encode()).rstrip(b"=").decode()
 
 
 def decode_page_token(token: str) -> str:
-    """The id that a list goes on after, in its canonical spelling; empty where `token` is none of ours."""
+    """Return the canonical UUID in a page token, or an empty string if the token is invalid."""
     if not _PAGE_TOKEN_PATTERN.fullmatch(token):
         return ""
     try:
@@ -173,7 +166,7 @@ def decode_page_token(token: str) -> str:
 def parse_create(
     namespace: str, harness: str, agent_template: str, request_id: str
 ) -> CreateRequest | list[FieldViolation]:
-    """Of CreateAgentInstance."""
+    """Parse a CreateAgentInstance request."""
     violations = [
         *validate_namespace(namespace),
         *validate_object_name("harness", harness),
@@ -184,7 +177,7 @@ def parse_create(
 
 
 def parse_instance_name(namespace: str, agent_instance_id: str) -> InstanceName | list[FieldViolation]:
-    """Of GetAgentInstance, SuspendAgentInstance, ResumeAgentInstance and DeleteAgentInstance."""
+    """Parse a request to get, suspend, resume or delete an instance."""
     violations = _validate_instance_name(namespace, agent_instance_id)
     return violations or _instance_name(namespace, agent_instance_id)
 
@@ -192,7 +185,7 @@ def parse_instance_name(namespace: str, agent_instance_id: str) -> InstanceName 
 def parse_list_instances(
     namespace: str, match_labels: Mapping[str, str], *, all_creators: bool, limit: int, token: str
 ) -> ListInstancesRequest | list[FieldViolation]:
-    """Of ListAgentInstances."""
+    """Parse a ListAgentInstances request."""
     violations = [
         *validate_namespace(namespace),
         *validate_labels(match_labels),
@@ -206,7 +199,7 @@ def parse_list_instances(
 def parse_create_share(
     namespace: str, agent_instance_id: str, permission: int
 ) -> CreateShareRequest | list[FieldViolation]:
-    """Of CreateAgentInstanceShare, with the permission by its number."""
+    """Parse a CreateAgentInstanceShare request. `permission` is the protobuf enum number."""
     violations = [*_validate_instance_name(namespace, agent_instance_id), *validate_permission(permission)]
     if violations:
         return violations
@@ -216,7 +209,7 @@ def parse_create_share(
 def parse_list_shares(
     namespace: str, agent_instance_id: str, *, limit: int, token: str
 ) -> ListSharesRequest | list[FieldViolation]:
-    """Of ListAgentInstanceShares."""
+    """Parse a ListAgentInstanceShares request."""
     violations = [*_validate_instance_name(namespace, agent_instance_id), *validate_page(limit, token)]
     return violations or ListSharesRequest(
         _instance_name(namespace, agent_instance_id), _parse_page(limit, token)
@@ -224,7 +217,7 @@ def parse_list_shares(
 
 
 def parse_share_name(namespace: str, share_id: str) -> ShareName | list[FieldViolation]:
-    """Of RevokeAgentInstanceShare."""
+    """Parse a RevokeAgentInstanceShare request."""
     violations = [*validate_namespace(namespace), *validate_id("share_id", share_id)]
     return violations or ShareName(namespace, canonical_uuid(share_id))
 
@@ -232,13 +225,13 @@ def parse_share_name(namespace: str, share_id: str) -> ShareName | list[FieldVio
 def parse_create_checkpoint(
     namespace: str, agent_instance_id: str, request_id: str
 ) -> CreateCheckpointRequest | list[FieldViolation]:
-    """Of CreateCheckpoint."""
+    """Parse a CreateCheckpoint request."""
     violations = [*_validate_instance_name(namespace, agent_instance_id), *validate_request_id(request_id)]
     return violations or CreateCheckpointRequest(_instance_name(namespace, agent_instance_id), request_id)
 
 
 def parse_checkpoint_name(namespace: str, checkpoint_id: str) -> CheckpointName | list[FieldViolation]:
-    """Of GetCheckpoint and DeleteCheckpoint."""
+    """Parse a GetCheckpoint or DeleteCheckpoint request."""
     violations = _validate_checkpoint_name(namespace, checkpoint_id)
     return violations or CheckpointName(namespace, canonical_uuid(checkpoint_id))
 
@@ -246,7 +239,7 @@ def parse_checkpoint_name(namespace: str, checkpoint_id: str) -> CheckpointName 
 def parse_list_checkpoints(
     namespace: str, agent_instance_id: str, *, limit: int, token: str
 ) -> ListCheckpointsRequest | list[FieldViolation]:
-    """Of ListCheckpoints."""
+    """Parse a ListCheckpoints request."""
     violations = [*_validate_instance_name(namespace, agent_instance_id), *validate_page(limit, token)]
     return violations or ListCheckpointsRequest(
         _instance_name(namespace, agent_instance_id), _parse_page(limit, token)
@@ -254,7 +247,7 @@ def parse_list_checkpoints(
 
 
 def parse_fork(namespace: str, checkpoint_id: str, request_id: str) -> ForkRequest | list[FieldViolation]:
-    """Of ForkAgentInstance."""
+    """Parse a ForkAgentInstance request."""
     violations = [*_validate_checkpoint_name(namespace, checkpoint_id), *validate_request_id(request_id)]
     return violations or ForkRequest(CheckpointName(namespace, canonical_uuid(checkpoint_id)), request_id)
 
@@ -276,82 +269,82 @@ def _parse_page(limit: int, token: str) -> Page:
 
 
 def validate_namespace(namespace: str) -> Iterator[FieldViolation]:
-    """Unless it is the name of a namespace (RFC 1123 label)."""
+    """Check that `namespace` is an RFC 1123 label."""
     if not namespace:
-        yield FieldViolation("namespace", "`namespace` is missing", "name the namespace of the agent")
+        yield FieldViolation("namespace", "`namespace` is missing", "specify the agent's namespace")
     elif not is_dns_label(namespace):
         yield FieldViolation(
             "namespace",
-            "`namespace` is not the name of a namespace",
-            "write at most 63 of `a-z`, `0-9` and `-`, the first and the last no `-`",
+            "`namespace` is not a valid namespace name",
+            "use at most 63 characters from `a-z`, `0-9` and `-`; start and end with a letter or digit",
         )
 
 
 def validate_object_name(field: str, name: str) -> Iterator[FieldViolation]:
-    """Unless it is the name of an object (RFC 1123 subdomain)."""
+    """Check that `name` is an RFC 1123 subdomain."""
     if not name:
-        yield FieldViolation(field, f"`{field}` is missing", "give the name of the object in `metadata.name`")
+        yield FieldViolation(field, f"`{field}` is missing", "specify the object's `metadata.name`")
     elif not is_dns_subdomain(name):
         yield FieldViolation(
             field,
-            f"`{field}` is not the name of an object",
-            "write at most 253 of `a-z`, `0-9`, `-` and `.`, each part with a letter or digit at both ends",
+            f"`{field}` is not a valid object name",
+            "use at most 253 characters from `a-z`, `0-9`, `-` and `.`, as in a DNS name",
         )
 
 
 def validate_id(field: str, text: str) -> Iterator[FieldViolation]:
-    """Unless it is a UUID in any of its spellings."""
+    """Check that `text` is a UUID."""
     if not text:
-        yield FieldViolation(field, f"`{field}` is missing", "give the id that the server replied with")
+        yield FieldViolation(field, f"`{field}` is missing", "use the ID returned by the server")
     elif not canonical_uuid(text):
-        yield FieldViolation(field, f"`{field}` is no UUID", "give the id that the server replied with")
+        yield FieldViolation(field, f"`{field}` is not a UUID", "use the ID returned by the server")
 
 
 def validate_request_id(request_id: str) -> Iterator[FieldViolation]:
-    """Unless it has 1 to 128 bytes, none of them white space at its ends."""
+    """Check that `request_id` has 1 to 128 bytes, no surrounding whitespace and no null character."""
     if not request_id:
-        yield _request_id_violation("is missing", "write one, and the same again when you repeat the request")
+        yield _request_id_violation("is missing", "choose a unique value and reuse it when you retry")
     elif len(request_id) > MAX_REQUEST_ID_BYTES or len(_encode_utf8(request_id)) > MAX_REQUEST_ID_BYTES:
-        yield _request_id_violation("is longer than 128 bytes", "shorten it, or write a UUID")
+        yield _request_id_violation("is longer than 128 bytes", "shorten it, or use a UUID")
     elif request_id.strip(_WHITE_SPACE) != request_id:
-        yield _request_id_violation("begins or ends with white space", "remove the white space")
-    elif "\0" in request_id:  # which PostgreSQL has no text with
-        yield _request_id_violation("holds a null character", "remove it")
+        yield _request_id_violation("has leading or trailing whitespace", "remove the whitespace")
+    elif "\0" in request_id:  # PostgreSQL cannot store null characters.
+        yield _request_id_violation("contains a null character", "remove it")
 
 
 def validate_labels(labels: Mapping[str, str]) -> Iterator[FieldViolation]:
-    """The first label that no instance can have: an error, where a list without an item would look right."""
+    """Report the first invalid label in a filter, which would otherwise silently match nothing."""
     if len(labels) > MAX_MATCH_LABELS:
         message = f"`match_labels` has more than {MAX_MATCH_LABELS} labels"
-        yield FieldViolation("match_labels", message, "ask for fewer, and choose among what comes back")
+        yield FieldViolation("match_labels", message, "use fewer labels and filter the results in the client")
         return
     for key in sorted(labels):
         if not is_label_key(key):
-            yield _label_violation("a key of `match_labels` cannot be that of a label")
+            yield _label_violation("`match_labels` contains an invalid label key")
             return
         if not is_label_value(labels[key]):
-            yield _label_violation(f"the value of `{key}` in `match_labels` cannot be that of a label")
+            yield _label_violation(f"`match_labels` contains an invalid value for `{key}`")
             return
 
 
 def validate_page(limit: int, token: str) -> Iterator[FieldViolation]:
-    """Unless the limit is from 0 to 100, and the token one that a reply had or empty."""
+    """Check that the page size is in range and the token is empty or well formed."""
     if not 0 <= limit <= MAX_PAGE_SIZE:
         yield FieldViolation(
             "page.limit",
-            f"`page.limit` is not from 0 to {MAX_PAGE_SIZE}",
-            f"write 1 to {MAX_PAGE_SIZE}, or leave it out for {DEFAULT_PAGE_SIZE}",
+            f"`page.limit` must be between 0 and {MAX_PAGE_SIZE}",
+            f"use 1 to {MAX_PAGE_SIZE}, or omit it for the default of {DEFAULT_PAGE_SIZE}",
         )
     if token and not decode_page_token(token):
         yield INVALID_PAGE_TOKEN
 
 
 def validate_permission(permission: int) -> Iterator[FieldViolation]:
-    """Unless it is one of the two."""
+    """Check that `permission` is the number of a known `Permission`."""
     if permission not in {known.value for known in Permission}:
         names = " or ".join(f"`AGENT_INSTANCE_SHARE_PERMISSION_{known.name}`" for known in Permission)
         message = "is unknown" if permission else "is missing"
-        yield FieldViolation("permission", f"`permission` {message}", f"write {names}")
+        yield FieldViolation("permission", f"`permission` {message}", f"use {names}")
 
 
 def _request_id_violation(message: str, hint: str) -> FieldViolation:
@@ -359,7 +352,7 @@ def _request_id_violation(message: str, hint: str) -> FieldViolation:
 
 
 def _label_violation(message: str) -> FieldViolation:
-    hint = "write labels as Kubernetes has them: at most 63 of `A-Z`, `a-z`, `0-9`, `-`, `_` and `.`"
+    hint = "use Kubernetes label syntax: at most 63 letters, digits, `-`, `_` or `.`"
     return FieldViolation("match_labels", message, hint)
 
 

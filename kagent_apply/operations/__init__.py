@@ -1,1 +1,4 @@
-"""Operations on instances, carried through store and Substrate however often they are interrupted."""
+"""Execute lifecycle operations against the store and Substrate, and resume interrupted ones.
+
+A request enters `service`, is scheduled by `executor`, and runs the functions in `steps` under a `lease`.
+"""

@@ -1,4 +1,4 @@
-"""What a caller is told where an operation does not give the instance."""
+"""Errors that lifecycle operations return to API clients."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ if TYPE_CHECKING:
     from kagent_apply.store.interface import StoreError
 
 
-_RETRY_HINT: Final = "ask for the same again"
+_RETRY_HINT: Final = "retry the request"
 
 
 class OperationError(Exception):
-    """A gRPC status, its reason, one sentence, and what to do; of a FAILED instance the reason is its own."""
+    """A failed operation, with the gRPC status and reason code to send to the client."""
 
     def __init__(self, status: StatusCode, reason: Reason | FailureReason, message: str, hint: str) -> None:
         super().__init__(status, reason, message, hint)
@@ -33,12 +33,12 @@ class OperationError(Exception):
 
 
 def from_rejection(rejection: Rejected) -> OperationError:
-    """What the rules of an instance's life refuse."""
+    """Convert a rejection by the state machine."""
     return OperationError(rejection.code, rejection.reason, rejection.message, rejection.hint)
 
 
 def from_not_served(not_served: NotServed) -> OperationError:
-    """FAILED_PRECONDITION: there is nothing to create from (facts 8.3); UNAVAILABLE before that is known."""
+    """Report that no revision is available. The status is UNAVAILABLE while revisions are still loading."""
     if not_served.unknown:
         return OperationError(
             StatusCode.UNAVAILABLE, Reason.REVISION_UNKNOWN, not_served.message, not_served.hint
@@ -49,7 +49,7 @@ def from_not_served(not_served: NotServed) -> OperationError:
 
 
 def from_driver_error(error: DriverError) -> OperationError:
-    """UNAVAILABLE where the same may be asked again, if only once an operator acted; else it is final."""
+    """Convert a driver error. Only a permanent rejection gets a status other than UNAVAILABLE."""
     if isinstance(error, DriverRejectedError):
         return OperationError(
             StatusCode.FAILED_PRECONDITION, Reason.SUBSTRATE_REFUSED, error.message, error.hint
@@ -60,63 +60,62 @@ def from_driver_error(error: DriverError) -> OperationError:
 
 
 def from_store_error(error: StoreError) -> OperationError:
-    """INTERNAL: it is not known what is stored (facts 8.3)."""
-    hint = "ask for the same again, or get the instance"
+    """Convert a store error to INTERNAL."""
+    hint = "retry the request, or get the instance to check its state"
     return OperationError(StatusCode.INTERNAL, Reason.STORE_FAILED, str(error), hint)
 
 
 def from_failure(failure: Failure, instance: str) -> OperationError:
-    """FAILED_PRECONDITION, with the reason why an instance is FAILED, and its id for what is left to do."""
+    """Build the error for an operation that left the instance FAILED."""
     hint = _failure_hint(failure, instance)
     return OperationError(StatusCode.FAILED_PRECONDITION, failure.reason, failure.message, hint)
 
 
 def abandoned_error() -> OperationError:
-    """UNAVAILABLE: another request had trouble with the operation that this one joined."""
-    message = "the operation was given up before it had an effect"
+    """Build the error for a request that joined an operation which was then abandoned."""
+    message = "the operation was abandoned before it changed anything"
     return OperationError(StatusCode.UNAVAILABLE, Reason.OPERATION_ABANDONED, message, _RETRY_HINT)
 
 
 def templates_not_ready_error() -> OperationError:
-    """UNAVAILABLE: Substrate still makes the ActorTemplates."""
-    message = "the ActorTemplates of the instance are not ready"
+    """Build the error for ActorTemplates that Substrate is still preparing."""
+    message = "the instance's ActorTemplates are not ready"
     return OperationError(StatusCode.UNAVAILABLE, Reason.TEMPLATES_NOT_READY, message, f"{_RETRY_HINT} later")
 
 
 def deadline_exceeded_error() -> OperationError:
-    """DEADLINE_EXCEEDED: the caller's time is over, and not the operation."""
+    """Build the error for a request that timed out while its operation continues."""
     return OperationError(
         StatusCode.DEADLINE_EXCEEDED,
         Reason.DEADLINE_EXCEEDED,
-        "the operation takes longer than the request may",
-        "get the instance to see what becomes of it, or ask for the same again",
+        "the request timed out before the operation finished",
+        "get the instance to check its progress, or retry the request",
     )
 
 
 def too_many_operations_error() -> OperationError:
-    """UNAVAILABLE: as many operations are under way as may be."""
-    message = "the server carries out as many operations as it may"
+    """Build the error for a server that has reached its operation limit."""
+    message = "too many operations in progress"
     return OperationError(StatusCode.UNAVAILABLE, Reason.TOO_MANY_OPERATIONS, message, f"{_RETRY_HINT} later")
 
 
 def server_stopping_error() -> OperationError:
-    """UNAVAILABLE: another process carries the operation on."""
+    """Build the error for a request that is rejected or interrupted by shutdown."""
     return OperationError(
         StatusCode.UNAVAILABLE, Reason.SERVER_STOPPING, "the server is stopping", _RETRY_HINT
     )
 
 
 def internal_error() -> OperationError:
-    """INTERNAL: what should not be, of which the event has the name."""
-    message = "the operation met an error of the server's own"
+    """Build the error for an unexpected exception, without exposing its details."""
+    message = "the operation failed with an internal error"
     return OperationError(StatusCode.INTERNAL, Reason.INTERNAL, message, _RETRY_HINT)
 
 
 def _failure_hint(failure: Failure, instance: str) -> str:
-    """What is left to do with a FAILED instance; an Actor that is not its own is never deleted for it."""
-    recreate = f"delete the instance `{instance}`, and create one with another `request_id`"
+    recreate = f"delete the instance `{instance}` and create another with a new `request_id`"
     if failure.reason is FailureReason.ACTOR_MISMATCH:
-        return f"see who made that Actor, and once it is gone {recreate}"
+        return f"find out who created the Actor; after it is removed, {recreate}"
     if failure.reason is FailureReason.ACTOR_CRASHED:
-        return f"see why in the log of the server or of Substrate, {recreate}"
+        return f"check the server or Substrate logs for the cause, then {recreate}"
     return recreate

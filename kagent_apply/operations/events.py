@@ -1,4 +1,4 @@
-"""What observers are told of operations while they are carried out."""
+"""Events that operations emit for logs, metrics and traces."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 class Phase(StrEnum):
-    """A call of Substrate's, the whole operation as far as this process carried it, or how it came here."""
+    """The subject of an event: one driver call, a whole attempt or a takeover."""
 
     PREPARE = "prepare"
     READ = "read"
@@ -24,32 +24,33 @@ class Phase(StrEnum):
     DELETE = "delete"
     WHOLE = "whole"
     TAKE_OVER = "take-over"
-    """It goes on here after its holder was gone."""
+    """This replica took over the operation from another one."""
 
 
 class PhaseResult(StrEnum):
-    """How a phase ended."""
+    """The outcome of a phase."""
 
     DONE = "done"
     UNAVAILABLE = "unavailable"
     REFUSED = "refused"
     DENIED = "denied"
-    """Substrate does it not for this service, which is for an operator to change."""
+    """Substrate denied this service access. An operator must fix the configuration."""
     GONE = "gone"
     FAILED = "failed"
-    """The instance is FAILED."""
+    """The instance became FAILED."""
     LOST = "lost"
-    """Others carry the operation on, or ended it."""
+    """Another replica took over the lease or finished the operation."""
     STOPPED = "stopped"
-    """The server stops; the operation stays."""
+    """Shutdown interrupted the operation, which will be resumed later."""
     INTERNAL = "internal"
 
 
 @dataclass(frozen=True, slots=True)
 class OperationEvent:
-    """One phase that ended; `error` is the name of the class of an error of our own, else empty.
+    """A completed phase of an operation.
 
-    `problem` is what a caller is told of the whole that had trouble or failed.
+    `error` is the class name of an unexpected exception. `problem` is the message returned to the client for
+    a failed attempt. Both are empty otherwise.
     """
 
     operation: Operation
@@ -62,15 +63,15 @@ class OperationEvent:
 
 
 OnEvent = Callable[[OperationEvent], None]
-"""Takes note of an event at once: it is called between the steps of an operation."""
+"""An event handler. It runs on the worker thread and must not block."""
 
 
 def ignore_event(event: OperationEvent) -> None:
-    """For who observes nothing."""
+    """Discard an event."""
     del event
 
 
 def emit_event(on_event: OnEvent, event: OperationEvent) -> None:
-    """Tell an observer, whose errors are no reason to stop."""
+    """Call an event handler, ignoring its exceptions so that they cannot interrupt the operation."""
     with contextlib.suppress(Exception):
         on_event(event)

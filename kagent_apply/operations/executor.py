@@ -1,11 +1,4 @@
-"""Claims operations, and carries them out in workers of their own, whoever waits for them.
-
-The operations that this process carries out, one for each instance.
-
-How long an operation that nobody asks for waits after trouble.
-
-What is done again and again while the service runs: leases renewed, left operations taken up.
-"""
+"""Run operations in worker threads, renew their leases and recover orphaned operations."""
 
 from __future__ import annotations
 
@@ -48,18 +41,18 @@ if TYPE_CHECKING:
 
 
 Submit = Callable[[Callable[[], None]], object]
-"""Has a worker do something, now or as soon as one is free."""
+"""Schedules a function on a worker thread."""
 
 StoreClaim = Callable[[LeaseRequest], "Instance | None"]
-"""Stores a claim; None where something else is stored."""
+"""Writes a claim and returns the stored instance, or None on conflict."""
 
 _INITIAL_RETRY_SECONDS: Final = 1.0
-"""Seconds after the first trouble; each further one doubles them."""
+"""Delay after the first failure. It doubles with each further failure."""
 
 
 @dataclass(frozen=True, slots=True)
 class OperationExecutor:
-    """Everything that operations are carried out with."""
+    """Acquires leases and executes operations independently of the requests that wait for them."""
 
     store: Store
     drivers: DriverLookup
@@ -71,16 +64,16 @@ class OperationExecutor:
     submit: Submit
     on_event: OnEvent
     stop: Event = field(default_factory=Event)
-    """Set when no further step should begin."""
+    """Set during shutdown to stop operations before their next driver call."""
 
     def claim(
         self, name: InstanceName, store_claim: StoreClaim, revision: PreparedRevision | None = None
     ) -> Run | None:
-        """Store a claim, and begin; None where the store had something else, or this process is at it."""
+        """Store a claim and schedule its operation. Return None on conflict or if the instance is busy."""
         return self._start(self.runs.begin(name), store_claim, revision, claimed=True)
 
     def take_over(self, instance: Instance, *, recovered: bool = False) -> Run | None:
-        """Go on with an operation that nobody holds, or that stayed behind here; None as for `claim`."""
+        """Resume an unfinished operation. Return None if another thread or replica is executing it."""
         if self._is_leased_elsewhere(instance):
             return None
         run = self.runs.begin(instance_name(instance), recovered=recovered)
@@ -100,9 +93,9 @@ class OperationExecutor:
         return stored
 
     def request_preemption(self, instance: Instance) -> bool:
-        """Whether nobody carries out what is under way: it waits to be tried again, here or elsewhere.
+        """Return whether the current operation is stalled, so that a deletion may replace it.
 
-        What is carried out here is told that it is unwanted, so that it soon rests if it has trouble.
+        If the operation is running in this process, signal it to stop repeating calls that time out.
         """
         run = self.runs.find(instance_name(instance))
         if run is not None:
@@ -139,7 +132,7 @@ class OperationExecutor:
     def _schedule(self, run: Run, work: Callable[[], None]) -> None:
         try:
             self.submit(work)
-        except RuntimeError:  # of an executor that is shut down
+        except RuntimeError:  # The thread pool has been shut down.
             run.error = server_stopping_error()
             self.runs.end(run)
 
@@ -151,7 +144,7 @@ class OperationExecutor:
         run.error = internal_error()
         try:
             outcome = self._record_outcome(run, lease, revision, claimed=claimed)
-        except Exception as unexpected:  # an error of ours must not keep callers waiting
+        except Exception as unexpected:  # A bug must not leave callers waiting.
             error = type(unexpected).__name__
         finally:
             self._update_retries(run, outcome)
@@ -173,7 +166,7 @@ class OperationExecutor:
     def _record_outcome(
         self, run: Run, lease: HeldLease, revision: PreparedRevision | None, *, claimed: bool
     ) -> PhaseResult:
-        """Carry an operation as far as it goes, and leave in the run what became of it."""
+        """Execute the operation and save its result or error in `run`."""
         try:
             run.result = self._run_steps(run, lease, revision, claimed=claimed)
         except LeaseLostError:
@@ -195,7 +188,7 @@ class OperationExecutor:
         return PhaseResult.FAILED if run.result.status.failure else PhaseResult.DONE
 
     def _supports_target(self, target: str) -> bool:
-        """Whether this process runs a target at all: one that was started for another ends no creation."""
+        """Return whether this replica has a driver for `target`. If not, another replica may have one."""
         try:
             self.drivers(target)
         except DriverRejectedError:
@@ -205,11 +198,11 @@ class OperationExecutor:
     def _run_steps(
         self, run: Run, lease: HeldLease, revision: PreparedRevision | None, *, claimed: bool
     ) -> Instance:
-        """Take the steps; ComputeError and OperationError after giving up what had no effect."""
+        """Run the steps, marking the instance FAILED or abandoning the operation if they raise."""
         instance = lease.instance
         pinned = revision or self.store.revision(instance.agent, instance.revision)
         if pinned is None:
-            raise StoreError("the store has no revision for the instance")
+            raise StoreError("the instance's revision is missing from the store")
         context = StepContext(
             lease,
             self.drivers,
@@ -235,7 +228,6 @@ class OperationExecutor:
 
 
 def _error_message(run: Run) -> str:
-    """What is told of how a run ended, where that is not as it should be."""
     failure = run.result.status.failure if run.result else None
     cause = run.error or failure
     return cause.message if cause else ""
@@ -243,11 +235,11 @@ def _error_message(run: Run) -> str:
 
 @dataclass(eq=False, slots=True)
 class Run:
-    """One operation in this process, from before its claim until it is done.
+    """One attempt to execute an operation in this process.
 
-    `settled` is set when the claim is stored or was not to be had, `done` when nothing more happens. Then
-    there is the instance as it was stored last, or trouble, or neither: what became of it has to be read.
-    `unwanted` is set when a deletion is asked for, which waits for it to end or to rest.
+    `claim_resolved` is set when the claim succeeds or fails, and `done` when the attempt ends. If both
+    `result` and `error` are then None, the outcome must be read from the store. `preempted` is set when a
+    deletion is waiting for the attempt to end.
     """
 
     name: InstanceName
@@ -261,7 +253,7 @@ class Run:
 
 
 class RunRegistry:
-    """What is under way, from several threads; once it is `refusing`, none is begun any more."""
+    """Tracks the runs in this process, allowing one per instance. Thread-safe."""
 
     def __init__(self, max_runs: int) -> None:
         self.idle = Event()
@@ -272,9 +264,10 @@ class RunRegistry:
         self.draining = False
 
     def begin(self, name: InstanceName, *, recovered: bool = False) -> Run | None:
-        """Make room for one, before it is claimed; None where this process does something to the instance.
+        """Register a run before claiming it. Return None if the instance already has one.
 
-        OperationError where there are too many, or none is begun any more.
+        Raises:
+            OperationError: The server is draining or has reached its operation limit.
         """
         with self._lock:
             if self.draining:
@@ -288,7 +281,7 @@ class RunRegistry:
             return run
 
     def end(self, run: Run) -> None:
-        """Make known that nothing more happens; who looks afterwards does not find it."""
+        """Unregister a run and wake the threads that wait for it."""
         with self._lock:
             del self._runs[run.name]
             if not self._runs:
@@ -297,23 +290,23 @@ class RunRegistry:
         run.done.set()
 
     def find(self, name: InstanceName) -> Run | None:
-        """What this process does to an instance."""
+        """Return the instance's active run, if any."""
         with self._lock:
             return self._runs.get(name)
 
     def active(self) -> list[Run]:
-        """All of them, as of now."""
+        """Return a snapshot of all active runs."""
         with self._lock:
             return list(self._runs.values())
 
     def start_draining(self) -> None:
-        """Begin none any more."""
+        """Reject new runs from now on."""
         with self._lock:
             self.draining = True
 
 
 class RetrySchedule:
-    """Of each instance whose operation had trouble, how often, and when it is due again."""
+    """Tracks the backoff of each operation that is waiting for a background retry."""
 
     def __init__(self, clock: Clock, max_delay: float) -> None:
         self._clock = clock
@@ -325,7 +318,7 @@ class RetrySchedule:
         return len(self._waiting)
 
     def record_failure(self, name: InstanceName) -> None:
-        """Wait longer than the last time, by half or by all of it, so that not all come at once."""
+        """Schedule the next attempt with exponential backoff and jitter."""
         with self._lock:
             failures = self._waiting.get(name, (0, 0.0))[0] + 1
             seconds = min(self._max_delay, _INITIAL_RETRY_SECONDS * 2 ** min(failures - 1, 30))
@@ -333,14 +326,15 @@ class RetrySchedule:
             self._waiting[name] = (failures, due)
 
     def forget(self, name: InstanceName) -> None:
-        """Its operation has ended, or others have it."""
+        """Clear an instance's backoff."""
         with self._lock:
             self._waiting.pop(name, None)
 
     def prune(self, pending: Collection[InstanceName], lease: float) -> None:
-        """Forget those that should be left by now and are not: others have ended their operations.
+        """Drop the entries of operations that other replicas have completed.
 
-        After trouble of ours, an operation is left when its lease of so many seconds has lapsed.
+        A failed operation appears in `pending` only after its lease expires, so entries are kept for an extra
+        `lease` seconds.
         """
         with self._lock:
             now = self._clock.monotonic()
@@ -351,13 +345,13 @@ class RetrySchedule:
             }
 
     def is_due(self, name: InstanceName) -> bool:
-        """Whether it is time to try again."""
+        """Return whether the instance's operation may be retried now."""
         with self._lock:
             return self._clock.monotonic() >= self._waiting.get(name, (0, 0.0))[1]
 
 
 class BackgroundLoops:
-    """Two threads, from `start` to `drain`."""
+    """The lease renewal and recovery threads."""
 
     def __init__(self, executor: OperationExecutor) -> None:
         self._executor = executor
@@ -365,19 +359,19 @@ class BackgroundLoops:
         self._threads: list[Thread] = []
 
     def start(self) -> None:
-        """Begin both; the first search for left operations is at once."""
+        """Start both threads. The first recovery pass runs immediately."""
         limits = self._executor.limits
         self._start_loop("leases", self.renew, limits.lease_seconds / 4)
         self._start_loop("recovery", self.recover, limits.recovery_interval)
 
     def renew(self) -> None:
-        """Hold on to all operations of this process."""
+        """Renew the leases of active runs that are due for renewal."""
         for run in self._executor.runs.active():
             if run.lease is not None:
                 run.lease.renew_if_due()
 
     def recover(self) -> int:
-        """Take up operations that nobody carries on and that are due; how many."""
+        """Take over orphaned operations that are due for a retry, and return their number."""
         active = self._executor.runs.active()
         capacity = self._executor.limits.max_recovering - sum(run.recovered for run in active)
         if capacity <= 0:
@@ -394,7 +388,7 @@ class BackgroundLoops:
         return taken
 
     def drain(self, timeout: float) -> bool:
-        """Half of the time for operations to end, the other half for their calls."""
+        """Wait half of `timeout` for operations to finish, and the other half for in-flight calls."""
         executor = self._executor
         executor.runs.start_draining()
         executor.clock.wait(executor.runs.idle, timeout / 2)
@@ -425,8 +419,6 @@ class BackgroundLoops:
 
     def _repeat(self, action: Callable[[], object], seconds: float) -> None:
         while not self._stopped.is_set():
-            with contextlib.suppress(
-                Exception
-            ):  # an error of ours in one round is no reason to have no other
+            with contextlib.suppress(Exception):  # One failed iteration must not stop the loop.
                 action()
             self._executor.clock.wait(self._stopped, seconds * (1 + self._executor.clock.jitter()) / 2)

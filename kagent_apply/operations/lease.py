@@ -1,8 +1,6 @@
-"""How long the steps of operations may take, and how many there may be.
+"""Operation leases, and the timeouts and clock they depend on.
 
-Time, as operations need it.
-
-Holding one operation: what is stored of the instance, and until when nobody else carries it on.
+See docs/design/decisions/rpc-timeouts-within-leases.md.
 """
 
 from __future__ import annotations
@@ -23,17 +21,22 @@ if TYPE_CHECKING:
 
 
 _RENEW_FRACTION: Final = 0.7
-"""The part of a lease that need not be renewed yet."""
+"""A lease is renewed when less than this fraction of it remains."""
 
 
 @dataclass(frozen=True, slots=True)
 class OperationLimits:
-    """Times in seconds, and numbers; ValueError where a call could outlive its lease.
+    """Timeouts, in seconds, and concurrency limits for operations.
 
-    `lease` is how long an operation stays with a process that does not answer. A call of Substrate's has
-    `call` seconds; one that takes all of them is made again until `patience` seconds are over. `workers`
-    carry out at most `open` operations, of which `recovering` may be those that nobody asks for. Every
-    `interval` there is a search for these, and after trouble one waits up to `backoff`.
+    Attributes:
+        lease_seconds: How long an unresponsive replica keeps an operation.
+        rpc_timeout: Timeout of one driver call.
+        step_timeout: Total time for repeating a driver call that times out.
+        workers: Number of worker threads.
+        max_operations: Maximum number of running and queued operations.
+        max_recovering: Maximum number of concurrent operations started by recovery.
+        recovery_interval: Maximum time between scans for orphaned operations.
+        max_backoff: Maximum delay before retrying a failed operation.
     """
 
     lease_seconds: float = 15.0
@@ -47,19 +50,19 @@ class OperationLimits:
 
     def __post_init__(self) -> None:
         if not 0 < self.rpc_timeout <= self.lease_seconds * 0.7:
-            raise ValueError("`call` has to be positive, and at most seven tenths of `lease`")
+            raise ValueError("`rpc_timeout` must be positive and at most 70% of `lease_seconds`")
         if min(self.workers, self.max_operations, self.max_recovering) < 1:
-            raise ValueError("`workers`, `open` and `recovering` have to be 1 at least")
+            raise ValueError("`workers`, `max_operations` and `max_recovering` must be at least 1")
 
     @property
     def lease_margin(self) -> float:
-        """What of a lease has to be left when a call ends."""
+        """Seconds that must remain on the lease when a driver call ends."""
         return self.lease_seconds / 15
 
 
 @dataclass(frozen=True, slots=True)
 class Clock:
-    """The time of day, seconds that only grow, waiting for an event, and a number from 0 to 1 at random."""
+    """Sources of time and randomness, replaceable in tests. `jitter` returns a value from 0 to 1."""
 
     utc: Callable[[], datetime]
     monotonic: Callable[[], float]
@@ -67,16 +70,16 @@ class Clock:
     jitter: Callable[[], float]
 
     def utc_not_before(self, earlier: datetime) -> datetime:
-        """The time of day, and where that was put back, the earlier one: a change is never before another."""
+        """Return the current time, or `earlier` if the system clock was set back before it."""
         return max(self.utc(), earlier)
 
     def sleep(self, seconds: float) -> None:
-        """Let time pass."""
+        """Block for `seconds`."""
         self.wait(Event(), seconds)
 
 
 def system_clock() -> Clock:
-    """The clock of the machine."""
+    """Return a clock backed by the operating system."""
     return Clock(
         utc=lambda: datetime.now(UTC),
         monotonic=_boot_time,
@@ -86,23 +89,24 @@ def system_clock() -> Clock:
 
 
 def _boot_time() -> float:
-    """With the time that the machine slept, where it counts that: leases lapse in sleep."""
+    """Return monotonic seconds, including system sleep where supported, since leases expire during it."""
     boot = getattr(time, "CLOCK_BOOTTIME", None)
     return time.monotonic() if boot is None else time.clock_gettime(boot)
 
 
 class LeaseLostError(Exception):
-    """Others carry the operation on, or have ended it: nothing more may be done here."""
+    """The lease is no longer held, so this replica must stop executing the operation."""
 
 
 class ServerStoppingError(Exception):
-    """The server stops: the operation stays, for others or for later."""
+    """The server is shutting down. The operation remains in the store for recovery."""
 
 
 class HeldLease:
-    """One operation that this process holds; `begun` is when it asked for that, by the steady clock.
+    """This replica's lease on one operation, with the last stored version of the instance.
 
-    Our own clock starts before the store's does, so that it is over first.
+    `started` is the monotonic time just before the lease was requested. The local expiry time is therefore
+    never later than the one in the store.
     """
 
     def __init__(
@@ -127,17 +131,21 @@ class HeldLease:
         self._lock = Lock()
 
     def update(self, status: LifecycleStatus, members: tuple[Member, ...]) -> Instance:
-        """Store how far the operation is, and hold on to it; LostError where something else is stored."""
+        """Store progress and extend the lease. Raise LeaseLostError on conflict."""
         return self._replace(status, members, self._request)
 
     def release(self, status: LifecycleStatus, members: tuple[Member, ...]) -> Instance:
-        """Store how the operation ended, and let go of it; LostError where something else is stored."""
+        """Store the final status and release the lease. Raise LeaseLostError on conflict."""
         return self._replace(status, members, None)
 
     def rpc_timeout(self, requested: float) -> float:
-        """For how many seconds a call outside may last: all the while the operation is surely ours.
+        """Return a timeout, in seconds, that ends before the lease expires. Renew the lease if needed.
 
-        LostError where it is not, StoppedError where nothing more should begin.
+        Substrate has no fencing token, so a call must not outlive the lease.
+
+        Raises:
+            LeaseLostError: Another replica took over the operation.
+            ServerStoppingError: The server is shutting down.
         """
         if self._stopping():
             raise ServerStoppingError
@@ -149,9 +157,9 @@ class HeldLease:
         return min(requested, remaining)
 
     def renew_if_due(self) -> None:
-        """Renew the lease where it is no longer fresh, unless something is being stored, which does so, too.
+        """Renew an aging lease, unless a write that also renews it is in progress.
 
-        Trouble is left to the next call outside, which asks for the same.
+        Errors are ignored here because `rpc_timeout` checks the lease before the next call.
         """
         if self._remaining() < self._limits.lease_seconds * _RENEW_FRACTION and self._lock.acquire(
             blocking=False

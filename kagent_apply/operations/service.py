@@ -1,9 +1,4 @@
-"""Operations on instances as callers ask for them: begun or joined, then waited for.
-
-Waiting for what becomes of an operation, in this process or in another.
-
-Ids of new instances.
-"""
+"""The entry point for lifecycle requests: claim or join an operation, then wait for its result."""
 
 from __future__ import annotations
 
@@ -67,19 +62,20 @@ _ReserveError = OperationError | DriverError
 
 _MIN_POLL_SECONDS: Final = 0.02
 _MAX_POLL_SECONDS: Final = 1.0
-"""Seconds between two readings of what another process does."""
+"""Maximum interval for polling an operation that another replica is executing."""
 
 _UUID_VERSION: Final = 0x7 << 76
 _UUID_VARIANT: Final = 0b10 << 62
 _UUID_RANDOM_MASK: Final = (1 << 76) - 1 - (0b11 << 62)
-"""The bits of a UUID that version 7 leaves to chance (RFC 9562, section 5.7), but for the version itself."""
+"""The random bits of a version 7 UUID (RFC 9562, section 5.7)."""
 
 
 class Operations:
-    """Creates, suspends, resumes and deletes instances; every method may be called from several threads.
+    """Creates, suspends, resumes and deletes instances. Thread-safe.
 
-    Every operation raises OperationError. One that is under way when the caller's time is over goes on, and
-    so does one that had trouble after it was issued, once `start` was called.
+    Each operation waits up to `timeout` seconds and raises OperationError on failure. It continues in the
+    background after a timeout. Once `start` has been called, issued operations that fail are retried
+    automatically.
     """
 
     def __init__(
@@ -111,9 +107,10 @@ class Operations:
         self._loops = BackgroundLoops(self._executor)
 
     def create(self, creator: str, request: CreateRequest, timeout: float) -> Instance:
-        """The READY instance of a `request_id`, created unless it was before.
+        """Create an instance and wait until it is READY. Idempotent for the same `request_id`.
 
-        Most were not, so that none is looked for: to reserve one tells whether it is there.
+        Most requests are new, so this tries the insert first and looks for an existing instance only if that
+        fails.
         """
         waiter = _start_waiter(self._executor.clock, timeout)
         with _convert_errors():
@@ -127,41 +124,42 @@ class Operations:
                     return result
 
     def suspend(self, creator: str, name: InstanceName, timeout: float) -> Instance:
-        """A READY instance, SUSPENDED."""
+        """Suspend a READY instance and wait until it is SUSPENDED."""
         return self._change(Operation.SUSPEND, creator, name, timeout)
 
     def resume(self, creator: str, name: InstanceName, timeout: float) -> Instance:
-        """A SUSPENDED instance, READY."""
+        """Resume a SUSPENDED instance and wait until it is READY."""
         return self._change(Operation.RESUME, creator, name, timeout)
 
     def delete(self, creator: str, name: InstanceName, timeout: float) -> Instance:
-        """An instance, DELETED."""
+        """Delete an instance and its actors, and return its tombstone."""
         return self._change(Operation.DELETE, creator, name, timeout)
 
     def start(self) -> None:
-        """Renew leases, and take up what nobody carries on, from now on and until `drain`."""
+        """Start the threads that renew leases and recover orphaned operations."""
         self._loops.start()
 
     def recover(self) -> int:
-        """Take up operations that nobody carries on and that are due; how many. StoreError as the store's."""
+        """Run one recovery pass and return the number of operations taken over."""
         return self._loops.recover()
 
     @property
     def draining(self) -> bool:
-        """Whether nothing more is begun."""
+        """Whether new operations are rejected because the server is shutting down."""
         return self._executor.runs.draining
 
     def drain(self, timeout: float) -> bool:
-        """Begin nothing more, and let what is under way end or come to rest within `timeout` seconds.
+        """Reject new operations and wait up to `timeout` seconds for running ones to stop.
 
-        Leases are released where all did, so that others go on at once; where False, they lapse.
+        Returns True if all of them stopped and their leases were released. Otherwise the leases are left to
+        expire.
         """
         idle = self._loops.drain(timeout)
         self._pool.shutdown(wait=False)
         return idle
 
     def _submit(self, work: Callable[[], None]) -> object:
-        """Work belongs to the trace of the call that began it."""
+        """Run `work` in the pool with the caller's trace context."""
         return self._pool.submit(copy_context().run, work)
 
     def _change(
@@ -192,7 +190,6 @@ class Operations:
     def _resolve_without_claim(
         self, instance: Instance | None, outcome: Outcome, waiter: _Waiter
     ) -> Instance | None:
-        """What is given where nothing has to be claimed."""
         if isinstance(outcome, Rejected):
             raise from_rejection(outcome)
         if instance is not None and isinstance(outcome, Joined):
@@ -209,7 +206,7 @@ class Operations:
         return self._await_claim(instance_name(instance), run, waiter)
 
     def _reserve(self, creator: str, request: CreateRequest) -> tuple[Run | None, _ReserveError | None]:
-        """A creation that is begun; else why none is, or neither where the `request_id` was used before."""
+        """Try to insert a new instance. Return `(None, None)` if the `request_id` is already used."""
         try:
             revision = self._serving_revision(request)
             planned = self._new_instance(creator, request, revision)
@@ -224,7 +221,7 @@ class Operations:
     def _join_existing(
         self, creator: str, request: CreateRequest, waiter: _Waiter, error: _ReserveError | None
     ) -> Instance | None:
-        """What became of the creation of a `request_id`; raises `refusal` where there was none."""
+        """Handle a repeated create request. Raise `error` if the request turns out to be new."""
         waiter.check()
         instance = self._executor.store.find_by_request(creator, request.agent.namespace, request.request_id)
         if instance is None:
@@ -237,7 +234,7 @@ class Operations:
         )
 
     def _await_claim(self, name: InstanceName, run: Run | None, waiter: _Waiter) -> Instance | None:
-        """What becomes of a claim; None where it was not to be had, and everything has to be read again."""
+        """Wait for the claimed operation. Return None if the claim lost a race and must be retried."""
         if run is not None and run.lease is not None:
             return _await_operation(self._executor, run.lease.instance, run.lease.claimed, waiter, run)
         waiter.check()
@@ -247,7 +244,7 @@ class Operations:
         return None
 
     def _serving_revision(self, request: CreateRequest) -> PreparedRevision:
-        """The revision that serves; refused before anything is stored where it never will run."""
+        """Return the revision to use, rejecting one that the driver cannot run."""
         revision = self._revisions.serving(request.agent)
         if isinstance(revision, NotServed):
             raise from_not_served(revision)
@@ -257,7 +254,7 @@ class Operations:
         return revision
 
     def _new_instance(self, creator: str, request: CreateRequest, revision: PreparedRevision) -> Instance:
-        """Reserved and issued in one: a creation is never given up."""
+        """Build the initial record. It starts as issued, because creation is never abandoned."""
         now = self._executor.clock.utc()
         instance_id = new_instance_id(now)
         return Instance(
@@ -276,7 +273,7 @@ class Operations:
 
 @contextmanager
 def _convert_errors() -> Iterator[None]:
-    """Trouble of the store's and of Substrate's, as callers are told of it."""
+    """Convert store and driver exceptions to OperationError."""
     try:
         yield
     except StoreError as error:
@@ -287,13 +284,13 @@ def _convert_errors() -> Iterator[None]:
 
 @dataclass(frozen=True, slots=True)
 class _Waiter:
-    """Until when a caller waits, by the steady clock."""
+    """Waits on behalf of a request and raises DEADLINE_EXCEEDED at the monotonic time `until`."""
 
     clock: Clock
     until: float
 
     def wait(self, event: Event, max_seconds: float | None = None) -> None:
-        """Wait for an event, `most` seconds or as long as the caller does: then DEADLINE_EXCEEDED."""
+        """Wait for `event`, returning early after `max_seconds` if that is given."""
         remaining = self.until - self.clock.monotonic()
         if remaining <= 0 and not event.is_set():
             raise deadline_exceeded_error()
@@ -304,18 +301,17 @@ class _Waiter:
             raise deadline_exceeded_error()
 
     def check(self) -> None:
-        """DEADLINE_EXCEEDED where the caller waits no longer."""
+        """Raise if the request's deadline has passed."""
         if self.clock.monotonic() >= self.until:
             raise deadline_exceeded_error()
 
     def sleep(self, seconds: float) -> None:
-        """Let time pass, as long as the caller waits at all."""
+        """Sleep for `seconds`, but not past the deadline."""
         self.check()
         self.clock.sleep(min(seconds, self.until - self.clock.monotonic()))
 
 
 def _start_waiter(clock: Clock, timeout: float) -> _Waiter:
-    """Of who waits for so many seconds from now."""
     return _Waiter(clock, clock.monotonic() + timeout)
 
 
@@ -326,10 +322,7 @@ def _await_operation(
     waiter: _Waiter,
     run: Run | None = None,
 ) -> Instance:
-    """What becomes of an operation, which may be in `run`; OperationError where it is not what was asked for.
-
-    Whoever carries it is waited for, and one that nobody holds any more is carried on here.
-    """
+    """Wait for an operation on any replica, taking it over if its lease expires."""
     current, pause = instance, _MIN_POLL_SECONDS
     while run is not None or is_in_progress(current.status, claimed):
         run = run or executor.runs.find(instance_name(current)) or executor.take_over(current)
@@ -349,7 +342,7 @@ def _await_operation(
 
 
 def _result_or_raise(current: Instance, claimed: LifecycleStatus) -> Instance:
-    """The instance where it became what was asked for, else an OperationError that says why not."""
+    """Return the instance if the claimed operation succeeded; otherwise raise OperationError."""
     ended = finish(current.status, claimed)
     if isinstance(ended, LifecycleStatus):
         return current
@@ -359,16 +352,16 @@ def _result_or_raise(current: Instance, claimed: LifecycleStatus) -> Instance:
 
 
 def _run_result(run: Run, claimed: LifecycleStatus) -> Instance | None:
-    """What a run that is done says of an operation; None where that has to be read."""
+    """Return a finished run's result, or None if the caller must read it from the store."""
     if run.lease is None or run.lease.claimed.claim != claimed.claim:
         return None
     if run.error is not None:
-        raise copy.copy(run.error)  # each who waits raises its own
+        raise copy.copy(run.error)  # Waiting threads must not share one traceback.
     return run.result
 
 
 def new_instance_id(now: datetime) -> str:
-    """A UUID of version 7: ids that grow with time are neighbours in every index and every list."""
+    """Generate a version 7 UUID. Time-ordered IDs keep index writes local and lists chronological."""
     milliseconds = int(now.timestamp() * 1000)
     return str(
         uuid.UUID(

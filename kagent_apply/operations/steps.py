@@ -1,11 +1,7 @@
-"""The steps of each operation over all members, in the order that keeps them safe (facts 8.3, 8.4).
+"""The steps that create, suspend, resume and delete an instance's actors.
 
-Whatever runs uses only what runs: leaves run first and the root last, and the root stops first. Each step may
-be taken again: after an interruption an operation begins anew, and finds what was done.
-
-One operation as its steps see it: the instance, calls outside, and what is stored in between.
-
-Actors of an instance's members: read, and judged by what is stored of them.
+Children start before their parents and stop after them, so a running actor can always reach its children.
+Every step is idempotent, and an interrupted operation restarts from the beginning.
 """
 
 from __future__ import annotations
@@ -53,14 +49,14 @@ _STOPPED_STATES: Final = {ActorState.SUSPENDED, ActorState.CRASHED, ActorState.D
 T = TypeVar("T")
 
 DriverLookup = Callable[[str], "ActorDriver"]
-"""What makes the actors of a target, by its name in RenderConfig; ComputeRefusedError for an unknown one."""
+"""Returns the driver for a target name, or raises DriverRejectedError if the target is unsupported."""
 
 _TIMEOUT_FRACTION: Final = 0.9
-"""The part of its time after which a call was slow rather than without an answer."""
+"""A failed call counts as timed out if it used at least this fraction of its timeout."""
 
 
 _STOP_POLL_SECONDS: Final = 0.5
-"""Seconds after which who waits looks whether the server stops."""
+"""How often a sleeping operation checks for shutdown."""
 
 
 ERROR_RESULTS: Final[dict[type[DriverError], PhaseResult]] = {
@@ -69,20 +65,20 @@ ERROR_RESULTS: Final[dict[type[DriverError], PhaseResult]] = {
     DriverRejectedError: PhaseResult.REFUSED,
     ActorGoneError: PhaseResult.GONE,
 }
-"""How a call ended that raised one of these."""
+"""The result reported to observers for each driver error."""
 
 Actors = dict[str, "Actor"]
-"""By the paths of the members."""
+"""Actors by member path."""
 
 _FAILURE_TEXT: Final = {
-    FailureReason.ACTOR_MISSING: "is gone",
-    FailureReason.ACTOR_MISMATCH: "is not the one that was created for the instance",
+    FailureReason.ACTOR_MISSING: "no longer exists",
+    FailureReason.ACTOR_MISMATCH: "does not belong to this instance",
     FailureReason.ACTOR_CRASHED: "has crashed",
 }
 
 
 def create(context: StepContext) -> Instance:
-    """Make every Actor, store their UIDs before the first runs, restrict all, and have them run."""
+    """Create all actors, store their UIDs, set their egress policies and start them."""
     if not context.call_driver(Phase.PREPARE, partial(context.driver.prepare, context.revision)):
         raise templates_not_ready_error()
     actors: Actors = {}
@@ -94,7 +90,7 @@ def create(context: StepContext) -> Instance:
 
 
 def suspend(context: StepContext) -> Instance:
-    """See that every Actor is there, fence all, and suspend them."""
+    """Verify that all actors exist, then fence and suspend them."""
     actors = _require_actors(context)
     context.issue(_with_progress(context, MemberProgress.FENCED, actors))
     for member in context.instance.members:
@@ -106,7 +102,7 @@ def suspend(context: StepContext) -> Instance:
 
 
 def resume(context: StepContext) -> Instance:
-    """See that every Actor is there, restrict all, and have them run."""
+    """Verify that all actors exist, then set their egress policies and start them."""
     actors = _require_actors(context)
     context.issue(context.instance.members)
     _start_actors(context, actors)
@@ -114,10 +110,10 @@ def resume(context: StepContext) -> Instance:
 
 
 def delete(context: StepContext) -> Instance:
-    """See that no Actor is another's, fence all, suspend them, and delete what is there.
+    """Verify that the remaining actors belong to the instance, then fence, suspend and delete them.
 
-    In the place of a creation that asked for Actors and does not know of them, these are waited for first.
-    One that is not suspended within all patience, since it never comes to run, is deleted as it is.
+    After preempting a creation, this first waits for any in-flight CreateActor call. An actor that cannot be
+    suspended within the step timeout is deleted by force.
     """
     if context.instance.status.state is State.CREATING and _has_unconfirmed_actors(context):
         context.wait_for_earlier_calls()
@@ -135,7 +131,6 @@ def delete(context: StepContext) -> Instance:
 
 
 def _require_alive(member: Member, actor: Actor | None) -> Actor:
-    """The Actor, where there is one that somebody neither deletes nor let crash."""
     if actor is None or actor.state is ActorState.DELETING:
         raise _member_failure(member, FailureReason.ACTOR_MISSING)
     if actor.state is ActorState.CRASHED:
@@ -146,7 +141,7 @@ def _require_alive(member: Member, actor: Actor | None) -> Actor:
 def _with_progress(
     context: StepContext, progress: MemberProgress, actors: Mapping[str, Actor]
 ) -> tuple[Member, ...]:
-    """The members as far as `progress`, with the UIDs that were not known before."""
+    """Return the members with their progress updated and any missing UIDs filled in."""
     return tuple(
         replace(
             member,
@@ -158,7 +153,6 @@ def _with_progress(
 
 
 def _require_actors(context: StepContext) -> Actors:
-    """The Actors of all members; fails where one is gone, another's, or crashed."""
     return {
         member.path: _require_alive(member, _get_actor(context, member))
         for member in context.instance.members
@@ -166,7 +160,7 @@ def _require_actors(context: StepContext) -> Actors:
 
 
 def _call_existing(context: StepContext, member: Member, phase: Phase, call: Callable[[float], T]) -> T:
-    """Make a call about an Actor that has to be there."""
+    """Call the driver and fail the instance if the member's actor is gone."""
     try:
         return context.call_driver(phase, call)
     except ActorGoneError:
@@ -174,37 +168,33 @@ def _call_existing(context: StepContext, member: Member, phase: Phase, call: Cal
 
 
 def _require_state(member: Member, actor: Actor, state: ActorState) -> None:
-    """Fails where the Actor did not live to reach a state; ComputeUnavailableError where it may yet."""
     if _require_alive(member, actor).state is not state:
-        message = f"the Actor of {_describe_member(member)} is `{actor.state}`, and not yet `{state}`"
-        raise DriverUnavailableError(message, "ask for the same again")
+        message = f"the Actor for {_describe_member(member)} is `{actor.state}`, expected `{state}`"
+        raise DriverUnavailableError(message, "retry the request")
 
 
 def _get_actor(context: StepContext, member: Member) -> Actor | None:
-    """A member's Actor as it is, None where there is none; fails where it is another's."""
     name = _actor_name(context, member)
     actor = context.call_driver(Phase.READ, lambda timeout: context.driver.actor(name, timeout))
     return None if actor is None else _check_identity(context, member, actor)
 
 
 def _member_failure(member: Member, reason: FailureReason) -> MemberFailedError:
-    """For one of the reasons that are found rather than told."""
     return MemberFailedError(
-        Failure(reason, f"the Actor of {_describe_member(member)} {_FAILURE_TEXT[reason]}")
+        Failure(reason, f"the Actor for {_describe_member(member)} {_FAILURE_TEXT[reason]}")
     )
 
 
 def _describe_member(member: Member) -> str:
-    return f"`{member.path}`" if member.path else "the root"
+    return f"`{member.path}`" if member.path else "the root agent"
 
 
 def _actor_name(context: StepContext, member: Member) -> ActorName:
-    """A member's Actor, in the atespace of the agent's namespace."""
     return ActorName(context.instance.agent.namespace, member.actor)
 
 
 def _check_identity(context: StepContext, member: Member, actor: Actor) -> Actor:
-    """The Actor, where it has the member's ActorTemplate, and its UID if that is known."""
+    """Return the actor if its template and UID match the member; otherwise fail the instance."""
     template = (actor.template_namespace, actor.actor_template)
     expected = (context.instance.agent.namespace, member.actor_template)
     if template != expected or (member.uid and actor.uid != member.uid):
@@ -213,7 +203,7 @@ def _check_identity(context: StepContext, member: Member, actor: Actor) -> Actor
 
 
 class MemberFailedError(Exception):
-    """What was found in the place of an Actor, for which the instance becomes FAILED."""
+    """An actor is missing, replaced or crashed, so the instance must become FAILED."""
 
     def __init__(self, failure: Failure) -> None:
         super().__init__(failure.message)
@@ -226,7 +216,6 @@ STEPS: Final[dict[Operation, Callable[[StepContext], Instance]]] = {
     Operation.RESUME: resume,
     Operation.DELETE: delete,
 }
-"""How each operation is carried from where it is to its end."""
 
 
 def _has_unconfirmed_actors(context: StepContext) -> bool:
@@ -234,12 +223,12 @@ def _has_unconfirmed_actors(context: StepContext) -> bool:
 
 
 def _leaves_first(context: StepContext) -> list[Member]:
-    """A path sorts before those that it begins, so that the members' order is the root's first."""
+    """Order children before parents. Members are stored sorted by path, which puts parents first."""
     return list(reversed(context.instance.members))
 
 
 def _ensure_actor(context: StepContext, member: Member) -> Actor | None:
-    """The Actor of a member, made unless one was seen before: then it has to be there."""
+    """Create the actor, or only read it if it was created earlier. A lost actor is never recreated."""
     if member.progress is not MemberProgress.PLANNED:
         return _get_actor(context, member)
     call = partial(context.driver.create, _actor_name(context, member), context.prepared_member(member))
@@ -272,7 +261,7 @@ def _suspend_for_deletion(
 
 
 def _delete_actor(context: StepContext, actor: Actor, stuck: DriverUnavailableError | None) -> None:
-    """Raises why it could not be suspended where it cannot be deleted for that."""
+    """Delete an actor. If a forced deletion fails, raise the original suspend error `stuck`."""
     try:
         context.call_driver(Phase.DELETE, partial(context.driver.delete, actor, any_state=stuck is not None))
     except (DriverUnavailableError, DriverRejectedError):
@@ -283,9 +272,10 @@ def _delete_actor(context: StepContext, actor: Actor, stuck: DriverUnavailableEr
 
 @dataclass(frozen=True, slots=True)
 class StepContext:
-    """An operation that is held here; `claimed` says that it was begun here, too, rather than taken over.
+    """Gives steps access to the driver and the store under the operation's lease.
 
-    `unwanted` says whether somebody waits for it to rest.
+    `claimed` is true if this run began the operation rather than taking it over. `is_preempted` returns
+    whether a deletion is waiting.
     """
 
     lease: HeldLease
@@ -299,22 +289,22 @@ class StepContext:
 
     @property
     def instance(self) -> Instance:
-        """As it is stored."""
+        """The most recently stored version of the instance."""
         return self.lease.instance
 
     @property
     def driver(self) -> ActorDriver:
-        """What makes the actors of the revision's target."""
+        """The driver for the revision's target."""
         return self.drivers(self.revision.target)
 
     def prepared_member(self, member: Member) -> PreparedMember:
-        """What a member is made from."""
+        """Return the ActorTemplate and egress rules for a member."""
         return next(prepared for prepared in self.revision.members if prepared.path == member.path)
 
     def call_driver(self, phase: Phase, call: Callable[[float], T]) -> T:
-        """Make a call outside, and again while it takes all of its time, until patience is over.
+        """Invoke `call` with a timeout that ends before the lease expires.
 
-        There is none where the operation is unwanted.
+        A call that times out is repeated until the step timeout passes or a deletion preempts the operation.
         """
         deadline = self.clock.monotonic() + self.limits.step_timeout
         while True:
@@ -335,39 +325,39 @@ class StepContext:
                 return reply
 
     def wait_for_earlier_calls(self) -> None:
-        """Wait until no call that was made before this operation was claimed can have an effect any more."""
+        """Wait until every driver call made before this claim has timed out."""
         until = self.lease.acquired_at + self.limits.rpc_timeout
         while (left := until - self.clock.monotonic()) > 0:
-            self.lease.rpc_timeout(self.limits.rpc_timeout)  # which holds on, and stops where the server does
+            self.lease.rpc_timeout(self.limits.rpc_timeout)  # Renews the lease and checks for shutdown.
             self.clock.sleep(min(left, _STOP_POLL_SECONDS))
 
     def record(self, members: tuple[Member, ...]) -> None:
-        """Store how far the members are."""
+        """Store the members' progress if it changed."""
         if members != self.instance.members:
             self.lease.update(self.instance.status, members)
 
     def issue(self, members: tuple[Member, ...]) -> None:
-        """Store that from here on there may be effects, with how far the members are; once.
+        """Store the issued status and the members' progress, unless the status is unchanged.
 
-        A deletion that took the place of another operation is issued from its start, and is not DELETING yet.
+        The whole status is compared because a preempting deletion can be issued without yet being DELETING.
         """
         issued = _require_status(lifecycle.issue(self.instance.status, self.lease.claimed))
         if issued != self.instance.status:
             self.lease.update(issued, members)
 
     def finish(self, progress: MemberProgress) -> Instance:
-        """Store that the operation is done, with all members as far."""
+        """Store the final state, set every member to `progress` and release the lease."""
         members = tuple(replace(member, progress=progress) for member in self.instance.members)
         ended = lifecycle.finish(self.instance.status, self.lease.claimed)
         return self.lease.release(_require_status(ended), members)
 
     def fail(self, failure: Failure) -> Instance:
-        """Store that the instance is FAILED."""
+        """Mark the instance FAILED and release the lease."""
         failed = lifecycle.fail(self.instance.status, self.lease.claimed, failure)
         return self.lease.release(_require_status(failed), self.instance.members)
 
     def abandon(self) -> None:
-        """Store that nothing was done, where that is so and the operation was begun here."""
+        """Cancel the operation if this run claimed it and has not issued it."""
         current = self.instance.status
         abandoned = lifecycle.abandon(current, self.lease.claimed)
         if self.claimed and abandoned != current:
@@ -384,20 +374,20 @@ class StepContext:
 
 
 def instance_name(instance: Instance) -> InstanceName:
-    """What an instance is asked for by."""
+    """Return the namespace and ID of an instance."""
     return InstanceName(instance.agent.namespace, instance.id)
 
 
 def leased_operation(lease: HeldLease) -> Operation:
-    """What is held."""
+    """Return the operation that a lease was acquired for."""
     held = lease.claimed.operation
     if held is None:
-        raise ValueError("nothing is under way")
+        raise ValueError("no operation is in progress")
     return held
 
 
 def _require_status(outcome: LifecycleStatus | Rejected) -> LifecycleStatus:
-    """Of what is stored by compare and set, the rules refuse nothing that was ours a moment ago."""
+    """Treat a rejection by the state machine as a lost lease."""
     if not isinstance(outcome, LifecycleStatus):
         raise LeaseLostError
     return outcome

@@ -1,1 +1,1 @@
-"""What a Git ref has committed, and which of it serves."""
+"""Load committed revisions from a Git ref and select the one to serve for each pair."""

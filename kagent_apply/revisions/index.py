@@ -1,8 +1,6 @@
-"""The index of committed revisions: answers from a view, while one thread reads commits and replaces it.
+"""Poll a Git ref, prepare its revisions in Substrate and serve each one when it is ready.
 
-Has Substrate make the ActorTemplates of revisions, again and again until they are ready.
-
-Which repository a setting names: a folder of this machine, or a URL.
+A single loader thread publishes immutable views, so requests never wait for Git or Substrate.
 """
 
 from __future__ import annotations
@@ -47,34 +45,33 @@ if TYPE_CHECKING:
 
 
 PREPARE_SECONDS: Final = 30.0
-"""How long one revision's ActorTemplates are waited for at a time."""
+"""Timeout for one attempt to prepare a revision."""
 
-_WAIT_HINT: Final = "wait until it is prepared, and ask for the same again"
-_REF_NOT_READ: Final = "the ref has not been read since the start"
+_WAIT_HINT: Final = "retry after the revision is ready"
+_REF_NOT_READ: Final = "the Git ref has not been read yet"
 
 PREPARE_WORKERS: Final = 4
-"""How many revisions are prepared at once."""
+"""Number of revisions prepared concurrently."""
 
 INITIAL_RETRY_SECONDS: Final = 1.0
 MAX_RETRY_SECONDS: Final = 60.0
-"""Seconds before the first and between the later tries, each twice as long as the one before."""
+"""Upper limit for the exponential backoff between attempts."""
 
 OUTAGE_THRESHOLD: Final = 3
-"""After so many failures in a row, Substrate is taken to be away, and the other pairs wait as well."""
+"""After this many consecutive failures to reach Substrate, all pairs back off."""
 
 _HTTP_SCHEMES: Final = ("http", "https")
 _SSH_OR_HELPER_URL: Final = re.compile(r"[^/:]+:(?!//)")
-"""`user@host:path` and `helper::address`, for which Git starts other programs."""
+"""Matches `user@host:path` and `helper::address`, which need external programs."""
 
-_LOCATION_HINT: Final = "use an `https://` URL, or a clone on this machine"
+_LOCATION_HINT: Final = "use an `https://` URL or a local clone"
 
 
 class RevisionIndex:
-    """Implements `Revisions` over one ref; a pair serves its newest revision that is good and ready.
+    """A `Revisions` implementation that serves each pair's latest valid and ready revision.
 
-    What served when the last process ended serves from the start. `serving`, `pairs` and `problem` may be
-    called from any thread, `refresh` and `run` from one at a time; `on_event` is called in that thread,
-    and may not raise.
+    Cached revisions are served from startup. Queries are thread-safe, but only one thread may call `refresh`
+    or `run` at a time. `on_event` runs on that thread and must not raise.
     """
 
     def __init__(
@@ -105,7 +102,7 @@ class RevisionIndex:
         self._stopped = False
 
     def serving(self, agent: AgentName) -> PreparedRevision | NotServed:
-        """What a new instance of an agent is created from."""
+        """Return the revision for new instances of an agent, or the reason there is none."""
         view = self._view
         pair = view.pairs.get(agent)
         if pair is not None and pair.serving is not None:
@@ -113,48 +110,48 @@ class RevisionIndex:
         name = f"{agent.namespace}/{agent.harness}/{agent.agent_template}"
         if pair is not None:
             problem = pair.status.problem or NOT_PREPARED_YET
-            hint = _WAIT_HINT if pair.pending else "correct that, and commit it"
+            hint = _WAIT_HINT if pair.pending else "fix the problem and commit the change"
             return NotServed(
-                f"no revision of `{name}` serves: {problem}", hint, unknown=problem == NOT_PREPARED_YET
+                f"no revision of `{name}` is available: {problem}", hint, unknown=problem == NOT_PREPARED_YET
             )
         if not view.commit:
-            # Callers need not know where the repository is, which the ref's own problem says.
-            hint = "see in `revisions` why, and try again"
-            return NotServed(f"no revision of `{name}` serves: {_REF_NOT_READ}", hint, unknown=True)
+            # Omit the ref's error, which would reveal the repository location to the caller.
+            hint = "run `kagent-apply revisions` for details, then retry"
+            return NotServed(f"no revision of `{name}` is available: {_REF_NOT_READ}", hint, unknown=True)
         return NotServed(
-            f"no revision of `{name}` is committed at the ref that is served",
+            f"no revision of `{name}` is committed at the configured Git ref",
             "check the names, or render the pair and commit its output",
         )
 
     def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
-        """Every pair, or those of one namespace, by namespace, Harness and template."""
+        """Return the status of each pair, sorted by name and optionally filtered by namespace."""
         found = [pair.status for pair in self._view.pairs.values()]
         chosen = [status for status in found if namespace in (None, status.agent.namespace)]
         return sorted(chosen, key=lambda status: _sort_key(status.agent))
 
     def problem(self) -> str:
-        """Why the ref itself could not be read when it was last tried; empty if it could."""
+        """Return the error from the last attempt to read the ref, or an empty string."""
         return self._view.problem
 
     @property
     def commit(self) -> str:
-        """The full id of the newest commit that was read; empty before the first."""
+        """The ID of the last commit read, or an empty string before the first read."""
         return self._view.commit
 
     @property
     def is_loaded(self) -> bool:
-        """Whether a commit was read since the start, or something serves that served before."""
+        """Whether a commit or at least one cached revision has been loaded."""
         return bool(self._view.commit or self._view.pairs)
 
     def refresh(self) -> None:
-        """Read the ref once, and try whatever is due to be prepared; nothing that it meets is raised."""
+        """Read the ref once and prepare the revisions that are due. Errors are reported as events."""
         with self._loading:
             self._read_ref()
             self._prepare()
             self._reporter.report_initial_sync(self._view.pairs, self._view.commit)
 
     def run(self, poll_seconds: float) -> None:
-        """Refresh every so many seconds, and sooner after `poke`, until `stop`."""
+        """Refresh every `poll_seconds` until `stop` is called."""
         next_poll = self._clock()
         while not self._stopped:
             self._wake.clear()
@@ -170,17 +167,17 @@ class RevisionIndex:
             self._wake.wait(max(0.0, until - self._clock()))
 
     def request_refresh(self) -> None:
-        """Have `run` read the ref now."""
+        """Make `run` read the ref immediately."""
         self._refresh_requested = True
         self._wake.set()
 
     def retry(self) -> None:
-        """Have `run` try now what is not ready: what it waits for, or what it was refused for, changed."""
+        """Make `run` immediately retry every revision that is not ready, including rejected ones."""
         self._retry_requested = True
         self._wake.set()
 
     def stop(self) -> None:
-        """Let `run` end once it has done what it is at."""
+        """Make `run` return after its current step."""
         self._stopped = True
         self._wake.set()
 
@@ -191,7 +188,7 @@ class RevisionIndex:
                 self._apply_snapshot(self._reader.read(tip, self._snapshot))
         except RefError as error:
             self._set_ref_problem(str(error))
-        except Exception as error:  # the loader outlives what no reader foresaw
+        except Exception as error:  # An unexpected error must not stop the loader thread.
             self._set_ref_problem(f"reading the ref failed unexpectedly with `{type(error).__name__}`")
         else:
             self._view = IndexView(self._view.pairs, self._view.commit)
@@ -202,7 +199,7 @@ class RevisionIndex:
         self._reporter.report_ref_problem(problem)
 
     def _apply_snapshot(self, snapshot: CommitSnapshot) -> None:
-        """Go over to another reading; what it no longer lists is withdrawn."""
+        """Switch to a new snapshot and withdraw the pairs that it no longer lists."""
         before, is_new = self._view, snapshot.commit != self._snapshot.commit
         self._snapshot = snapshot
         for agent in list(self._served):
@@ -220,7 +217,7 @@ class RevisionIndex:
         self._reporter.report_pairs(pairs)
 
     def _prepare(self) -> None:
-        """Try what is due; each pair that became ready serves before the next ones are waited for."""
+        """Prepare the revisions that are due, publishing each one as soon as it is ready."""
         if self._retry_requested:
             self._retry_requested = False
             self._readiness.reset_backoff()
@@ -238,7 +235,7 @@ class RevisionIndex:
                 return
 
     def _promote(self, found: PairEntry) -> None:
-        """Have the candidate of a pair serve if it is ready; its labels may be all that is new."""
+        """Serve a pair's candidate if it is ready. This also picks up label-only changes."""
         if found.candidate is None or not self._is_ready(found.agent, found.candidate):
             return
         served = ServedRevision(found.root, found.candidate)
@@ -277,7 +274,6 @@ class RevisionIndex:
         return attempt is not None and attempt.rejected
 
     def _not_ready_reason(self, found: PairEntry) -> str:
-        """Why the candidate is not ready; empty where it is."""
         assert found.candidate is not None
         attempt = self._readiness.attempt(found.agent, found.candidate.revision.revision)
         if attempt is not None and attempt.ready:
@@ -294,16 +290,16 @@ def _sort_key(agent: AgentName) -> tuple[str, str, str]:
 
 
 class RevisionPreparer(Protocol):
-    """The part of the compute port that is used here."""
+    """The subset of `ActorDriver` that the index needs."""
 
     def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
-        """As `Compute.prepare`."""
+        """Ensure that the revision's ActorTemplates exist, and return whether they are ready."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """How far a revision is: ready, or `problem` says why not; `due` is when it is tried again, if ever."""
+    """The result of the last attempt to prepare a revision. `due` is the monotonic time of the next."""
 
     revision: str
     commit: str
@@ -315,7 +311,7 @@ class Attempt:
 
 
 class ReadinessTracker:
-    """The last attempt for each pair; used by the thread that loads."""
+    """Prepares revisions in Substrate and schedules retries. Only the loader thread may use it."""
 
     def __init__(self, driver: RevisionPreparer, clock: Callable[[], float], timeout: float) -> None:
         self._driver = driver
@@ -326,14 +322,14 @@ class ReadinessTracker:
         self._outages = 0
 
     def attempt(self, agent: AgentName, revision: str) -> Attempt | None:
-        """The last attempt for a pair's revision; None before the first."""
+        """Return the last attempt for this revision of the pair, if any."""
         attempt = self._attempts.get(agent)
         return attempt if attempt is not None and attempt.revision == revision else None
 
     def prepare_due(self, wanted: Mapping[AgentName, PreparedRevision], commit: str) -> Iterator[AgentName]:
-        """Try all that are due, several at once; gives each pair as soon as its attempt ended.
+        """Prepare the revisions that are due, and yield each pair when its attempt ends.
 
-        A refusal holds until there is another commit. Pairs that are not wanted are forgotten.
+        A rejected revision is not retried until the commit changes. Pairs missing from `wanted` are dropped.
         """
         self._attempts = {agent: attempt for agent, attempt in self._attempts.items() if agent in wanted}
         now = self._clock()
@@ -349,7 +345,7 @@ class ReadinessTracker:
             yield from self._run(pool, waiting)
 
     def reset_backoff(self) -> None:
-        """Have all that are not ready be due, also what was refused: what that was for may be gone."""
+        """Make every revision that is not ready due immediately, including rejected ones."""
         self._attempts = {
             agent: attempt
             if attempt.ready
@@ -358,14 +354,13 @@ class ReadinessTracker:
         }
 
     def next_due(self) -> float | None:
-        """When there is something to try again; None where there is not."""
+        """Return the monotonic time of the next retry, or None if none is scheduled."""
         times = [
             attempt.due for attempt in self._attempts.values() if not attempt.ready and not attempt.rejected
         ]
         return max(min(times), self._paused_until) if times else None
 
     def _due_attempt(self, agent: AgentName, revision: str, commit: str, now: float) -> Attempt | None:
-        """The attempt to go on from where one is due."""
         known = self.attempt(agent, revision)
         if known is None:
             known = self._attempts[agent] = Attempt(revision, commit)
@@ -390,26 +385,26 @@ class ReadinessTracker:
         self._outages = 0
 
     def _try_prepare(self, revision: PreparedRevision) -> tuple[bool | DriverError, bool]:
-        """What Substrate says, and whether it said nothing at all; in a thread of its own."""
+        """Return the driver's result or error, and whether Substrate was unavailable."""
         try:
             return self._driver.prepare(revision, self._timeout), False
         except DriverUnavailableError as error:
             return error, True
         except DriverError as error:
             return error, False
-        except Exception as error:  # what a driver stumbles over stops no other revision
+        except Exception as error:  # A driver bug must not block other revisions.
             name = type(error).__name__
-            return DriverUnavailableError(f"it failed unexpectedly with `{name}`", "report this"), False
+            return DriverUnavailableError(f"unexpected `{name}`", "report this as a bug"), False
 
     def _next_attempt(self, before: Attempt, outcome: bool | DriverError) -> Attempt:
         if outcome is True:
             return Attempt(before.revision, before.commit, ready=True)
         if isinstance(outcome, DriverRejectedError):
-            problem = f"Substrate refuses it: {outcome.message}"
+            problem = f"Substrate rejected the revision: {outcome.message}"
             return Attempt(before.revision, before.commit, rejected=True, problem=problem)
         message = _describe_error(outcome) if isinstance(outcome, DriverError) else None
         due = self._clock() + retry_delay(before.tries)
-        problem = message or "its ActorTemplates are not ready yet"
+        problem = message or "the ActorTemplates are not ready yet"
         return Attempt(before.revision, before.commit, before.tries + 1, due, problem=problem)
 
     def _pause_for_outage(self) -> None:
@@ -418,42 +413,41 @@ class ReadinessTracker:
 
 
 def _describe_error(error: DriverError) -> str:
-    """Why it is tried again; what is denied serves as soon as an operator changed what it is denied for."""
-    verb = "does not let this service make it" if isinstance(error, DriverDeniedError) else "cannot be asked"
+    verb = "denied access" if isinstance(error, DriverDeniedError) else "is unavailable"
     return f"Substrate {verb}: {error.message}"
 
 
 def retry_delay(tries: int) -> float:
-    """The seconds to wait after so many earlier tries."""
+    """Return the delay in seconds before the next attempt."""
     return min(MAX_RETRY_SECONDS, INITIAL_RETRY_SECONDS * 2.0 ** min(tries, 10))
 
 
 def open_repository(location: str, ref: str) -> Repository:
-    """The repository that a path or URL names, and one of its refs; raises ValueError with one sentence."""
+    """Open a repository from a path or URL. Raise ValueError if the location is unsupported."""
     if _SSH_OR_HELPER_URL.match(location) and not Path(location).is_dir():
-        raise ValueError(f"the repository is neither a folder here nor a URL: {_LOCATION_HINT}")
+        raise ValueError(f"the repository is neither a local directory nor a URL: {_LOCATION_HINT}")
     if "://" not in location:
         return _local(Path(location), ref)
     try:
         parts = urlsplit(location)
-    except ValueError:  # which may quote a password
-        raise ValueError(f"the URL of the repository cannot be read: {_LOCATION_HINT}") from None
+    except ValueError:  # The original message may quote a password.
+        raise ValueError(f"the repository URL is invalid: {_LOCATION_HINT}") from None
     if _is_file_url(parts):
         return _local(Path(unquote(parts.path)), ref)
     if parts.scheme not in _HTTP_SCHEMES:
-        raise ValueError(f"`{redact_url(location)}` is of a kind that is not fetched from: {_LOCATION_HINT}")
+        raise ValueError(f"`{redact_url(location)}` has an unsupported URL scheme: {_LOCATION_HINT}")
     from kagent_render.git.remote import RemoteRepository
 
     return RemoteRepository(location, ref)
 
 
 def is_local(location: str) -> bool:
-    """Whether nobody has to answer for the repository to be read."""
+    """Return whether a repository location is on the local file system."""
     return local_path(location) is not None
 
 
 def local_path(location: str) -> Path | None:
-    """The folder that a path or a `file:` URL of this machine names; None for every other URL."""
+    """Return the directory for a path or local `file:` URL, or None for any other URL."""
     if "://" not in location:
         return Path(location)
     parts = urlsplit(location)

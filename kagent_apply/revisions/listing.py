@@ -1,9 +1,4 @@
-"""Remembers what was made of objects, as long as each reading needs it again.
-
-Which pairs a commit has: those that the kustomizations below its RenderConfigs list.
-
-The two small files that say where pairs are: RenderConfig, and the kustomizations of the output.
-"""
+"""Find the pairs in a commit by following the kustomizations in each project's output directory."""
 
 from __future__ import annotations
 
@@ -33,21 +28,21 @@ Key = TypeVar("Key")
 Value = TypeVar("Value")
 
 MAX_DIRECTORIES: Final = 200_000
-"""How many folders of a commit are looked through: a tree that holds itself again and again has no end."""
+"""Limits the search, because a small commit can expand to a huge tree by repeating subtrees."""
 
 MAX_PAIRS: Final = 50_000
-"""How many pairs one commit may list."""
+"""Maximum number of pairs in a commit."""
 
 _DEFAULT_OUTPUT: Final = "rendered"
 _MAX_NAME_LENGTH: Final = 1024
 _KUSTOMIZATION_KINDS: Final = ("Kustomization", None)
 
 
-_NO_TEXT: Final = "the output folder must be text"
+_NO_TEXT: Final = "`spec.output` must be a string"
 
 
 class GenerationalCache(Generic[Key, Value]):
-    """Values by key; whatever was not asked for between two turns is forgotten at the second."""
+    """A cache that keeps only the entries used since the previous call to `evict_unused`."""
 
     def __init__(self) -> None:
         self._previous: dict[Key, Value] = {}
@@ -57,19 +52,19 @@ class GenerationalCache(Generic[Key, Value]):
         return key in self._current or key in self._previous
 
     def get(self, key: Key, make: Callable[[], Value]) -> Value:
-        """The value of a key, made now unless it is known; nothing is remembered where `make` raises."""
+        """Return the cached value, calling `make` on a miss."""
         if key not in self._current:
             self._current[key] = self._previous[key] if key in self._previous else make()
         return self._current[key]
 
     def evict_unused(self) -> None:
-        """End one reading."""
+        """Drop the entries that were not used since the previous call."""
         self._previous, self._current = self._current, {}
 
 
 @dataclass(frozen=True, slots=True)
 class PairLocation:
-    """Where a commit lists a pair: the folder of the root, and the pair's own; `tree` is None without one."""
+    """A pair's project root and directory in a commit. `tree` is None if the directory is missing."""
 
     agent: AgentName
     root: str
@@ -79,17 +74,14 @@ class PairLocation:
 
 @dataclass(frozen=True, slots=True)
 class Scope:
-    """A part of a commit whose list cannot be read: of a root, all or one namespace.
-
-    With `below`, of every root in that folder and below it.
-    """
+    """A project root, or one namespace in it. With `recursive`, nested roots are included."""
 
     root: str
     namespace: str = ""
     recursive: bool = False
 
     def covers(self, agent: AgentName, root: str) -> bool:
-        """Whether a pair of a root is, or would be, listed there."""
+        """Return whether a pair in the project at `root` falls within this scope."""
         if self.namespace not in ("", agent.namespace):
             return False
         return root == self.root or (self.recursive and (not self.root or root.startswith(f"{self.root}/")))
@@ -97,9 +89,9 @@ class Scope:
 
 @dataclass(slots=True)
 class Listing:
-    """Every place of every pair, and why some part of the list cannot be read.
+    """The locations of a commit's pairs, and an error for each scope that could not be listed.
 
-    `faulty` where that was an object of the repository, which may be there the next time.
+    `transient` is true if a Git object was unreadable, in which case a retry may succeed.
     """
 
     locations: dict[AgentName, list[PairLocation]] = field(default_factory=lambda: defaultdict(list))
@@ -107,13 +99,13 @@ class Listing:
     transient: bool = False
 
     def problem(self, agent: AgentName, root: str) -> str | None:
-        """Why it cannot be said whether a root lists a pair; None where it can."""
+        """Return the error that prevented listing this pair's scope, if any."""
         return next((text for scope, text in self.broken.items() if scope.covers(agent, root)), None)
 
 
 @dataclass(frozen=True, slots=True)
 class _Output:
-    """The output folder of one root."""
+    """The output directory of one project."""
 
     root: str
     path: str
@@ -121,7 +113,7 @@ class _Output:
 
 
 class PairLister:
-    """Lists commits; files that two of them share are parsed once."""
+    """Lists the pairs in commits, caching parsed files by blob ID."""
 
     def __init__(self, trees: TreeCache) -> None:
         self._trees = trees
@@ -129,12 +121,12 @@ class PairLister:
         self._lists: GenerationalCache[str, tuple[str, ...]] = GenerationalCache()
 
     def evict_unused(self) -> None:
-        """Forget the files that no reading needed since the last turn."""
+        """Drop cached files that were not used since the previous call."""
         self._outputs.evict_unused()
         self._lists.evict_unused()
 
     def list_pairs(self, commit: Commit) -> Listing:
-        """The list of one commit; raises RefError."""
+        """List the pairs in a commit. Raise RefError if the repository is unreachable."""
         listing = Listing()
         outputs = list(self._find_outputs(commit, listing))
         self._prefetch((output.tree, KUSTOMIZATION) for output in outputs)
@@ -151,7 +143,7 @@ class PairLister:
         return listing
 
     def _find_outputs(self, commit: Commit, listing: Listing) -> Iterator[_Output]:
-        """The output folder of every root, one level of folders after another."""
+        """Search breadth first for projects and yield their output directories."""
         level, left, excluded = [("", commit.tree)], MAX_DIRECTORIES, set[str]()
         while level:
             self._prefetch((tree, CONFIG_FILE) for _, tree in level)
@@ -166,7 +158,7 @@ class PairLister:
             left -= len(level)
             if left < 0:
                 listing.broken[Scope("", recursive=True)] = (
-                    f"the commit has more than {MAX_DIRECTORIES:,} folders"
+                    f"the commit has more than {MAX_DIRECTORIES:,} directories"
                 )
                 return
 
@@ -180,7 +172,7 @@ class PairLister:
                     yield below, entry.id
 
     def _read_output_setting(self, path: str, tree: str) -> str | None:
-        """What the RenderConfig of a folder says; None where it has none."""
+        """Return `spec.output`, or None if the directory has no RenderConfig."""
         blob = self._trees.file(tree, CONFIG_FILE)
         if blob is None:
             return None
@@ -191,7 +183,7 @@ class PairLister:
         with _record_errors(listing, Scope(output.root)):
             names = self._read_resources(output.path, output.tree)
             if names is None and self._has_lock(output.tree):
-                raise ValueError(f"`{sanitize_text(output.path)}` has locks and no `{KUSTOMIZATION}`")
+                raise ValueError(f"`{sanitize_text(output.path)}` contains locks but no `{KUSTOMIZATION}`")
             for name in names or ():
                 if "/" not in name and name not in (AGENT_PLUGINS, ".", ".."):
                     tree = self._trees.directory(output.tree, name)
@@ -204,7 +196,7 @@ class PairLister:
         path = f"{output.path}/{namespace}"
         names = self._read_resources(path, tree)
         if names is None:
-            raise ValueError(f"`{sanitize_text(path)}` is listed and has no `{KUSTOMIZATION}`")
+            raise ValueError(f"`{sanitize_text(path)}` is listed but has no `{KUSTOMIZATION}`")
         for name in dict.fromkeys(names):
             harness, _, template = name.partition("/")
             if has_valid_path(PairRef(namespace, harness, template)):
@@ -212,7 +204,7 @@ class PairLister:
                 yield PairLocation(agent, output.root, f"{path}/{name}", self._trees.directory(tree, name))
 
     def _read_resources(self, path: str, tree: str) -> tuple[str, ...] | None:
-        """What the kustomization of a folder lists; None where it has none."""
+        """Return the `resources` of the directory's kustomization, or None if it has none."""
         blob = self._trees.file(tree, KUSTOMIZATION)
         if blob is None:
             return None
@@ -220,7 +212,7 @@ class PairLister:
         return self._lists.get(blob, lambda: _parse_resources(location, self._trees.blob(blob)))
 
     def _has_lock(self, tree: str) -> bool:
-        """Whether any folder is that of a pair; below `_agentplugins` are those of PlatformAgents."""
+        """Return whether the output contains a pair's lock, ignoring PlatformAgent locks."""
         level = [tree]
         for depth in range(3):
             below = [self._trees.entries(name) for name in level]
@@ -233,7 +225,7 @@ class PairLister:
         return any(self._trees.file(name, LOCK) for name in level)
 
     def _prefetch(self, files: Iterable[tuple[str, str]]) -> None:
-        """Have those files at hand that were not parsed before; a tree that cannot be read has none."""
+        """Fetch the uncached files in one request, skipping unreadable trees."""
         wanted = set()
         for tree, name in files:
             try:
@@ -246,8 +238,6 @@ class PairLister:
 
 
 class _record_errors:  # noqa: N801  (reads as the statement that it is)
-    """Notes what keeps a part of the list from being read, and goes on with the next part."""
-
     def __init__(self, listing: Listing, scope: Scope) -> None:
         self._listing = listing
         self._scope = scope
@@ -264,17 +254,17 @@ class _record_errors:  # noqa: N801  (reads as the statement that it is)
 
 
 def _not_a_directory(path: str) -> str:
-    return f"`{sanitize_text(path)}` is listed and is no folder"
+    return f"`{sanitize_text(path)}` is listed but is not a directory"
 
 
 def _parse_output_directory(path: str, data: bytes) -> str:
-    """Where a RenderConfig has the output, from its own folder; raises ValueError that names `place`.
+    """Return a RenderConfig's output directory. Raise ValueError if it is invalid.
 
-    Nothing else of it is looked at: a newer kagent-render may know more fields than this program does.
+    Other fields are ignored, so that configurations for a newer kagent-render still load.
     """
     value = _parse_mapping(path, data)
     if (value.get("apiVersion"), value.get("kind")) != (CONFIG_API_VERSION, CONFIG_KIND):
-        raise ValueError(f"`{path}` is no `{CONFIG_KIND}` of `{CONFIG_API_VERSION}`")
+        raise ValueError(f"`{path}` is not a `{CONFIG_API_VERSION}` `{CONFIG_KIND}`")
     spec = value.get("spec")
     output = spec.get("output") if isinstance(spec, dict) else None
     if output is None:
@@ -285,11 +275,10 @@ def _parse_output_directory(path: str, data: bytes) -> str:
 
 
 def _parse_resources(path: str, data: bytes) -> tuple[str, ...]:
-    """What a kustomization lists as `resources`; raises ValueError that names `place`."""
     value = _parse_mapping(path, data)
     names = value.get("resources") or []
     if value.get("kind") not in _KUSTOMIZATION_KINDS or not isinstance(names, list):
-        raise ValueError(f"`{path}` is no kustomization")
+        raise ValueError(f"`{path}` is not a kustomization")
     texts = (name for name in names if isinstance(name, str) and len(name) <= _MAX_NAME_LENGTH)
     return tuple(posixpath.normpath(name) for name in texts)
 
@@ -298,25 +287,25 @@ def _parse_mapping(path: str, data: bytes) -> dict[str, Any]:
     try:
         documents = [found.value for found in read_yaml(data) if found.value is not None]
     except YAMLInvalidError as error:
-        raise ValueError(f"`{path}` is not YAML: {error.message}") from None
+        raise ValueError(f"`{path}` is not valid YAML: {error.message}") from None
     if len(documents) != 1 or not isinstance(documents[0], dict):
-        raise ValueError(f"`{path}` does not hold one object")
+        raise ValueError(f"`{path}` must contain exactly one YAML mapping")
     return documents[0]
 
 
 class TreeCache:
-    """The folders of one repository's commits; what two commits share is read once."""
+    """Looks up paths in Git trees and caches the parsed trees. Links are never followed."""
 
     def __init__(self, repository: Repository) -> None:
         self._repository = repository
         self._entries: GenerationalCache[str, Mapping[str, TreeEntry]] = GenerationalCache()
 
     def entries(self, tree: str) -> Mapping[str, TreeEntry]:
-        """What a folder holds, by name; raises ObjectError. Names that no path can have are left out."""
+        """Return a tree's entries by name."""
         return self._entries.get(tree, lambda: read_tree(tree, self._repository.tree(tree)))
 
     def entry(self, tree: str, path: str) -> TreeEntry | None:
-        """What is at a path below a folder, reached without a link; raises ObjectError."""
+        """Return the entry at a relative path, or None if it does not exist."""
         *directories, name = path.split("/")
         for directory in directories:
             found = self.entries(tree).get(directory)
@@ -326,29 +315,26 @@ class TreeCache:
         return self.entries(tree).get(name)
 
     def directory(self, tree: str, path: str) -> str | None:
-        """The id of a folder's tree; None where no folder is. Raises ObjectError."""
+        """Return the tree ID at a path, or None if it is not a directory."""
         found = self.entry(tree, path) if path else TreeEntry(_DIRECTORY, tree)
         return found.id if found is not None and found.is_directory else None
 
     def file(self, tree: str, path: str) -> str | None:
-        """The id of a regular file's blob; None where nothing is.
-
-        Raises ObjectError, and ValueError where something else is.
-        """
+        """Return the blob ID at a path, or None if it is missing. Raise ValueError for other entry types."""
         found = self.entry(tree, path)
         if found is not None and not found.is_file:
-            raise ValueError(f"`{path}` is no regular file")
+            raise ValueError(f"`{path}` is not a regular file")
         return None if found is None else found.id
 
     def prefetch(self, blobs: Collection[str]) -> None:
-        """Have files at hand that will be read; raises RefError."""
+        """Fetch several blobs in one request."""
         if blobs:
             self._repository.prefetch(blobs)
 
     def blob(self, name: str) -> bytes:
-        """The content of a file by its id; raises ObjectError and RefError."""
+        """Return the content of a blob."""
         return self._repository.blob(name)
 
     def evict_unused(self) -> None:
-        """Forget the folders that no reading needed since the last turn."""
+        """Drop cached trees that were not used since the previous call."""
         self._entries.evict_unused()

@@ -1,4 +1,4 @@
-"""What a commit says of every pair, and where it cannot be used, what the commits before it said."""
+"""Read and verify every pair in a commit, falling back to earlier commits for invalid pairs."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ if TYPE_CHECKING:
 
 
 MAX_SNAPSHOT_BYTES: Final = 512 << 20
-"""How many bytes the locks and manifests of one reading may have together, since all are held in memory."""
+"""Maximum total size of a commit's locks and manifests, which are all held in memory."""
 
 _MANIFESTS: Final = "actortemplates"
 
 
 @dataclass(frozen=True, slots=True)
 class InvalidPair:
-    """Why a commit's files of a pair cannot be used; `faulty` where an object of the repository is why."""
+    """The reason a pair's files are unusable. `transient` is true if a Git object was unreadable."""
 
     problem: str
     transient: bool = False
@@ -37,11 +37,14 @@ class InvalidPair:
 
 @dataclass(frozen=True, slots=True)
 class PairEntry:
-    """One pair at a commit; `root` is the folder of its RenderConfig.
+    """The result of reading one pair.
 
-    `candidate` is the newest revision that can be used, whose id is `committed` where it is the commit's own;
-    else `problem` says why that is not. `withdrawn` where it was not listed after the last one that could be
-    used: what served before does not go on.
+    Attributes:
+        root: Directory that contains the pair's RenderConfig.
+        committed: Revision digest in this commit, or empty if the pair is invalid.
+        candidate: Latest valid revision, possibly from an earlier commit.
+        problem: Why the pair is invalid in this commit.
+        withdrawn: The pair was removed after its last valid revision, which must no longer be served.
     """
 
     agent: AgentName
@@ -54,10 +57,7 @@ class PairEntry:
 
 @dataclass(frozen=True, slots=True)
 class CommitSnapshot:
-    """Every pair of one commit; `whole` unless some object could not be read, which may come later.
-
-    `parts` says why some parts of the commit do not tell their pairs.
-    """
+    """All pairs in a commit. If `complete` is false, a Git object was unreadable and a retry may help."""
 
     commit: str
     pairs: Mapping[AgentName, PairEntry]
@@ -66,7 +66,7 @@ class CommitSnapshot:
 
 
 class CommitReader:
-    """Reads commits of one repository; what did not change since the last one is not parsed again."""
+    """Reads commits from one repository, reusing the results for unchanged pairs."""
 
     def __init__(self, repository: Repository) -> None:
         self._repository = repository
@@ -79,7 +79,7 @@ class CommitReader:
         self._total_bytes = 0
 
     def read(self, tip: Commit, before: CommitSnapshot | None) -> CommitSnapshot:
-        """The pairs of a commit, given what was read before it; raises RefError."""
+        """Read the pairs in `tip`, given the previous snapshot. Raise RefError if fetching fails."""
         self._previous = before.pairs if before is not None else {}
         self._total_bytes = 0
         listing = self._lister.list_pairs(tip)
@@ -100,17 +100,17 @@ class CommitReader:
         return CommitSnapshot(tip.id, found, not transient, tuple(listing.broken.values()))
 
     def list_pairs(self, commit: Commit) -> Listing:
-        """The list of a commit; raises RefError."""
+        """List the pairs in a commit without verifying them."""
         return self._lister.list_pairs(commit)
 
     def ancestor(self, commit: str) -> Commit:
-        """A commit before the tip; raises ObjectError where history was cut off."""
+        """Read an earlier commit. Raise ObjectError if the history is shallow."""
         return self._repository.ancestor(commit)
 
     def states(
         self, listing: Listing, agents: Iterable[AgentName]
     ) -> Mapping[AgentName, VerifiedRevision | InvalidPair | None]:
-        """What a commit has of some pairs; None of those that it does not list. Raises RefError."""
+        """Verify the given pairs. Pairs that the commit does not list map to None."""
         listed = dict(self._states(listing, [agent for agent in agents if agent in listing.locations]))
         return {agent: listed[agent][1] if agent in listed else None for agent in agents}
 
@@ -131,10 +131,10 @@ class CommitReader:
     def _state(self, location: PairLocation) -> VerifiedRevision | InvalidPair | None:
         tree = location.tree
         if tree is None:
-            return InvalidPair(f"`{sanitize_text(location.directory)}` is listed and is no folder")
+            return InvalidPair(f"`{sanitize_text(location.directory)}` is listed but is not a directory")
         if self._total_bytes > MAX_SNAPSHOT_BYTES:
             return InvalidPair(
-                f"the revisions of the commit together take more than {MAX_SNAPSHOT_BYTES >> 20} MiB"
+                f"the commit's locks and manifests exceed {MAX_SNAPSHOT_BYTES >> 20} MiB in total"
             )
         try:
             state = self._pairs.get((location.agent, tree), lambda: self._read(location, tree))
@@ -144,7 +144,7 @@ class CommitReader:
         return state
 
     def _read(self, location: PairLocation, tree: str) -> VerifiedRevision | InvalidPair | None:
-        """What a pair's folder holds; None where it has no lock, but what retention keeps of a pair gone."""
+        """Verify a pair. Return None if it has no lock, as when only retained manifests remain."""
         try:
             lock = self._trees.file(tree, LOCK)
             if lock is None:
@@ -154,12 +154,12 @@ class CommitReader:
                 location.agent, data, lambda path: self._file(tree, path)
             )
         except (UnusableError, ValueError) as error:
-            return InvalidPair(f"{error} in `{sanitize_text(location.directory)}`")
+            return InvalidPair(f"`{sanitize_text(location.directory)}`: {error}")
         except RecursionError:
             return InvalidPair(f"`{sanitize_text(location.directory)}` has a file that is nested too deeply")
 
     def _reuse_verified(self, agent: AgentName, lock: bytes, tree: str) -> VerifiedRevision | None:
-        """What was verified before, by a process that is gone perhaps, where it is the same byte for byte."""
+        """Return the previously verified revision if its files are byte-identical."""
         known = self._previous[agent].candidate if agent in self._previous else None
         if known is None or known.lock != lock:
             return None
@@ -172,7 +172,7 @@ class CommitReader:
         return None if blob is None else self._trees.blob(blob)
 
     def _prefetch(self, locations: Iterable[PairLocation]) -> None:
-        """Have the files of those pairs at hand that were not read before."""
+        """Fetch the files of all uncached pairs in one request."""
         wanted: set[str] = set()
         for location in locations:
             if location.tree is not None and (location.agent, location.tree) not in self._pairs:
@@ -191,7 +191,7 @@ class CommitReader:
     def _unlisted(
         self, listing: Listing, before: CommitSnapshot | None
     ) -> Iterator[tuple[AgentName, tuple[str, InvalidPair]]]:
-        """Pairs that were there before, and of which this commit does not say whether they still are."""
+        """Yield previously known pairs whose scope cannot be listed in this commit."""
         for agent, found in before.pairs.items() if before else ():
             if agent not in listing.locations and (problem := listing.problem(agent, found.root)):
                 yield agent, (found.root, InvalidPair(problem))
@@ -202,7 +202,7 @@ class CommitReader:
 
 
 class _HistorySearch:
-    """Looks through the history for what the tip does not tell."""
+    """Searches first-parent history for the last valid revision of each invalid pair."""
 
     def __init__(self, reader: CommitReader, tip: Commit, before: CommitSnapshot | None) -> None:
         self._reader = reader
@@ -215,9 +215,9 @@ class _HistorySearch:
     def find_fallbacks(
         self, unusable: Mapping[AgentName, tuple[str, InvalidPair]], broken: Mapping[Scope, str]
     ) -> Mapping[AgentName, PairEntry]:
-        """The pairs that the tip has and that cannot be used, each with its newest revision that can.
+        """Return an entry for each invalid pair, with its latest valid revision if there is one.
 
-        A pair of a part that cannot be listed is one of the newest commit where that can.
+        The pairs of a broken scope are taken from the latest commit in which that scope can be listed.
         """
         self._unresolved = {agent: (root, state.problem) for agent, (root, state) in unusable.items()}
         unlisted = dict(broken)
@@ -232,7 +232,7 @@ class _HistorySearch:
         return self._found
 
     def _commits(self) -> Iterator[Commit]:
-        """Those after what was read before, or the last ones where that is not among them."""
+        """Yield ancestors of the tip, stopping at the previous snapshot or the history limit."""
         parent = self._tip.parent
         for _ in range(MAX_HISTORY_DEPTH):
             if not parent:
@@ -257,7 +257,7 @@ class _HistorySearch:
                     self._unresolved.setdefault(agent, (locations[0].root, problem))
 
     def _resolve_from(self, listing: Listing) -> None:
-        """Close each pair of which a commit says something."""
+        """Resolve the pairs that are either valid or definitely absent in this commit."""
         for agent, state in self._reader.states(listing, list(self._unresolved)).items():
             root, problem = self._unresolved[agent]
             if isinstance(state, VerifiedRevision):
@@ -270,18 +270,17 @@ class _HistorySearch:
         self._found[found.agent] = found
 
     def _inherit(self) -> None:
-        """For all that no commit since has told, what was read before holds on."""
+        """Resolve the remaining pairs from the previous snapshot."""
         before = self._before.pairs if self._before and self._reached_previous else {}
         for agent, (root, problem) in list(self._unresolved.items()):
             known = before.get(agent)
             candidate = known.candidate if known else None
-            # A pair that was not there before can have served earlier only.
+            # If the pair was absent from the previous snapshot, any older revision was withdrawn.
             withdrawn = known.withdrawn if known else self._reached_previous
             self._resolve(PairEntry(agent, root, "", candidate, problem, withdrawn))
 
 
 def _overlaps(one: Scope, other: Scope) -> bool:
-    """Whether something of one part is in the other."""
     if one.namespace and other.namespace and one.namespace != other.namespace:
         return False
     return _within(one.root, other) or _within(other.root, one)
@@ -293,4 +292,4 @@ def _within(root: str, scope: Scope) -> bool:
 
 def _duplicate_pair_message(locations: Iterable[PairLocation]) -> str:
     roots = " and ".join(f"`{sanitize_text(location.root or '.')}`" for location in locations)
-    return f"the pair is in the output of several roots: {roots}"
+    return f"the pair is rendered by more than one project: {roots}"

@@ -1,11 +1,4 @@
-"""What the rest asks of the committed revisions.
-
-What the index answers from: an immutable view, which is replaced and never changed.
-
-What happens to the committed revisions, for logs and metrics.
-
-Tells of changes, each once, and of every time that the ref was read.
-"""
+"""The `Revisions` protocol, pair statuses, and the events emitted for logs and metrics."""
 
 from __future__ import annotations
 
@@ -18,15 +11,15 @@ if TYPE_CHECKING:
     from kagent_apply.model.instance import AgentName, PreparedRevision
 
 
-NOT_PREPARED_YET: Final = "its ActorTemplates have not been asked for yet"
-"""The problem of a pair for the moment between reading it and preparing it, which is nothing to tell of."""
+NOT_PREPARED_YET: Final = "the ActorTemplates have not been prepared yet"
+"""A pair's status between being read and the first prepare attempt. It is not reported as an event."""
 
 
 @dataclass(frozen=True, slots=True)
 class NotServed:
-    """Why an agent has no revision that serves: one sentence, and what to do.
+    """The reason an agent has no revision to serve.
 
-    `unknown` where nobody can tell yet: no commit was read since the start, or Substrate was not asked yet.
+    `unknown` is true if the server has not yet read the ref or tried to prepare the revision.
     """
 
     message: str
@@ -36,11 +29,10 @@ class NotServed:
 
 @dataclass(frozen=True, slots=True)
 class PairStatus:
-    """One pair: what serves, and what was committed.
+    """A pair's served and committed revisions.
 
-    `serving` and `committed` are ids of revisions, empty where there is none or it cannot be read; `commit`
-    is the full id of the newest commit that was read. `problem` says why that one's revision does not serve;
-    empty if it does.
+    `serving` and `committed` are revision digests, or empty if there is no valid revision. `commit` is the
+    last commit read. `problem` explains why the committed revision is not served, and is empty otherwise.
     """
 
     agent: AgentName
@@ -51,27 +43,24 @@ class PairStatus:
 
 
 class Revisions(Protocol):
-    """The index of the pairs that are committed; it answers at once, also while a new commit is read."""
+    """Non-blocking queries for the committed revisions."""
 
     def serving(self, agent: AgentName) -> PreparedRevision | NotServed:
-        """What a new instance of an agent is created from."""
+        """Return the revision for new instances of an agent, or the reason there is none."""
         ...
 
     def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
-        """Every pair, or those of one namespace, by namespace, Harness and template."""
+        """Return the status of each pair, sorted by name and optionally filtered by namespace."""
         ...
 
     def problem(self) -> str:
-        """Why the ref itself could not be read when it was last tried; empty if it could."""
+        """Return the error from the last attempt to read the ref, or an empty string."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class PairView:
-    """A pair's status, and the revision that serves; None where none does.
-
-    `waits` says that the problem, if there is one, may go by itself: the commit is as it should be.
-    """
+    """A pair's status and served revision. `pending` is true if any problem can clear without a commit."""
 
     status: PairStatus
     serving: PreparedRevision | None
@@ -80,7 +69,7 @@ class PairView:
 
 @dataclass(frozen=True, slots=True)
 class IndexView:
-    """All pairs; `commit` is empty until one was read, `problem` says why the ref cannot be."""
+    """An immutable snapshot of the index. `problem` is the last error from reading the ref."""
 
     pairs: Mapping[AgentName, PairView] = field(default_factory=dict)
     commit: str = ""
@@ -89,7 +78,7 @@ class IndexView:
 
 @dataclass(frozen=True, slots=True)
 class RevisionPromoted:
-    """A pair began to serve a revision."""
+    """A revision is now used for new instances of a pair."""
 
     agent: AgentName
     revision: str
@@ -98,7 +87,7 @@ class RevisionPromoted:
 
 @dataclass(frozen=True, slots=True)
 class PairProblem:
-    """Why the newest commit's revision of a pair does not serve; empty: it does again."""
+    """A pair's committed revision cannot be served. An empty `problem` means it has recovered."""
 
     agent: AgentName
     problem: str
@@ -107,7 +96,7 @@ class PairProblem:
 
 @dataclass(frozen=True, slots=True)
 class PairWithdrawn:
-    """A pair that was there is no longer listed."""
+    """A pair was removed from the repository."""
 
     agent: AgentName
     commit: str
@@ -115,21 +104,21 @@ class PairWithdrawn:
 
 @dataclass(frozen=True, slots=True)
 class RefProblem:
-    """Why the ref could not be read; empty: it can be again."""
+    """The ref cannot be read. An empty `problem` means it has recovered."""
 
     problem: str
 
 
 @dataclass(frozen=True, slots=True)
 class RefRead:
-    """The ref was read, whether or not it names another commit; told each time."""
+    """The ref was polled successfully, whether or not it moved."""
 
     commit: str
 
 
 @dataclass(frozen=True, slots=True)
 class CommitRead:
-    """Another commit was read, with so many pairs."""
+    """A new commit was loaded. `pairs` is the number of pairs in it."""
 
     commit: str
     pairs: int
@@ -137,7 +126,7 @@ class CommitRead:
 
 @dataclass(frozen=True, slots=True)
 class ListingProblem:
-    """Why a part of a commit does not say which pairs it has; those that are known there go on serving."""
+    """Part of a commit cannot be listed. Known pairs in that part are still served."""
 
     problem: str
     commit: str
@@ -145,16 +134,17 @@ class ListingProblem:
 
 @dataclass(frozen=True, slots=True)
 class CacheWriteFailed:
-    """What began to serve could not be kept for a restart, or what was withdrawn not forgotten."""
+    """The on-disk revision cache could not be updated."""
 
     problem: str
 
 
 @dataclass(frozen=True, slots=True)
 class InitialSyncDone:
-    """Each pair of the first commit that was read was asked for once.
+    """The server has finished its first pass over the pairs after startup.
 
-    So many of them serve what is committed. So many do not, of which the first is `example`.
+    `current` counts the pairs that serve their committed revision, and `behind` the rest. `example` describes
+    the first pair that is behind.
     """
 
     commit: str
@@ -177,7 +167,7 @@ RevisionEvent = (
 
 
 class EventReporter:
-    """What was told so far of the ref and of every pair, so that only what is new is told."""
+    """Emits revision events, suppressing repeats of an unchanged status."""
 
     def __init__(self, on_event: Callable[[RevisionEvent], None]) -> None:
         self._on_event = on_event
@@ -188,28 +178,28 @@ class EventReporter:
         self._initial_sync_reported = False
 
     def report_ref_read(self, commit: str) -> None:
-        """The ref was read, and names a commit."""
+        """Report a successful poll and clear any ref error."""
         self.report_ref_problem("")
         self._on_event(RefRead(commit))
 
     def report_commit(self, commit: str, pairs: int) -> None:
-        """Another commit was read."""
+        """Report that a new commit was loaded."""
         self._on_event(CommitRead(commit, pairs))
 
     def report_ref_problem(self, problem: str) -> None:
-        """Whether the ref can be read."""
+        """Report the ref's error if it changed. An empty string reports recovery."""
         if problem != self._ref_problem:
             self._ref_problem = problem
             self._on_event(RefProblem(problem))
 
     def report_listing_problems(self, problems: Iterable[str], commit: str) -> None:
-        """The parts of a commit that cannot be listed."""
+        """Report listing errors that the previous snapshot did not have."""
         before, self._listing_problems = self._listing_problems, frozenset(problems)
         for problem in sorted(self._listing_problems - before):
             self._on_event(ListingProblem(problem, commit))
 
     def report_pairs(self, pairs: Mapping[AgentName, PairView]) -> None:
-        """What serves, and what does not."""
+        """Report the pairs whose served revision or problem changed."""
         for agent, pair in pairs.items():
             status = pair.status
             if status.serving and status.serving != self._serving.get(agent):
@@ -220,14 +210,14 @@ class EventReporter:
                 self._on_event(PairProblem(agent, status.problem, status.commit))
 
     def report_withdrawn(self, agents: Iterable[AgentName], commit: str) -> None:
-        """Pairs that are no longer listed."""
+        """Report pairs that were removed."""
         for agent in agents:
             self._serving.pop(agent, None)
             self._problems.pop(agent, None)
             self._on_event(PairWithdrawn(agent, commit))
 
     def report_initial_sync(self, pairs: Mapping[AgentName, PairView], commit: str) -> None:
-        """Whatever was due was asked for; only of the first commit since the start."""
+        """Report a summary of the first commit. Later calls do nothing."""
         if self._initial_sync_reported or not commit:
             return
         self._initial_sync_reported = True
@@ -237,5 +227,5 @@ class EventReporter:
         self._on_event(InitialSyncDone(commit, len(pairs) - len(behind), len(behind), example))
 
     def report_cache_error(self, reason: str) -> None:
-        """The folder of what served last could not be changed."""
-        self._on_event(CacheWriteFailed(f"the folder of what served last cannot be changed: {reason}"))
+        """Report a failed write to the revision cache."""
+        self._on_event(CacheWriteFailed(f"cannot update the revision cache: {reason}"))

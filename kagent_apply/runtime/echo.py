@@ -1,15 +1,8 @@
-"""The tasks of one agent, a file each, in the folder that its snapshots keep.
+"""An A2A v1 agent that replies to each message with the same text, for demos and tests.
 
-The echo agent behind A2A v1: one agent, or many that a call is told apart by.
-
-What the echo agent answers: the text that it was sent, as a task that is completed at once.
-
-`/readyz`, as Substrate's wakeup probe asks for it.
-
-`python -m kagent_apply.runtime.echo`: the echo agent as a process, told by the variables of any runtime.
-
-It reads KAGENT_A2A_GRPC_ADDRESS (or PORT), KAGENT_AGENT_CARD_JSON, KAGENT_READYZ_PORT (8081 without it) and
-HOME, below which it keeps its tasks.
+Run it with `python -m kagent_apply.runtime.echo`. It listens on KAGENT_A2A_GRPC_ADDRESS or PORT, serves
+`/readyz` on KAGENT_READYZ_PORT (default 8081), reads its card from KAGENT_AGENT_CARD_JSON and stores tasks
+under HOME.
 """
 
 from __future__ import annotations
@@ -45,19 +38,19 @@ _GRACE_SECONDS: Final = 1.0
 
 @dataclass(frozen=True, slots=True)
 class TaskStore:
-    """Tasks by id; the folder is made with the first."""
+    """Stores each task as a file, so that tasks survive suspend and resume."""
 
     directory: Path
 
     def get(self, task_id: str) -> a2a_pb2.Task | None:
-        """A task; None where there is none."""
+        """Return a task, or None if it does not exist."""
         try:
             return a2a_pb2.Task.FromString(self._path(task_id).read_bytes())
         except FileNotFoundError:
             return None
 
     def put(self, task: a2a_pb2.Task) -> None:
-        """Keep a task, whole or not at all."""
+        """Write a task atomically."""
         self.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         path = self._path(task.id)
         partial = path.with_suffix(f".{os.getpid()}-{threading.get_ident()}")
@@ -65,7 +58,7 @@ class TaskStore:
         partial.replace(path)
 
     def all(self) -> Iterator[a2a_pb2.Task]:
-        """Every task, by the name of its file."""
+        """Yield all tasks in file name order."""
         for path in sorted(self.directory.glob("*.task")):
             yield a2a_pb2.Task.FromString(path.read_bytes())
 
@@ -75,41 +68,41 @@ class TaskStore:
 
 @dataclass(frozen=True, slots=True)
 class EchoAgent:
-    """One agent: its tasks, and its card as JSON."""
+    """One agent's task store and JSON agent card."""
 
     tasks: TaskStore
     card: str
 
 
 class EchoService(a2a_pb2_grpc.A2AServiceServicer):
-    """Serves the agents that `agent_of` gives for a call, which may abort it instead."""
+    """The A2A service. `resolve_agent` selects the agent for each call, or aborts the call."""
 
     def __init__(self, resolve_agent: Callable[[grpc.ServicerContext], EchoAgent]) -> None:
         self._resolve_agent = resolve_agent
 
-    def SendMessage(  # noqa: N802 - gRPC's name
+    def SendMessage(  # noqa: N802
         self, request: a2a_pb2.SendMessageRequest, context: grpc.ServicerContext
     ) -> a2a_pb2.SendMessageResponse:
-        """Answer a message with its task, which is completed."""
+        """Return a completed task that echoes the message."""
         task = self._handle_message(request, context)
         return a2a_pb2.SendMessageResponse(task=trim_history(task, _history_length(request.configuration)))
 
     def SendStreamingMessage(  # noqa: N802
         self, request: a2a_pb2.SendMessageRequest, context: grpc.ServicerContext
     ) -> Iterator[a2a_pb2.StreamResponse]:
-        """Answer a message with the events of its task."""
+        """Stream the events of a task that echoes the message."""
         yield from task_events(self._handle_message(request, context))
 
     def GetTask(  # noqa: N802
         self, request: a2a_pb2.GetTaskRequest, context: grpc.ServicerContext
     ) -> a2a_pb2.Task:
-        """A task that was answered before."""
+        """Return a stored task."""
         return trim_history(self._task(request.id, context), _history_length(request))
 
     def ListTasks(  # noqa: N802
         self, request: a2a_pb2.ListTasksRequest, context: grpc.ServicerContext
     ) -> a2a_pb2.ListTasksResponse:
-        """The tasks of a context, or all; the last first."""
+        """Return a page of matching tasks, newest first."""
         found = [task for task in self._resolve_agent(context).tasks.all() if _matches_filter(task, request)]
         found.sort(key=lambda task: (task.status.timestamp.ToNanoseconds(), task.id), reverse=True)
         size = min(request.page_size or _DEFAULT_PAGE_SIZE, _MAX_PAGE_SIZE)
@@ -125,31 +118,31 @@ class EchoService(a2a_pb2_grpc.A2AServiceServicer):
     def CancelTask(  # noqa: N802
         self, request: a2a_pb2.CancelTaskRequest, context: grpc.ServicerContext
     ) -> a2a_pb2.Task:
-        """No task can be canceled, since each is completed at once."""
+        """Reject the request, because every task completes immediately."""
         self._task(request.id, context)
         _abort(context, grpc.StatusCode.FAILED_PRECONDITION, "the task is completed and cannot be canceled")
 
     def SubscribeToTask(  # noqa: N802
         self, request: a2a_pb2.SubscribeToTaskRequest, context: grpc.ServicerContext
     ) -> Iterator[a2a_pb2.StreamResponse]:
-        """A task that is completed, once."""
+        """Stream the completed task as a single event."""
         yield a2a_pb2.StreamResponse(task=self._task(request.id, context))
 
     def GetExtendedAgentCard(  # noqa: N802
         self, _request: a2a_pb2.GetExtendedAgentCardRequest, context: grpc.ServicerContext
     ) -> a2a_pb2.AgentCard:
-        """The card that the agent was given."""
+        """Return the configured agent card."""
         try:
             return json_format.Parse(
                 self._resolve_agent(context).card, a2a_pb2.AgentCard(), ignore_unknown_fields=True
             )
         except json_format.ParseError:
-            _abort(context, grpc.StatusCode.FAILED_PRECONDITION, "the agent has no card that can be read")
+            _abort(context, grpc.StatusCode.FAILED_PRECONDITION, "the agent card is invalid")
 
     def _handle_message(
         self, request: a2a_pb2.SendMessageRequest, context: grpc.ServicerContext
     ) -> a2a_pb2.Task:
-        """The task of a message; that of the first time where it is sent again under the same task."""
+        """Create a task for the message, or return the stored task if the message is a retry."""
         if not request.message.message_id or not request.message.parts:
             _abort(context, grpc.StatusCode.INVALID_ARGUMENT, "a message needs `message_id` and `parts`")
         tasks = self._resolve_agent(context).tasks
@@ -158,13 +151,13 @@ class EchoService(a2a_pb2_grpc.A2AServiceServicer):
             task = echo_task(request.message)
             tasks.put(task)
         elif task.history[0].message_id != request.message.message_id:
-            _abort(context, grpc.StatusCode.FAILED_PRECONDITION, "the task is completed and takes no message")
+            _abort(context, grpc.StatusCode.FAILED_PRECONDITION, "cannot send a message to a completed task")
         return task
 
     def _task(self, task_id: str, context: grpc.ServicerContext) -> a2a_pb2.Task:
         task = self._resolve_agent(context).tasks.get(task_id)
         if task is None:
-            _abort(context, grpc.StatusCode.NOT_FOUND, "there is no such task")
+            _abort(context, grpc.StatusCode.NOT_FOUND, "task not found")
         return task
 
 
@@ -182,9 +175,9 @@ def _abort(context: grpc.ServicerContext, code: grpc.StatusCode, message: str) -
 
 
 def echo_task(message: a2a_pb2.Message) -> a2a_pb2.Task:
-    """The task of a message, with the text of its parts as the one artifact.
+    """Build a completed task whose only artifact contains the message's text.
 
-    Ids are the message's own where it has them, so that a gateway can give them.
+    The message's task and context IDs are used if set, so that a gateway can assign them.
     """
     task = a2a_pb2.Task(
         id=message.task_id or str(uuid.uuid4()),
@@ -200,7 +193,7 @@ def echo_task(message: a2a_pb2.Message) -> a2a_pb2.Task:
 
 
 def task_events(task: a2a_pb2.Task) -> Iterator[a2a_pb2.StreamResponse]:
-    """How a task came to be: that it is worked on, its artifact, that it is completed."""
+    """Yield a task's stream events: working, each artifact, then completed."""
     working = a2a_pb2.Task(
         id=task.id,
         context_id=task.context_id,
@@ -218,7 +211,7 @@ def task_events(task: a2a_pb2.Task) -> Iterator[a2a_pb2.StreamResponse]:
 
 
 def trim_history(task: a2a_pb2.Task, length: int | None) -> a2a_pb2.Task:
-    """The task with the last messages of its history alone; all of them where nothing is asked."""
+    """Truncate the history in place to the last `length` messages. None keeps all of them."""
     if length is not None and 0 <= length < len(task.history):
         del task.history[: len(task.history) - length]
     return task
@@ -235,25 +228,25 @@ def _status(state: a2a_pb2.TaskState) -> a2a_pb2.TaskStatus:
 
 
 class ReadyzHandler(http.server.BaseHTTPRequestHandler):
-    """Answers 200 to `GET /readyz`, and 404 to everything else."""
+    """Serves Substrate's wakeup probe."""
 
     def do_GET(self) -> None:
-        """Say that the agent is ready."""
+        """Respond with 200 for `/readyz` and 404 for any other path."""
         self.send_response(HTTPStatus.OK if self.path == "/readyz" else HTTPStatus.NOT_FOUND)
         self.send_header("Content-Length", "0")
         self.end_headers()
 
-    def log_message(self, format: str, *args: object) -> None:  # noqa: A002 - http.server's name
-        """Write nothing of probes."""
+    def log_message(self, format: str, *args: object) -> None:  # noqa: A002
+        """Suppress request logging."""
 
 
 def readyz_server(host: str, port: int) -> http.server.ThreadingHTTPServer:
-    """A server for the probe, which listens but does not answer yet."""
+    """Bind the probe server without starting to serve."""
     return http.server.ThreadingHTTPServer((host, port), ReadyzHandler)
 
 
 def serve(variables: Mapping[str, str], stop: threading.Event) -> None:
-    """Serve A2A and the probe until `stop` is set."""
+    """Serve A2A and the readiness probe until `stop` is set."""
     address = variables.get("KAGENT_A2A_GRPC_ADDRESS") or f"[::]:{variables.get('PORT', '80')}"
     agent = EchoAgent(
         TaskStore(Path(variables["HOME"]) / "tasks"), variables.get("KAGENT_AGENT_CARD_JSON", "{}")
@@ -275,7 +268,11 @@ def serve(variables: Mapping[str, str], stop: threading.Event) -> None:
 
 
 def main() -> None:
-    """Serve until SIGTERM, which a thread of its own waits for: a handler waits for the main one."""
+    """Serve until SIGTERM.
+
+    A thread waits for the signal, because a Python signal handler can be delayed while the main thread is
+    blocked.
+    """
     stop = threading.Event()
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
     threading.Thread(target=_wait_for_sigterm, args=(stop,), daemon=True).start()

@@ -1,4 +1,1 @@
-"""Instances, their shares and the revisions that they need, in SQLite or PostgreSQL.
-
-Many callers' work in one go.
-"""
+"""Persist instances, shares and their revisions in SQLite or PostgreSQL."""

@@ -1,4 +1,4 @@
-"""Work of many threads, done in batches by whichever of them finds that nobody is at it."""
+"""Combine work from concurrent threads into batches, without a background thread."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ WorkT = TypeVar("WorkT")
 
 
 def _held_lock() -> threading.Lock:
-    """What one thread waits for until another lets go of it, once: an event costs several times as much."""
+    """Return an acquired lock for use as a one-shot signal. It is cheaper than `threading.Event`."""
     lock = threading.Lock()
     lock.acquire()
     return lock
@@ -23,7 +23,7 @@ def _held_lock() -> threading.Lock:
 
 @dataclass(slots=True, eq=False)
 class BatchItem(Generic[WorkT]):
-    """One caller's work, and what became of it: `result`, or `error` where there is one."""
+    """One caller's work and, once it is processed, the result or error."""
 
     work: WorkT
     result: Any = None
@@ -32,18 +32,18 @@ class BatchItem(Generic[WorkT]):
     wakeup: threading.Lock = field(default_factory=_held_lock, init=False)
 
     def outcome(self) -> Any:
-        """What the work gave; raises what it raised."""
+        """Return the result, or raise the error."""
         if self.error is not None:
             raise self.error
         return self.result
 
 
 class Batcher(Generic[WorkT]):
-    """Takes work in the order in which it comes, `most` in one batch.
+    """Processes work in FIFO batches of up to `max_size` items.
 
-    Whoever comes while nobody is at it leads: it has `do` do its own work and all that waits, and calls their
-    threads. Who came meanwhile is led by the first of them. There is no thread to start, stop or watch, and
-    who is alone hands nothing over. `do` leaves in each turn what became of it, and does not raise.
+    A thread that finds no batch running becomes the leader. It passes the queued items to `process`, wakes
+    their threads and hands leadership to the next waiting thread. `process` must set `result` or `error` on
+    each item instead of raising.
     """
 
     def __init__(self, process: Callable[[Sequence[BatchItem[WorkT]]], None], max_size: int) -> None:
@@ -55,11 +55,11 @@ class Batcher(Generic[WorkT]):
 
     @property
     def waiting(self) -> int:
-        """How many wait for the batch after the one that is under way."""
+        """The number of items queued for later batches."""
         return len(self._waiting)
 
     def run(self, work: WorkT) -> Any:
-        """What becomes of work, once its batch is done; raises what it raises."""
+        """Queue `work`, wait for its batch, and return its result or raise its error."""
         item = BatchItem(work)
         with self._lock:
             self._waiting.append(item)
@@ -77,13 +77,13 @@ class Batcher(Generic[WorkT]):
             self._process(items)
         except BaseException:
             for item in items:
-                item.error = RuntimeError("the thread that did the work was interrupted")
+                item.error = RuntimeError("the thread processing the batch was interrupted")
             raise
         finally:
             self._wake_waiters(items)
 
     def _wake_waiters(self, items: Sequence[BatchItem[WorkT]]) -> None:
-        """Call who leads next, then those whose work is done, but for the first: that one has led."""
+        """Wake the next leader and the finished items' threads. The first item is the current thread's."""
         with self._lock:
             next_leader = self._waiting[0] if self._waiting else None
             self._has_leader = next_leader is not None

@@ -1,7 +1,4 @@
-"""What the store asks of a database: transactions, one after the other or side by side.
-
-What a database's own errors are told as: never in its words, which may quote what was stored.
-"""
+"""The transaction interface shared by the SQLite and PostgreSQL backends, and error conversion."""
 
 from __future__ import annotations
 
@@ -24,34 +21,34 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-WRITE_UNCONFIRMED: Final = "the store did not say what became of the change"
+WRITE_UNCONFIRMED: Final = "the store did not confirm the write; it may or may not have been applied"
 Work = Callable[["Connection"], T]
-"""Statements of one transaction, and what comes of them; it neither commits nor takes back."""
+"""A function that runs statements on a connection. It must not commit or roll back."""
 
 
 class Database(Protocol):
-    """Transactions of one database, from several threads at once; each method raises StoreError."""
+    """Thread-safe access to a database. Any method may raise StoreError."""
 
     def read(self, work: Work[T]) -> T:
-        """Do statements that change nothing, each of which sees what is committed when it begins."""
+        """Run read-only statements. Each sees the data committed before it starts."""
         ...
 
     def write(self, work: Work[T]) -> T:
-        """Do statements that hold together, durable when this returns; where one raises, none was done."""
+        """Run statements in one durable transaction, rolling back if `work` raises."""
         ...
 
     def write_one(self, work: Work[T]) -> T:
-        """Do one statement, durable when this returns."""
+        """Run and durably commit a single statement."""
         ...
 
     def close(self) -> None:
-        """Let go of files and connections."""
+        """Close all files and connections."""
         ...
 
 
 @contextlib.contextmanager
 def convert_database_errors(*, writing: bool) -> Iterator[None]:
-    """Raise StoreError for whatever a database or its driver raises inside."""
+    """Convert SQLAlchemy and sqlite3 exceptions to StoreError."""
     try:
         yield
     except (SQLAlchemyError, sqlite3.Error) as error:
@@ -59,12 +56,12 @@ def convert_database_errors(*, writing: bool) -> Iterator[None]:
 
 
 def to_store_error(error: Exception, *, writing: bool) -> StoreError:
-    """The StoreError for an error of a database or its driver, which only a traceback shows."""
+    """Convert a database exception, dropping its text because that may quote stored data."""
     cause = error.orig if isinstance(error, DBAPIError) else error.__cause__
     if isinstance(cause, StoreError):
         return cause
     if isinstance(error, PoolTimeoutError):
-        return StoreError("the store has no connection free")
+        return StoreError("timed out waiting for a free database connection")
     if isinstance(error, (OperationalError, InterfaceError, sqlite3.Error)):
-        return StoreError(WRITE_UNCONFIRMED if writing else "the store does not answer")
-    return StoreError("the store refused the change" if writing else "the store refused the question")
+        return StoreError(WRITE_UNCONFIRMED if writing else "the store is unavailable")
+    return StoreError("the store rejected the write" if writing else "the store rejected the query")

@@ -1,4 +1,4 @@
-"""What a store of instances does, whatever keeps them."""
+"""The `Store` protocol and its errors, importable without loading SQLAlchemy."""
 
 from __future__ import annotations
 
@@ -13,109 +13,110 @@ if TYPE_CHECKING:
 
 
 class StoreError(Exception):
-    """The store cannot be asked, or did not say what became of a change; the message is fit for callers."""
+    """A store call failed or its outcome is unknown. The message is safe to show to API clients."""
 
 
 @dataclass(frozen=True, slots=True)
 class LeaseRequest:
-    """Who carries on the operation of an instance, and for how many seconds unless that is renewed."""
+    """A request to lease an instance's operation to `holder` for `seconds`."""
 
     holder: str
     seconds: float
 
 
 class Store(Protocol):
-    """Instances, shares and revisions; every call is one transaction, durable when it returns.
+    """Thread-safe storage for instances, shares and revisions.
 
-    Every method raises StoreError. Times of leases are by the store's own clock. All may be called from
-    several threads at once, and several stores may be open on one PostgreSQL database.
+    Each call is one transaction and is durable on return. Any method may raise StoreError. Lease expiry uses
+    the database clock.
     """
 
     def reserve(self, instance: Instance, revision: PreparedRevision, lease_request: LeaseRequest) -> bool:
-        """Keep a new instance with the revision that it needs; False where the `request_id` was used.
+        """Insert a new instance and its revision. Return False if the `request_id` is already used.
 
-        A `request_id` is taken per creator and namespace, and never free again.
+        A `request_id` is unique per creator and namespace, even after the instance is deleted.
         """
         ...
 
     def replace(
         self, before: Instance, after: Instance, lease_request: LeaseRequest | None
     ) -> Instance | None:
-        """Put `after` in the place of `before`, held by `hold`; what is stored then, with its new version.
+        """Replace `before` with `after` and set the lease, or release it if `lease_request` is None.
 
-        None where something else is stored than `before`, by its version. `updated_at` is what `after` says.
-        ValueError where `after` is another instance, or `before` is deleted and `after` is not.
+        Returns the stored instance, or None if the stored version no longer matches `before`.
+
+        Raises:
+            ValueError: `after` changes an immutable field or restores a deleted instance.
         """
         ...
 
     def renew(self, instance: Instance, lease_request: LeaseRequest) -> Instance | None:
-        """Hold on to an operation; what is stored then, with its new version.
+        """Extend the lease and return the instance with an incremented version.
 
-        None where `instance` was replaced or renewed since, or somebody else holds it whose time is not over.
-        So whoever saw the hold lapsed before this can no longer take the operation over.
+        Returns None if the version has changed or another replica holds a valid lease.
         """
         ...
 
     def instance(self, name: InstanceName) -> Instance | None:
-        """An instance, also one that is deleted, whoever created it."""
+        """Look up an instance, including deleted instances and those of any creator."""
         ...
 
     def find_by_request(self, creator: str, namespace: str, request_id: str) -> Instance | None:
-        """The instance that came of a `request_id`, also one that is deleted."""
+        """Look up the instance that was created with `request_id`, even if it is deleted."""
         ...
 
     def instances(
         self, namespace: str, creator: str | None, match_labels: Mapping[str, str], page: Page
     ) -> Sequence[Instance]:
-        """A page of those that are not deleted, by id, of one creator or of all.
+        """Return a page of non-deleted instances ordered by ID. A `creator` of None matches all.
 
-        Where there is another page, one instance more than `limit`.
+        The result has `page.limit + 1` items if there is a next page.
         """
         ...
 
     def list_orphaned(self, limit: int) -> Sequence[InstanceName]:
-        """Instances with an operation under way that nobody holds any more, longest first."""
+        """List instances with an unfinished operation and no valid lease, oldest first."""
         ...
 
     def release(self, holder: str) -> int:
-        """End every hold of one holder, who is gone or going; how many there were."""
+        """Release all leases of a holder and return their number."""
         ...
 
     def revision(self, agent: AgentName, revision: str) -> PreparedRevision | None:
-        """What an instance was created from; it stays as long as one that is not deleted needs it."""
+        """Look up a revision. Revisions are kept until their last instance is deleted."""
         ...
 
     def actor_templates(self) -> Mapping[str, Sequence[str]]:
-        """By namespace, the names of the ActorTemplates that instances need which are not deleted."""
+        """Return the names of the ActorTemplates used by non-deleted instances, by namespace."""
         ...
 
     def add_share(self, share: Share) -> bool:
-        """Keep a share; False where its instance is no more."""
+        """Insert a share. Return False if its instance is unknown or deleted."""
         ...
 
     def shares(self, instance: InstanceName, page: Page) -> Sequence[Share]:
-        """A page of an instance's shares, by id; where there is another page, one more than `limit`."""
+        """Return a page of shares ordered by ID, with one extra item if there is a next page."""
         ...
 
     def revoke_share(self, name: ShareName, creator: str) -> bool:
-        """Drop a share of `creator`; False where there is none."""
+        """Delete a share owned by `creator`. Return False if there is no such share."""
         ...
 
     def share(self, digest: bytes) -> Share | None:
-        """The share whose token has a digest."""
+        """Look up a share by the digest of its token."""
         ...
 
     def ping(self) -> None:
-        """Ask for nothing, to see whether the store answers."""
+        """Check that the database responds."""
         ...
 
     def close(self) -> None:
-        """Let go of files and connections; nothing may be called afterwards."""
+        """Close all files and connections. The store cannot be used afterwards."""
         ...
 
 
 class StoreOpenError(StoreError):
-    """The store cannot be opened: one sentence, and what to do."""
+    """The store cannot be opened."""
 
     def __init__(self, message: str, hint: str) -> None:
         super().__init__(message)

@@ -1,10 +1,4 @@
-"""A store in a PostgreSQL database, which several processes can share.
-
-A connection to PostgreSQL on which nothing is waited for without end.
-
-The server holds statements to a time of its own, and TCP notices a machine that is gone. Neither helps
-against a server that is frozen: its machine acknowledges what it is sent, and nobody answers.
-"""
+"""The PostgreSQL backend, which several replicas can share."""
 
 from __future__ import annotations
 
@@ -32,7 +26,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 _POOL_SIZE: Final = 16
-"""Connections of one process at most; more threads than these wait for one."""
+"""Maximum number of connections per process."""
 
 _CONNECT_DEFAULTS: Final = {
     "connect_timeout": "5",
@@ -43,7 +37,7 @@ _CONNECT_DEFAULTS: Final = {
     "tcp_user_timeout": "20000",
     "application_name": "kagent-apply",
 }
-"""Given to libpq unless the URL says otherwise; a server that is gone is noticed within half a minute."""
+"""Default libpq parameters, which the URL can override. They detect a dead host within 30 seconds."""
 
 _SESSION_SETTINGS: Final = {
     "statement_timeout": "10s",
@@ -51,70 +45,67 @@ _SESSION_SETTINGS: Final = {
     "idle_in_transaction_session_timeout": "30s",
     "timezone": "UTC",
 }
-"""What the server is asked to hold statements to."""
 
 _RESPONSE_TIMEOUT: Final = 15.0
 _MIGRATION_RESPONSE_TIMEOUT: Final = 75.0
-"""Seconds that an answer is waited for: longer than the server lets a statement take, which says more."""
+"""Client-side timeouts in seconds. They exceed the server's timeouts, which give better errors."""
 
 _MIGRATION_LOCK: Final = 0x6B61_6765_6E74
-"""The advisory lock of whoever changes the tables; the number says `kagent`."""
+"""ID of the advisory lock that serializes migrations ("kagent" in ASCII)."""
 
 
-_URL_HINT: Final = (
-    "write `postgresql://USER:PASSWORD@HOST:PORT/DATABASE`, what is special in a part with `%` and its code"
-)
+_URL_HINT: Final = "use `postgresql://USER:PASSWORD@HOST:PORT/DATABASE` and percent-encode special characters"
 
 
 @dataclass(frozen=True, slots=True)
 class PostgreSQLDatabase:
-    """Implements `Database`."""
+    """A `Database` backed by a PostgreSQL connection pool."""
 
     engine: Engine
     autocommit: Engine
-    """The same connections, each statement of which is a transaction by itself."""
+    """The same pool in autocommit mode."""
 
     def read(self, work: Work[T]) -> T:
-        """Read without a transaction."""
+        """Run read-only statements in autocommit mode."""
         with convert_database_errors(writing=False), self.autocommit.connect() as connection:
             return work(connection)
 
     def write(self, work: Work[T]) -> T:
-        """Write in a transaction."""
+        """Run statements in one transaction."""
         with convert_database_errors(writing=True), self.engine.begin() as connection:
             return work(connection)
 
     def write_one(self, work: Work[T]) -> T:
-        """Write by one statement, which needs no other to begin or commit it."""
+        """Run one statement in autocommit mode, saving the round trips for BEGIN and COMMIT."""
         with convert_database_errors(writing=True), self.autocommit.connect() as connection:
             return work(connection)
 
     def close(self) -> None:
-        """Close the connections."""
+        """Close the connection pool."""
         self.engine.dispose()
 
 
 def parse_url(url: str) -> URL:
-    """The parts of a `postgresql://` URL; StoreUnusableError for one that can be read in two ways."""
+    """Parse a `postgresql://` URL. Raise StoreOpenError if it is malformed or ambiguous."""
     try:
         parsed = make_url(url)
     except (ArgumentError, ValueError):
-        raise StoreOpenError("the URL of the store cannot be read", _URL_HINT) from None
+        raise StoreOpenError("the store URL is invalid", _URL_HINT) from None
     if url.partition("?")[0].count("@") > 1:
-        raise StoreOpenError("the URL of the store has an `@` that is not encoded", _URL_HINT)
+        raise StoreOpenError("the store URL contains an unescaped `@`", _URL_HINT)
     return parsed
 
 
 def open_postgresql(url: URL) -> PostgreSQLDatabase:
-    """Connect to a database and bring its tables up to date; raises StoreUnusableError."""
+    """Connect to the database and run pending migrations. Raise StoreOpenError on failure."""
     migrating = _engine(url, _MIGRATION_RESPONSE_TIMEOUT)
     try:
         with migrating.begin() as connection:
             _migrate_under_lock(connection)
     except SQLAlchemyError as error:
         raise StoreOpenError(
-            f"the PostgreSQL server of the store {_describe_error(error)}",
-            "see that it runs, and that host, port, database, user and password of the store are right",
+            f"cannot open the store: the PostgreSQL server {_describe_error(error)}",
+            "check that the server is running, and check the host, port, database, user and password",
         ) from None
     finally:
         migrating.dispose()
@@ -130,7 +121,7 @@ def _engine(url: URL, response_timeout: float) -> Engine:
         url.set(drivername="postgresql+psycopg"),
         connect_args={**arguments, "options": f"{options} {url_options}".strip()},
         hide_parameters=True,
-        isolation_level="READ COMMITTED",  # a statement after a lock sees what others did before it
+        isolation_level="READ COMMITTED",  # Statements after a lock must see the latest commits.
         max_overflow=0,
         pool_pre_ping=True,
         pool_size=_POOL_SIZE,
@@ -140,7 +131,7 @@ def _engine(url: URL, response_timeout: float) -> Engine:
 
 
 def _migrate_under_lock(connection: Connection) -> None:
-    """Change the tables while no other process does; the lock ends with the transaction."""
+    """Run migrations under an advisory lock that is released when the transaction ends."""
     connection.execute(text("SET LOCAL statement_timeout = '60s'"))
     connection.execute(text("SET LOCAL lock_timeout = '60s'"))
     connection.execute(text("SELECT pg_advisory_xact_lock(:number)"), {"number": _MIGRATION_LOCK})
@@ -148,24 +139,28 @@ def _migrate_under_lock(connection: Connection) -> None:
 
 
 def _describe_error(error: SQLAlchemyError) -> str:
-    """What PostgreSQL says by its code; its own words may quote parts of a URL."""
+    """Describe an error by its SQLSTATE only, because the driver's text may quote the URL."""
     code = getattr(error.orig, "sqlstate", None) if isinstance(error, DBAPIError) else None
-    return f"refuses with SQLSTATE `{code}`" if code else "cannot be reached or does not let this user in"
+    return f"returned SQLSTATE `{code}`" if code else "is unreachable or rejected the login"
 
 
 class TimeoutConnection(psycopg.Connection[Any]):
-    """Closes itself and raises OperationalError where an answer takes longer than `answer_within` seconds."""
+    """A connection that closes itself if a response takes longer than `response_timeout` seconds.
+
+    This detects a frozen server. Such a server cannot enforce `statement_timeout`, and its host still
+    acknowledges TCP keepalives.
+    """
 
     response_timeout: float
 
     def wait(self, gen: Generator[Any, Any, T], *arguments: Any, **kwargs: Any) -> T:
-        """Wait for what `gen` asks the server, which psycopg calls for every statement."""
+        """Add a timeout to the wait that psycopg performs for every statement."""
         bounded = _with_deadline(gen, time.monotonic() + self.response_timeout)
         try:
             return super().wait(bounded, *arguments, **kwargs)
         except _ResponseTimeoutError:
-            self.pgconn.finish()  # what the server answers later belongs to nothing
-            raise psycopg.OperationalError("the server did not answer in time") from None
+            self.pgconn.finish()  # A late response must not be attributed to the next statement.
+            raise psycopg.OperationalError("timed out waiting for the server") from None
 
 
 class _ResponseTimeoutError(Exception):
@@ -173,7 +168,7 @@ class _ResponseTimeoutError(Exception):
 
 
 def _with_deadline(gen: Generator[Any, Any, T], deadline: float) -> Generator[Any, Any, T]:
-    """The same, as long as there is time; psycopg sends nothing at short intervals while nothing arrives."""
+    """Forward `gen` until the deadline. While the socket is idle, psycopg periodically sends 0."""
     try:
         wanted = next(gen)
         while True:
@@ -187,7 +182,7 @@ def _with_deadline(gen: Generator[Any, Any, T], deadline: float) -> Generator[An
 
 
 def set_response_timeout(engine: Engine, seconds: float) -> Engine:
-    """An engine with connections on which each answer is waited for so long at most."""
+    """Make the engine's connections time out after `seconds` without a response."""
     event.listen(engine, "do_connect", partial(_connect, seconds))
     return engine
 

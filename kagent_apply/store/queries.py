@@ -1,12 +1,7 @@
-"""Rows that may be there already.
+"""SQL statements for instances, the listing index, prepared revisions and shares.
 
-Statements about instances: what is stored, compared and set, and held.
-
-Statements about the lists that instances are in (decision 53).
-
-Statements about prepared revisions, which stay as long as an instance needs them.
-
-Statements about shares, which end with their instance.
+The `listing` table contains one sorted list of instance IDs for each combination of namespace, creator and
+label. A page of results is a range scan over one list.
 """
 
 from __future__ import annotations
@@ -57,7 +52,7 @@ _LEASE_COLUMNS: Final[dict[str, Any]] = {
     "holder": bindparam("holder"),
     "held_until": Now() + bindparam("seconds", type_=SECONDS),
 }
-"""Until when there is a hold; without a holder and for no seconds, since when there is none."""
+"""Sets the lease. Without a holder, `held_until` records when the lease was released."""
 
 _SAME_VERSION: Final = (
     INSTANCE.c.id == bindparam("same_id"),
@@ -72,26 +67,26 @@ _ORPHANED: Final = (
     select(INSTANCE.c.namespace, INSTANCE.c.id)
     .where(INSTANCE.c.operation.is_not(None), INSTANCE.c.held_until <= Now())
     .order_by(INSTANCE.c.held_until)
-    .limit(bindparam("most"))
+    .limit(bindparam("limit"))
 )
 
 _COUNTS: Final = (
     select(INSTANCE.c.state, func.count())
-    .where(INSTANCE.c.revision_key.is_not(None))  # which has an index, and none that are deleted
+    .where(INSTANCE.c.revision_key.is_not(None))  # Excludes deleted instances by using the index.
     .group_by(INSTANCE.c.state)
 )
 
-SELECT_INSTANCE: Final = select(INSTANCE, (INSTANCE.c.held_until <= Now()).label("lapsed"))
-"""What `read_instance` reads."""
+SELECT_INSTANCE: Final = select(INSTANCE, (INSTANCE.c.held_until <= Now()).label("expired"))
+"""Selects the columns that `read_instance` expects."""
 
 _SHORT_LIST_SIZE: Final = 1000
-"""A list that ends within so many entries may be looked through one by one."""
+"""A list with at most this many remaining entries is cheap to scan in full."""
 
 _DELETE_LISTING: Final = delete(LISTING).where(
-    LISTING.c.instance == bindparam("of"), LISTING.c.key.in_(bindparam("keys", expanding=True))
+    LISTING.c.instance == bindparam("owner"), LISTING.c.key.in_(bindparam("keys", expanding=True))
 )
 
-_REVISION_BY_KEY: Final = PREPARED_REVISION.c.key == bindparam("this")
+_REVISION_BY_KEY: Final = PREPARED_REVISION.c.key == bindparam("target_key")
 _INSERT_MEMBERS: Final = insert(PREPARED_MEMBER)
 _ACTOR_TEMPLATES: Final = (
     select(PREPARED_REVISION.c.namespace, PREPARED_MEMBER.c.actor_template)
@@ -112,11 +107,11 @@ _SHARE_PAGE: Final = (
     .where(SHARE.c.instance == bindparam("instance"), SHARE.c.namespace == bindparam("namespace"))
     .where(SHARE.c.id > bindparam("after"))
     .order_by(SHARE.c.id)
-    .limit(bindparam("most"))
+    .limit(bindparam("limit"))
 )
 _SHARE_BY_DIGEST: Final = select(SHARE).where(SHARE.c.digest == bindparam("digest"))
 _DELETE_SHARE: Final = delete(SHARE).where(
-    SHARE.c.id == bindparam("this"),
+    SHARE.c.id == bindparam("target_key"),
     SHARE.c.namespace == bindparam("of_namespace"),
     SHARE.c.creator == bindparam("of_creator"),
 )
@@ -124,9 +119,9 @@ _DELETE_INSTANCE_SHARES: Final = delete(SHARE).where(SHARE.c.instance == bindpar
 
 
 class InsertIfAbsent:
-    """An INSERT that does nothing where a row with the same `unique` column is there, or about to be.
+    """An `INSERT ... ON CONFLICT DO NOTHING` statement for both databases.
 
-    `computed` has what the database computes.
+    `computed` maps column names to SQL expressions.
     """
 
     def __init__(
@@ -141,7 +136,7 @@ class InsertIfAbsent:
         }
 
     def execute(self, connection: Connection, values: dict[str, Any]) -> bool:
-        """Insert one row; False where one was there."""
+        """Insert one row. Return False if it already exists."""
         return connection.execute(self._statements[connection.dialect.name], values).first() is not None
 
 
@@ -158,7 +153,7 @@ _REPLACE: Final = (
     )
 )
 _TOMBSTONE: Final = _REPLACE.values({INSTANCE.c.revision_key: None})
-"""A replacement that is a tombstone; others leave the column alone, and with it its index."""
+"""Also clears `revision_key`. Other updates omit that column to avoid rewriting its index."""
 
 _RENEW: Final = (
     update(INSTANCE)
@@ -172,7 +167,7 @@ _RENEW: Final = (
     )
     .values({**_LEASE_COLUMNS, "version": INSTANCE.c.version + 1})
 )
-_RELEASE: Final = _RELEASE_ALL.where(INSTANCE.c.holder == bindparam("of"))
+_RELEASE: Final = _RELEASE_ALL.where(INSTANCE.c.holder == bindparam("owner"))
 
 _BY_NAME: Final = SELECT_INSTANCE.where(
     INSTANCE.c.id == bindparam("id"), INSTANCE.c.namespace == bindparam("namespace")
@@ -181,7 +176,7 @@ _BY_REQUEST: Final = SELECT_INSTANCE.where(INSTANCE.c.request_key == bindparam("
 
 
 def insert_instance(connection: Connection, instance: Instance, lease_request: LeaseRequest) -> bool:
-    """Store a new instance; False where its `request_id` was used."""
+    """Insert an instance. Return False if its `request_id` is already used."""
     values = {**immutable_values(instance), **mutable_values(instance), **_lease_values(lease_request)}
     more = {"version": instance.version, "revision_key": pinned_revision_key(instance)}
     return _INSERT_INSTANCE.execute(connection, {**values, **more})
@@ -190,7 +185,7 @@ def insert_instance(connection: Connection, instance: Instance, lease_request: L
 def replace_instance(
     connection: Connection, before: Instance, after: Instance, lease_request: LeaseRequest | None
 ) -> Instance | None:
-    """Compare and set by the version, in one statement; what is stored then."""
+    """Update an instance by compare-and-swap. Return the new version, or None on conflict."""
     values = {**_version_values(before), **mutable_values(after), **_lease_values(lease_request)}
     statement = _TOMBSTONE if after.status.state is State.DELETED else _REPLACE
     return (
@@ -201,9 +196,9 @@ def replace_instance(
 
 
 def renew_lease(connection: Connection, instance: Instance, lease_request: LeaseRequest) -> Instance | None:
-    """Hold on, where neither the version nor a holder whose time is not over stands against it.
+    """Extend a lease. Return None if the version changed or another replica holds a valid lease.
 
-    The version counts on: a hold that lapsed and is renewed may have been seen by who takes it over.
+    Renewal increments the version, so a replica that saw the lease expire can no longer take it over.
     """
     values = {**_version_values(instance), **_lease_values(lease_request)}
     return (
@@ -214,41 +209,40 @@ def renew_lease(connection: Connection, instance: Instance, lease_request: Lease
 
 
 def release_leases(connection: Connection, holder: str) -> int:
-    """End the holds of one holder; how many there were."""
-    return connection.execute(_RELEASE, {"of": holder}).rowcount
+    """Release the leases of one holder and return their number."""
+    return connection.execute(_RELEASE, {"owner": holder}).rowcount
 
 
 def release_all_leases(connection: Connection) -> None:
-    """End every hold, whoever has it."""
+    """Release the leases of all holders."""
     connection.execute(_RELEASE_ALL)
 
 
 def find_instance(connection: Connection, name: InstanceName) -> Instance | None:
-    """The instance of a name."""
+    """Look up an instance by namespace and ID."""
     found = connection.execute(_BY_NAME, {"id": name.id, "namespace": name.namespace}).mappings().first()
     return None if found is None else read_instance(found)
 
 
 def find_by_request(connection: Connection, creator: str, namespace: str, request_id: str) -> Instance | None:
-    """The instance of a `request_id`."""
+    """Look up the instance that was created with `request_id`."""
     key = request_key(creator, namespace, request_id)
     found = connection.execute(_BY_REQUEST, {"request_key": key}).mappings().first()
     return None if found is None else read_instance(found)
 
 
 def list_orphaned(connection: Connection, limit: int) -> Sequence[InstanceName]:
-    """Instances whose operation nobody carries on, longest first."""
-    rows = connection.execute(_ORPHANED, {"most": limit})
+    """List instances with an unfinished operation and no valid lease, oldest first."""
+    rows = connection.execute(_ORPHANED, {"limit": limit})
     return [InstanceName(namespace, found) for namespace, found in rows]
 
 
 def count_states(connection: Connection) -> Mapping[State, int]:
-    """How many instances are in each state, but for those that are deleted."""
+    """Count instances by state, excluding deleted ones."""
     return {State(state): count for state, count in connection.execute(_COUNTS)}
 
 
 def _next_version(before: Instance, after: Instance, lease_request: LeaseRequest | None) -> Instance:
-    """What is stored where it was compared and set."""
     lease = None if lease_request is None else Lease(lease_request.holder, expired=lease_request.seconds <= 0)
     return dataclasses.replace(after, version=before.version + 1, lease=lease)
 
@@ -273,19 +267,19 @@ _PROBE_LIST_LENGTH: Final = (
 
 
 def index_instance(connection: Connection, instance: Instance) -> None:
-    """Put an instance into every list that it belongs to."""
+    """Add an instance to the listing index."""
     keys = {f"key{index}": key for index, key in enumerate(listing_keys(instance))}
     connection.execute(_insert_statement(len(keys)), {**keys, "instance": instance.id})
 
 
 def unindex_instance(connection: Connection, instance: Instance) -> None:
-    """Take an instance out of every list."""
-    connection.execute(_DELETE_LISTING, {"of": instance.id, "keys": list(listing_keys(instance))})
+    """Remove an instance from the listing index."""
+    connection.execute(_DELETE_LISTING, {"owner": instance.id, "keys": list(listing_keys(instance))})
 
 
 @cache
 def _insert_statement(lists: int) -> TextClause:
-    """Entries of one instance in so many lists: one statement takes a fraction of what one for each does."""
+    """Build a multi-row INSERT, which is much faster than one statement per row."""
     rows = ", ".join(f"(:key{index}, :instance)" for index in range(lists))
     return text(f"INSERT INTO {LISTING.name} (key, instance) VALUES {rows}")  # noqa: S608
 
@@ -293,14 +287,14 @@ def _insert_statement(lists: int) -> TextClause:
 def list_instances(
     connection: Connection, namespace: str, creator: str | None, match_labels: Mapping[str, str], page: Page
 ) -> Sequence[Instance]:
-    """A page and one more, out of a list that soon ends where one of those that are asked for does."""
+    """Return up to `page.limit + 1` matching instances, ordered by ID."""
     keys = sort_short_lists_first(connection, matching_keys(namespace, creator, match_labels), page.after)
     rows = connection.execute(page_statement(len(keys)), page_values(keys, page)).mappings()
     return [read_instance(row) for row in rows]
 
 
 def sort_short_lists_first(connection: Connection, keys: Sequence[bytes], after: str) -> Sequence[bytes]:
-    """Lists, those before the others that soon end after an id; this looks at few entries of each."""
+    """Order listing keys so that the query scans a short list, if there is one."""
     if len(keys) == 1:
         return keys
     return sorted(keys, key=lambda key: _is_long(connection, key, after))
@@ -308,9 +302,9 @@ def sort_short_lists_first(connection: Connection, keys: Sequence[bytes], after:
 
 @cache
 def page_statement(lists: int) -> Select[Any]:
-    """Instances of one list that are in so many others, too.
+    """Build a query that scans the first list and keeps the IDs present in all the others.
 
-    The ids come first, and by themselves: PostgreSQL would go through the instances beside the list.
+    The IDs are selected in a subquery. With a plain join, PostgreSQL scans the instance table.
     """
     entry = LISTING.alias("entry")
     others = [_is_in(f"key{index}", entry.c.instance) for index in range(1, lists)]
@@ -318,16 +312,16 @@ def page_statement(lists: int) -> Select[Any]:
         select(entry.c.instance)
         .where(entry.c.key == bindparam("key0"), entry.c.instance > bindparam("after"), *others)
         .order_by(entry.c.instance)
-        .limit(bindparam("most"))
+        .limit(bindparam("limit"))
         .subquery("ids")
     )
     return SELECT_INSTANCE.join_from(ids, INSTANCE, INSTANCE.c.id == ids.c.instance).order_by(INSTANCE.c.id)
 
 
 def page_values(keys: Sequence[bytes], page: Page) -> dict[str, Any]:
-    """What `page_statement` is asked with."""
+    """Return the bind parameters for `page_statement`."""
     values = {f"key{index}": key for index, key in enumerate(keys)}
-    return {**values, "after": page.after, "most": page.limit + 1}
+    return {**values, "after": page.after, "limit": page.limit + 1}
 
 
 def _is_long(connection: Connection, key: bytes, after: str) -> bool:
@@ -335,7 +329,7 @@ def _is_long(connection: Connection, key: bytes, after: str) -> bool:
 
 
 def _is_in(key: str, instance: ColumnElement[str]) -> ColumnElement[bool]:
-    """Asked of one instance after the other: PostgreSQL would make a join of EXISTS, and read whole lists."""
+    """Test list membership row by row. PostgreSQL would turn EXISTS into a join over whole lists."""
     other = LISTING.alias(f"of_{key}")
     row = select(other.c.key).where(other.c.key == bindparam(key), other.c.instance == instance)
     return row.limit(1).scalar_subquery().is_not(None)
@@ -347,7 +341,7 @@ _LOCK_REVISION_SHARED: Final = (
 )
 _LOCK_REVISION: Final = select(PREPARED_REVISION.c.key).where(_REVISION_BY_KEY).with_for_update()
 _DELETE_UNUSED_REVISION: Final = delete(PREPARED_REVISION).where(
-    _REVISION_BY_KEY, ~exists().where(INSTANCE.c.revision_key == bindparam("this"))
+    _REVISION_BY_KEY, ~exists().where(INSTANCE.c.revision_key == bindparam("target_key"))
 )
 _FIND_REVISION: Final = (
     select(PREPARED_REVISION, PREPARED_MEMBER)
@@ -358,12 +352,12 @@ _FIND_REVISION: Final = (
 
 
 def ensure_revision(connection: Connection, revision: PreparedRevision) -> None:
-    """Make sure that a revision is there and stays at least until the transaction ends.
+    """Insert a revision if needed and lock it against deletion until the transaction ends.
 
-    Who deletes the last instance that needed it may be about to remove it: then this waits, and stores it
-    anew. SQLite, where nobody else writes meanwhile, has no such locks.
+    If another transaction is deleting the revision, this waits and inserts it again. SQLite has a single
+    writer and ignores the lock.
     """
-    parameters = {"this": revision_key(revision.agent, revision.revision)}
+    parameters = {"target_key": revision_key(revision.agent, revision.revision)}
     while connection.execute(_LOCK_REVISION_SHARED, parameters).first() is None:
         if _INSERT_REVISION.execute(connection, revision_values(revision)):
             connection.execute(_INSERT_MEMBERS, prepared_member_values(revision))
@@ -371,24 +365,24 @@ def ensure_revision(connection: Connection, revision: PreparedRevision) -> None:
 
 
 def delete_revision_if_unused(connection: Connection, agent: AgentName, revision: str) -> None:
-    """Remove a revision that no instance needs any more.
+    """Delete a revision if no instance refers to it.
 
-    The lock comes first, and by itself: the statement after it sees every instance whose reservation held
-    the lock before.
+    The lock is taken in a separate statement so that the DELETE sees instances inserted by transactions that
+    held the lock earlier.
     """
-    parameters = {"this": revision_key(agent, revision)}
+    parameters = {"target_key": revision_key(agent, revision)}
     connection.execute(_LOCK_REVISION, parameters)
     connection.execute(_DELETE_UNUSED_REVISION, parameters)
 
 
 def find_revision(connection: Connection, agent: AgentName, revision: str) -> PreparedRevision | None:
-    """A revision with its members: one statement, so that none is missing."""
-    rows = connection.execute(_FIND_REVISION, {"this": revision_key(agent, revision)}).mappings().all()
+    """Load a revision and its members in one statement, for a consistent result."""
+    rows = connection.execute(_FIND_REVISION, {"target_key": revision_key(agent, revision)}).mappings().all()
     return read_revision(rows) if rows else None
 
 
 def list_actor_templates(connection: Connection) -> Mapping[str, Sequence[str]]:
-    """By namespace, the ActorTemplates of every revision that is kept."""
+    """Return the ActorTemplate names of all stored revisions, by namespace."""
     found: dict[str, list[str]] = {}
     for namespace, name in connection.execute(_ACTOR_TEMPLATES):
         found.setdefault(namespace, []).append(name)
@@ -396,9 +390,9 @@ def list_actor_templates(connection: Connection) -> Mapping[str, Sequence[str]]:
 
 
 def insert_share(connection: Connection, share: Share) -> bool:
-    """Store a share; False where its instance is not there or deleted.
+    """Insert a share. Return False if its instance is unknown or deleted.
 
-    The instance is locked, so that a deletion either is seen here, or sees the share.
+    The instance row is locked so that a concurrent deletion cannot leave the share behind.
     """
     instance = {"instance": share.instance, "namespace": share.namespace}
     if connection.execute(_LOCK_LIVE_INSTANCE, instance).first() is None:
@@ -408,24 +402,24 @@ def insert_share(connection: Connection, share: Share) -> bool:
 
 
 def list_shares(connection: Connection, instance: InstanceName, page: Page) -> Sequence[Share]:
-    """A page of an instance's shares, and one more."""
+    """Return up to `page.limit + 1` shares of an instance, ordered by ID."""
     parameters = {"instance": instance.id, "namespace": instance.namespace}
-    rows = connection.execute(_SHARE_PAGE, {**parameters, "after": page.after, "most": page.limit + 1})
+    rows = connection.execute(_SHARE_PAGE, {**parameters, "after": page.after, "limit": page.limit + 1})
     return read_shares(rows.mappings())
 
 
 def find_share(connection: Connection, digest: bytes) -> Share | None:
-    """The share of a token's digest."""
+    """Look up a share by the digest of its token."""
     found = read_shares(connection.execute(_SHARE_BY_DIGEST, {"digest": digest}).mappings())
     return found[0] if found else None
 
 
 def delete_share(connection: Connection, name: ShareName, creator: str) -> bool:
-    """Remove a share of one creator; False where there is none."""
-    parameters = {"this": name.id, "of_namespace": name.namespace, "of_creator": creator}
+    """Delete a share owned by `creator`. Return False if there is no such share."""
+    parameters = {"target_key": name.id, "of_namespace": name.namespace, "of_creator": creator}
     return connection.execute(_DELETE_SHARE, parameters).rowcount > 0
 
 
 def delete_shares(connection: Connection, instance: str) -> None:
-    """Remove all shares of an instance."""
+    """Delete all shares of an instance."""
     connection.execute(_DELETE_INSTANCE_SHARES, {"of_instance": instance})

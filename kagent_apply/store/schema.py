@@ -1,10 +1,7 @@
-"""How values are kept alike in SQLite and PostgreSQL, and the clock of either.
+"""Table definitions, index keys and conversion between rows and model objects.
 
-The tables as they are now; `migrations` has how they came to be so.
-
-Digests that stand for texts of any length, so that an index entry has one size on every database.
-
-Values as rows, and rows as values.
+Index keys are SHA-256 digests, so they fit PostgreSQL's index size limit for input of any length. Changes to
+the tables need a migration in `migrations/versions`.
 """
 
 from __future__ import annotations
@@ -67,12 +64,12 @@ _UNSTORABLE: Final = re.compile("[\0\ud800-\udfff]")
 
 
 JSON_VALUE: Final = JSON(none_as_null=True)
-"""JSON in ASCII, with escapes for what a database may have no place for."""
+"""JSON is stored as escaped ASCII, so it can contain characters that text columns cannot."""
 
 DIGEST: Final = LargeBinary()
 COUNT: Final = BigInteger()
 SECONDS: Final[Double[float]] = Double()
-"""Seconds since 1970 of the database's clock."""
+"""A Unix timestamp taken from the database clock."""
 
 METADATA: Final = MetaData(
     naming_convention={
@@ -84,62 +81,59 @@ METADATA: Final = MetaData(
 )
 
 _KEY_CACHE_SIZE: Final = 1024
-"""Digests that are remembered: instances of one agent have the same ones again and again."""
+"""Instances of the same agent share most keys, so the digests are cached."""
 
 Label = tuple[str, str]
-"""A label's key and value."""
+"""A label key and value."""
 
 Values = dict[str, Any]
-"""What is stored, by column."""
+"""Row values by column name."""
 
 
 MUTABLE_COLUMNS: Final = ("state", "operation", "claim", "issued", "failure", "members", "updated_at")
-"""The columns that a replacement changes, but for the version, the hold, and what a deletion changes."""
+"""Columns written by every instance update, in addition to the version and lease."""
 
 
 class PlainText(TypeDecorator[str]):
-    """Text that both databases hold and compare alike, by code point.
-
-    A null character or half a surrogate pair is StoreError: PostgreSQL and UTF-8 have no place for these.
-    """
+    """A text column that sorts by code point and accepts the same values in both databases."""
 
     impl = Text
     cache_ok = True
 
     def load_dialect_impl(self, dialect: Dialect) -> Any:
-        """Text in the order of its bytes, whatever the database's locale."""
+        """Use byte-order collation regardless of the database locale."""
         return dialect.type_descriptor(Text(collation="C" if dialect.name == "postgresql" else None))
 
     def process_bind_param(self, value: str | None, dialect: Dialect) -> str | None:  # noqa: ARG002
-        """Refuse what cannot be stored."""
+        """Reject text that PostgreSQL cannot store."""
         if value is not None and _UNSTORABLE.search(value):
-            raise StoreError("the store cannot hold a text with a null character or half a surrogate pair")
+            raise StoreError("cannot store text that contains a null character or an unpaired surrogate")
         return value
 
 
 class UtcTime(TypeDecorator[datetime]):
-    """A point in time, to the microsecond; ValueError for one without a time zone."""
+    """A timezone-aware timestamp column with microsecond precision."""
 
     impl = DateTime(timezone=True)
     cache_ok = True
 
     def process_bind_param(self, value: datetime | None, dialect: Dialect) -> datetime | None:  # noqa: ARG002
-        """The same time in UTC."""
+        """Convert to UTC. Raise ValueError for a naive datetime."""
         if value is None:
             return None
         if value.tzinfo is None:
-            raise ValueError("a time without a time zone cannot be stored")
+            raise ValueError("cannot store a datetime without a time zone")
         return value.astimezone(UTC)
 
     def process_result_value(self, value: datetime | None, dialect: Dialect) -> datetime | None:  # noqa: ARG002
-        """The time in UTC; SQLite keeps no zone, and no other was stored."""
+        """Return the value in UTC, restoring the time zone that SQLite drops."""
         if value is None:
             return None
         return value.replace(tzinfo=UTC) if value.tzinfo is None else value.astimezone(UTC)
 
 
 class Now(FunctionElement[float]):
-    """The database's clock at the time of the statement, in seconds since 1970."""
+    """An SQL expression for the current Unix time on the database clock."""
 
     type = SECONDS
     inherit_cache = True
@@ -167,7 +161,7 @@ PREPARED_REVISION: Final = Table(
     Column("target", PlainText, nullable=False),
     Column("labels", JSON_VALUE, nullable=False),
 )
-"""What living instances were created from, by `revision_key`; it goes with the last of them."""
+"""Revisions in use. A row is deleted together with the last instance that uses it."""
 
 PREPARED_MEMBER: Final = Table(
     "prepared_member",
@@ -180,7 +174,7 @@ PREPARED_MEMBER: Final = Table(
     Column("manifest", LargeBinary, nullable=False),
     Column("egress", JSON_VALUE),
 )
-"""One runtime boundary of a revision; `place` is its place among them."""
+"""The members of each revision. `place` is the member's index."""
 
 INSTANCE: Final = Table(
     "instance",
@@ -210,9 +204,9 @@ INSTANCE: Final = Table(
     Column("created_at", UtcTime, nullable=False),
     Column("updated_at", UtcTime, nullable=False),
 )
-"""Instances, also those that are deleted: these have no `revision_key` any more.
+"""All instances. A deleted instance remains as a tombstone with a null `revision_key`.
 
-`held_until` is when a hold ends or ended, or since when an operation has been without one.
+`held_until` is the time at which the lease expires or was released.
 """
 
 Index(
@@ -235,7 +229,7 @@ LISTING: Final = Table(
     Column("instance", PlainText, primary_key=True),
     sqlite_with_rowid=False,
 )
-"""In which lists an instance is that is not deleted, by `listing_key`: a page is a range of the key."""
+"""An index of non-deleted instances by `listing_key`."""
 
 SHARE: Final = Table(
     "share",
@@ -248,37 +242,37 @@ SHARE: Final = Table(
     Column("created_at", UtcTime, nullable=False),
     Column("digest", DIGEST, nullable=False, unique=True),
 )
-"""Shares of instances that are not deleted."""
+"""Shares of non-deleted instances."""
 
 Index("ix_share_instance", SHARE.c.instance, SHARE.c.id)
 
 
 def request_key(creator: str, namespace: str, request_id: str) -> bytes:
-    """What a `request_id` is taken by: per creator and namespace."""
+    """Return the key that makes a `request_id` unique per creator and namespace."""
     return _digest("request", creator, namespace, request_id)
 
 
 @lru_cache(_KEY_CACHE_SIZE)
 def revision_key(agent: AgentName, revision: str) -> bytes:
-    """What a prepared revision is kept by."""
+    """Return the primary key of a prepared revision."""
     return _digest("revision", agent.namespace, agent.harness, agent.agent_template, revision)
 
 
 @lru_cache(_KEY_CACHE_SIZE)
 def listing_key(namespace: str, creator: str | None, label: Label | None) -> bytes:
-    """What a list of instances is kept by: of one creator or of all, with one label or with any."""
+    """Return the index key for a list filter. None matches any creator or any label."""
     return _digest("listing", namespace, creator, label)
 
 
 def listing_keys(instance: Instance) -> Iterator[bytes]:
-    """Every list that an instance is in."""
+    """Yield every key under which an instance is indexed."""
     for creator in (None, instance.creator):
         for label in (None, *instance.labels.items()):
             yield listing_key(instance.agent.namespace, creator, label)
 
 
 def matching_keys(namespace: str, creator: str | None, match_labels: Mapping[str, str]) -> list[bytes]:
-    """The lists that an instance has to be in, all of them, to be what is asked for."""
+    """Return the keys under which an instance must be indexed to match a filter."""
     labels = match_labels.items() or [None]
     return [listing_key(namespace, creator, label) for label in labels]
 
@@ -288,7 +282,7 @@ def _digest(*parts: str | Label | None) -> bytes:
 
 
 def immutable_values(instance: Instance) -> Values:
-    """What an instance keeps for life."""
+    """Return the column values that never change after an instance is created."""
     agent = instance.agent
     return {
         "id": instance.id,
@@ -305,7 +299,7 @@ def immutable_values(instance: Instance) -> Values:
 
 
 def mutable_values(instance: Instance) -> Values:
-    """What is stored in the columns of `CHANGING`."""
+    """Return the values for `MUTABLE_COLUMNS`."""
     status = instance.status
     return {
         "state": status.state.value,
@@ -319,14 +313,14 @@ def mutable_values(instance: Instance) -> Values:
 
 
 def pinned_revision_key(instance: Instance) -> bytes | None:
-    """The key of the revision that an instance needs; a deleted one needs none."""
+    """Return the key of the instance's revision, or None if the instance is deleted."""
     if instance.status.state is State.DELETED:
         return None
     return revision_key(instance.agent, instance.revision)
 
 
 def read_instance(row: RowMapping) -> Instance:
-    """The instance of a row of `instance` and whether its lease has `lapsed`."""
+    """Build an instance from a row that includes the computed `expired` column."""
     return Instance(
         id=row["id"],
         agent=_read_agent(row),
@@ -338,13 +332,13 @@ def read_instance(row: RowMapping) -> Instance:
         members=tuple(_read_member(value) for value in row["members"]),
         created_at=row["created_at"],
         updated_at=row["updated_at"],
-        lease=None if row["holder"] is None else Lease(row["holder"], bool(row["lapsed"])),
+        lease=None if row["holder"] is None else Lease(row["holder"], bool(row["expired"])),
         version=row["version"],
     )
 
 
 def revision_values(revision: PreparedRevision) -> Values:
-    """The row of a prepared revision."""
+    """Convert a revision to a `prepared_revision` row."""
     agent = revision.agent
     return {
         "key": revision_key(agent, revision.revision),
@@ -358,7 +352,7 @@ def revision_values(revision: PreparedRevision) -> Values:
 
 
 def prepared_member_values(revision: PreparedRevision) -> list[Values]:
-    """The rows of a prepared revision's members."""
+    """Convert a revision's members to `prepared_member` rows."""
     key = revision_key(revision.agent, revision.revision)
     return [
         {
@@ -375,19 +369,19 @@ def prepared_member_values(revision: PreparedRevision) -> list[Values]:
 
 
 def read_revision(rows: Sequence[RowMapping]) -> PreparedRevision:
-    """The revision of the rows of `prepared_revision` joined with each of its members, in their order."""
+    """Build a revision from `prepared_revision` joined with its members, in member order."""
     first = rows[0]
     members = tuple(_read_prepared_member(row) for row in rows)
     return PreparedRevision(_read_agent(first), first["revision"], first["target"], first["labels"], members)
 
 
 def share_values(share: Share) -> Values:
-    """The row of a share."""
+    """Convert a share to a row."""
     return dataclasses.asdict(share) | {"permission": share.permission.value}
 
 
 def read_shares(rows: Iterable[RowMapping]) -> list[Share]:
-    """The shares of rows of `share`."""
+    """Convert rows to shares."""
     return [Share(**{**row, "permission": Permission(row["permission"])}) for row in rows]
 
 

@@ -1,7 +1,4 @@
-"""A store by its URL.
-
-The store over an SQL database: each call is one transaction.
-"""
+"""Open a store from its URL and implement the `Store` protocol on an SQL database."""
 
 from __future__ import annotations
 
@@ -30,16 +27,17 @@ if TYPE_CHECKING:
 _SQLITE: Final = "sqlite:///"
 _POSTGRESQL: Final = "postgresql://"
 _URL_HINT: Final = (
-    "give `sqlite:///PATH`, with four slashes for an absolute path, or `postgresql://USER@HOST/DATABASE`"
+    "use `sqlite:///PATH` (four slashes for an absolute path) or `postgresql://USER@HOST/DATABASE`"
 )
 
 
 def open_store(url: str) -> SqlStore:
-    """The store of `sqlite:///PATH` or `postgresql://…`, with its tables brought up to date.
+    """Open a `sqlite:///` or `postgresql://` store and run pending migrations.
 
-    Raises StoreUnusableError, which never shows a part of the URL.
+    Raises:
+        StoreOpenError: The store cannot be opened. The message never quotes the URL.
     """
-    # SQLAlchemy and its drivers take long to load
+    # Import only the selected backend, because psycopg is slow to load.
 
     if url.startswith(_SQLITE):
         from kagent_apply.store.sqlite import open_sqlite
@@ -49,24 +47,24 @@ def open_store(url: str) -> SqlStore:
         from kagent_apply.store.postgresql import open_postgresql, parse_url
 
         return SqlStore(open_postgresql(parse_url(url)))
-    raise StoreOpenError("the URL of the store has a scheme that is not known", _URL_HINT)
+    raise StoreOpenError("the store URL has an unsupported scheme", _URL_HINT)
 
 
 def _sqlite_path(url: str) -> Path:
     path = url.removeprefix(_SQLITE)
     if not path or path.startswith(":") or "?" in path or "\0" in path:
-        raise StoreOpenError("the URL of the store does not name a file", _URL_HINT)
+        raise StoreOpenError("the store URL does not contain a valid file path", _URL_HINT)
     return Path(path)
 
 
 @dataclass(frozen=True, slots=True)
 class SqlStore:
-    """Implements `Store`."""
+    """A `Store` that runs each call as one database transaction."""
 
     database: Database
 
     def reserve(self, instance: Instance, revision: PreparedRevision, lease_request: LeaseRequest) -> bool:
-        """Keep a new instance with its revision."""
+        """Insert a new instance together with its revision."""
         return self.database.write(
             partial(_reserve, instance=instance, revision=revision, lease_request=lease_request)
         )
@@ -74,7 +72,7 @@ class SqlStore:
     def replace(
         self, before: Instance, after: Instance, lease_request: LeaseRequest | None
     ) -> Instance | None:
-        """Compare and set; with a deletion go the shares, and the revision where nobody else needs it."""
+        """Update an instance by compare-and-swap. Deleting it also removes its shares and unused revision."""
         _check_replacement(before, after)
         if after.status.state is State.DELETED:
             return self.database.write(
@@ -84,17 +82,17 @@ class SqlStore:
         return self.database.write_one(statement)
 
     def renew(self, instance: Instance, lease_request: LeaseRequest) -> Instance | None:
-        """Hold on to an operation."""
+        """Extend the lease on an instance's operation."""
         return self.database.write_one(
             partial(queries.renew_lease, instance=instance, lease_request=lease_request)
         )
 
     def instance(self, name: InstanceName) -> Instance | None:
-        """An instance by its name."""
+        """Look up an instance by namespace and ID."""
         return self.database.read(partial(queries.find_instance, name=name))
 
     def find_by_request(self, creator: str, namespace: str, request_id: str) -> Instance | None:
-        """An instance by its `request_id`."""
+        """Look up the instance that was created with `request_id`."""
         return self.database.read(
             lambda connection: queries.find_by_request(connection, creator, namespace, request_id)
         )
@@ -102,53 +100,53 @@ class SqlStore:
     def instances(
         self, namespace: str, creator: str | None, match_labels: Mapping[str, str], page: Page
     ) -> Sequence[Instance]:
-        """A page of instances."""
+        """Return a page of instances."""
         return self.database.read(
             lambda connection: queries.list_instances(connection, namespace, creator, match_labels, page)
         )
 
     def list_orphaned(self, limit: int) -> Sequence[InstanceName]:
-        """Operations that nobody carries on."""
+        """List instances with an unfinished operation and no valid lease."""
         return self.database.read(partial(queries.list_orphaned, limit=limit))
 
     def release(self, holder: str) -> int:
-        """End every hold of a holder."""
+        """Release all leases of a holder."""
         return self.database.write_one(partial(queries.release_leases, holder=holder))
 
     def revision(self, agent: AgentName, revision: str) -> PreparedRevision | None:
-        """A prepared revision."""
+        """Look up a stored revision."""
         return self.database.read(partial(queries.find_revision, agent=agent, revision=revision))
 
     def actor_templates(self) -> Mapping[str, Sequence[str]]:
-        """The ActorTemplates that are needed."""
+        """Return the names of the ActorTemplates in use, by namespace."""
         return self.database.read(queries.list_actor_templates)
 
     def add_share(self, share: Share) -> bool:
-        """Keep a share."""
+        """Insert a share."""
         return self.database.write(partial(queries.insert_share, share=share))
 
     def shares(self, instance: InstanceName, page: Page) -> Sequence[Share]:
-        """A page of shares."""
+        """Return a page of an instance's shares."""
         return self.database.read(partial(queries.list_shares, instance=instance, page=page))
 
     def revoke_share(self, name: ShareName, creator: str) -> bool:
-        """Drop a share."""
+        """Delete a share owned by `creator`."""
         return self.database.write_one(partial(queries.delete_share, name=name, creator=creator))
 
     def share(self, digest: bytes) -> Share | None:
-        """A share by its token's digest."""
+        """Look up a share by the digest of its token."""
         return self.database.read(partial(queries.find_share, digest=digest))
 
     def counts(self) -> Mapping[State, int]:
-        """How many instances are in each state, but for those that are deleted; for metrics alone."""
+        """Count instances by state for metrics, excluding deleted ones."""
         return self.database.read(queries.count_states)
 
     def ping(self) -> None:
-        """Ask for nothing."""
+        """Check that the database responds."""
         self.database.read(lambda connection: connection.execute(select(1)).first())
 
     def close(self) -> None:
-        """Let go of the database."""
+        """Close the database."""
         self.database.close()
 
 
@@ -174,11 +172,10 @@ def _delete(
 
 
 def _check_replacement(before: Instance, after: Instance) -> None:
-    """A replacement is of the same instance, and a tombstone stays one; ValueError where that is not so."""
     if _immutable_fields(before) != _immutable_fields(after):
-        raise ValueError("a replacement has to be of the same instance")
+        raise ValueError("cannot change the immutable fields of an instance")
     if before.status.state is State.DELETED is not after.status.state:
-        raise ValueError("an instance that is deleted stays so")
+        raise ValueError("cannot restore a deleted instance")
 
 
 def _immutable_fields(instance: Instance) -> tuple[object, ...]:

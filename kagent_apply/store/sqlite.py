@@ -1,7 +1,4 @@
-"""A store in one SQLite file, of one process.
-
-Many callers' changes in one commit: SQLite has one writer, and waiting for the disk is what takes long.
-"""
+"""The SQLite backend, for a single server process."""
 
 from __future__ import annotations
 
@@ -32,7 +29,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 _READERS: Final = 16
-"""Connections that stay open to read with; more threads than these wait for one."""
+"""Maximum number of read connections."""
 
 _PRAGMAS: Final = (
     "busy_timeout = 5000",
@@ -43,9 +40,9 @@ _PRAGMAS: Final = (
     "trusted_schema = OFF",
     "wal_autocheckpoint = 4000",
 )
-"""`synchronous = FULL` waits for the disk at each commit; a reader never waits for the writer in WAL.
+"""Every commit is synced to disk, and WAL mode lets reads run during writes.
 
-A page that many commits change is copied out of the log once, when that has 16 MB.
+The log is checkpointed at 16 MB, so frequently changed pages are copied less often.
 """
 
 if TYPE_CHECKING:
@@ -59,15 +56,14 @@ if TYPE_CHECKING:
     Turns = Sequence[BatchItem[Work[Any]]]
 
 _MAX_BATCH_SIZE: Final = 128
-"""So many changes go into one commit at most, so that the first of them does not wait for long."""
+"""Maximum number of writes per commit, which limits the latency of the first write."""
 
 
 class GroupCommit:
-    """Runs changes on the one connection that writes, in the order in which they came.
+    """Combines concurrent writes into one transaction on the write connection.
 
-    All that wait are in one transaction. Where one of them raises, none was done, and each is done again in a
-    transaction of its own: savepoints would cost every change two statements, and hardly any raises.
-    Transactions are the driver's, and SQLAlchemy's connection knows nothing of them.
+    If a write raises, the batch is rolled back and each write is repeated separately. Transactions are
+    controlled through sqlite3, bypassing SQLAlchemy. See docs/design/decisions/sqlite-group-commit.md.
     """
 
     def __init__(self, connection: Connection) -> None:
@@ -76,11 +72,11 @@ class GroupCommit:
 
     @property
     def waiting(self) -> int:
-        """How many changes wait for the commit after the one that is under way."""
+        """The number of writes queued for later commits."""
         return self._batcher.waiting
 
     def run(self, work: Work[T]) -> T:
-        """What a change gives, once it is durable; raises what it raises, or StoreError."""
+        """Run a write and return its result once it is committed."""
         return cast("T", self._batcher.run(work))
 
     def _commit(self, items: Turns) -> None:
@@ -92,7 +88,7 @@ class GroupCommit:
             done = True
             driver.execute("COMMIT")
         except Exception as error:
-            driver.rollback()  # a COMMIT that fails leaves the transaction open
+            driver.rollback()  # A failed COMMIT leaves the transaction open.
             self._handle_failure(items, error, committing=done)
 
     def _handle_failure(self, items: Turns, error: Exception, *, committing: bool) -> None:
@@ -110,7 +106,7 @@ class GroupCommit:
 
 @dataclass(frozen=True, slots=True)
 class SQLiteDatabase:
-    """Implements `Database`; `lock` is the descriptor that keeps other processes out."""
+    """A `Database` backed by a SQLite file. `lock` is the descriptor that excludes other processes."""
 
     lock: int
     writer: Engine
@@ -119,20 +115,20 @@ class SQLiteDatabase:
     commits: GroupCommit
 
     def read(self, work: Work[T]) -> T:
-        """Read beside the writer, on another connection."""
+        """Run read-only statements on a pooled read connection."""
         with convert_database_errors(writing=False), self.readers.connect() as connection:
             return work(connection)
 
     def write(self, work: Work[T]) -> T:
-        """Write together with whoever else does."""
+        """Run statements as part of the next group commit."""
         return self.commits.run(work)
 
     def write_one(self, work: Work[T]) -> T:
-        """The same of one statement."""
+        """Run one statement as part of the next group commit."""
         return self.commits.run(work)
 
     def close(self) -> None:
-        """Close the file, and let another process have it."""
+        """Close the connections and release the file lock."""
         with convert_database_errors(writing=False):
             self.readers.dispose()
             self.connection.close()
@@ -141,24 +137,28 @@ class SQLiteDatabase:
 
 
 def open_sqlite(path: Path) -> SQLiteDatabase:
-    """Open a file, made with its folder where it is missing, readable by its owner alone.
+    """Open or create a database file and run pending migrations.
 
-    Raises StoreUnusableError. What others held they hold no more: there is no other process.
+    New files are accessible only to their owner. All leases are released, because the file lock proves that
+    their holders have exited.
+
+    Raises:
+        StoreOpenError: The file is locked, corrupt or not writable.
     """
     try:
         lock = _acquire_lock(path)
     except OSError as error:
         raise StoreOpenError(
-            f"the file of the store cannot be used: {os.strerror(error.errno or 0)}",
-            "give the path of a file that this user can write, with `sqlite:///PATH`",
+            f"cannot open the store file: {os.strerror(error.errno or 0)}",
+            "use `sqlite:///PATH` with a path that this user can write to",
         ) from None
     try:
         return _open_locked(path, lock)
     except (SQLAlchemyError, sqlite3.Error):
         os.close(lock)
         raise StoreOpenError(
-            "the file of the store is no SQLite database, is damaged, or cannot be written",
-            "give another path with `sqlite:///PATH`, or restore the file from a backup",
+            "cannot open the store: the file is corrupt, read-only or not a SQLite database",
+            "use a different path, or restore the file from a backup",
         ) from None
     except BaseException:
         os.close(lock)
@@ -184,7 +184,7 @@ def _open_locked(path: Path, lock: int) -> SQLiteDatabase:
 
 
 def create_sqlite_engine(path: Path, *pragmas: str, **options: Any) -> Engine:
-    """Connections that leave beginning a transaction to us: Python's module would begin it late."""
+    """Create an engine without implicit transactions, which sqlite3 would begin only at the first write."""
     url = URL.create("sqlite+pysqlite", database=str(path))
     arguments = {"check_same_thread": False, "isolation_level": None}
     engine = create_engine(url, connect_args=arguments, hide_parameters=True, **options)
@@ -198,9 +198,10 @@ def _apply_pragmas(pragmas: tuple[str, ...], connection: sqlite3.Connection, _: 
 
 
 def _acquire_lock(path: Path) -> int:
-    """Make the file, and lock another beside it: who locks SQLite's own file disturbs SQLite's locks.
+    """Create the database file, lock `<path>.lock` and return the lock's descriptor.
 
-    The system lets go of the lock when a process ends, however it ends; the file stays.
+    Locking the database file itself would interfere with SQLite's locks. The kernel releases the lock when
+    the process exits.
     """
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     path = path.resolve()
@@ -211,18 +212,17 @@ def _acquire_lock(path: Path) -> int:
     except BlockingIOError:
         os.close(lock)
         raise StoreOpenError(
-            "another process has the store open",
-            "end that process, or give another store; several processes can share one in PostgreSQL",
+            "the store is in use by another process",
+            "stop that process, use a different file, or use PostgreSQL to run several replicas",
         ) from None
     return lock
 
 
 def _open_private_file(path: Path) -> int:
-    """A descriptor of a regular file, which nobody else can read if it is new."""
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_NONBLOCK | os.O_CLOEXEC, 0o600)
     if not stat.S_ISREG(os.fstat(descriptor).st_mode):
         os.close(descriptor)
-        raise StoreOpenError("the path of the store is not a file", "give that of a file")
+        raise StoreOpenError("the store path is not a regular file", "specify the path of a file")
     return descriptor
 
 

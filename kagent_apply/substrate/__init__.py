@@ -1,1 +1,1 @@
-"""Substrate: the port that makes actors, and the driver of its Control service."""
+"""The `ActorDriver` protocol and its implementations for Substrate's Control API."""

@@ -1,13 +1,4 @@
-"""Which call brings an actor nearer to where it shall be, by what it is doing (facts 8.4).
-
-What the messages about actors are in one generation, and what is read of their replies.
-
-Actors by way of a Control service, whose generation's messages are given: what both do the same.
-
-Having an actor run or suspended, whatever it is doing, and whatever becomes of a call.
-
-Whether a server is of the generation that it is spoken to in: both have the same paths (facts 10.4).
-"""
+"""Driver logic shared by all Substrate API versions: actor calls, state transitions and version checks."""
 
 from __future__ import annotations
 
@@ -46,20 +37,20 @@ if TYPE_CHECKING:
 _WAIT_ONLY_STATES: Final = frozenset({ActorState.PAUSING, ActorState.REVERTING})
 
 STATES: Final[Mapping[int, ActorState]] = dict(enumerate(ActorState, 1))
-"""States by their number, which is the same in both generations; June's servers end at 7."""
+"""Actor states by enum number. Both API versions use the same numbers; v1alpha1 stops at 7."""
 
 _POOL_IS_FULL: Final = "no free workers"
-"""What Substrate says of a pool without a free worker, which alone tells it from other preconditions."""
+"""Only this text distinguishes a full worker pool from other FAILED_PRECONDITION errors."""
 
 _PROBE_ATESPACE: Final = "kagent-apply"
 _IMPLEMENTED_CODES: Final = frozenset(
     {"NOT_FOUND", "PERMISSION_DENIED", "INVALID_ARGUMENT", "FAILED_PRECONDITION"}
 )
-"""Statuses that only a server gives that has the method."""
+"""Error statuses that show the server implements the method."""
 
 
 class Goal(StrEnum):
-    """Where an actor shall be: the name of the method that leads there is its value."""
+    """The desired state of an actor. Each value is the RPC that moves an actor to that state."""
 
     RUNNING = "ResumeActor"
     SUSPENDED = "SuspendActor"
@@ -69,20 +60,20 @@ FINAL_STATES: Final[Mapping[Goal, frozenset[ActorState]]] = {
     Goal.RUNNING: frozenset({ActorState.RUNNING, ActorState.CRASHED}),
     Goal.SUSPENDED: frozenset({ActorState.SUSPENDED, ActorState.CRASHED}),
 }
-"""Where nothing is left to do; what crashed is given to the caller as it is."""
+"""States that end a transition. The caller decides how to handle a crashed actor."""
 
 TRANSITIONAL_STATES: Final[Mapping[ActorState, Goal]] = {
     ActorState.RESUMING: Goal.RUNNING,
     ActorState.SUSPENDING: Goal.SUSPENDED,
 }
-"""States on the way to a goal, which a server leaves by itself unless it was interrupted."""
+"""Intermediate states and the goal that each one leads to."""
 
 
 def next_call(goal: Goal, state: ActorState, *, rejected: bool) -> Goal | None:
-    """What to call in a state that is not the goal's; None where only waiting helps.
+    """Choose the RPC that moves an actor towards `goal`, or None to wait.
 
-    An actor that is on its way elsewhere is turned around. Newer servers refuse that: then, `refused`, it is
-    helped to the end of its way first, since whoever began that may be gone.
+    Newer servers reject reversing a transition. After such a rejection, the current transition is completed
+    first, because the process that started it may have died.
     """
     if state in _WAIT_ONLY_STATES:
         return None
@@ -90,52 +81,52 @@ def next_call(goal: Goal, state: ActorState, *, rejected: bool) -> Goal | None:
 
 
 def is_moving_away(state: ActorState, goal: Goal) -> bool:
-    """Whether a refusal in a state can come of the state alone, so that another step may help."""
+    """Return whether an actor in `state` is in transition to the opposite goal."""
     return state in TRANSITIONAL_STATES and TRANSITIONAL_STATES[state] is not goal
 
 
 class ActorMessages(Protocol):
-    """Calls about actors and their atespaces, and the actor in a reply."""
+    """Builds requests and parses responses for one API version."""
 
     api_name: str
-    """What to call the generation in a message."""
+    """The name of the API version in error messages."""
 
     def get_atespace(self, name: str) -> Call[Any]:
-        """Whether an atespace is there."""
+        """Build a GetAtespace call."""
         ...
 
     def create_atespace(self, name: str) -> Call[Any]:
-        """Make an atespace."""
+        """Build a CreateAtespace call."""
         ...
 
     def get_actor(self, name: ActorName) -> Call[Any]:
-        """An actor as it is."""
+        """Build a GetActor call."""
         ...
 
     def create_actor(self, name: ActorName, actor_template: str) -> Call[Any]:
-        """Make an actor of a template in its own atespace."""
+        """Build a CreateActor call for a template in the actor's atespace."""
         ...
 
     def transition_actor(self, goal: Goal, name: ActorName) -> Call[Any]:
-        """Suspend an actor, or have it run."""
+        """Build a ResumeActor or SuspendActor call."""
         ...
 
     def delete_actor(self, name: ActorName, uid: str, *, any_state: bool) -> Call[Any]:
-        """Delete an actor, and where the generation can tell, none with another UID, or one in any state."""
+        """Build a DeleteActor call, including `uid` and `any_state` if the API supports them."""
         ...
 
     def read_actor(self, reply: Any, name: ActorName) -> Actor:
-        """The actor in any of these replies; raises ComputeDeniedError unless it is the one of that name."""
+        """Extract the actor from a response. Raise DriverDeniedError if it is not the requested actor."""
         ...
 
 
 def describe_actor(name: ActorName) -> str:
-    """An actor, as messages call it."""
+    """Format an actor's name for an error message."""
     return f"the Actor `{name.atespace}/{name.name}`"
 
 
 def validate_actor(actor: Actor, requested: ActorName, api_name: str, *, has_uid: bool) -> Actor:
-    """An actor of a reply that is what was asked about; anything else was read in the wrong messages."""
+    """Check that a response describes the requested actor. A mismatch suggests the wrong API version."""
     names = (actor.template_namespace, actor.actor_template, *((actor.uid,) if has_uid else ()))
     if actor.name != requested or not all(map(is_safe_name, names)):
         raise invalid_response_error(describe_actor(requested), api_name)
@@ -143,29 +134,27 @@ def validate_actor(actor: Actor, requested: ActorName, api_name: str, *, has_uid
 
 
 def parse_state(number: int, requested: ActorName, api_name: str) -> ActorState:
-    """The state that a number stands for."""
+    """Convert an enum number to an actor state. Raise DriverError if it is unset or unknown."""
     if not number:
         raise invalid_response_error(describe_actor(requested), api_name)
     if number not in STATES:
-        message = f"{describe_actor(requested)} is in the state {number}, which is not known here"
-        raise DriverUnavailableError(
-            message, "try again, and use a newer version of this service if it stays so"
-        )
+        message = f"{describe_actor(requested)} is in unknown state {number}"
+        raise DriverUnavailableError(message, "retry; if the error persists, upgrade kagent-apply")
     return STATES[number]
 
 
 def invalid_response_error(subject: str, api_name: str) -> DriverDeniedError:
-    """What to raise for a reply that cannot be one of the generation."""
+    """Build the error for a response that does not match the expected API version."""
     return DriverDeniedError(
-        f"what the server replied about {subject} is no message of {api_name}",
-        "run a release of Substrate of the generation that the agents are rendered for",
+        f"the response for {subject} is not valid for {api_name}",
+        "run a Substrate release that matches the render target",
     )
 
 
 class ControlDriver:
-    """The methods of the port that are about actors.
+    """Base class that implements the actor methods of `ActorDriver`.
 
-    Each asks the server first, once, whether it is of the generation of `messages`.
+    The first call verifies that the server's API version matches `messages`.
     """
 
     def __init__(
@@ -182,11 +171,11 @@ class ControlDriver:
         self._version_check = ApiVersionCheck(transport, messages, has_templates=has_templates)
 
     def actor(self, name: ActorName, timeout: float) -> Actor | None:
-        """An actor as it is now; None where there is none."""
+        """Read an actor, or return None if it does not exist."""
         return self._get_actor(name, self._begin(timeout))
 
     def create(self, name: ActorName, member: PreparedMember, timeout: float) -> Actor:
-        """Make an actor that does not run yet, or give the one of that name, whatever its template."""
+        """Create a suspended actor, or return the existing actor with that name."""
         deadline = self._begin(timeout)
         call = self._messages.create_actor(name, member.actor_template)
         while isinstance(reply := call_once(self._transport, call, deadline), StatusError):
@@ -199,21 +188,22 @@ class ControlDriver:
         return self._messages.read_actor(reply, name)
 
     def resume(self, actor: Actor, timeout: float) -> Actor:
-        """Have an actor run, and wait until it does; CRASHED is given as it is. ActorGoneError without it."""
+        """Resume an actor and wait until it is RUNNING or CRASHED."""
         return self._transition(Goal.RUNNING, actor, timeout)
 
     def suspend(self, actor: Actor, timeout: float) -> Actor:
-        """Have an actor suspended, and wait for it; CRASHED is given as it is. ActorGoneError without it."""
+        """Suspend an actor and wait until it is SUSPENDED or CRASHED."""
         return self._transition(Goal.SUSPENDED, actor, timeout)
 
     def delete(self, actor: Actor, timeout: float, *, any_state: bool = False) -> None:
-        """Delete an actor that is suspended or crashed, and none with another UID; gone is fine.
+        """Delete an actor, unless it is missing or has a different UID.
 
-        One that is neither is ComputeUnavailableError, unless the generation deletes in `any_state`.
+        Raises:
+            DriverUnavailableError: The actor must be suspended first.
         """
         deadline = self._begin(timeout)
         while (found := self._get_actor(actor.name, deadline)) and _is_same(actor, found):
-            actor = found  # whoever did not know the UID means this one from here on
+            actor = found  # Pin the UID so that a retry cannot delete a replacement.
             call = self._messages.delete_actor(actor.name, actor.uid, any_state=any_state)
             reply = call_once(self._transport, call, deadline)
             if not isinstance(reply, StatusError) or reply.code == "NOT_FOUND":
@@ -224,11 +214,11 @@ class ControlDriver:
                 raise to_driver_error(call.method, call.subject, reply)
 
     def ping(self, timeout: float) -> None:
-        """Ask for nothing, to see whether Substrate answers and is of this generation."""
+        """Check that Substrate responds and serves the expected API version."""
         self._version_check.probe(start_budget(self._clock, timeout))
 
     def close(self) -> None:
-        """Let go of connections; actors stay."""
+        """Close the transport."""
         self._transport.close()
 
     def _begin(self, timeout: float) -> RetryBudget:
@@ -241,22 +231,22 @@ class ControlDriver:
         return None if reply is None else self._messages.read_actor(reply, name)
 
     def _require_actor(self, actor: Actor, deadline: RetryBudget) -> Actor:
-        """The actor that is asked about, as it is now; ActorGoneError where it is gone, or going."""
+        """Read the actor again. Raise ActorGoneError if it is missing, replaced or being deleted."""
         found = self._get_actor(actor.name, deadline)
         if found is None or not _is_same(actor, found) or found.state is ActorState.DELETING:
-            message = "is being deleted" if found and _is_same(actor, found) else "is gone"
-            raise ActorGoneError(f"{describe_actor(actor.name)} {message}", "create another instance")
+            message = "is being deleted" if found and _is_same(actor, found) else "no longer exists"
+            raise ActorGoneError(f"{describe_actor(actor.name)} {message}", "create a new instance")
         return found
 
     def _transition(self, goal: Goal, actor: Actor, timeout: float) -> Actor:
-        """Call from where the actor was seen, since the reply tells of it; look where no call is due."""
+        """Move an actor to `goal`. If it appears to be there already, confirm that with a read."""
         deadline = self._begin(timeout)
         found = self._require_actor(actor, deadline) if actor.state in FINAL_STATES[goal] else actor
         read_back = partial(self._require_actor, found, deadline)
         return Transition(self._transport, self._messages, read_back, goal, deadline).run(found)
 
     def _ensure_atespace(self, name: str, deadline: RetryBudget) -> None:
-        """See that an atespace is there; who may not make one can still use one."""
+        """Create the atespace if needed. PERMISSION_DENIED is ignored if it already exists."""
         call = self._messages.create_atespace(name)
         reply = call_with_retry(self._transport, call, deadline)
         if not isinstance(reply, StatusError) or reply.code == "ALREADY_EXISTS":
@@ -269,22 +259,20 @@ class ControlDriver:
 
 
 def _is_same(actor: Actor, found: Actor) -> bool:
-    """Whether an actor is the one that is meant, as far as its generation can tell."""
     return not actor.uid or found.uid == actor.uid
 
 
 def _not_deletable_error(found: Actor) -> DriverUnavailableError:
-    message = f"{describe_actor(found.name)} is `{found.state}`, and only what is suspended or crashed can be deleted"
-    return DriverUnavailableError(message, "suspend it first, then try again")
+    message = f"cannot delete {describe_actor(found.name)} while it is `{found.state}`"
+    return DriverUnavailableError(message, "suspend the Actor, then retry")
 
 
 @dataclass(slots=True)
 class Transition:
-    """One actor on its way to a goal.
+    """Moves one actor to a goal state, reading it back with `find` after each call.
 
-    `find` gives the actor as it is, and raises where that is gone. `_answered` is the state between others
-    in which a server left it: no call is made again there, since the server goes on by itself. `_refused`
-    is the state that a server refused to turn the actor around in.
+    `_accepted_in` is the transitional state returned by the last accepted call; in that state the driver only
+    polls. `_rejected_in` is the state in which the server rejected reversing a transition.
     """
 
     transport: Transport
@@ -296,7 +284,7 @@ class Transition:
     _rejected_in: ActorState | None = field(default=None, init=False)
 
     def run(self, actor: Actor) -> Actor:
-        """Call and look until the actor, as it was found, is there; raises as the port does."""
+        """Call and poll until the actor reaches a final state. Raise DriverError on failure or timeout."""
         while actor.state not in FINAL_STATES[self.goal]:
             actor = self._advance(actor)
         return actor
@@ -316,12 +304,12 @@ class Transition:
         return self._poll(self._not_reached_error(after))
 
     def _handle_error(self, error: StatusError, method: Goal, actor: Actor) -> Actor:
-        """The actor after a call that failed, if there may be another step."""
+        """Return the actor's current state if another attempt may help; otherwise raise."""
         driver_error = to_driver_error(method.value, describe_actor(actor.name), error)
         if error.code in AMBIGUOUS_CODES:
             return self._poll(driver_error)
         if error.code == "FAILED_PRECONDITION" and _POOL_IS_FULL in error.text.lower():
-            hint = "wait until a worker of the pool is free, or give the WorkerPool more replicas"
+            hint = "wait for a free worker, or add replicas to the WorkerPool"
             return self._poll(DriverUnavailableError(driver_error.message, hint))
         if error.code not in {"FAILED_PRECONDITION", "NOT_FOUND"}:
             raise driver_error
@@ -335,39 +323,39 @@ class Transition:
         return self._poll(self._not_reached_error(current))
 
     def _poll(self, driver_error: DriverError) -> Actor:
-        """The actor as it is after a while; `fault` is raised where there is no time for one."""
+        """Back off and read the actor again. Raise `driver_error` if no time remains."""
         if not self.deadline.pause():
             raise driver_error
         return self.find()
 
     def _not_reached_error(self, actor: Actor) -> DriverUnavailableError:
         message = (
-            f"{describe_actor(actor.name)} is still `{actor.state}`, and shall be `{self.goal.name.lower()}`"
+            f"{describe_actor(actor.name)} is still `{actor.state}`, expected `{self.goal.name.lower()}`"
         )
         return DriverUnavailableError(
-            message, "try again; if it stays so, look at Substrate's workers and logs"
+            message, "retry; if the error persists, check Substrate's workers and logs"
         )
 
 
 class ApiVersionCheck:
-    """Asks a server once for what only one of the generations has, before anything else is asked.
+    """Detects the server's API version by calling GetActorTemplate, which only v0.4 implements.
 
-    `GetActorTemplate` came with the newest, and its request is one that a server of either can read.
+    Both versions use the same gRPC paths, so a server could silently misread the other version's requests.
     """
 
     def __init__(self, transport: Transport, messages: ActorMessages, *, has_templates: bool) -> None:
         self._transport = transport
         self._messages = messages
         self._has_templates = has_templates
-        self._passed = False  # several threads may set it, all to the same
+        self._passed = False  # No lock is needed: a race only repeats the probe.
 
     def ensure(self, deadline: RetryBudget) -> None:
-        """Ask unless the server was of the generation before; raises as `ask` does."""
+        """Probe the server unless an earlier probe succeeded."""
         if not self._passed:
             self.probe(deadline)
 
     def probe(self, deadline: RetryBudget) -> None:
-        """Raises ComputeDeniedError for another generation, ComputeUnavailableError without an answer."""
+        """Query the server and raise DriverDeniedError if it has the wrong API version."""
         self._passed = False
         name = ateapi_pb2.ObjectRef(atespace=_PROBE_ATESPACE, name="generation")
         request = ateapi_pb2.GetActorTemplateRequest(actor_template=name)
@@ -391,7 +379,6 @@ class ApiVersionCheck:
 
     def _mismatch_error(self) -> DriverDeniedError:
         return DriverDeniedError(
-            f"the server is not of the generation of {self._messages.api_name}",
-            "give the address of a Substrate of the generation that the agents are rendered for, or render"
-            " them for the one that runs",
+            f"the server does not implement the API of {self._messages.api_name}",
+            "connect to a Substrate server that matches the render target, or change the target",
         )

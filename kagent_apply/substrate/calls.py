@@ -1,10 +1,7 @@
-"""How long something may still take, and how long to wait before the next look.
+"""Call Substrate within a deadline, classify its errors and sanitize their text.
 
-One call of the Control service, and asking again where that can do no harm.
-
-What a status of Substrate's means to who asked: try again, or change something first.
-
-What a server says, made fit to be shown: it may be hostile, or quote what is nobody's business.
+Reads are retried directly, but mutations are sent only once. See
+docs/design/decisions/read-back-before-retry.md.
 """
 
 from __future__ import annotations
@@ -40,30 +37,30 @@ _DEADLINE_EXCEEDED: Final = "DEADLINE_EXCEEDED"
 AMBIGUOUS_CODES: Final = frozenset(
     {"UNAVAILABLE", "DEADLINE_EXCEEDED", "ABORTED", "RESOURCE_EXHAUSTED", "INTERNAL", "UNKNOWN", "CANCELLED"}
 )
-"""Statuses after which nobody knows whether there was an effect, and after which asking again may help."""
+"""Transient statuses that leave it unknown whether the call took effect."""
 
-_RETRY_HINT: Final = "try again; if it stays so, look at Substrate's API server and its logs"
+_RETRY_HINT: Final = "retry; if the error persists, check the Substrate API server's logs"
 _UNAVAILABLE_HINTS: Final = {
-    "UNAVAILABLE": "see that Substrate's API server runs, and that its address and certificates are right",
-    "DEADLINE_EXCEEDED": "try again; if it stays so, see whether Substrate has workers that are free",
-    "NOT_FOUND": "see that Substrate has what it names; what it lost is made again when it is asked next",
+    "UNAVAILABLE": "check that the Substrate API server is running, and check its address and certificates",
+    "DEADLINE_EXCEEDED": "retry; if the error persists, check that Substrate has free workers",
+    "NOT_FOUND": "check that the resource exists in Substrate; a retry recreates missing templates",
 }
 _REJECTED_HINTS: Final = {
-    "INVALID_ARGUMENT": "see that the agent was rendered for the release of Substrate that runs",
-    "FAILED_PRECONDITION": "see that Substrate has what it names, and that the Actor is in a state for it",
+    "INVALID_ARGUMENT": "check that the render target matches the Substrate release",
+    "FAILED_PRECONDITION": "check the Actor's state and that the resources it refers to exist",
 }
 _DENIED_HINTS: Final = {
-    "PERMISSION_DENIED": "give this service a role in Substrate's access policy of the atespace",
-    "UNAUTHENTICATED": "give this service a client certificate that Substrate knows",
-    "UNIMPLEMENTED": "run a release of Substrate of the generation that the agents are rendered for",
+    "PERMISSION_DENIED": "grant this service a role in the atespace's access policy",
+    "UNAUTHENTICATED": "configure a client certificate that Substrate trusts",
+    "UNIMPLEMENTED": "run a Substrate release that matches the render target",
 }
-_DEFAULT_HINT: Final = "look at Substrate's API server and its logs"
+_DEFAULT_HINT: Final = "check the Substrate API server's logs"
 
 MAX_TEXT_LENGTH: Final = 200
-"""Characters of a server's text in one of our messages."""
+"""Maximum number of characters of server text to include in an error message."""
 
 MAX_NAME_LENGTH: Final = 253
-"""Characters of a UID or of a name in a reply."""
+"""Maximum length of a name or UID in a response."""
 
 _NAME: Final = re.compile(r"[0-9A-Za-z](?:[0-9A-Za-z._-]*[0-9A-Za-z])?")
 _MIN_SECRET_LENGTH: Final = 4
@@ -71,36 +68,33 @@ _MAX_SCAN_LENGTH: Final = 20_000
 
 
 class DriverClock(Protocol):
-    """Time that passes, in seconds."""
+    """A monotonic clock, replaceable in tests."""
 
     def now(self) -> float:
-        """Seconds since some moment that stays."""
+        """Return the monotonic time in seconds."""
         ...
 
     def wait(self, seconds: float) -> None:
-        """Return after `seconds`."""
+        """Sleep for `seconds`."""
         ...
 
 
 class SystemClock:
-    """The time of this machine, which never goes back, with that in which it slept where it counts that."""
+    """The system's monotonic clock, including time spent in system sleep where supported."""
 
     def now(self) -> float:
-        """Seconds since some moment that stays."""
+        """Return the monotonic time in seconds."""
         boot = getattr(time, "CLOCK_BOOTTIME", None)
         return time.monotonic() if boot is None else time.clock_gettime(boot)
 
     def wait(self, seconds: float) -> None:
-        """Return after `seconds`."""
+        """Sleep for `seconds`."""
         time.sleep(seconds)
 
 
 @dataclass(slots=True)
 class RetryBudget:
-    """The end of one method of the port.
-
-    Jitter keeps many who wait for one server from asking it at the same moment.
-    """
+    """The deadline and retry backoff shared by all RPCs of one driver method."""
 
     clock: DriverClock
     end: float
@@ -108,19 +102,19 @@ class RetryBudget:
     _next: float = field(default=_INITIAL_DELAY_SECONDS, init=False)
 
     def remaining(self) -> float:
-        """Seconds that remain; at least a moment, since a call without any would not be made."""
+        """Return the seconds left, but at least 1 ms so that the value is a valid timeout."""
         return max(self.end - self.clock.now(), 0.001)
 
     def mutation_timeout(self) -> float:
-        """Seconds for a call that changes something: the rest is for a look at what became of it."""
+        """Return a timeout, in seconds, that leaves time to read the state back."""
         return self.remaining() * (1 - _READ_BACK_FRACTION)
 
     def is_expired(self) -> bool:
-        """Whether nothing remains."""
+        """Return whether the deadline has passed."""
         return self.clock.now() >= self.end
 
     def pause(self) -> bool:
-        """Wait, longer each time, and half of what remains at most; False at once where that is nothing."""
+        """Back off for at most half of the remaining time. Return False if too little time remains."""
         rest = self.end - self.clock.now()
         if rest < _MIN_REMAINING_SECONDS:
             return False
@@ -131,13 +125,13 @@ class RetryBudget:
 
 
 def start_budget(clock: DriverClock, seconds: float) -> RetryBudget:
-    """The end of what may take `seconds` from now on."""
+    """Create a budget that expires after `seconds`."""
     return RetryBudget(clock, clock.now() + seconds)
 
 
 @dataclass(frozen=True, slots=True)
 class Call(Generic[ReplyT]):
-    """A method with its request and the message of its reply; `subject` says what it is about."""
+    """An RPC's method, request and response type. `subject` describes the resource in error messages."""
 
     method: str
     subject: str
@@ -146,17 +140,17 @@ class Call(Generic[ReplyT]):
 
 
 def call_once(transport: Transport, call: Call[ReplyT], deadline: RetryBudget) -> ReplyT | StatusError:
-    """The reply of a method, called once; after some statuses it takes a look to know what became of it.
+    """Send a mutation once and return its response or error status.
 
-    It is not called when its time is over: whoever slept until then may no longer be the one who changes it.
+    Nothing is sent after the deadline, because the caller's lease may have expired.
     """
     if deadline.is_expired():
-        return StatusError(_DEADLINE_EXCEEDED, "the time was over before the call was made")
+        return StatusError(_DEADLINE_EXCEEDED, "the deadline passed before the request was sent")
     return _invoke(transport, call, deadline.mutation_timeout())
 
 
 def call_with_retry(transport: Transport, call: Call[ReplyT], deadline: RetryBudget) -> ReplyT | StatusError:
-    """The reply of a method with one effect however often it is called: again while no server answers."""
+    """Send an idempotent call, retrying on UNAVAILABLE until the deadline."""
     while True:
         reply = _invoke(transport, call, deadline.remaining())
         if not isinstance(reply, StatusError) or reply.code != _UNAVAILABLE or not deadline.pause():
@@ -164,10 +158,7 @@ def call_with_retry(transport: Transport, call: Call[ReplyT], deadline: RetryBud
 
 
 def read_resource(transport: Transport, call: Call[ReplyT], deadline: RetryBudget) -> ReplyT | None:
-    """The reply of a method that changes nothing, which `repeat` calls; None where there is no such thing.
-
-    Raises ComputeUnavailableError, ComputeDeniedError and ComputeRefusedError.
-    """
+    """Read a resource with retries. Return None on NOT_FOUND and raise DriverError on other errors."""
     reply = call_with_retry(transport, call, deadline)
     if not isinstance(reply, StatusError):
         return reply
@@ -177,7 +168,7 @@ def read_resource(transport: Transport, call: Call[ReplyT], deadline: RetryBudge
 
 
 def _invoke(transport: Transport, call: Call[ReplyT], timeout: float) -> ReplyT | StatusError:
-    """A status as a value: what is raised for it later then carries no server's text along as its context."""
+    """Return errors as values so that unsanitized server text never enters an exception chain."""
     try:
         return transport.call(call.method, call.request, call.reply, timeout)
     except StatusError as error:
@@ -187,12 +178,9 @@ def _invoke(transport: Transport, call: Call[ReplyT], timeout: float) -> ReplyT 
 def to_driver_error(
     method: str, subject: str, error: StatusError, secrets: Iterable[str] = ()
 ) -> DriverError:
-    """What to raise for a status: `subject` says of what a method was called, `hidden` is never shown.
-
-    Final is only what speaks of the request itself, or of what it would need.
-    """
+    """Classify a gRPC error as unavailable, denied or rejected, and redact `secrets` from its text."""
     code = error.code if error.code.isascii() and error.code.isidentifier() else "UNKNOWN"
-    message = f"`{method}` of {subject} ended with `{code}`"
+    message = f"`{method}` for {subject} failed with `{code}`"
     if text := sanitize_text(error.text, secrets):
         message += f": {text}"
     if code in AMBIGUOUS_CODES or code in _UNAVAILABLE_HINTS:
@@ -205,7 +193,7 @@ def to_driver_error(
 def unconfirmed_error(
     method: str, subject: str, error: StatusError, secrets: Iterable[str] = ()
 ) -> DriverError:
-    """What to raise where a look would tell what became of a call, and no time is left for it: try again."""
+    """Build a retryable error for a mutation whose result could not be read back in time."""
     return DriverUnavailableError(to_driver_error(method, subject, error, secrets).message, _hint(error.code))
 
 
@@ -214,9 +202,9 @@ def _hint(code: str) -> str:
 
 
 def sanitize_text(text: str, secrets: Iterable[str] = ()) -> str:
-    """One printable line of at most 200 characters without a full stop, and without any of the `hidden`.
+    """Reduce untrusted text to one printable line of at most 200 characters, with `secrets` redacted.
 
-    A text with what looks like a credential is not shown at all.
+    Returns an empty string if the result still appears to contain a credential.
     """
     text = text[:_MAX_SCAN_LENGTH]
     for value in sorted(secrets, key=len, reverse=True):
@@ -229,17 +217,16 @@ def sanitize_text(text: str, secrets: Iterable[str] = ()) -> str:
 
 
 def is_safe_name(text: str) -> bool:
-    """Whether a UID or name can be one: letters, digits and `.-_`, so that it can be shown and kept."""
+    """Return whether a name or UID from the server is safe to store and display."""
     return len(text) <= MAX_NAME_LENGTH and _NAME.fullmatch(text) is not None
 
 
 def _printable(character: str) -> str:
-    """A character as it may stand in a line; our messages have backticks of their own."""
+    """Replace unprintable characters, and backticks because error messages use them for quoting."""
     if character == "`":
         return "'"
     return character if character.isprintable() else " "
 
 
 def _json_escape(value: str) -> str:
-    """A value as servers quote it."""
     return json.dumps(value, ensure_ascii=False)[1:-1]

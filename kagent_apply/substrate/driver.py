@@ -1,4 +1,4 @@
-"""What makes and moves actors: one port for every Substrate generation, and for the one in this process."""
+"""The interface through which operations manage actors, independent of the Substrate API version."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class ActorState(StrEnum):
-    """What an actor is doing; those of every generation, under one name each (facts 10.3, 10.4)."""
+    """The state of an actor. Members are declared in the order of Substrate's enum numbers."""
 
     RESUMING = "resuming"
     RUNNING = "running"
@@ -26,7 +26,7 @@ class ActorState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ActorName:
-    """An actor's atespace, which is the agent's namespace, and its name."""
+    """An actor's atespace and name. The atespace has the same name as the agent's namespace."""
 
     atespace: str
     name: str
@@ -34,10 +34,7 @@ class ActorName:
 
 @dataclass(frozen=True, slots=True)
 class Actor:
-    """An actor as it is; `uid` is empty in the generation that has none.
-
-    `actor_template` is the name of its template, and `template_namespace` where that is.
-    """
+    """The observed state of an actor. `uid` is empty if the API version has no UIDs."""
 
     name: ActorName
     uid: str
@@ -47,64 +44,64 @@ class Actor:
 
 
 class ActorDriver(Protocol):
-    """Actors and their templates.
+    """Manages actors and their templates.
 
-    Every method waits `timeout` seconds at most, and raises ComputeUnavailableError, ComputeDeniedError and
-    ComputeRefusedError. Each may be called again after any failure with the same result, and from several
-    threads: nothing is made twice. Who gives an actor has just seen it as it is given.
+    Methods are idempotent and thread-safe, wait at most `timeout` seconds, and raise subclasses of
+    DriverError. An `Actor` argument must come from a recent read.
     """
 
     def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
-        """Make sure of the atespace and the ActorTemplates; False while these are not ready to be used.
+        """Ensure that the atespace and ActorTemplates exist, and return whether they are ready.
 
-        A template that is there and differs is ComputeRefusedError, and stays as it is.
+        Raises:
+            DriverRejectedError: An existing template differs from the committed one. It is left unchanged.
         """
         ...
 
     def actor(self, name: ActorName, timeout: float) -> Actor | None:
-        """An actor as it is now; None where there is none."""
+        """Read an actor, or return None if it does not exist."""
         ...
 
     def create(self, name: ActorName, member: PreparedMember, timeout: float) -> Actor:
-        """Make an actor that does not run yet, or give the one of that name, whatever its template."""
+        """Create a suspended actor. If the name is taken, return that actor without checking its template."""
         ...
 
     def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
-        """An actor as it is once it has its egress policy, and just that; ActorGoneError without it."""
+        """Set the actor's egress policy and return the actor. Raise ActorGoneError if it is gone."""
         ...
 
     def resume(self, actor: Actor, timeout: float) -> Actor:
-        """Have an actor run, and wait until it does; CRASHED is given as it is. ActorGoneError without it."""
+        """Resume an actor and wait until it is RUNNING or CRASHED. Raise ActorGoneError if it is gone."""
         ...
 
     def suspend(self, actor: Actor, timeout: float) -> Actor:
-        """Have an actor suspended, and wait for it; CRASHED is given as it is. ActorGoneError without it."""
+        """Suspend an actor and wait until it is SUSPENDED or CRASHED. Raise ActorGoneError if it is gone."""
         ...
 
     def delete(self, actor: Actor, timeout: float, *, any_state: bool = False) -> None:
-        """Delete an actor that is suspended or crashed, and none with another UID; gone is fine.
+        """Delete a suspended or crashed actor. Do nothing if it is missing or has a different UID.
 
-        With `any_state` one in any other state, too, where the generation can; else it has to be suspended.
+        `any_state` forces deletion in other states, if the API version supports that.
         """
         ...
 
     def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
-        """Delete an ActorTemplate that nothing needs any more; gone is fine."""
+        """Delete an unused ActorTemplate if it exists."""
         ...
 
     def ping(self, timeout: float) -> None:
-        """Ask for nothing, to see whether Substrate answers and is of this generation."""
+        """Check that Substrate responds and serves the expected API version."""
         ...
 
     def close(self) -> None:
-        """Let go of connections and processes; actors stay."""
+        """Release the driver's connections and processes without deleting any actors."""
         ...
 
 
 @runtime_checkable
 class RevisionCheck(Protocol):
-    """What a Compute has, too, that can tell of a revision which it will never run."""
+    """An optional driver capability for rejecting a revision before an instance is stored."""
 
     def check(self, revision: PreparedRevision) -> None:
-        """ComputeRefusedError for a revision that it will never run; at once, and without asking anyone."""
+        """Raise DriverRejectedError if the driver cannot run the revision. Must not block."""
         ...

@@ -1,4 +1,4 @@
-"""The port over a Control service, by the target that revisions are rendered for."""
+"""Select the driver for a render target."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 
 def open_driver(target: str, transport: Transport) -> ActorDriver:
-    """The driver of the generation that a target is of; it owns `transport`, and closes it."""
+    """Create the driver for `target`. Closing the driver also closes `transport`."""
     from kagent_apply.substrate.v0_4 import V04Driver
     from kagent_apply.substrate.v1alpha1 import TARGET, V1Alpha1Driver
 

@@ -1,11 +1,4 @@
-"""What was committed of a member, as messages of Substrate's newest generation.
-
-ActorTemplates of Substrate's newest generation: made from what is committed, never changed.
-
-A committed ActorTemplate, and the live one that was last found to be like it.
-
-Where a live ActorTemplate differs from the committed one, whatever the server filled in.
-"""
+"""Create, compare, list and delete ActorTemplates through the `ateapi/v0.4` API."""
 
 from __future__ import annotations
 
@@ -46,24 +39,24 @@ if TYPE_CHECKING:
 
 
 RELEASES: Final = {"ateapi/v0.4": RELEASED, "ateapi/v0.4.0-alpha1": ALPHA}
-"""Targets whose revisions the newest generation takes, and the release that names their fields."""
+"""The Substrate release for each supported target."""
 
-_RENDER_HINT: Final = "render the agent again, and commit it"
+_RENDER_HINT: Final = "render the agent again and commit the output"
 
 _DRIFT_HINT: Final = (
-    "see who made it; once nothing runs on it, delete it with `kubectl ate delete actor-template`,"
-    " and it is made again from what is committed"
+    "find out who created it; once it is unused, delete it with `kubectl ate delete actor-template`"
+    " so that it is recreated from the committed manifest"
 )
 _SNAPSHOT_FAILED_HINT: Final = (
-    "see the logs of its golden Actor; then render the agent with an image that starts"
+    "check the logs of the template's golden Actor, then render the agent with a working image"
 )
 
 _PAGE_SIZE: Final = 500
 _MAX_PAGES: Final = 1_000
-"""ActorTemplates that are asked for at once, and how often."""
+"""Limits pagination if a server never stops returning pages."""
 
 _MAX_TEMPLATES: Final = 200_000
-"""ActorTemplates of one atespace, however few pages they come in."""
+"""Maximum number of ActorTemplates to list in one atespace."""
 
 _SERVER_MANAGED_FIELDS: Final = frozenset({"ActorTemplate.metadata", "ActorTemplate.status"})
 
@@ -74,29 +67,35 @@ _SERVER_DEFAULTS: Final[Mapping[str, frozenset[Any]]] = {
     "SnapshotConfig.onCommit": frozenset({ateapi_pb2.SNAPSHOT_CONTENT_SCOPE_FULL}),
     "SnapshotConfig.onPause": frozenset({ateapi_pb2.SNAPSHOT_CONTENT_SCOPE_FULL}),
 }
-"""What servers put where a template says nothing; releases differ (facts 10.1, 10.2)."""
+"""Default values that Substrate releases assign to unset fields."""
 
 _DEFAULTED_MESSAGES: Final = frozenset({"SnapshotConfig.onResume"})
-"""Messages that servers add where a template has none, with what they fill in."""
+"""Nested messages that Substrate adds if they are absent."""
 
 API_NAME: Final = "Substrate v0.4.0"
-"""What messages call the generation, by its last release that is known."""
+"""The name of the API version in error messages."""
 
 
 def committed_template(revision: PreparedRevision, member: PreparedMember) -> ateapi_pb2.ActorTemplate:
-    """The ActorTemplate of a member, without anything that is the server's; raises ComputeRefusedError."""
+    """Parse a member's ActorTemplate and clear server-managed fields.
+
+    Raises:
+        DriverRejectedError: The manifest is invalid or was rendered for another target.
+    """
     release = RELEASES.get(revision.target)
     if release is None:
         raise DriverRejectedError(
             f"a revision for `{revision.target}` cannot run on Substrate v0.4.0",
-            "render it for `ateapi/v0.4`, or give the address of a Substrate of its generation",
+            "render it for `ateapi/v0.4`, or connect to a Substrate server that matches its target",
         )
     template = read_template(committed_document(member), release)
     if isinstance(template, list):
-        _reject_template(member, f"`{template[0].path}`: {template[0].message}" if template else "it is none")
+        _reject_template(
+            member, f"`{template[0].path}`: {template[0].message}" if template else "unknown format"
+        )
     identity = (template.metadata.atespace, template.metadata.name)
     if identity != (revision.agent.namespace, member.actor_template):
-        _reject_template(member, "it has another name or atespace")
+        _reject_template(member, "its name or atespace does not match the lock")
     template.metadata.CopyFrom(ateapi_pb2.ResourceMetadata(atespace=identity[0], name=identity[1]))
     template.ClearField("status")
     return template
@@ -105,40 +104,42 @@ def committed_template(revision: PreparedRevision, member: PreparedMember) -> at
 def committed_rules(
     rules: Sequence[Mapping[str, Any]], member: PreparedMember
 ) -> ateapi_pb2.EgressPolicyTemplate:
-    """The rules of a member's egress policy; raises ComputeRefusedError."""
+    """Parse a member's egress rules. Raise DriverRejectedError if they are invalid."""
     parsed = read_rules(rules)
     if isinstance(parsed, list):
         violation = parsed[0]
-        message = f"the egress rules for `{member.actor_template}` cannot be used: `{violation.path}`: {violation.message}"
+        message = (
+            f"invalid egress rules for `{member.actor_template}`: `{violation.path}`: {violation.message}"
+        )
         raise DriverRejectedError(message, _RENDER_HINT)
     return parsed
 
 
 def committed_document(member: PreparedMember) -> Mapping[str, Any]:
-    """A member's manifest as plain data, of whatever target; raises ComputeRefusedError."""
+    """Parse a member's manifest into a mapping. Raise DriverRejectedError if it is invalid."""
     try:
         documents = read_yaml(member.manifest)
     except YAMLInvalidError:
-        _reject_template(member, "it is no YAML")
+        _reject_template(member, "it is not valid YAML")
     if len(documents) != 1 or not isinstance(documents[0].value, dict):
-        _reject_template(member, "it is not one document with fields")
+        _reject_template(member, "expected exactly one YAML mapping")
     value: Mapping[str, Any] = documents[0].value
     return value
 
 
 def _reject_template(member: PreparedMember, reason: str) -> NoReturn:
     raise DriverRejectedError(
-        f"the committed ActorTemplate `{member.actor_template}` cannot be used: {reason}", _RENDER_HINT
+        f"the committed ActorTemplate `{member.actor_template}` is invalid: {reason}", _RENDER_HINT
     )
 
 
 def ensure_template(
     transport: Transport, matcher: TemplateMatcher, deadline: RetryBudget, before_create: Callable[[], None]
 ) -> bool:
-    """See that an ActorTemplate is there as it is committed; whether it is ready to be used.
+    """Create an ActorTemplate if it is missing, and return whether it is ready.
 
-    `before` is called before one is made.
-    Raises ComputeUnavailableError, and ComputeRefusedError also where the one that is there differs.
+    Raises:
+        DriverRejectedError: The existing template has drifted or its golden snapshot failed.
     """
     template = matcher.committed
     name = ActorName(template.metadata.atespace, template.metadata.name)
@@ -157,7 +158,7 @@ def ensure_template(
 
 
 def delete_template(transport: Transport, name: ActorName, deadline: RetryBudget) -> None:
-    """Delete the ActorTemplate that has the name now, and none that comes after it; gone is fine."""
+    """Delete an ActorTemplate if it exists. Retries never delete a replacement with another UID."""
     uid = ""
     while (live := _get_template(transport, name, deadline)) is not None and uid in {"", live.metadata.uid}:
         uid = live.metadata.uid
@@ -172,11 +173,8 @@ def delete_template(transport: Transport, name: ActorName, deadline: RetryBudget
 
 
 def list_templates(transport: Transport, atespace: str, deadline: RetryBudget) -> tuple[str, ...]:
-    """The names of an atespace's ActorTemplates, page by page; raises as reading one does.
-
-    Without all pages there is no answer: a server that gives ever more is refused.
-    """
-    subject, names, token = f"the ActorTemplates of `{atespace}`", list[str](), ""
+    """Return all ActorTemplate names in an atespace. Raise DriverError rather than return a partial list."""
+    subject, names, token = f"the ActorTemplates in `{atespace}`", list[str](), ""
     for _ in range(_MAX_PAGES):
         request = ateapi_pb2.ListActorTemplatesRequest(
             atespace=atespace, page_size=_PAGE_SIZE, page_token=token
@@ -195,7 +193,6 @@ def list_templates(transport: Transport, atespace: str, deadline: RetryBudget) -
 
 
 def _validate_list_item(template: ateapi_pb2.ActorTemplate, atespace: str, subject: str) -> str:
-    """The name of one that is of the atespace that was asked about."""
     name = template.metadata.name
     if template.metadata.atespace != atespace or not is_safe_name(name):
         raise invalid_response_error(subject, API_NAME)
@@ -204,7 +201,7 @@ def _validate_list_item(template: ateapi_pb2.ActorTemplate, atespace: str, subje
 
 def _is_ready(matcher: TemplateMatcher, live: ateapi_pb2.ActorTemplate, name: ActorName) -> bool:
     if field := matcher.difference(live):
-        message = f"{_describe_template(name)} differs from the one that is committed, at `{field}`"
+        message = f"{_describe_template(name)} differs from the committed manifest at `{field}`"
         raise DriverRejectedError(message, _DRIFT_HINT)
     golden = live.status.golden_snapshot_status
     if golden.error_message:
@@ -229,7 +226,6 @@ def _get_template(
 
 
 def _validate_template(live: ateapi_pb2.ActorTemplate, name: ActorName) -> ateapi_pb2.ActorTemplate:
-    """The ActorTemplate of a reply that is the one that was asked about."""
     metadata = live.metadata
     if (metadata.atespace, metadata.name) != (name.atespace, name.name) or not is_safe_name(metadata.uid):
         raise invalid_response_error(_describe_template(name), API_NAME)
@@ -241,19 +237,19 @@ def _describe_template(name: ActorName) -> str:
 
 
 def _env_values(template: ateapi_pb2.ActorTemplate) -> list[str]:
-    """The values of variables, which a server may quote."""
+    """Return the environment values, which must be redacted if the server quotes them."""
     return [variable.value for container in template.containers for variable in container.env]
 
 
 @dataclass(slots=True)
 class TemplateMatcher:
-    """Compares what is live with what is committed, field by field only where it is not as before."""
+    """Compares live ActorTemplates with a committed one and caches the last match."""
 
     committed: ateapi_pb2.ActorTemplate
-    _last_match: bytes = field(default=b"", init=False)  # several threads may set it, each to what is right
+    _last_match: bytes = field(default=b"", init=False)  # Any match is valid, so no lock is needed.
 
     def difference(self, live: ateapi_pb2.ActorTemplate) -> str | None:
-        """The path of the first field of a live template that is not as committed; None where all are."""
+        """Return the path of the first field that differs, or None if the templates match."""
         spec = _serialize_spec(live)
         if spec == self._last_match:
             return None
@@ -264,7 +260,7 @@ class TemplateMatcher:
 
 
 def _serialize_spec(live: ateapi_pb2.ActorTemplate) -> bytes:
-    """Everything but what is the server's own, fields that are not known here as well."""
+    """Serialize everything except metadata and status, including unknown fields."""
     spec = ateapi_pb2.ActorTemplate()
     spec.CopyFrom(live)
     spec.ClearField("metadata")
@@ -273,9 +269,9 @@ def _serialize_spec(live: ateapi_pb2.ActorTemplate) -> bytes:
 
 
 def first_difference(committed: Message, live: Message) -> str | None:
-    """The path of the first field that is not as committed, `containers[0].image`; None where all are.
+    """Return the path of the first differing field, such as `containers[0].image`, or None.
 
-    A field of the live one that is not known here is a difference, since nobody knows what it does.
+    Server defaults are ignored. Unknown fields count as differences because their effect is unknown.
     """
     found = next(_differences(committed, live, ()), None)
     return None if found is None else format_field(found)
@@ -312,7 +308,6 @@ def _field_differences(
 def _item_differences(
     expected: Any, actual: Any, *, is_message: bool, path: FieldPath
 ) -> Iterator[FieldPath]:
-    """Of two lists, whose order counts; of two lengths, only that they differ."""
     if len(expected) != len(actual):
         yield path
         return
@@ -324,5 +319,5 @@ def _item_differences(
 
 
 def object_ref(name: ActorName) -> ateapi_pb2.ObjectRef:
-    """What an actor is addressed by; an ActorTemplate is addressed in the same way."""
+    """Build a reference to an actor or ActorTemplate."""
     return ateapi_pb2.ObjectRef(atespace=name.atespace, name=name.name)

@@ -1,11 +1,4 @@
-"""How a call reaches a Control service: over a network, or in this process.
-
-The address of a Control service, as gRPC takes it.
-
-What TLS connections to a Control service need, read of files that others replace when it expires.
-
-Calls of a Control service over a network.
-"""
+"""The transport protocol for Substrate's Control API, and its gRPC implementation with TLS reloading."""
 
 from __future__ import annotations
 
@@ -36,7 +29,7 @@ _MAX_PEM_BYTES: Final = 1 << 20
 
 
 FileStamp = tuple[tuple[int, int, int], ...]
-"""What changes with any of the files: their times, sizes and places on the disk."""
+"""The modification time, size and inode of each file, used to detect changes."""
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -44,16 +37,16 @@ if TYPE_CHECKING:
     from google.protobuf.message import Message
 
     Headers = Callable[[], Sequence[tuple[str, str]]]
-    """Gives what goes with a call beside its request, as trace context does."""
+    """Returns the gRPC metadata for a call, such as trace context."""
 
 MAX_MESSAGE_BYTES: Final = 4 << 20
-"""Bytes of a request or reply; an ActorTemplate at all of its limits is below."""
+"""Maximum size of a request or response. The largest valid ActorTemplate fits."""
 
 
 class StatusError(Exception):
-    """A call that ended otherwise than with its reply: the name of a gRPC status, and what was told of it.
+    """An RPC failed with the gRPC status named `code`.
 
-    The text is the server's own, so that it is not fit for callers as it is.
+    `text` comes from the server and must be sanitized before it is shown.
     """
 
     def __init__(self, code: str, text: str = "") -> None:
@@ -63,51 +56,51 @@ class StatusError(Exception):
 
 
 class Transport(Protocol):
-    """One Control service, of either generation; every method may be called from several threads."""
+    """A thread-safe connection to a Control service."""
 
     def call(self, method: str, request: Message, reply_type: type[ReplyT], timeout: float) -> ReplyT:
-        """Call a method by its name, `GetActor`, and wait `timeout` seconds at most; raises StatusError."""
+        """Call a method such as `GetActor` with a timeout in seconds. Raise StatusError on failure."""
         ...
 
     def close(self) -> None:
-        """Let go of connections; calls under way may end with StatusError."""
+        """Close the connection. In-flight calls may raise StatusError."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """A host, by name or IP address, and a port."""
+    """A host name or IP address, and a port."""
 
     host: str
     port: int
 
     def __str__(self) -> str:
-        """The one form that the network library is given, so that it takes no other scheme."""
+        """Format a gRPC target. The explicit scheme stops gRPC from treating the host as a scheme."""
         return f"dns:///{f'[{self.host}]' if ':' in self.host else self.host}:{self.port}"
 
     @property
     def is_loopback(self) -> bool:
-        """Whether nothing leaves this machine."""
+        """Whether the host is a loopback address."""
         return is_loopback_host(self.host)
 
 
 def parse_address(text: str) -> Address:
-    """The address in `HOST:PORT` or `dns:///HOST:PORT`; raises ComputeRefusedError, without quoting it."""
+    """Parse `HOST:PORT` or `dns:///HOST:PORT`. Raise DriverRejectedError if it is invalid."""
     match = _ADDRESS.fullmatch(text)
     if match is None or not 0 < int(match["port"]) <= _MAX_PORT:
         raise DriverRejectedError(
-            "the address of Substrate is not one of a host and a port",
-            "write it as `dns:///HOST:PORT` or `HOST:PORT`",
+            "the Substrate address is invalid",
+            "use `HOST:PORT` or `dns:///HOST:PORT`",
         )
     return Address(match["v6"] or match["host"], int(match["port"]))
 
 
 @dataclass(frozen=True, slots=True)
 class ClientTLS:
-    """The files of a TLS connection.
+    """TLS settings for connecting to Substrate.
 
-    Without `authority` the system's are trusted. Without `key`, `certificate` holds the key as well.
-    `server_name` is what the server's certificate has to be for, where that is not the address's host.
+    `ca_bundle` defaults to the system trust store. If `key` is None, `certificate` must also contain the key.
+    `server_name` overrides the name expected in the server's certificate.
     """
 
     ca_bundle: Path | None = None
@@ -117,20 +110,22 @@ class ClientTLS:
 
     @property
     def files(self) -> tuple[Path, ...]:
-        """Every file that is read."""
+        """The paths of all configured files."""
         return tuple(path for path in (self.ca_bundle, self.certificate, self.key) if path)
 
 
 def stat_files(tls: ClientTLS) -> FileStamp:
-    """The stamp of the files as they are now; raises OSError."""
+    """Return the current stamp of the TLS files. Raise OSError if one is missing."""
     found = [path.stat() for path in tls.files]
     return tuple((status.st_mtime_ns, status.st_size, status.st_ino) for status in found)
 
 
 def read_credentials(tls: ClientTLS) -> Any:
-    """The credentials of a channel, of what the files hold now; raises ComputeRefusedError."""
+    """Load gRPC channel credentials. Raise DriverRejectedError if a file is unreadable or not PEM."""
     if tls.key and not tls.certificate:
-        raise DriverRejectedError("there is a key for Substrate without a certificate", "give both")
+        raise DriverRejectedError(
+            "the Substrate client key has no certificate", "specify both the key and the certificate"
+        )
     certificate = _read_pem(tls.certificate) if tls.certificate else None
     key = _read_pem(tls.key) if tls.key else certificate
     ca_bundle = _read_pem(tls.ca_bundle) if tls.ca_bundle else None
@@ -138,45 +133,45 @@ def read_credentials(tls: ClientTLS) -> Any:
 
 
 def _read_pem(path: Path) -> bytes:
-    """What a file holds, which has to be in PEM: of anything else, gRPC would only say so in its log."""
+    """Read a PEM file and check its format, because gRPC would only log the problem."""
     try:
         with path.open("rb") as file:
             content = file.read(_MAX_PEM_BYTES + 1)
     except OSError as error:
         raise DriverRejectedError(
-            f"`{path}` cannot be read: {error.strerror or 'no reason was given'}",
-            "see that the file is there, and that this service may read it",
+            f"cannot read `{path}`: {error.strerror or 'unknown error'}",
+            "check that the file exists and is readable by this service",
         ) from None
     if len(content) > _MAX_PEM_BYTES or b"-----BEGIN " not in content:
-        raise DriverRejectedError(f"`{path}` is not in PEM", "give certificates and keys in PEM")
+        raise DriverRejectedError(f"`{path}` is not a PEM file", "use PEM-encoded certificates and keys")
     return content
 
 
 _CHANNEL_OPTIONS: Final[Sequence[tuple[str, int]]] = (
     ("grpc.max_send_message_length", MAX_MESSAGE_BYTES),
     ("grpc.max_receive_message_length", MAX_MESSAGE_BYTES),
-    # How long a connection may take to come about, under a name that says something else.
+    # Despite its name, this option is the connection timeout.
     ("grpc.min_reconnect_backoff_ms", 10_000),
     ("grpc.initial_reconnect_backoff_ms", 200),
     ("grpc.max_reconnect_backoff_ms", 2_000),
-    # During calls alone: servers count pings without, and close the connection.
+    # Send keepalives only during calls. Servers close connections that ping while idle.
     ("grpc.keepalive_time_ms", 30_000),
     ("grpc.keepalive_timeout_ms", 10_000),
     ("grpc.keepalive_permit_without_calls", 0),
-    # What may be repeated is decided by the caller, and by no environment or record in DNS.
+    # The driver controls retries. Ignore proxy variables and service configuration from DNS.
     ("grpc.enable_retries", 0),
     ("grpc.enable_http_proxy", 0),
     ("grpc.service_config_disable_resolution", 1),
-    # Two transports in one process do not share a connection, which may have other certificates.
+    # Do not share connections between transports, which may use different certificates.
     ("grpc.use_local_subchannel_pool", 1),
 )
 
 
 class GrpcTransport:
-    """A Control service at an address; without `tls` in clear text, to another machine only if `insecure`.
+    """A gRPC connection to Substrate that reloads its certificates when the files change.
 
-    Certificates that change on the disk are used from the next call on; `headers` are asked for with each
-    call. Raises ComputeRefusedError.
+    Plaintext is allowed only for loopback addresses, unless `insecure` is set. The constructor raises
+    DriverRejectedError for invalid settings.
     """
 
     def __init__(
@@ -187,15 +182,15 @@ class GrpcTransport:
         self._headers = headers
         if tls is None and not (insecure or self._address.is_loopback):
             raise DriverRejectedError(
-                "Substrate is at another machine, and calls would go there in clear text",
-                "give the file of its certificate authority, or allow it with `insecure`",
+                "refusing to connect to a remote Substrate server without TLS",
+                "configure Substrate's CA bundle, or explicitly allow an insecure connection",
             )
         self._lock = threading.Lock()
         self._stamp = _stamp(tls)
         self._connection = _Connection(_open_channel(self._address, tls))
 
     def call(self, method: str, request: Message, reply_type: type[ReplyT], timeout: float) -> ReplyT:
-        """Call a method by its name, and wait `timeout` seconds at most; raises StatusError."""
+        """Call a method with a timeout in seconds. Raise StatusError on failure."""
         connection = self._acquire()
         try:
             stub = connection.channel.unary_unary(
@@ -206,14 +201,14 @@ class GrpcTransport:
             reply: ReplyT = stub(request, timeout=timeout, metadata=self._headers())
         except grpc.RpcError as error:
             raise _to_status_error(error) from None
-        except ValueError:  # of a channel that is closed
+        except ValueError:  # grpcio raises this for a closed channel.
             raise StatusError("CANCELLED", "the connection is closed") from None
         finally:
             self._release(connection)
         return reply
 
     def close(self) -> None:
-        """Let go of the connection; calls under way end with StatusError."""
+        """Close the channel and cancel in-flight calls."""
         with self._lock:
             self._connection.channel.close()
 
@@ -232,10 +227,9 @@ class GrpcTransport:
                 connection.channel.close()
 
     def _reconnect(self, stamp: FileStamp) -> None:
-        """Connect with what the files hold now; the connection before ends with its last call.
+        """Open a channel with the new certificates. The old one closes after its last call.
 
-        Files that cannot be used at this moment may be half written, and are looked at again with the next
-        call.
+        Invalid files may be partially written, so the old channel stays in use until the next attempt.
         """
         try:
             channel = _open_channel(self._address, self._tls)
@@ -247,7 +241,7 @@ class GrpcTransport:
 
 
 class _Connection:
-    """A channel, and how many calls are under way on it."""
+    """A channel and its number of in-flight calls."""
 
     def __init__(self, channel: Any) -> None:
         self.channel = channel
@@ -257,7 +251,7 @@ class _Connection:
 def _open_channel(address: Address, tls: ClientTLS | None) -> Any:
     if tls is None:
         return grpc.insecure_channel(str(address), options=_CHANNEL_OPTIONS)
-    # The name that the server's certificate is checked for, as well as what requests are addressed to.
+    # This option sets both `:authority` and the name expected in the server's certificate.
     name = [("grpc.default_authority", tls.server_name)] if tls.server_name else []
     options = [*_CHANNEL_OPTIONS, *name]
     return grpc.secure_channel(str(address), read_credentials(tls), options=options)
@@ -266,7 +260,7 @@ def _open_channel(address: Address, tls: ClientTLS | None) -> Any:
 def _stamp(tls: ClientTLS | None) -> FileStamp | None:
     try:
         return stat_files(tls) if tls else None
-    except OSError:  # gone while they are replaced
+    except OSError:  # A file may be missing briefly during rotation.
         return None
 
 

@@ -1,13 +1,4 @@
-"""Substrate's newest generation: ActorTemplates and egress policies are made by way of its own API.
-
-Calls about actors in the messages of Substrate's newest generation.
-
-The egress policy of an actor, which decides what it reaches: written until it is the committed one.
-
-Egress rules as a set: neither their order nor what a server fills in matters (facts 10.3).
-
-What was made of committed values, which never change, so that it is made once.
-"""
+"""The driver for `ateapi/v0.4`, which manages ActorTemplates and egress policies through the API."""
 
 from __future__ import annotations
 
@@ -41,7 +32,6 @@ from kagent_render.target.messages import ateapi_pb2
 if TYPE_CHECKING:
     from collections.abc import Callable, Hashable, Iterable
 
-    from kagent_apply.substrate.actors import ActorMessages
     from kagent_apply.substrate.calls import RetryBudget
     from kagent_apply.substrate.transport import Transport
 
@@ -51,32 +41,32 @@ if TYPE_CHECKING:
 
     from kagent_apply.model.instance import PreparedMember, PreparedRevision
     from kagent_apply.substrate.calls import DriverClock, RetryBudget
-    from kagent_apply.substrate.driver import Actor, ActorDriver
+    from kagent_apply.substrate.driver import Actor
     from kagent_apply.substrate.transport import Transport
     from kagent_render.target.messages import ateapi_pb2
 
     TemplateReader = Callable[[PreparedRevision, PreparedMember], ateapi_pb2.ActorTemplate]
-    """Gives the ActorTemplate to make for a member; raises ComputeRefusedError."""
+    """Returns the ActorTemplate for a member, or raises DriverRejectedError."""
 
 POLICY_NAME: Final = "default"
-"""The name of an actor's one policy (facts 4.4)."""
+"""Substrate allows one egress policy per actor, always with this name."""
 
 _ACTOR_GONE_CODES: Final = frozenset({"NOT_FOUND", "FAILED_PRECONDITION"})
-"""Statuses that a server may give because the actor is gone."""
+"""Statuses that may mean the actor no longer exists."""
 
 _READ_BACK_CODES: Final = AMBIGUOUS_CODES | {"ALREADY_EXISTS", "NOT_FOUND"}
-"""Statuses after which the policy that is there decides what to do."""
+"""Statuses after which the driver reads the policy to choose the next call."""
 
 Value = TypeVar("Value")
 
 _MAX_CACHE_ENTRIES: Final = 256
-"""Values that are kept; all are dropped when there is one more."""
+"""The cache is cleared when it reaches this size."""
 
 
 class V04Driver(ControlDriver):
-    """The port over a Control service of v0.4.0-alpha1 or v0.4.0.
+    """An `ActorDriver` for Substrate v0.4.
 
-    `template_of` may take other targets than these two, for a server that runs them as well.
+    The local backend overrides `template_of` to run revisions of other targets.
     """
 
     def __init__(
@@ -92,10 +82,7 @@ class V04Driver(ControlDriver):
         self._atespaces: set[str] = set()
 
     def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
-        """Make sure of the atespace and the ActorTemplates; False while these are not ready to be used.
-
-        A template that is there and differs is ComputeRefusedError, and stays as it is.
-        """
+        """Ensure that the atespace and ActorTemplates exist, and return whether they are ready."""
         templates = [self._template(revision, member) for member in revision.members]
         deadline, atespace = self._begin(timeout), revision.agent.namespace
         if atespace not in self._atespaces:
@@ -109,7 +96,7 @@ class V04Driver(ControlDriver):
         return all(ready)
 
     def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
-        """An actor as it is once it has its egress policy, and just that; ActorGoneError without it."""
+        """Set the actor's egress policy to the committed rules and return the actor."""
         if member.egress is None:
             return actor
         rules = self._rules.get(member, None, partial(committed_rules, member.egress, member))
@@ -120,11 +107,11 @@ class V04Driver(ControlDriver):
         return read_back()
 
     def templates(self, namespace: str, timeout: float) -> Sequence[str]:
-        """The names of all ActorTemplates of an atespace; none where there is no such atespace."""
+        """List the ActorTemplate names in an atespace. The list is empty if the atespace is missing."""
         return list_templates(self._transport, namespace, self._begin(timeout))
 
     def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
-        """Delete an ActorTemplate that nothing needs any more; gone is fine."""
+        """Delete an unused ActorTemplate if it exists."""
         delete_template(self._transport, ActorName(namespace, actor_template), self._begin(timeout))
 
     def _template(self, revision: PreparedRevision, member: PreparedMember) -> TemplateMatcher:
@@ -132,7 +119,7 @@ class V04Driver(ControlDriver):
         return self._templates.get(member, key, lambda: TemplateMatcher(self._template_of(revision, member)))
 
     def _ensure_template(self, template: TemplateMatcher, atespace: str, deadline: RetryBudget) -> bool:
-        """Where one is gone, its atespace may be gone with it."""
+        """Ensure that a template exists. If it is missing, its atespace may need to be recreated too."""
 
         def remake() -> None:
             if atespace in self._atespaces:
@@ -142,28 +129,28 @@ class V04Driver(ControlDriver):
 
 
 class V04Messages:
-    """The messages of v0.4.0-alpha1 and of v0.4.0."""
+    """`ActorMessages` for `ateapi/v0.4`."""
 
     api_name = API_NAME
 
     def get_atespace(self, name: str) -> Call[ateapi_pb2.Atespace]:
-        """Whether an atespace is there."""
+        """Build a GetAtespace call."""
         request = ateapi_pb2.GetAtespaceRequest(atespace=ateapi_pb2.ObjectRef(name=name))
         return Call("GetAtespace", f"the atespace `{name}`", request, ateapi_pb2.Atespace)
 
     def create_atespace(self, name: str) -> Call[ateapi_pb2.Atespace]:
-        """Make an atespace."""
+        """Build a CreateAtespace call."""
         atespace = ateapi_pb2.Atespace(metadata=ateapi_pb2.ResourceMetadata(name=name))
         request = ateapi_pb2.CreateAtespaceRequest(atespace=atespace)
         return Call("CreateAtespace", f"the atespace `{name}`", request, ateapi_pb2.Atespace)
 
     def get_actor(self, name: ActorName) -> Call[ateapi_pb2.Actor]:
-        """An actor as it is."""
+        """Build a GetActor call."""
         request = ateapi_pb2.GetActorRequest(actor=object_ref(name))
         return Call("GetActor", describe_actor(name), request, ateapi_pb2.Actor)
 
     def create_actor(self, name: ActorName, actor_template: str) -> Call[ateapi_pb2.Actor]:
-        """Make an actor of a template in its own atespace."""
+        """Build a CreateActor call for a template in the actor's atespace."""
         actor = ateapi_pb2.Actor(
             metadata=ateapi_pb2.ResourceMetadata(atespace=name.atespace, name=name.name),
             actor_template=ateapi_pb2.ObjectRef(atespace=name.atespace, name=actor_template),
@@ -172,7 +159,7 @@ class V04Messages:
         return Call("CreateActor", describe_actor(name), request, ateapi_pb2.Actor)
 
     def transition_actor(self, goal: Goal, name: ActorName) -> Call[Any]:
-        """Suspend an actor, or have it run."""
+        """Build a ResumeActor or SuspendActor call."""
         ref, subject = object_ref(name), describe_actor(name)
         if goal is Goal.RUNNING:
             resume = ateapi_pb2.ResumeActorRequest(actor=ref)
@@ -181,13 +168,13 @@ class V04Messages:
         return Call(goal.value, subject, suspend, ateapi_pb2.SuspendActorResponse)
 
     def delete_actor(self, name: ActorName, uid: str, *, any_state: bool) -> Call[ateapi_pb2.Actor]:
-        """Delete an actor, and none with another UID; early releases do not read that part."""
+        """Build a DeleteActor call with a UID precondition, which early releases ignore."""
         options = ateapi_pb2.DeleteOptions(uid=uid)
         request = ateapi_pb2.DeleteActorRequest(actor=object_ref(name), any_state=any_state, options=options)
         return Call("DeleteActor", describe_actor(name), request, ateapi_pb2.Actor)
 
     def read_actor(self, reply: Any, name: ActorName) -> Actor:
-        """The actor in any of these replies; raises ComputeDeniedError unless it is the one of that name."""
+        """Extract the actor from a response and check that it is the requested one."""
         sent: ateapi_pb2.Actor = reply if isinstance(reply, ateapi_pb2.Actor) else reply.actor
         actor = Actor(
             ActorName(sent.metadata.atespace, sent.metadata.name),
@@ -200,13 +187,13 @@ class V04Messages:
 
 
 class IdentityCache(Generic[Value]):
-    """Values by the very object that they were made of; for several threads."""
+    """A thread-safe cache keyed by object identity, for immutable objects that are not hashable."""
 
     def __init__(self) -> None:
         self._entries: dict[tuple[int, Hashable], tuple[object, Value]] = {}
 
     def get(self, source: object, extra_key: Hashable, make: Callable[[], Value]) -> Value:
-        """What `make` gave for the object and something else; nothing is kept where it raises."""
+        """Return the value cached for `source` and `extra_key`, calling `make` on a miss."""
         key = id(source), extra_key
         found = self._entries.get(key)
         if found is not None and found[0] is source:
@@ -214,7 +201,7 @@ class IdentityCache(Generic[Value]):
         value = make()
         if len(self._entries) >= _MAX_CACHE_ENTRIES:
             self._entries.clear()
-        self._entries[key] = source, value  # the object stays alive, so that no other has its id
+        self._entries[key] = source, value  # Keeping `source` alive prevents reuse of its id.
         return value
 
 
@@ -225,9 +212,10 @@ def write_policy(
     rules: ateapi_pb2.EgressPolicyTemplate,
     deadline: RetryBudget,
 ) -> None:
-    """Give an actor its policy, or see that it has just that; `find` raises where the actor is gone.
+    """Create or update an actor's egress policy until it matches `rules`.
 
-    The calls know no UID of an actor, so that the caller looks at it before and after.
+    `find` must raise if the actor is gone. Policy RPCs take no actor UID, so the caller must verify the actor
+    before and after this call.
     """
     current: ateapi_pb2.EgressPolicy | None = None
     while current is None or not _has_rules(current, rules):
@@ -263,7 +251,7 @@ def _create_policy_call(
 def _update_policy_call(
     name: ActorName, rules: ateapi_pb2.EgressPolicyTemplate, current: ateapi_pb2.EgressPolicy
 ) -> Call[ateapi_pb2.EgressPolicy]:
-    """Replace just the policy that was seen."""
+    """Build an update that succeeds only if the policy is still `current`."""
     metadata = ateapi_pb2.ResourceMetadata(
         atespace=name.atespace, name=POLICY_NAME, uid=current.metadata.uid, version=current.metadata.version
     )
@@ -276,12 +264,8 @@ def _verify_policy(
     stored: ateapi_pb2.EgressPolicy, rules: ateapi_pb2.EgressPolicyTemplate, name: ActorName
 ) -> None:
     if not _has_rules(stored, rules):
-        message = (
-            f"the egress policy that Substrate stored for {describe_actor(name)} is not the committed one"
-        )
-        raise DriverRejectedError(
-            message, "see that the agent was rendered for the release of Substrate that runs"
-        )
+        message = f"the stored egress policy for {describe_actor(name)} differs from the committed one"
+        raise DriverRejectedError(message, "check that the render target matches the Substrate release")
 
 
 def _get_policy_call(name: ActorName) -> Call[ateapi_pb2.EgressPolicy]:
@@ -290,15 +274,12 @@ def _get_policy_call(name: ActorName) -> Call[ateapi_pb2.EgressPolicy]:
 
 
 def rule_set(rules: Iterable[ateapi_pb2.EgressRule]) -> frozenset[bytes]:
-    """What is the same for two lists of rules exactly where they allow and change the same.
-
-    Fields that are not known here count, too.
-    """
+    """Normalize egress rules for comparison, ignoring order and default ports but not unknown fields."""
     return frozenset(_normalize_rule(rule).SerializeToString(deterministic=True) for rule in rules)
 
 
 def _normalize_rule(rule: ateapi_pb2.EgressRule) -> ateapi_pb2.EgressRule:
-    """A rule with the ports that its protocol has without any, and all its lists in order."""
+    """Return a copy with default ports filled in and all lists sorted."""
     normalized = ateapi_pb2.EgressRule()
     normalized.CopyFrom(rule)
     if normalized.HasField("http"):
@@ -325,7 +306,7 @@ def _normalize_destinations(
 
 
 def _normalize_effects(part: ateapi_pb2.HTTPRule | ateapi_pb2.HTTPSRule) -> None:
-    """Headers by name in lower case; effects without any are none."""
+    """Lowercase and sort the header names, and remove empty effects."""
     headers = []
     for header in part.effects.replace_headers:
         copied = ateapi_pb2.CredentialHeader()
@@ -336,11 +317,3 @@ def _normalize_effects(part: ateapi_pb2.HTTPRule | ateapi_pb2.HTTPSRule) -> None
     part.effects.replace_headers.extend(sorted(headers, key=lambda header: header.header))
     if not part.effects.ByteSize():
         part.ClearField("effects")
-
-
-if TYPE_CHECKING:
-    _: type[ActorDriver] = V04Driver
-
-
-if TYPE_CHECKING:
-    __newest_messages: type[ActorMessages] = V04Messages

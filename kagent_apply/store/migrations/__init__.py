@@ -1,4 +1,4 @@
-"""The tables from one version to the next: `versions` has a module for each step."""
+"""Run the Alembic migrations in the `versions` package."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def migrate(connection: Connection) -> None:
-    """Bring the tables up to date in the open transaction; StoreUnusableError where they are newer."""
+    """Upgrade the schema in the current transaction. Raise StoreOpenError if the schema is too new."""
     config = Config(attributes={"connection": connection})
     config.set_main_option("script_location", str(Path(__file__).parent).replace("%", "%%"))
     config.set_main_option("path_separator", "os")
@@ -25,8 +25,8 @@ def migrate(connection: Connection) -> None:
     found = set(MigrationContext.configure(connection).get_current_heads())
     if found - {step.revision for step in steps.walk_revisions()}:
         raise StoreOpenError(
-            "the store was written by a newer version of this program",
-            "start that version, or a newer one",
+            "the store was written by a newer version of kagent-apply",
+            "upgrade kagent-apply",
         )
     if found != set(steps.get_heads()):
         command.upgrade(config, "head")

@@ -1,4 +1,4 @@
-"""What Alembic runs to take steps, on the connection that it is given and in its open transaction."""
+"""Alembic entry point. Runs migrations on the connection supplied by `migrate`."""
 
 from __future__ import annotations
 

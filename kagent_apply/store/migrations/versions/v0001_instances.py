@@ -1,4 +1,4 @@
-"""Instances, the lists that they are in, their shares, and the revisions that they need."""
+"""Initial schema: instances, the listing index, shares and prepared revisions."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _TIME: Final = sa.DateTime(timezone=True)
 
 
 def upgrade() -> None:
-    """Make the tables."""
+    """Create the tables."""
     _prepared_revisions()
     _instances()
     _listing()
