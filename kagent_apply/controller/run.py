@@ -384,9 +384,11 @@ def resolve_lease(settings: Settings, pod_namespace: str) -> LeaseConfig | None:
 
 def controller_options(settings: Settings) -> ControllerOptions:
     """What is watched and written by the settings."""
-    gc_options = GcOptions(settings.cluster_grace, exclusive_namespaces=frozenset(settings.cluster_own))
+    gc_options = GcOptions(
+        settings.cluster_grace, exclusive_namespaces=frozenset(settings.exclusive_namespaces)
+    )
     return ControllerOptions(
-        all_namespaces=settings.cluster_everywhere,
+        all_namespaces=settings.all_namespaces,
         write_status=settings.cluster_writes != "nothing",
         gc=gc_options if settings.cluster_writes == "all" else None,
         interval=min(_RESYNC_SECONDS, settings.cluster_grace),

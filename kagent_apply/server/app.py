@@ -83,11 +83,11 @@ def _build_listener(settings: Settings, components: Components) -> Server:
     if settings.tls_cert and settings.tls_key:
         tls = ServerTls(settings.tls_cert, settings.tls_key, settings.tls_client_ca)
     limits = ServerLimits(
-        max_waiting_operations=settings.operations,
-        max_concurrent_rpcs=settings.calls,
+        max_waiting_operations=settings.max_waiting_operations,
+        max_concurrent_rpcs=settings.max_concurrent_rpcs,
         max_connections=_max_connections(),
-        max_request_bytes=settings.largest_request,
-        max_rpc_timeout=settings.longest_call,
+        max_request_bytes=settings.max_request_bytes,
+        max_rpc_timeout=settings.max_rpc_timeout,
     )
     try:
         return build_server(components.dependencies, settings.listen, tls, limits, components.extensions)

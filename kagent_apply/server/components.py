@@ -286,9 +286,9 @@ def open_access(settings: Settings, warn: Callable[[str], None]) -> AccessContro
         AccessSettings(
             token_file=_path(settings.tokens),
             issuers=(issuer,) if settings.oidc_issuer else (),
-            certificates=tuple(CertificateField(name) for name in settings.certificates),
+            certificates=tuple(CertificateField(name) for name in settings.client_cert_identity),
             policy_file=_path(settings.policy),
-            limits=LimitSettings(_rate(settings), settings.calls_per_caller),
+            limits=LimitSettings(_rate(settings), settings.max_rpcs_per_caller),
             audit_file=_path(settings.audit),
         ),
         warn,
@@ -296,9 +296,9 @@ def open_access(settings: Settings, warn: Callable[[str], None]) -> AccessContro
 
 
 def _rate(settings: Settings) -> Rate | None:
-    if settings.rate is None:
+    if settings.rate_limit is None:
         return None
-    return Rate(settings.rate, max(1, int(settings.rate * _BURST_SECONDS)))
+    return Rate(settings.rate_limit, max(1, int(settings.rate_limit * _BURST_SECONDS)))
 
 
 def _path(path: Path | None) -> str:

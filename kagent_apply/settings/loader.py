@@ -107,11 +107,11 @@ def _check_combinations(settings: Settings) -> Iterator[SettingProblem]:
         ("oidc_issuer", "oidc_audiences"),
         ("oidc_audiences", "oidc_issuer"),
         ("oidc_jwks", "oidc_issuer"),
-        ("certificates", "tls_client_ca"),
+        ("client_cert_identity", "tls_client_ca"),
         ("kubeconfig", "cluster"),
         ("kube_context", "cluster"),
-        ("cluster_everywhere", "cluster"),
-        ("cluster_own", "cluster"),
+        ("all_namespaces", "cluster"),
+        ("exclusive_namespaces", "cluster"),
         ("cluster_lease", "cluster"),
     ):
         if getattr(settings, name) and not getattr(settings, other):
@@ -249,7 +249,7 @@ def _check_exposure(settings: Settings) -> Iterator[SettingProblem]:
             f"{exposed}, and there is no TLS", f"give `--tls-cert` and `--tls-key`, {_LOOPBACK_HINT}"
         )
     if not settings.authenticated:
-        methods = "`--tokens`, `--oidc-issuer` or `--certificates`"
+        methods = "`--tokens`, `--oidc-issuer` or `--client-cert-identity`"
         yield SettingProblem(f"{exposed}, and nobody is asked who calls", f"give {methods}, {_LOOPBACK_HINT}")
     if settings.embedded:
         hint = f"give the address of a Substrate in `--substrate`, {_LOOPBACK_HINT}"

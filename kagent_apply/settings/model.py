@@ -129,10 +129,8 @@ class Settings(BaseModel):
     cluster_writes: Literal["all", "status", "nothing"] = _setting(
         "all", "all|status|nothing", "what is written there: status and deletions, status alone, or nothing"
     )
-    cluster_everywhere: bool = _setting(
-        False, "", "watch all namespaces at once, not those of the pairs alone"
-    )
-    cluster_own: Namespaces = _setting(
+    all_namespaces: bool = _setting(False, "", "watch all namespaces at once, not those of the pairs alone")
+    exclusive_namespaces: Namespaces = _setting(
         (), "NAMESPACE,…", "the namespaces in which no other repository has agents"
     )
     cluster_grace: Seconds = _setting(
@@ -152,23 +150,23 @@ class Settings(BaseModel):
         None, "FILE", "the issuer's keys; default: fetched from where the issuer says that they are"
     )
     oidc_ca: Path | None = _setting(None, "FILE", "who vouches for the issuer's server")
-    certificates: CertificateFields = _setting(
+    client_cert_identity: CertificateFields = _setting(
         (), "uri|common-name,…", "what of a client's certificate names the caller"
     )
     policy: Path | None = _setting(
         None, "FILE", "who may do what; default: everybody with their own instances"
     )
     audit: Path | None = _setting(None, "FILE", "a line for each call")
-    rate: Annotated[float, Field(gt=0, allow_inf_nan=False)] | None = _setting(
+    rate_limit: Annotated[float, Field(gt=0, allow_inf_nan=False)] | None = _setting(
         None, "NUMBER", "calls a second of one caller, beyond a burst of ten seconds"
     )
-    calls_per_caller: Count | None = _setting(None, "NUMBER", "calls of one caller at once")
-    calls: Count = _setting(1_000, "NUMBER", "calls of all callers at once")
-    operations: Count = _setting(64, "NUMBER", "calls at once that wait for actors")
-    longest_call: Seconds = _setting(
+    max_rpcs_per_caller: Count | None = _setting(None, "NUMBER", "calls of one caller at once")
+    max_concurrent_rpcs: Count = _setting(1_000, "NUMBER", "calls of all callers at once")
+    max_waiting_operations: Count = _setting(64, "NUMBER", "calls at once that wait for actors")
+    max_rpc_timeout: Seconds = _setting(
         300.0, "SECONDS", "the longest deadline of a call, and that of one without"
     )
-    largest_request: Annotated[int, Field(ge=1_024, le=64 << 20)] = _setting(
+    max_request_bytes: Annotated[int, Field(ge=1_024, le=64 << 20)] = _setting(
         1 << 20, "BYTES", "the largest request that is read"
     )
     metrics_listen: OptionalListen = _setting(
@@ -192,7 +190,7 @@ class Settings(BaseModel):
     @property
     def authenticated(self) -> bool:
         """Whether callers have to prove who they are."""
-        return bool(self.tokens or self.oidc_issuer or self.certificates)
+        return bool(self.tokens or self.oidc_issuer or self.client_cert_identity)
 
 
 def state_directory(settings: Settings, environment: Mapping[str, str], home: Path, cwd: Path) -> Path:

@@ -93,7 +93,7 @@ class Metrics:
         method = ("service", "method")
         self._rpcs = self._counter("rpcs", "RPCs that ended, by gRPC status.", *method, "code")
         self._rpc_seconds = self._histogram("rpc_seconds", "How long RPCs took.", _LONG_BUCKETS, *method)
-        self._in_flight = self._gauge("rpcs_under_way", "RPCs that have not ended.")
+        self._in_flight = self._gauge("rpcs_in_flight", "RPCs that have not ended.")
         self._substrate_calls = self._counter(
             "compute_calls", "Calls to Substrate, by gRPC status.", "method", "code"
         )

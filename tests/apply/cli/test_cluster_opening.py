@@ -103,7 +103,7 @@ def test_what_is_written_is_what_was_asked_for(writes: str, publishes: bool, del
 
 
 def test_grace_and_namespaces_reach_what_deletes() -> None:
-    found = controller_options(settings(cluster_grace=2, cluster_own="a, b", cluster_everywhere=True))
+    found = controller_options(settings(cluster_grace=2, exclusive_namespaces="a, b", all_namespaces=True))
     assert found.gc is not None
     assert found.gc == GcOptions(2.0, exclusive_namespaces=frozenset({"a", "b"}))
     assert found.all_namespaces

@@ -156,7 +156,7 @@ def _git(hole: BlackHole, _directory: Path) -> tuple[str, ...]:
 
 
 def _cluster(hole: BlackHole, directory: Path) -> tuple[str, ...]:
-    return ("--cluster-own", "agent-team", *in_cluster(directory, hole.address))
+    return ("--exclusive-namespaces", "agent-team", *in_cluster(directory, hole.address))
 
 
 def _substrate(hole: BlackHole, directory: Path) -> tuple[str, ...]:

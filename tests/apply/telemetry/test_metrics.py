@@ -42,7 +42,7 @@ def test_an_rpc_is_counted_by_its_status_and_timed_by_its_method() -> None:
     assert value(found, "rpc_seconds_bucket", service=service, method=method, le="0.05") == 1
     assert value(found, "rpc_seconds_bucket", service=service, method=method, le="5.0") == 2
     assert value(found, "rpc_seconds_count", service=service, method=method) == 3
-    assert value(found, "rpcs_under_way") == 1
+    assert value(found, "rpcs_in_flight") == 1
 
 
 def test_an_operation_is_told_from_its_steps() -> None:

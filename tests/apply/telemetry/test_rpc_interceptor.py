@@ -55,7 +55,7 @@ def _behaviour(kind: str, unary: Callable[[Any, Any], bytes]) -> Callable[[Any, 
 def _ended(metrics: Metrics, method: str, code: str, service: str = SERVICE) -> float | None:
     """How many RPCs ended so, once those under way have: a client hears of the end before it is counted."""
     until = time.monotonic() + 30
-    while value(scraped(metrics.registry), "rpcs_under_way") and time.monotonic() < until:
+    while value(scraped(metrics.registry), "rpcs_in_flight") and time.monotonic() < until:
         time.sleep(0.01)
     return value(scraped(metrics.registry), "rpcs_total", service=service, method=method, code=code)
 
