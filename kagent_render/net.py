@@ -1,35 +1,44 @@
-"""The bounds of every transport, and one on work whose libraries only bound single socket operations.
+"""Limits, timeouts, TLS setup and error classification shared by all network clients.
 
-Seconds that a network may take in all, over several requests to it.
-
-A forward-only reader over the bytes that come out of an archive's outer compression.
+Servers are untrusted, so every exchange is limited in both time and size. Each client keeps its own
+redirect policy. `ssl` is imported on demand because most runs never use the network.
 """
 
 from __future__ import annotations
 
+import random
 import threading
 import time
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeVar
 from urllib.parse import urlsplit
 
 if TYPE_CHECKING:
+    import ssl
     from collections.abc import Callable, Iterator
-
 
 T = TypeVar("T")
 
 MIB: Final = 1 << 20
+CHUNK_BYTES: Final = 1 << 16
+MAX_REDIRECTS: Final = 5
+REDIRECT_STATUSES: Final = frozenset({301, 302, 303, 307, 308})
 
 _MAX_TEXT_LENGTH: Final = 120
 
 
 @dataclass(frozen=True, slots=True)
 class Timeouts:
-    """How long a server may take, in seconds; with the defaults a dead one is told within 15.
+    """Download timeouts, in seconds. The defaults detect an unresponsive server within 15 seconds.
 
-    `connect` and `read` bound single operations, `answer` the head of an answer however many attempts it
-    takes, `body` the bytes of one artifact. After `retry` no new attempt begins; `pause` is between two.
+    Attributes:
+        connect: Timeout for one connection attempt.
+        read: Timeout for one socket read.
+        headers: Total time to receive response headers, including retries and redirects.
+        body: Total time to download one artifact.
+        retry_window: Time after which no further retry starts.
+        retry_delay: Delay before the first retry.
     """
 
     connect: float = 4
@@ -40,11 +49,95 @@ class Timeouts:
     retry_delay: float = 0.25
 
 
-def run_with_timeout(seconds: float, work: Callable[[], T]) -> T:
-    """What `work` gives or raises; raises TimeoutError when it takes longer and leaves it behind.
+@dataclass(frozen=True, slots=True)
+class SizeLimits:
+    """Size limits for one artifact.
 
-    A server that sends one byte now and then, or a name with many dead addresses, outlasts any time-out of a
-    single read or connect.
+    Attributes:
+        entries: Maximum number of entries, checked before and after links are expanded.
+        content: Maximum total size of all files, in bytes.
+        archive: Maximum size of the download, in bytes.
+        ratio: Maximum ratio of decompressed to compressed size.
+        ratio_threshold: Decompressed size, in bytes, below which any ratio is accepted.
+    """
+
+    entries: int = 10_000
+    content: int = 100 * MIB
+    archive: int = 128 * MIB
+    ratio: int = 200
+    ratio_threshold: int = MIB
+
+
+def _ignore_progress(size: int) -> None:
+    pass
+
+
+@dataclass(frozen=True, slots=True)
+class FetchContext:
+    """Settings shared by all downloads of a run. `on_received` is called with the size of each chunk."""
+
+    limits: SizeLimits = field(default_factory=SizeLimits)
+    timeouts: Timeouts = field(default_factory=Timeouts)
+    on_received: Callable[[int], None] = _ignore_progress
+
+
+@dataclass(frozen=True, slots=True)
+class Deadline:
+    """A point in time on a monotonic clock."""
+
+    end: float
+    clock: Callable[[], float] = time.monotonic
+
+    @classmethod
+    def after(cls, seconds: float, clock: Callable[[], float] = time.monotonic) -> Deadline:
+        """Return a deadline that expires `seconds` from now."""
+        return cls(clock() + seconds, clock)
+
+    def remaining(self) -> float:
+        """Return the number of seconds left, or 0 if the deadline has passed."""
+        return max(0.0, self.end - self.clock())
+
+    def is_expired(self) -> bool:
+        """Return whether the deadline has passed."""
+        return self.clock() >= self.end
+
+
+@dataclass(slots=True)
+class Backoff:
+    """Exponential backoff with jitter. Not thread-safe.
+
+    Attributes:
+        initial: First delay, in seconds. It doubles after each failure.
+        maximum: Longest delay before jitter is applied, in seconds.
+        jitter: Range of the random factor that each delay is multiplied by.
+        rng: Source of random numbers between 0 and 1.
+    """
+
+    initial: float = 0.5
+    maximum: float = 30.0
+    jitter: tuple[float, float] = (0.8, 1.0)
+    rng: Callable[[], float] = random.random
+    _failures: int = field(default=0, init=False)
+
+    def next_delay(self) -> float:
+        """Record a failure and return the number of seconds to wait before retrying."""
+        delay = min(self.maximum, self.initial * 2.0 ** min(self._failures, 30))
+        self._failures += 1
+        low, high = self.jitter
+        return delay * (low + (high - low) * self.rng())
+
+    def reset(self) -> None:
+        """Return to the initial delay after a success."""
+        self._failures = 0
+
+
+def run_with_timeout(seconds: float, work: Callable[[], T]) -> T:
+    """Run `work` on a daemon thread and return its result or re-raise its exception.
+
+    Socket timeouts apply to single operations, so they do not stop a server that sends one byte at a time.
+
+    Raises:
+        TimeoutError: `work` did not finish in time. Its thread keeps running.
     """
     results: list[T] = []
     errors: list[BaseException] = []
@@ -66,7 +159,11 @@ def run_with_timeout(seconds: float, work: Callable[[], T]) -> T:
 
 
 class TimeBudget:
-    """What is left of a number of seconds; only work that it is spent on counts."""
+    """A time limit shared by several network operations.
+
+    Unlike a `Deadline`, it counts only the time spent in `run` and `sleep`. A slow credential helper
+    therefore does not cause a network timeout.
+    """
 
     def __init__(self, seconds: float, parent: TimeBudget | None = None) -> None:
         self._seconds = seconds
@@ -74,15 +171,15 @@ class TimeBudget:
 
     @property
     def remaining(self) -> float:
-        """The seconds that are left, here and in the whole that this is a part of; never less than none."""
+        """The number of seconds left in this budget or its parent, whichever is smaller."""
         return max(0.0, min(self._seconds, self._parent.remaining if self._parent else self._seconds))
 
     def sub_budget(self, seconds: float) -> TimeBudget:
-        """At most `seconds` of this, which count here as well."""
+        """Return a budget of at most `seconds` whose time is also charged to this one."""
         return TimeBudget(seconds, self)
 
     def run(self, work: Callable[[], T]) -> T:
-        """What `work` gives or raises; raises TimeoutError when it takes longer than what is left."""
+        """Return the result of `work`, or raise TimeoutError if the budget runs out first."""
         started = time.monotonic()
         try:
             return run_with_timeout(self.remaining, work)
@@ -90,7 +187,7 @@ class TimeBudget:
             self._charge(time.monotonic() - started)
 
     def sleep(self, seconds: float) -> None:
-        """Let that much time pass, or what is left where that is less."""
+        """Sleep for `seconds`, or until the budget runs out."""
         seconds = min(seconds, self.remaining)
         time.sleep(seconds)
         self._charge(seconds)
@@ -101,21 +198,38 @@ class TimeBudget:
             self._parent._charge(seconds)
 
 
+def read_limited(
+    read: Callable[[int], bytes],
+    limit: int,
+    overflow_error: Exception,
+    on_received: Callable[[int], None] = _ignore_progress,
+) -> bytes:
+    """Read a stream to its end, raising `overflow_error` as soon as it exceeds `limit` bytes."""
+    data = bytearray()
+    while chunk := read(CHUNK_BYTES):
+        data += chunk
+        on_received(len(chunk))
+        if len(data) > limit:
+            raise overflow_error
+    return bytes(data)
+
+
 class ByteStream:
-    """Reads exact amounts from an iterator of chunks."""
+    """A forward-only, file-like reader over an iterator of chunks."""
 
     def __init__(self, chunks: Iterator[bytes]) -> None:
-        self._chunks = chunks
+        # A decompressor yields empty chunks while it waits for more input.
+        self._chunks = filter(None, chunks)
         self._buffer = b""
         self._position = 0
 
     def read(self, size: int) -> bytes:
-        """The next `size` bytes; fewer only at the end of the stream."""
+        """Return the next `size` bytes, or fewer at the end of the stream."""
         parts = []
         while size > 0:
             if self._position == len(self._buffer):
                 self._buffer, self._position = next(self._chunks, b""), 0
-                if not self._buffer and not self._refill():
+                if not self._buffer:
                     break
             part = self._buffer[self._position : self._position + size]
             self._position += len(part)
@@ -124,37 +238,58 @@ class ByteStream:
         return b"".join(parts)
 
     def remaining_chunks(self) -> Iterator[bytes]:
-        """Everything that is left, in chunks."""
+        """Yield all unread data."""
         yield self._buffer[self._position :]
         self._buffer, self._position = b"", 0
         yield from self._chunks
 
-    def _refill(self) -> bool:
-        """Skip empty chunks, which a decompressor gives while it fills its window."""
-        for chunk in self._chunks:
-            if chunk:
-                self._buffer = chunk
-                return True
-        return False
 
+def create_tls_context(ca_file: str | None = None) -> ssl.SSLContext:
+    """Create a client context for TLS 1.2 or later.
 
-@dataclass(frozen=True, slots=True)
-class SizeLimits:
-    """Upper bounds of one archive; sizes in bytes, `ratio` as expanded to packed.
+    The context trusts only `ca_file` if one is given. Otherwise it trusts the system CAs, which
+    `SSL_CERT_FILE` and `SSL_CERT_DIR` can override.
 
-    `entries` counts what the archive lists, and again what the tree holds. `ratio` is only checked above
-    `ratio_from` expanded bytes, because small files of one character compress well and harm nobody.
+    Raises:
+        OSError: `ca_file` cannot be loaded.
     """
+    import ssl
 
-    entries: int = 10_000
-    content: int = 100 * MIB
-    archive: int = 128 * MIB
-    ratio: int = 200
-    ratio_threshold: int = MIB
+    context = ssl.create_default_context(cafile=ca_file or None)
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    return context
+
+
+def add_ca_bundle(context: ssl.SSLContext, path: str) -> None:
+    """Trust the CAs in a PEM file or an OpenSSL certificate directory. Raises OSError on failure."""
+    if Path(path).is_dir():
+        context.load_verify_locations(capath=path)
+    else:
+        context.load_verify_locations(cafile=path)
+
+
+def is_certificate_error(error: object) -> bool:
+    """Return whether `error`, or an exception that it wraps, is a certificate verification failure."""
+    import ssl
+
+    pending = [error]
+    while pending:
+        cause = pending.pop()
+        if isinstance(cause, ssl.SSLCertVerificationError):
+            return True
+        if isinstance(cause, BaseException):
+            # requests and urllib3 store the original exception in `args` or `reason`.
+            pending += [cause.__cause__, *cause.args, getattr(cause, "reason", None)]
+    return False
+
+
+def is_transient_status(status: int) -> bool:
+    """Return whether a request that failed with this HTTP status is worth retrying."""
+    return status == 429 or status >= 500
 
 
 def sanitize_text(text: str) -> str:
-    """Foreign text that is safe to print in a message: bounded, one line, without backticks."""
+    """Truncate untrusted text and replace backticks and control characters, for quoting in a message."""
     shown = "".join(
         char if char.isprintable() and char != "`" else "�" for char in text[: _MAX_TEXT_LENGTH + 1]
     )
@@ -162,23 +297,10 @@ def sanitize_text(text: str) -> str:
 
 
 def redact_url(url: str) -> str:
-    """`url` as scheme, host, port and path: without user information, query and fragment."""
+    """Return `url` without its credentials, query and fragment, for quoting in a message."""
     try:
         parts = urlsplit(url)
         host = parts.netloc.rpartition("@")[2]
     except ValueError:
         return "an unreadable URL"
     return sanitize_text(f"{parts.scheme}://{host}{parts.path}" if host else parts.path)
-
-
-def _ignore_progress(size: int) -> None:
-    """Tell nobody."""
-
-
-@dataclass(frozen=True, slots=True)
-class FetchContext:
-    """What holds for every fetch of one run; `received` is told the bytes of each piece that arrives."""
-
-    limits: SizeLimits = field(default_factory=SizeLimits)
-    timeouts: Timeouts = field(default_factory=Timeouts)
-    on_received: Callable[[int], None] = _ignore_progress
