@@ -1,3 +1,31 @@
-"""kagent-render: prepares kagent agents offline, from a Git repository to reviewable manifests."""
+"""Compile kagent agents from a Git repository into manifests that can be reviewed and applied.
+
+Start with `Project`. The exports are imported on first use, which keeps `kagent-render --version` fast.
+"""
+
+from importlib import import_module
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from kagent_render.diagnostics.model import Diagnostic
+    from kagent_render.errors import RenderError
+    from kagent_render.pipeline.options import Options
+    from kagent_render.project import CheckResult, Plan, Project
 
 __version__ = "0.1.0"
+__all__ = ["CheckResult", "Diagnostic", "Options", "Plan", "Project", "RenderError"]
+
+_MODULES = {
+    "CheckResult": "project",
+    "Diagnostic": "diagnostics.model",
+    "Options": "pipeline.options",
+    "Plan": "project",
+    "Project": "project",
+    "RenderError": "errors",
+}
+
+
+def __getattr__(name: str) -> object:
+    if name not in _MODULES:
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return getattr(import_module(f"{__name__}.{_MODULES[name]}"), name)

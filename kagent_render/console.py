@@ -1,7 +1,4 @@
-"""The whole error policy: what ends a command, and with which status.
-
-Commands by name, each imported when it is called.
-"""
+"""Command line support shared by both programs: error handling, lazy commands, color and completion."""
 
 from __future__ import annotations
 
@@ -16,12 +13,14 @@ from typing import TYPE_CHECKING, Any, TextIO
 
 import click
 
+from kagent_render.errors import RenderError
+
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
 
 class ExitCode(IntEnum):
-    """Exit statuses, the same for every command."""
+    """The exit codes of all commands."""
 
     CLEAN = 0
     FINDINGS = 1
@@ -33,9 +32,11 @@ class ExitCode(IntEnum):
 
 @contextmanager
 def handle_errors(program: str, interrupted: str) -> Iterator[None]:
-    """Turn whatever a command lets through into one message and the right status, never a traceback.
+    """Convert any exception into a short message on stderr and an exit code.
 
-    `interrupted` is what somebody who interrupts the program has to know.
+    Args:
+        program: The name of the executable.
+        interrupted: The message to print after Ctrl-C.
     """
     try:
         yield
@@ -46,24 +47,42 @@ def handle_errors(program: str, interrupted: str) -> Iterator[None]:
         click.echo(f"interrupted: {interrupted}", err=True)
         sys.exit(ExitCode.INTERRUPTED)
     except Exception as error:
-        _report_bug(program, error)
-        sys.exit(ExitCode.BUG)
+        sys.exit(report_error(error) or _report_bug(program, error))
+
+
+def report_error(error: Exception) -> int | None:
+    """Print an error that is meant for users and return its exit code. Return None for any other error.
+
+    An error is meant for users if it is a plain `RenderError` or has an `exit_code` attribute. The message of
+    any other exception may quote credentials from the input, so it must not be printed.
+    """
+    exit_code = ExitCode.USAGE if type(error) is RenderError else getattr(error, "exit_code", None)
+    if exit_code is not None:
+        print_error(str(error), getattr(error, "hint", None))
+    return exit_code
+
+
+def print_error(message: str, hint: str | None = None) -> None:
+    """Print an error message and its hint to stderr."""
+    click.echo(f"error: {message}", err=True)
+    if hint:
+        click.echo(f"  hint: {hint}", err=True)
 
 
 def silence_streams() -> None:
-    """Send what is still to come nowhere: Python would complain about a closed pipe again at exit."""
+    """Redirect stdout and stderr to /dev/null, so that Python does not report a broken pipe at exit."""
     devnull = os.open(os.devnull, os.O_WRONLY)
     for stream in (sys.stdout, sys.stderr):
         os.dup2(devnull, stream.fileno())
 
 
-def _report_bug(program: str, error: Exception) -> None:
-    """Say that this is ours, and where; the error's own text may quote input, so it stays out."""
+def _report_bug(program: str, error: Exception) -> ExitCode:
+    """Print the type and location of an unexpected exception, but not its message."""
     package = program.replace("-", "_")
     debug_variable = f"{package.upper()}_TRACEBACK"
     if os.environ.get(debug_variable):
         traceback.print_exc()
-        return
+        return ExitCode.BUG
     package_prefix = f"{package}{os.sep}"
     frames = [
         f"{frame.filename.rpartition(package_prefix)[2]}:{frame.lineno}"
@@ -72,14 +91,16 @@ def _report_bug(program: str, error: Exception) -> None:
     ]
     location = f" at {frames[-1]}" if frames else ""
     click.echo(f"bug: {program} failed with {type(error).__name__}{location}", err=True)
-    click.echo(f"  hint: report this; `{debug_variable}=1` prints the whole traceback", err=True)
+    click.echo(f"  hint: please report this; set `{debug_variable}=1` to see the traceback", err=True)
+    return ExitCode.BUG
 
 
 class LazyGroup(click.Group):
-    """A group that knows its commands without importing them.
+    """A command group that imports a command's module only when the command runs.
 
-    `summaries` has each command's line of help, in the order of use; its module is in `package`, and
-    has its name with `_` for `-`.
+    Args:
+        package: The package with one module per command. Each module defines `command`.
+        summaries: The one-line help of each command, in display order.
     """
 
     def __init__(self, *, package: str, summaries: Mapping[str, str], **options: Any) -> None:
@@ -88,11 +109,11 @@ class LazyGroup(click.Group):
         self._summaries = summaries
 
     def list_commands(self, ctx: click.Context) -> list[str]:  # noqa: ARG002
-        """The commands in the order of use."""
+        """Return the command names in display order."""
         return list(self._summaries)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:  # noqa: ARG002
-        """Import one command's module."""
+        """Import and return a command, or return None if the name is unknown."""
         if cmd_name not in self._summaries:
             return None
         module = import_module(f"{self._package}.{cmd_name.replace('-', '_')}")
@@ -100,21 +121,51 @@ class LazyGroup(click.Group):
         return command
 
     def invoke(self, ctx: click.Context) -> Any:
-        """Run a command; one whose reader went away, as `head` does, ends without a word."""
+        """Run a command and report its errors. Exit silently if the reader of the output closed the pipe."""
         try:
             return super().invoke(ctx)
         except BrokenPipeError:
             silence_streams()
             raise click.exceptions.Exit(ExitCode.BROKEN_PIPE) from None
+        except (click.ClickException, click.exceptions.Exit):
+            raise
+        except Exception as error:
+            if (exit_code := report_error(error)) is None:
+                raise
+            raise click.exceptions.Exit(exit_code) from None
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002
-        """List the commands without importing any."""
+        """List the commands in the help text without importing them."""
         with formatter.section("Commands"):
             formatter.write_dl(list(self._summaries.items()))
 
 
 def use_color(choice: str, stream: TextIO) -> bool:
-    """Whether to colour a stream: as asked, else on a terminal unless NO_COLOR is set (no-color.org)."""
+    """Decide whether to color a stream, given the value of `--color`. Honors https://no-color.org."""
     if choice != "auto":
         return choice == "always"
     return stream.isatty() and not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb"
+
+
+def completion_command(program: str) -> click.Command:
+    """Build the `completion` command for the executable named `program`."""
+    help_text = f"""Print the tab completion script for a shell.
+
+    \b
+    bash:  source <({program} completion bash)
+    zsh:   source <({program} completion zsh)
+    fish:  {program} completion fish | source
+    """
+
+    @click.command(help=help_text)
+    @click.argument("shell", type=click.Choice(["bash", "zsh", "fish"]))
+    @click.pass_context
+    def command(context: click.Context, shell: str) -> None:
+        from click.shell_completion import get_completion_class
+
+        completion = get_completion_class(shell)
+        assert completion is not None
+        variable = f"_{program.replace('-', '_').upper()}_COMPLETE"
+        click.echo(completion(context.find_root().command, {}, program, variable).source())
+
+    return command

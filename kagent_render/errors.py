@@ -1,23 +1,17 @@
-"""TODO."""
-
-from __future__ import annotations
-
-import click
-
-from kagent_render.console import ExitCode
+"""The base class of the exceptions that kagent-render raises."""
 
 
-class RenderError(click.ClickException):
-    """Something around the program keeps it from going on: a missing root, an unreadable repository."""
+class RenderError(Exception):
+    """An error that stops the renderer, such as an unreadable repository or a read-only output directory.
 
-    exit_code = ExitCode.USAGE
+    Problems in manifests are returned as diagnostics instead.
 
-    def __init__(self, message: str, hint: str | None = None) -> None:
+    Attributes:
+        message: What went wrong.
+        hint: How to fix it, if known.
+    """
+
+    def __init__(self, message: str = "", hint: str | None = None) -> None:
         super().__init__(message)
+        self.message = message
         self.hint = hint
-
-    def show(self, file: object = None) -> None:  # noqa: ARG002
-        """Print the message and its hint on stderr."""
-        click.echo(f"error: {self.message}", err=True)
-        if self.hint:
-            click.echo(f"  hint: {self.hint}", err=True)

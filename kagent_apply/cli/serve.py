@@ -15,7 +15,7 @@ import click
 
 from kagent_apply.settings.loader import ENV_PREFIX, ConfigFile, SettingsError, flag_name, load_settings
 from kagent_apply.settings.model import Settings
-from kagent_render.console import ExitCode
+from kagent_render.console import ExitCode, print_error
 from kagent_render.errors import RenderError
 
 if TYPE_CHECKING:
@@ -103,7 +103,7 @@ def _load_settings(config: Path | None, flags: dict[str, Any]) -> Settings:
         settings, odd = load_settings(flags, os.environ, _read_config_file(named) if named else None)
     except SettingsError as error:
         for fault in error.problems:
-            RenderError(fault.message, fault.hint).show()
+            print_error(fault.message, fault.hint)
         raise click.exceptions.Exit(ExitCode.USAGE) from None
     for fault in odd:
         click.echo(f"warning: {fault.message}\n  hint: {fault.hint}", err=True)

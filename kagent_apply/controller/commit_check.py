@@ -29,7 +29,6 @@ from kagent_apply.controller.commit_status import (
 from kagent_apply.local.database import ControlError
 from kagent_apply.local.directories import lock_directory
 from kagent_apply.model.instance import AgentName
-from kagent_render.cli.progress import Progress
 from kagent_render.compile.adapters import get_adapter
 from kagent_render.compile.capabilities import choose_record
 from kagent_render.diagnostics.reasons import Reason
@@ -43,7 +42,7 @@ from kagent_render.lock.io import read_lock
 from kagent_render.lock.model import Lock
 from kagent_render.output.layout import FileRole, classify_path
 from kagent_render.pipeline.check import check_root
-from kagent_render.pipeline.options import RunOptions
+from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_render.pipeline.policy import effective_image, effective_worker_pool
 from kagent_render.pipeline.roots import GitOutputReader, list_nested_roots, open_roots_at
 from kagent_render.pipeline.usage import in_use_documents_valid, names_in_use
@@ -96,11 +95,11 @@ def check_commit(repository: Path, commit: str) -> CommitStatus:
 
 def _check_roots(repository: Path, commit: str) -> CommitStatus:
     settings = RunOptions(
-        repository, locked=True, offline=True, revision=commit, format="json", use_cache=False
+        repository, offline=True, revision=commit, use_cache=False
     )
     builder = _SummaryBuilder(commit)
     for root in open_roots_at(settings, list_nested_roots(settings)):
-        builder.add(check_root(root, settings, Progress(colour=False)))
+        builder.add(check_root(root, settings, no_progress))
     return builder.build()
 
 

@@ -17,8 +17,6 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-import click
-
 from kagent_apply.auth.access import AccessSettings, open_access_control
 from kagent_apply.auth.audit import AuditRecord, request_digest
 from kagent_apply.auth.authn import CertificateField
@@ -43,6 +41,7 @@ from kagent_apply.telemetry.events import Telemetry, open_telemetry
 from kagent_apply.telemetry.instrumentation import InstrumentedTransport, instrument_store, trace_methods
 from kagent_apply.telemetry.probes import ProbeServer, ReadinessCheck, ReadinessChecker, probe_pages
 from kagent_apply.telemetry.tracing import outgoing_headers
+from kagent_render.console import print_error
 from kagent_render.errors import RenderError
 
 if TYPE_CHECKING:
@@ -254,7 +253,7 @@ def _telling_faults() -> Iterator[None]:
         cause = (error.strerror or "it failed").lower()
         place = f"`{error.filename}`" if error.filename else "a file"
         raise RenderError(f"{place} cannot be used: {cause}", "see to its path, mode and owner") from None
-    except click.ClickException:
+    except RenderError:
         raise
     except InvalidFileError as error:
         *others, last = (
@@ -262,7 +261,7 @@ def _telling_faults() -> Iterator[None]:
             for fault in error.problems
         )
         for other in others:
-            other.show()
+            print_error(other.message, other.hint)
         raise last from None
     except Exception as error:
         # Each room's own errors have one sentence for the operator; what has none is a bug.

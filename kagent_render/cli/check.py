@@ -11,13 +11,13 @@ import click
 from kagent_render.cli.options import (
     CI_FORMATS,
     FORMATS,
+    CliOptions,
     max_size_option,
     shared_options,
     update_images_option,
 )
 from kagent_render.console import ExitCode
-from kagent_render.pipeline.check import CheckedRoot, check_root
-from kagent_render.pipeline.options import RunOptions
+from kagent_render.project import CheckResult, open_projects
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 @shared_options((*FORMATS, *CI_FORMATS))
 @max_size_option
 @update_images_option
-def command(settings: RunOptions) -> None:
+def command(settings: CliOptions) -> None:
     """Say whether the locks and manifests below PATH are those that `render` would write.
 
     Exits 1 when anything is stale, missing or edited, and names the input that made it so.
@@ -37,12 +37,12 @@ def command(settings: RunOptions) -> None:
     sys.exit(run_check(settings))
 
 
-def run_check(settings: RunOptions) -> ExitCode:
+def run_check(settings: CliOptions) -> ExitCode:
     """Check every root that PATH means, afresh or not; the status is what the program exits with."""
     return print_check_results([checked.report for checked in check_roots(settings)], settings)
 
 
-def print_check_results(reports: Sequence[RootReport], settings: RunOptions) -> ExitCode:
+def print_check_results(reports: Sequence[RootReport], settings: CliOptions) -> ExitCode:
     """Print what checking gave; the status is what the program exits with."""
     from kagent_render.cli.report import print_reports
     from kagent_render.pipeline.results import exit_code_for
@@ -51,17 +51,12 @@ def print_check_results(reports: Sequence[RootReport], settings: RunOptions) -> 
     return exit_code_for(diagnostic for report in reports for diagnostic in report.diagnostics)
 
 
-def check_roots(settings: RunOptions) -> list[CheckedRoot]:
-    """Check every root that PATH means without a word."""
+def check_roots(settings: CliOptions) -> list[CheckResult]:
+    """Check the selected roots while showing progress."""
     from kagent_render.cli.progress import show_progress
-    from kagent_render.pipeline.roots import open_roots, translate_output_errors
 
-    with show_progress(wanted=settings.format == "text", colour=settings.color) as progress:
-        checked = []
-        for root in open_roots(settings):
-            with translate_output_errors(root):
-                checked.append(check_root(root, settings, progress))
-    return checked
+    with show_progress(settings) as progress:
+        return [project.check(settings, progress=progress) for project in open_projects(settings)]
 
 
 def format_check_summary(report: RootReport, *, verified: bool) -> str:

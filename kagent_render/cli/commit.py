@@ -12,7 +12,7 @@ from dataclasses import replace
 
 import click
 
-from kagent_render.cli.options import SOURCE_FLAGS, shared_options, update_images_option
+from kagent_render.cli.options import SOURCE_FLAGS, CliOptions, shared_options, update_images_option
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import (
     build_document,
@@ -26,7 +26,6 @@ from kagent_render.cli.report import (
 from kagent_render.console import ExitCode
 from kagent_render.gitops.branch import CommitRequest, CommitResult, _BranchPublisher, _open_source
 from kagent_render.gitops.errors import translate_git_errors
-from kagent_render.pipeline.options import RunOptions
 from kagent_render.pipeline.results import exit_code_for
 
 
@@ -47,7 +46,7 @@ from kagent_render.pipeline.results import exit_code_for
 @click.option("--forward", is_flag=True, help="Do nothing where the branch has the output of a later commit.")
 @click.option("--dry-run", is_flag=True, help="Say what would be committed, and commit nothing.")
 def command(
-    settings: RunOptions,
+    settings: CliOptions,
     branch: str,
     remote: str | None,
     message: str | None,
@@ -74,7 +73,7 @@ def command(
     sys.exit(commit(dataclasses.replace(settings, revision=revision), request))
 
 
-def _print_result(result: CommitResult, settings: RunOptions) -> None:
+def _print_result(result: CommitResult, settings: CliOptions) -> None:
     """One JSON object, or what was found and a last line for each root."""
     if settings.format == "json":
         _print_json(result)
@@ -129,10 +128,10 @@ def _describe_result(result: CommitResult) -> str:
     return f"`{result.branch}` is at {result.new[:12]}, {made} {files} from {source}{to}"
 
 
-def commit(settings: RunOptions, request: CommitRequest) -> ExitCode:
+def commit(settings: CliOptions, request: CommitRequest) -> ExitCode:
     """Render a revision onto a branch; the status is what the program exits with."""
     with (
-        show_progress(wanted=settings.format == "text", colour=settings.color) as progress,
+        show_progress(settings) as progress,
         translate_git_errors(),
     ):
         source = _open_source(settings)

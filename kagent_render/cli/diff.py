@@ -9,10 +9,9 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from kagent_render.cli.options import SOURCE_FLAGS, shared_options
+from kagent_render.cli.options import SOURCE_FLAGS, CliOptions, shared_options
 from kagent_render.console import ExitCode, use_color
 from kagent_render.diagnostics.text import printable
-from kagent_render.pipeline.options import RunOptions
 from kagent_render.review.diff import _match_roots
 
 if TYPE_CHECKING:
@@ -47,7 +46,7 @@ MAX_SIZE = 65_536
 )
 @shared_options(FORMATS, takes_path=False, hidden=SOURCE_FLAGS - {"--staged"} | {"--locked", "--frozen"})
 def command(
-    settings: RunOptions,
+    settings: CliOptions,
     base: str | None,
     head: str | None,
     exit_code: bool,
@@ -66,14 +65,14 @@ def command(
     sys.exit(_exit_status(review, exit_code=exit_code, fail_on=fail_on))
 
 
-def compare(base: str | None, head: str | None, settings: RunOptions) -> tuple[Review, list[SideErrors]]:
+def compare(base: str | None, head: str | None, settings: CliOptions) -> tuple[Review, list[SideErrors]]:
     """Prepare both sides in memory and compare them; gives what kept anything from being prepared as well."""
     from kagent_render.cli.progress import show_progress
     from kagent_render.review.diff import _review_root, resolve_sides
     from kagent_render.review.model import Review, merge_reviews
 
     before, after = resolve_sides(base, head, settings)
-    with show_progress(wanted=settings.format == "text", colour=settings.color) as progress:
+    with show_progress(settings) as progress:
         parts = [
             _review_root(old, new, (before, after), progress)
             for old, new in _match_roots(before, after, settings)
@@ -83,7 +82,7 @@ def compare(base: str | None, head: str | None, settings: RunOptions) -> tuple[R
 
 
 def print_review(
-    review: Review, errors: Sequence[SideErrors], settings: RunOptions, max_size: int = MAX_SIZE
+    review: Review, errors: Sequence[SideErrors], settings: CliOptions, max_size: int = MAX_SIZE
 ) -> None:
     """Write a review to stdout in the format that is asked for, and errors to stderr unless JSON has them."""
     for found in errors if settings.format != "json" else ():

@@ -17,14 +17,13 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from kagent_render.agentplugin.model import AgentOutcome
-from kagent_render.cli.options import shared_options
+from kagent_render.cli.options import CliOptions, shared_options
 from kagent_render.compile.capabilities import format_capability
 from kagent_render.console import ExitCode, use_color
 from kagent_render.diagnostics.model import Severity, deduplicate, format_field, serialize_object_ref
 from kagent_render.diagnostics.text import Style, printable
 from kagent_render.errors import RenderError
 from kagent_render.explain.pair import CapabilityLine, CapabilityNeed, report_capabilities
-from kagent_render.pipeline.options import RunOptions
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -50,7 +49,7 @@ _MAX_CELL_WIDTH = 26
 @click.argument("pair")
 @click.argument("field", required=False, default="")
 @shared_options()
-def command(settings: RunOptions, pair: str, field: str) -> None:
+def command(settings: CliOptions, pair: str, field: str) -> None:
     """Show where the values of PAIR come from: namespace/harness/template, or namespace/name.
 
     The second is a platform agent, of whose Component FIELD is a field, such as `volumes` or `data`.
@@ -63,7 +62,7 @@ def command(settings: RunOptions, pair: str, field: str) -> None:
     sys.exit(explain(settings, pair, field))
 
 
-def explain(settings: RunOptions, name: str, field: str) -> ExitCode:
+def explain(settings: CliOptions, name: str, field: str) -> ExitCode:
     """Explain one pair; the status is what the program exits with."""
     from kagent_render.pipeline.check import report_pairs
     from kagent_render.pipeline.results import RootReport, exit_code_for
@@ -91,7 +90,7 @@ def explain(settings: RunOptions, name: str, field: str) -> ExitCode:
 
 
 def _explain_agent(
-    root: Root, preparation: Preparation, outcome: AgentOutcome, settings: RunOptions, field: str
+    root: Root, preparation: Preparation, outcome: AgentOutcome, settings: CliOptions, field: str
 ) -> ExitCode:
     from kagent_render.explain.pair import filter_explanations
     from kagent_render.explain.platform_agent import explain_agent
@@ -111,7 +110,7 @@ def _explain_agent(
 
 
 def _show(
-    explanations: Sequence[Explanation], name: str, field: str, root: Root, settings: RunOptions
+    explanations: Sequence[Explanation], name: str, field: str, root: Root, settings: CliOptions
 ) -> None:
     if not explanations:
         raise RenderError(
@@ -126,7 +125,7 @@ def _show(
         _print_explanations(explanations, root, settings)
 
 
-def _print_errors(reports: Sequence[RootReport], settings: RunOptions) -> None:
+def _print_errors(reports: Sequence[RootReport], settings: CliOptions) -> None:
     """Say why there is nothing to explain."""
     from kagent_render.cli.report import print_diagnostics, print_json
 
@@ -138,7 +137,7 @@ def _print_errors(reports: Sequence[RootReport], settings: RunOptions) -> None:
 
 
 def _find_subject(
-    roots: Sequence[Root], settings: RunOptions, name: str
+    roots: Sequence[Root], settings: CliOptions, name: str
 ) -> tuple[Root, Preparation, PairOutcome | AgentOutcome]:
     """The one root that has the pair or platform agent, with its preparation."""
     from kagent_render.cli.progress import show_progress
@@ -146,7 +145,7 @@ def _find_subject(
 
     known: list[str] = []
     found: list[tuple[Root, Preparation, PairOutcome | AgentOutcome]] = []
-    with show_progress(wanted=settings.format == "text", colour=settings.color) as progress:
+    with show_progress(settings) as progress:
         for root in roots:
             assert root.config is not None
             preparation = prepare_root(root, root.config, settings, progress)
@@ -208,7 +207,7 @@ def _explanation_json(entry: Explanation) -> dict[str, Any]:
     }
 
 
-def _print_explanations(explanations: Sequence[Explanation], root: Root, settings: RunOptions) -> None:
+def _print_explanations(explanations: Sequence[Explanation], root: Root, settings: CliOptions) -> None:
     from kagent_render.diagnostics.text import Style
 
     colour = use_color(settings.color_mode, sys.stdout)
@@ -233,7 +232,7 @@ def _print_explanations(explanations: Sequence[Explanation], root: Root, setting
             click.echo(f"      {style.dim(entry.note)}", color=colour)
 
 
-def explain_capabilities(compiled: CompiledPair, settings: RunOptions) -> None:
+def explain_capabilities(compiled: CompiledPair, settings: CliOptions) -> None:
     """Print the record of a pair, whether or not it lets the pair be prepared."""
     lines = report_capabilities(compiled)
     if settings.format == "json":
@@ -278,7 +277,7 @@ def _capability_json(line: CapabilityLine) -> dict[str, Any]:
 
 
 def _print_capabilities(
-    compiled: CompiledPair, lines: Sequence[CapabilityLine], settings: RunOptions
+    compiled: CompiledPair, lines: Sequence[CapabilityLine], settings: CliOptions
 ) -> None:
     colour = use_color(settings.color_mode, sys.stdout)
     style = Style(colour)

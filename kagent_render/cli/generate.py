@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING
 
 import click
 
-from kagent_render.cli.options import shared_options
+from kagent_render.cli.options import CliOptions, shared_options
 from kagent_render.cli.report import format_subject_counts, print_diagnostics, print_summary
 from kagent_render.cli.termination import handle_sigterm
 from kagent_render.console import ExitCode
 from kagent_render.diagnostics.text import printable
 from kagent_render.gitops.generate import GenerateResult
-from kagent_render.pipeline.options import RunOptions, network_guard
+from kagent_render.pipeline.options import network_guard
 
 if TYPE_CHECKING:
     from kagent_render.pipeline.results import RootReport
@@ -35,7 +35,7 @@ FORMATS = ("yaml", "json")
 @click.option("--argocd", is_flag=True, help="Take parameters from ARGOCD_APP_PARAMETERS.")
 @click.option("--discover", is_flag=True, help="Print the roots that PATH means, and nothing without any.")
 @click.option("--parameters", is_flag=True, help="Print the parameters that Argo CD announces, as JSON.")
-def command(settings: RunOptions, allow_empty: bool, argocd: bool, discover: bool, parameters: bool) -> None:
+def command(settings: CliOptions, allow_empty: bool, argocd: bool, discover: bool, parameters: bool) -> None:
     """Print every object that the output below PATH gives, once it is verified.
 
     Always frozen: writes nothing and opens no socket. Where anything is stale, missing or edited, it exits 1,
@@ -66,7 +66,7 @@ def command(settings: RunOptions, allow_empty: bool, argocd: bool, discover: boo
     sys.exit(generated.status)
 
 
-def _apply_argocd_parameters(settings: RunOptions, *, allow_empty: bool) -> tuple[RunOptions, bool]:
+def _apply_argocd_parameters(settings: CliOptions, *, allow_empty: bool) -> tuple[CliOptions, bool]:
     """The settings and `allow_empty` as Argo CD's parameters change them."""
     from kagent_render.gitops.argocd import read_parameters, resolve_directory
 
@@ -76,7 +76,7 @@ def _apply_argocd_parameters(settings: RunOptions, *, allow_empty: bool) -> tupl
     return changed, allow_empty or parameters.allow_empty
 
 
-def print_reports(generated: GenerateResult, settings: RunOptions) -> None:
+def print_reports(generated: GenerateResult, settings: CliOptions) -> None:
     """What was found, on stderr and without source lines."""
     for report in generated.reports:
         print_diagnostics(report, settings, excerpts=False)

@@ -20,12 +20,11 @@ import click
 
 from kagent_render.api.hub import Isolation
 from kagent_render.api.source_identity import abbreviate_hashes
-from kagent_render.cli.options import shared_options
+from kagent_render.cli.options import CliOptions, shared_options
 from kagent_render.cli.report import describe_binding
 from kagent_render.console import ExitCode, use_color
 from kagent_render.diagnostics.text import printable
 from kagent_render.errors import RenderError
-from kagent_render.pipeline.options import RunOptions
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -51,7 +50,7 @@ _KIND_WIDTH = len("RemoteMCPServer")
     "--impact", "query", metavar="WHAT", help="Say what an object, file, artifact or image reaches."
 )
 @click.option("--brief", is_flag=True, help="Leave out what agents use.")
-def command(settings: RunOptions, arguments: tuple[str, ...], query: str | None, brief: bool) -> None:
+def command(settings: CliOptions, arguments: tuple[str, ...], query: str | None, brief: bool) -> None:
     """Draw the trees of pairs with their runtimes, and platform agents with their plugins.
 
     PAIR is namespace/harness/template, or namespace/name for a platform agent; without any, all are drawn. An
@@ -71,7 +70,7 @@ def command(settings: RunOptions, arguments: tuple[str, ...], query: str | None,
 
 
 def graph(
-    settings: RunOptions, paths: Sequence[Path], names: Sequence[str], query: str | None, *, brief: bool
+    settings: CliOptions, paths: Sequence[Path], names: Sequence[str], query: str | None, *, brief: bool
 ) -> ExitCode:
     """Draw every root that the paths mean; the status is what the program exits with."""
 
@@ -92,7 +91,7 @@ def graph(
     return exit_code_for(diagnostic for item in graphs for diagnostic in item.report.diagnostics)
 
 
-def _load_graphs(settings: RunOptions, paths: Sequence[Path]) -> list[_ProjectGraph] | None:
+def _load_graphs(settings: CliOptions, paths: Sequence[Path]) -> list[_ProjectGraph] | None:
     """Every root that the paths mean, once; None where one has no valid configuration, which is then told."""
 
     from kagent_render.cli.progress import show_progress
@@ -110,7 +109,7 @@ def _load_graphs(settings: RunOptions, paths: Sequence[Path]) -> list[_ProjectGr
         _print_errors(broken, settings)
         return None
     graphs = []
-    with show_progress(wanted=settings.format == "text", colour=settings.color) as progress:
+    with show_progress(settings) as progress:
         for root in roots:
             assert root.config is not None
             preparation = prepare_root(root, root.config, settings, progress)
@@ -121,7 +120,7 @@ def _load_graphs(settings: RunOptions, paths: Sequence[Path]) -> list[_ProjectGr
     return graphs
 
 
-def _print_errors(reports: Sequence[RootReport], settings: RunOptions) -> None:
+def _print_errors(reports: Sequence[RootReport], settings: CliOptions) -> None:
     from kagent_render.cli.report import print_diagnostics, print_json
 
     if settings.format == "json":
@@ -227,7 +226,7 @@ def _unknown_object_error(query: str, known: Iterable[str]) -> RenderError:
 
 
 def _print_graphs(
-    graphs: Sequence[_ProjectGraph], settings: RunOptions, query: str | None, *, brief: bool
+    graphs: Sequence[_ProjectGraph], settings: CliOptions, query: str | None, *, brief: bool
 ) -> None:
     """Write every root in the format that was asked for; `query` is the question that was answered."""
     if settings.format == "json":
@@ -267,7 +266,7 @@ def _draw(overviews: Sequence[Overview], output_format: str, query: str | None, 
 
 
 def _print_text(
-    graphs: Sequence[_ProjectGraph], settings: RunOptions, query: str | None, *, brief: bool
+    graphs: Sequence[_ProjectGraph], settings: CliOptions, query: str | None, *, brief: bool
 ) -> None:
 
     from kagent_render.diagnostics.text import Style, printable

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import click
 
+from kagent_render.cli.options import CliOptions
 from kagent_render.cli.render import run_render
 from kagent_render.console import ExitCode
 from kagent_render.git.command import GitRunner
@@ -18,7 +19,6 @@ from kagent_render.gitops.merge_setup import (
     list_unstaged,
     stage_files,
 )
-from kagent_render.pipeline.options import RunOptions
 
 _ARGS_WITHOUT_LABELS = 4
 _ARGS_WITH_LABELS = 7
@@ -84,4 +84,4 @@ def _render_output(output: Path) -> ExitCode:
     directory = output.parent
     while not (directory / "kagent-render.yaml").is_file():
         directory = directory.parent
-    return run_render(RunOptions(directory))
+    return run_render(CliOptions(directory))

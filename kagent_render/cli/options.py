@@ -1,4 +1,4 @@
-"""The flags that several commands share, and what they say together."""
+"""Command line options that several commands share."""
 
 from __future__ import annotations
 
@@ -11,16 +11,41 @@ from typing import Any
 
 import click
 
+from kagent_render.console import use_color
 from kagent_render.pipeline.options import RunOptions, network_guard
 
 FORMATS = ("text", "json")
-"""What every command writes."""
+"""The output formats that most commands support."""
 
 SOURCE_FLAGS = frozenset(("--staged", "--rev", "--filename"))
-"""The flags that read something else than the work tree."""
+"""The flags that select an input other than the working tree."""
 
 CI_FORMATS = ("sarif", "github", "gitlab", "markdown")
-"""What CI systems read: findings alone, each at a file of the repository."""
+"""The output formats for CI systems. They contain only diagnostics."""
+
+
+@dataclasses.dataclass(frozen=True)
+class CliOptions(RunOptions):
+    """The parsed shared options: `RunOptions` plus the flags that only commands use.
+
+    Attributes:
+        locked: Check instead of writing.
+        format: The value of `--output`.
+        color_mode: The value of `--color`.
+        verbose: Show notes and do not shorten lists.
+        max_size: The maximum size of Markdown output, in bytes.
+    """
+
+    locked: bool = False
+    format: str = "text"
+    color_mode: str = "auto"
+    verbose: bool = False
+    max_size: int | None = None
+
+    @property
+    def color(self) -> bool:
+        """True if output on stderr should be colored."""
+        return use_color(self.color_mode, sys.stderr)
 
 
 def shared_options(
@@ -30,14 +55,16 @@ def shared_options(
     guard_network: bool = True,
     hidden: frozenset[str] = frozenset(),
 ) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
-    """Add PATH and the shared flags; the command gets one `settings` in their place.
+    """Add PATH and the shared flags to a command, which receives `CliOptions` as its first argument.
 
-    `formats` are those that the command can write, its default first. A command that takes no PATH has
-    arguments of its own, and the working directory in its settings. Where the flags say so, it works in
-    isolation from the network; one that is not `walled` sees to that itself, because it starts programs.
-    Flags that are `hidden` mean nothing to the command, which says so where they are given.
+    Args:
+        formats: The values of `--output`. The first is the default.
+        takes_path: Add the PATH argument. If False, the path is the current directory.
+        guard_network: Enable the network guard for `--offline`. A command that runs `git` passes False and
+            enables the guard itself.
+        hidden: Flags to omit from the help text because the command rejects them.
     """
-    options = [
+    parameters = [
         *([_PATH] if takes_path else ()),
         *(click.option(*names, hidden=not hidden.isdisjoint(names), **rest) for names, rest in _FLAGS),
         format_option(formats),
@@ -46,22 +73,28 @@ def shared_options(
     def decorate(function: Callable[..., Any]) -> Callable[..., Any]:
         @functools.wraps(function)
         def call(**values: Any) -> Any:
-            settings = _parse_options(values)
-            with network_guard(enabled=guard_network and settings.offline):
-                return function(settings=settings, **values)
+            options = _parse_options(values)
+            with network_guard(enabled=guard_network and options.offline):
+                return function(options, **values)
 
         decorated: Callable[..., Any] = call
-        for option in reversed(options):
-            decorated = option(decorated)
+        for parameter in reversed(parameters):
+            decorated = parameter(decorated)
         return decorated
 
     return decorate
 
 
 def format_option(formats: Sequence[str]) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
-    """The flag `-o` for those `formats`, the first of which is the default."""
+    """Add `--output` with the given formats. The first is the default."""
     return click.option(
-        "-o", "--output", "format", type=click.Choice(formats), default=formats[0], show_default=True
+        "-o",
+        "--output",
+        "format",
+        type=click.Choice(formats),
+        default=formats[0],
+        show_default=True,
+        help="Output format.",
     )
 
 
@@ -70,81 +103,76 @@ _PATH = click.argument(
 )
 
 _FLAGS: tuple[tuple[tuple[str, ...], dict[str, Any]], ...] = (
-    (("--locked",), {"is_flag": True, "help": "Refuse to write."}),
-    (("--offline",), {"is_flag": True, "help": "Use no network."}),
-    (("--frozen",), {"is_flag": True, "help": "Both --locked and --offline."}),
-    (("--staged",), {"is_flag": True, "help": "Read the Git index in place of the work tree."}),
-    (("--rev", "revision"), {"metavar": "REV", "help": "Read a Git revision in place of the work tree."}),
+    (("--locked",), {"is_flag": True, "help": "Check only; do not write any files."}),
+    (("--offline",), {"is_flag": True, "help": "Disable network access."}),
+    (("--frozen",), {"is_flag": True, "help": "Equivalent to --locked --offline."}),
+    (("--staged",), {"is_flag": True, "help": "Read the Git index instead of the working tree."}),
+    (("--rev", "revision"), {"metavar": "REV", "help": "Read a Git revision instead of the working tree."}),
     (
         ("-f", "--filename"),
         {"type": click.Choice(["-"]), "metavar": "-", "help": "Read the manifests from stdin."},
     ),
     (
         ("-j", "--jobs"),
-        {"type": click.IntRange(1, 64), "default": 8, "show_default": True, "metavar": "N"},
+        {
+            "type": click.IntRange(1, 64),
+            "default": 8,
+            "show_default": True,
+            "metavar": "N",
+            "help": "Maximum number of parallel downloads.",
+        },
     ),
-    (("--strict",), {"is_flag": True, "help": "Treat every warning as an error."}),
-    (("--color", "colour"), {"type": click.Choice(["auto", "always", "never"]), "default": "auto"}),
-    (("--cache/--no-cache", "use_cache"), {"default": True, "help": "Remember what was prepared before."}),
-    (("-v", "--verbose"), {"is_flag": True, "help": "Say more, notes included."}),
-)
-
-
-_TAKEN = (
-    "path",
-    "locked",
-    "offline",
-    "staged",
-    "revision",
-    "format",
-    "jobs",
-    "strict",
-    "verbose",
-    "use_cache",
+    (("--strict",), {"is_flag": True, "help": "Treat warnings as errors."}),
+    (
+        ("--color", "color_mode"),
+        {"type": click.Choice(["auto", "always", "never"]), "default": "auto", "help": "When to use color."},
+    ),
+    (
+        ("--cache/--no-cache", "use_cache"),
+        {"default": True, "help": "Reuse downloads and results from earlier runs. Enabled by default."},
+    ),
+    (("-v", "--verbose"), {"is_flag": True, "help": "Show notes and do not shorten lists."}),
 )
 
 
 def update_images_option(function: Callable[..., Any]) -> Callable[..., Any]:
-    """Add `--update-images`, which changes the command's `settings`."""
+    """Add `--update-images` to a command. Place this decorator below `shared_options`."""
 
     @functools.wraps(function)
-    def call(settings: RunOptions, update_images: bool, **values: Any) -> Any:
-        if update_images and settings.offline:
-            raise click.UsageError("`--update-images` asks registries, which `--offline` forbids")
-        return function(settings=dataclasses.replace(settings, update_images=update_images), **values)
+    def call(options: CliOptions, update_images: bool, **values: Any) -> Any:
+        if update_images and options.offline:
+            raise click.UsageError("`--update-images` cannot be used with `--offline`")
+        return function(dataclasses.replace(options, update_images=update_images), **values)
 
-    text = "Ask what the tags of plugin images name now."
-    decorated: Callable[..., Any] = click.option("--update-images", is_flag=True, help=text)(call)
-    return decorated
+    text = "Resolve plugin image tags again instead of using the locked digests."
+    return click.option("--update-images", is_flag=True, help=text)(call)
 
 
 def max_size_option(function: Callable[..., Any]) -> Callable[..., Any]:
-    """Add `--max-size`, which changes the command's `settings`."""
+    """Add `--max-size` to a command. Place this decorator below `shared_options`."""
 
     @functools.wraps(function)
-    def call(settings: RunOptions, max_size: int | None, **values: Any) -> Any:
-        if max_size is not None and settings.format != "markdown":
-            raise click.UsageError("`--max-size` is of `-o markdown`")
-        return function(settings=dataclasses.replace(settings, max_size=max_size), **values)
+    def call(options: CliOptions, max_size: int | None, **values: Any) -> Any:
+        if max_size is not None and options.format != "markdown":
+            raise click.UsageError("`--max-size` requires `-o markdown`")
+        return function(dataclasses.replace(options, max_size=max_size), **values)
 
-    decorated: Callable[..., Any] = click.option(
-        "--max-size",
-        type=click.IntRange(2_048, 1_048_576),
-        metavar="BYTES",
-        help="The longest Markdown, 65,536 unless told.",
-    )(call)
-    return decorated
+    text = "Maximum size of Markdown output.  [default: 65536]"
+    return click.option("--max-size", type=click.IntRange(2_048, 1_048_576), metavar="BYTES", help=text)(call)
 
 
-def _parse_options(values: dict[str, Any]) -> RunOptions:
-    frozen, source, colour = values.pop("frozen"), values.pop("filename"), values.pop("colour")
-    taken = {name: values.pop(name) for name in _TAKEN if name in values}
-    taken.setdefault("path", Path())
-    taken["locked"] |= frozen
-    taken["offline"] |= frozen
-    if sum((taken["staged"], taken["revision"] is not None, source is not None)) > 1:
-        raise click.UsageError("`--staged`, `--rev` and `-f` exclude each other")
-    if source is not None and sys.stdin is None:
-        raise click.UsageError("`-f -` reads stdin, which is closed")
-    stdin = sys.stdin.buffer.read() if source is not None else None
-    return RunOptions(**taken, stdin=stdin, color_mode=colour)
+def _parse_options(values: dict[str, Any]) -> CliOptions:
+    """Remove the shared flags from click's `values` and return them as `CliOptions`."""
+    frozen, reads_stdin = values.pop("frozen"), values.pop("filename") is not None
+    if sum((values["staged"], values["revision"] is not None, reads_stdin)) > 1:
+        raise click.UsageError("`--staged`, `--rev` and `-f` cannot be used together")
+    if reads_stdin and sys.stdin is None:
+        raise click.UsageError("cannot use `-f -` because stdin is closed")
+    names = ("staged", "revision", "format", "jobs", "strict", "verbose", "use_cache", "color_mode")
+    return CliOptions(
+        values.pop("path", Path()),
+        locked=values.pop("locked") or frozen,
+        offline=values.pop("offline") or frozen,
+        stdin=sys.stdin.buffer.read() if reads_stdin else None,
+        **{name: values.pop(name) for name in names},
+    )

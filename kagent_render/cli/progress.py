@@ -1,4 +1,4 @@
-"""Progress of long work on a terminal; short work shows nothing and imports nothing."""
+"""Show a spinner and a progress bar on the terminal during slow commands."""
 
 from __future__ import annotations
 
@@ -6,86 +6,91 @@ import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
+
+from kagent_render.cli.options import CliOptions
+from kagent_render.pipeline.options import Progress, no_progress
 
 if TYPE_CHECKING:
+    from rich.live import Live
     from rich.text import Text
 
-
 _DELAY_SECONDS = 0.4
-"""Seconds before a phase is worth a line."""
+"""Commands that finish within this time show no progress and do not import rich."""
 _SPINNER_WIDTH = 2
-"""Columns of the spinner and the space behind it."""
-
 _BAR_WIDTH = 16
-"""Cells of the bar that shows how far something is."""
-
-
-class Progress:
-    """A line on stderr that says what is going on, gone when the work is done."""
-
-    def __init__(self, *, colour: bool) -> None:
-        self._colour = colour
-        self._text = ""
-        self._share: float | None = None
-        self._console: Any = None
-        self._status: Any = None
-        self._lock = threading.Lock()
-        self._timer: threading.Timer | None = None
-
-    def say(self, text: str, share: float | None = None) -> None:
-        """Name the phase that begins, or how far it is: `share` of it, from 0 to 1, is drawn."""
-        with self._lock:
-            self._text, self._share = text, share
-            if self._status is not None:
-                self._status.update(self._line())
-
-    def _show(self) -> None:
-        from rich.console import Console
-        from rich.status import Status
-
-        with self._lock:
-            if self._timer is not None:
-                self._console = Console(stderr=True, no_color=not self._colour)
-                self._status = Status(self._line(), console=self._console)
-                self._status.start()
-
-    def _line(self) -> Text:
-        """The phase as it is, never as markup of its own, in what the terminal is wide beside the spinner."""
-        from rich.text import Text
-
-        line = Text()
-        if self._share is not None:
-            done = round(self._share * _BAR_WIDTH)
-            line.append("━" * done, "cyan").append("─" * (_BAR_WIDTH - done), "dim").append(" ")
-        line.append(self._text)
-        line.truncate(max(self._console.width - _SPINNER_WIDTH, 1), overflow="ellipsis")
-        return line
-
-    def start(self) -> None:
-        """Begin to wait for work that takes long enough to be shown."""
-        self._timer = threading.Timer(_DELAY_SECONDS, self._show)
-        self._timer.daemon = True
-        self._timer.start()
-
-    def stop(self) -> None:
-        """Take the line away."""
-        with self._lock:
-            timer, self._timer = self._timer, None
-            if timer is not None:
-                timer.cancel()
-            if self._status is not None:
-                self._status.stop()
-                self._status = None
 
 
 @contextmanager
-def show_progress(*, wanted: bool, colour: bool) -> Iterator[Progress]:
-    """Progress that is shown where stderr is a terminal and `wanted`."""
-    progress = Progress(colour=colour)
-    if wanted and sys.stderr.isatty():
-        progress.start()
+def show_progress(options: CliOptions) -> Iterator[Progress]:
+    """Yield a progress callback. It draws only if stderr is a terminal and the output format is text."""
+    if options.format != "text" or not sys.stderr.isatty():
+        yield no_progress
+        return
+    line = ProgressLine(color=options.color)
+    line.start()
     try:
-        yield progress
+        yield line.update
     finally:
-        progress.stop()
+        line.stop()
+
+
+class ProgressLine:
+    """A temporary status line on stderr. It can be updated from any thread."""
+
+    def __init__(self, *, color: bool) -> None:
+        self._color = color
+        self._step: tuple[str, float | None] = ("", None)
+        self._live: Live | None = None
+        self._lock = threading.Lock()
+        self._stopped = False
+        self._timer = threading.Timer(_DELAY_SECONDS, self._show)
+        self._timer.daemon = True
+
+    def start(self) -> None:
+        """Show the line after a short delay."""
+        self._timer.start()
+
+    def update(self, text: str, fraction: float | None = None) -> None:
+        """Set the text of the next frame. If `fraction` (0 to 1) is given, also draw a bar."""
+        self._step = (text, fraction)
+
+    def stop(self) -> None:
+        """Erase the line."""
+        self._timer.cancel()
+        with self._lock:
+            self._stopped = True
+            if self._live is not None:
+                self._live.stop()
+
+    def _show(self) -> None:
+        from rich.console import Console
+        from rich.live import Live
+        from rich.spinner import Spinner
+
+        console = Console(stderr=True, no_color=not self._color)
+        spinner = Spinner("dots", style="status.spinner")
+
+        def next_frame() -> Spinner:
+            spinner.update(text=self._format(console.width - _SPINNER_WIDTH))
+            return spinner
+
+        with self._lock:
+            if not self._stopped:
+                self._live = Live(
+                    console=console, get_renderable=next_frame, transient=True, refresh_per_second=12.5
+                )
+                # Without `refresh`, rich draws nothing until its first timer tick.
+                self._live.start(refresh=True)
+
+    def _format(self, width: int) -> Text:
+        from rich.text import Text
+
+        text, fraction = self._step
+        line = Text()  # unlike a plain string, Text does not interpret brackets as markup
+        if fraction is not None:
+            done = round(fraction * _BAR_WIDTH)
+            line.append("━" * done, "cyan").append("─" * (_BAR_WIDTH - done), "dim").append(" ")
+        line.append(text)
+        line.truncate(max(width, 1), overflow="ellipsis")
+        return line

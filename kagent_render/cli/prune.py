@@ -7,9 +7,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from kagent_render.cli.options import SOURCE_FLAGS, shared_options
+from kagent_render.cli.options import SOURCE_FLAGS, CliOptions, shared_options
 from kagent_render.console import ExitCode
-from kagent_render.pipeline.options import RunOptions
 from kagent_render.pipeline.prune import PrunedRoot, PruneRequest, prune_root
 
 if TYPE_CHECKING:
@@ -30,7 +29,7 @@ if TYPE_CHECKING:
     "--base", metavar="REV", help="Drop too what no lock at REV knows: what a branch alone has retained."
 )
 @click.option("--dry-run", is_flag=True, help="Only say what would go.")
-def command(settings: RunOptions, keep: int | None, base: str | None, dry_run: bool) -> None:
+def command(settings: CliOptions, keep: int | None, base: str | None, dry_run: bool) -> None:
     """Drop the retained ActorTemplates below PATH that are neither recent nor in use, without rendering.
 
     What is in use stands in the InUse documents under `.kagent/in-use`. The folders of pairs and platform
@@ -42,14 +41,14 @@ def command(settings: RunOptions, keep: int | None, base: str | None, dry_run: b
 
 
 def prune(
-    settings: RunOptions, keep: int | None = None, base: str | None = None, *, dry_run: bool = False
+    settings: CliOptions, keep: int | None = None, base: str | None = None, *, dry_run: bool = False
 ) -> ExitCode:
     """Prune every root that PATH means; the status is what the program exits with."""
     from kagent_render.cli.progress import show_progress
     from kagent_render.pipeline.results import exit_code_for
     from kagent_render.pipeline.roots import open_roots, translate_output_errors
 
-    with show_progress(wanted=settings.format == "text", colour=settings.color) as progress:
+    with show_progress(settings) as progress:
         pruned = []
         for root in open_roots(settings):
             with translate_output_errors(root):
@@ -81,7 +80,7 @@ def _print_json(pruned: Sequence[PrunedRoot]) -> None:
     print_document({"pruned": pairs}, [root.report for root in pruned])
 
 
-def _print_text(pruned: Sequence[PrunedRoot], settings: RunOptions, *, dry_run: bool) -> None:
+def _print_text(pruned: Sequence[PrunedRoot], settings: CliOptions, *, dry_run: bool) -> None:
     from kagent_render.cli.report import print_diagnostics, print_summary
 
     for root in pruned:
@@ -93,7 +92,7 @@ def _print_text(pruned: Sequence[PrunedRoot], settings: RunOptions, *, dry_run: 
         print_summary(text, root.report, settings, named=len(pruned) > 1)
 
 
-def _format_pair(root: PrunedRoot, pair: PrunedPair, settings: RunOptions, *, dry_run: bool) -> list[str]:
+def _format_pair(root: PrunedRoot, pair: PrunedPair, settings: CliOptions, *, dry_run: bool) -> list[str]:
     from kagent_render.diagnostics.text import Style, printable
 
     style = Style(settings.color)

@@ -17,14 +17,14 @@ import click
 from kagent_render.cli.options import (
     CI_FORMATS,
     FORMATS,
+    CliOptions,
     max_size_option,
     shared_options,
     update_images_option,
 )
 from kagent_render.console import ExitCode
 from kagent_render.diagnostics.text import Style, printable
-from kagent_render.pipeline.options import RunOptions
-from kagent_render.pipeline.render import write_root
+from kagent_render.project import open_projects
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -46,7 +46,7 @@ _PARTIAL_INDEX_PREFIX: Final = "next-index-"
 @click.option("--keep-going", is_flag=True, help="Write the pairs that prepared although others failed.")
 @click.option("--exit-code", is_flag=True, help="Exit 1 when anything was written, or is not staged.")
 @click.option("--allow-empty", is_flag=True, help="Remove every pair where stdin asks for none.")
-def command(settings: RunOptions, keep_going: bool, exit_code: bool, allow_empty: bool) -> None:
+def command(settings: CliOptions, keep_going: bool, exit_code: bool, allow_empty: bool) -> None:
     """Prepare every pair and platform agent below PATH and write locks, manifests and kustomizations.
 
     All or nothing: where one pair of any root fails, nothing is written unless `--keep-going` is given. With
@@ -60,7 +60,7 @@ def command(settings: RunOptions, keep_going: bool, exit_code: bool, allow_empty
 
 
 def run_render(
-    settings: RunOptions, *, keep_going: bool = False, exit_code: bool = False, allow_empty: bool = False
+    settings: CliOptions, *, keep_going: bool = False, exit_code: bool = False, allow_empty: bool = False
 ) -> ExitCode:
     """Render every root that PATH means; the status is what the program exits with."""
     reports, stopped = render_roots(settings, keep_going=keep_going, allow_empty=allow_empty)
@@ -69,25 +69,25 @@ def run_render(
 
 
 def render_roots(
-    settings: RunOptions, *, keep_going: bool = False, allow_empty: bool = False
+    settings: CliOptions, *, keep_going: bool = False, allow_empty: bool = False
 ) -> tuple[list[RootReport], bool]:
     """Render every root without a word; gives too whether a failure kept every root from being written."""
     from kagent_render.cli.progress import show_progress
-    from kagent_render.pipeline.render import plan_root
-    from kagent_render.pipeline.roots import open_roots, translate_output_errors
 
-    with show_progress(wanted=settings.format == "text", colour=settings.color) as progress:
-        plans = []
-        for root in open_roots(settings):
-            with translate_output_errors(root):
-                plan = plan_root(root, settings, progress, keep_going=keep_going, allow_empty=allow_empty)
-                plans.append(plan)
-        stopped = not keep_going and any(planned.plan is None for planned in plans)
-        return [plan.report if stopped else write_root(plan, progress) for plan in plans], stopped
+    with show_progress(settings) as progress:
+        plans = [
+            project.plan(settings, keep_going=keep_going, allow_empty=allow_empty, progress=progress)
+            for project in open_projects(settings)
+        ]
+        stopped = not keep_going and not all(plan.writable for plan in plans)
+        reports = [
+            plan.write(progress=progress) if plan.writable and not stopped else plan.report for plan in plans
+        ]
+    return reports, stopped
 
 
 def _print_results(
-    reports: list[RootReport], settings: RunOptions, *, stopped: bool, exit_code: bool
+    reports: list[RootReport], settings: CliOptions, *, stopped: bool, exit_code: bool
 ) -> None:
     from kagent_render.cli.report import print_agents, print_pairs, print_reports
 
@@ -161,7 +161,7 @@ def _format_staging_summary(report: RootReport) -> str:
     return f"{' and '.join(parts)}: git add them"
 
 
-def _print_unstaged(report: RootReport, settings: RunOptions) -> None:
+def _print_unstaged(report: RootReport, settings: CliOptions) -> None:
     """Name every file that the index lacks, has otherwise or still has."""
     paths = report.unstaged or ()
     shown = paths if settings.verbose or len(paths) <= _MAX_LISTED_PATHS else paths[:_MAX_LISTED_PATHS]
@@ -175,7 +175,7 @@ def _print_unstaged(report: RootReport, settings: RunOptions) -> None:
         click.echo(f"  and {len(paths) - len(shown):,} more, named with -v", err=True)
 
 
-def _print_staging_hint(report: RootReport, settings: RunOptions) -> None:
+def _print_staging_hint(report: RootReport, settings: CliOptions) -> None:
     """How to get the files into the commit."""
     if not report.unstaged or report.root.config is None:
         return

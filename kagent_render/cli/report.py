@@ -20,6 +20,7 @@ import click
 from kagent_render.api.credentials import looks_like_credential
 from kagent_render.api.hub import Isolation
 from kagent_render.api.source_identity import abbreviate_hashes
+from kagent_render.cli.options import CliOptions
 from kagent_render.diagnostics.model import Diagnostic, Severity, serialize_diagnostic
 from kagent_render.diagnostics.text import Style, format_counts, format_diagnostics, printable
 from kagent_render.fs import ReadError
@@ -33,7 +34,6 @@ if TYPE_CHECKING:
     from kagent_render.diagnostics.ci import Finding
     from kagent_render.fs import Reader
     from kagent_render.graph.tree import AgentNode
-    from kagent_render.pipeline.options import RunOptions
     from kagent_render.pipeline.results import StatusCondition
     from kagent_render.pipeline.roots import Root
 
@@ -52,7 +52,7 @@ _MAX_TREES = 12
 
 def print_reports(
     reports: Sequence[RootReport],
-    settings: RunOptions,
+    settings: CliOptions,
     format_summary: Callable[[RootReport], str],
     *,
     fails: Callable[[RootReport], bool] = lambda report: False,  # noqa: ARG005
@@ -81,7 +81,7 @@ def print_reports(
 
 
 def _print_github_summary(
-    text: str, report: RootReport, settings: RunOptions, *, named: bool, stopped: bool
+    text: str, report: RootReport, settings: CliOptions, *, named: bool, stopped: bool
 ) -> None:
     """A summary in which a runner of GitHub Actions, which reads stderr too, finds no command."""
     from kagent_render.diagnostics.ci import escape_workflow_commands
@@ -92,7 +92,7 @@ def _print_github_summary(
 
 def _print_findings(
     reports: Sequence[RootReport],
-    settings: RunOptions,
+    settings: CliOptions,
     format_summary: Callable[[RootReport], str],
     fails: Callable[[RootReport], bool],
 ) -> None:
@@ -130,7 +130,7 @@ def _format_findings(findings: Sequence[Finding], format: str) -> str:  # noqa: 
             return format_sarif(findings, load_explanations(), __version__, _documentation_url())
 
 
-def _collect_findings(report: RootReport, settings: RunOptions) -> Iterator[Finding]:
+def _collect_findings(report: RootReport, settings: CliOptions) -> Iterator[Finding]:
     """What is shown of a root; what is in no file of the repository is told of the root's configuration."""
     from kagent_render.diagnostics.ci import Finding
 
@@ -278,7 +278,7 @@ def prefix_path(path: str, root: Root) -> str:
     return Path(root.prefix, path).as_posix()
 
 
-def visible_diagnostics(report: RootReport, settings: RunOptions) -> list[Diagnostic]:
+def visible_diagnostics(report: RootReport, settings: CliOptions) -> list[Diagnostic]:
     """Those that are for people: notes only with `--verbose`."""
     return [
         diagnostic
@@ -287,7 +287,7 @@ def visible_diagnostics(report: RootReport, settings: RunOptions) -> list[Diagno
     ]
 
 
-def print_diagnostics(report: RootReport, settings: RunOptions, *, excerpts: bool = True) -> None:
+def print_diagnostics(report: RootReport, settings: CliOptions, *, excerpts: bool = True) -> None:
     """Every diagnostic on stderr, its source line with it if `quoting`; notes only with `--verbose`."""
     shown = visible_diagnostics(report, settings)
     if shown:
@@ -314,7 +314,7 @@ def format_subject_counts(pairs: int, agents: int) -> str:
 
 
 def print_summary(
-    text: str, report: RootReport, settings: RunOptions, *, named: bool, stopped: bool = False
+    text: str, report: RootReport, settings: CliOptions, *, named: bool, stopped: bool = False
 ) -> None:
     """The last line on stderr: what was done, and how much was found.
 
@@ -326,7 +326,7 @@ def print_summary(
 
 
 def format_summary_line(
-    text: str, report: RootReport, settings: RunOptions, style: Style, *, named: bool, stopped: bool = False
+    text: str, report: RootReport, settings: CliOptions, style: Style, *, named: bool, stopped: bool = False
 ) -> str:
     """What `print_summary` prints."""
     totals = format_counts(report.diagnostics, notes_hidden=not settings.verbose)
@@ -365,7 +365,7 @@ def _is_safe_to_show(line: str) -> bool:
     return not private and not looks_like_credential(name.strip(" \t-{\"'"), value.strip(" \"',}"))
 
 
-def print_pairs(report: RootReport, settings: RunOptions) -> None:
+def print_pairs(report: RootReport, settings: CliOptions) -> None:
     """Draw every pair that prepared, on stderr."""
     prepared = [pair for pair in report.pairs if pair.revision is not None]
     if len(prepared) > _MAX_TREES and not settings.verbose:
@@ -373,7 +373,7 @@ def print_pairs(report: RootReport, settings: RunOptions) -> None:
     _print_columns([line for pair in prepared for line in _pair_lines(pair)], settings)
 
 
-def print_agents(report: RootReport, settings: RunOptions) -> None:
+def print_agents(report: RootReport, settings: CliOptions) -> None:
     """Draw every PlatformAgent that prepared with its plugins, on stderr."""
     prepared = [agent for agent in report.agents if agent.compiled is not None]
     if len(prepared) > _MAX_TREES and not settings.verbose:
@@ -409,7 +409,7 @@ def _plugin_lines(report: AgentReport, style: Style) -> Iterator[str]:
         yield f"{branch} {printable(status.plugin.name):<{names}}  {reason}  {style.dim(rest)}"
 
 
-def _print_columns(lines: Sequence[tuple[str, str]], settings: RunOptions) -> None:
+def _print_columns(lines: Sequence[tuple[str, str]], settings: CliOptions) -> None:
     """Write each line with its note, the notes one below the other."""
     style = Style(settings.color)
     width = max((len(line) for line, _ in lines), default=0)

@@ -23,13 +23,13 @@ from kagent_render.api.source_identity import (
 )
 from kagent_render.artifacts.store import STORE_DIRECTORY
 from kagent_render.artifacts.vendor import ArtifactState, content_name, describe_identity
-from kagent_render.cli.options import shared_options
+from kagent_render.cli.options import CliOptions, shared_options
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import print_diagnostics, print_document, print_summary
 from kagent_render.console import ExitCode
 from kagent_render.diagnostics.text import Style, printable
 from kagent_render.diagnostics.wording import format_size
-from kagent_render.pipeline.options import RunOptions, network_guard
+from kagent_render.pipeline.options import network_guard
 from kagent_render.pipeline.results import RootReport, exit_code_for
 from kagent_render.pipeline.roots import open_roots, translate_output_errors
 from kagent_render.pipeline.vendor import _blocks_writing, _plan_vendoring, _write_vendored, check_store
@@ -55,7 +55,7 @@ _PENDING_STATES = {
 @shared_options()
 @click.option("--check", is_flag=True, help="Write nothing; exit 1 when there is something to write.")
 @click.option("--repair", is_flag=True, help="Get anew what is damaged, as the index and the locks pin it.")
-def command(settings: RunOptions, check: bool, repair: bool) -> None:
+def command(settings: CliOptions, check: bool, repair: bool) -> None:
     """Put the artifacts that the manifests below PATH name into `.kagent/artifacts`.
 
     Adds what is missing and removes what nothing uses any more. All or nothing: where one artifact of any
@@ -82,7 +82,7 @@ class _ArtifactRow:
     size: int | None = None
 
 
-def _print_results(roots: Sequence[VendoredRoot], settings: RunOptions, *, checked: bool = False) -> None:
+def _print_results(roots: Sequence[VendoredRoot], settings: CliOptions, *, checked: bool = False) -> None:
     """The one JSON object of all roots on stdout, or a text for people on stderr."""
     reports = [_to_report(root, checked=checked) for root in roots]
     if settings.format == "json":
@@ -136,7 +136,7 @@ def _row_to_json(line: _ArtifactRow, root: Root) -> dict[str, Any]:
     }
 
 
-def _print_table(lines: Sequence[_ArtifactRow], settings: RunOptions) -> None:
+def _print_table(lines: Sequence[_ArtifactRow], settings: CliOptions) -> None:
     """State, digest, size and source in columns; `--verbose` shows what was kept, all digits, and where."""
     shown = [line for line in lines if settings.verbose or line.state != ArtifactState.KEPT]
     if len(shown) > _MAX_LISTED_ARTIFACTS and not settings.verbose:
@@ -162,12 +162,12 @@ def _print_table(lines: Sequence[_ArtifactRow], settings: RunOptions) -> None:
         click.echo("  ".join(columns), err=True, color=settings.color)
 
 
-def _format_source(line: _ArtifactRow, settings: RunOptions) -> str:
+def _format_source(line: _ArtifactRow, settings: CliOptions) -> str:
     text = describe_identity(line.identity).replace("`", "")
     return text if settings.verbose else abbreviate_hashes(text)
 
 
-def _format_digest(line: _ArtifactRow, settings: RunOptions) -> str:
+def _format_digest(line: _ArtifactRow, settings: CliOptions) -> str:
     if line.digest is None:
         return ""
     return f"{STORE_DIRECTORY}/{content_name(line.digest)}" if settings.verbose else line.digest[:19]
@@ -197,7 +197,7 @@ def _format_count(number: int) -> str:
     return f"{number or 'no'} artifact{'s' if number != 1 else ''}"
 
 
-def _print_staging_hint(root: VendoredRoot, settings: RunOptions) -> None:
+def _print_staging_hint(root: VendoredRoot, settings: CliOptions) -> None:
     """Git adds what it ignores only when told to, and ignored files are content too."""
     if root.written and root.changed and root.root.repository is not None:
         location = printable(os.path.relpath(root.root.directory / STORE_DIRECTORY))
@@ -205,11 +205,10 @@ def _print_staging_hint(root: VendoredRoot, settings: RunOptions) -> None:
         click.echo(f"  {hint}: stage it with `git add --force {location}`", err=True, color=settings.color)
 
 
-def check_vendored(settings: RunOptions) -> ExitCode:
+def check_vendored(settings: CliOptions) -> ExitCode:
     """Check the store of every root that PATH means, without writing and without the network."""
     roots = []
-    shown = settings.format == "text"
-    with show_progress(wanted=shown, colour=settings.color) as progress, network_guard(enabled=True):
+    with show_progress(settings) as progress, network_guard(enabled=True):
         for root in open_roots(settings):
             with translate_output_errors(root):
                 roots.append(check_store(root, settings, progress))
@@ -217,9 +216,9 @@ def check_vendored(settings: RunOptions) -> ExitCode:
     return exit_code_for(found for root in roots for found in root.diagnostics)
 
 
-def vendor(settings: RunOptions, *, repair: bool = False) -> ExitCode:
+def vendor(settings: CliOptions, *, repair: bool = False) -> ExitCode:
     """Fill the store of every root that PATH means; the status is what the program exits with."""
-    with show_progress(wanted=settings.format == "text", colour=settings.color) as progress:
+    with show_progress(settings) as progress:
         roots = []
         for root in open_roots(settings):
             with translate_output_errors(root):

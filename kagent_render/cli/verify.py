@@ -13,15 +13,14 @@ from urllib.parse import urlsplit
 import click
 
 from kagent_render.cli.check import check_roots, print_check_results
-from kagent_render.cli.options import CI_FORMATS, FORMATS, max_size_option, shared_options
+from kagent_render.cli.options import CI_FORMATS, FORMATS, CliOptions, max_size_option, shared_options
 from kagent_render.console import ExitCode
 from kagent_render.errors import RenderError
-from kagent_render.pipeline.options import RunOptions
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kagent_render.pipeline.check import CheckedRoot
+    from kagent_render.project import CheckResult
 
 
 _STDOUT = "-"
@@ -34,7 +33,7 @@ _STDOUT = "-"
     "--statement", metavar="FILE", help="Write an in-toto statement with SLSA provenance; `-`: stdout."
 )
 @click.option("--builder-id", metavar="URI", help="Who builds, in the statement; for CI that signs it.")
-def command(settings: RunOptions, statement: str | None, builder_id: str | None) -> None:
+def command(settings: CliOptions, statement: str | None, builder_id: str | None) -> None:
     """Prove that the committed output is what the manifests and their sources give.
 
     Every artifact is read again from its source, what is vendored is held against it, and the word of no
@@ -51,7 +50,7 @@ def command(settings: RunOptions, statement: str | None, builder_id: str | None)
     sys.exit(verify(dataclasses.replace(settings, refresh=True), statement, builder_id))
 
 
-def verify(settings: RunOptions, statement: str | None = None, builder: str | None = None) -> ExitCode:
+def verify(settings: CliOptions, statement: str | None = None, builder: str | None = None) -> ExitCode:
     """Verify every root that PATH means; the status is what the program exits with."""
     checked = check_roots(settings)
     status = print_check_results([result.report for result in checked], settings)
@@ -64,7 +63,7 @@ def verify(settings: RunOptions, statement: str | None = None, builder: str | No
     return status
 
 
-def _build_statement(checked: Sequence[CheckedRoot], settings: RunOptions, builder: str | None) -> str:
+def _build_statement(checked: Sequence[CheckResult], settings: CliOptions, builder: str | None) -> str:
     from kagent_render.gitops.provenance import build_statement
 
     runs = [result.run for result in checked if result.run is not None]

@@ -13,10 +13,9 @@ from typing import TYPE_CHECKING, NoReturn
 
 import click
 
-from kagent_render.cli.options import SOURCE_FLAGS, shared_options, update_images_option
-from kagent_render.console import ExitCode
+from kagent_render.cli.options import SOURCE_FLAGS, CliOptions, shared_options, update_images_option
+from kagent_render.console import ExitCode, print_error
 from kagent_render.errors import RenderError
-from kagent_render.pipeline.options import RunOptions
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -36,7 +35,7 @@ _CLEAR_SCREEN = "\033[2J\033[H"
 @click.option("--check", "checks", is_flag=True, help="Only check, and write nothing.")
 @click.option("--keep-going", is_flag=True, help="Write the pairs that prepared although others failed.")
 @click.option("--clear", is_flag=True, help="Clear the terminal's screen before each run.")
-def command(settings: RunOptions, checks: bool, keep_going: bool, clear: bool) -> None:
+def command(settings: CliOptions, checks: bool, keep_going: bool, clear: bool) -> None:
     """Render what is below PATH now, and again whenever a file changes that could matter.
 
     An edit that does not render is told, and the output stays as it is. `--check`, like `--locked`, checks
@@ -80,7 +79,7 @@ def _watch_forever(session: _WatchSession) -> NoReturn:
 class _WatchSession:
     """One watch: its settings, the working directory, and the roots as the last run found them."""
 
-    def __init__(self, settings: RunOptions, *, keep_going: bool, clear: bool) -> None:
+    def __init__(self, settings: CliOptions, *, keep_going: bool, clear: bool) -> None:
         self._settings = settings
         self._keep_going = keep_going
         self._clear = clear
@@ -112,7 +111,7 @@ class _WatchSession:
         try:
             self._run(changed)
         except RenderError as error:
-            error.show()
+            print_error(error.message, error.hint)
             self._print_status("nothing was done", changed, failed=True)
 
     def _find_missing_path(self) -> Path | None:

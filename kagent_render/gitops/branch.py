@@ -26,8 +26,7 @@ from kagent_render.source.readers import GitRevision
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from kagent_render.cli.progress import Progress
-    from kagent_render.pipeline.options import RunOptions
+    from kagent_render.pipeline.options import Progress, RunOptions
 
 
 _HEADS: Final = "refs/heads/"
@@ -360,7 +359,7 @@ class _BranchPublisher:
                 stderr = error.stderr
                 # Who overlapped with another run did not mean to take its output back.
                 self._forward = True
-                self._progress.say("Another commit came first; rendering on that")
+                self._progress("Another commit came first; rendering on that")
                 # Jitter, so that many that lost together do not meet again.
                 time.sleep(random.uniform(0, min(_MAX_DELAY_SECONDS, _INITIAL_DELAY_SECONDS * 2**attempt)))  # noqa: S311
         raise GitCommandError(
@@ -420,7 +419,7 @@ class _BranchPublisher:
     def _create_commit(self, update: BranchUpdate, parent: str | None) -> str:
         from dulwich.objects import Commit, ObjectID
 
-        self._progress.say("Writing the commit")
+        self._progress("Writing the commit")
         opened = open_repository(self._repository)
         base = None
         if parent is not None:
@@ -435,7 +434,7 @@ class _BranchPublisher:
         """Push where that was asked for, then move the branch here; the remote that took the commit."""
         pushed = None
         if self._remote is not None and new is not None and new != remote:
-            self._progress.say(f"Pushing to {self._remote.display_name}")
+            self._progress(f"Pushing to {self._remote.display_name}")
             self._remote.push(new, remote)
             pushed = self._remote.display_name
         if new is not None and new != local:

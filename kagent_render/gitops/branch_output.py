@@ -65,12 +65,11 @@ if TYPE_CHECKING:
     from dulwich.objects import ObjectID, ShaFile, Tree
     from dulwich.repo import Repo
 
-    from kagent_render.cli.progress import Progress
     from kagent_render.fs import Reader
     from kagent_render.output.layout import Owner
     from kagent_render.output.plan import OutputPlan
     from kagent_render.pipeline.check import RootRun
-    from kagent_render.pipeline.options import RunOptions
+    from kagent_render.pipeline.options import Progress, RunOptions
     from kagent_render.pipeline.roots import Root
 
 
@@ -408,7 +407,7 @@ def _plan_root(
     root = dataclasses.replace(root, output_files=Subdirectory(files, root.repo_path))
     keep_going = keep_going and not origins  # what is kept would not move along
     preparation = prepare_root(root, config, settings, progress)
-    progress.say("Comparing with the branch")
+    progress("Comparing with the branch")
     output = tip.open_directory(directory)
     run = plan_and_compare(root, config, settings, preparation, output)
     if not can_write(preparation, keep_going=keep_going):

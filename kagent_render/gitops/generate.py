@@ -7,22 +7,21 @@ import json
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from kagent_render.cli.progress import show_progress
 from kagent_render.console import ExitCode
 from kagent_render.diagnostics.model import Diagnostic, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.errors import RenderError
 from kagent_render.pipeline.check import check_root
+from kagent_render.pipeline.options import no_progress
 from kagent_render.pipeline.results import exit_code_for
 from kagent_render.pipeline.roots import open_roots, translate_output_errors
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from kagent_render.cli.progress import Progress
     from kagent_render.output.plan import AppliedObject
     from kagent_render.pipeline.check import RootRun
-    from kagent_render.pipeline.options import RunOptions
+    from kagent_render.pipeline.options import Progress, RunOptions
     from kagent_render.pipeline.results import RootReport
     from kagent_render.pipeline.roots import Root
 
@@ -74,13 +73,12 @@ _AGENTS_HINT: Final = (
 def generate_objects(settings: RunOptions) -> GenerateResult:
     """Verify every root, then take what its kustomizations list; nothing is printed."""
     reports, objects = [], []
-    with show_progress(wanted=False, colour=False) as progress:
-        for opened in open_roots(settings):
-            root = _as_committed(opened, settings)
-            with translate_output_errors(root):
-                report, entry = _generate_root(root, settings, progress)
-            reports.append(report)
-            objects += entry
+    for opened in open_roots(settings):
+        root = _as_committed(opened, settings)
+        with translate_output_errors(root):
+            report, entry = _generate_root(root, settings, no_progress)
+        reports.append(report)
+        objects += entry
     objects.sort(key=lambda entry: entry.identity)
     duplicates = list(_find_duplicates(objects))
     if duplicates:

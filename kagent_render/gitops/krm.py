@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from kagent_render.api.renderconfig import read_config
-from kagent_render.cli.progress import Progress
 from kagent_render.diagnostics.model import Diagnostic, ObjectRef, deduplicate
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.errors import RenderError
@@ -37,7 +36,7 @@ from kagent_render.gitops.resource_list import (
 )
 from kagent_render.output.plan import CONFIG_MAP
 from kagent_render.pipeline.check import plan_and_compare, prepare_root
-from kagent_render.pipeline.options import RunOptions
+from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_render.pipeline.roots import Root, open_output, translate_output_errors
 from kagent_render.source.config import CONFIG_API_VERSION, CONFIG_FILE, CONFIG_KIND
 from kagent_render.source.globs import DEFAULT_SOURCES
@@ -134,7 +133,6 @@ def prepare_items(resource_list: ResourceList, *, strict: bool, cached: bool) ->
     directory = _resolve_root_directory(config)
     settings = RunOptions(
         directory,
-        locked=True,
         offline=True,
         strict=strict or config.strict,
         use_cache=cached,
@@ -239,7 +237,7 @@ def _compile_items(
         return PreparedItems(
             results=[diagnostic_to_result(diagnostic, {}, config.root) for diagnostic in root.diagnostics]
         )
-    progress = Progress(colour=False)
+    progress = no_progress
     preparation = prepare_root(root, root.config, settings, progress)
     with translate_output_errors(root), open_output(root, root.config.output) as output:
         run = plan_and_compare(root, root.config, settings, preparation, output)

@@ -27,7 +27,6 @@ from typing import TYPE_CHECKING, Final
 import click
 
 from kagent_render.agentplugin.lock import read_agent_lock
-from kagent_render.cli.progress import show_progress
 from kagent_render.console import ExitCode
 from kagent_render.diagnostics.model import PairRef
 from kagent_render.diagnostics.text import printable
@@ -42,7 +41,7 @@ from kagent_render.output.layout import FileRole, PathInfo, classify_path
 from kagent_render.output.plan import generator_kustomization_text, kustomization_text
 from kagent_render.pipeline.check import plan_and_compare, prepare_root
 from kagent_render.pipeline.history import MergedHistory, follow_moved_output
-from kagent_render.pipeline.options import RunOptions, network_guard
+from kagent_render.pipeline.options import RunOptions, network_guard, no_progress
 from kagent_render.pipeline.roots import GitOutputReader, find_merge_heads, open_roots
 from kagent_render.source.readers import GitRevision
 
@@ -345,8 +344,8 @@ def render_merged(repository: Path, operation: MergeOperation, merged: MergedTre
         ]
         root = replace(root, merge_sides=tuple(sides))
         history = MergedHistory(sides if operation.is_merge else sides[:1], config.output)
-        with network_guard(enabled=True), show_progress(wanted=False, colour=False) as progress:
-            preparation = prepare_root(root, config, settings, progress)
+        with network_guard(enabled=True):
+            preparation = prepare_root(root, config, settings, no_progress)
             output = GitOutputReader(root.output_files, config.output)
             run = plan_and_compare(root, config, settings, preparation, output, history=history)
     except (RepositoryError, ReadError, RenderError) as error:

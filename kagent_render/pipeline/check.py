@@ -40,11 +40,11 @@ if TYPE_CHECKING:
 
     from kagent_render.agentplugin.model import ResolvedImages
     from kagent_render.api.hub import ArtifactSource
-    from kagent_render.cli.progress import Progress
     from kagent_render.compile.skills import Packages
     from kagent_render.diagnostics.model import PairRef
     from kagent_render.fs import OutputReader
     from kagent_render.output.layout import Owner
+    from kagent_render.pipeline.options import Progress
     from kagent_render.pipeline.results import RootReport
     from kagent_render.pipeline.roots import Root
     from kagent_render.source.config import RenderConfig
@@ -100,11 +100,11 @@ class RootRun:
 
 def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress: Progress) -> Preparation:
     """Read a root's documents, get its artifacts and prepare every pair."""
-    progress.say("Reading manifests")
+    progress("Reading manifests")
 
     def fetch(wanted: Sequence[ArtifactSource]) -> Packages:
         found = fetch_packages(root, config, options, wanted, progress)
-        progress.say("Preparing pairs")
+        progress("Preparing pairs")
         return found
 
     def resolve(wanted: Sequence[str]) -> ResolvedImages:
@@ -259,7 +259,7 @@ def check_root(root: Root, options: RunOptions, progress: Progress) -> CheckedRo
     if root.config is None:
         return CheckedRoot(RootReport(root, (), root.diagnostics, ()))
     preparation = prepare_root(root, root.config, options, progress)
-    progress.say("Comparing with the output")
+    progress("Comparing with the output")
     with open_output(root, root.config.output) as output:
         run = plan_and_compare(root, root.config, options, preparation, output)
     diagnostics = deduplicate(

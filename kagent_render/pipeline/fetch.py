@@ -36,11 +36,10 @@ if TYPE_CHECKING:
     from kagent_render.artifacts.fetch import ArtifactCache, Fetcher, FetchOptions
     from kagent_render.artifacts.package import LockedContent
     from kagent_render.artifacts.store import VendoredStore
-    from kagent_render.cli.progress import Progress
     from kagent_render.compile.skills import Packages
     from kagent_render.fs import OutputReader
     from kagent_render.lock.model import LockedArtifact
-    from kagent_render.pipeline.options import RunOptions
+    from kagent_render.pipeline.options import Progress, RunOptions
     from kagent_render.pipeline.roots import Root
     from kagent_render.source.config import RenderConfig
 
@@ -101,7 +100,7 @@ def fetch_artifacts(
     from kagent_render.artifacts.fetch import resolve_sources
     from kagent_render.artifacts.store import VendoredStore, open_store, verify_against_store
 
-    progress.say(f"Reading {len(sources)} artifact{'s' if len(sources) > 1 else ''}")
+    progress(f"Reading {len(sources)} artifact{'s' if len(sources) > 1 else ''}")
     try:
         store = VendoredStore(root.files, {}) if skip_vendored else open_store(root.files)
         store = dataclasses.replace(store, modes_lost=options.ignore_file_modes)
@@ -126,7 +125,7 @@ def build_fetch_context(
         LockCheckedCache(cache, partial(_read_root_selections, root, config)) if caching else cache,
         online=not options.offline,
         jobs=options.jobs,
-        on_progress=progress.say,
+        on_progress=progress,
     )
 
 

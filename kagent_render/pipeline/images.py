@@ -23,11 +23,10 @@ if TYPE_CHECKING:
 
     from kagent_render.agentplugin.model import ImageOutcome
     from kagent_render.artifacts.fetch import FetchOptions
-    from kagent_render.cli.progress import Progress
     from kagent_render.diagnostics.model import Diagnostic
     from kagent_render.fs import OutputReader
     from kagent_render.lock.io import LockProblem
-    from kagent_render.pipeline.options import RunOptions
+    from kagent_render.pipeline.options import Progress, RunOptions
     from kagent_render.pipeline.roots import Root
     from kagent_render.source.config import RenderConfig
 
@@ -50,7 +49,7 @@ def resolve_plugin_images(
     """
     if not references:
         return ResolvedImages()
-    progress.say(f"Looking at {len(references)} plugin image{'s' if len(references) > 1 else ''}")
+    progress(f"Looking at {len(references)} plugin image{'s' if len(references) > 1 else ''}")
     locks = _read_locks(root, config)
     locked = locks.pinned
     context = build_fetch_context(root, config, options, VendoredStore(root.files, {}), progress)

@@ -1,7 +1,4 @@
-"""`--offline` as a wall: while it stands, nothing in this process gets a socket or starts a program.
-
-It is an audit hook of the interpreter (PEP 578), so that no library can go around it by mistake.
-"""
+"""Options for a run, the progress callback, and the network guard that enforces `--offline`."""
 
 from __future__ import annotations
 
@@ -11,8 +8,74 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Protocol
 
-from kagent_render.console import use_color
+
+@dataclass(frozen=True, kw_only=True)
+class Options:
+    """Options for fetching artifacts and compiling a project.
+
+    Attributes:
+        offline: Download nothing. Use vendored and cached artifacts, or else the digests in the locks.
+        jobs: The maximum number of parallel downloads.
+        strict: Treat warnings as errors.
+        use_cache: Read and write the user's cache directory.
+        refresh: Read every artifact again instead of trusting the locks, as `verify` does.
+        update_images: Resolve the tags of plugin images again instead of using the locked digests.
+        ignore_file_modes: Accept vendored files whose executable bits were reset, as happens in Argo CD.
+    """
+
+    offline: bool = False
+    jobs: int = 8
+    strict: bool = False
+    use_cache: bool = True
+    refresh: bool = False
+    update_images: bool = False
+    ignore_file_modes: bool = False
+
+
+@dataclass(frozen=True)
+class RunOptions(Options):
+    """`Options` plus the location of the input.
+
+    Attributes:
+        path: The directory where the search for roots starts.
+        staged: Read the Git index instead of the working tree.
+        revision: Read this Git revision instead of the working tree.
+        stdin: Read the manifests from this YAML stream instead of from files.
+    """
+
+    path: Path
+    staged: bool = False
+    revision: str | None = None
+    stdin: bytes | None = None
+
+    @property
+    def uses_render_cache(self) -> bool:
+        """True if parsed manifests and rendered files may come from the cache."""
+        return self.use_cache and not self.refresh
+
+    @property
+    def resolves_image_tags(self) -> bool:
+        """True if plugin images are looked up even when a lock pins them."""
+        return self.refresh or self.update_images
+
+    @property
+    def downloads_everything(self) -> bool:
+        """True if artifacts are downloaded even when they are vendored or cached."""
+        return self.refresh and not self.offline
+
+
+class Progress(Protocol):
+    """A callback that receives progress updates. It may be called from several threads."""
+
+    def __call__(self, text: str, fraction: float | None = None, /) -> None:
+        """Report the current step and, if known, the completed fraction from 0 to 1."""
+
+
+def no_progress(_text: str, _fraction: float | None = None, /) -> None:
+    """Ignore a progress update."""
+
 
 _FORBIDDEN_EVENTS = frozenset(
     {
@@ -31,12 +94,15 @@ _FORBIDDEN_EVENTS = frozenset(
 )
 
 
-class NetworkForbiddenError(Exception):  # noqa: N818  (named for the rule)
-    """Something asked for the network in a run that may not use it: a bug, since nothing should."""
+class NetworkForbiddenError(Exception):
+    """Code tried to open a socket or start a process inside `network_guard`.
+
+    This is always a bug. It does not derive from `RenderError`, so that error handlers cannot hide it.
+    """
 
 
 class _AuditHook:
-    """How many isolated stretches of work are under way in this process."""
+    """Rejects network and subprocess events while at least one guard is active."""
 
     active_guards = 0
 
@@ -47,7 +113,7 @@ class _AuditHook:
 
 @functools.cache
 def _install_audit_hook() -> _AuditHook:
-    """The process's wall: a hook cannot be taken away again, so there is one."""
+    """Install the hook on first use. Python cannot remove audit hooks, so all guards share one."""
     hook = _AuditHook()
     sys.addaudithook(hook.audit)
     return hook
@@ -55,7 +121,13 @@ def _install_audit_hook() -> _AuditHook:
 
 @contextmanager
 def network_guard(*, enabled: bool) -> Iterator[None]:
-    """Work without network where that is `wanted`; raises NetworkForbidden inside at the first try."""
+    """Block sockets, name resolution and subprocesses with an audit hook (PEP 578).
+
+    The guard applies to every thread in the process, so only CLI commands may enable it.
+
+    Raises:
+        NetworkForbiddenError: Code inside the block attempted a blocked operation.
+    """
     if not enabled:
         yield
         return
@@ -65,50 +137,3 @@ def network_guard(*, enabled: bool) -> Iterator[None]:
         yield
     finally:
         hook.active_guards -= 1
-
-
-@dataclass(frozen=True, slots=True)
-class RunOptions:
-    """The shared flags of one call, as given.
-
-    `afresh` is for a command that takes nothing's word; with `update_images`, tags of plugin images are
-    resolved anew. `max_size` bounds Markdown, in bytes. `modes_lost`: what put the files here may have reset
-    their modes, as Argo CD does.
-    """
-
-    path: Path
-    locked: bool = False
-    offline: bool = False
-    staged: bool = False
-    revision: str | None = None
-    stdin: bytes | None = None
-    format: str = "text"
-    jobs: int = 8
-    strict: bool = False
-    color_mode: str = "auto"
-    verbose: bool = False
-    use_cache: bool = True
-    refresh: bool = False
-    update_images: bool = False
-    max_size: int | None = None
-    ignore_file_modes: bool = False
-
-    @property
-    def uses_render_cache(self) -> bool:
-        """Whether what earlier runs prepared may be used."""
-        return self.use_cache and not self.refresh
-
-    @property
-    def resolves_image_tags(self) -> bool:
-        """Whether no lock's word of a plugin image is taken."""
-        return self.refresh or self.update_images
-
-    @property
-    def downloads_everything(self) -> bool:
-        """Whether everything is read again from where it comes from."""
-        return self.refresh and not self.offline
-
-    @property
-    def color(self) -> bool:
-        """Whether to colour what goes to stderr."""
-        return use_color(self.color_mode, sys.stderr)

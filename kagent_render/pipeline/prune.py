@@ -39,13 +39,13 @@ from kagent_render.target.registry import newest_target
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
-    from kagent_render.cli.progress import Progress
     from kagent_render.diagnostics.model import PairRef
     from kagent_render.formats.document import Document
     from kagent_render.fs import OutputReader
     from kagent_render.output.disk import DiskOutput
     from kagent_render.output.layout import Owner
     from kagent_render.pipeline.history import History, MergedHistory
+    from kagent_render.pipeline.options import Progress
     from kagent_render.pipeline.results import RootReport
     from kagent_render.pipeline.roots import Root
     from kagent_render.pipeline.usage import DeclaredOwners
@@ -391,7 +391,7 @@ def _read_declared(
     from kagent_render.pipeline.usage import find_declared_owners
     from kagent_render.source.discovery import discover_sources
 
-    progress.say("Reading manifests")
+    progress("Reading manifests")
     with open_render_cache(enabled=options.uses_render_cache) as cache:
         files = ParseCache(cache, program_fingerprint(), root.reader)
         sources = discover_sources(root.reader, config, files.lookup)
@@ -426,9 +426,7 @@ def _prune_output(
         output = stack.enter_context(DiskOutput(root.directory, config.output))
         if not dry_run and any(True for _ in output.entries()):
             # What is there is read while nobody else writes.
-            stack.enter_context(
-                lock_output(output, lambda: progress.say("Waiting for another kagent-render"))
-            )
+            stack.enter_context(lock_output(output, lambda: progress("Waiting for another kagent-render")))
         owners = {*declared.owners, *(_owners_with_files(output) if declared.source_errors else ())}
         history = CommittedHistory(
             root, config.output, options, stack.enter_context(open_render_cache(enabled=False))
@@ -436,7 +434,7 @@ def _prune_output(
         pruning = plan_pruning(output, config.output, owners, history, policy)
         comparison = compare_output(pruning.plan, output)
         if not dry_run and (comparison.stale or comparison.leftovers):
-            progress.say("Writing")
+            progress("Writing")
             write_plan(pruning.plan, output)
     report = RootReport(
         root,

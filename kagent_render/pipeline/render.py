@@ -29,10 +29,9 @@ from kagent_render.pipeline.usage import in_use_documents_valid
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
-    from kagent_render.cli.progress import Progress
     from kagent_render.output.layout import Owner
     from kagent_render.output.plan import OutputPlan
-    from kagent_render.pipeline.options import RunOptions
+    from kagent_render.pipeline.options import Progress, RunOptions
     from kagent_render.pipeline.prepare import Preparation
     from kagent_render.source.config import RenderConfig
 
@@ -48,6 +47,7 @@ class PlannedRoot:
     plan: OutputPlan | None = None
     differs: bool = False
     staged: frozenset[str] | None = None
+    removed: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +106,8 @@ def plan_root(
         report, unstaged=comparisons.unstaged, has_untracked_output=comparisons.has_untracked_output
     )
     differs = bool(comparison.stale or comparison.leftovers)
-    return PlannedRoot(report, run.planned.plan, differs, comparisons.staged)
+    removed = tuple(f"{root.config.output}/{path}" for path in comparison.orphaned)
+    return PlannedRoot(report, run.planned.plan, differs, comparisons.staged, removed)
 
 
 def _compare(
@@ -194,14 +195,14 @@ def write_root(planned: PlannedRoot, progress: Progress) -> RootReport:
     root, plan = planned.report.root, planned.plan
     if root.config is None or plan is None or not planned.differs:
         return planned.report
-    progress.say("Writing")
+    progress("Writing")
     name, staged = root.config.output, planned.staged
     with (
         translate_output_errors(root),
         DiskOutput(root.directory, name)
         if staged is None
         else TrackedOutput(root.directory, name, staged, plan.files) as output,
-        lock_output(output, lambda: progress.say("Waiting for another kagent-render")),
+        lock_output(output, lambda: progress("Waiting for another kagent-render")),
     ):
         written = write_plan(plan, output)
     changed = [f"{root.config.output}/{path}" for path in written.paths]

@@ -42,8 +42,7 @@ if TYPE_CHECKING:
 
     from kagent_render.api.hub import ArtifactSource
     from kagent_render.artifacts.vendor import StorePlan, StoreState
-    from kagent_render.cli.progress import Progress
-    from kagent_render.pipeline.options import RunOptions
+    from kagent_render.pipeline.options import Progress, RunOptions
     from kagent_render.pipeline.roots import Root
     from kagent_render.pipeline.usage import ArtifactUses
     from kagent_render.source.config import RenderConfig
@@ -86,7 +85,7 @@ class VendoredRoot:
 
 def _read_uses(root: Root, config: RenderConfig, options: RunOptions, progress: Progress) -> ArtifactUses:
     """Which artifacts the root's manifests name; files and folders that cannot be read are doubts too."""
-    progress.say("Reading manifests")
+    progress("Reading manifests")
     with open_render_cache(enabled=options.use_cache) as cache:
         files = ParseCache(cache, program_fingerprint(), root.reader)
         sources = discover_sources(root.reader, config, files.lookup)
@@ -214,11 +213,11 @@ def _write_vendored(planned: VendoredRoot, progress: Progress, *, repair: bool) 
     root, store = planned.root, planned.store
     if store is None or not store.plan.changed:
         return dataclasses.replace(planned, written=True)
-    progress.say("Writing")
+    progress("Writing")
     with (
         translate_output_errors(root),
         DiskOutput(root.directory, STORE_DIRECTORY, max_depth=1) as directory,
-        lock_output(directory, lambda: progress.say("Waiting for another kagent-render")),
+        lock_output(directory, lambda: progress("Waiting for another kagent-render")),
     ):
         plan = _replan(root, store, directory, repair=repair)
         write_store(plan, directory)
@@ -243,7 +242,7 @@ def check_store(root: Root, options: RunOptions, progress: Progress) -> Vendored
         present = _read_current_store(root)
     except ArtifactError as failure:
         return _unreadable_index_result(root, failure)
-    progress.say(f"Reading {len(uses.sources)} artifacts")
+    progress(f"Reading {len(uses.sources)} artifacts")
     vendored = VendoredStore(root.files, {key: entry.digest for key, entry in present.entries.items()})
     outcomes = {source: _read_vendored(vendored, source) for source in uses.sources}
     digests = (

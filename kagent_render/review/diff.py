@@ -111,9 +111,9 @@ def _nearest_existing_directory(path: Path) -> Path:
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-    from kagent_render.cli.progress import Progress
     from kagent_render.diagnostics.model import Diagnostic
     from kagent_render.output.layout import Owner
+    from kagent_render.pipeline.options import Progress
     from kagent_render.pipeline.roots import Root
     from kagent_render.review.model import SideRef, Subject, SubjectSnapshot
     from kagent_render.review.snapshot import RootSnapshot

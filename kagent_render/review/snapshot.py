@@ -40,12 +40,11 @@ if TYPE_CHECKING:
     from kagent_render.agentplugin.lock import AgentLock
     from kagent_render.agentplugin.model import AgentOutcome
     from kagent_render.api.hub import AgentTemplate, ArtifactSource
-    from kagent_render.cli.progress import Progress
     from kagent_render.diagnostics.model import Diagnostic
     from kagent_render.fs import OutputReader, Reader
     from kagent_render.output.layout import Owner
     from kagent_render.pipeline.check import RootRun
-    from kagent_render.pipeline.options import RunOptions
+    from kagent_render.pipeline.options import Progress, RunOptions
     from kagent_render.pipeline.plan import LockedPair
     from kagent_render.pipeline.prepare import PairOutcome, Preparation
     from kagent_render.pipeline.roots import Root

@@ -1,0 +1,221 @@
+"""The public API of the renderer. See `docs/guides/python-api.md` for examples."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from kagent_render.diagnostics.model import Diagnostic
+from kagent_render.errors import RenderError
+from kagent_render.pipeline.check import RootRun, check_root
+from kagent_render.pipeline.options import Options, Progress, RunOptions, no_progress
+from kagent_render.pipeline.render import PlannedRoot, plan_root, write_root
+from kagent_render.pipeline.results import AgentReport, PairReport, RootReport
+from kagent_render.pipeline.roots import (
+    Root,
+    list_nested_roots,
+    open_existing_roots,
+    open_roots,
+    open_roots_at,
+    translate_output_errors,
+)
+
+
+class Project:
+    """A directory with a `kagent-render.yaml`, its manifests and its rendered output. Also called a root.
+
+    Create one with `open` or `discover`. A project reads its configuration once, so open it again after
+    changing `kagent-render.yaml` or the Git index.
+    """
+
+    def __init__(self, root: Root, source: RunOptions) -> None:
+        self._root = root
+        self._source = source
+
+    @classmethod
+    def open(cls, path: str | Path = ".", *, rev: str | None = None, staged: bool = False) -> Project:
+        """Open the project that contains `path`, or the only project below it.
+
+        Args:
+            path: A directory.
+            rev: Read this Git revision instead of the working tree.
+            staged: Read the Git index instead of the working tree.
+
+        Raises:
+            RenderError: There is not exactly one project, or the repository cannot be read.
+        """
+        projects = cls.discover(path, rev=rev, staged=staged)
+        if not projects:
+            raise RenderError(
+                f"no `kagent-render.yaml` found in, above or below `{path}`",
+                "run `kagent-render init` to create one",
+            )
+        if len(projects) > 1:
+            raise RenderError(
+                f"`{path}` contains {len(projects)} projects", "open one of them, or use `Project.discover`"
+            )
+        return projects[0]
+
+    @classmethod
+    def discover(
+        cls, path: str | Path = ".", *, rev: str | None = None, staged: bool = False, nested: bool = False
+    ) -> list[Project]:
+        """Return the project that contains `path` or, if there is none, the projects below it.
+
+        Args:
+            path: A directory.
+            rev: Read this Git revision instead of the working tree.
+            staged: Read the Git index instead of the working tree.
+            nested: Return every project at or below `path`, including projects inside other projects.
+
+        Raises:
+            RenderError: `rev` and `staged` are both set, or the repository cannot be read.
+        """
+        if staged and rev is not None:
+            raise RenderError("`rev` and `staged` cannot be used together")
+        source = RunOptions(Path(path), revision=rev, staged=staged)
+        roots = open_roots_at(source, list_nested_roots(source)) if nested else open_existing_roots(source)
+        return [cls(root, source) for root in roots]
+
+    @property
+    def path(self) -> Path:
+        """The absolute path of the project directory."""
+        return self._root.directory
+
+    def check(self, options: Options | None = None, *, progress: Progress = no_progress) -> CheckResult:
+        """Compile the manifests and compare the result with the rendered files, without changing them.
+
+        Raises:
+            RenderError: The repository or the output directory cannot be read.
+        """
+        with translate_output_errors(self._root):
+            checked = check_root(self._root, self._run_options(options), progress)
+        return CheckResult(checked.report, checked.run)
+
+    def plan(
+        self,
+        options: Options | None = None,
+        *,
+        keep_going: bool = False,
+        allow_empty: bool = False,
+        progress: Progress = no_progress,
+    ) -> Plan:
+        """Compile the manifests and return the files to write. Call `Plan.write` to write them.
+
+        Args:
+            options: How to fetch and compile. Defaults to `Options()`.
+            keep_going: Plan the valid pairs even if others fail. Failed pairs keep their current files.
+            allow_empty: Allow manifests read from stdin to delete every rendered pair.
+            progress: Called with a description of each step.
+
+        Raises:
+            RenderError: The repository is bare, or the repository or output directory cannot be read.
+        """
+        run_options = self._run_options(options)
+        with translate_output_errors(self._root):
+            return Plan(
+                plan_root(self._root, run_options, progress, keep_going=keep_going, allow_empty=allow_empty)
+            )
+
+    def _run_options(self, options: Options | None) -> RunOptions:
+        options = options or Options()
+        values = {field.name: getattr(options, field.name) for field in dataclasses.fields(Options)}
+        return dataclasses.replace(self._source, path=self.path, **values)
+
+
+def open_projects(source: RunOptions) -> list[Project]:
+    """Open the projects that a command line selects.
+
+    Unlike `Project.discover`, this never returns an empty list. If there is no project, it returns a
+    placeholder that reports `ConfigInvalid`, so that the error appears in every output format.
+    """
+    return [Project(root, source) for root in open_roots(source)]
+
+
+@dataclass(frozen=True, slots=True)
+class CheckResult:
+    """The result of `Project.check`.
+
+    Attributes:
+        report: The full report that the command line prints. Its structure may change between releases.
+        run: The compiler's intermediate results, or None if the configuration is invalid. Their structure
+            may change between releases.
+    """
+
+    report: RootReport
+    run: RootRun | None = None
+
+    @property
+    def ok(self) -> bool:
+        """True if the manifests are valid and the rendered files are up to date."""
+        return not any(diagnostic.is_error for diagnostic in self.diagnostics)
+
+    @property
+    def diagnostics(self) -> Sequence[Diagnostic]:
+        """All errors, warnings and notes."""
+        return self.report.diagnostics
+
+    @property
+    def pairs(self) -> Sequence[PairReport]:
+        """The revision and status conditions of each pair."""
+        return self.report.pairs
+
+    @property
+    def agents(self) -> Sequence[AgentReport]:
+        """The revision and status conditions of each PlatformAgent."""
+        return self.report.agents
+
+    @property
+    def changed(self) -> Sequence[str]:
+        """The files that rendering would write or delete, relative to the project directory."""
+        return self.report.changed
+
+
+class Plan:
+    """The result of `Project.plan`. All paths are relative to the project directory."""
+
+    def __init__(self, planned: PlannedRoot) -> None:
+        self._planned = planned
+
+    @property
+    def writable(self) -> bool:
+        """False if errors prevent the plan from being written."""
+        return self._planned.plan is not None
+
+    @property
+    def report(self) -> RootReport:
+        """The full report that the command line prints. Its structure may change between releases."""
+        return self._planned.report
+
+    @property
+    def diagnostics(self) -> Sequence[Diagnostic]:
+        """All errors, warnings and notes."""
+        return self.report.diagnostics
+
+    @property
+    def files(self) -> dict[str, bytes]:
+        """The content of every rendered file, changed or not. Empty if the plan is not writable."""
+        plan, config = self._planned.plan, self.report.root.config
+        if plan is None or config is None:
+            return {}
+        return {f"{config.output}/{path}": content for path, content in plan.files.items()}
+
+    @property
+    def removed(self) -> Sequence[str]:
+        """The obsolete files that `write` will delete."""
+        return self._planned.removed
+
+    def write(self, *, progress: Progress = no_progress) -> RootReport:
+        """Update the output directory in the working tree. Files that are up to date are not touched.
+
+        Returns:
+            A report whose `changed` field lists the files that were written or deleted.
+
+        Raises:
+            RenderError: The plan has errors, or the output directory cannot be written.
+        """
+        if not self.writable:
+            raise RenderError("cannot write a plan that has errors", "fix the errors in `Plan.diagnostics`")
+        return write_root(self._planned, progress)
