@@ -1,1 +1,6 @@
-"""From resolved templates to one bundle per boundary, and from a bundle to what a runtime reads."""
+"""Compile AgentTemplates into runtime configuration.
+
+`resolve` looks up the objects that a template references. `assemble` combines the resolved templates of one
+boundary (the agents that share a process) into a `Bundle`. An adapter then translates the bundle for a
+specific runtime.
+"""

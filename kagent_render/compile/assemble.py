@@ -1,7 +1,4 @@
-"""From a boundary of a tree to its bundle.
-
-The environment of one boundary: its order, its reserved names, its collisions (facts 4.1).
-"""
+"""Assemble a boundary's bundle and build its container environment."""
 
 from __future__ import annotations
 
@@ -40,9 +37,10 @@ def assemble_bundle(
     policy: Policy,
     binding: Provenance | None = None,
 ) -> Bundle:
-    """The bundle of the boundary that `head` begins; `resolved` is by template name.
+    """Build the bundle for the boundary that starts at the tree node `head`.
 
-    `binding` is where a Dedicated head is bound; None at the pair's root.
+    `resolved` is keyed by template name. `binding` is the field that binds `head` as a Dedicated agent, or
+    None if `head` is the pair's root.
     """
     agent = _configure_agent(head, resolved, binding)
     return Bundle(
@@ -91,7 +89,6 @@ def _configure_agent(
 
 
 def _egress_origins(agent: AgentConfiguration, adapter: Adapter, policy: Policy) -> Iterator[str]:
-    """Everything that the boundary's runtime contacts (DESIGN 10)."""
     yield from filter(
         None, (url_origin(policy.controller_url), url_origin(f"http://{policy.controller_grpc}"))
     )
@@ -119,13 +116,13 @@ FIXED_NAMES = (
     "KAGENT_PRE_RESPONSE_TRACE_FLUSH",
     TOOLS_URL,
 )
-"""Set here and nowhere else, in this order."""
+"""The variables that the renderer sets, in output order."""
 
 RESERVED_NAMES = frozenset({*FIXED_NAMES, CONFIG_VARIABLE, CARD_VARIABLE, FILES_VARIABLE})
 
 
 def fixed_variables(name: str, namespace: str, policy: Policy, *, tools: bool) -> tuple[EnvVar, ...]:
-    """The variables that every boundary has; the tools address only where it may call another one."""
+    """Return the variables common to all runtimes. Set `tools` if the boundary calls Dedicated agents."""
     values = {
         "KAGENT_NAME": name,
         "KAGENT_NAMESPACE": namespace,
@@ -141,7 +138,7 @@ def fixed_variables(name: str, namespace: str, policy: Policy, *, tools: bool) -
 
 
 def harness_variables(harness: Harness) -> tuple[EnvVar, ...]:
-    """The Harness's own entries, in its order."""
+    """Convert a Harness's `spec.env` to environment variables, preserving order."""
     return tuple(
         EnvVar(
             entry.name,
@@ -155,7 +152,7 @@ def harness_variables(harness: Harness) -> tuple[EnvVar, ...]:
 def order_environment(
     adapter: Iterable[EnvVar], harness: Iterable[EnvVar], fixed: Iterable[EnvVar]
 ) -> tuple[EnvVar, ...]:
-    """Adapter, then Harness, then fixed variables; a later one replaces an earlier one in its place."""
+    """Merge adapter, Harness and fixed variables. Later values override earlier ones."""
     return deduplicate((*adapter, *harness, *fixed))
 
 
@@ -165,9 +162,9 @@ def check_harness_env(
     adapter: Adapter,
     reserved: Mapping[str, str],
 ) -> Iterator[Diagnostic]:
-    """Reserved names, and Harness entries that replace what a provider or an MCP server has `brought`.
+    """Report Harness variables that are reserved or that override an adapter's variable.
 
-    `reserved` are names that the target reserves, each with the reason.
+    `reserved` maps each name that the target reserves to an explanation.
     """
     provided = {variable.name for variable in adapter_env}
     for variable in harness:
@@ -185,22 +182,25 @@ def check_harness_env(
             yield _variable_diagnostic(
                 variable,
                 Reason.RESERVED_ENV_NAME,
-                f"`{variable.name}` decides what the `{adapter.NAME}` runtime does, and only what a template"
-                " says may do that",
+                f"`{variable.name}` is reserved because it could override the configuration of the"
+                f" `{adapter.NAME}` runtime",
                 "remove the entry",
             )
         elif variable.name in provided:
             yield _variable_diagnostic(
                 variable,
                 Reason.ENV_OVERRIDES_PROVIDER,
-                f"the Harness sets `{variable.name}`, which replaces what the model or an MCP server gives",
-                "remove the entry unless you mean it for every template of this Harness",
+                f"the Harness overrides `{variable.name}`, which is also set by a ModelConfig or MCP server",
+                "remove the entry unless it should apply to every template on this Harness",
                 Severity.WARNING,
             )
 
 
 def check_collisions(models: Iterable[ModelVariable], overridden: frozenset[str]) -> Iterator[Diagnostic]:
-    """Variables that agents of one boundary need with two values, at the field of the second agent."""
+    """Report variables for which two agents in a boundary need different values.
+
+    Names in `overridden` are skipped, because the Harness replaces both values.
+    """
     first: dict[str, EnvVar] = {}
     for model in models:
         variable, chosen_by = model.variable, model.chosen_by
@@ -209,16 +209,15 @@ def check_collisions(models: Iterable[ModelVariable], overridden: frozenset[str]
             yield chosen_by.document.diagnostic(
                 Reason.CREDENTIAL_UNSUPPORTED,
                 chosen_by.field,
-                f"`{variable.name}` would need two values in one runtime boundary: of {_describe_origin(variable)}"
-                f" and of {_describe_origin(other)}",
+                f"`{variable.name}` has conflicting values in one boundary, from"
+                f" {_describe_origin(variable)} and from {_describe_origin(other)}",
                 hint="use the same ModelConfig settings as the parent, or bind the agent as Dedicated",
             )
 
 
 def _describe_origin(variable: EnvVar) -> str:
-    """The field that a variable comes from, as a person would name it."""
     if variable.origin is None:
-        return "a ModelConfig that sets none"
+        return "a ModelConfig that leaves it unset"
     field = format_field(variable.origin.field)
     return f"`{field}` of {variable.origin.document.ref.kind} `{variable.origin.document.ref.name}`"
 

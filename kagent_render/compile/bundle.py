@@ -1,7 +1,4 @@
-"""What a boundary needs of its runtime: a capability, at the field that needs it.
-
-The bundle: the resolved configuration of one boundary, the same for every runtime variant.
-"""
+"""Data types for a bundle: the resolved, runtime-independent configuration of one boundary."""
 
 from __future__ import annotations
 
@@ -20,10 +17,12 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Requirement:
-    """One capability that a field needs.
+    """A runtime capability that a source field requires.
 
-    `minimum` is set for capabilities that count, `member` for those that list what they hold; `about` says
-    what of the field needs it, where that is not plain.
+    Attributes:
+        minimum: The required value of a numeric capability.
+        member: The required item of a list capability.
+        detail: An optional explanation for error messages.
     """
 
     capability: str
@@ -40,7 +39,7 @@ class Requirement:
 
 @dataclass(frozen=True, slots=True)
 class ResolvedSkill:
-    """One Agent Skill by itself: where its directory is and the sha256 tree digest of that."""
+    """A skill with its source and the SHA-256 tree digest of its directory."""
 
     name: str
     source: ArtifactSource
@@ -50,7 +49,7 @@ class ResolvedSkill:
 
 @dataclass(frozen=True, slots=True)
 class McpTool:
-    """Selected tools of one MCP server."""
+    """The tools that one binding selects from an MCP server."""
 
     server: ResolvedServer
     tools: tuple[str, ...]
@@ -59,7 +58,7 @@ class McpTool:
 
 @dataclass(frozen=True, slots=True)
 class DedicatedTool:
-    """A bound agent in a boundary of its own, seen as one MCP server with the tool `invoke(task)`."""
+    """An agent in a separate boundary, exposed to its parent as the MCP tool `invoke(task)`."""
 
     path: str
     name: str
@@ -68,7 +67,7 @@ class DedicatedTool:
 
 
 def tool_protocol(tool: McpTool | DedicatedTool) -> McpProtocol:
-    """How a tool's server is reached."""
+    """Return the transport that the runtime uses to reach a tool's server."""
     if isinstance(tool, DedicatedTool):
         return McpProtocol.STREAMABLE_HTTP
     return tool.server.server.protocol
@@ -76,10 +75,10 @@ def tool_protocol(tool: McpTool | DedicatedTool) -> McpProtocol:
 
 @dataclass(frozen=True, slots=True)
 class AgentConfiguration:
-    """One agent of a boundary: its root, or a native sub-agent.
+    """The resolved configuration of one agent, with its Shared agents as `children`.
 
-    `name` and `description` are the template's at the pair's root and the binding's everywhere else;
-    `tools` keeps the template's order; `provenance` is the binding, or the template's spec at the root.
+    For the pair's root, `name`, `description` and `provenance` come from the template. For every other
+    agent, they come from the binding.
     """
 
     path: str
@@ -95,17 +94,20 @@ class AgentConfiguration:
 
     @property
     def model_choice(self) -> Provenance:
-        """The field that chose the agent's model."""
+        """The field that references the agent's ModelConfig."""
         return Provenance(self.template.document, ("spec", "modelConfig", "name"))
 
     def members(self) -> tuple[AgentConfiguration, ...]:
-        """The agent and its sub-agents, root first, in the order of the bindings."""
+        """Return this agent followed by its Shared agents, in binding order."""
         return (self, *(member for child in self.children for member in child.members()))
 
 
 @dataclass(frozen=True, slots=True)
 class Bundle:
-    """Everything that one runtime boundary needs; `path` is its head's binding path."""
+    """The resolved configuration of one boundary.
+
+    `path` is the binding path of the boundary's top agent, and is empty for the pair's root.
+    """
 
     namespace: str
     root_template: str
@@ -118,7 +120,7 @@ class Bundle:
 
     @property
     def dedicated(self) -> tuple[DedicatedTool, ...]:
-        """The boundaries that this one may call."""
+        """The Dedicated agents that this boundary can call."""
         return tuple(
             tool
             for member in self.agent.members()

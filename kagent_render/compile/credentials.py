@@ -1,13 +1,8 @@
-"""Credential bindings: which Secret the egress gateway puts into which header of which host (facts 4.4).
+"""Bind Secrets to request headers for targets that use the egress gateway.
 
-A runtime of target `ateapi` holds inert placeholders. The gateway replaces a whole header, by host and name
-alone: so whatever two objects send in one header to one host has to be the same.
-
-The request headers that credential bindings have to do with, as the runtime of a boundary sends them.
-
-A header has a Secret's value, a literal, or whatever the caller of a passthrough model brings.
-
-What the egress gateway can do with no Secret, whatever else a boundary holds: at the field that asks.
+The container receives only placeholders. The gateway replaces a header based on its name and the request's
+host, so all requests from a boundary to one host must agree on the value. See
+`docs/design/decisions/one-credential-per-host-and-header.md`.
 """
 
 from __future__ import annotations
@@ -40,7 +35,7 @@ if TYPE_CHECKING:
 
 
 MAX_HEADERS: Final = 16
-"""Headers that one rule of an egress policy may replace (facts 10.3)."""
+"""The maximum number of headers that one Substrate egress rule can replace."""
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -69,17 +64,17 @@ FRAMING_HEADERS: Final = frozenset(
         "upgrade",
     }
 )
-"""Headers that say where a request goes and where it ends, or that no proxy passes on (RFC 9110 §7.6.1)."""
+"""Routing, framing and hop-by-hop headers (RFC 9110 §7.6.1), which cannot be bound."""
 
 _SECRET_KEY = re.compile(r"(?!\.$|\.\.)[-._a-zA-Z0-9]{1,253}")
 _SENSITIVE_FIELDS = frozenset({"defaultHeaders", "env", "headersFrom"})
 _BEARER = "AWS_BEARER_TOKEN_BEDROCK"
-_OTHER_PROVIDER = "choose a ModelConfig of another provider"
+_OTHER_PROVIDER = "use a different model provider"
 
 
 @dataclass(frozen=True, slots=True)
 class SecretHeader:
-    """A header that carries a Secret's value to one destination; `variable` holds its placeholder."""
+    """A request header whose value comes from a Secret. `variable` contains its placeholder."""
 
     destination: Destination
     header: str
@@ -104,9 +99,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class CredentialBinding:
-    """One header of one host, both in lower case: the gateway puts `prefix` and a Secret's value there.
+    """An instruction for the gateway to set a header to `prefix` plus a Secret's value.
 
-    `variables` are those whose placeholders stand in the header until then, sorted.
+    `hostname` and `header` are lowercase. `variables` lists, in sorted order, the environment variables
+    whose placeholders the runtime sends in this header.
     """
 
     hostname: str
@@ -117,18 +113,22 @@ class CredentialBinding:
 
 
 def credential_uri(namespace: str, secret: SecretKeyRef) -> str:
-    """How an egress policy names a Secret's key (facts 4.4); ValueError where no Secret can be called so."""
+    """Return the URI by which an egress policy references a Secret key.
+
+    Raises:
+        ValueError: The namespace, name or key is invalid.
+    """
     if not is_valid_secret_ref(namespace, secret):
-        raise ValueError("no Secret can have this namespace, name or key")
+        raise ValueError("invalid Secret namespace, name or key")
     return f"ate-secret://k8s.io/default/{namespace}/{secret.name}/{secret.key}"
 
 
 def bind_credentials(
     bundle: Bundle, adapter: Adapter, env: tuple[EnvVar, ...], policy: Policy
 ) -> tuple[tuple[CredentialBinding, ...], list[Diagnostic]]:
-    """The bindings of a boundary, sorted by host and header, and what cannot be bound.
+    """Return a boundary's bindings, sorted by host and header, and any diagnostics.
 
-    `env` is its final environment: a variable that a literal of the Harness replaced has no placeholder.
+    `env` is the final environment. A credential that the Harness overrides with a literal is not bound.
     """
     env_by_name = {variable.name: variable for variable in env}
     diagnostics = list(_check_sources(bundle, adapter, env_by_name))
@@ -136,7 +136,7 @@ def bind_credentials(
     for use in secret_headers(bundle, adapter, env_by_name):
         errors = list(_check_header(use, bundle.namespace))
         diagnostics += errors
-        if not errors and host_problem(use.destination.host) is None:  # told by the check of egress
+        if not errors and host_problem(use.destination.host) is None:  # `check_egress` reports bad hosts
             sent.append(use)
     bound, conflicts = _merge_headers(sent)
     diagnostics += conflicts
@@ -147,7 +147,7 @@ def bind_credentials(
     diagnostics += (
         *excess,
         *_check_plaintext(sent),
-    )  # warnings last: they give way to an error of the same field
+    )
     variables = _variables_by_header(sent)
     bindings = [_make_binding(key, admitted[key], variables[key]) for key in sorted(admitted)]
     return tuple(bindings), deduplicate(diagnostics)
@@ -158,7 +158,6 @@ def _make_binding(key: tuple[str, str], use: SecretHeader, variables: set[str]) 
 
 
 def _variables_by_header(uses: Iterable[SecretHeader]) -> Mapping[tuple[str, str], set[str]]:
-    """The variables whose placeholders are sent in each header of each host."""
     found: defaultdict[tuple[str, str], set[str]] = defaultdict(set)
     for use in uses:
         found[use.destination.host, use.header].add(use.variable)
@@ -168,7 +167,7 @@ def _variables_by_header(uses: Iterable[SecretHeader]) -> Mapping[tuple[str, str
 def _merge_headers(
     uses: Iterable[SecretHeader],
 ) -> tuple[dict[tuple[str, str], SecretHeader], list[Diagnostic]]:
-    """One use for each header of each host, the first met, and a fault for each that wants another value."""
+    """Keep the first Secret for each host and header, and report later ones that differ."""
     bound: dict[tuple[str, str], SecretHeader] = {}
     diagnostics = []
     for use in uses:
@@ -186,39 +185,38 @@ def _header_value(use: SecretHeader) -> tuple[str, str, str]:
 def _conflict_error(use: SecretHeader, other: SecretHeader) -> Diagnostic:
     return _credential_diagnostic(
         use.origin,
-        f"the egress gateway has one value for header `{use.header}` of `{use.destination.host}`:"
-        f" {describe_object(use.origin)} wants {_describe_secret(use)}, and {describe_object(other.origin)} {_describe_secret(other)}",
-        "use the same Secret in both, another host name for one of them, or bind the agent as Dedicated",
+        f"conflicting Secrets for header `{use.header}` on `{use.destination.host}`:"
+        f" {describe_object(use.origin)} uses {_describe_secret(use)}, but {describe_object(other.origin)}"
+        f" uses {_describe_secret(other)}",
+        "use the same Secret, use separate host names, or bind the agent as Dedicated",
     )
 
 
 def _describe_secret(use: SecretHeader) -> str:
     text = f"key `{use.secret.key}` of Secret `{use.secret.name}`"
-    return f"{text} after `{use.prefix.strip()}`" if use.prefix else text
+    return f"{text} with prefix `{use.prefix.strip()}`" if use.prefix else text
 
 
 def _check_literals(bound: BoundHeaders, literals: Iterable[LiteralHeader]) -> Iterator[Diagnostic]:
-    """Values that the gateway would replace although they are no placeholder."""
+    """Report literal and passthrough header values that the gateway would overwrite."""
     any_of_host = {host: bound[host, header] for host, header in sorted(bound, reverse=True)}
     for literal in literals:
         host, header = literal.destination.host, literal.header
         use = any_of_host.get(host) if header is None else bound.get((host, header))
         if use is None:
             continue
-        behavior = (
-            "passes its callers' keys on" if header is None else f"has a value of its own for `{header}`"
-        )
+        behavior = "forwards the caller's API key" if header is None else f"sets `{header}` to a literal"
         hint = "remove `apiKeyPassthrough`" if header is None else "remove the value"
         yield _credential_diagnostic(
             literal.origin,
-            f"{describe_object(literal.origin)} {behavior}, and at `{host}` the egress gateway replaces header"
-            f" `{use.header}` with the Secret of {describe_object(use.origin)}",
-            f"{hint}, use another host name for one of them, or bind the agent as Dedicated",
+            f"{describe_object(literal.origin)} {behavior}, but the egress gateway overwrites header"
+            f" `{use.header}` on `{host}` with the Secret from {describe_object(use.origin)}",
+            f"{hint}, use separate host names, or bind the agent as Dedicated",
         )
 
 
 def _check_schemes(bundle: Bundle, adapter: Adapter, bound: BoundHeaders) -> Iterator[Diagnostic]:
-    """Hosts that are called with and without TLS: a header is replaced in both."""
+    """Report bound hosts that are called both with and without TLS."""
     schemes: defaultdict[str, set[str]] = defaultdict(set)
     for origin in bundle.egress:
         destination = parse_destination(origin)
@@ -237,28 +235,28 @@ def _mixed_scheme_error(field: Provenance, host: str, header: str, bound_by: Pro
     caller = describe_object(field) if field != bound_by else "RenderConfig"
     return _credential_diagnostic(
         field,
-        f"{caller} calls `{host}` over `http`, and others call it over `https`: the egress gateway would put the"
-        f" Secret of {describe_object(bound_by)} into header `{header}` of both, so that it is sent in clear",
-        "use `https` for all, or another host name for one of them",
+        f"{caller} calls `{host}` over `http` while other requests use `https`; the egress gateway would"
+        f" send the Secret from {describe_object(bound_by)} unencrypted in header `{header}`",
+        "use `https` everywhere, or use separate host names",
     )
 
 
 def _check_tools_host(bundle: Bundle, bound: BoundHeaders, policy: Policy) -> Iterator[Diagnostic]:
-    """Secrets at the host of `tools.url`, where the runtime sends a token of its own for Dedicated agents."""
+    """Report bindings for the host of `tools.url`, which must receive the runtime's own token."""
     origin = url_origin(policy.tools_url) if bundle.dedicated else None
     tools = parse_destination(origin).host if origin is not None else None
     for (host, header), use in bound.items():
         if host == tools:
             yield _credential_diagnostic(
                 use.origin,
-                f"the runtime calls Dedicated agents at `{host}` with a token of its own, and the egress"
-                f" gateway would put the Secret of {describe_object(use.origin)} into header `{header}` there",
+                f"the egress gateway would inject the Secret from {describe_object(use.origin)} into header"
+                f" `{header}` of calls to Dedicated agents, which also use `{host}`",
                 "use another host name here, or in `spec.tools.url` of RenderConfig",
             )
 
 
 def _limit_headers(bound: BoundHeaders) -> tuple[BoundHeaders, list[Diagnostic]]:
-    """As many headers of each host as a rule can replace, and a fault at the first one more."""
+    """Keep at most MAX_HEADERS per host, and report the first header over the limit."""
     count: defaultdict[str, int] = defaultdict(int)
     admitted, diagnostics = {}, []
     for (host, header), use in bound.items():
@@ -267,29 +265,31 @@ def _limit_headers(bound: BoundHeaders) -> tuple[BoundHeaders, list[Diagnostic]]
             admitted[host, header] = use
         elif count[host] == MAX_HEADERS + 1:
             message = (
-                f"with header `{header}` of {describe_object(use.origin)} more than {MAX_HEADERS} headers of `{host}`"
-                f" hold a Secret, and an egress policy replaces {MAX_HEADERS}"
+                f"header `{header}` of {describe_object(use.origin)} exceeds the limit of {MAX_HEADERS}"
+                f" Secret headers for `{host}`"
             )
             diagnostics.append(_credential_diagnostic(use.origin, message, "send fewer Secrets to this host"))
     return admitted, diagnostics
 
 
 def _check_plaintext(uses: Iterable[SecretHeader]) -> Iterator[Diagnostic]:
-    """Secrets in requests without TLS."""
     for use in uses:
         if use.destination.scheme == "http":
             yield _credential_diagnostic(
                 use.origin,
-                f"the Secret is sent to `{use.destination.host}` in clear, and a gateway may leave its"
-                " placeholder in a request without TLS",
-                "serve the host with TLS and write `https://` in its address",
+                f"requests to `{use.destination.host}` do not use TLS, so the gateway will send the Secret"
+                " unencrypted or not inject it",
+                "enable TLS on the host and use an `https://` URL",
                 Severity.WARNING,
             )
 
 
 @dataclass(frozen=True, slots=True)
 class LiteralHeader:
-    """A header whose value is known, or a passthrough model's, which may be any header: `header` None."""
+    """A request header whose value does not come from a Secret.
+
+    `header` is None for `apiKeyPassthrough`, which may use any header.
+    """
 
     destination: Destination
     header: str | None
@@ -297,9 +297,9 @@ class LiteralHeader:
 
 
 def secret_headers(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterator[SecretHeader]:
-    """The headers of models, root first, then those of MCP servers in the order of the tools.
+    """Yield the headers that come from Secrets, first for models and then for MCP servers.
 
-    What the Harness has replaced in `env` is none of them, and neither is what two agents disagree about.
+    Variables that the Harness or another agent has overridden in `env` are skipped.
     """
     for provider in _bundle_providers(bundle):
         variable = _api_key_variable(provider, env)
@@ -318,7 +318,7 @@ def secret_headers(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterat
 
 
 def literal_headers(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterator[LiteralHeader]:
-    """The headers with a value of their own, in the same order."""
+    """Yield the literal and passthrough headers, first for models and then for MCP servers."""
     for provider in _bundle_providers(bundle):
         origins = [use.destination for use in model_uses(provider, adapter)]
         for name, origin in _model_literals(provider, adapter, env):
@@ -330,24 +330,20 @@ def literal_headers(bundle: Bundle, adapter: Adapter, env: Environment) -> Itera
 
 
 def _bundle_providers(bundle: Bundle) -> Iterator[Provider]:
-    """The models of a boundary, root first."""
     return (member.provider for member in bundle.agent.members())
 
 
 def _bundle_servers(bundle: Bundle) -> Iterator[ResolvedServer]:
-    """The MCP servers of a boundary, as often as a tool is selected of them."""
     return (
         tool.server for member in bundle.agent.members() for tool in member.tools if isinstance(tool, McpTool)
     )
 
 
 def _api_key_variable(provider: Provider, env: Environment) -> EnvVar | None:
-    """The variable of the final environment that holds a model's one key; None where there is none."""
     return env.get(key_variable(provider.model.provider) or "")
 
 
 def _is_original_reference(variable: EnvVar, provider_env: tuple[EnvVar, ...]) -> bool:
-    """Whether a variable of the final environment is still the Secret reference that was given for it."""
     return isinstance(variable.value, SecretKeyRef) and variable in provider_env
 
 
@@ -361,7 +357,6 @@ def _secret_header(
 def _model_literals(
     provider: Provider, adapter: Adapter, env: Environment
 ) -> Iterator[tuple[str | None, Provenance]]:
-    """Headers of a model with a value of their own, each with its field."""
     document, spec = provider.model.document, provider.model.spec
     if spec.get("apiKeyPassthrough"):
         yield None, Provenance(document, ("spec", "apiKeyPassthrough"))
@@ -374,7 +369,6 @@ def _model_literals(
 
 
 def _server_secrets(server: ResolvedServer, adapter: Adapter) -> Iterator[tuple[str, EnvVar]]:
-    """The headers of a server that a Secret gives, each with its variable."""
     names = (name.lower() for name, value in server.headers if isinstance(value, SecretKeyRef))
     return zip(names, credential_env(server, adapter.CREDENTIAL_PREFIX), strict=True)
 
@@ -382,7 +376,6 @@ def _server_secrets(server: ResolvedServer, adapter: Adapter) -> Iterator[tuple[
 def _server_literals(
     server: ResolvedServer, adapter: Adapter, env: Environment
 ) -> Iterator[tuple[str, Provenance]]:
-    """Headers of a server with a value of their own, each with its field."""
     for index, (name, value) in enumerate(server.headers):
         if isinstance(value, str):
             yield name.lower(), Provenance(server.server.document, ("spec", "headersFrom", index))
@@ -392,7 +385,7 @@ def _server_literals(
 
 
 def _harness_override(variable: EnvVar) -> Iterator[Provenance]:
-    """The field of a literal that stands in the place of a Secret's value."""
+    """Yield the Harness field that replaced this credential with a literal, if any."""
     if isinstance(variable.value, str) and variable.origin is not None:
         yield Provenance(variable.origin.document, (*variable.origin.field[:-1], "value"))
 
@@ -402,20 +395,19 @@ _SIGNING_PROVIDERS = {
     "Bedrock": ("signs each request with its keys", _TOKEN_IN_SECRET),
     "SAPAICore": ("exchanges its keys for a token", _OTHER_PROVIDER),
 }
-"""Providers whose clients may not send a key as it is: what they do with it, and what to do."""
+"""Providers whose clients need the real key, with an explanation and a hint."""
 
 _METADATA_PROVIDERS = {
     "GeminiVertexAI": ("Google's", ("spec", "provider"), _OTHER_PROVIDER),
     "AnthropicVertexAI": ("Google's", ("spec", "provider"), _OTHER_PROVIDER),
     "Bedrock": ("AWS's", ("spec", "apiKeySecret"), _TOKEN_IN_SECRET),
 }
-"""Providers whose clients ask a machine for a credential: whose, the field that says so, what to do."""
+"""Providers that get credentials from a metadata server, as (cloud, field, hint)."""
 
 
 def _credential_diagnostic(
     origin: Provenance, message: str, hint: str, severity: Severity = Severity.ERROR
 ) -> Diagnostic:
-    """A `CredentialUnsupported` at a field."""
     return origin.document.diagnostic(
         Reason.CREDENTIAL_UNSUPPORTED,
         origin.field,
@@ -427,26 +419,25 @@ def _credential_diagnostic(
 
 
 def is_valid_secret_ref(namespace: str, secret: SecretKeyRef) -> bool:
-    """Whether a Secret can have this name and key, so that neither changes the path of a URI."""
+    """Return whether a Secret reference is valid, and therefore safe to use in a URI path."""
     names = is_dns_label(namespace) and is_dns_subdomain(secret.name)
     return names and _SECRET_KEY.fullmatch(secret.key) is not None
 
 
 def _check_header(use: SecretHeader, namespace: str) -> Iterator[Diagnostic]:
-    """A reference that is no possible Secret, and headers that a Secret may not set."""
     if not is_valid_secret_ref(namespace, use.secret):
-        message = f"`{use.variable}` refers to a Secret name or key that no Secret can have"
+        message = f"`{use.variable}` references an invalid Secret name or key"
         yield _credential_diagnostic(use.origin, message, "correct the reference")
     elif not is_header_name(use.header):
-        message = f"`{use.header[:64]}` is no name of an HTTP header (RFC 9110 §5.1)"
+        message = f"`{use.header[:64]}` is not a valid HTTP header name (RFC 9110 §5.1)"
         yield _credential_diagnostic(_header_field(use), message, "use letters, digits and `-`")
     elif use.header in FRAMING_HEADERS:
-        message = f"`{use.header}` belongs to the connection, and no egress policy puts a Secret into it"
+        message = f"cannot inject a Secret into the connection header `{use.header}`"
         yield _credential_diagnostic(_header_field(use), message, "send the credential in another header")
 
 
 def _check_sources(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterator[Diagnostic]:
-    """Secrets that are no request header: of the Harness itself, of providers that sign or exchange them."""
+    """Report credentials that cannot be injected as a request header."""
     for variable in env.values():
         origin = variable.origin
         if not isinstance(variable.value, SecretKeyRef) or origin is None:
@@ -454,10 +445,10 @@ def _check_sources(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterat
         if origin.document is bundle.harness.document:
             yield _credential_diagnostic(
                 Provenance(origin.document, (*origin.field[:-1], "credentialRef")),
-                f"the Harness gives the Secret behind `{variable.name}` to the process itself, and the egress"
-                " gateway puts Secrets into request headers alone",
-                "remove it, or give its Secret to the `apiKeySecret` of a ModelConfig or a header of a"
-                " RemoteMCPServer",
+                f"the Harness sets `{variable.name}` from a Secret, but this target can only inject Secrets"
+                " into request headers",
+                "remove the entry, or move the Secret to a ModelConfig's `apiKeySecret` or a"
+                " RemoteMCPServer header",
             )
     for provider in _bundle_providers(bundle):
         yield from _check_signing_keys(provider, adapter, env)
@@ -465,10 +456,9 @@ def _check_sources(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterat
 
 
 def _check_signing_keys(provider: Provider, adapter: Adapter, env: Environment) -> Iterator[Diagnostic]:
-    """Keys that a client does not send as they are."""
     name = provider.model.provider
     secret = (v for v in provider.env if isinstance(v.value, SecretKeyRef))
-    # What an adapter cannot call at all has been told as that.
+    # The adapter has already reported unsupported providers.
     if name not in _SIGNING_PROVIDERS or not any(
         v.name not in adapter.KEY_HEADERS and env.get(v.name) == v for v in secret
     ):
@@ -476,13 +466,12 @@ def _check_signing_keys(provider: Provider, adapter: Adapter, env: Environment) 
     behavior, hint = _SIGNING_PROVIDERS[name]
     yield _credential_diagnostic(
         Provenance(provider.model.document, ("spec", "apiKeySecret")),
-        f"provider `{name}` {behavior}, and the egress gateway puts Secrets into request headers alone",
+        f"provider `{name}` {behavior}, but this target can only inject Secrets into request headers",
         hint,
     )
 
 
 def _check_metadata_credentials(provider: Provider, env: Environment) -> Iterator[Diagnostic]:
-    """Credentials that a client would get from the machine, which no egress policy lets a runtime ask."""
     name = provider.model.provider
     credential_names = (_BEARER, "AWS_ACCESS_KEY_ID")
     if name not in _METADATA_PROVIDERS or (
@@ -494,25 +483,21 @@ def _check_metadata_credentials(provider: Provider, env: Environment) -> Iterato
     cloud, field, hint = _METADATA_PROVIDERS[name]
     yield _credential_diagnostic(
         Provenance(provider.model.document, field),
-        f"without a key provider `{name}` asks {cloud} metadata server for one, and the egress policy lets no"
-        " runtime reach it",
+        f"provider `{name}` has no key and would get one from {cloud} metadata server, which the egress"
+        " policy blocks",
         hint,
         Severity.WARNING,
     )
 
 
 def _header_field(use: SecretHeader) -> Provenance:
-    """The name of an MCP server's header, whose value stands beside it."""
     return Provenance(use.origin.document, (*use.origin.field[:-1], "name"))
 
 
 def egress_rules(
     namespace: str, origins: tuple[str, ...], bindings: tuple[CredentialBinding, ...]
 ) -> list[dict[str, Any]]:
-    """EgressPolicy's `rules` as protojson, one for each origin in the order of their texts.
-
-    What protojson leaves out is left out: an empty prefix, effects without a header.
-    """
+    """Build the `rules` of an EgressPolicy as protojson, with one rule per origin in sorted order."""
     destinations = {str(found): found for found in map(parse_destination, origins)}
     return [_egress_rule(namespace, destinations[origin], bindings) for origin in sorted(destinations)]
 

@@ -1,7 +1,4 @@
-"""What a boundary's runtime contacts, and which field asks for it: a bundle's egress with its reasons.
-
-The egress policy of one boundary: a rule for each origin, and what no rule can say (facts 10.3).
-"""
+"""List the hosts that a boundary contacts and check that an egress policy can allow them."""
 
 from __future__ import annotations
 
@@ -34,14 +31,15 @@ if TYPE_CHECKING:
 
 
 MAX_RULES: Final = 256
-"""Rules that one egress policy may have (facts 10.3)."""
+"""The maximum number of rules in a Substrate egress policy."""
 
 
 @dataclass(frozen=True, slots=True)
 class EgressUse:
-    """One destination and the field that brings it; `field` is None where RenderConfig alone does.
+    """A destination and the source fields that require it.
 
-    `named_by` is the field that the host's name comes from, None where RenderConfig says it.
+    `field` causes the connection and `host_field` supplies the host name. Either is None if it comes from
+    RenderConfig.
     """
 
     destination: Destination
@@ -50,19 +48,19 @@ class EgressUse:
 
     @property
     def caller(self) -> str:
-        """The object that contacts the destination, for messages."""
+        """The object that requires the destination, formatted for messages."""
         return describe_object(self.field) if self.field is not None else "RenderConfig"
 
 
 def describe_object(origin: Provenance) -> str:
-    """The object that a value comes from, for messages."""
+    """Format the kind and name of the object that contains a field."""
     return f"{origin.document.ref.kind} `{origin.document.ref.name}`"
 
 
 def egress_uses(bundle: Bundle, adapter: Adapter, policy: Policy | None = None) -> Iterator[EgressUse]:
-    """Every destination of a boundary as often as a field asks for it, in the order of the tree.
+    """Yield one entry for each field that requires a destination, in tree order.
 
-    Without `policy` only what manifests ask for by themselves.
+    Destinations from RenderConfig are included only if `policy` is given.
     """
     if policy is not None:
         yield from _url_uses(policy.controller_url, None, None)
@@ -75,7 +73,7 @@ def egress_uses(bundle: Bundle, adapter: Adapter, policy: Policy | None = None) 
 
 
 def model_uses(provider: Provider, adapter: Adapter) -> Iterator[EgressUse]:
-    """What an adapter's runtime contacts for one model."""
+    """Yield the destinations that the runtime contacts for a model."""
     endpoint, token = (
         url_origin(provider.endpoint or ""),
         url_origin(str(provider.block.get("authUrl") or "")),
@@ -88,10 +86,10 @@ def model_uses(provider: Provider, adapter: Adapter) -> Iterator[EgressUse]:
 
 
 def server_uses(server: McpServer) -> Iterator[EgressUse]:
-    """What a runtime contacts for one MCP server; nothing where its URL has no origin."""
+    """Yield the destination of an MCP server, or nothing if its URL is invalid."""
     path: FieldPath = ("spec", "url")
     host_field = path
-    if server.ref.kind == "MCPServer":  # its address is made of its Service's name and port
+    if server.ref.kind == "MCPServer":  # the URL is derived from the name and port
         path, host_field = ("spec", "deployment", "port"), ("metadata", "name")
     document = server.document
     yield from _url_uses(server.url, Provenance(document, path), Provenance(document, host_field))
@@ -129,21 +127,21 @@ def _url_uses(
 
 
 def check_egress(bundle: Bundle, adapter: Adapter, policy: Policy) -> Iterator[Diagnostic]:
-    """What an egress policy cannot allow, once at each field that asks for it."""
+    """Report destinations that an egress policy cannot express, once per field."""
     uses = list(egress_uses(bundle, adapter, policy))
     yield from deduplicate([*_check_hosts(uses), *_check_schemes(uses), *_check_rule_count(uses)])
 
 
 def config_egress_problem(url: str) -> str | None:
-    """Why an egress policy cannot allow an address of RenderConfig; None where it can."""
+    """Explain why an egress policy cannot allow a URL from RenderConfig, or return None."""
     origin = url_origin(url)
     if origin is None:
-        return "an egress policy allows `http` and `https` addresses with a host and a port alone"
+        return "an egress policy requires an `http` or `https` URL with a valid host and port"
     return host_problem(parse_destination(origin).host)
 
 
 def config_schemes_problem(policy: Policy) -> str | None:
-    """Why an egress policy cannot allow RenderConfig's addresses beside each other; None where it can."""
+    """Return an error message if `tools.url` uses HTTPS on one of the controller's HTTP ports."""
     tools = parse_destination(url_origin(policy.tools_url) or policy.controller_url)
     ports = [
         parse_destination(url).port for url in (policy.controller_url, f"http://{policy.controller_grpc}")
@@ -151,8 +149,8 @@ def config_schemes_problem(policy: Policy) -> str | None:
     if tools.scheme == "http" or tools.host != policy.controller_host or tools.port not in ports:
         return None
     return (
-        f"port {tools.port} of the controller is called over `http`, and here over `https`, which no egress"
-        " policy allows together"
+        f"this URL uses `https` on controller port {tools.port}, which is also called over `http`; an egress"
+        " policy allows one scheme per port"
     )
 
 
@@ -160,12 +158,11 @@ def _check_hosts(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:
     for use in uses:
         problem = host_problem(use.destination.host)
         if problem is not None and use.host_field is not None:
-            hint = "call the host by a DNS name, such as that of a Service"
+            hint = "use a DNS name, such as a Service name"
             yield _egress_error(use.host_field, problem, hint)
 
 
 def _check_schemes(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:
-    """Ports that are called with and without TLS, at each field after the first that says otherwise."""
     first: dict[tuple[str, int], EgressUse] = {}
     for use in uses:
         destination = use.destination
@@ -174,22 +171,21 @@ def _check_schemes(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:
             continue
         yield _egress_error(
             use.field,
-            f"{use.caller} calls port {destination.port} of `{destination.host}` over `{destination.scheme}`,"
-            f" and {other.caller} over `{other.destination.scheme}`, which no egress policy allows together",
-            "use one scheme for both, or two ports",
+            f"{use.caller} calls port {destination.port} of `{destination.host}` over"
+            f" `{destination.scheme}`, but {other.caller} uses `{other.destination.scheme}`; an egress"
+            " policy allows one scheme per port",
+            "use the same scheme or separate ports",
         )
 
 
 def _check_rule_count(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:
-    """More origins than a policy has rules, at the field that brings the first one more."""
     known: set[Destination] = set()
     for use in uses:
         if use.destination not in known and len(known) == MAX_RULES and use.field is not None:
             yield _egress_error(
                 use.field,
-                f"the runtime would contact more than {MAX_RULES} hosts and ports, and an egress policy has"
-                f" {MAX_RULES} rules",
-                "bind fewer MCP servers, or a Shared agent as Dedicated",
+                f"the boundary needs more than {MAX_RULES} egress rules (one per host and port)",
+                "bind fewer MCP servers, or change a Shared agent to Dedicated",
             )
             return
         known.add(use.destination)

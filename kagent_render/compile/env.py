@@ -1,4 +1,4 @@
-"""Container environments: literals and Secret references, their origin, their order."""
+"""Container environment variables and the source fields that they come from."""
 
 from __future__ import annotations
 
@@ -27,13 +27,16 @@ class Provenance:
 
     @property
     def position(self) -> SourcePosition:
-        """Where the field is written."""
+        """The field's position in its source file."""
         return self.document.position(self.field)
 
 
 @dataclass(frozen=True, slots=True)
 class EnvVar:
-    """One environment variable; `origin` is None for the variables that every boundary has."""
+    """An environment variable with a literal value or a Secret reference.
+
+    `origin` is None if the renderer generates the variable.
+    """
 
     name: str
     value: EnvValue
@@ -41,13 +44,13 @@ class EnvVar:
 
     @property
     def size(self) -> int:
-        """Bytes of `NAME=value`; a reference counts its name alone, since its value is never known here."""
+        """The size of `NAME=value` in bytes. A Secret's value is unknown and counts as empty."""
         value = self.value if isinstance(self.value, str) else ""
         return len(self.name.encode()) + 1 + len(value.encode())
 
 
 def deduplicate(variables: Iterable[EnvVar]) -> tuple[EnvVar, ...]:
-    """Keep each name once: at its first position, with its last value (facts 4.1)."""
+    """Remove duplicate names, keeping the first position and the last value, as kagent does."""
     kept: dict[str, EnvVar] = {}
     for variable in variables:
         kept[variable.name] = variable

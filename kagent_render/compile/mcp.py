@@ -1,4 +1,4 @@
-"""MCP servers as a runtime needs them: headers with credentials by reference, never by value."""
+"""Resolve MCP server headers. ConfigMap values are inlined, and Secrets remain references."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class ResolvedServer:
-    """An MCP server with its headers looked up; a Secret's stay references."""
+    """An MCP server with resolved headers. `used` lists the ConfigMap keys that were read."""
 
     server: McpServer
     headers: tuple[tuple[str, str | SecretKeyRef], ...]
@@ -32,7 +32,7 @@ class ResolvedServer:
 def resolve_server(
     server: McpServer, config_map_value: Callable[[ConfigMapKeyRef, McpServer, int], str | Diagnostic]
 ) -> tuple[ResolvedServer | None, list[Diagnostic]]:
-    """Look up the headers of one server; ConfigMap values are inlined (facts 2.2)."""
+    """Resolve a server's headers. The returned server is None if any diagnostic is an error."""
     diagnostics = _check_server(server)
     headers: list[tuple[str, str | SecretKeyRef]] = []
     used: list[ConfigMapKeyRef] = []
@@ -54,7 +54,6 @@ def resolve_server(
 
 
 def _check_literal_credential(server: McpServer, index: int, name: str, value: str) -> list[Diagnostic]:
-    """A ConfigMap's value that is inlined although it looks like a credential."""
     if not looks_like_credential(name, value):
         return []
     return [
@@ -76,8 +75,8 @@ def _check_server(server: McpServer) -> list[Diagnostic]:
             server.document.diagnostic(
                 Reason.INVALID_SPEC,
                 ("spec", "url"),
-                "the URL is no `http` or `https` address with a host and a port that can be called",
-                hint="write the whole URL, such as `https://mcp.example.com/mcp`",
+                "the URL must use `http` or `https` and have a valid host and port",
+                hint="use a full URL, such as `https://mcp.example.com/mcp`",
             )
         )
     if server.tls is not None and server.tls.ca_cert is not None:
@@ -85,8 +84,8 @@ def _check_server(server: McpServer) -> list[Diagnostic]:
             server.document.diagnostic(
                 Reason.VOLUME_REQUIRED,
                 ("spec", "tls", "caCertSecretRef"),
-                "a CA certificate is read from a mounted Secret, and an ActorTemplate cannot mount one",
-                hint="serve the MCP server with a public certificate",
+                "a CA certificate requires a Secret volume, which ActorTemplates do not support",
+                hint="use a publicly trusted certificate on the MCP server",
             )
         )
     return diagnostics
@@ -96,7 +95,7 @@ CREDENTIAL_PREFIX = "KAGENT_CREDENTIAL"
 
 
 def credential_name(namespace: str, reference: SecretKeyRef, prefix: str = CREDENTIAL_PREFIX) -> str:
-    """The variable that carries one Secret key into the runtime (facts 2.2, 6.2, 6.3)."""
+    """Return the environment variable name for a Secret key, using kagent's naming scheme."""
     text = f"{namespace}\0{reference.name}\0{reference.key}"
     return f"{prefix}_{hashlib.sha256(text.encode()).hexdigest()[:16].upper()}"
 
@@ -104,7 +103,10 @@ def credential_name(namespace: str, reference: SecretKeyRef, prefix: str = CREDE
 def format_headers(
     resolved: ResolvedServer, variable_syntax: str, prefix: str = CREDENTIAL_PREFIX
 ) -> dict[str, str]:
-    """Headers by name; a Secret's value is its variable in the `form` in which a runtime expands it."""
+    """Return a server's headers sorted by name, with Secrets written as variable references.
+
+    `variable_syntax` is a format string that turns a variable name into the runtime's reference syntax.
+    """
     namespace = resolved.server.namespace
     return {
         name: variable_syntax.format(credential_name(namespace, value, prefix))
@@ -115,7 +117,7 @@ def format_headers(
 
 
 def credential_env(resolved: ResolvedServer, prefix: str = CREDENTIAL_PREFIX) -> tuple[EnvVar, ...]:
-    """The Secret references of a server's headers, in header order."""
+    """Return one environment variable for each header that comes from a Secret."""
     server = resolved.server
     return tuple(
         EnvVar(

@@ -1,7 +1,4 @@
-"""Egress origins: `scheme://host:port` out of the URLs and names that a boundary uses.
-
-Where a runtime's requests go, as an egress policy knows it: by the name of a host, never by an address.
-"""
+"""Derive egress origins (`scheme://host:port`) from URLs and artifact sources."""
 
 from __future__ import annotations
 
@@ -25,8 +22,8 @@ _NUMBER = re.compile(r"0x[0-9a-f]*|[0-9]+")
 
 @functools.lru_cache(maxsize=1024)
 def url_origin(url: str) -> str | None:
-    """The origin of an http(s) URL with its port written out; None for anything else."""
-    if _CONTROL_CHARACTER.search(url):  # `urlsplit` leaves some of them out, and clients go elsewhere
+    """Return the origin of an HTTP or HTTPS URL with an explicit port, or None if the URL is invalid."""
+    if _CONTROL_CHARACTER.search(url):  # `urlsplit` strips some of these, but HTTP clients may not
         return None
     try:
         parts = urlsplit(url)
@@ -41,7 +38,7 @@ def url_origin(url: str) -> str | None:
 
 
 def s3_endpoint(source: S3Source, endpoint: str | None, region: str | None) -> str:
-    """Where one S3 object is read from: its own endpoint, the configured one, else AWS by region."""
+    """Return the source's endpoint, falling back to `endpoint` and then to the regional AWS endpoint."""
     regional = f"https://s3.{source.region or region or DEFAULT_S3_REGION}.amazonaws.com"
     return source.endpoint or endpoint or regional
 
@@ -49,7 +46,7 @@ def s3_endpoint(source: S3Source, endpoint: str | None, region: str | None) -> s
 def artifact_origin(
     source: Origin, endpoint: str | None, region: str | None, insecure: tuple[str, ...]
 ) -> str | None:
-    """The origin that a runtime contacts to read an artifact."""
+    """Return the origin from which a runtime downloads an artifact."""
     if isinstance(source, GitSource):
         return url_origin(source.url)
     if isinstance(source, S3Source):
@@ -61,7 +58,7 @@ def artifact_origin(
 
 @dataclass(frozen=True, slots=True)
 class Destination:
-    """Scheme, host and port of an origin; the host in lower case, without the dot that may end it."""
+    """A parsed origin. The host is lowercase and has no trailing dot."""
 
     scheme: str
     host: str
@@ -73,27 +70,27 @@ class Destination:
 
 
 def parse_destination(origin: str) -> Destination:
-    """The parts of an origin, `scheme://host:port`."""
+    """Parse an origin of the form `scheme://host:port`."""
     scheme, _, rest = origin.partition("://")
     host, _, port = rest.rpartition(":")
     return Destination(scheme, host.strip("[]").lower().removesuffix("."), int(port))
 
 
 def host_problem(host: str) -> str | None:
-    """Why an egress policy cannot name a host; None where it can."""
+    """Explain why a host is not valid in an egress rule, or return None."""
     shown = host[:_MAX_HOST_LENGTH]
     if is_ip_address(host):
-        return f"`{shown}` is an IP address, and an egress policy allows hosts by their DNS names alone"
+        return f"`{shown}` is an IP address, but egress rules require a DNS name"
     if _NUMBER.fullmatch(host.rpartition(".")[2]):
-        return f"`{shown}` ends in a number as an address does, and an egress policy takes no such name"
+        return f"`{shown}` ends in a numeric label, which egress rules do not allow"
     if not is_dns_subdomain(host) or not all(is_dns_label(label) for label in host.split(".")):
-        return f"`{shown}` is no DNS name, and an egress policy allows hosts by their DNS names alone"
+        return f"`{shown}` is not a valid DNS name, so an egress rule cannot allow it"
     return None
 
 
 def is_ip_address(host: str) -> bool:
-    """Whether some client takes `host` for an IP address.
+    """Return whether an HTTP client could interpret `host` as an IP address.
 
-    That is every IPv6 form, and whatever is made of numbers alone: `127.1`, `2130706433`, `0x7f.1`.
+    This includes IPv6 and legacy IPv4 notations such as `127.1`, `2130706433` and `0x7f.1`.
     """
     return ":" in host or all(_NUMBER.fullmatch(label) for label in host.split("."))

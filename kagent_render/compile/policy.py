@@ -1,4 +1,4 @@
-"""RenderConfig's part in compilation: the values that are the same for every pair of a root."""
+"""The RenderConfig settings that affect compilation."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """What a boundary takes from RenderConfig; None where it is not set and has no default."""
+    """Settings that apply to every pair in a project. None means unset."""
 
     target: str
     controller_name: str = "kagent-controller"
@@ -24,15 +24,15 @@ class Policy:
 
     @property
     def controller_host(self) -> str:
-        """The controller's service name."""
+        """The DNS name of the kagent controller's Service."""
         return f"{self.controller_name}.{self.controller_namespace}"
 
     @property
     def controller_url(self) -> str:
-        """The controller's HTTP API (facts 4.1)."""
+        """The URL of the controller's HTTP API."""
         return f"http://{self.controller_host}:8083"
 
     @property
     def controller_grpc(self) -> str:
-        """The controller's gRPC address (facts 4.1)."""
+        """The controller's gRPC address, as `host:port`."""
         return f"{self.controller_host}:8084"

@@ -1,4 +1,4 @@
-"""The system prompt of an AgentTemplate: its text, its data sources, and what was read to make it."""
+"""Build an AgentTemplate's system prompt from inline text, ConfigMaps and Go templates."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ ConfigMapLookup = Callable[[str], ConfigMap | None]
 """Finds a ConfigMap in the template's namespace by name."""
 
 _SOURCES: Final[FieldPath] = ("spec", "promptTemplate", "dataSources")
-_SYNTAX_HINT: Final = "correct the template, or remove `promptTemplate` where the prompt is plain text"
+_SYNTAX_HINT: Final = "fix the template, or remove `promptTemplate` if the prompt is plain text"
 _VALUES_HINT: Final = (
     "use `.AgentTemplateName`, `.AgentTemplateNamespace`, `.Description` and `.ToolNames`, and include keys "
     "of `spec.promptTemplate.dataSources`"
@@ -29,11 +29,7 @@ _VALUES_HINT: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Prompt:
-    """A composed system prompt.
-
-    `used` names the (ConfigMap, key) pairs whose text went into it, sorted: a key that no `include` reached
-    is none of them.
-    """
+    """A finished system prompt. `used` lists the (ConfigMap, key) pairs that were read, in sorted order."""
 
     text: str
     templated: bool
@@ -41,7 +37,7 @@ class Prompt:
 
 
 def compose_prompt(template: AgentTemplate, config_maps: ConfigMapLookup) -> Prompt | tuple[Diagnostic, ...]:
-    """The system prompt of `template`, or all that keeps it from being composed."""
+    """Return a template's system prompt, or the errors that prevent building it."""
     diagnostics: list[Diagnostic] = []
     text = _prompt_text(template, config_maps, diagnostics)
     sources = _source_keys(template, config_maps, diagnostics)
@@ -60,7 +56,7 @@ def compose_prompt(template: AgentTemplate, config_maps: ConfigMapLookup) -> Pro
 
 
 def tool_names(template: AgentTemplate) -> tuple[str, ...]:
-    """What `.ToolNames` holds: the MCP tools of all bindings in document order, without agents."""
+    """Return the value of `.ToolNames`: the selected MCP tools in declaration order."""
     bindings = (tool for tool in template.tools if isinstance(tool, McpBinding))
     return tuple(name for binding in bindings for name in binding.tools)
 
@@ -92,7 +88,7 @@ def _prompt_text(
 def _source_keys(
     template: AgentTemplate, config_maps: ConfigMapLookup, diagnostics: list[Diagnostic]
 ) -> dict[str, _SourceKey]:
-    """What `include` can read, by `identifier/key`; the first source of a path keeps it."""
+    """Index the data sources by their `include` path, `identifier/key`."""
     found: dict[str, _SourceKey] = {}
     for index, source in enumerate(template.prompt_sources or ()):
         config_map = config_maps(source.config_map)
@@ -112,7 +108,7 @@ def _source_keys(
 
 
 def _render(text: str, template: AgentTemplate, sources: dict[str, str]) -> tuple[str, tuple[str, ...]]:
-    # Most prompts are no templates, so the engine is only loaded for those that are.
+    # Most prompts are plain text, so import the template engine only when needed.
     from kagent_render.gotemplate.exec import parse_template
 
     rendering = parse_template(text).render_with_uses(_context(template), sources)
@@ -129,14 +125,14 @@ def _missing_config_map_error(template: AgentTemplate, name: str, field: FieldPa
     return template.document.diagnostic(
         Reason.CONFIG_MAP_NOT_FOUND,
         field,
-        f"there is no ConfigMap `{name}` in namespace `{template.namespace}`",
+        f"no ConfigMap `{name}` in namespace `{template.namespace}`",
         hint=f"commit ConfigMap `{name}` in namespace `{template.namespace}`, or correct the name",
     )
 
 
 def _missing_key_error(template: AgentTemplate, prompt: ConfigMapKeyRef, config_map: ConfigMap) -> Diagnostic:
     if prompt.key in config_map.binary:
-        message = f"key `{prompt.key}` of ConfigMap `{prompt.name}` is binary data, which is no text"
+        message = f"key `{prompt.key}` of ConfigMap `{prompt.name}` contains binary data, not text"
         hint = f"move `{prompt.key}` from `binaryData` to `data`"
     else:
         message = f"ConfigMap `{prompt.name}` has no key `{prompt.key}`"
@@ -158,7 +154,7 @@ def _duplicate_source_error(
         Reason.DUPLICATE_PROMPT_SOURCE,
         (*_SOURCES, index, "alias" if source.alias else "name"),
         f"duplicate identifier/key across sources: an earlier source already has {paths}",
-        hint="give this source an `alias` of its own",
+        hint="set a unique `alias` on this source",
     )
 
 

@@ -1,7 +1,4 @@
-"""The ten model providers: environment, credentials and endpoint of each (facts 2.1, 2.3).
-
-The options of a ModelConfig: what it says of a model beyond which one it is and where it answers.
-"""
+"""Resolve a ModelConfig into an endpoint, environment variables and model options."""
 
 from __future__ import annotations
 
@@ -65,20 +62,21 @@ _CONNECTION_FIELDS: Mapping[str, frozenset[str]] = {
     "SAPAICore": frozenset({"baseUrl", "resourceGroup", "authUrl"}),
     "Foundry": frozenset({"endpoint", "endpointFrom", "deployment", "apiVersion"}),
 }
-"""Fields of a provider's block that are no options (facts 2.1)."""
+"""Provider fields that configure the connection and do not count as model options."""
 
 _OPTION_DEFAULTS: Mapping[tuple[str, str], str] = {("Bedrock", "cacheTTL"): "5m"}
-"""What the API server writes where a manifest says nothing: it asks for nothing."""
+"""CRD defaults, which are treated as unset."""
 
 _UNSET: tuple[object, ...] = (None, "", 0, False, {}, [])
 
 
 @dataclass(frozen=True, slots=True)
 class Provider:
-    """What a model brings into its boundary.
+    """A resolved ModelConfig.
 
-    `secret_keys` is the (Secret name, key names) list that decided between credential kinds, None where no
-    Secret's key list was looked at; `endpoint_key` the ConfigMap key that gave the endpoint.
+    Attributes:
+        secret_keys: The Secret name and key names that determined the type of Bedrock credential, if any.
+        endpoint_key: The ConfigMap key that supplied the endpoint, if any.
     """
 
     model: ModelConfig
@@ -90,19 +88,19 @@ class Provider:
 
     @property
     def block(self) -> Mapping[str, Any]:
-        """The provider's own block of `spec`; empty when it is left out."""
+        """The provider-specific settings, such as `spec.openAI`. Empty if omitted."""
         return provider_block(self.model)
 
     @property
     def model_name(self) -> tuple[str, FieldPath]:
-        """The model as its endpoint knows it, with its field: on Azure a deployment stands for it."""
+        """The model name to send and its source field. Azure uses the deployment name."""
         if self.model.provider == "AzureOpenAI" and (deployment := self.block.get("azureDeployment")):
             return str(deployment), ("spec", "azureOpenAI", "azureDeployment")
         return self.model.model, ("spec", "model")
 
 
 def provider_block(model: ModelConfig) -> Mapping[str, Any]:
-    """The provider's own block of a ModelConfig's spec; empty when it is left out."""
+    """Return the provider-specific settings, such as `spec.openAI`, or an empty mapping."""
     block = model.spec.get(PROVIDER_BLOCKS[model.provider])
     return block if isinstance(block, dict) else {}
 
@@ -112,7 +110,7 @@ def resolve_provider(
     config_map_value: Callable[[ConfigMapKeyRef, ModelConfig], str | Diagnostic],
     secret: Callable[[str], Secret | None],
 ) -> tuple[Provider | None, list[Diagnostic]]:
-    """Resolve a model's endpoint, environment and credentials, or say why this cannot be done."""
+    """Resolve a model's endpoint, settings and credentials. The returned provider is None on error."""
     diagnostics = [*_check_provider_block(model), *_check_credentials(model)] or _check_region(model)
     if diagnostics:
         return None, diagnostics
@@ -137,17 +135,17 @@ def resolve_provider(
 
 
 def endpoint_field(provider: Provider) -> FieldPath:
-    """The field that a model's endpoint comes from, or would come from where its default is called."""
+    """Return the path of the field that determines a model's endpoint, even if it is unset."""
     if provider.endpoint_key is not None:
         return ("spec", "foundry", "endpointFrom")
-    if provider.model.provider == "Gemini":  # it has no field for one
+    if provider.model.provider == "Gemini":  # Gemini has no endpoint field
         return ("spec", "provider")
     block = PROVIDER_BLOCKS[provider.model.provider]
     return ("spec", block, _ENDPOINT_FIELDS.get(provider.model.provider, "baseUrl"))
 
 
 def key_variable(provider: str) -> str | None:
-    """The variable that holds a provider's one key; None where it has no such key."""
+    """Return the name of a provider's API key variable, or None if it has none."""
     return _BEARER if provider == "Bedrock" else _API_KEYS.get(provider)
 
 
@@ -156,13 +154,13 @@ def _invalid_endpoint_error(model: ModelConfig, key: ConfigMapKeyRef | None) -> 
     return model.document.diagnostic(
         Reason.PROVIDER_UNSUPPORTED,
         ("spec", PROVIDER_BLOCKS[model.provider], field),
-        f"`{field}` gives no `http` or `https` address with a host and a port that can be called",
-        hint="write the whole URL, such as `https://models.example.com`",
+        f"`{field}` must be an `http` or `https` URL with a valid host and port",
+        hint="use a full URL, such as `https://models.example.com`",
     )
 
 
 def _check_region(model: ModelConfig) -> list[Diagnostic]:
-    """A region that would be more than its part of the endpoint's host."""
+    """Require the region to be a DNS label, because it becomes part of the endpoint's host name."""
     if model.provider not in _EXAMPLE_REGIONS:
         return []
     field = _ENDPOINT_FIELDS[model.provider]
@@ -172,8 +170,8 @@ def _check_region(model: ModelConfig) -> list[Diagnostic]:
         model.document.diagnostic(
             Reason.PROVIDER_UNSUPPORTED,
             ("spec", PROVIDER_BLOCKS[model.provider], field),
-            f"`{field}` becomes a part of the endpoint's host, and is no name of letters, digits and `-`",
-            hint=f"write the name of a {field}, such as `{_EXAMPLE_REGIONS[model.provider]}`",
+            f"`{field}` is used in a host name and may contain only letters, digits and `-`",
+            hint=f"use a {field} such as `{_EXAMPLE_REGIONS[model.provider]}`",
         )
     ]
 
@@ -182,8 +180,8 @@ def _userinfo_error(model: ModelConfig) -> Diagnostic:
     return model.document.diagnostic(
         Reason.INVALID_SPEC,
         ("spec", "foundry", "endpointFrom"),
-        "the endpoint in the ConfigMap must not contain user information",
-        hint="remove the part before `@` there and refer to a credential instead",
+        "the endpoint in the ConfigMap must not contain a user name or password",
+        hint="remove the part before `@` and use a Secret instead",
     )
 
 
@@ -195,14 +193,14 @@ def _check_provider_block(model: ModelConfig) -> list[Diagnostic]:
         model.document.diagnostic(
             Reason.PROVIDER_UNSUPPORTED,
             ("spec", name),
-            f"provider `{model.provider}` cannot be used without its block `{name}`",
+            f"provider `{model.provider}` requires `spec.{name}`",
             hint=f"add `spec.{name}` to ModelConfig `{model.name}`",
         )
     ]
 
 
 def _check_credentials(model: ModelConfig) -> list[Diagnostic]:
-    """Credentials that need a volume, or that the manifest would carry in clear."""
+    """Report credentials that are missing, need a volume or are written in plain text."""
     document, spec = model.document, model.spec
     diagnostics = []
     if (spec.get("tls") or {}).get("caCertSecretRef"):
@@ -243,13 +241,13 @@ def _volume_required_error(model: ModelConfig, field: FieldPath, feature: str) -
     return model.document.diagnostic(
         Reason.VOLUME_REQUIRED,
         field,
-        f"{feature} is read from a mounted Secret, and an ActorTemplate cannot mount one",
-        hint="use a credential that fits an environment variable, or an endpoint with a public certificate",
+        f"{feature} requires a Secret volume, which ActorTemplates do not support",
+        hint="use an API key and an endpoint with a publicly trusted certificate",
     )
 
 
 def _endpoint_url(model: ModelConfig) -> str | None:
-    """The URL that the runtime calls; None where it is looked up elsewhere."""
+    """Return the endpoint URL, or None if it comes from a ConfigMap."""
     block = provider_block(model)
     match model.provider:
         case "OpenAI" | "Anthropic" | "Gemini":
@@ -272,7 +270,7 @@ def _endpoint_url(model: ModelConfig) -> str | None:
 
 
 def _setting_variables(model: ModelConfig, endpoint: str | None) -> list[EnvVar]:
-    """The literal variables of a provider, in the order of facts 2.1."""
+    """Return a provider's literal variables in the order that kagent writes them."""
     block, name = provider_block(model), PROVIDER_BLOCKS[model.provider]
 
     def variable(env: str, value: object, field: str) -> EnvVar:
@@ -315,7 +313,7 @@ def _setting_variables(model: ModelConfig, endpoint: str | None) -> list[EnvVar]
 def _credential_variables(
     model: ModelConfig, secret: Callable[[str], Secret | None]
 ) -> tuple[list[EnvVar], tuple[str, tuple[str, ...]] | None, list[Diagnostic]]:
-    """The Secret references of a provider; Bedrock's and SAP's by key name."""
+    """Return the credential variables, the value for `Provider.secret_keys` and any warnings."""
     name = model.spec.get("apiKeySecret")
     origin = Provenance(model.document, ("spec", "apiKeySecret"))
 
@@ -349,14 +347,18 @@ def _credential_variables(
 
 
 def _bedrock_keys(model: ModelConfig, secret: Secret | None) -> tuple[tuple[str, ...], list[Diagnostic]]:
-    """Which AWS variables a Bedrock Secret gives, by its key names (DESIGN 10)."""
+    """Choose between a bearer token and SigV4 keys, based on the Secret's key names."""
     if secret is not None:
         if _BEARER in secret.keys:
             return (_BEARER,), []
         if secret.keys.issuperset(_SIGV4):
             token = ("AWS_SESSION_TOKEN",) if "AWS_SESSION_TOKEN" in secret.keys else ()
             return (*_SIGV4, *token), []
-    problem = "has neither kind of AWS key" if secret is not None else "has no manifest that lists its keys"
+    problem = (
+        "has neither a Bedrock bearer token nor AWS access keys"
+        if secret is not None
+        else "has no manifest that lists its keys"
+    )
     warning = model.document.diagnostic(
         Reason.CREDENTIAL_KEYS_UNKNOWN,
         ("spec", "apiKeySecret"),
@@ -368,9 +370,9 @@ def _bedrock_keys(model: ModelConfig, secret: Secret | None) -> tuple[tuple[str,
 
 
 def model_options(provider: Provider) -> Iterator[tuple[str, FieldPath]]:
-    """Each option that a model sets, as `Provider.option`, with its field: the block's own, then the others.
+    """Yield the name (`Provider.option`) and field path of each option that a ModelConfig sets.
 
-    The same option reaches the models of one provider and not those of another.
+    The name includes the provider, because a runtime may support an option for only some providers.
     """
     model, block = provider.model, PROVIDER_BLOCKS[provider.model.provider]
     connection_fields = _CONNECTION_FIELDS[model.provider]

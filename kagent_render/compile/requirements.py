@@ -1,9 +1,4 @@
-"""What a boundary needs of its runtime, derived from its bundle: the same for every adapter.
-
-What a boundary needs, held against what its adapter can write and what a capability record says.
-
-What to do where a runtime lacks a capability, by its name.
-"""
+"""Derive the capabilities that a boundary requires and check them against a capability record."""
 
 from __future__ import annotations
 
@@ -39,7 +34,7 @@ _USE_DEDICATED = "set `isolation: Dedicated` on the agent's binding"
 
 
 def derive_requirements(agent: AgentConfiguration) -> tuple[Requirement, ...]:
-    """What a boundary requires, sorted by name, at every field that needs it in the order of the template."""
+    """Return a boundary's requirements sorted by name, with one entry per requiring field."""
     distinct = {(str(need), need.provenance): need for need in _boundary_requirements(agent)}
     return tuple(sorted(distinct.values(), key=str))
 
@@ -58,19 +53,18 @@ def _boundary_requirements(agent: AgentConfiguration) -> Iterator[Requirement]:
 
 
 def _agent_requirements(member: AgentConfiguration) -> Iterator[Requirement]:
-    """What an agent needs wherever it stands: its tools, how they are reached, its model's options."""
     for tool in member.tools:
         yield Requirement("mcpInjection", tool.provenance)
         if isinstance(tool, DedicatedTool):
             yield Requirement("dedicatedAgentTools", tool.provenance)
         protocol = tool_protocol(tool)
-        detail = "" if isinstance(tool, DedicatedTool) else f"{_describe_server(tool)} speaks {protocol}"
+        detail = "" if isinstance(tool, DedicatedTool) else f"{_describe_server(tool)} uses {protocol}"
         yield Requirement("mcpTransports", tool.provenance, member=_TRANSPORTS[protocol], detail=detail)
         if isinstance(tool, McpTool) and any(not isinstance(value, str) for _, value in tool.server.headers):
             yield Requirement(
                 "mcpCredentials",
                 tool.provenance,
-                detail=f"a header of {_describe_server(tool)} is a Secret's value",
+                detail=f"{_describe_server(tool)} has a header from a Secret",
             )
     yield Requirement("modelProviders", member.model_choice, member=member.provider.model.provider)
     for option, field in model_options(member.provider):
@@ -79,28 +73,28 @@ def _agent_requirements(member: AgentConfiguration) -> Iterator[Requirement]:
 
 
 def _child_requirements(child: AgentConfiguration, parent: AgentConfiguration) -> Iterator[Requirement]:
-    """In what a Shared agent differs from the agent whose runtime it runs in."""
+    """Yield a requirement for each way in which a Shared agent differs from its parent."""
     child_tools, parent_tools = _selected_tools(child), _selected_tools(parent)
     for tool, names in _missing_tools(child_tools, parent_tools):
-        detail = f"its parent has no {_describe_tools(tool, names)}"
+        detail = f"the parent does not select {_describe_tools(tool, names)}"
         yield Requirement("childTools", tool.provenance, member="own", detail=detail)
     lacking = _missing_tools(parent_tools, child_tools)
     fewer = [_describe_tools(tool, names) for tool, names in lacking if isinstance(tool, McpTool)]
     if fewer:
-        detail = f"it lacks {' and '.join(fewer)}, which its parent has"
+        detail = f"only the parent selects {' and '.join(fewer)}"
         yield Requirement("childTools", child.provenance, member="fewer", detail=detail)
     if dedicated := [
         _describe_tools(tool, names) for tool, names in lacking if isinstance(tool, DedicatedTool)
     ]:
-        detail = f"it must not reach {' and '.join(dedicated)} of its parent"
+        detail = f"only the parent may call {' and '.join(dedicated)}"
         yield Requirement("privateDedicatedTools", child.provenance, detail=detail)
     if child.provider.model.ref != parent.provider.model.ref:
-        detail = f"its parent has ModelConfig `{parent.provider.model.name}`"
+        detail = f"the parent uses ModelConfig `{parent.provider.model.name}`"
         yield Requirement("childModels", child.model_choice, detail=detail)
 
 
 def _selected_tools(agent: AgentConfiguration) -> dict[tuple[object, str], McpTool | DedicatedTool]:
-    """Every single tool that an agent selects, by its server and name, with the binding."""
+    """Map each (server, tool name) that an agent selects to its binding."""
     return {
         selected: tool
         for tool in agent.tools
@@ -115,7 +109,7 @@ def _selected_tools(agent: AgentConfiguration) -> dict[tuple[object, str], McpTo
 def _missing_tools(
     selected: dict[tuple[object, str], McpTool | DedicatedTool], other: Iterable[tuple[object, str]]
 ) -> list[tuple[McpTool | DedicatedTool, list[str]]]:
-    """The bindings with tools that `other` lacks, and the names of these."""
+    """Return the tool names in `selected` but not in `other`, grouped by binding."""
     missing = selected.keys() - set(other)
     found: defaultdict[Provenance, list[str]] = defaultdict(list)
     for server_and_name, tool in selected.items():
@@ -139,9 +133,10 @@ def _describe_server(tool: McpTool) -> str:
 def check_requirements(
     requirements: tuple[Requirement, ...], record: CapabilityRecord, adapter: Adapter
 ) -> list[Diagnostic]:
-    """What a runtime lacks is an error at every needing field, what nobody proved a warning at the first.
+    """Report requirements that are unsupported or unproven.
 
-    It lacks what its adapter cannot write, whatever a record says, and what its record denies.
+    A requirement is unsupported if the record denies it or the adapter cannot express it. That is an error
+    at every field with the requirement. An unproven requirement is a warning at the first such field.
     """
     denied = [need for need in requirements if record.denies(need)]
     inexpressible = [need for need in requirements if not (adapter.can_express(need) or record.denies(need))]
@@ -160,7 +155,6 @@ def check_requirements(
 
 
 def _group_by_field(requirements: Iterable[Requirement]) -> list[list[Requirement]]:
-    """Requirements that one field has, together: they are one fault."""
     groups: defaultdict[tuple[int, FieldPath], list[Requirement]] = defaultdict(list)
     for requirement in requirements:
         origin = requirement.provenance
@@ -170,14 +164,14 @@ def _group_by_field(requirements: Iterable[Requirement]) -> list[list[Requiremen
 
 def _describe_denial(needs: list[Requirement], record: CapabilityRecord) -> str:
     if any(need.capability in record.capabilities for need in needs):
-        return f"which the capability record `{record.name}` denies to {record.runtime}"
-    return f"which the capability record `{record.name}` of {record.runtime} does not name"
+        return f"which {record.runtime} does not support (capability record `{record.name}`)"
+    return f"which is not listed for {record.runtime} (capability record `{record.name}`)"
 
 
 def _describe_adapter_limit(record: CapabilityRecord, adapter: Adapter) -> str:
     return (
-        f"which no configuration of the `{adapter.NAME}` runtime can say, whatever the capability record"
-        f" `{record.name}` says"
+        f"which the `{adapter.NAME}` adapter cannot configure, regardless of capability record"
+        f" `{record.name}`"
     )
 
 
@@ -187,7 +181,7 @@ def _unsupported_error(needs: list[Requirement], why: str) -> Diagnostic:
     return origin.document.diagnostic(
         Reason.CAPABILITY_UNSUPPORTED,
         origin.field,
-        f"this needs {_format_requirements(needs)}, {why}{f': {details}' if details else ''}",
+        f"this field requires {_format_requirements(needs)}, {why}{f': {details}' if details else ''}",
         hint=capability_hint(needs[0].capability),
         sensitive="defaultHeaders" in origin.field,
     )
@@ -198,9 +192,9 @@ def _unproven_warning(needs: list[Requirement], record: CapabilityRecord) -> Dia
     return origin.document.diagnostic(
         Reason.CAPABILITY_UNPROVEN,
         origin.field,
-        f"this needs {_format_requirements(needs)}, which no conformance run has proven for {record.runtime}"
+        f"this field requires {_format_requirements(needs)}, which is untested on {record.runtime}"
         f" (capability record `{record.name}`)",
-        hint="try it before you rely on it, and record what a run has shown of your image",
+        hint="test it with your image and add the result to a capability record",
         severity=Severity.WARNING,
         sensitive="defaultHeaders" in origin.field,
     )
@@ -216,20 +210,20 @@ _HINTS: Mapping[str, str] = {
     "maxNativeAgentDepth": f"{_USE_DEDICATED}, or {_USE_OTHER_HARNESS}",
     "dedicatedAgentTools": f"set `isolation: Shared` on the binding, or {_USE_OTHER_HARNESS}",
     "mcpInjection": _USE_OTHER_HARNESS,
-    "inputModalities": f"name it in the record if the runtime has it, or {_USE_OTHER_HARNESS}",
-    "outputModalities": f"name it in the record if the runtime has it, or {_USE_OTHER_HARNESS}",
+    "inputModalities": f"add it to the record if the runtime supports it, or {_USE_OTHER_HARNESS}",
+    "outputModalities": f"add it to the record if the runtime supports it, or {_USE_OTHER_HARNESS}",
     "skills": f"remove the skill, or {_USE_OTHER_HARNESS}",
     "childSkills": f"remove the skill, {_USE_DEDICATED}, or {_USE_OTHER_HARNESS}",
     "childTools": f"select the same tools in parent and child, or {_USE_DEDICATED}",
     "privateDedicatedTools": f"{_USE_DEDICATED}, or {_USE_OTHER_HARNESS}",
     "childModels": f"choose the parent's ModelConfig, or {_USE_DEDICATED}",
-    "mcpTransports": f"bind a server that speaks another protocol, or {_USE_OTHER_HARNESS}",
+    "mcpTransports": f"bind a server with a supported transport, or {_USE_OTHER_HARNESS}",
     "mcpCredentials": f"bind a server that needs no Secret, or {_USE_OTHER_HARNESS}",
-    "modelProviders": f"choose a ModelConfig of another provider, or {_USE_OTHER_HARNESS}",
+    "modelProviders": f"use a different model provider, or {_USE_OTHER_HARNESS}",
     "modelOptions": f"remove the option, or {_USE_OTHER_HARNESS}",
 }
 
 
 def capability_hint(capability: str) -> str:
-    """An action that does without a capability, or finds it elsewhere."""
+    """Suggest how to avoid a capability that the runtime lacks."""
     return _HINTS.get(capability, f"{_USE_OTHER_HARNESS}, or remove the field")

@@ -1,7 +1,4 @@
-"""A template with everything that it refers to looked up, once for all trees that hold it.
-
-Looks up everything that one template refers to, and says what is missing.
-"""
+"""Resolve the references of an AgentTemplate. Each template is resolved once, even if many pairs use it."""
 
 from __future__ import annotations
 
@@ -36,7 +33,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class UsedInput:
-    """One object, or one key of it, whose content went into a template's resolution."""
+    """An object, or one key of it, that was read while resolving a template."""
 
     ref: ObjectRef
     key: str | None
@@ -45,7 +42,7 @@ class UsedInput:
 
 @dataclass(frozen=True, slots=True)
 class ResolvedTemplate:
-    """What one template brings to every place where it stands; `servers` is by index in `spec.tools`."""
+    """A template with all references resolved. `servers` is keyed by index in `spec.tools`."""
 
     template: AgentTemplate
     prompt: Prompt
@@ -58,9 +55,9 @@ class ResolvedTemplate:
 
 @dataclass(frozen=True, slots=True)
 class Resolution:
-    """A template resolved, or None with the faults that keep it from being so.
+    """The result of resolving a template. `resolved` is None on failure.
 
-    `blocked` tells that an invalid document stands in the way.
+    `blocked` is True if a referenced object exists but is invalid.
     """
 
     resolved: ResolvedTemplate | None
@@ -74,9 +71,9 @@ def resolve_template(
     digests: Mapping[ObjectRef, str],
     packages: Packages,
 ) -> Resolution:
-    """Resolve model, prompt, MCP servers, skills and plugins of one template, collecting every fault.
+    """Resolve a template's model, prompt, MCP servers, skills and plugins, collecting all errors.
 
-    `digests` holds the spec digest of every model and server, `packages` every artifact.
+    `digests` contains the spec digest of each model and server. `packages` contains the fetched artifacts.
     """
     resolver = _Resolver(template, inventory, digests)
     provider = resolver.provider()
@@ -100,7 +97,7 @@ def resolve_template(
 
 
 class _Resolver:
-    """The references of one template as they are followed, with the inputs that they lead to."""
+    """Follows the references of one template and records the inputs that it reads."""
 
     def __init__(
         self, template: AgentTemplate, inventory: Inventory, digests: Mapping[ObjectRef, str]
@@ -113,7 +110,6 @@ class _Resolver:
         self._digests = digests
 
     def provider(self) -> Provider | None:
-        """The template's model."""
         name = self._template.model_config
         models = self._inventory.model_configs
         model = models.get((self._template.namespace, name))
@@ -133,7 +129,6 @@ class _Resolver:
         return provider
 
     def prompt(self) -> Prompt | None:
-        """The system prompt, rendered if it is a template."""
         composed = compose_prompt(self._template, self._config_map)
         if not isinstance(composed, Prompt):
             self.diagnostics.extend(
@@ -146,7 +141,6 @@ class _Resolver:
         return composed
 
     def servers(self) -> dict[int, ResolvedServer]:
-        """The MCP server of each binding, by index in `spec.tools`."""
         bindings = [
             (index, tool) for index, tool in enumerate(self._template.tools) if isinstance(tool, McpBinding)
         ]
@@ -167,7 +161,7 @@ class _Resolver:
         return found
 
     def _config_map(self, name: str) -> ConfigMap | None:
-        """A ConfigMap by name; one that cannot be decoded blocks the template, and is told of only now."""
+        """Look up a ConfigMap. An invalid ConfigMap is reported only when a template uses it."""
         identity = ("ConfigMap", self._template.namespace, name)
         if identity in self._inventory.broken:
             self.blocked = True
@@ -175,11 +169,9 @@ class _Resolver:
         return self._inventory.config_maps.get((self._template.namespace, name))
 
     def _caused_by_invalid_config_map(self, diagnostic: Diagnostic) -> bool:
-        """Whether a ConfigMap is told missing that is only invalid."""
         return self.blocked and diagnostic.reason is Reason.CONFIG_MAP_NOT_FOUND
 
     def _caused_by_invalid_secret(self, diagnostic: Diagnostic, model: ModelConfig) -> bool:
-        """Whether the keys of a Secret are told unknown whose manifest is only invalid."""
         secret = ("Secret", model.namespace, str(model.spec.get("apiKeySecret")))
         return diagnostic.reason is Reason.CREDENTIAL_KEYS_UNKNOWN and secret in self._inventory.broken
 
@@ -195,7 +187,6 @@ class _Resolver:
     def _config_map_value(
         self, reference: ConfigMapKeyRef, referrer: ManifestObject, field: FieldPath
     ) -> str | Diagnostic:
-        """A ConfigMap's text, or the fault at the reference in `holder`."""
         config_map = self._config_map(reference.name)
         if config_map is None and self.blocked:
             return ""
@@ -204,13 +195,13 @@ class _Resolver:
                 Reason.CONFIG_MAP_NOT_FOUND,
                 (*field, "name"),
                 f"no ConfigMap `{reference.name}` in namespace `{referrer.namespace}`",
-                hint="commit its manifest, or write the value in place",
+                hint="commit the ConfigMap manifest, or set the value inline",
             )
         if reference.key not in config_map.data:
             return referrer.document.diagnostic(
                 Reason.CONFIG_MAP_KEY_NOT_FOUND,
                 (*field, "key"),
-                f"ConfigMap `{reference.name}` has no text under `{reference.key}`",
+                f"ConfigMap `{reference.name}` has no key `{reference.key}` in `data`",
                 hint=f"add `data.{reference.key}` to the ConfigMap",
             )
         value = config_map.data[reference.key]

@@ -1,4 +1,4 @@
-"""A template's skills and plugins: what was selected of each artifact, pinned by content."""
+"""Select a template's skills from their artifacts and pin them by content digest."""
 
 from __future__ import annotations
 
@@ -33,9 +33,12 @@ _SEVERITY_ORDER: Final = (Severity.ERROR, Severity.WARNING, Severity.INFO)
 
 @dataclass(frozen=True, slots=True)
 class PinnedArtifact:
-    """One artifact as the lock records it; `identity` is its source in the lock's own shape.
+    """An artifact and the digests of its content.
 
-    `place` says where its content was read; the lock does not record that.
+    Attributes:
+        identity: The source, in the format used by the lock.
+        manifest: The plugin's name and version, or None for a standalone skill.
+        location: Where the content was read from. This is not recorded in the lock.
     """
 
     identity: Mapping[str, object]
@@ -47,14 +50,14 @@ class PinnedArtifact:
 
 @dataclass(frozen=True, slots=True)
 class PinnedContent:
-    """The skills of one template, in its order, and the artifacts that hold them."""
+    """A template's skills in declaration order, and the artifacts that contain them."""
 
     skills: tuple[ResolvedSkill, ...]
     artifacts: tuple[PinnedArtifact, ...]
 
 
 def artifact_fields(template: AgentTemplate) -> Iterator[tuple[FieldPath, ArtifactSource]]:
-    """Every field of a template that names a source, in its order."""
+    """Yield the field path and source of each skill and plugin in a template."""
     for index, skill in enumerate(template.skills):
         yield ("spec", "skills", index, "source"), skill.source
     for index, plugin in enumerate(template.plugins):
@@ -62,7 +65,7 @@ def artifact_fields(template: AgentTemplate) -> Iterator[tuple[FieldPath, Artifa
 
 
 def pin_artifacts(template: AgentTemplate, packages: Packages) -> tuple[PinnedContent, list[Diagnostic]]:
-    """Select and digest what a template names, with every fault at the field that names it."""
+    """Validate a template's selected skills and compute their digests."""
     pinner = _ArtifactPinner(template, packages)
     pinner.diagnostics += check_skill_names(template)
     for index, skill in enumerate(template.skills):
@@ -73,7 +76,7 @@ def pin_artifacts(template: AgentTemplate, packages: Packages) -> tuple[PinnedCo
 
 
 def check_skill_names(template: AgentTemplate) -> Iterator[Diagnostic]:
-    """Names that a template selects twice, told before any artifact is read."""
+    """Report skill names that a template selects more than once."""
     selected: list[tuple[str, FieldPath]] = [
         *((skill.name, ("spec", "skills", index, "name")) for index, skill in enumerate(template.skills)),
         *(
@@ -96,7 +99,7 @@ def check_skill_names(template: AgentTemplate) -> Iterator[Diagnostic]:
 
 
 class _ArtifactPinner:
-    """One template's artifacts as they are read; `faults` collects what is wrong with all of them."""
+    """Collects the pinned skills, artifacts and diagnostics of one template."""
 
     def __init__(self, template: AgentTemplate, packages: Packages) -> None:
         self.skills: list[ResolvedSkill] = []
@@ -106,7 +109,6 @@ class _ArtifactPinner:
         self._packages = packages
 
     def add_skill(self, index: int, name: str, source: ArtifactSource) -> None:
-        """Pin a standalone skill."""
         field: FieldPath = ("spec", "skills", index)
         outcome = self._lookup(source, (*field, "source"), (name,), plugin=False)
         if isinstance(outcome, Package):
@@ -116,7 +118,7 @@ class _ArtifactPinner:
             self._pin(source, outcome)
 
     def add_plugin(self, index: int, source: ArtifactSource, selected: tuple[str, ...]) -> None:
-        """Pin a plugin's selected skills; each becomes a skill by itself (DESIGN 9)."""
+        """Pin each selected skill of a plugin as if it were standalone."""
         field: FieldPath = ("spec", "plugins", index)
         outcome = self._lookup(source, (*field, "source"), selected, plugin=True)
         if isinstance(outcome, Package):
@@ -158,7 +160,7 @@ class _ArtifactPinner:
     def _lookup(
         self, source: ArtifactSource, field: FieldPath, names: tuple[str, ...], *, plugin: bool
     ) -> Package | PinnedSelection | None:
-        """The artifact, or what a lock pins of it; None, with a fault at `field`, where there is neither."""
+        """Return the artifact or its locked digests. Report an error if neither is available."""
         outcome = self._packages[source]
         if isinstance(outcome, Package):
             return outcome
@@ -170,8 +172,8 @@ class _ArtifactPinner:
         self._add_diagnostic(
             Reason.ARTIFACT_NOT_READ,
             field,
-            "the content is not at hand offline, so that its digests are those of the lock",
-            "run `kagent-render verify` where there is a network to read it again",
+            "the artifact is not available offline; using the digests from the lock",
+            "run `kagent-render verify` with network access to check them",
             Severity.INFO,
         )
         return locked
@@ -204,7 +206,7 @@ class _ArtifactPinner:
         field: FieldPath,
         selection: FieldPath,
     ) -> None:
-        """Tell findings at their fields; those of one reason and field are one, as grave as the gravest."""
+        """Emit one diagnostic per reason and field, using the highest severity in each group."""
         groups: dict[tuple[Reason, FieldPath], list[ContentFinding]] = {}
         for finding in findings:
             path = field if finding.skill_index is None else (*selection, finding.skill_index)
@@ -224,7 +226,7 @@ class _ArtifactPinner:
 def _unavailable_error(
     source: ArtifactSource, outcome: LockedContent | ArtifactError, names: tuple[str, ...], *, plugin: bool
 ) -> ArtifactError:
-    """Why there is no content; locks that disagree on it are the graver fault than that it is not at hand."""
+    """Explain why content is unavailable. A conflict between locks takes precedence."""
     from kagent_render.artifacts.errors import ArtifactError
 
     if not isinstance(outcome, LockedContent):
@@ -235,10 +237,10 @@ def _unavailable_error(
     expected, found = contradiction
     return ArtifactError(
         Reason.ARTIFACT_DIGEST_MISMATCH,
-        f"locks of this root pin two contents of {_text(source)}, which is not at hand offline:"
-        f" expected `{expected}` by one, got `{found}` from another",
-        hint="either a lock was edited, or prepared from a source that was tampered with: restore the locks"
-        " from Git, or run `kagent-render verify` where there is a network to see which is right",
+        f"locks disagree about the digest of {_text(source)}, which is not available offline: one has"
+        f" `{expected}`, another has `{found}`",
+        hint="a lock or the source may have been tampered with; restore the locks from Git, or run"
+        " `kagent-render verify` with network access",
     )
 
 

@@ -1,7 +1,4 @@
-"""What can be wrong with a prompt template: in its text, or while it renders.
-
-How much a render may do, and the account of what it has done.
-"""
+"""Template errors and the resource limits that protect against hostile templates."""
 
 from __future__ import annotations
 
@@ -14,7 +11,7 @@ _BYTES_PER_STEP: Final = 8
 
 
 class TemplateError(Exception):
-    """A fault of a template; `line` and `column` count from 1 inside the template."""
+    """An error in a template. `line` and `column` are 1-based and relative to the template text."""
 
     def __init__(self, message: str, line: int, column: int = 1) -> None:
         super().__init__(message)
@@ -24,24 +21,24 @@ class TemplateError(Exception):
 
 
 class TemplateSyntaxError(TemplateError):
-    """The text is not a template."""
+    """The template cannot be parsed."""
 
 
 class TemplateExecutionError(TemplateError):
-    """The template cannot be rendered with the values that it is given."""
+    """The template failed while rendering."""
 
 
-class EvaluationError(Exception):  # noqa: N818 - not an error of the program, but an answer to the template
-    """What a part of the engine cannot do; who called it knows the place in the template."""
+class EvaluationError(Exception):
+    """An error without a position. The parser or executor converts it to a `TemplateError`."""
 
 
 def line_and_column(text: str, offset: int) -> tuple[int, int]:
-    """The line and the column of a character of `text`, both from 1."""
+    """Convert a character offset to a 1-based line and column."""
     return text.count("\n", 0, offset) + 1, offset - text.rfind("\n", 0, offset)
 
 
 def quote_snippet(text: str | bytes, max_length: int = 80) -> str:
-    """Quote a piece of a template for a message: in backticks, on one line, `longest` characters at most."""
+    """Quote template text for a message, truncating it and replacing unprintable characters."""
     if isinstance(text, bytes):
         text = text[: 4 * max_length].decode("utf-8", "replace")
     shown = text if len(text) <= max_length else text[: max_length - 3] + "..."
@@ -51,7 +48,13 @@ def quote_snippet(text: str | bytes, max_length: int = 80) -> str:
 
 @dataclass(frozen=True, slots=True)
 class TemplateLimits:
-    """The bounds of one render: template calls deep, steps, and bytes of output or of any one value."""
+    """The resource limits for one render.
+
+    Attributes:
+        depth: The maximum depth of nested template calls.
+        steps: The maximum number of evaluation steps.
+        output: The maximum size of the output or any intermediate value, in bytes.
+    """
 
     depth: int = 1_000
     steps: int = 10_000_000
@@ -59,11 +62,10 @@ class TemplateLimits:
 
 
 DEFAULT_LIMITS: Final = TemplateLimits()
-"""The bounds that prompts are rendered with."""
 
 
 class Budget:
-    """What is left of the steps of one render."""
+    """Tracks resource use during a render and raises `EvaluationError` when a limit is exceeded."""
 
     __slots__ = ("left", "limits")
 
@@ -72,16 +74,16 @@ class Budget:
         self.left = limits.steps
 
     def spend(self, steps: int) -> None:
-        """Take `steps` off, or raise Refusal when there are no more."""
+        """Deduct `steps` from the remaining steps."""
         self.left -= steps
         if self.left < 0:
             raise EvaluationError(f"the template takes more than {self.limits.steps} steps")
 
     def spend_bytes(self, size: int) -> None:
-        """Take off the steps that reading or making `size` bytes costs."""
+        """Deduct the cost of reading or producing `size` bytes."""
         self.spend(size // _BYTES_PER_STEP)
 
     def check_size(self, size: int) -> None:
-        """Raise Refusal when a value or the output of `size` bytes is too long."""
+        """Check that `size` bytes are within the output limit."""
         if size > self.limits.output:
-            raise EvaluationError(f"the template makes more than {self.limits.output} bytes")
+            raise EvaluationError(f"the template produces more than {self.limits.output} bytes")

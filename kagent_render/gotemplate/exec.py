@@ -1,11 +1,4 @@
-"""Prompt templates: Go's text/template, byte for byte as Go 1.27 writes it.
-
-One render in progress: its budget, its place in the template, and what it has written and included.
-
-The execution of a template's nodes, by the rules of Go's text/template.
-
-The evaluation of pipelines, by the rules of Go's text/template.
-"""
+"""Execute Go templates. `parse_template` is the entry point of the engine."""
 
 from __future__ import annotations
 
@@ -72,13 +65,13 @@ _FUNCTIONS: Final = SHORT_CIRCUITS | frozenset(BUILTINS) | {"include"}
 
 
 _ENTRY_STEPS: Final = 4
-"""The steps of one turn of a `range` or one call of a template: their time, in simple nodes."""
+"""The cost of one `range` iteration or template call, relative to a simple node."""
 _Term = Constant | Nil | Dot | Field | Variable | Chain
 
 
 @dataclass(frozen=True, slots=True)
 class TemplateContext:
-    """What a prompt template sees as its dot."""
+    """The data that a prompt template accesses through `.`."""
 
     agent_template_name: str
     agent_template_namespace: str
@@ -88,7 +81,7 @@ class TemplateContext:
 
 @dataclass(frozen=True, slots=True)
 class RenderedTemplate:
-    """The text of a prompt and the keys that were included, in the order of their first use."""
+    """The output of a template and the keys that it included, in order of first use."""
 
     text: str
     included: tuple[str, ...]
@@ -96,7 +89,7 @@ class RenderedTemplate:
 
 @dataclass(frozen=True, slots=True)
 class Template:
-    """A parsed template: its text and the nodes of each template that it defines."""
+    """A parsed template, including the named templates that it defines."""
 
     text: str
     definitions: Mapping[bytes, tuple[Node, ...]]
@@ -104,13 +97,17 @@ class Template:
     def render(
         self, context: TemplateContext, include: Mapping[str, str], limits: TemplateLimits = DEFAULT_LIMITS
     ) -> str:
-        """The text for `context`; raises TemplateExecutionError."""
+        """Render the template and return only the text. See `render_with_uses`."""
         return self.render_with_uses(context, include, limits).text
 
     def render_with_uses(
         self, context: TemplateContext, include: Mapping[str, str], limits: TemplateLimits = DEFAULT_LIMITS
     ) -> RenderedTemplate:
-        """The text for `context` and the keys of `include` it came from; raises TemplateExecutionError."""
+        """Render the template and record which keys of `include` it reads.
+
+        Raises:
+            TemplateExecutionError: Evaluation fails, exceeds `limits` or produces invalid UTF-8.
+        """
         execution = Execution(include, Budget(limits))
         try:
             run_steps(
@@ -121,22 +118,26 @@ class Template:
         except EvaluationError as error:
             message = str(error)
         except UnicodeEncodeError:
-            message = "a value holds half of a surrogate pair, which is no text"
+            message = "a value contains an unpaired surrogate"
         raise TemplateExecutionError(message, *line_and_column(self.text, execution.offset))
 
 
 def parse_template(text: str) -> Template:
-    """Parse a prompt template; raises TemplateSyntaxError where Go would refuse it."""
+    """Parse a prompt template.
+
+    Raises:
+        TemplateSyntaxError: Go would reject the template.
+    """
     try:
         text.encode()
     except UnicodeEncodeError as error:
-        message = "the template holds half of a surrogate pair, which is no text"
+        message = "the template contains an unpaired surrogate"
         raise TemplateSyntaxError(message, *line_and_column(text, error.start)) from None
     return Template(text, parse_definitions(text, _ROOT_TEMPLATE, _FUNCTIONS))
 
 
 def _too_deep_error() -> EvaluationError:
-    return EvaluationError("the template nests too deep")
+    return EvaluationError("the template is nested too deeply")
 
 
 def _context_struct(context: TemplateContext) -> Struct:
@@ -151,7 +152,7 @@ def _context_struct(context: TemplateContext) -> Struct:
 
 
 class Execution:
-    """What all templates of one render share; `offset` is the place of the node that it has come to."""
+    """The state of one render. `offset` is the position of the current node."""
 
     def __init__(self, sources: Mapping[str, str], budget: Budget) -> None:
         self.budget = budget
@@ -164,18 +165,18 @@ class Execution:
         self._size = 0
 
     def visit(self, node: Node | Operand | Command, steps: int = 1) -> None:
-        """Come to a node: the place of a fault from now on, and the steps that it takes."""
+        """Record a node's position for error messages and deduct its cost from the budget."""
         self.offset = node.offset
         self.budget.spend(steps)
 
     def write(self, text: bytes) -> None:
-        """Append to the output; raises Refusal at its limit and where it is no text."""
+        """Append to the output, checking its size and that it is valid UTF-8."""
         self._size += len(text)
         self.budget.check_size(self._size)
         self._decode(text)
 
     def output(self) -> str:
-        """All that was written; raises Refusal when it ends inside of a character."""
+        """Return the output, checking that it does not end in an incomplete character."""
         self._decode(b"", final=True)
         return self._output.getvalue()
 
@@ -183,31 +184,30 @@ class Execution:
         try:
             self._output.write(self._decoder.decode(text, final))
         except UnicodeDecodeError:
-            raise EvaluationError("the output is not valid UTF-8, so it is no text") from None
+            raise EvaluationError("the output is not valid UTF-8") from None
 
     def _include(self, values: Sequence[Value], _: Budget) -> Value:
         key = decode(values[0]) if isinstance(values[0], bytes) else ""
         if key not in self._sources:
             raise EvaluationError(
-                f"`include` finds no {quote_snippet(key)}; {_suggest_keys(key, self._sources)}"
+                f"`include` cannot find {quote_snippet(key)}; {_suggest_keys(key, self._sources)}"
             )
         self.included[key] = None
         return self._sources[key].encode()
 
 
 def _suggest_keys(key: str, sources: Mapping[str, str]) -> str:
-    """The keys of `sources` that look most like `key`, for a message."""
     from difflib import get_close_matches
 
     known = sorted(sources)
     if not known:
         return "there are no data sources"
     nearest = sorted(get_close_matches(key[:300], known, n=3, cutoff=0.5)) or known[:3]
-    return "available are " + ", ".join(quote_snippet(key) for key in nearest)
+    return "available keys include " + ", ".join(quote_snippet(key) for key in nearest)
 
 
 class _Flow(Enum):
-    """How a list of nodes was left."""
+    """The way in which execution left a list of nodes."""
 
     NORMAL = auto()
     BREAK = auto()
@@ -220,12 +220,12 @@ _FLOWS: Final = {"break": _Flow.BREAK, "continue": _Flow.CONTINUE}
 def execute(
     definitions: Mapping[bytes, tuple[Node, ...]], name: bytes, dot: Value, execution: Execution
 ) -> Step[object]:
-    """Run the template `name` of `definitions` with `dot`; the steps raise Refusal where Go fails."""
+    """Return the step that executes the template `name` with `dot` as its data."""
     return _Frame(definitions, execution, dot).walk(dot, definitions[name])
 
 
 class _Frame:
-    """One template that is being executed; `depth` counts the templates around it."""
+    """One template call. `depth` is the number of enclosing calls."""
 
     def __init__(
         self,
@@ -240,7 +240,7 @@ class _Frame:
         self._depth = depth
 
     def walk(self, dot: Value, nodes: tuple[Node, ...]) -> Step[_Flow]:
-        """Execute nodes until the last one, or until a `break` or `continue`."""
+        """Execute nodes in order, stopping at a `break` or `continue`."""
         execution = self._execution
         for node in nodes:
             execution.visit(node)
@@ -265,7 +265,7 @@ class _Frame:
             raise EvaluationError(f"the template {quote_snippet(node.name)} is not defined")
         max_depth = self._execution.budget.limits.depth
         if self._depth >= max_depth:
-            raise EvaluationError(f"templates call each other more than {max_depth} deep")
+            raise EvaluationError(f"template calls are nested more than {max_depth} deep")
         inner: Value = None
         if node.pipeline is not None:
             inner = yield self._evaluator.pipeline(dot, node.pipeline)
@@ -302,16 +302,15 @@ class _Frame:
         if not is_empty:
             return _Flow.NORMAL
         flow = yield self.walk(dot, node.otherwise)
-        # A `break` in `else` ends no more than this `range`, a `continue` the turn around it.
+        # Inside `else`, `break` exits this `range`, but `continue` applies to the enclosing loop.
         return _Flow.NORMAL if flow is _Flow.BREAK else flow
 
     def _assign_range_variables(self, node: Branch, index: Value, item: Value) -> None:
-        """Give the variables of a `range` their values; a lone one gets the item."""
         names = node.pipeline.variables
         if node.pipeline.assigns:
             cells = [self._evaluator.find(name) for name in names]
         else:
-            # The pipeline has declared them, and what the last turn declared is given up again.
+            # The loop variables are on top of the stack, because each iteration pops its own.
             cells = self._evaluator.scope.last(len(names))
         for cell, value in zip(cells, (index, item)[2 - len(cells) :], strict=True):
             cell.value = value
@@ -324,22 +323,21 @@ def _print_value(value: Value, budget: Budget) -> bytes:
 
 
 def _range_items(value: Value, variables: int) -> Iterable[tuple[Value, Value]]:
-    """What `range` goes through: the index and the item of each turn."""
     if value is None:
         return ()
     if isinstance(value, Strings):
         return enumerate(value.elements())
     if isinstance(value, bool) or not isinstance(value, int | Byte):
-        raise EvaluationError(f"`range` cannot go through {describe_type(value)}")
+        raise EvaluationError(f"`range` cannot iterate over {describe_type(value)}")
     if variables > 1:
-        raise EvaluationError("`range` over a number has one variable at most")
+        raise EvaluationError("`range` over a number allows at most one variable")
     if isinstance(value, Byte):
         return ((None, Byte(index)) for index in range(value.value))
     return ((None, index) for index in range(value))
 
 
 class _Missing(Enum):
-    """What is piped into the first command of a pipeline."""
+    """Marks the absence of a piped value, which is different from nil."""
 
     MISSING = auto()
 
@@ -349,21 +347,21 @@ _Piped = Value | _Missing
 
 
 class Evaluator:
-    """Gives the values of pipelines with the variables of one template, `scope`."""
+    """Evaluates pipelines in the variable scope of one template call."""
 
     def __init__(self, execution: Execution, dot: Value) -> None:
         self.scope: Scope[Value] = Scope(dot)
         self._execution = execution
 
     def find(self, name: str) -> Cell[Value]:
-        """The variable of a name; raises Refusal when the run has not declared it."""
+        """Look up a variable, raising `EvaluationError` if it is not declared."""
         cell = self.scope.find(name)
         if cell is None:
             raise EvaluationError(f"the variable {quote_snippet(name)} is not declared")
         return cell
 
     def pipeline(self, dot: Value, pipeline: Pipeline) -> Step[Value]:
-        """The result of the last command, which also goes to the variables."""
+        """Evaluate a pipeline, assign the result to its variables and return it."""
         value: _Piped = _MISSING
         for command in pipeline.commands:
             self._execution.visit(command)
@@ -381,7 +379,7 @@ class Evaluator:
         if isinstance(word, Function):
             return self._call(dot, word, command.operands[1:], piped)
         if isinstance(word, Nil):
-            raise EvaluationError("`nil` is no command")
+            raise EvaluationError("`nil` is not a command")
         has_arguments = len(command.operands) > 1 or piped is not _MISSING
         if isinstance(word, Field | Chain | Variable) and word.names:
             return self._term(dot, word, has_arguments=has_arguments)
@@ -390,7 +388,6 @@ class Evaluator:
         return self._operand(dot, word)
 
     def _operand(self, dot: Value, node: Operand) -> Step[Value]:
-        """The value of an operand that is given no arguments."""
         self._execution.visit(node)
         if isinstance(node, Function):
             return self._call(dot, node, (), _MISSING)
@@ -406,14 +403,13 @@ class Evaluator:
             value = self._start(dot, node)
         names = node.names if isinstance(node, Field | Chain | Variable) else ()
         for position, name in enumerate(names, 1):
-            # A field of nil is nil, and nobody looks at its arguments.
+            # Go evaluates any field of nil to nil and ignores its arguments.
             if has_arguments and value is not None and position == len(names):
                 raise EvaluationError(f"the field {quote_snippet('.' + name)} takes no arguments")
             value = get_field(value, name)
         return value
 
     def _start(self, dot: Value, node: Constant | Dot | Field | Nil | Variable) -> Value:
-        """The value of a term before its fields."""
         if isinstance(node, Variable):
             return self.find(node.name).value
         if isinstance(node, Nil):
@@ -434,13 +430,13 @@ class Evaluator:
         if not function.accepts(count):
             least = "at least " if function.variadic else ""
             wanted = f"{function.arguments} argument{'s' * (function.arguments != 1)}"
-            raise EvaluationError(f"`{word.name}` takes {least}{wanted} and not {count}")
+            raise EvaluationError(f"`{word.name}` takes {least}{wanted}, not {count}")
         return self._call_builtin(dot, word, operands, piped)
 
     def _short_circuit(
         self, dot: Value, word: Function, operands: tuple[Operand, ...], piped: _Piped
     ) -> Step[Value]:
-        """`and` gives the first false value and `or` the first true one, else the last."""
+        """Return the first false value for `and`, the first true value for `or`, or else the last."""
         value: Value = None
         for operand in operands:
             value = yield self._operand(dot, operand)
@@ -463,7 +459,7 @@ class Evaluator:
 
 def _apply_builtin(name: str, function: Builtin, values: Sequence[Value], budget: Budget) -> Value:
     if function.takes_string and not isinstance(values[0], bytes):
-        raise EvaluationError(f"`{name}` needs a string and not {describe_type(values[0])}")
+        raise EvaluationError(f"`{name}` needs a string, not {describe_type(values[0])}")
     if function.reads_all:
         budget.spend_bytes(sum(len(value) for value in values if isinstance(value, bytes)))
     result = function.call(values, budget)

@@ -1,9 +1,4 @@
-"""Go's fmt for the values of a template: print, println and the printing of one value under a verb.
-
-Go's `fmt.Sprintf`: the directives of a format, with Go's complaints where they do not fit.
-
-One value under one verb of Go's fmt: flags, width, precision and the forms of numbers and strings.
-"""
+"""Format template values like Go's fmt package, including its `%!verb(...)` error markers."""
 
 from __future__ import annotations
 
@@ -36,7 +31,7 @@ _FLOAT_VERBS: Final[dict[str, tuple[str, int | None]]] = {
     "e": ("e", 6),
     "E": ("E", 6),
 }
-"""The verb of `strconv.FormatFloat` and the precision behind each verb of fmt."""
+"""Maps each fmt verb to a `strconv.FormatFloat` verb and a default precision."""
 
 _TOO_LARGE: Final = 1_000_000
 _FLAGS: Final = frozenset(b"#0+- ")
@@ -49,7 +44,7 @@ _SHORTEST_DIGITS: Final = 6
 
 
 def sprint(values: Sequence[Value], budget: Budget) -> bytes:
-    """Go's `fmt.Sprint`: spaces only between operands of which neither is a string."""
+    """Format values like `fmt.Sprint`, adding a space between operands if neither is a string."""
     printer = Printer(budget)
     after_string = True
     for value in values:
@@ -62,7 +57,7 @@ def sprint(values: Sequence[Value], budget: Budget) -> bytes:
 
 
 def sprintln(values: Sequence[Value], budget: Budget) -> bytes:
-    """Go's `fmt.Sprintln`: spaces between all operands and a newline."""
+    """Format values like `fmt.Sprintln`, separated by spaces and followed by a newline."""
     printer = Printer(budget)
     for index, value in enumerate(values):
         if index:
@@ -73,7 +68,7 @@ def sprintln(values: Sequence[Value], budget: Budget) -> bytes:
 
 
 class Printer:
-    """A buffer that values are printed into under the flags of the moment."""
+    """An output buffer that formats values using the current `flags`."""
 
     def __init__(self, budget: Budget) -> None:
         self.flags = Flags()
@@ -82,17 +77,17 @@ class Printer:
         self._size = 0
 
     def text(self) -> bytes:
-        """What has been printed."""
+        """Return the buffer's content."""
         return b"".join(self._parts)
 
     def write(self, text: bytes) -> None:
-        """Append `text`; raises Refusal beyond the limit of a value."""
+        """Append `text`, enforcing the output size limit."""
         self._size += len(text)
         self._budget.check_size(self._size)
         self._parts.append(text)
 
     def show(self, value: Value, verb: str) -> None:
-        """Print an operand under `verb`, or Go's complaint that the verb does not fit."""
+        """Format a value with `verb`, or write Go's error marker if the verb does not apply."""
         if value is None and verb in "Tv":
             self.write(pad(_NIL, self.flags))
         elif value is None:
@@ -150,7 +145,7 @@ class Printer:
         self.write(b"}")
 
     def _scalar(self, value: Value, verb: str) -> bytes | None:
-        """A value that has no parts under `verb`; None where the verb does not fit."""
+        """Format a scalar, or return None if the verb does not apply to its type."""
         if isinstance(value, bool):
             return _fmt_bool(value, self.flags) if verb in "tv" else None
         if isinstance(value, bytes):
@@ -192,12 +187,16 @@ class Printer:
 
 
 def sprintf(format_text: bytes, values: Sequence[Value], budget: Budget) -> bytes:
-    """`values` under the directives of `format_text`; raises Refusal at the limits of `budget`."""
+    """Format values like `fmt.Sprintf`.
+
+    Raises:
+        EvaluationError: Formatting exceeds the budget or uses an unsupported feature.
+    """
     return _Formatter(format_text, values, budget).run()
 
 
 class _Formatter:
-    """A format that is being carried out; `at` is its next byte, `next` its next operand."""
+    """The state of one `sprintf` call. `pos` indexes the format and `next` indexes the operands."""
 
     def __init__(self, text: bytes, values: Sequence[Value], budget: Budget) -> None:
         self.text = text
@@ -265,7 +264,7 @@ class _Formatter:
         )
 
     def _width(self, flags: Flags, after_index: bool) -> bool:
-        """Read the width; gives whether an index is still waiting for its operand."""
+        """Parse the width. Return whether an explicit operand index is still unused."""
         if self._peek() != ord("*"):
             width = self._number(len(self.text))
             flags.width = width or 0
@@ -282,7 +281,7 @@ class _Formatter:
         return False
 
     def _precision(self, flags: Flags, after_index: bool) -> bool:
-        # A point that ends the format is no precision but an unknown verb.
+        # Go treats a trailing `.` as an unknown verb.
         if self._peek() != ord(".") or self.pos + 1 >= len(self.text):
             return after_index
         self.pos += 1
@@ -321,7 +320,7 @@ class _Formatter:
         return is_number
 
     def _number(self, end: int) -> int | None:
-        """Read a decimal number before `end`; one that is much too large swallows all up to there."""
+        """Parse a decimal number. On overflow, skip to `end` and return None, as Go does."""
         number: int | None = None
         while self.pos < end and ord("0") <= self.text[self.pos] <= ord("9"):
             if (number or 0) > _TOO_LARGE:
@@ -332,7 +331,7 @@ class _Formatter:
         return number
 
     def _int_operand(self) -> int | None:
-        """Take the operand of a `*`: None when it is missing, no integer or too large."""
+        """Consume the operand for `*`. Return None if it is missing, too large or not an integer."""
         if self.next >= len(self.values):
             return None
         value = self.values[self.next]
@@ -352,7 +351,6 @@ class _Formatter:
         return character
 
     def _peek(self) -> int:
-        """The next byte, or -1 at the end."""
         return self.text[self.pos] if self.pos < len(self.text) else -1
 
     def _write_extra(self) -> None:
@@ -369,9 +367,9 @@ class _Formatter:
 
 @dataclass(slots=True)
 class Flags:
-    """What stands between `%` and the verb; `sharp_v` and `plus_v` are the forms that `#v` and `+v` ask for.
+    """The flags, width and precision of a format directive.
 
-    `width` and `precision` count runes, digits or bytes, as the verb has it; precision None is none given.
+    `sharp_v` and `plus_v` represent `%#v` and `%+v`. `precision` is None if it was not specified.
     """
 
     sharp: bool = False
@@ -386,7 +384,7 @@ class Flags:
 
 
 def pad(text: bytes, flags: Flags, *, zeros: bool = True) -> bytes:
-    """Fill `text` up to the width, with zeros only on the left and only where they are wanted."""
+    """Pad `text` to the width in `flags`. Pass `zeros=False` to ignore the `0` flag."""
     missing = flags.width - runes.count(text) if flags.width else 0
     if missing <= 0:
         return text
@@ -396,12 +394,10 @@ def pad(text: bytes, flags: Flags, *, zeros: bool = True) -> bytes:
 
 
 def _fmt_bool(value: bool, flags: Flags) -> bytes:
-    """`true` or `false`."""
     return pad(b"true" if value else b"false", flags)
 
 
 def _fmt_integer(value: int, base: int, verb: str, flags: Flags) -> bytes:
-    """An integer in base 2, 8, 10 or 16; the verbs `X` and `O` change the letters and the prefix."""
     if flags.precision == 0 and value == 0:
         return b" " * flags.width
     digits = format(abs(value), _BASE_FORMATS[base])
@@ -421,7 +417,7 @@ def _fmt_integer(value: int, base: int, verb: str, flags: Flags) -> bytes:
 
 
 def _fmt_unicode(value: int, flags: Flags) -> bytes:
-    """`U+0041`, and with `#` also `U+0041 'A'`."""
+    """Format a code point as `U+0041`, or as `U+0041 'A'` with the `#` flag."""
     code = value & _UINT64
     text = f"U+{code:X}" if flags.precision is None else f"U+{code:0{flags.precision}X}"
     text = f"U+{text[2:].rjust(4, '0')}"
@@ -431,22 +427,18 @@ def _fmt_unicode(value: int, flags: Flags) -> bytes:
 
 
 def _fmt_character(value: int, flags: Flags) -> bytes:
-    """The character of a code point."""
     return pad(runes.encode(value), flags)
 
 
 def _fmt_quoted_character(value: int, flags: Flags) -> bytes:
-    """The character of a code point as a Go literal."""
     return pad(strconv.quote_rune(value, ascii_only=flags.plus), flags)
 
 
 def _fmt_string(text: bytes, flags: Flags) -> bytes:
-    """A string, cut to the precision."""
     return pad(_apply_precision(text, flags), flags)
 
 
 def _fmt_quoted(text: bytes, flags: Flags) -> bytes:
-    """A string as a Go literal; with `#` a raw one where that is possible."""
     text = _apply_precision(text, flags)
     if flags.sharp and strconv.can_backquote(text):
         return pad(b"`" + text + b"`", flags)
@@ -454,7 +446,6 @@ def _fmt_quoted(text: bytes, flags: Flags) -> bytes:
 
 
 def _fmt_hex(text: bytes, verb: str, flags: Flags) -> bytes:
-    """The bytes of a string in hexadecimal; the precision counts bytes."""
     if flags.precision is not None:
         text = text[: flags.precision]
     prefix = "0x" if flags.sharp and text else ""
@@ -463,7 +454,6 @@ def _fmt_hex(text: bytes, verb: str, flags: Flags) -> bytes:
 
 
 def _fmt_float(value: float, verb: str, precision: int | None, flags: Flags) -> bytes:
-    """A finite float under a verb of `strconv.FormatFloat`; `precision` holds where the flags give none."""
     precision = flags.precision if flags.precision is not None else precision
     text = format_float(value, verb, precision)
     negative = text[0] == "-"
@@ -477,7 +467,6 @@ def _fmt_float(value: float, verb: str, precision: int | None, flags: Flags) -> 
 
 
 def _fmt_complex(value: complex, verb: str, precision: int | None, flags: Flags) -> bytes:
-    """A complex number; the width holds for each part."""
     real = _fmt_float(value.real, verb, precision, flags)
     imaginary = _fmt_float(value.imag, verb, precision, dataclasses.replace(flags, plus=True))
     return b"(" + real + imaginary + b"i)"
@@ -488,14 +477,14 @@ def _apply_precision(text: bytes, flags: Flags) -> bytes:
 
 
 def _alternate_float_form(digits: str, verb: str, precision: int | None) -> str:
-    """What `#` makes of a float: a point always, and the zeros that `g` and `x` would drop."""
+    """Apply the `#` flag: always include a decimal point and keep trailing zeros."""
     missing = 0
     if verb in "gGx":
         missing = _SHORTEST_DIGITS if precision is None else precision
     marks = "pP" if verb in "xX" else "eEpP"
     end = next((i for i, c in enumerate(digits) if c in marks), len(digits))
     number, tail = digits[:end], digits[end:]
-    # The `x` of the prefix counts like a digit: that is what Go does.
+    # Go counts the `x` in the `0x` prefix as a digit.
     missing -= len(number.replace(".", "").lstrip("0"))
     if "." not in number:
         missing -= number == "0"

@@ -1,8 +1,6 @@
-"""The built-in functions of Go's text/template, but for `and` and `or`, which are part of the language.
+"""The built-in template functions. `exec` implements `and` and `or`, because they short-circuit.
 
-The comparisons of Go's text/template: eq, ne, lt, le, gt, ge.
-
-The escapers of Go's text/template: html, js and urlquery.
+Functions raise `EvaluationError` for arguments that Go would reject.
 """
 
 from __future__ import annotations
@@ -40,22 +38,26 @@ _UNRESERVED: Final = frozenset(b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstu
 
 @dataclass(frozen=True, slots=True)
 class Builtin:
-    """A function: how many arguments it takes, and whether more may follow and the first is a string."""
+    """A template function and its signature.
+
+    `arguments` is the exact argument count, or the minimum if `variadic` is set. `takes_string` requires
+    the first argument to be a string.
+    """
 
     call: Callable[[Sequence[Value], Budget], Value]
     arguments: int
     variadic: bool = False
     takes_string: bool = False
     reads_all: bool = False
-    """Whether the work grows with the size of the arguments."""
+    """Whether the cost of a call grows with the size of its arguments."""
 
     def accepts(self, count: int) -> bool:
-        """Whether it can be called with `count` arguments."""
+        """Return whether the function accepts `count` arguments."""
         return count >= self.arguments if self.variadic else count == self.arguments
 
 
 def length(values: Sequence[Value]) -> int:
-    """The bytes of a string or the items of a slice."""
+    """Implement `len`. Strings are measured in bytes."""
     value = values[0]
     if isinstance(value, bytes | Strings):
         return len(value)
@@ -63,7 +65,7 @@ def length(values: Sequence[Value]) -> int:
 
 
 def index(values: Sequence[Value]) -> Value:
-    """The item at each index in turn: a byte of a string, a string of a slice."""
+    """Implement `index` for strings and slices."""
     item, *indexes = values
     if item is None:
         raise EvaluationError("nil cannot be indexed")
@@ -76,7 +78,7 @@ def index(values: Sequence[Value]) -> Value:
 
 
 def slice_value(values: Sequence[Value]) -> Value:
-    """Go's `slice`: a string or a slice between two indexes; a third bounds what a slice can grow to."""
+    """Implement `slice`. An optional third index sets the capacity."""
     item, *indexes = values
     if not isinstance(item, bytes | Strings):
         raise EvaluationError(f"{describe_type(item)} cannot be sliced")
@@ -94,14 +96,14 @@ def _check_index(value: Value, last: int) -> int:
     if isinstance(value, Byte):
         value = value.value
     if isinstance(value, bool) or not isinstance(value, int):
-        raise EvaluationError(f"{describe_type(value)} is no index")
+        raise EvaluationError(f"cannot use {describe_type(value)} as an index")
     if not 0 <= value <= last:
         raise EvaluationError(f"the index {value} is out of range")
     return value
 
 
 def _reject_call(values: Sequence[Value]) -> Value:
-    raise EvaluationError(f"{describe_type(values[0])} is no function that `call` could call")
+    raise EvaluationError(f"`call` requires a function, not {describe_type(values[0])}")
 
 
 def _simple_builtin(call: Callable[[Sequence[Value]], Value], arguments: int, **more: bool) -> Builtin:
@@ -111,12 +113,12 @@ def _simple_builtin(call: Callable[[Sequence[Value]], Value], arguments: int, **
 def _printf(values: Sequence[Value], budget: Budget) -> Value:
     text, *operands = values
     if not isinstance(text, bytes):
-        raise EvaluationError("`printf` needs a string first")
+        raise EvaluationError("the first argument of `printf` must be a string")
     return sprintf(text, operands, budget)
 
 
 def is_equal_to_any(values: Sequence[Value]) -> bool:
-    """Whether the first value equals one of the others; raises Refusal for types that do not compare."""
+    """Implement `eq`, which compares the first value with each of the others."""
     first, *others = values
     if not others:
         raise EvaluationError("`eq` needs at least two values")
@@ -124,38 +126,38 @@ def is_equal_to_any(values: Sequence[Value]) -> bool:
 
 
 def is_greater_or_equal(values: Sequence[Value]) -> bool:
-    """Go's `ge`."""
+    """Implement `ge`."""
     return not is_less(values)
 
 
 def is_greater(values: Sequence[Value]) -> bool:
-    """Go's `gt`."""
+    """Implement `gt`."""
     return not is_less_or_equal(values)
 
 
 def escape_html(values: Sequence[Value], budget: Budget) -> bytes:
-    """The printed form of `values`, safe as HTML text."""
+    """Print the values and escape the result for HTML."""
     text = runes.decode(_print_arguments(values, budget))
     return "".join(_HTML.get(c, c) for c in text).encode("utf-8", "surrogateescape")
 
 
 def escape_js(values: Sequence[Value], budget: Budget) -> bytes:
-    """The printed form of `values`, safe inside a JavaScript string."""
+    """Print the values and escape the result for a JavaScript string."""
     text = runes.decode(_print_arguments(values, budget))
     return "".join(_escape_js_character(c) for c in text).encode("utf-8", "surrogateescape")
 
 
 def is_less_or_equal(values: Sequence[Value]) -> bool:
-    """Go's `le`."""
+    """Implement `le`."""
     return is_less(values) or _is_equal(values[0], values[1])
 
 
 def is_less(values: Sequence[Value]) -> bool:
-    """Go's `lt`: of numbers of one kind and of strings, by their bytes."""
+    """Implement `lt` for numbers of the same kind and for strings, which are compared bytewise."""
     left, right = (_unwrap_byte(value) for value in values)
     for value in values:
         if value is None or isinstance(value, Strings | Struct):
-            raise EvaluationError(f"{describe_type(value)} has no order")
+            raise EvaluationError(f"{describe_type(value)} cannot be ordered")
     if _comparison_kind(left) is not _comparison_kind(right):
         raise _incomparable_error(values[0], values[1])
     if isinstance(left, bytes) and isinstance(right, bytes):
@@ -165,17 +167,17 @@ def is_less(values: Sequence[Value]) -> bool:
         or not isinstance(left, int | float)
         or not isinstance(right, int | float)
     ):
-        raise EvaluationError(f"{describe_type(values[0])} has no order")
+        raise EvaluationError(f"{describe_type(values[0])} cannot be ordered")
     return left < right
 
 
 def is_unequal(values: Sequence[Value]) -> bool:
-    """Go's `ne`."""
+    """Implement `ne`."""
     return not _is_equal(values[0], values[1])
 
 
 def escape_query(values: Sequence[Value], budget: Budget) -> bytes:
-    """The printed form of `values`, safe as a parameter of a URL's query."""
+    """Print the values and escape the result for a URL query."""
     return "".join(_QUERY[byte] for byte in _print_arguments(values, budget)).encode()
 
 
@@ -199,7 +201,7 @@ def _escape_js_character(character: str) -> str:
         return _JS[character]
     if rune < 0x20:
         return f"\\u00{rune:02X}"
-    # A byte that is no UTF-8 counts as the replacement character, which is printable, and stays.
+    # Go treats an invalid UTF-8 byte as U+FFFD, which is printable, and leaves it unescaped.
     if rune < 0x80 or runes.is_printable(rune) or runes.invalid_byte(character) is not None:
         return character
     return f"\\u{rune:04X}"
@@ -210,7 +212,6 @@ def _unwrap_byte(value: Value) -> Value:
 
 
 def _comparison_kind(value: Value) -> type:
-    """The kind that decides whether two values compare; integers of all sizes do."""
     return int if isinstance(value, Byte) else type(value)
 
 
@@ -242,4 +243,3 @@ BUILTINS: Final = {
     "slice": _simple_builtin(slice_value, 1, variadic=True),
     "urlquery": Builtin(escape_query, 0, variadic=True, reads_all=True),
 }
-"""The built-in functions by name."""

@@ -1,7 +1,4 @@
-"""The tokens of a template, by the rules of Go's text/template; no regular expression, linear time.
-
-The tokens of a template with as much look-ahead as its grammar needs.
-"""
+"""Split a Go template into tokens in linear time."""
 
 from __future__ import annotations
 
@@ -24,7 +21,7 @@ _BASE_DIGITS: Final = {"x": "0123456789abcdefABCDEF_", "o": "01234567_", "b": "0
 
 
 class TokenKind(Enum):
-    """What a token is; the value is how a message names it."""
+    """A token type. Each value is the name used in error messages."""
 
     TEXT = "text"
     OPEN = "`{{`"
@@ -83,7 +80,7 @@ _SYMBOLS: Final = {
 
 
 class Token(NamedTuple):
-    """A piece of a template and the offset of its first character."""
+    """A token and its character offset in the template."""
 
     kind: TokenKind
     text: str
@@ -96,7 +93,11 @@ class Token(NamedTuple):
 
 
 def tokenize(text: str) -> Iterator[Token]:
-    """The tokens of `text`, ending with END_OF_TEXT; raises TemplateSyntaxError where Go's lexer stops."""
+    """Yield the tokens of `text`, ending with END_OF_TEXT.
+
+    Raises:
+        TemplateSyntaxError: Go's lexer would reject the text.
+    """
     pos = 0
     while True:
         opening = text.find(_OPEN, pos)
@@ -121,7 +122,7 @@ def tokenize(text: str) -> Iterator[Token]:
 
 
 class _ActionLexer:
-    """The inside of one pair of braces; `at` is the next character to read."""
+    """Scans the text between `{{` and `}}`. `pos` is the offset of the next character."""
 
     def __init__(self, text: str, pos: int) -> None:
         self.text = text
@@ -129,7 +130,7 @@ class _ActionLexer:
         self.parens = 0
 
     def tokens(self) -> Iterator[Token]:
-        """The tokens up to and with the closing braces, after which `at` is past the trimmed space."""
+        """Yield tokens up to and including `}}`, then skip any trimmed whitespace."""
         while not self._at_close():
             if self.pos >= len(self.text):
                 raise self._error("an action is not closed")
@@ -141,13 +142,13 @@ class _ActionLexer:
         yield Token(TokenKind.CLOSE, _CLOSE, start)
 
     def comment_end(self) -> int:
-        """Where the text after the comment begins."""
+        """Skip a comment and return the offset of the text after it."""
         end = self.text.find("*/", self.pos + 2)
         if end < 0:
             raise self._error("a comment is not closed")
         self.pos = end + 2
         if not self._at_close():
-            raise self._error("a comment has to fill its action, so that `}}` follows `*/`")
+            raise self._error("expected `}}` directly after `*/`")
         self._skip_close()
         return self.pos
 
@@ -189,22 +190,22 @@ class _ActionLexer:
             return TokenKind.NUMBER
         if c == ":":
             if self._peek() != "=":
-                raise self._error("`:` is only known as part of `:=`")
+                raise self._error("expected `=` after `:`")
             self.pos += 1
             return TokenKind.DECLARE
         self.parens += {"(": 1, ")": -1}.get(c, 0)
         if self.parens < 0:
-            raise self._error("a `)` closes nothing")
+            raise self._error("unmatched `)`")
         if c in _SYMBOLS:
             return _SYMBOLS[c]
         if c.isascii() and is_printable(ord(c)):
             return TokenKind.CHARACTER
-        raise self._error(f"the character U+{ord(c):04X} has no meaning inside an action")
+        raise self._error(f"unexpected character U+{ord(c):04X} in an action")
 
     def _space(self) -> TokenKind:
         start = self.pos
         self._accept_run(_SPACES)
-        # The last space belongs to a trim marker that follows; a lone one is met by `_at_close`.
+        # Leave the last space for the ` -}}` trim marker. `_at_close` handles a single space.
         if self.pos - start > 1 and self.text.startswith("-" + _CLOSE, self.pos):
             self.pos -= 1
         return TokenKind.SPACE
@@ -257,7 +258,7 @@ class _ActionLexer:
         if is_number and self._peek() in tuple("+-"):
             is_number = self._scan_number() and self.text[self.pos - 1] == "i"
         if not is_number:
-            raise self._error(f"{quote_snippet(self.text[start : self.pos + 1])} is no number of Go")
+            raise self._error(f"invalid number {quote_snippet(self.text[start : self.pos + 1])}")
         return TokenKind.NUMBER
 
     def _scan_number(self) -> bool:
@@ -276,7 +277,6 @@ class _ActionLexer:
         return not (self._peek() and is_alphanumeric(self._peek()))
 
     def _peek(self, ahead: int = 0) -> str:
-        """The character `ahead` places after the next one; empty behind the end of the text."""
         return self.text[self.pos + ahead : self.pos + ahead + 1]
 
     def _accept(self, characters: str) -> bool:
@@ -296,7 +296,7 @@ class _ActionLexer:
 
 
 class TokenStream:
-    """The tokens of `text`, which can be given back; ends with END_OF_TEXT for ever."""
+    """A token reader with lookahead. After the last token, it keeps returning END_OF_TEXT."""
 
     def __init__(self, text: str) -> None:
         self._text = text
@@ -305,41 +305,41 @@ class TokenStream:
         self._last = Token(TokenKind.END_OF_TEXT, "", 0)
 
     def next(self) -> Token:
-        """Take the next token."""
+        """Consume the next token."""
         self._last = self._ahead.pop() if self._ahead else next(self._tokens, self._last)
         return self._last
 
     def next_word(self) -> Token:
-        """Take the next token that is no space."""
+        """Skip whitespace and consume the next token."""
         while (token := self.next()).kind is TokenKind.SPACE:
             pass
         return token
 
     def peek(self) -> Token:
-        """The next token, which stays."""
+        """Return the next token without consuming it."""
         token = self.next()
         self.push_back(token)
         return token
 
     def peek_word(self) -> Token:
-        """The next token that is no space, which stays; the space before it does not."""
+        """Skip whitespace and return the next token without consuming it."""
         token = self.next_word()
         self.push_back(token)
         return token
 
     def push_back(self, *tokens: Token) -> None:
-        """Give tokens back; the last one comes first again."""
+        """Return tokens to the stream. The last argument is read first."""
         self._ahead.extend(tokens)
 
     def expect(self, kind: TokenKind, where: str) -> Token:
-        """Take the next word, which has to be of `kind`."""
+        """Consume the next non-space token, and fail unless it has the given kind."""
         token = self.next_word()
         if token.kind is not kind:
             self.unexpected(token, where)
         return token
 
     def unexpected(self, token: Token, where: str) -> NoReturn:
-        """Raise TemplateSyntaxError for a token that cannot stand `where` it does."""
+        """Raise TemplateSyntaxError for an unexpected token. `where` describes the context."""
         self.fail(f"{token} is not expected {where}", token)
 
     def fail(self, message: str, token: Token) -> NoReturn:

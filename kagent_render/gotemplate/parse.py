@@ -1,12 +1,7 @@
-"""The parsed form of a template; every node holds the offset of its first character in the text.
+"""Parse a Go template into a syntax tree. Each node records its character offset.
 
-Recursion without Python's stack, so that nesting is bounded by us and not by the interpreter.
-
-A recursive function is written as a generator: it yields the step that it needs and is sent its result.
-
-From the text of a template to its nodes, by the grammar of Go's text/template.
-
-The expressions of a template: pipelines of commands, by the grammar of Go's text/template.
+Go allows deeper nesting than Python's recursion limit. Recursive functions here and in `exec` are therefore
+generators: each yields a nested call, and `run_steps` sends back the result.
 """
 
 from __future__ import annotations
@@ -28,16 +23,16 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 MAX_STACK_DEPTH: Final = 100_000
-"""How many steps may wait for another; about 50 MB."""
+"""The maximum number of nested steps, which use about 50 MB of memory."""
 
 MAX_ACTION_DEPTH: Final = 10_000
-"""How deep `if`, `with`, `range` and `block` may nest, which Go leaves to its stack."""
+"""The nesting limit for `if`, `with`, `range` and `block`. Go has no explicit limit."""
 
 _BRANCHES: Final = {TokenKind.IF: "if", TokenKind.WITH: "with", TokenKind.RANGE: "range"}
 _LOOP_CONTROLS: Final = {TokenKind.BREAK: "break", TokenKind.CONTINUE: "continue"}
 
 MAX_PAREN_DEPTH: Final = 10_000
-"""How deep parentheses may nest, as in Go."""
+"""Go's nesting limit for parentheses."""
 
 _OPERANDS: Final = frozenset(
     {
@@ -56,7 +51,7 @@ _OPERANDS: Final = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class Constant:
-    """A literal: a boolean, a number or a string."""
+    """A boolean, number or string literal."""
 
     value: Value | Overflow
     offset: int
@@ -64,21 +59,21 @@ class Constant:
 
 @dataclass(frozen=True, slots=True)
 class Nil:
-    """The untyped `nil`, which only an argument can be."""
+    """The untyped `nil`, which is valid only as an argument."""
 
     offset: int
 
 
 @dataclass(frozen=True, slots=True)
 class Dot:
-    """The cursor, `.`."""
+    """The current value, written `.`."""
 
     offset: int
 
 
 @dataclass(frozen=True, slots=True)
 class Field:
-    """Fields of the cursor: `.A.B`."""
+    """Field access on the current value, such as `.A.B`."""
 
     names: tuple[str, ...]
     offset: int
@@ -86,7 +81,7 @@ class Field:
 
 @dataclass(frozen=True, slots=True)
 class Variable:
-    """A variable and, it may be, fields of it: `$x.A.B`."""
+    """A variable with optional field access, such as `$x.A.B`."""
 
     name: str
     names: tuple[str, ...]
@@ -95,7 +90,7 @@ class Variable:
 
 @dataclass(frozen=True, slots=True)
 class Function:
-    """A function by its name."""
+    """A function name."""
 
     name: str
     offset: int
@@ -103,7 +98,7 @@ class Function:
 
 @dataclass(frozen=True, slots=True)
 class Chain:
-    """Fields of the result of a parenthesised pipeline or a function: `(pipeline).A.B`."""
+    """Field access on a function or pipeline result, such as `(pipeline).A.B`."""
 
     operand: Pipeline | Function
     names: tuple[str, ...]
@@ -112,7 +107,7 @@ class Chain:
 
 @dataclass(frozen=True, slots=True)
 class Pipeline:
-    """Commands of which each is given the result of the one before; declares or assigns variables."""
+    """Commands joined by `|`, optionally preceded by a variable declaration or assignment."""
 
     variables: tuple[str, ...]
     assigns: bool
@@ -125,7 +120,7 @@ Operand = Constant | Nil | Dot | Field | Variable | Function | Chain | Pipeline
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """A word with its arguments; never without a word."""
+    """An operand followed by its arguments, if any."""
 
     operands: tuple[Operand, ...]
     offset: int
@@ -133,7 +128,7 @@ class Command:
 
 @dataclass(frozen=True, slots=True)
 class Text:
-    """What is written as it stands."""
+    """Literal text that is copied to the output."""
 
     text: bytes
     offset: int
@@ -141,7 +136,7 @@ class Text:
 
 @dataclass(frozen=True, slots=True)
 class Action:
-    """A pipeline whose result is written, unless it goes to a variable."""
+    """A pipeline whose result is printed unless it is assigned to a variable."""
 
     pipeline: Pipeline
     offset: int
@@ -149,7 +144,7 @@ class Action:
 
 @dataclass(frozen=True, slots=True)
 class Branch:
-    """`if`, `with` (which moves the cursor) or `range`, as `keyword` says."""
+    """An `if`, `with` or `range` block."""
 
     keyword: str
     pipeline: Pipeline
@@ -160,7 +155,7 @@ class Branch:
 
 @dataclass(frozen=True, slots=True)
 class LoopControl:
-    """`break` or `continue`, as `keyword` says."""
+    """A `break` or `continue` action."""
 
     keyword: str
     offset: int
@@ -168,7 +163,7 @@ class LoopControl:
 
 @dataclass(frozen=True, slots=True)
 class Invoke:
-    """The call of a named template; without a pipeline its cursor is nil."""
+    """A call to a named template. Without a pipeline, the template receives nil."""
 
     name: bytes
     pipeline: Pipeline | None
@@ -179,16 +174,16 @@ Node = Text | Action | Branch | LoopControl | Invoke
 
 
 def is_blank(nodes: tuple[Node, ...]) -> bool:
-    """Whether nodes hold nothing but space, so that Go lets another definition take their name."""
+    """Return whether a template body is only whitespace, in which case Go allows redefining it."""
     return all(isinstance(node, Text) and not node.text.decode().strip(SPACES) for node in nodes)
 
 
 Step: TypeAlias = Generator[Any, Any, T]
-"""A computation that yields the steps it needs and returns a T."""
+"""A generator that yields nested steps, receives their results and returns a T."""
 
 
 def run_steps(step: Step[T], too_deep: Callable[[], Exception]) -> T:
-    """The result of `step` and of all the steps that it yields; raises `too_deep()` beyond DEEPEST."""
+    """Run a step on an explicit stack, raising `too_deep()` if it exceeds MAX_STACK_DEPTH."""
     stack: list[Step[Any]] = [step]
     result: Any = None
     while stack:
@@ -207,18 +202,19 @@ def run_steps(step: Step[T], too_deep: Callable[[], Exception]) -> T:
 
 
 def parse_definitions(text: str, name: bytes, functions: Collection[str]) -> Mapping[bytes, tuple[Node, ...]]:
-    """The templates that `text` defines; its own top level is called `name`.
+    """Parse `text` and return its templates by name. The top-level template is stored as `name`.
 
-    Raises TemplateSyntaxError, with line and column, where Go would not parse `text`.
+    Raises:
+        TemplateSyntaxError: Go's parser would reject the text.
     """
     parser = _Parser(text, functions)
-    run_steps(parser.top(name), lambda: TemplateSyntaxError("the template nests too deep", 1))
+    run_steps(parser.top(name), lambda: TemplateSyntaxError("the template is nested too deeply", 1))
     return parser.definitions
 
 
 @dataclass(frozen=True, slots=True)
 class _Closer:
-    """The `end` or `else` that ends a list of nodes; `token` is the word itself."""
+    """The `end` or `else` that terminates a list of nodes."""
 
     token: Token
 
@@ -232,7 +228,7 @@ class _Parser:
         self._depth = 0
 
     def top(self, name: bytes) -> Step[None]:
-        """Parse the whole text, the only place for `define`."""
+        """Parse the top level, which is the only place where `define` is allowed."""
         nodes: list[Node] = []
         while (token := self._stream.next()).kind is not TokenKind.END_OF_TEXT:
             if token.kind is TokenKind.OPEN and self._stream.peek_word().kind is TokenKind.DEFINE:
@@ -247,11 +243,11 @@ class _Parser:
 
     def _definition(self, token: Token) -> Step[None]:
         name = self._template_name("`define`")
-        self._stream.expect(TokenKind.CLOSE, "`define`")
+        self._stream.expect(TokenKind.CLOSE, "in `define`")
         yield self._template_body(name, token)
 
     def _template_body(self, name: bytes, token: Token) -> Step[None]:
-        """The body of a template of its own, which sees no variable and no range of the one around it."""
+        """Parse the body of a `define` or `block`, isolated from enclosing variables and loops."""
         outer = self._pipelines.scope, self._ranges
         self._pipelines.scope, self._ranges = Scope(None), 0
         nodes, closer = yield self._body(token)
@@ -268,7 +264,7 @@ class _Parser:
             self._stream.fail(f"the template {quote_snippet(name)} is defined twice", token)
 
     def _body(self, token: Token) -> Step[tuple[tuple[Node, ...], _Closer]]:
-        """The nodes up to the next `end` or `else` of the same level."""
+        """Parse nodes up to the matching `end` or `else`."""
         self._enter(token)
         nodes: list[Node] = []
         while self._stream.peek_word().kind is not TokenKind.END_OF_TEXT:
@@ -308,9 +304,9 @@ class _Parser:
 
     def _flow(self, word: Token) -> Node | _Closer:
         if word.kind is TokenKind.ELSE and self._stream.peek_word().kind in (TokenKind.IF, TokenKind.WITH):
-            # The branch that this `else` belongs to decides whether it may go on like that.
+            # The enclosing branch checks whether `else if` or `else with` is allowed.
             return _Closer(word)
-        self._stream.expect(TokenKind.CLOSE, str(word))
+        self._stream.expect(TokenKind.CLOSE, f"after {word}")
         if word.kind in _LOOP_CONTROLS:
             if not self._ranges:
                 self._stream.fail(f"{word} is outside of a `range`", word)
@@ -332,7 +328,7 @@ class _Parser:
 
     def _else_branch(self, word: Token, token: Token) -> Step[tuple[Node, ...]]:
         if word.kind is not TokenKind.RANGE and self._stream.peek().kind is word.kind:
-            # `else if` is an `else` with an `if` inside, which takes the only `end`.
+            # Parse `else if` as a nested `if` that consumes the shared `end`.
             self._enter(token)
             nested: Branch = yield self._branch(self._stream.next())
             self._depth -= 1
@@ -366,7 +362,7 @@ class _Parser:
 
 
 class PipelineParser:
-    """Reads pipelines out of `stream`; `scope` holds the variables that are declared where it stands."""
+    """Parses pipelines and tracks the declared variables in `scope`."""
 
     def __init__(self, stream: TokenStream, functions: Collection[str]) -> None:
         self.scope = Scope(None)
@@ -375,7 +371,7 @@ class PipelineParser:
         self._parens = 0
 
     def pipeline(self, context: str, end: TokenKind = TokenKind.CLOSE) -> Step[Pipeline]:
-        """The pipeline up to `end`; `context` is what it is for, as a message names it."""
+        """Parse a pipeline up to the token `end`. `context` describes it in error messages."""
         first = self._stream.peek_word()
         variables, assigns = self._variables(context)
         commands: list[Command] = []
@@ -389,11 +385,11 @@ class PipelineParser:
             self._stream.fail(f"{context} has no value", token)
         for command in commands[1:]:
             if isinstance(command.operands[0], Constant | Dot | Nil):
-                self._stream.fail("a pipeline can only go on with a function, a field or a variable", token)
+                self._stream.fail("expected a function, field or variable after `|`", token)
         return Pipeline(variables, assigns, tuple(commands), first.offset)
 
     def _variables(self, context: str) -> tuple[tuple[str, ...], bool]:
-        """The variables that a pipeline begins with, and whether it assigns them."""
+        """Parse leading variables. Return their names and whether they use `=` rather than `:=`."""
         names: list[str] = []
         while (variable := self._stream.peek_word()).kind is TokenKind.VARIABLE:
             self._stream.next()
@@ -407,7 +403,7 @@ class PipelineParser:
             if token.kind is not TokenKind.COMMA:
                 return tuple(names), token.kind is TokenKind.ASSIGN
             if context != TokenKind.RANGE.value or len(names) > 1:
-                self._stream.fail(f"{context} cannot declare so many variables", token)
+                self._stream.fail(f"too many variable declarations in {context}", token)
             if self._stream.peek_word().kind not in (
                 TokenKind.VARIABLE,
                 TokenKind.CLOSE,
@@ -466,10 +462,9 @@ class PipelineParser:
         return Chain(node, names, node.offset)
 
     def _word(self, token: Token) -> Operand | None:
-        """The operand that is one token, or None when it is not an operand."""
         if token.kind is TokenKind.IDENTIFIER:
             if token.text not in self._functions:
-                self._stream.fail(f"there is no function {quote_snippet(token.text)}", token)
+                self._stream.fail(f"unknown function {quote_snippet(token.text)}", token)
             return Function(token.text, token.offset)
         if token.kind is TokenKind.VARIABLE:
             if self.scope.find(token.text) is None:
@@ -496,7 +491,7 @@ class PipelineParser:
         return None
 
     def string(self, token: Token) -> bytes:
-        """The value of a string token."""
+        """Decode a string token."""
         try:
             return unquote(token.text)
         except EvaluationError as error:

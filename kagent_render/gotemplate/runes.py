@@ -1,6 +1,7 @@
-"""Runes as Go sees them: classes of code points, and UTF-8 that may be broken.
+"""Classify code points and decode UTF-8 the way Go does.
 
-Code points beyond ASCII by class, as Go 1.27 has them (Unicode 17.0.0), whatever Python carries.
+The tables list non-ASCII code points from Go 1.27 (Unicode 17.0.0). Python's `unicodedata` is not used,
+because its results depend on the Python version.
 """
 
 from __future__ import annotations
@@ -10,12 +11,12 @@ from bisect import bisect_right
 from typing import Final
 
 REPLACEMENT: Final = 0xFFFD
-"""What Go makes of a byte or a number that is no rune."""
+"""The code point that Go substitutes for invalid input."""
 
 SPACES: Final = (
     "\t\n\v\f\r \x85\xa0\u1680" + "".join(map(chr, range(0x2000, 0x200B))) + "\u2028\u2029\u202f\u205f\u3000"
 )
-"""The characters that Go's `unicode.IsSpace` holds for."""
+"""The characters that match Go's `unicode.IsSpace`."""
 
 _BYTE_ESCAPES: Final = range(0xDC80, 0xDD00)
 
@@ -86,7 +87,7 @@ LETTERS: Final = """
     1ee74-1ee77 1ee79-1ee7c 1ee7e 1ee80-1ee89 1ee8b-1ee9b 1eea1-1eea3 1eea5-1eea9 1eeab-1eebb 20000-2a6df
     2a700-2b81d 2b820-2cead 2ceb0-2ebe0 2ebf0-2ee5d 2f800-2fa1d 30000-3134a 31350-33479
 """
-"""The letters: Go's `unicode.IsLetter`."""
+"""Hexadecimal ranges that match Go's `unicode.IsLetter`."""
 
 DIGITS: Final = """
     660-669 6f0-6f9 7c0-7c9 966-96f 9e6-9ef a66-a6f ae6-aef b66-b6f be6-bef c66-c6f ce6-cef d66-d6f
@@ -98,7 +99,7 @@ DIGITS: Final = """
     16130-16139 16a60-16a69 16ac0-16ac9 16b50-16b59 16d70-16d79 1ccf0-1ccf9 1d7ce-1d7ff 1e140-1e149
     1e2f0-1e2f9 1e4f0-1e4f9 1e5f1-1e5fa 1e950-1e959 1fbf0-1fbf9
 """
-"""The decimal digits: Go's `unicode.IsDigit`."""
+"""Hexadecimal ranges that match Go's `unicode.IsDigit`."""
 
 PRINTABLE: Final = """
     a1-ac ae-377 37a-37f 384-38a 38c 38e-3a1 3a3-52f 531-556 559-58a 58d-58f 591-5c7 5d0-5ea 5ef-5f4
@@ -179,68 +180,68 @@ PRINTABLE: Final = """
     1fadf-1faea 1faef-1faf8 1fb00-1fb92 1fb94-1fbfa 20000-2a6df 2a700-2b81d 2b820-2cead 2ceb0-2ebe0
     2ebf0-2ee5d 2f800-2fa1d 30000-3134a 31350-33479 e0100-e01ef
 """
-"""The printable characters: Go's `unicode.IsPrint` and `strconv.IsPrint`."""
+"""Hexadecimal ranges that match Go's `strconv.IsPrint`."""
 
 
 def is_letter(rune: int) -> bool:
-    """Whether Go's `unicode.IsLetter` holds."""
+    """Return the result of Go's `unicode.IsLetter`."""
     if rune < 0x80:
         return 0x41 <= rune <= 0x5A or 0x61 <= rune <= 0x7A
     return _within(rune, _parse_ranges(LETTERS))
 
 
 def is_digit(rune: int) -> bool:
-    """Whether Go's `unicode.IsDigit` holds."""
+    """Return the result of Go's `unicode.IsDigit`."""
     if rune < 0x80:
         return 0x30 <= rune <= 0x39
     return _within(rune, _parse_ranges(DIGITS))
 
 
 def is_printable(rune: int) -> bool:
-    """Whether Go's `strconv.IsPrint` holds."""
+    """Return the result of Go's `strconv.IsPrint`."""
     if rune < 0x80:
         return 0x20 <= rune < 0x7F
     return _within(rune, _parse_ranges(PRINTABLE))
 
 
 def is_alphanumeric(character: str) -> bool:
-    """Whether `character` may stand in an identifier of a template."""
+    """Return whether a character is allowed in a template identifier."""
     if character.isascii():
         return character.isalnum() or character == "_"
     return is_letter(ord(character)) or is_digit(ord(character))
 
 
 def is_valid(rune: int) -> bool:
-    """Whether `rune` can be encoded: a code point that is no surrogate."""
+    """Return whether `rune` is in the Unicode range and is not a surrogate."""
     return 0 <= rune < 0xD800 or 0xE000 <= rune <= 0x10FFFF
 
 
 def encode(rune: int) -> bytes:
-    """The UTF-8 of `rune`, or of the replacement character."""
+    """Encode a rune as UTF-8, using U+FFFD if it is invalid."""
     return chr(rune if is_valid(rune) else REPLACEMENT).encode()
 
 
 def decode(text: bytes) -> str:
-    """The runes of `text`, one character each; `broken_byte` tells those that are no UTF-8."""
+    """Decode UTF-8, keeping invalid bytes as surrogates that `invalid_byte` can recover."""
     return text.decode("utf-8", "surrogateescape")
 
 
 def invalid_byte(character: str) -> int | None:
-    """The byte behind a character of `decode` that is not UTF-8, else None."""
+    """Return the invalid byte that `decode` mapped to this character, or None."""
     rune = ord(character)
     return rune - 0xDC00 if rune in _BYTE_ESCAPES else None
 
 
 def count(text: bytes) -> int:
-    """How many runes `text` has; a byte that is not UTF-8 counts as one."""
+    """Count the runes in `text`. Each invalid byte counts as one rune."""
     return len(text) if text.isascii() else len(decode(text))
 
 
 def truncate(text: bytes, runes: int) -> bytes:
-    """The first `runes` runes of `text`."""
+    """Return the first `runes` runes of `text`."""
     if len(text) <= runes:
         return text
-    # A rune is four bytes at most; a rune that this cut breaks lies behind the wanted ones.
+    # A rune has at most four bytes, so this slice cannot split any of the requested runes.
     return decode(text[: 4 * runes])[:runes].encode("utf-8", "surrogateescape")
 
 

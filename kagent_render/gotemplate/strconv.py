@@ -1,9 +1,4 @@
-"""Go's literals of strings and characters: read like `strconv.Unquote`, written like `strconv.Quote`.
-
-Go's number literals, with the type that a template gives them.
-
-Floating-point numbers as text: Go's `strconv.FormatFloat` for finite float64 values.
-"""
+"""Parse and format Go string, character and number literals, following Go's strconv package."""
 
 from __future__ import annotations
 
@@ -43,7 +38,11 @@ _ESCAPE_OF: Final = {rune: "\\" + letter for letter, rune in _ESCAPES.items()}
 
 
 def unquote(literal: str) -> bytes:
-    """The string that a quoted or raw literal stands for; raises Refusal when Go would not read it."""
+    """Decode a quoted or raw string literal.
+
+    Raises:
+        EvaluationError: The literal contains an invalid escape sequence.
+    """
     inner = literal[1:-1]
     if literal[0] == "`":
         return inner.replace("\r", "").encode()
@@ -64,20 +63,24 @@ def unquote(literal: str) -> bytes:
 
 
 def unquote_character(literal: str) -> int:
-    """The code point of a character constant such as `'a'`; raises Refusal when Go would not read it."""
+    """Return the code point of a character constant such as `'a'`.
+
+    Raises:
+        EvaluationError: The constant is malformed.
+    """
     inner = literal[1:-1]
     if not inner.startswith("\\"):
         if len(inner) != 1:
-            raise EvaluationError("a character constant holds exactly one character")
+            raise EvaluationError("a character constant must contain exactly one character")
         return ord(inner)
     value, _, end = _parse_escape(inner, 0, "'")
     if end != len(inner):
-        raise EvaluationError("a character constant holds exactly one character")
+        raise EvaluationError("a character constant must contain exactly one character")
     return value
 
 
 def _parse_escape(text: str, pos: int, quote: str) -> tuple[int, bool, int]:
-    """Read the escape at `at`: its value, whether that is a byte and no rune, and where it ends."""
+    """Parse the escape at `pos` and return (value, whether it is a raw byte, end offset)."""
     letter = text[pos + 1 : pos + 2]
     pos += 2
     if letter in _ESCAPES:
@@ -94,7 +97,7 @@ def _parse_escape(text: str, pos: int, quote: str) -> tuple[int, bool, int]:
         digits = text[pos - 1 : pos + 2]
         if len(digits) == 3 and _OCTAL.issuperset(digits) and int(digits, 8) < 0x100:
             return int(digits, 8), True, pos + 2
-    raise EvaluationError(f"`\\{letter}` is no escape of Go")
+    raise EvaluationError(f"invalid escape sequence `\\{letter}`")
 
 
 def _parse_code_point(digits: str, letter: str) -> int:
@@ -108,18 +111,18 @@ def _parse_code_point(digits: str, letter: str) -> int:
 
 
 def quote(text: bytes, *, ascii_only: bool = False) -> bytes:
-    """Write `text` as a double-quoted Go literal; `ascii_only` escapes what is not ASCII."""
+    """Format `text` as a double-quoted Go literal. `ascii_only` escapes non-ASCII characters."""
     return '"{}"'.format("".join(_escape_character(c, '"', ascii_only) for c in runes.decode(text))).encode()
 
 
 def quote_rune(rune: int, *, ascii_only: bool = False) -> bytes:
-    """Write `rune` as a single-quoted Go literal; one that is not valid becomes U+FFFD."""
+    """Format `rune` as a single-quoted Go literal, using U+FFFD if it is invalid."""
     valid = rune if runes.is_valid(rune) else runes.REPLACEMENT
     return "'{}'".format(_escape_character(chr(valid), "'", ascii_only)).encode()
 
 
 def can_backquote(text: bytes) -> bool:
-    """Whether `text` can stand unchanged in a raw Go literal of one line."""
+    """Return whether `text` can be written as a single-line raw string literal."""
     return all(
         (rune >= 0x20 or rune == 0x09) and rune not in {0x60, 0x7F, 0xFEFF} and runes.is_valid(rune)
         for rune in map(ord, runes.decode(text))
@@ -146,13 +149,17 @@ def _escape_character(character: str, quote: str, ascii_only: bool) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Overflow:
-    """An integer literal that an int cannot hold: an error, but only once it is reached."""
+    """An integer literal that is too large for `int`. Go reports it only if it is evaluated."""
 
     text: str
 
 
 def parse_number(text: str) -> Number | Overflow:
-    """The value of a literal as Go's idealised constant; raises Refusal when it is not one."""
+    """Parse a number or character literal into the type that text/template gives it.
+
+    Raises:
+        EvaluationError: The literal is malformed or overflows every integer type.
+    """
     if text[0] == "'":
         return unquote_character(text)
     if text[-1] == "i":
@@ -162,14 +169,14 @@ def parse_number(text: str) -> Number | Overflow:
         return _integer_constant(text, integer)
     real = _parse_float(text)
     if real is None:
-        raise EvaluationError(f"{quote_snippet(text)} is no number of Go")
+        raise EvaluationError(f"invalid number {quote_snippet(text)}")
     if not _looks_like_float(text):
         raise EvaluationError(f"{quote_snippet(text)} overflows every integer type")
     return real
 
 
 def _integer_constant(text: str, integer: int) -> Number | Overflow:
-    # Go tells `0x1E` from a float by its first two characters, which a sign displaces.
+    # Go looks for `0x` only in the first two characters, so it treats `-0x1E` as a float.
     if _looks_like_float(text) and text[:2].lower() != "0x":
         return float(integer)
     return integer if integer < 1 << 63 else Overflow(text)
@@ -184,12 +191,12 @@ def _parse_complex(text: str) -> complex:
     real = _parse_float(text[:split]) if split else 0.0
     imaginary = _parse_float(text[split:-1])
     if real is None or imaginary is None:
-        raise EvaluationError(f"{quote_snippet(text)} is no number of Go")
+        raise EvaluationError(f"invalid number {quote_snippet(text)}")
     return complex(real, imaginary)
 
 
 def _parse_integer(text: str) -> int | None:
-    """The value of an integer literal, or None where it is none or fits neither an int nor a uint."""
+    """Parse an integer literal. Return None if it is malformed or exceeds 64 bits."""
     sign, digits = _split_sign(text)
     if not _has_valid_underscores(digits):
         return None
@@ -212,7 +219,7 @@ def _parse_integer(text: str) -> int | None:
 
 
 def _parse_float(text: str) -> float | None:
-    """The value of a floating-point literal, or None where it is none or too large."""
+    """Parse a float literal. Return None if it is malformed or out of range."""
     sign, digits = _split_sign(text)
     if not _has_valid_underscores(digits):
         return None
@@ -232,7 +239,7 @@ def _split_sign(text: str) -> tuple[str, str]:
 
 
 def _has_valid_underscores(digits: str) -> bool:
-    """Go's rule for `_` in a number; the prefix of a base counts as a digit."""
+    """Return whether every `_` is between digits. A base prefix counts as a digit."""
     if "_" not in digits:
         return True
     prefixed = digits[:1] == "0" and digits[1:2].lower() in _BASES
@@ -245,7 +252,11 @@ def _has_valid_underscores(digits: str) -> bool:
 
 
 def format_float(value: float, verb: str, precision: int | None) -> str:
-    """`value` as `verb` of e, E, f, g, G, b, x or X writes it; precision None is the shortest exact form."""
+    """Format a finite float like Go's `strconv.FormatFloat`.
+
+    `verb` is one of `eEfgGbxX`. A precision of None uses the fewest digits that represent the value
+    exactly.
+    """
     if verb == "b":
         return _format_binary(value)
     if verb in "xX":
@@ -256,7 +267,6 @@ def format_float(value: float, verb: str, precision: int | None) -> str:
 
 
 def _format_shortest(value: float, verb: str) -> str:
-    """The `g` form with the fewest digits that read back as `value`."""
     digits, exponent = _shortest_digits(value)
     sign = "-" if math.copysign(1, value) < 0 else ""
     if not _MIN_PLAIN_EXPONENT <= exponent <= _MAX_PLAIN_EXPONENT:
@@ -270,7 +280,7 @@ def _format_shortest(value: float, verb: str) -> str:
 
 
 def _shortest_digits(value: float) -> tuple[str, int]:
-    """The shortest decimal digits of a value and the exponent of the first."""
+    """Return the shortest decimal digits of a value and the exponent of the first digit."""
     mantissa, _, exponent = repr(abs(value)).partition("e")
     whole, _, fraction = mantissa.partition(".")
     power = int(exponent or "0") + len(whole) - 1
@@ -286,7 +296,7 @@ def _format_binary(value: float) -> str:
 
 
 def _split_mantissa(value: float) -> tuple[str, int]:
-    """The mantissa as a signed integer and the power of two that it is multiplied by."""
+    """Split a float into a signed integer mantissa and a binary exponent."""
     sign = "-" if math.copysign(1, value) < 0 else ""
     _, exponent = math.frexp(value)
     power = max(exponent - _MANTISSA_BITS - 1, _MIN_EXPONENT) if value else _MIN_EXPONENT
@@ -309,7 +319,7 @@ def _format_hex(value: float, verb: str, precision: int | None) -> str:
 
 
 def _round_mantissa(mantissa: int, exponent: int, precision: int) -> tuple[int, int]:
-    """Round to `precision` hexadecimal digits behind the point, half to even."""
+    """Round to `precision` fractional hex digits, with ties to even."""
     drop = _POINT_BIT - 4 * precision
     kept, rest = mantissa >> drop, mantissa & ((1 << drop) - 1)
     if rest | (kept & 1) > 1 << (drop - 1):

@@ -1,9 +1,8 @@
-"""The values of a template: Go's types as plain data, none of which leads to an attribute of Python.
+"""Template values and variable scopes.
 
-nil is None, bool is bool, int is int, uint8 is Byte, float64 is float, complex128 is complex, string is
-bytes, a slice of strings is Strings and a struct is Struct.
-
-The variables of a template: a stack in which the last of a name is the one that is seen.
+Go values are represented as plain data, so a template cannot reach Python attributes. A Go string is
+`bytes`, uint8 is `Byte`, []string is `Strings` and nil is None. Booleans and other numbers use the Python
+types.
 """
 
 from __future__ import annotations
@@ -19,14 +18,14 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class Byte:
-    """One byte of a string, as `index` takes it out."""
+    """A Go uint8, produced by indexing a string."""
 
     value: int
 
 
 @dataclass(frozen=True, slots=True)
 class Strings:
-    """A Go slice of strings: a window on shared items that can be widened up to `capacity`."""
+    """A Go []string: a view of shared items that can be resliced up to `capacity`."""
 
     items: tuple[bytes, ...]
     start: int
@@ -35,25 +34,25 @@ class Strings:
 
     @classmethod
     def of(cls, items: tuple[bytes, ...]) -> Strings:
-        """A slice of exactly `items`."""
+        """Create a slice that covers all of `items`."""
         return cls(items, 0, len(items), len(items))
 
     def __len__(self) -> int:
         return self.stop - self.start
 
     def elements(self) -> tuple[bytes, ...]:
-        """The items inside the window."""
+        """Return the items in the slice."""
         return self.items[self.start : self.stop]
 
     def window(self, first: int, end: int, capacity: int) -> Strings:
-        """The slice from `first` to `end` with room up to `capacity`, each counted from the start."""
+        """Return the equivalent of Go's `s[first:end:capacity]`."""
         start = self.start
         return Strings(self.items, start + first, start + end, capacity - first)
 
 
 @dataclass(frozen=True, slots=True)
 class Struct:
-    """A struct: its exported fields by name, in order."""
+    """A Go struct with its exported fields in declaration order."""
 
     fields: Mapping[str, bytes | Strings]
 
@@ -72,28 +71,36 @@ _TYPE_NAMES: Final[dict[type, bytes]] = {
 
 
 def type_name(value: Value) -> bytes:
-    """The name of a value's Go type; raises Refusal for the struct, whose name is the controller's own."""
+    """Return the name of a value's Go type.
+
+    Raises:
+        EvaluationError: The value is the context struct, whose type name is internal to kagent.
+    """
     if isinstance(value, Struct):
         raise EvaluationError("the Go type name of the template's data is not supported")
     return b"nil" if value is None else _TYPE_NAMES[type(value)]
 
 
 def describe_type(value: Value) -> str:
-    """The type of a value for a message."""
+    """Describe a value's type for an error message."""
     if value is None:
         return "`nil`"
     return "the template's data" if isinstance(value, Struct) else f"`{type_name(value).decode()}`"
 
 
 def is_true(value: Value) -> bool:
-    """The truth of a value as `if` sees it: false is nil, false, zero and what is empty."""
+    """Return whether `if` treats a value as true. Nil, false, zero and empty values are false."""
     if isinstance(value, Byte):
         return value.value != 0
     return isinstance(value, Struct) or bool(value)
 
 
 def get_field(value: Value, name: str) -> Value:
-    """A field of a value, nil for every field of nil; raises Refusal when there is none of that name."""
+    """Return a struct field, or nil if `value` is nil.
+
+    Raises:
+        EvaluationError: The field does not exist.
+    """
     if value is None:
         return None
     if not isinstance(value, Struct):
@@ -105,7 +112,7 @@ def get_field(value: Value, name: str) -> Value:
 
 
 class Cell(Generic[T]):
-    """One variable."""
+    """A mutable template variable."""
 
     __slots__ = ("name", "value")
 
@@ -115,7 +122,7 @@ class Cell(Generic[T]):
 
 
 class Scope(Generic[T]):
-    """Variables by name, to be given up in the reverse order; `$` is the first of every scope."""
+    """A stack of variables that starts with `$`. Later declarations shadow earlier ones."""
 
     def __init__(self, value: T) -> None:
         self._stack: list[Cell[T]] = []
@@ -123,25 +130,25 @@ class Scope(Generic[T]):
         self.declare("$", value)
 
     def declare(self, name: str, value: T) -> None:
-        """Add a variable that hides others of its name."""
+        """Push a new variable."""
         cell = Cell(name, value)
         self._stack.append(cell)
         self._named.setdefault(name, []).append(cell)
 
     def find(self, name: str) -> Cell[T] | None:
-        """The last variable of a name, if there is one."""
+        """Return the innermost variable with this name, or None."""
         cells = self._named.get(name)
         return cells[-1] if cells else None
 
     def last(self, count: int) -> list[Cell[T]]:
-        """The `count` variables that were declared last, in their order."""
+        """Return the `count` most recent variables in declaration order."""
         return self._stack[len(self._stack) - count :]
 
     def mark(self) -> int:
-        """How many variables there are, for `release`."""
+        """Return the current stack height, to pass to `release` later."""
         return len(self._stack)
 
     def release(self, mark: int) -> None:
-        """Give up all variables that were declared since `mark`."""
+        """Pop all variables that were declared since `mark`."""
         while len(self._stack) > mark:
             self._named[self._stack.pop().name].pop()

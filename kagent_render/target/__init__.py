@@ -1,1 +1,1 @@
-"""Substrate generations: manifest shape, limits and abilities of each."""
+"""Build and validate ActorTemplates for each supported Substrate API. See `docs/reference/targets.md`."""

@@ -1,9 +1,4 @@
-"""Target `ate.dev/v1alpha1`: the custom resource of June 2026 (facts 10.1, 4.2).
-
-Whether a committed object is the ActorTemplate of `ate.dev/v1alpha1`, field by field (facts 10.1).
-
-A digest says that nobody changed a file; it does not say that the file is anything Substrate knows.
-"""
+"""Build and validate the ActorTemplate custom resource for the target `ate.dev/v1alpha1`."""
 
 from __future__ import annotations
 
@@ -45,10 +40,10 @@ RESERVED: Mapping[str, str] = {}
 
 MAX_LABEL = 63
 MAX_ENV_BYTES = 131_071
-"""Bytes of one `NAME=value`: what Linux lets one string of an environment be (MAX_ARG_STRLEN less NUL)."""
+"""The Linux limit for one `NAME=value` string: MAX_ARG_STRLEN minus the trailing NUL."""
 
 BINDING_PATH = "render.kagent.dev/binding-path"
-"""The annotation that says which Dedicated boundary an ActorTemplate is; the root's has none."""
+"""The annotation that identifies a Dedicated boundary. The root boundary does not have it."""
 
 CONTAINER = "spec.containers[0]"
 _Identity = tuple[str, str, str, str]
@@ -90,13 +85,13 @@ FIXED: Mapping[str, Any] = {
 _LIMITS = EnvLimits(TARGET, lambda variable: variable.size, MAX_ENV_BYTES, "bytes")
 
 
-def variables(policy: Policy) -> tuple[EnvVar, ...]:  # noqa: ARG001 - other generations tell addresses
-    """Nothing besides the variables of all."""
+def variables(policy: Policy) -> tuple[EnvVar, ...]:  # noqa: ARG001 - Target protocol
+    """Return no variables, because this target needs only the common ones."""
     return ()
 
 
 def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:
-    """The custom resource with every server default written out, so that a controller's diff is empty."""
+    """Build the custom resource. Server defaults are explicit, so that GitOps tools see no drift."""
     spec = _build_spec(actor)
     spec_json = canonical_json(spec)
     name = actor_template_name(actor, spec_json)
@@ -164,7 +159,7 @@ def _annotations(path: str, spec: dict[str, Any], protect: bool) -> dict[str, st
 
 
 def identity_fields(value: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """Name and namespace, labels, annotations."""
+    """Yield the path and value of the name, namespace, labels and annotations."""
     metadata = value["metadata"]
     for name in ("name", "namespace"):
         yield f"metadata.{name}", metadata[name]
@@ -174,9 +169,9 @@ def identity_fields(value: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
 
 
 def is_intact(content: bytes, value: Any, name: str, namespace: str, harness: str, template: str) -> bool:
-    """Whether a manifest is one that was built for a pair: its name is made of its spec, the rest of both.
+    """Return whether a manifest matches the hash in its name and belongs to this pair.
 
-    Protection from pruning may have been set otherwise when it was built.
+    Prune protection may be on or off, because the setting may have changed since the file was rendered.
     """
     try:
         path = value["metadata"].get("annotations", {}).get(BINDING_PATH, "")
@@ -185,14 +180,14 @@ def is_intact(content: bytes, value: Any, name: str, namespace: str, harness: st
             return False
         if all(value != _build_object(name, identity, spec, protect) for protect in (True, False)):
             return False
-        # Read as it is here, it may say something else to another reader of YAML.
+        # Require canonical bytes, because other YAML parsers could read any other form differently.
         return dump_yaml(value).encode() == content
     except (KeyError, TypeError, AttributeError, ValueError):
         return False
 
 
 def toggle_protection(value: dict[str, Any]) -> dict[str, Any]:
-    """The same manifest as the other setting of RenderConfig's `retention.protect` would have it."""
+    """Return a copy of the manifest with the prune protection annotations added or removed."""
     metadata = dict(value["metadata"])
     annotations = metadata.pop("annotations", {})
     others = {name: text for name, text in annotations.items() if name not in _PROTECTION}
@@ -201,29 +196,33 @@ def toggle_protection(value: dict[str, Any]) -> dict[str, Any]:
 
 
 def check_names(template: AgentTemplate, harness: Harness) -> Iterator[Diagnostic]:
-    """Names that are too long for the labels that carry them (facts 4.2)."""
+    """Report template and Harness names that are too long for a label value."""
     for resource in (harness, template):
         if len(resource.name) > MAX_LABEL:
             yield resource.document.diagnostic(
                 Reason.NAME_INVALID,
                 ("metadata", "name"),
-                f"the name has {len(resource.name)} characters, and a label holds {MAX_LABEL}",
+                f"the name has {len(resource.name)} characters, but it is used as a label value, which"
+                f" allows {MAX_LABEL}",
                 hint="shorten the name",
             )
 
 
 def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) -> Iterator[Diagnostic]:
-    """What does not fit the generation, at the field that brought it; `documents` are the last of `env`."""
+    """Report variables that exceed the target's limits. `env` must end with `documents`."""
     return base.check_env_limits(_LIMITS, env, documents)
 
 
-def setting_problem(setting: Setting, text: str) -> str | None:  # noqa: ARG001 - any text will do
-    """Nothing: the custom resource takes any text."""
+def setting_problem(setting: Setting, text: str) -> str | None:  # noqa: ARG001 - Target protocol
+    """Return None, because the custom resource accepts any value."""
     return None
 
 
 def validate_resource(value: Mapping[str, Any]) -> list[SchemaViolation]:
-    """Everything that keeps the object's spec from being one that the API server takes."""
+    """Validate a committed object's spec against the ActorTemplate schema.
+
+    A matching digest shows only that the file is unmodified, not that the API server will accept it.
+    """
     return list(_SPEC(value.get("spec"), ("spec",)))
 
 
@@ -258,11 +257,11 @@ def _labels(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
         isinstance(key, str) and isinstance(text, str) and is_label_key(key) and is_label_value(text)
         for key, text in value.items()
     ):
-        yield _violation(path, "the field must be labels")
+        yield _violation(path, "the field must be a mapping of valid labels")
 
 
 def _items(check: Check, maximum: int, minimum: int = 0, key: str = "name") -> Check:
-    """A list of mappings, each of another `key`."""
+    """Return a check for a list of mappings in which `key` is unique."""
 
     def check_list(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
         if not isinstance(value, list) or not minimum <= len(value) <= maximum:
@@ -278,7 +277,7 @@ def _items(check: Check, maximum: int, minimum: int = 0, key: str = "name") -> C
 
 
 def _fields(required: Mapping[str, Check], optional: Mapping[str, Check] | None = None) -> Check:
-    """A mapping with all of `needed`, any of `optional`, and nothing else."""
+    """Return a check for a mapping that allows only the given fields."""
     known = {**required, **(optional or {})}
 
     def check(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
@@ -291,15 +290,15 @@ def _fields(required: Mapping[str, Check], optional: Mapping[str, Check] | None 
             if name in known:
                 yield from known[name](inner, (*path, name))
             elif is_safe_field_name(name):
-                yield _violation((*path, name), f"there is no field `{name}`")
+                yield _violation((*path, name), f"unknown field `{name}`")
             else:
-                yield _violation(path, "there is a field that is none")
+                yield _violation(path, "invalid field name")
 
     return check
 
 
 def _one_field(known: Mapping[str, Check], others: Mapping[str, Check]) -> Check:
-    """A mapping with exactly one of `known`, and with all of `others`."""
+    """Return a check that requires exactly one field from `known` and every field from `others`."""
     check_fields = _fields(others, known)
 
     def check(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
@@ -310,10 +309,10 @@ def _one_field(known: Mapping[str, Check], others: Mapping[str, Check]) -> Check
     return check
 
 
-_name = _string(is_dns_label, "the name of an object of at most 63 characters")
-_non_empty = _string(bool, "a text that is not empty")
+_name = _string(is_dns_label, "a DNS label of at most 63 characters")
+_non_empty = _string(bool, "a non-empty string")
 _image = _string(lambda text: "@" in text, "an image pinned by digest")
-_any_string = _string(lambda _: True, "a text")
+_any_string = _string(lambda _: True, "a string")
 _env_name = _string(_ENV_NAME.fullmatch, "the name of a variable")
 _mount_path = _string(lambda text: len(text) <= 4096 and _MOUNT_PATH.fullmatch(text), "a clean absolute path")
 _empty = _fields({})
@@ -322,7 +321,7 @@ _scope = _one_of("Full", "Data")
 
 def _command(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
     if not isinstance(value, list) or len(value) > 64 or not all(isinstance(word, str) for word in value):
-        yield _violation(path, "the field must be a list of at most 64 texts")
+        yield _violation(path, "the field must be a list of at most 64 strings")
 
 
 _reference = _fields({"name": _non_empty, "key": _non_empty}, {"optional": _boolean})

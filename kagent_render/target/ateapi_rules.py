@@ -1,9 +1,4 @@
-"""What `ateapi` of v0.4.0 asks of single fields, beyond their types (facts 10.2, 10.3).
-
-What other Substrate releases name otherwise than `ateapi` of v0.4.0, or have and it has not (facts 10).
-
-The releases of Substrate's own API that a template can be read for: what each names otherwise.
-"""
+"""The field constraints of Substrate v0.4.0, and hints for fields from older versions."""
 
 from __future__ import annotations
 
@@ -28,17 +23,16 @@ _TOKEN: Final = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
 _PATH: Final = re.compile(r"/[A-Za-z0-9._~!$&'()*+,;=:@%/-]*")
 _UNCLEAN: Final = re.compile(r"(^|/)\.{0,2}(/|$)|[\0-\x1f\x7f-\x9f]")
 
-_RULES: Final = "name the hosts in a rule's `http`, `https` or `tlsPassthrough`"
-_KIND: Final = "remove it: a file of `ateapi` holds one ActorTemplate, and does not say so"
+_RULES: Final = "list the hosts under `http`, `https` or `tlsPassthrough`"
+_KIND: Final = "remove it; an `ateapi` file always contains one ActorTemplate"
 
 _ONE_BUNDLE: Final = ("v0.4.0-alpha1 takes one", "write `name`")
 _AGAIN: Final = ("SnapshotConfig.onPause", "SnapshotConfig.onResume", "TrustBundleDataSource.name")
-"""Fields that v0.4.0-alpha1 still has."""
 
 
 @dataclass(frozen=True, slots=True)
 class StringFormat:
-    """How a text is to be written: a test, and how to say what passes it."""
+    """A predicate for strings, with a description for error messages."""
 
     matches: Callable[[str], bool]
     description: str
@@ -46,9 +40,9 @@ class StringFormat:
 
 @dataclass(frozen=True, slots=True)
 class FieldRule:
-    """What one field must be. Of a list, `characters`, `between` and `form` are about each of its items.
+    """The constraints on one field. For a list, `max_length`, `between` and `form` apply to each item.
 
-    `unique` is the field of the items that no two may share; empty where no two items may be equal.
+    `unique` names the item field that must be unique. An empty string compares whole items.
     """
 
     required: bool = False
@@ -60,25 +54,24 @@ class FieldRule:
 
 
 UNCONSTRAINED: Final = FieldRule()
-"""The rule of a field that may be anything."""
 
 
 def check_count(count: int, rule: FieldRule, path: FieldPath) -> Iterator[SchemaViolation]:
-    """Of a list or a map with too few or too many entries."""
+    """Report a list or map with too few or too many entries."""
     minimum, maximum = rule.items or (0, count)
     if not minimum <= count <= maximum:
         bounds = f"{minimum} to {maximum}" if minimum else f"at most {maximum}"
-        yield SchemaViolation(path, f"there are {count} entries, and {bounds} are allowed", f"keep {bounds}")
+        yield SchemaViolation(path, f"expected {bounds} entries, found {count}", f"list {bounds} entries")
 
 
 def is_host_pattern(text: str) -> bool:
-    """Whether `text` is a lower-case DNS name, with `*` for its leftmost label, or alone."""
+    """Return whether `text` is `*` or a lowercase DNS name with an optional `*.` prefix."""
     name = text.removeprefix("*.")
     return text == "*" or (is_dns_subdomain(name) and not name.rpartition(".")[2].isdecimal())
 
 
 def is_pinned_image(text: str) -> bool:
-    """Whether `text` is made of what a reference of a registry is made of, and ends in a digest."""
+    """Return whether `text` is an image reference that ends in a SHA-256 digest."""
     return _PINNED.fullmatch(text) is not None
 
 
@@ -95,10 +88,8 @@ def _is_location(text: str) -> bool:
 
 
 _LABEL: Final = StringFormat(is_dns_label, "lower-case letters, digits and `-`, at most 63 characters")
-_OBJECT: Final = StringFormat(is_dns_subdomain, "the name of an object of the cluster")
-_IMAGE: Final = StringFormat(
-    is_pinned_image, "a reference of a registry pinned by `@sha256:` and 64 hex digits"
-)
+_OBJECT: Final = StringFormat(is_dns_subdomain, "a Kubernetes object name")
+_IMAGE: Final = StringFormat(is_pinned_image, "an image reference pinned by `@sha256:` and 64 hex digits")
 _RELATIVE: Final = StringFormat(
     _is_relative, "a relative path of at most 16 parts, none of them empty, `.` or `..`"
 )
@@ -108,7 +99,7 @@ _ARGUMENTS: Final = FieldRule(items=(0, 64), max_length=4096)
 _HOSTS: Final = FieldRule(
     items=(1, 256),
     unique="",
-    form=StringFormat(is_host_pattern, "a lower-case DNS name, with `*` at most as its leftmost label"),
+    form=StringFormat(is_host_pattern, "a lowercase DNS name, optionally starting with `*.`"),
 )
 _REQUIRED: Final = FieldRule(required=True)
 
@@ -187,44 +178,41 @@ RULES: Final = {
     "ActorJWTSource.audiences": FieldRule(items=(1, 16), max_length=512, unique=""),
     "ActorJWTSource.expirationSeconds": FieldRule(required=True, between=(300, 3600)),
 }
-"""By message and field, the field spelled as protojson does."""
+"""Constraints keyed by `Message.jsonFieldName`."""
 
 FORMER_NAMES: Final = {
-    "ActorTemplate.apiVersion": ("resources of `ateapi` have none", _KIND),
-    "ActorTemplate.kind": ("resources of `ateapi` have none", _KIND),
-    "ActorTemplate.pauseImage": ("it is the custom resource's", "remove it"),
-    "ActorTemplate.sandboxClass": ("it is the custom resource's", "write `sandboxConfig.sandboxClass`"),
+    "ActorTemplate.apiVersion": ("only Kubernetes objects have it", _KIND),
+    "ActorTemplate.kind": ("only Kubernetes objects have it", _KIND),
+    "ActorTemplate.pauseImage": ("it belongs to `ate.dev/v1alpha1`", "remove it"),
+    "ActorTemplate.sandboxClass": ("it belongs to `ate.dev/v1alpha1`", "write `sandboxConfig.sandboxClass`"),
     "ActorTemplate.snapshotsConfig": (
-        "it has another name since v0.4.0-alpha1",
+        "it was renamed in v0.4",
         "write `snapshotConfig`",
     ),
-    "Container.readyz": ("it has another name since v0.4.0-alpha1", "write `wakeupProbe`"),
-    "EgressRule.all": ("it is that of v0.2's betas", _RULES),
-    "EgressRule.cidrs": ("it is that of v0.2's betas", _RULES),
-    "EgressRule.hostnames": ("it is that of v0.2's betas", _RULES),
-    "EgressRule.ipBlocks": ("it is that of v0.2's betas", _RULES),
+    "Container.readyz": ("it was renamed in v0.4", "write `wakeupProbe`"),
+    "EgressRule.all": ("it belongs to the v0.2 betas", _RULES),
+    "EgressRule.cidrs": ("it belongs to the v0.2 betas", _RULES),
+    "EgressRule.hostnames": ("it belongs to the v0.2 betas", _RULES),
+    "EgressRule.ipBlocks": ("it belongs to the v0.2 betas", _RULES),
     "EnvVar.valueFrom": (
-        "it is the custom resource's of June 2026",
-        "write `value`, and let a rule's `replaceHeaders` bring the credential",
+        "it belongs to `ate.dev/v1alpha1`",
+        "use `value`, and inject the credential with `replaceHeaders` in an egress rule",
     ),
-    "HttpRuleEffects.injectStaticHeaders": ("it is that of v0.2's betas", "write `replaceHeaders`"),
-    "ResourceMetadata.annotations": ("resources of `ateapi` have none", "remove it"),
-    "ResourceMetadata.labels": ("resources of `ateapi` have none", "remove it"),
-    "ResourceMetadata.namespace": ("it has another name", "write `atespace`"),
-    "SnapshotConfig.location": ("it is the custom resource's", "write `storageLocation`"),
-    "SnapshotConfig.onPause": ("v0.4.0 has none any more", "remove it"),
-    "SnapshotConfig.onResume": ("v0.4.0 has none any more", "remove it"),
-    "TrustBundleDataSource.name": ("v0.4.0 takes several", "write `names`, a list"),
+    "HttpRuleEffects.injectStaticHeaders": ("it belongs to the v0.2 betas", "write `replaceHeaders`"),
+    "ResourceMetadata.annotations": ("only Kubernetes objects have it", "remove it"),
+    "ResourceMetadata.labels": ("only Kubernetes objects have it", "remove it"),
+    "ResourceMetadata.namespace": ("it was renamed", "write `atespace`"),
+    "SnapshotConfig.location": ("it belongs to `ate.dev/v1alpha1`", "write `storageLocation`"),
+    "SnapshotConfig.onPause": ("it was removed in v0.4.0", "remove it"),
+    "SnapshotConfig.onResume": ("it was removed in v0.4.0", "remove it"),
+    "TrustBundleDataSource.name": ("v0.4.0 uses a list", "write `names`, a list"),
 }
-"""By message and field: why it is not this generation's, and what to do."""
+"""An explanation and a hint for each obsolete field, keyed by `Message.jsonFieldName`."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Release:
-    """What one release has not: `refused` says, by message and field, why and what to do.
-
-    `rules` are about the fields that it has.
-    """
+    """A set of validation rules. `refused` has the format of FORMER_NAMES, and `rules` that of RULES."""
 
     name: str
     refused: Mapping[str, tuple[str, str]]

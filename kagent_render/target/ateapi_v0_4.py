@@ -1,9 +1,4 @@
-"""Target `ateapi/v0.4`: Substrate's own API as v0.4.0 has it (facts 10.2, 4.2, 4.1).
-
-It has neither `onPause` nor `onResume`, and joins several trust bundles in one file.
-
-The ActorTemplate of Substrate's own API in protojson form, whatever its release (facts 10.2, 4.2).
-"""
+"""Build ActorTemplates for the target `ateapi/v0.4`, as protojson for the gRPC API of Substrate v0.4.0."""
 
 from __future__ import annotations
 
@@ -58,7 +53,7 @@ __all__ = [
 TARGET = "ateapi/v0.4"
 
 TRUST_MOUNT = "/run/kagent/egress"
-"""The folder with the certificates that a runtime trusts."""
+"""The directory that contains the runtime's CA bundle."""
 
 TRUST_FILE = "trust-bundle.pem"
 _TRUST_VARIABLES = (
@@ -70,17 +65,17 @@ _TRUST_VARIABLES = (
     "GIT_SSL_CAINFO",
 )
 _API_VARIABLES = ("KAGENT_API_URL", "KAGENT_GATEWAY_URL", "KAGENT_PORT")
-_TRUSTED = "decides which certificates the runtime trusts, which have to be those of the egress gateway"
+_TRUSTED = "is reserved because the runtime must trust the egress gateway's certificate"
 
 IS_RESOURCE = False
 INJECTS_CREDENTIALS = True
 
 PLACEHOLDER = "kagent-credential-injected"
-"""What a container has where a credential belongs; the egress gateway puts the credential there."""
+"""The value that a container receives instead of a credential."""
 
 MAX_VALUE = 32_768
 MAX_NAME = 256
-"""Characters of a variable's value and of its name."""
+"""The maximum lengths of a variable's value and name, in characters."""
 
 CONTAINER = "containers[0]"
 
@@ -91,7 +86,7 @@ _LOCATION = re.compile(r"[a-z][a-z0-9+.-]*://[!-.0-~][!-~]*")
 
 RESERVED: Mapping[str, str] = {
     **dict.fromkeys(_API_VARIABLES, "is set for every runtime and cannot be set by a Harness"),
-    # Substrate #2044: it would replace the image's own certificates, so that it is not set either.
+    # SSL_CERT_DIR stays unset, because it would hide the image's certificates (Substrate #2044).
     **dict.fromkeys((*_TRUST_VARIABLES, "SSL_CERT_DIR"), _TRUSTED),
 }
 
@@ -140,7 +135,7 @@ FIXED: Mapping[str, Any] = {
 
 
 def variables(policy: Policy) -> tuple[EnvVar, ...]:
-    """The addresses by the names of newer runtimes, and what makes each client trust the egress gateway."""
+    """Return the controller addresses and the variables that make TLS clients trust the egress gateway."""
     addresses = (policy.controller_url, policy.controller_url, "80")
     return (
         *(EnvVar(name, value) for name, value in zip(_API_VARIABLES, addresses, strict=True)),
@@ -148,18 +143,18 @@ def variables(policy: Policy) -> tuple[EnvVar, ...]:
     )
 
 
-def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:  # noqa: ARG001 - nothing prunes it
-    """The resource in the names of v0.4.0."""
+def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:  # noqa: ARG001 - Target protocol
+    """Build the resource. It has no annotations, so a leading comment records the binding path."""
     return build_resource(actor, FIXED, RELEASED)
 
 
 def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) -> Iterator[Diagnostic]:
-    """What does not fit the generation, at the field that brought it; `documents` are the last of `env`."""
+    """Report variables that exceed the target's limits. `env` must end with `documents`."""
     return base.check_env_limits(limits_of(TARGET), env, documents)
 
 
 def setting_problem(setting: Setting, text: str) -> str | None:
-    """Why a manifest cannot hold what somebody chose; None where it can."""
+    """Explain why a setting's value is invalid for this target, or return None."""
     return resource_setting_problem(TARGET, setting, text)
 
 
@@ -186,7 +181,7 @@ def build_resource(actor: ActorTemplate, fixed: Mapping[str, Any], release: Rele
     """
     spec = _spec(actor, fixed)
     encoded = canonical_json(spec)
-    name = actor_template_name(actor, encoded).replace(".", "-")  # a resource is named as a label of DNS is
+    name = actor_template_name(actor, encoded).replace(".", "-")  # must be a DNS label
     value = _resource(name, actor.namespace, spec)
     _assert_valid(value, release)
     digest = f"sha256:{hashlib.sha256(encoded).hexdigest()}"
@@ -194,10 +189,10 @@ def build_resource(actor: ActorTemplate, fixed: Mapping[str, Any], release: Rele
 
 
 def _assert_valid(value: dict[str, Any], release: Release) -> None:
-    """That the manifest is the message that it stands for: what is wrong with it here is a fault of ours.
+    """Assert that the manifest is a valid message. A failure is a bug in the renderer.
 
-    The values of variables are texts that were looked at one by one. Without them, and without their names,
-    the resources of a Harness are alike, and one of them is read.
+    Variable values have already been checked. Omitting them and the resource name lets most manifests of a
+    Harness share one cached result.
     """
     metadata = {**value["metadata"], "name": "name"}
     containers = [{**container, "env": _names(container["env"])} for container in value["containers"]]
@@ -205,7 +200,7 @@ def _assert_valid(value: dict[str, Any], release: Release) -> None:
         canonical_json({**value, "metadata": metadata, "containers": containers}), release
     )
     if violations or not is_dns_label(value["metadata"]["name"]):
-        raise AssertionError("; ".join(violations) or "`metadata.name`: it is no label of DNS")
+        raise AssertionError("; ".join(violations) or "`metadata.name`: not a DNS label")
 
 
 def _names(env: list[dict[str, str]]) -> list[dict[str, str]]:
@@ -253,19 +248,19 @@ def _spec(actor: ActorTemplate, fixed: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _env_entry(variable: EnvVar) -> dict[str, str]:
-    """A variable; protojson leaves out what is empty."""
+    """Build an `env` entry, omitting an empty value as protojson does."""
     value = variable.value if isinstance(variable.value, str) else PLACEHOLDER
     return {"name": variable.name, **({"value": value} if value else {})}
 
 
 def identity_fields(value: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """Name and atespace."""
+    """Yield the path and value of the name and atespace."""
     for name in ("name", "atespace"):
         yield f"metadata.{name}", value["metadata"][name]
 
 
 def is_intact(content: bytes, value: Any, name: str, namespace: str, harness: str, template: str) -> bool:
-    """Whether a manifest is one that was built for a pair: its name is made of its content and its path."""
+    """Return whether a manifest matches the hash in its name and belongs to this pair."""
     try:
         path = _parse_binding_path(content.decode())
         spec = {field: part for field, part in value.items() if field != "metadata"}
@@ -282,11 +277,11 @@ def _parse_binding_path(text: str) -> str:
 
 
 def toggle_protection(value: dict[str, Any]) -> None:
-    """Nothing: a manifest says nothing of pruning."""
+    """Return None, because these manifests have no prune protection."""
 
 
-def check_names(template: AgentTemplate, harness: Harness) -> Iterator[Diagnostic]:  # noqa: ARG001 - no labels
-    """Nothing: no label of a manifest carries a name."""
+def check_names(template: AgentTemplate, harness: Harness) -> Iterator[Diagnostic]:  # noqa: ARG001 - Target protocol
+    """Report nothing, because this target does not use names as label values."""
     return iter(())
 
 
@@ -294,15 +289,13 @@ def resource_setting_problem(target: str, setting: Setting, text: str) -> str | 
     """Why no release's manifest can hold what somebody chose, told by the name of the target."""
     what, max_length = f"the {setting}", _MAX_SETTING_LENGTHS.get(setting)
     if max_length is not None and len(text) > max_length:
-        return f"{what} has {len(text)} characters, and `{target}` allows {max_length}"
+        return f"{what} has {len(text)} characters, but `{target}` allows {max_length}"
     if setting is Setting.IMAGE and not is_pinned_image(text):
-        return (
-            f"`{target}` takes {what} as a registry's reference, which has letters, digits and `-._:/` alone"
-        )
+        return f"`{TARGET}` requires {what} name to contain only letters, digits and `-._:/`"
     if setting is Setting.SNAPSHOT_LOCATION and not _is_location(text):
-        return f"`{target}` takes {what} as a URI without user information, such as `gs://bucket/agents`"
+        return f"`{TARGET}` requires {what} to be a URI without credentials, such as `gs://bucket/agents`"
     if setting is Setting.WORKER_POOL and not is_label_value(text):
-        return f"`{target}` looks for {what} by a label, which cannot have this value"
+        return f"`{TARGET}` requires {what} to be a valid label value"
     return None
 
 

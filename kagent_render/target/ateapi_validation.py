@@ -1,17 +1,7 @@
-"""A committed resource of `ateapi`, read: protojson as a YAML document, in the names of one release.
+"""Parse and validate committed `ateapi/v0.4` resources. Importing this module loads protobuf.
 
-Loading this loads protobuf.
-
-Whether plain data has the shape of a message in protojson, spelled in the one way that we commit.
-
-protojson's own readers take `snake_case` names, numbers for enums, texts for numbers, and null for what is
-not set. A file that is reviewed, compared and digested has one spelling.
-
-Whether a message keeps the limits of its fields (facts 10.2, 10.3).
-
-Whether the fields of a message agree with each other (facts 10.2, 10.3).
-
-Egress rules of which neither is more specific than the other: Substrate refuses both.
+Validation is stricter than protojson, which also accepts snake_case names, numeric enums and nulls.
+Allowing only one form keeps diffs and digests meaningful.
 """
 
 from __future__ import annotations
@@ -48,7 +38,7 @@ _SURROGATE: Final = re.compile("[\ud800-\udfff]")
 _DECIMAL: Final = re.compile(r"0|-?[1-9][0-9]{0,18}")
 _TIME: Final = "google.protobuf.Timestamp"
 
-_TYPE_NAMES: Final = {3: "a whole number", 5: "a whole number", 8: "`true` or `false`", 9: "text"}
+_TYPE_NAMES: Final = {3: "an integer", 5: "an integer", 8: "`true` or `false`", 9: "a string"}
 
 
 _SNAKE: Final = {"mountPath": "mount_path"}
@@ -60,7 +50,7 @@ _ONE_OF: Final = {
     "Ports": ("all", "numbers"),
     "CredentialHeader": ("credentialUri", "actorJwt"),
 }
-"""Fields of which a message has exactly one."""
+"""Groups of fields of which exactly one must be set."""
 
 _PORTS = {"http": 80, "https": 443}
 
@@ -68,16 +58,16 @@ _PORTS = {"http": 80, "https": 443}
 def read_template(
     value: Mapping[str, Any], release: Release = RELEASED
 ) -> ateapi_pb2.ActorTemplate | list[SchemaViolation]:
-    """The ActorTemplate, or everything that keeps the document from being one."""
+    """Parse an ActorTemplate, or return all validation errors."""
     if isinstance(value, Mapping) and "spec" in value:
         return [_kubernetes_object(value)]
     return _read(value, ateapi_pb2.ActorTemplate(), release)
 
 
 def read_rules(value: Sequence[Any]) -> ateapi_pb2.EgressPolicyTemplate | list[SchemaViolation]:
-    """The rules of an EgressPolicy, or everything that keeps the list from being some.
+    """Parse a list of egress rules, or return all validation errors.
 
-    The paths of faults begin at the list: `[0].https.hostnames[1]`.
+    Error paths are relative to the list, such as `[0].https.hostnames[1]`.
     """
     read = _read({"rules": value}, ateapi_pb2.EgressPolicyTemplate(), RELEASED)
     if isinstance(read, list):
@@ -93,19 +83,18 @@ def _read(value: Mapping[str, Any], message: _Read, release: Release) -> _Read |
 
 
 def _kubernetes_object(value: Mapping[str, Any]) -> SchemaViolation:
-    """Of the custom resources that ActorTemplates were, June's has a pause image, and must have one."""
+    """Report a Kubernetes object. Only the June 2026 custom resource has `pauseImage`."""
     kind, spec = "a Kubernetes object", value["spec"]
     if str(value.get("apiVersion")).startswith("ate.dev/") and isinstance(spec, Mapping):
         kind = f"the custom resource of {'June' if 'pauseImage' in spec else 'August'} 2026"
     return SchemaViolation(
         ("spec",),
-        f"this is {kind}, not a resource of `ateapi`",
-        "render for the target `ateapi/v0.4`, whose files have neither `apiVersion`, `kind` nor `spec`",
+        f"this is {kind}, not an `ateapi` resource",
+        "render the project with target `ateapi/v0.4`",
     )
 
 
 def _to_builtin_types(value: Any) -> Any:
-    """The same in the dictionaries and lists that protobuf's reader asks for."""
     if isinstance(value, Mapping):
         return {key: _to_builtin_types(inner) for key, inner in value.items()}
     return [_to_builtin_types(inner) for inner in value] if isinstance(value, list | tuple) else value
@@ -114,7 +103,7 @@ def _to_builtin_types(value: Any) -> Any:
 def check_shape(
     value: object, message: Descriptor, release: Release, path: FieldPath = ()
 ) -> Iterator[SchemaViolation]:
-    """Every field that `message` has not in a release, and every value that its field does not take."""
+    """Report unknown fields and values of the wrong type."""
     if message.full_name == _TIME:
         yield from _check_timestamp(value, path)
     elif not isinstance(value, Mapping):
@@ -130,23 +119,22 @@ def check_shape(
 
 
 def _unknown_field(key: object, message: Descriptor, release: Release, path: FieldPath) -> SchemaViolation:
-    """A field that is none, with the name that it has here where one is known."""
     if not isinstance(key, str) or not is_safe_field_name(key):
-        return SchemaViolation(path, f"a key is the name of no field of `{message.name}`", "remove it")
+        return SchemaViolation(path, f"invalid field name in `{message.name}`", "remove it")
     at = (*path, key)
     name = _WORD_BREAK.sub(lambda letter: letter[1].upper(), key)
     if former := release.refused.get(f"{message.name}.{name}"):
-        return SchemaViolation(at, f"`{key}` is no field of `{message.name}`: {former[0]}", former[1])
+        return SchemaViolation(at, f"unknown field `{key}` in `{message.name}`: {former[0]}", former[1])
     current = [
         field.json_name
         for field in message.fields
         if f"{message.name}.{field.json_name}" not in release.refused
     ]
     if name in current:
-        return SchemaViolation(at, f"`{key}` is another spelling of `{name}`", f"write `{name}`")
+        return SchemaViolation(at, f"`{key}` must be written in camelCase", f"write `{name}`")
     near = suggest_field(key, current)
     hint = f"write `{near}`" if near else "remove the field"
-    return SchemaViolation(at, f"`{key}` is no field of `{message.name}`", hint)
+    return SchemaViolation(at, f"unknown field `{key}` in `{message.name}`", hint)
 
 
 def _check_field_shape(
@@ -168,7 +156,7 @@ def _check_field_shape(
 def _check_list_length(
     value: Sequence[object], field: FieldDescriptor, release: Release, path: FieldPath
 ) -> Iterator[SchemaViolation]:
-    """Of a list too long for a look at its items: nobody reads a fault for each of a million."""
+    """Reject an oversized list early, to avoid reporting an error for every item."""
     message = cast("Descriptor", field.containing_type)
     rule = release.rules.get(f"{message.name}.{field.json_name}", UNCONSTRAINED)
     if value:
@@ -176,11 +164,10 @@ def _check_list_length(
 
 
 def _check_map(value: object, path: FieldPath) -> Iterator[SchemaViolation]:
-    """Of a map of texts, which all maps of this generation are."""
     if not isinstance(value, Mapping):
         yield _wrong_type(value, path, "a mapping")
     elif not all(_is_text(text) for entry in value.items() for text in entry):
-        yield SchemaViolation(path, "keys and values must be texts", "quote them")
+        yield SchemaViolation(path, "keys and values must be strings", "quote them")
 
 
 def _check_value_type(
@@ -198,7 +185,7 @@ def _check_enum(value: object, enum: EnumDescriptor, path: FieldPath) -> Iterato
     names = [known.name for known in enum.values if known.number]
     if value not in names or not isinstance(value, str):
         hint = f"write `{'`, `'.join(names[:-1])}` or `{names[-1]}`"
-        yield SchemaViolation(path, f"the value must be a name that `{enum.name}` has", hint)
+        yield SchemaViolation(path, f"the value must be a `{enum.name}` name", hint)
 
 
 def _check_timestamp(value: object, path: FieldPath) -> Iterator[SchemaViolation]:
@@ -207,7 +194,6 @@ def _check_timestamp(value: object, path: FieldPath) -> Iterator[SchemaViolation
 
 
 def _is_time(text: str) -> bool:
-    """Whether a text is a time as protojson writes it, in UTC."""
     time = Timestamp()
     try:
         time.FromJsonString(text)
@@ -218,12 +204,14 @@ def _is_time(text: str) -> bool:
 
 def _wrong_type(value: object, path: FieldPath, expected: str) -> SchemaViolation:
     if value is None:
-        return SchemaViolation(path, "null is no value", f"write {expected}, or leave the field out")
+        return SchemaViolation(
+            path, "the value must not be null", f"write {expected}, or leave the field out"
+        )
     return SchemaViolation(path, f"the value must be {expected}", f"write {expected}")
 
 
 def _is_text(value: Any) -> bool:
-    """Whether a value is text that UTF-8 can hold, which a lone surrogate is not."""
+    """Return whether a value is a string without unpaired surrogates."""
     return isinstance(value, str) and (value.isascii() or not _SURROGATE.search(value))
 
 
@@ -239,11 +227,11 @@ _TYPE_CHECKS: Final = {
     8: lambda value: isinstance(value, bool),
     9: _is_text,
 }
-"""By the number of a field's type (google.protobuf.FieldDescriptorProto.Type)."""
+"""Predicates keyed by `google.protobuf.FieldDescriptorProto.Type`."""
 
 
 def check_limits(message: Message, release: Release, path: FieldPath = ()) -> Iterator[SchemaViolation]:
-    """Every field of the message, and of those in it, that is missing, too much or written otherwise."""
+    """Report missing fields and constraint violations in a message and its nested messages."""
     for field in cast("Descriptor", message.DESCRIPTOR).fields:
         yield from _check_field_limits(message, field, release, (*path, field.json_name))
     yield from _check_cross_field(message, path)
@@ -266,7 +254,7 @@ def _check_field_limits(
 
 
 def _check_nested(value: Message, release: Release, path: FieldPath) -> Iterator[SchemaViolation]:
-    # A template's status, and times, are the server's own.
+    # The server sets the status and timestamps.
     if value.DESCRIPTOR.name not in ("ActorTemplateStatus", "Timestamp"):
         yield from check_limits(value, release, path)
 
@@ -290,13 +278,13 @@ def _check_list(
 
 def _check_labels(labels: dict[str, str], path: FieldPath) -> Iterator[SchemaViolation]:
     if not all(is_label_key(key) and is_label_value(value) for key, value in labels.items()):
-        yield SchemaViolation(path, "a key or a value is not that of a label", "write labels of a WorkerPool")
+        yield SchemaViolation(path, "invalid label key or value", "use the labels of a WorkerPool")
 
 
 def _check_value_limits(value: Any, rule: FieldRule, path: FieldPath) -> Iterator[SchemaViolation]:
     if rule.max_length is not None and len(value) > rule.max_length:
         yield SchemaViolation(
-            path, f"the text has {len(value)} characters, and {rule.max_length} are allowed", "shorten it"
+            path, f"the value has {len(value)} characters; the limit is {rule.max_length}", "shorten it"
         )
     elif rule.form and not rule.form.matches(value):
         yield SchemaViolation(path, f"the value must be {rule.form.description}", "correct the value")
@@ -306,7 +294,7 @@ def _check_value_limits(value: Any, rule: FieldRule, path: FieldPath) -> Iterato
 
 
 def _check_unique(value: Iterable[Any], name: str, path: FieldPath) -> Iterator[SchemaViolation]:
-    """Items that say again what an earlier one said; of headers whatever their case."""
+    """Report duplicate items. Header names are compared case-insensitively."""
     seen = set()
     for index, item in enumerate(value):
         key = getattr(item, _SNAKE.get(name, name)) if name else item
@@ -318,7 +306,6 @@ def _check_unique(value: Iterable[Any], name: str, path: FieldPath) -> Iterator[
 
 
 def _check_cross_field(message: Message, path: FieldPath) -> Iterator[SchemaViolation]:
-    """What is wrong between the fields of one message, not within them."""
     yield from _check_one_of(message, path)
     if check := _CROSS_FIELD_CHECKS.get(message.DESCRIPTOR.name):
         yield from check(message, path)
@@ -329,24 +316,20 @@ def _check_one_of(message: Message, path: FieldPath) -> Iterator[SchemaViolation
     found = [field.json_name for field, _ in message.ListFields() if field.json_name in names]
     if names and len(found) != 1:
         listed = f"`{'`, `'.join(names[:-1])}` or `{names[-1]}`"
-        has = f"there are {len(found)}" if found else "there is none"
-        yield SchemaViolation(
-            path, f"exactly one of {listed} is needed, and {has}", "keep or write one of them"
-        )
+        has = f"found {len(found)}" if found else "found none"
+        yield SchemaViolation(path, f"expected exactly one of {listed}, {has}", "set exactly one of them")
 
 
 def _check_mounts(container: Any, path: FieldPath) -> Iterator[SchemaViolation]:
-    """Mounts below another, whichever of the two comes first."""
     paths = {mount.mount_path for mount in container.volume_mounts}
     for index, mount in enumerate(container.volume_mounts):
         parts = mount.mount_path.split("/")
         if any("/".join(parts[:end]) in paths for end in range(2, len(parts))):
             at = (*path, "volumeMounts", index, "mountPath")
-            yield SchemaViolation(at, "the path is below that of another mount", "mount it elsewhere")
+            yield SchemaViolation(at, "the path is inside another mount", "mount it elsewhere")
 
 
 def _check_volumes(template: Any, path: FieldPath) -> Iterator[SchemaViolation]:
-    """Mounts of volumes that the template has not."""
     names = {volume.name for volume in template.volumes}
     for index, container in enumerate(template.containers):
         for position, mount in enumerate(container.volume_mounts):
@@ -356,7 +339,6 @@ def _check_volumes(template: Any, path: FieldPath) -> Iterator[SchemaViolation]:
 
 
 def _check_projections(volume: Any, path: FieldPath) -> Iterator[SchemaViolation]:
-    """Files of a volume that are written twice, and identities that are."""
     at = (*path, "dataSources")
     files = chain.from_iterable(
         [source.trust_bundle.path] if source.HasField("trust_bundle") else _paths(source)
@@ -364,9 +346,9 @@ def _check_projections(volume: Any, path: FieldPath) -> Iterator[SchemaViolation
     )
     written = [file for file in files if file]
     if len(set(written)) < len(written):
-        yield SchemaViolation(at, "two entries write the same path", "write each file at a path of its own")
+        yield SchemaViolation(at, "two entries write the same path", "use a different path for each file")
     if sum(source.HasField("actor_metadata") for source in volume.data_sources) > 1:
-        yield SchemaViolation(at, "there are several `actorMetadata`", "write one with all the items")
+        yield SchemaViolation(at, "`actorMetadata` appears more than once", "merge the items into one entry")
 
 
 def _paths(source: Any) -> list[str]:
@@ -382,7 +364,7 @@ _CROSS_FIELD_CHECKS: Final[dict[str, Callable[[Any, FieldPath], Iterator[SchemaV
 
 
 def _check_rule_overlap(rules: Iterable[Any], path: FieldPath) -> Iterator[SchemaViolation]:
-    """Each host of a rule that an earlier rule has on the same port, whatever the protocol of either."""
+    """Report rules that share a host and port, which Substrate rejects as ambiguous."""
     taken: set[tuple[str, int]] = set()
     for index, rule in enumerate(rules):
         current: set[tuple[str, int]] = set()
@@ -398,7 +380,7 @@ def _check_rule_overlap(rules: Iterable[Any], path: FieldPath) -> Iterator[Schem
 
 
 def _ports(protocol: str, rule: Any) -> Iterable[int]:
-    """The ports of a rule; 0 stands for all of them, which is a place of its own."""
+    """Return a rule's ports. 0 means all ports and does not conflict with a specific port."""
     if rule.ports.HasField("all"):
         return [0]
     return rule.ports.numbers or [_PORTS.get(protocol, 0)]

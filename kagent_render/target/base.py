@@ -1,13 +1,4 @@
-"""What every Substrate generation is: how its manifests look, what they can hold, what runtimes are given.
-
-The ActorTemplate hub: what every Substrate generation is told about one boundary.
-
-What of an environment fits into a manifest, whichever generation's: its limits are given.
-
-What Flux reads in the objects that it applies, and must not.
-
-What is wrong with a committed resource of `ateapi`: where, why, and what to do.
-"""
+"""The target protocol, and the naming rules and limits that targets share."""
 
 from __future__ import annotations
 
@@ -44,16 +35,16 @@ _ENV_NAME = re.compile("[ -<>-~]+")
 _FORBIDDEN_CHARACTER = re.compile("[\0\x7f-\x84\x86-\x9f\ufffe\uffff]")
 _SECRET_KEY = re.compile("[-._a-zA-Z0-9]+")
 _SENSITIVE_FIELDS = frozenset({"defaultHeaders", "env", "headersFrom"})
-"""Fields whose texts may be credentials, so that no excerpt shows them."""
+"""Fields that may contain credentials and must not appear in source excerpts."""
 
 NO_SUBSTITUTION: Final = "kustomize.toolkit.fluxcd.io/substitute"
-"""The annotation that keeps Flux from reading `${` in an object as a variable of its own."""
+"""The annotation that stops Flux from expanding `${...}` in an object."""
 
 _FIELD_NAME: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_-]{0,63}")
 
 
 class Setting(StrEnum):
-    """A value of a manifest that a Harness or RenderConfig chooses."""
+    """An ActorTemplate value that comes from a Harness or RenderConfig."""
 
     PAUSE_IMAGE = "pause image"
     IMAGE = "image"
@@ -62,73 +53,75 @@ class Setting(StrEnum):
 
 
 class Target(Protocol):
-    """One Substrate generation; a module of this room is one.
-
-    `FIXED` are the values of a manifest that are the same for every boundary, by field, `SETTINGS` the fields
-    of those that somebody chooses, and `CONTAINER` is the field of the container.
-    """
+    """The interface that each target module implements."""
 
     TARGET: str
-    """Its name in RenderConfig."""
+    """The value of `spec.target` in RenderConfig."""
 
     IS_RESOURCE: bool
-    """Whether its manifests are objects of Kubernetes, which GitOps tools apply."""
+    """Whether the manifests are Kubernetes objects that a GitOps tool can apply."""
 
     INJECTS_CREDENTIALS: bool
-    """Whether the egress gateway puts credentials in, so that a container has placeholders only."""
+    """Whether containers get placeholders, which the egress gateway replaces with credentials."""
 
     CONTAINER: str
+    """The field path of the container."""
     SETTINGS: Mapping[Setting, str]
+    """The field path of each configurable value."""
     FIXED: Mapping[str, Any]
+    """The values that are identical in every manifest, keyed by field path."""
 
     RESERVED: Mapping[str, str]
-    """Variables that no Harness may set besides those of every generation, each with the reason."""
+    """Additional variables that a Harness cannot set, each with an explanation."""
 
     def variables(self, policy: Policy) -> tuple[EnvVar, ...]:
-        """What every runtime of the generation is given besides the variables of all."""
+        """Return the environment variables that this target adds to every container."""
         ...
 
     def build_manifest(self, actor: ActorTemplate, *, protect: bool) -> BuiltManifest:
-        """The manifest of one boundary."""
+        """Build a boundary's manifest. `protect` prevents GitOps tools from pruning it."""
         ...
 
     def identity_fields(self, value: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-        """The fields of a manifest that name it and say what it is, with their values."""
+        """Yield the path and value of each metadata field."""
         ...
 
     def is_intact(
         self, content: bytes, value: Any, name: str, namespace: str, harness: str, template: str
     ) -> bool:
-        """Whether a file holds a manifest that was built for a pair; `value` is what it reads as."""
+        """Return whether a manifest file is unmodified and belongs to this pair.
+
+        `value` is the parsed form of `content`.
+        """
         ...
 
     def toggle_protection(self, value: dict[str, Any]) -> dict[str, Any] | None:
-        """A manifest as the other `retention.protect` has it; None where that says nothing to it."""
+        """Return the manifest with prune protection inverted, or None if the target has none."""
         ...
 
     def check_names(self, template: AgentTemplate, harness: Harness) -> Iterator[Diagnostic]:
-        """Names that a manifest cannot hold."""
+        """Report template and Harness names that the target does not allow."""
         ...
 
     def check_environment(
         self, env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]
     ) -> Iterator[Diagnostic]:
-        """What does not fit, at the field that brought it; `documents` are the last of `env`."""
+        """Report variables that exceed the target's limits. `env` must end with `documents`."""
         ...
 
     def setting_problem(self, setting: Setting, text: str) -> str | None:
-        """Why a manifest cannot hold what somebody chose; None where it can."""
+        """Explain why a setting's value is invalid for this target, or return None."""
         ...
 
 
 def manifest_path(actor_template: str) -> str:
-    """Where a pair's folder holds the manifest of one ActorTemplate."""
+    """Return the path of an ActorTemplate manifest, relative to the pair's directory."""
     return f"actortemplates/{actor_template}.yaml"
 
 
 @dataclass(frozen=True, slots=True)
 class ActorTemplate:
-    """One boundary's runtime, free of any generation's field names."""
+    """The target-independent content of a boundary's ActorTemplate."""
 
     namespace: str
     harness: str
@@ -143,7 +136,7 @@ class ActorTemplate:
 
 @dataclass(frozen=True, slots=True)
 class BuiltManifest:
-    """A generation's manifest of one boundary; `value` is what its file holds, below a `heading` if any."""
+    """A target-specific manifest. `heading` is an optional comment at the top of the file."""
 
     name: str
     spec_digest: str
@@ -152,19 +145,19 @@ class BuiltManifest:
 
     @property
     def content(self) -> bytes:
-        """The bytes of its file."""
+        """The serialized manifest file."""
         return (self.heading + dump_yaml(self.value)).encode()
 
 
 class Manifest:
-    """A manifest that is built when it is first looked at: an unchanged one never is."""
+    """A manifest that is built on first access, so that unchanged pairs can skip the work."""
 
     def __init__(self, build: Callable[[], BuiltManifest]) -> None:
         self._build = build
 
     @cached_property
     def built(self) -> BuiltManifest:
-        """The manifest itself."""
+        """The built manifest."""
         return self._build()
 
     @property
@@ -174,29 +167,29 @@ class Manifest:
 
 
 def base_name(template: str, harness: str, path: str) -> str:
-    """`<template>-<harness>[-<binding path>]`: what names a boundary's runtime, before cutting."""
+    """Return the untruncated name `<template>-<harness>[-<binding path>]`."""
     return "-".join(filter(None, (template, harness, path.replace("/", "-"))))
 
 
 def actor_template_name(actor: ActorTemplate, spec: bytes) -> str:
-    """The readable part cut to 50 characters, and 12 hex digits over identity and spec (DESIGN 12).
+    """Return the base name, truncated to 50 characters, followed by a content hash.
 
-    `spec` is the RFC 8785 form of the manifest's spec.
+    `spec` is the manifest's spec as canonical JSON (RFC 8785).
     """
     readable = base_name(actor.template, actor.harness, actor.path).lower().replace("_", "-")
     return f"{readable[:_NAME_LENGTH].rstrip('-.')}-{name_hash(actor, spec)}"
 
 
 def name_hash(actor: ActorTemplate, spec: bytes) -> str:
-    """The 12 hex digits in the name of an ActorTemplate."""
+    """Return the hash suffix of an ActorTemplate's name."""
     return identity_hash(actor.namespace, actor.harness, actor.template, actor.path, spec)
 
 
 def identity_hash(namespace: str, harness: str, template: str, path: str, spec: bytes) -> str:
-    """The first 12 hex digits of sha256 over RFC 8785 JSON of identity and spec.
+    """Return the first 12 hex digits of the SHA-256 of a boundary's identity and spec.
 
-    The object's keys in their canonical order are bindingPath, harness, namespace, spec, template: the spec's
-    own form is put where it belongs rather than written a second time.
+    The input is a canonical JSON object (RFC 8785). `spec` is already serialized, so it is spliced in at
+    its sorted position instead of being encoded again.
     """
     before = {"bindingPath": path, "harness": harness, "namespace": namespace}
     identity = (
@@ -207,9 +200,9 @@ def identity_hash(namespace: str, harness: str, template: str, path: str, spec: 
 
 @dataclass(frozen=True, slots=True)
 class EnvLimits:
-    """What one generation allows: `measure` gives a variable's size in `unit`, `longest` bounds it.
+    """A target's limits on environment variables.
 
-    `longest_name` is in characters.
+    `measure` returns a variable's size in `unit`, which must not exceed `max_size`.
     """
 
     target: str
@@ -222,15 +215,15 @@ class EnvLimits:
 def check_env_limits(
     limits: EnvLimits, env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]
 ) -> Iterator[Diagnostic]:
-    """What does not fit, at the field that brought it; `documents` are the last of `env`."""
+    """Report variables that are invalid or exceed `limits`. `env` must end with `documents`."""
     user_env = [variable for variable in env[: len(env) - len(documents)] if variable.origin is not None]
     available = MAX_ENV - (len(env) - len(user_env))
     if len(env) > MAX_ENV:
         yield _env_error(
             user_env[available],
             Reason.ENV_LIMIT_EXCEEDED,
-            f"the boundary needs {len(env)} environment variables, and `{limits.target}` allows {MAX_ENV}",
-            "remove variables from the Harness, or bind a Shared agent as Dedicated",
+            f"the boundary needs {len(env)} environment variables, but `{limits.target}` allows {MAX_ENV}",
+            "remove variables from the Harness, or change a Shared agent to Dedicated",
         )
     for variable in (*user_env, *documents):
         size = limits.measure(variable)
@@ -239,15 +232,14 @@ def check_env_limits(
             yield _env_error(
                 _point_at_value(variable),
                 Reason.ENV_VALUE_TOO_LONG,
-                f"`{variable.name}` takes {size} {limits.unit}, and {allowed}",
-                "shorten the text that it carries, or bind a Shared agent as Dedicated",
+                f"`{variable.name}` has {size} {limits.unit}, but {allowed}",
+                "shorten this value, or change a Shared agent to Dedicated",
             )
     for variable in user_env:
         yield from _check_entry(variable, limits)
 
 
 def _check_entry(variable: EnvVar, limits: EnvLimits) -> Iterator[Diagnostic]:
-    """Names that an ActorTemplate cannot hold although the input kinds can."""
     if not _ENV_NAME.fullmatch(variable.name):
         yield _env_error(
             variable,
@@ -259,26 +251,26 @@ def _check_entry(variable: EnvVar, limits: EnvLimits) -> Iterator[Diagnostic]:
         yield _env_error(
             variable,
             Reason.NAME_INVALID,
-            f"the name of an environment variable has {len(variable.name)} characters, and"
-            f" `{limits.target}` allows {limits.max_name_length}",
+            f"the variable name has {len(variable.name)} characters, but `{limits.target}` allows"
+            f" {limits.max_name_length}",
             "shorten the name",
         )
     value = variable.value
     if isinstance(value, str):
         if _FORBIDDEN_CHARACTER.search(value):
-            message = f"the value of `{variable.name}` holds a character that no manifest can"
+            message = f"the value of `{variable.name}` contains a character that is not allowed in a manifest"
             yield _env_error(
                 _point_at_value(variable), Reason.INVALID_SPEC, message, "remove its control characters"
             )
     elif not is_dns_subdomain(value.name) or not _SECRET_KEY.fullmatch(value.key):
-        message = f"`{variable.name}` refers to a Secret name or key that no Secret can have"
+        message = f"`{variable.name}` references an invalid Secret name or key"
         yield _env_error(
             _point_at_value(variable), Reason.CREDENTIAL_UNSUPPORTED, message, "correct the reference"
         )
 
 
 def _point_at_value(variable: EnvVar) -> EnvVar:
-    """The variable with the field of its value where it is an entry of a Harness's `env`."""
+    """Move a Harness variable's origin from its name field to its value field."""
     origin = variable.origin
     if origin is None or origin.field[:2] != ("spec", "env"):
         return variable
@@ -295,13 +287,16 @@ def _env_error(variable: EnvVar, reason: Reason, message: str, hint: str) -> Dia
 
 
 def flux_annotations(texts: Iterable[str]) -> dict[str, str]:
-    """The annotation for an object that holds the texts; none where no text has a variable."""
+    """Return the annotation that disables Flux substitution if any text contains `${`."""
     return {NO_SUBSTITUTION: "disabled"} if any("${" in text for text in texts) else {}
 
 
 @dataclass(frozen=True, slots=True)
 class SchemaViolation:
-    """One fault; `message` is one sentence without a full stop, and neither it nor `hint` quotes a value."""
+    """A validation error in a rendered resource.
+
+    `message` and `hint` never quote field values, which could be credentials.
+    """
 
     field: FieldPath
     message: str
@@ -309,12 +304,12 @@ class SchemaViolation:
 
     @property
     def path(self) -> str:
-        """The field as Kubernetes writes it: `containers[0].readyz`; empty for the document itself."""
+        """The field path, such as `containers[0].image`. Empty for the whole document."""
         return format_field(self.field)
 
 
 def is_safe_field_name(key: object) -> bool:
-    """Whether a key can be a field's name, so that showing it carries neither markup nor what is secret."""
+    """Return whether a key is safe to print: a plain identifier that does not look like a credential."""
     return (
         isinstance(key, str) and _FIELD_NAME.fullmatch(key) is not None and not looks_like_credential("", key)
     )

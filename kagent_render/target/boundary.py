@@ -1,4 +1,4 @@
-"""One boundary compiled: its bundle, its runtime's configuration and its environment, or its faults."""
+"""Compile one boundary for a target by running its adapter and validating the result."""
 
 from __future__ import annotations
 
@@ -32,9 +32,9 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class CompiledBoundary:
-    """What a target needs of one boundary; `env` is in its final order, documents last.
+    """A boundary that is ready to be written as an ActorTemplate.
 
-    `bindings` say where the egress gateway puts its credentials in, for a target that has one.
+    `env` is in its final order. `bindings` is empty unless the target uses the egress gateway.
     """
 
     bundle: Bundle
@@ -51,7 +51,7 @@ class CompiledBoundary:
 def compile_boundary(
     bundle: Bundle, record: CapabilityRecord, policy: Policy
 ) -> tuple[CompiledBoundary, list[Diagnostic]]:
-    """Configure the runtime of one boundary and check it against its record and its own environment."""
+    """Build a boundary's environment and check its capabilities, variables and credentials."""
     adapter = get_adapter(bundle.harness.variant)
     output = adapter.adapt(bundle, policy, record)
     harness_env = harness_variables(bundle.harness)
@@ -79,7 +79,6 @@ def compile_boundary(
 def _bind_and_check_egress(
     bundle: Bundle, adapter: Adapter, env: tuple[EnvVar, ...], policy: Policy
 ) -> tuple[tuple[CredentialBinding, ...], list[Diagnostic]]:
-    """Where the egress gateway puts credentials in, and what it cannot do or let through."""
     from kagent_render.compile.credentials import bind_credentials
     from kagent_render.compile.egress import check_egress
 
@@ -90,7 +89,10 @@ def _bind_and_check_egress(
 def _drop_already_reported(
     diagnostics: Iterable[Diagnostic], candidates: Iterable[Diagnostic]
 ) -> Iterator[Diagnostic]:
-    """What a record says where the adapter has said nothing: what is not even written needs no capability."""
+    """Skip capability diagnostics for fields that the adapter has already reported.
+
+    An adapter warning does not suppress a capability error.
+    """
     reported = {(diagnostic.object, diagnostic.field) for diagnostic in diagnostics}
     rejected = {(diagnostic.object, diagnostic.field) for diagnostic in diagnostics if diagnostic.is_error}
     for found in candidates:
@@ -99,14 +101,14 @@ def _drop_already_reported(
 
 
 def _check_skills(bundle: Bundle) -> Iterator[Diagnostic]:
-    """Skills of one name that are not one skill: a runtime has one place for a name."""
+    """Report different skills with the same name, which would share one directory at runtime."""
     known: dict[str, tuple[ResolvedSkill, str]] = {}
     for member in bundle.agent.members():
         for skill in member.skills:
             other, owner = known.setdefault(skill.name, (skill, member.template.name))
             if owner == member.template.name or (skill.source, skill.digest) == (other.source, other.digest):
                 continue
-            which = "another skill" if skill.digest != other.digest else "the skill"
+            which = "a different skill named" if skill.digest != other.digest else "the skill"
             source = " from another source" if skill.source != other.source else ""
             yield skill.provenance.document.diagnostic(
                 Reason.DUPLICATE_SKILL_NAME,

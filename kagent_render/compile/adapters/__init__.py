@@ -1,7 +1,4 @@
-"""What a runtime variant reads: one room each, a pure function from a bundle, and what they share.
-
-Which adapter serves which runtime variant; each is loaded when a Harness asks for it.
-"""
+"""Adapters that translate a bundle into the configuration of a specific runtime."""
 
 from __future__ import annotations
 
@@ -14,7 +11,7 @@ if TYPE_CHECKING:
 
 
 def get_adapter(variant: Variant) -> Adapter:
-    """The adapter of a variant; `python` and `kagent` read the same configuration (DESIGN 9)."""
+    """Return the adapter for a Harness variant, importing it on first use."""
     match variant:
         case Variant.PYTHON | Variant.KAGENT:
             from kagent_render.compile.adapters import python as python

@@ -1,17 +1,4 @@
-"""What every adapter is and gives: its identity, and the variables that configure its runtime.
-
-The private agent card: what an actor says of itself to whoever may call it (facts 4.2).
-
-A Dedicated agent as its parent's runtime sees it: one MCP server with one tool (DESIGN 9).
-
-MCP servers and Dedicated agents as a CLI configures them: once for the whole boundary, by a name.
-
-Skills as a runtime fetches them: the pinned source, and the digest that its content must have.
-
-A boundary's JSON documents as variables of its container.
-
-Where to cut when a boundary's configuration does not fit: the authored texts by what they take of it.
-"""
+"""The adapter protocol and the configuration helpers that adapters share."""
 
 from __future__ import annotations
 
@@ -43,29 +30,28 @@ if TYPE_CHECKING:
     from kagent_render.diagnostics.model import Diagnostic
 
     KeyHeaders = Mapping[str, tuple[tuple[str, str], ...]]
-    """By variable, the header that carries its value, with what stands before it; more than one where
-    that depends on a client's version."""
+    """Maps an API key variable to the (header, value prefix) pairs that a client may send it in."""
 
 CONFIG_VARIABLE = "KAGENT_CONFIG_JSON"
 CARD_VARIABLE = "KAGENT_AGENT_CARD_JSON"
 FILES_VARIABLE = "KAGENT_FILES_JSON"
 
 INVOKE = "invoke"
-"""The one tool of a Dedicated agent; it takes a `task`."""
+"""The MCP tool through which a parent calls a Dedicated agent."""
 
 INVOKE_TIMEOUT = 3600
-"""Seconds that a parent waits for a Dedicated agent: a task of an agent, not a call of a tool."""
+"""The timeout, in seconds, for a call to a Dedicated agent. It must cover a whole task."""
 
 _INVOKE_ENDPOINT = "http://127.0.0.1:8082/mcp"
 
 
 _SAFE_DOCUMENT_LENGTH = 32_000
-"""Characters of a document that no target refuses, so that nobody asks what takes most of it."""
+"""Every target accepts a document with this many characters."""
 
 
 @dataclass(frozen=True, slots=True)
 class ModelVariable:
-    """A variable that the model of one agent needs, and the field that chose the model."""
+    """An environment variable that a model needs, and the field that selected the model."""
 
     variable: EnvVar
     chosen_by: Provenance
@@ -73,10 +59,12 @@ class ModelVariable:
 
 @dataclass(frozen=True, slots=True)
 class AdapterOutput:
-    """A runtime's configuration: `models` and `servers` before the fixed variables, `documents` after them.
+    """The configuration of a runtime, as environment variables.
 
-    `models` holds what each agent's model needs, root first, `servers` the credentials of MCP servers in
-    the order of the tools.
+    Attributes:
+        models: Model settings and credentials, root agent first.
+        servers: Credentials for MCP server headers, in tool order.
+        documents: JSON documents, which go last in the container's environment.
     """
 
     name: str
@@ -88,17 +76,21 @@ class AdapterOutput:
 
     @property
     def env(self) -> tuple[EnvVar, ...]:
-        """The variables before the Harness's own."""
+        """The model and server variables, which precede the Harness's variables."""
         return (*(model.variable for model in self.models), *self.servers)
 
 
 @dataclass(frozen=True, slots=True)
 class ConfigPaths:
-    """Where the values of one agent stand in a runtime's configuration, below the container's `env`.
+    """The paths of one agent's settings in the generated configuration, as shown by `explain`.
 
-    `tools` and `skills` go by their position in the agent's own lists, `headers` leads from the place of a
-    tool to the headers of its server. A place is empty where a runtime has none for that value. `named` is
-    the agent's name as the runtime has it.
+    Paths are relative to the container. A path is empty if the runtime has no such setting.
+
+    Attributes:
+        runtime_name: The agent's name in the runtime. This is a value, not a path.
+        tools: One path for each of the agent's tools.
+        skills: One path for each of the agent's skills.
+        headers: The path of a server's headers, relative to the tool's path.
     """
 
     name: str
@@ -112,11 +104,12 @@ class ConfigPaths:
 
 
 class Adapter(Protocol):
-    """One runtime variant: a pure function from a bundle to what that runtime reads.
+    """The interface that each adapter module implements.
 
-    FORMAT is raised when the same bundle would be written as other bytes. CREDENTIAL_PREFIX begins the names
-    of the variables that carry Secrets into the headers of MCP servers; KEY_HEADERS says how the runtime's
-    clients of models send the key that a variable holds.
+    Attributes:
+        FORMAT: The output version. Increment it when the same bundle produces different bytes.
+        CREDENTIAL_PREFIX: The name prefix of variables that contain Secrets for MCP server headers.
+        KEY_HEADERS: The headers in which the runtime's model clients send each API key.
     """
 
     NAME: str
@@ -125,33 +118,33 @@ class Adapter(Protocol):
     KEY_HEADERS: KeyHeaders
 
     def adapt(self, bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOutput:
-        """Write the configuration of one boundary for the runtime that `record` describes."""
+        """Build a boundary's configuration for the runtime that `record` describes."""
         ...
 
     def origins(self, provider: Provider) -> tuple[str, ...]:
-        """What the runtime contacts for a model, which need not be the provider's own endpoint."""
+        """Return the origins that the runtime contacts to call a model."""
         ...
 
     def config_paths(self, bundle: Bundle) -> Mapping[str, ConfigPaths]:
-        """Where each agent's values stand in that configuration, by binding path."""
+        """Return the paths of each agent's settings, keyed by binding path."""
         ...
 
     def is_reserved_env(self, name: str) -> bool:
-        """Whether a variable decides what the runtime does, so that no Harness may set it."""
+        """Return whether a Harness is forbidden to set this environment variable."""
         ...
 
     def can_express(self, requirement: Requirement) -> bool:
-        """Whether the configuration has a place for what a field needs."""
+        """Return whether the runtime's configuration format can express a requirement."""
         ...
 
 
 def runtime_name(name: str) -> str:
-    """An agent's name as a runtime takes it: an identifier, so `-` and `.` become `_`."""
+    """Convert an agent name to an identifier by replacing `-` and `.` with `_`."""
     return name.replace("-", "_").replace(".", "_")
 
 
 def agent_card(agent: AgentConfiguration) -> dict[str, Any]:
-    """The card of a boundary's head: one gRPC interface on the actor's own loopback."""
+    """Build the A2A agent card, which advertises one gRPC interface on the loopback address."""
     return {
         "name": runtime_name(agent.name),
         "description": agent.description,
@@ -167,15 +160,16 @@ def agent_card(agent: AgentConfiguration) -> dict[str, Any]:
 
 
 def invoke_url(tool: DedicatedTool) -> str:
-    """Where the runtime itself serves a bound agent's tool, on loopback."""
+    """Return the loopback URL at which the runtime exposes a Dedicated agent as an MCP server."""
     return f"{_INVOKE_ENDPOINT}/{tool.path}"
 
 
 @dataclass(frozen=True, slots=True)
 class NamedServer:
-    """One server of a boundary; `tools` are those that any of its agents selects, each once.
+    """An MCP server or Dedicated agent, configured once for all agents in a CLI process.
 
-    `provenance` is the first binding that asks for it.
+    `tools` is the union of the tools that the agents select. `provenance` is the first binding to the
+    server.
     """
 
     name: str
@@ -185,13 +179,13 @@ class NamedServer:
 
 
 def server_name(tool: McpTool | DedicatedTool) -> str:
-    """The name of a tool's server: the manifest's with `.` as `_` (facts 6.2), or the binding's."""
+    """Return a server's name in the CLI configuration, with `.` replaced by `_`."""
     name = tool.name if isinstance(tool, DedicatedTool) else tool.server.server.name
     return name.replace(".", "_")
 
 
 def selected_tools(agent: AgentConfiguration) -> dict[str, tuple[str, ...]]:
-    """The tools that one agent itself selects, by the name of their server."""
+    """Return the tools that one agent selects, keyed by server name."""
     found: dict[str, tuple[str, ...]] = {}
     for tool in agent.tools:
         names = (INVOKE,) if isinstance(tool, DedicatedTool) else tool.tools
@@ -201,7 +195,7 @@ def selected_tools(agent: AgentConfiguration) -> dict[str, tuple[str, ...]]:
 
 
 def named_servers(agent: AgentConfiguration) -> tuple[NamedServer, ...]:
-    """Every server of a boundary in the order of its first binding, with the tools selected of it."""
+    """Return the distinct servers of a boundary, in order of first use."""
     found: dict[str, NamedServer] = {}
     for tool in all_tools(agent):
         name = server_name(tool)
@@ -214,11 +208,12 @@ def named_servers(agent: AgentConfiguration) -> tuple[NamedServer, ...]:
 
 
 def all_tools(agent: AgentConfiguration) -> Iterator[McpTool | DedicatedTool]:
+    """Iterate over the tool bindings of an agent and its Shared agents."""
     return (tool for member in agent.members() for tool in member.tools)
 
 
 def skill_resource(skill: ResolvedSkill, policy: Policy) -> dict[str, Any]:
-    """One skill by itself; `sha256` is the hex tree digest of its directory (DESIGN 8)."""
+    """Build the entry that a runtime uses to download a skill and verify its tree digest."""
     return {
         "name": skill.name,
         "source": _source_entry(skill.source, policy),
@@ -249,7 +244,11 @@ def _source_entry(source: ArtifactSource, policy: Policy) -> dict[str, Any]:
 
 
 def document_variables(bundle: Bundle, documents: Mapping[str, Mapping[str, Any]]) -> tuple[EnvVar, ...]:
-    """The documents by the names of their variables, each from the field that takes most of it."""
+    """Serialize JSON documents into environment variables.
+
+    An oversized document is attributed to its largest source field, so that the size error points at the
+    text to shorten.
+    """
     texts = {name: compact_json(value) for name, value in documents.items()}
     fits = all(len(text) <= _SAFE_DOCUMENT_LENGTH for text in texts.values())
     longest = prompt_field(bundle.agent) if fits else largest_field(bundle)
@@ -258,22 +257,22 @@ def document_variables(bundle: Bundle, documents: Mapping[str, Mapping[str, Any]
 
 
 def largest_field(bundle: Bundle) -> Provenance:
-    """The field that takes most bytes of a boundary's configuration."""
+    """Return the source field that contributes the most bytes to a boundary's configuration."""
     texts = [text for member in bundle.agent.members() for text in _agent_strings(member)]
-    if bundle.harness.variant is not Variant.CLAUDE:  # which has them in a variable of their own
+    if bundle.harness.variant is not Variant.CLAUDE:  # Claude keeps model headers in a separate variable
         texts += (text for member in bundle.agent.members() for text in _model_headers(member.provider.model))
     return max(texts, key=lambda text: len(compact_json(text[0]).encode()))[1]
 
 
 def prompt_field(agent: AgentConfiguration) -> Provenance:
-    """The field that holds an agent's system prompt, or the key of the ConfigMap that does."""
+    """Return the field that contains or references an agent's system prompt."""
     inline = not isinstance(agent.template.system_prompt, ConfigMapKeyRef)
     prompt = ("spec", "systemPrompt") if inline else ("spec", "systemPromptFrom", "key")
     return Provenance(agent.template.document, prompt)
 
 
 def description_field(agent: AgentConfiguration) -> Provenance:
-    """The field that describes an agent: its binding's, or the template's at the pair's root."""
+    """Return the `description` field of an agent's binding, or of the template for the root agent."""
     return Provenance(agent.provenance.document, (*agent.provenance.field, "description"))
 
 

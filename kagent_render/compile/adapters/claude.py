@@ -1,16 +1,8 @@
-"""Claude Code: its configuration, its files, and what it would drop, change or widen (facts 6.3).
+"""The adapter for Claude Code.
 
-The `claude` variant: Claude Code with the agents, servers and settings of one boundary (facts 6.3).
-
-Environment names from which Claude Code takes what only a template may say.
-
-What Claude Code cannot be told of a model, or would change, each at the field that asks for it.
-
-The names of Claude Code: of agents, MCP servers and tools as the model sees them, and which it loses.
-
-What Claude Code cannot be told of an MCP server, or would change, each at the server's field.
-
-HTTP headers that Claude Code sends as they are written.
+Claude Code silently drops or changes many settings. The checks in this module report those cases at the
+source field, and `tests/runtimes/claude` confirms them against the real CLI. See `claude_config` for the
+generated files.
 """
 
 from __future__ import annotations
@@ -90,7 +82,7 @@ FORMAT = 1
 
 _CONFIG_VERSION = 4
 _SUPPORTED_OPTIONS = ("maxTokens", "defaultHeaders")
-"""The options of a model that a variable of the process can say."""
+"""The model options that Claude Code reads from environment variables."""
 
 RESERVED_ENV_PREFIXES = (
     "ANTHROPIC_",
@@ -122,7 +114,7 @@ RESERVED_ENV_NAMES = frozenset(
     }
 )
 _OVERRIDABLE_ENV = frozenset({"ANTHROPIC_API_KEY"})
-"""What a Harness may replace for all its templates, with the warning that tells so."""
+"""Variables that a Harness may set although they have a reserved prefix."""
 
 _PROVIDERS = ("Anthropic", "AnthropicVertexAI", "Bedrock")
 _MODEL_ALIAS = re.compile(r"best|fable|haiku|inherit|opus|opusplan|sonnet", re.IGNORECASE)
@@ -133,7 +125,7 @@ _REGION_FIELDS: dict[str, tuple[str, str, str]] = {
     "AnthropicVertexAI": ("anthropicVertexAI", "location", "us-east5"),
     "Bedrock": ("bedrock", "region", "us-east-1"),
 }
-"""Where a cloud's region stands, and which one the CLI calls in the place of one that it does not take."""
+"""Maps a provider to its block, its region field and the CLI's fallback for an invalid region."""
 
 _RESERVED_SERVERS = frozenset(
     {
@@ -151,13 +143,13 @@ _RESERVED_SERVERS = frozenset(
         "workspace",
     }
 )
-"""Servers that the CLI keeps for itself, as `fold_name` writes them: it drops any other of that name."""
+"""Server names that the CLI reserves, in normalized form."""
 
 _MAX_TOOL_NAME_LENGTH = 128
 _TOOL_NAME = re.compile("[A-Za-z0-9_-]+")
 
 _EXPANSION = "${"
-"""How the CLI marks a variable; it has no way to write these two characters themselves."""
+"""The start of a variable reference. Claude Code has no way to escape it."""
 
 _HEADER_VALUE = re.compile("(?:[!-~](?:[ -~\t]*[!-~])?)?")
 
@@ -176,7 +168,7 @@ _RESERVED_MCP_HEADERS = frozenset(
 )
 _RESERVED_MODEL_HEADERS = frozenset({"anthropic-beta", "content-length", "content-type", "transfer-encoding"})
 _CREDENTIAL_HEADERS = {
-    "Anthropic": "x-api-key",  # it would be sent in the place of the Secret's value
+    "Anthropic": "x-api-key",  # would replace the key from the Secret
     "AnthropicVertexAI": "authorization",
     "Bedrock": "authorization",
 }
@@ -190,7 +182,7 @@ _MULTI_REGIONS = ("eu", "us")
 
 
 def adapt(bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOutput:
-    """Write the configuration and the files of one boundary for the CLI's version in `record`."""
+    """Build a boundary's configuration for the Claude Code version in `record`."""
     agent = bundle.agent
     entries = server_entries(agent)
     documents: dict[str, Mapping[str, Any]] = {
@@ -216,13 +208,13 @@ def adapt(bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOu
 
 
 def can_express(requirement: Requirement) -> bool:
-    """All but the other options of a model."""
+    """Return False for model options that Claude Code has no setting for."""
     option = (requirement.member or "").partition(".")[2]
     return requirement.capability != "modelOptions" or option in _SUPPORTED_OPTIONS
 
 
 def config_paths(bundle: Bundle) -> dict[str, ConfigPaths]:
-    """Where each agent's values stand in the configuration and the files, by binding path."""
+    """Return the paths of each agent's settings, keyed by binding path."""
     agent = bundle.agent
     resources = [skill.name for skill in _unique_skills(agent)]
     return {member.path: _agent_paths(member, agent, resources) for member in agent.members()}
@@ -231,7 +223,7 @@ def config_paths(bundle: Bundle) -> dict[str, ConfigPaths]:
 def _build_config(
     agent: AgentConfiguration, entries: Mapping[str, dict[str, Any]], policy: Policy, record: CapabilityRecord
 ) -> dict[str, Any]:
-    """What the runtime around the CLI reads, in the order of facts 6.3; empty parts are left out."""
+    """Build KAGENT_CONFIG_JSON, which is read by the launcher that starts the CLI."""
     parts: dict[str, Any] = {
         "agents": {
             child.name: {
@@ -259,20 +251,18 @@ def _build_config(
 
 
 def _unique_skills(agent: AgentConfiguration) -> tuple[ResolvedSkill, ...]:
-    """Every skill of a boundary once, since the CLI has one folder for each name."""
     found = {skill.name: skill for member in reversed(agent.members()) for skill in member.skills}
     return tuple(found[name] for name in sorted(found))
 
 
 def _check_prompt(agent: AgentConfiguration) -> Iterator[Diagnostic]:
-    """A root without a prompt: the CLI would take its own, which makes an agent that writes code."""
     if agent.instruction.strip():
         return
     from_config_map = isinstance(agent.template.system_prompt, ConfigMapKeyRef)
     yield agent.template.document.diagnostic(
         Reason.CAPABILITY_UNSUPPORTED,
         ("spec", "systemPromptFrom" if from_config_map else "systemPrompt"),
-        "without a system prompt Claude Code runs on one of its own, for writing code",
+        "the system prompt is empty, so Claude Code would use its built-in coding prompt",
         hint="write a system prompt",
     )
 
@@ -299,16 +289,16 @@ def _agent_paths(member: AgentConfiguration, root: AgentConfiguration, resources
 
 
 def is_reserved_env(name: str) -> bool:
-    """Whether a variable decides on program, folders, endpoint, model, permissions, tools or limits."""
+    """Return whether a variable could override the generated Claude Code configuration."""
     return name not in _OVERRIDABLE_ENV and (
         name in RESERVED_ENV_NAMES or name.startswith(RESERVED_ENV_PREFIXES)
     )
 
 
 def check_models(agent: AgentConfiguration, variables: Collection[str]) -> Iterator[Diagnostic]:
-    """Providers that the CLI has not, names that it changes, and what one process cannot have twice.
+    """Report model settings that Claude Code does not support or that conflict within one process.
 
-    `variables` are the names that the Harness itself gives to the process.
+    `variables` lists the environment variables that the Harness sets.
     """
     checked: set[str] = set()
     for member in agent.members():
@@ -332,15 +322,14 @@ def _check_model(provider: Provider) -> Iterator[Diagnostic]:
         yield model.document.diagnostic(
             Reason.PROVIDER_UNSUPPORTED,
             ("spec", "model"),
-            f"Claude Code would send another model than `{model.model}` to the provider, or none",
-            hint="write the model's whole name, such as `claude-sonnet-4-5`",
+            f"Claude Code would not send the model name `{model.model}` unchanged",
+            hint="use the full model name, such as `claude-sonnet-4-5`",
         )
     yield from _check_region(provider)
     yield from _check_model_headers(model)
 
 
 def _is_sent_as_written(name: str) -> bool:
-    """Whether a name is no alias, has no part that the CLI cuts off, and is there at all."""
     if not name or _BLANK.match(name[0]) or _BLANK.match(name[-1]):
         return False
     return not _MODEL_ALIAS.fullmatch(name) and not _MODEL_SUFFIX.search(name)
@@ -355,8 +344,8 @@ def _check_region(provider: Provider) -> Iterator[Diagnostic]:
         yield provider.model.document.diagnostic(
             Reason.PROVIDER_UNSUPPORTED,
             ("spec", block, name),
-            f"Claude Code takes `{region}` for no region and would call `{fallback}`",
-            hint=f"write the region's name, such as `{fallback}`",
+            f"Claude Code does not recognize the region `{region}` and would use `{fallback}`",
+            hint=f"use a region name such as `{fallback}`",
         )
 
 
@@ -374,21 +363,21 @@ def _check_model_headers(model: ModelConfig) -> Iterator[Diagnostic]:
 
 
 def _model_header_problem(provider: str, name: str, value: str, seen: set[str]) -> tuple[str, str] | None:
-    """What is wrong with a header after the `known` ones, and what to do; None when nothing is."""
+    """Return a message and a hint if the header is invalid, otherwise None."""
     if name.lower() in seen:
-        return "the header is there twice, and Claude Code sends one", "remove one of the two"
+        return "duplicate header; Claude Code sends only one", "remove the duplicate"
     if _is_reserved_model_header(name, provider):
         return "Claude Code sets the header itself", "remove the header"
     if not is_header_name(name) or not _is_header_value(value):
         return (
-            "the header would not arrive as it is written",
-            "use printable ASCII characters, without white space at either end of the value",
+            "the header has an invalid name or value",
+            "use printable ASCII without leading or trailing whitespace",
         )
     return None
 
 
 def _has_credential(provider: Provider, variables: Collection[str]) -> bool:
-    """Whether the CLI finds what it logs in with; a cloud's may come from the machine."""
+    """Return whether the CLI can authenticate. Cloud providers may use the workload's identity."""
     if provider.model.provider != "Anthropic":
         return True
     names = {variable.name for variable in provider.env} | {*variables}
@@ -400,13 +389,13 @@ def _missing_credential_error(model: ModelConfig) -> Diagnostic:
     return model.document.diagnostic(
         Reason.CREDENTIAL_UNSUPPORTED,
         ("spec", "apiKeySecret"),
-        "Claude Code calls no model without an API key, also where the endpoint needs none",
+        "Claude Code requires an API key, even if the endpoint does not",
         hint="set `spec.apiKeySecret` and `spec.apiKeySecretKey`",
     )
 
 
 def _shares_connection(member: AgentConfiguration, root: AgentConfiguration) -> bool:
-    """Whether an agent needs the same variables as the root; other values are told as a collision."""
+    """Return whether both agents use the same variable names. `check_collisions` compares the values."""
     names = [{variable.name for variable in connection_variables(agent.provider)} for agent in (member, root)]
     return names[0] == names[1]
 
@@ -416,8 +405,8 @@ def _unsupported_provider_error(member: AgentConfiguration) -> Diagnostic:
     return chosen_by.document.diagnostic(
         Reason.PROVIDER_UNSUPPORTED,
         chosen_by.field,
-        f"ModelConfig `{model.name}` has the provider `{model.provider}`, which Claude Code cannot call",
-        hint=f"choose one with {_format_choices(_PROVIDERS)}, or attach the template to another Harness",
+        f"ModelConfig `{model.name}` uses provider `{model.provider}`, which Claude Code does not support",
+        hint=f"use provider {_format_choices(_PROVIDERS)}, or attach the template to another Harness",
     )
 
 
@@ -426,8 +415,8 @@ def _connection_mismatch_error(member: AgentConfiguration) -> Diagnostic:
     return chosen_by.document.diagnostic(
         Reason.PROVIDER_UNSUPPORTED,
         chosen_by.field,
-        f"ModelConfig `{model.name}` needs another provider or kind of credential than the root's, and"
-        " one Claude Code process has one",
+        f"ModelConfig `{model.name}` must use the same provider and credential type as the root agent,"
+        " because they share one Claude Code process",
         hint="use a ModelConfig with the root's provider and credential, or bind the agent as Dedicated",
     )
 
@@ -438,7 +427,7 @@ def _format_choices(names: tuple[str, ...]) -> str:
 
 
 def check_names(agent: AgentConfiguration) -> Iterator[Diagnostic]:
-    """Names of servers, tools and skills that the CLI drops, changes or mistakes, at each binding."""
+    """Report server, tool and skill names that Claude Code would drop, change or confuse."""
     yield from check_server_names(agent)
     for member in agent.members():
         for tool in member.tools:
@@ -455,15 +444,15 @@ def _check_server_name(tool: McpTool | DedicatedTool) -> Iterator[Diagnostic]:
         yield origin.document.diagnostic(
             Reason.NAME_INVALID,
             field,
-            f"Claude Code keeps the MCP server name `{name}` for itself and drops this one without a word",
+            f"Claude Code reserves the MCP server name `{name}` and would ignore this server",
             hint="choose another name",
         )
     elif "__" in name or name.endswith("_"):
         yield origin.document.diagnostic(
             Reason.NAME_INVALID,
             field,
-            f"in Claude Code the tools of `{name}` could not be told from those of another MCP server",
-            hint="choose a name without `__` and without `_` at its end",
+            f"Claude Code could confuse the tools of `{name}` with those of another MCP server",
+            hint="choose a name that does not contain `__` or end in `_`",
         )
 
 
@@ -475,15 +464,15 @@ def _check_tool_names(binding: McpTool) -> Iterator[Diagnostic]:
             yield origin.document.diagnostic(
                 Reason.NAME_INVALID,
                 field,
-                f"Claude Code would change the name of the tool `{name}`, and may then call another one",
-                hint="have the MCP server name it with ASCII letters, digits, `_` and `-` alone",
+                f"Claude Code would rename the tool `{name}` and might call the wrong tool",
+                hint="rename the tool on the MCP server, using only ASCII letters, digits, `_` and `-`",
             )
         elif len(tool_name(server, name)) > _MAX_TOOL_NAME_LENGTH:
             yield origin.document.diagnostic(
                 Reason.NAME_INVALID,
                 field,
-                f"`{tool_name(server, name)}` has {len(tool_name(server, name))} characters, and Claude Code"
-                f" drops tools whose name has more than {_MAX_TOOL_NAME_LENGTH}",
+                f"`{tool_name(server, name)}` has {len(tool_name(server, name))} characters; Claude Code's"
+                f" limit for tool names is {_MAX_TOOL_NAME_LENGTH}",
                 hint="shorten the name of the server or of the tool",
             )
 
@@ -494,13 +483,14 @@ def _check_skill_names(member: AgentConfiguration) -> Iterator[Diagnostic]:
             yield skill.provenance.document.diagnostic(
                 Reason.NAME_INVALID,
                 skill.provenance.field,
-                f"Claude Code has a skill `{skill.name}` of its own, which is turned off by this name",
+                f"skill `{skill.name}` would be disabled together with the built-in Claude Code skill of the"
+                " same name",
                 hint="rename the skill",
             )
 
 
 def check_servers(agent: AgentConfiguration) -> Iterator[Diagnostic]:
-    """What is wrong with each server of a boundary, once."""
+    """Report MCP server settings that Claude Code does not support."""
     for named in named_servers(agent):
         if not isinstance(named.server, DedicatedTool):
             yield from _check_server_url(named.server.server)
@@ -514,8 +504,8 @@ def _check_server_url(server: McpServer) -> Iterator[Diagnostic]:
         yield server.document.diagnostic(
             Reason.CAPABILITY_UNSUPPORTED,
             ("spec", "url"),
-            f"Claude Code puts variables in the place of `{_EXPANSION}...}}`, so this would be another URL",
-            hint=f"write `%24{{` for `{_EXPANSION}`",
+            f"Claude Code would expand `{_EXPANSION}...}}` in the URL as a variable",
+            hint=f"encode `{_EXPANSION}` as `%24{{`",
         )
 
 
@@ -537,27 +527,25 @@ def _check_server_headers(resolved: ResolvedServer) -> Iterator[Diagnostic]:
 
 
 def _header_name_problem(name: str, seen: set[str]) -> tuple[str, str] | None:
-    """What is wrong with a header's name after the `known` ones, and what to do; None when nothing is."""
     if name.lower() in seen:
-        return f"`{name[:64]}` is there twice, and Claude Code sends one", "remove one of the two"
+        return f"duplicate header `{name[:64]}`; Claude Code sends only one", "remove the duplicate"
     if not is_header_name(name):
-        return f"`{name[:64]}` is no name of an HTTP header", "use letters, digits and `-`"
+        return f"`{name[:64]}` is not a valid HTTP header name", "use letters, digits and `-`"
     if _is_reserved_mcp_header(name):
         return f"Claude Code sets `{name}` itself", "remove the header"
     return None
 
 
 def _header_value_problem(value: str) -> tuple[str, str] | None:
-    """What is wrong with a literal header value, and what to do; None when nothing is."""
     if _EXPANSION in value:
         return (
-            f"Claude Code puts variables in the place of `{_EXPANSION}...}}` in a header's value",
+            f"Claude Code would expand `{_EXPANSION}...}}` in the header value as a variable",
             f"write the value without `{_EXPANSION}`",
         )
     if not _is_header_value(value):
         return (
-            "the header's value would not arrive as it is written",
-            "use printable ASCII characters, without white space at either end",
+            "the header value is invalid",
+            "use printable ASCII without leading or trailing whitespace",
         )
     return None
 
@@ -572,14 +560,14 @@ def _check_server_settings(server: McpServer) -> Iterator[Diagnostic]:
             yield server.document.diagnostic(
                 Reason.CAPABILITY_UNSUPPORTED,
                 ("spec", "tls", field),
-                f"Claude Code has no setting for `{field}` of an MCP server",
-                hint="serve the MCP server with a public certificate",
+                f"Claude Code does not support `{field}` for MCP servers",
+                hint="use a publicly trusted certificate on the MCP server",
             )
     limit = explicit_timeout(server)
     if limit is not None and limit < MIN_TIMEOUT_SECONDS:
-        yield _ignored_field_warning(server, "timeout", "a time-out of less than one second")
+        yield _ignored_field_warning(server, "timeout", "timeouts under one second")
     if server.sse_read_timeout is not None:
-        yield _ignored_field_warning(server, "sseReadTimeout", "a time-out for reading")
+        yield _ignored_field_warning(server, "sseReadTimeout", "read timeouts")
     if server.terminate_on_close is False:
         yield _ignored_field_warning(server, "terminateOnClose", "keeping a session open")
 
@@ -588,29 +576,26 @@ def _ignored_field_warning(server: McpServer, field: str, feature: str) -> Diagn
     return server.document.diagnostic(
         Reason.FIELD_IGNORED,
         ("spec", field),
-        f"Claude Code has no setting for {feature}",
-        hint=f"remove `spec.{field}`, or accept that it has no effect here",
+        f"Claude Code does not support {feature}",
+        hint=f"remove `spec.{field}` unless another runtime uses it",
         severity=Severity.WARNING,
     )
 
 
 def _is_reserved_mcp_header(name: str) -> bool:
-    """Whether the CLI's MCP client sets a header itself, whatever is configured."""
     return name.lower() in _RESERVED_MCP_HEADERS
 
 
 def _is_reserved_model_header(name: str, provider: str) -> bool:
-    """Whether a header of a model's requests is the CLI's own, or carries its credential."""
     return name.lower() in _RESERVED_MODEL_HEADERS or name.lower() == _CREDENTIAL_HEADERS.get(provider)
 
 
 def _is_header_value(text: str) -> bool:
-    """Whether `text` arrives unchanged: printable ASCII without white space at either end."""
     return _HEADER_VALUE.fullmatch(text) is not None
 
 
 def origins(provider: Provider) -> tuple[str, ...]:
-    """The provider's own endpoint, but for the multi-regions of Vertex, which the CLI calls elsewhere."""
+    """Return the origins for a model. Vertex AI multi-regions use a different host."""
     location = provider.block.get("location")
     if provider.model.provider == "AnthropicVertexAI" and location in _MULTI_REGIONS:
         return (f"https://aiplatform.{location}.rep.googleapis.com:443",)

@@ -1,20 +1,7 @@
-"""The files that Claude Code reads in its configuration folder, `CLAUDE_CONFIG_DIR`.
+"""Generate the files in CLAUDE_CONFIG_DIR and the environment variables that Claude Code reads.
 
-The runtime writes them there, with each skill in `skills/NAME`, and starts the CLI with
-
-    claude --print --input-format stream-json --output-format stream-json --verbose
-        --setting-sources user --agents $CLAUDE_CONFIG_DIR/agents.json
-        --mcp-config $CLAUDE_CONFIG_DIR/mcp.json --strict-mcp-config --tools Agent,Skill
-        --managed-settings '{"blockedMarketplaces":[{"source":"skills-dir"}]}'
-
-in an empty working folder. The root is an agent of its own, since an agent's `tools` is the one list that
-decides what the model sees and may call; `--tools` is a second wall, which no file can say. Without the last
-option a skill's folder that holds a plugin would be one, too. A caller's message that begins with `/` gets a
-space before it, or the CLI takes it for a command of its own.
-
-Models as Claude Code reaches them: the variables of the one process that all agents share.
-
-MCP servers as Claude Code reads them.
+The root is defined as a regular agent, because only an agent's `tools` list restricts which tools the model
+can see and call. `docs/reference/runtimes.md` gives the command line that these files require.
 """
 
 from __future__ import annotations
@@ -50,12 +37,12 @@ _SKILL_TOOL = "Skill"
 _SWITCHES: Mapping[str, str] = {
     "CLAUDE_AGENT_SDK_DISABLE_BUILTIN_AGENTS": "1",
     "CLAUDE_CODE_DISABLE_AUTO_MEMORY": "1",
-    "CLAUDE_CODE_DISABLE_BACKGROUND_TASKS": "1",  # the root would go on without its agents' answers
+    "CLAUDE_CODE_DISABLE_BACKGROUND_TASKS": "1",  # make the root wait for its Shared agents
     "CLAUDE_CODE_DISABLE_CLAUDE_MDS": "1",
-    "CLAUDE_CODE_DISABLE_FILE_MENTIONS": "1",  # a caller's `@/proc/self/environ` would be read
-    "CLAUDE_CODE_DISABLE_LEGACY_MODEL_REMAP": "1",  # older models would be replaced by newer ones
+    "CLAUDE_CODE_DISABLE_FILE_MENTIONS": "1",  # stop callers from reading `@/proc/self/environ`
+    "CLAUDE_CODE_DISABLE_LEGACY_MODEL_REMAP": "1",  # do not replace older models with newer ones
     "CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC": "1",
-    "ENABLE_TOOL_SEARCH": "false",  # tools would hide behind a tool that looks for them
+    "ENABLE_TOOL_SEARCH": "false",  # list tools directly instead of behind a search tool
 }
 _MODELS_BY_FAMILY = (
     "ANTHROPIC_DEFAULT_FABLE_MODEL",
@@ -63,30 +50,30 @@ _MODELS_BY_FAMILY = (
     "ANTHROPIC_DEFAULT_OPUS_MODEL",
     "ANTHROPIC_DEFAULT_SONNET_MODEL",
 )
-"""What `haiku` and the like mean in a call of a sub-agent: `availableModels` would admit whole families."""
+"""Variables that pin aliases such as `haiku`, which `availableModels` alone would allow."""
 
 CREDENTIAL_PREFIX = "KAGENT_CLAUDE_MCP_CREDENTIAL"
 _VARIABLE_SYNTAX = "${{{}}}"
 _TRANSPORT_TYPES = {McpProtocol.STREAMABLE_HTTP: "http", McpProtocol.SSE: "sse"}
 MIN_TIMEOUT_SECONDS = 1.0
-"""Seconds: the CLI ignores a time-out below it."""
+"""Claude Code ignores shorter timeouts."""
 
 ROOT_AGENT = "kagent.root"
-"""The root's own entry among the agents: no binding has a name with a `.`."""
+"""The root agent's key. It cannot collide with a binding name, which never contains `.`."""
 
 BUNDLED_SKILLS = ("doctor", "plugin-authoring")
-"""The skills that come with the CLI and stay when bundled skills are off."""
+"""Built-in skills that stay enabled despite `disableBundledSkills`."""
 
 
 def agent_name(agent: AgentConfiguration, root: AgentConfiguration) -> str:
-    """An agent's key: the binding's name, or the root's own."""
+    """Return an agent's key in agents.json."""
     return ROOT_AGENT if agent is root else agent.name
 
 
 def config_files(
     agent: AgentConfiguration, entries: Mapping[str, Mapping[str, Any]]
 ) -> dict[str, Mapping[str, Any]]:
-    """The files of one boundary by path; `entries` are its MCP servers."""
+    """Build a boundary's files, keyed by path. `entries` is the result of `server_entries`."""
     return {
         AGENTS_FILE: {
             agent_name(member, agent): _build_agent(member, is_root=member is agent)
@@ -98,9 +85,9 @@ def config_files(
 
 
 def _build_agent(agent: AgentConfiguration, *, is_root: bool) -> dict[str, Any]:
-    """One agent; a missing `tools` would be every tool there is, an empty list is none."""
+    """Build an agent definition. Always set `tools`, because omitting it grants every tool."""
     definition = {
-        # nobody reads the root's own, but the CLI wants one
+        # The CLI requires a description, even for the root agent.
         "description": agent.description or agent.name,
         "prompt": agent.instruction,
         "tools": [*_mcp_tools(agent), *_agent_tools(agent, is_root=is_root)],
@@ -117,9 +104,9 @@ def _mcp_tools(agent: AgentConfiguration) -> Iterator[str]:
 
 
 def _agent_tools(agent: AgentConfiguration, *, is_root: bool) -> Iterator[str]:
-    """The tools that call an agent's own sub-agents and, for the root, load its skills.
+    """Yield the built-in tools for calling Shared agents and loading skills.
 
-    Every agent with the tool for skills may load every skill: so a sub-agent's come with its definition.
+    The Skill tool can load any skill, so only the root gets it. Shared agents have their skills preloaded.
     """
     if agent.children:
         yield f"Agent({', '.join(child.name for child in agent.children)})"
@@ -128,7 +115,7 @@ def _agent_tools(agent: AgentConfiguration, *, is_root: bool) -> Iterator[str]:
 
 
 def _build_settings(agent: AgentConfiguration) -> dict[str, Any]:
-    """What holds for the whole process: nothing runs that is not allowed, and no model that is not named."""
+    """Build the process-wide settings, which allow only the selected tools and models."""
     members = agent.members()
     root_skills = {skill.name for skill in agent.skills}
     child_skills = {skill.name for member in members for skill in member.skills} - root_skills
@@ -146,13 +133,13 @@ def _build_settings(agent: AgentConfiguration) -> dict[str, Any]:
         "availableModels": sorted({member.provider.model.model for member in members}),
         "disableAllHooks": True,
         "disableBundledSkills": True,
-        "disableSkillShellExecution": True,  # a skill's text would run what it writes as !`command`
+        "disableSkillShellExecution": True,  # do not run !`command` in skill text
         "skillOverrides": dict.fromkeys(BUNDLED_SKILLS, "off"),
     }
 
 
 def model_variables(agent: AgentConfiguration) -> tuple[ModelVariable, ...]:
-    """What each agent's model needs of the one process that they share, root first."""
+    """Return the environment variables for each agent's model, root agent first."""
     members = agent.members()
     options = {variable.name for member in members for variable in _option_variables(member.provider)}
     return tuple(
@@ -166,7 +153,7 @@ def model_variables(agent: AgentConfiguration) -> tuple[ModelVariable, ...]:
 
 
 def connection_variables(provider: Provider) -> tuple[EnvVar, ...]:
-    """The provider's switch, its endpoint and its credentials, each with an explicit value."""
+    """Return the variables that select the provider, endpoint and credentials."""
     document = provider.model.document
 
     def variable(name: str, value: object, *field: str) -> EnvVar:
@@ -190,7 +177,6 @@ def connection_variables(provider: Provider) -> tuple[EnvVar, ...]:
 
 
 def _option_variables(provider: Provider) -> Iterator[EnvVar]:
-    """The options of a model that the CLI can be told of, for all agents of its process alike."""
     model = provider.model
     if tokens := provider.block.get("maxTokens"):
         field = ("spec", PROVIDER_BLOCKS[model.provider], "maxTokens")
@@ -203,23 +189,27 @@ def _option_variables(provider: Provider) -> Iterator[EnvVar]:
 
 
 def _padded_option_variables(provider: Provider, names: set[str]) -> Iterator[EnvVar]:
-    """An agent's options with those that only another agent sets, empty: two values, told as a collision."""
+    """Return a variable for each name, with an empty value if this model does not set it.
+
+    Options apply to the whole process. The empty value makes `check_collisions` report an option that only
+    some agents set.
+    """
     configured = {variable.name: variable for variable in _option_variables(provider)}
     return (configured.get(name, EnvVar(name, "")) for name in sorted(names))
 
 
 def server_entries(agent: AgentConfiguration) -> dict[str, dict[str, Any]]:
-    """Every server of a boundary by name; a server without a `type` would be dropped without a word."""
+    """Build the `mcpServers` mapping. Claude Code ignores an entry that has no `type`."""
     return {named.name: _server_entry(named) for named in named_servers(agent)}
 
 
 def connection_fields(entry: dict[str, Any]) -> dict[str, Any]:
-    """The part of an entry that KAGENT_CONFIG_JSON repeats (facts 6.3)."""
+    """Return the fields of a server entry that also appear in KAGENT_CONFIG_JSON."""
     return {key: entry[key] for key in ("type", "url", "headers") if key in entry}
 
 
 def server_credentials(agent: AgentConfiguration) -> tuple[EnvVar, ...]:
-    """The Secret references of every server's headers, in the order of the servers."""
+    """Return the Secret references for all MCP server headers, in server order."""
     return tuple(
         variable
         for named in named_servers(agent)
@@ -242,11 +232,11 @@ def _server_entry(named: NamedServer) -> dict[str, Any]:
 
 
 def explicit_timeout(server: McpServer) -> float | None:
-    """The seconds that a manifest itself says, rather than the API server's default."""
+    """Return the timeout in seconds if the manifest sets it, ignoring the CRD default."""
     spec = server.document.value.get("spec")
     return server.timeout if isinstance(spec, dict) and spec.get("timeout") is not None else None
 
 
 def tool_name(server: str, tool: str) -> str:
-    """A tool as the model and every permission name it."""
+    """Return the qualified tool name that Claude Code uses in prompts and permissions."""
     return f"mcp__{server}__{tool}"

@@ -1,12 +1,8 @@
-"""The Codex CLI: its configuration, its files, and what it would drop, change or widen (facts 6.2).
+"""The adapter for the Codex CLI.
 
-The `codex` variant: what its runtime reads, and the files of the Codex CLI that it starts (facts 6.2).
-
-Environment names from which Codex takes what only a template may say.
-
-The model endpoint of a Codex process, which is one for all of its agents.
-
-What Codex would drop, rename or not do of a boundary's MCP servers.
+Codex silently drops or changes many settings. The checks in this module report those cases at the source
+field, and `tests/runtimes/codex` confirms them against the real CLI. See `codex_config` for the generated
+files.
 """
 
 from __future__ import annotations
@@ -80,13 +76,11 @@ FORMAT = 1
 
 _CONFIG_VERSION = 3
 _UNSUPPORTED_CAPABILITIES = frozenset({"skills", "childSkills", "childTools"})
-"""Needs that no file of Codex can meet."""
 
 _SUPPORTED_MEMBERS = {
     "mcpTransports": frozenset({"streamable-http"}),
     "modelOptions": frozenset({"OpenAI.reasoningEffort", "OpenAI.defaultHeaders", "Bedrock.defaultHeaders"}),
 }
-"""Of these, what its files can say."""
 
 _LIMITS = {
     "max_frame_bytes": 16 * 1024 * 1024,
@@ -99,7 +93,7 @@ RESERVED_ENV_NAMES = frozenset(
     {"AWS_CONFIG_FILE", "AWS_PROFILE", "AWS_SHARED_CREDENTIALS_FILE", "HOME", "PATH"}
 )
 OVERRIDABLE_ENV = frozenset({"OPENAI_API_KEY", "OPENAI_ORGANIZATION"})
-"""What a Harness may set, with the warning that tells so where a ModelConfig sets it, too."""
+"""Variables that a Harness may set although they have a reserved prefix."""
 
 KEY_HEADERS: KeyHeaders = {
     "OPENAI_API_KEY": (("authorization", "Bearer "),),
@@ -107,7 +101,7 @@ KEY_HEADERS: KeyHeaders = {
 }
 
 _PROVIDER_NAMES = {"OpenAI": "openai", "Bedrock": "amazon-bedrock"}
-"""How KAGENT_CONFIG_JSON calls the providers that Codex can use (facts 6.2)."""
+"""The supported providers and their names in KAGENT_CONFIG_JSON."""
 _RESERVED_MODEL_HEADERS = frozenset(
     {"accept", "authorization", "content-length", "content-type", "transfer-encoding"}
 )
@@ -128,12 +122,11 @@ _BEDROCK_REGIONS = (
     "us-gov-west-1",
     "us-west-2",
 )
-"""Where Codex 0.171.0 does not refuse to start."""
+"""The Bedrock regions that Codex 0.171.0 accepts."""
 
 _RESERVED_SERVER = "codex_apps"
 _MAX_TOOL_NAME_LENGTH = 128
 _MIN_TIMEOUT_SECONDS = 0.001
-"""Seconds: with less, Codex times out at once."""
 
 _RESERVED_MCP_HEADERS = frozenset(
     {
@@ -148,7 +141,7 @@ _RESERVED_MCP_HEADERS = frozenset(
 
 
 def adapt(bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOutput:
-    """Write the configuration of one boundary for the Codex that `record` pins."""
+    """Build a boundary's configuration for the Codex version in `record`."""
     agent = bundle.agent
     models = tuple(
         ModelVariable(variable, member.model_choice)
@@ -172,7 +165,7 @@ def adapt(bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOu
 
 
 def can_express(requirement: Requirement) -> bool:
-    """Whether some file of Codex can say it."""
+    """Return whether Codex's configuration files can express a requirement."""
     name, member = requirement.capability, requirement.member
     return name not in _UNSUPPORTED_CAPABILITIES and (
         name not in _SUPPORTED_MEMBERS or member in _SUPPORTED_MEMBERS[name]
@@ -180,7 +173,7 @@ def can_express(requirement: Requirement) -> bool:
 
 
 def config_paths(bundle: Bundle) -> dict[str, ConfigPaths]:
-    """Where each agent's values stand in KAGENT_CONFIG_JSON and in the card, by binding path."""
+    """Return the paths of each agent's settings, keyed by binding path."""
     agent, config = bundle.agent, f"env[{CONFIG_VARIABLE}]"
     card = f"env[{CARD_VARIABLE}]"
     skills = {skill.name: index for index, skill in enumerate(_unique_skills(agent))}
@@ -219,32 +212,31 @@ def _build_config(agent: AgentConfiguration, policy: Policy, record: CapabilityR
 
 
 def _unique_skills(agent: AgentConfiguration) -> tuple[ResolvedSkill, ...]:
-    """Every skill of a boundary once."""
     return tuple({skill.name: skill for member in agent.members() for skill in member.skills}.values())
 
 
 def is_reserved_env(name: str) -> bool:
-    """Whether a variable decides on the program, its files, its login or its endpoint."""
+    """Return whether a variable could override the generated Codex configuration."""
     return name not in OVERRIDABLE_ENV and (
         name in RESERVED_ENV_NAMES or name.startswith(RESERVED_ENV_PREFIXES)
     )
 
 
 def origins(provider: Provider) -> tuple[str, ...]:
-    """The provider's own endpoint, but for Bedrock, whose Responses API is at a host of its own."""
+    """Return the origins for a model. Bedrock serves the Responses API from a separate host."""
     if provider.model.provider == "Bedrock":
         return (f"https://bedrock-mantle.{provider.block['region']}.api.aws:443",)
     return provider.origins
 
 
 def provider_entry(endpoint: ModelEndpoint) -> dict[str, str]:
-    """The provider as KAGENT_CONFIG_JSON names it."""
+    """Build the `provider` object of KAGENT_CONFIG_JSON."""
     entry = {"name": _PROVIDER_NAMES.get(endpoint.provider, endpoint.provider)}
     return entry if endpoint.base_url is None else {**entry, "base_url": endpoint.base_url}
 
 
 def check_providers(agent: AgentConfiguration) -> Iterator[Diagnostic]:
-    """What Codex cannot use of a provider, and Shared agents that would need an endpoint of their own."""
+    """Report unsupported provider settings, and Shared agents whose endpoint differs from the root's."""
     for member in agent.members():
         if member.provider.model.provider in _PROVIDER_NAMES:
             yield from _check_provider_settings(member.provider)
@@ -262,9 +254,9 @@ def _unsupported_provider_error(member: AgentConfiguration) -> Diagnostic:
     return member.model_choice.document.diagnostic(
         Reason.PROVIDER_UNSUPPORTED,
         member.model_choice.field,
-        f"ModelConfig `{model.name}` has the provider `{model.provider}`, and Codex takes only `OpenAI`"
-        " and `Bedrock`",
-        hint="choose a ModelConfig of one of these providers",
+        f"ModelConfig `{model.name}` uses provider `{model.provider}`, but Codex supports only `OpenAI` and"
+        " `Bedrock`",
+        hint="use a ModelConfig with a supported provider",
     )
 
 
@@ -272,17 +264,17 @@ def _endpoint_mismatch_error(child: AgentConfiguration, parent: AgentConfigurati
     actual, expected = model_endpoint(child.provider), model_endpoint(parent.provider)
     parts = {
         "provider": actual.provider != expected.provider,
-        "address": actual.base_url != expected.base_url,
+        "base URL": actual.base_url != expected.base_url,
         "`defaultHeaders`": actual.headers != expected.headers,
-        "kind of credential": actual.variables != expected.variables,
+        "credential type": actual.variables != expected.variables,
     }
     differing = " and ".join(part for part, differs in parts.items() if differs)
     return child.model_choice.document.diagnostic(
         Reason.PROVIDER_UNSUPPORTED,
         child.model_choice.field,
-        f"ModelConfig `{child.provider.model.name}` has another {differing} than"
-        f" `{parent.provider.model.name}` of the parent, and Codex has one for all its agents",
-        hint="use a ModelConfig that differs in `model` and `reasoningEffort` alone, or bind the agent as"
+        f"ModelConfig `{child.provider.model.name}` must have the same {differing} as the parent's"
+        f" ModelConfig `{parent.provider.model.name}`, because they share one Codex process",
+        hint="use a ModelConfig that differs only in `model` and `reasoningEffort`, or bind the agent as"
         " Dedicated",
     )
 
@@ -299,12 +291,12 @@ def _check_provider_settings(provider: Provider) -> Iterator[Diagnostic]:
 def _check_model_headers(provider: Provider) -> Iterator[Diagnostic]:
     known: set[str] = set()
     for name, value in model_endpoint(provider).headers:
-        duplicate = "it is there a second time" if name.lower() in known else None
+        duplicate = "it is a duplicate" if name.lower() in known else None
         if problem := duplicate or header_problem(name, value, _RESERVED_MODEL_HEADERS):
             yield provider.model.document.diagnostic(
                 Reason.CAPABILITY_UNSUPPORTED,
                 ("spec", "defaultHeaders", name),
-                f"Codex would not send this header as it is: {problem}",
+                f"Codex would drop or change this header: {problem}",
                 hint="remove or correct the header",
                 sensitive=True,
             )
@@ -315,37 +307,41 @@ def _openai_problems(provider: Provider) -> Iterator[tuple[FieldPath, str, str]]
     if provider.model.provider != "OpenAI":
         return
     if provider.block.get("apiFormat") != "responses":
-        message = "Codex calls the Responses API alone, and the ModelConfig says `chatCompletions` or nothing"
-        yield ("spec", "openAI", "apiFormat"), message, "set `apiFormat: responses` if the endpoint has it"
+        message = "Codex supports only the Responses API, but `apiFormat` is `chatCompletions` or unset"
+        yield (
+            ("spec", "openAI", "apiFormat"),
+            message,
+            "set `apiFormat: responses` if the endpoint supports it",
+        )
     if re.search("[?#]", str(provider.block.get("baseUrl") or "")):
-        message = "Codex appends a path to the address, which has a query or a fragment"
-        yield ("spec", "openAI", "baseUrl"), message, "end the address with its path"
+        message = "`baseUrl` cannot have a query or fragment, because Codex appends a path to it"
+        yield ("spec", "openAI", "baseUrl"), message, "remove the query or fragment"
     organization = str(provider.block.get("organization") or "-")
     if not organization.strip() or header_problem("OpenAI-Organization", organization, ()):
-        message = "Codex sends the organization as a header, which cannot have this value"
-        yield ("spec", "openAI", "organization"), message, "write the organization's id"
+        message = "Codex sends `organization` as a header, but this is not a valid header value"
+        yield ("spec", "openAI", "organization"), message, "use the organization ID"
 
 
 def _bedrock_problems(provider: Provider) -> Iterator[tuple[FieldPath, str, str]]:
     if provider.model.provider != "Bedrock":
         return
     if not _BEDROCK_MODEL.fullmatch(provider.model.model):
-        message = f"Codex can use only `gpt-` models of Bedrock, and `{provider.model.model}` is none"
+        message = f"Codex supports only `gpt-` models on Bedrock, not `{provider.model.model}`"
         yield ("spec", "model"), message, "choose a model such as `openai.gpt-5.5`"
     region = provider.block.get("region")
     if region not in _BEDROCK_REGIONS:
         known = ", ".join(f"`{name}`" for name in _BEDROCK_REGIONS)
-        message = f"Codex does not start with the Bedrock region `{region}`"
+        message = f"Codex does not support the Bedrock region `{region}`"
         yield ("spec", "bedrock", "region"), message, f"use one of {known}"
 
 
 def sanitize_name(name: str) -> str:
-    """A server's or tool's name as the model sees it; the server itself is told the real one."""
+    """Convert a server or tool name to the form that Codex shows to the model."""
     return re.sub("[^A-Za-z0-9_]", "_", name)
 
 
 def check_servers(agent: AgentConfiguration) -> Iterator[Diagnostic]:
-    """Faults of names at the bindings, then those of each server at its own fields."""
+    """Report MCP server names, tool names and settings that Codex does not support."""
     yield from check_server_names(agent, sanitize_name)
     yield from _check_reserved_server(agent)
     yield from _check_tool_names(agent)
@@ -366,13 +362,12 @@ def _check_reserved_server(agent: AgentConfiguration) -> Iterator[Diagnostic]:
             yield tool.provenance.document.diagnostic(
                 Reason.NAME_INVALID,
                 tool.provenance.field,
-                f"Codex leaves out an MCP server with the name `{_RESERVED_SERVER}`, which it has for itself",
+                f"Codex reserves the MCP server name `{_RESERVED_SERVER}` and would ignore this server",
                 hint="rename the server or the binding",
             )
 
 
 def _check_tool_names(agent: AgentConfiguration) -> Iterator[Diagnostic]:
-    """Tools that the model sees under another name: alone a warning, an error where two become one."""
     known: dict[tuple[str, str], str] = {}
     for tool in agent.tools:
         for index, name in enumerate(tool.tools if isinstance(tool, McpTool) else ()):
@@ -390,8 +385,8 @@ def _name_collision_error(origin: Provenance, name: str, other: str) -> Diagnost
     return origin.document.diagnostic(
         Reason.NAME_INVALID,
         origin.field,
-        f"the model would see `{name}` and `{other}` as one name, and Codex adds a hash to both",
-        hint="select one of them, or rename one where it is served",
+        f"tools `{name}` and `{other}` map to the same name in Codex, which would add a hash to both",
+        hint="select only one of them, or rename one on the MCP server",
     )
 
 
@@ -399,7 +394,8 @@ def _name_too_long_error(origin: Provenance, server: str, name: str) -> Diagnost
     return origin.document.diagnostic(
         Reason.NAME_INVALID,
         origin.field,
-        f"`mcp__{server}__{name}` has more than {_MAX_TOOL_NAME_LENGTH} characters, and Codex ends it in a hash",
+        f"`mcp__{server}__{name}` exceeds {_MAX_TOOL_NAME_LENGTH} characters, so Codex would truncate it and"
+        " add a hash",
         hint="shorten the name of the server or of the tool",
     )
 
@@ -421,7 +417,7 @@ def _check_server_headers(resolved: ResolvedServer) -> Iterator[Diagnostic]:
             yield resolved.server.document.diagnostic(
                 Reason.CAPABILITY_UNSUPPORTED,
                 ("spec", "headersFrom", index),
-                f"Codex would not send this header as it is: {problem}",
+                f"Codex would drop or change this header: {problem}",
                 hint="remove or correct the header",
                 sensitive=True,
             )
@@ -430,9 +426,9 @@ def _check_server_headers(resolved: ResolvedServer) -> Iterator[Diagnostic]:
 
 def _header_problem(name: str, literal: str | None, seen: set[str]) -> str | None:
     if name.lower() in seen:
-        return "it is there a second time"
+        return "it is a duplicate"
     if literal is not None and "${" in literal:
-        return "its value reads as a variable in the runtime's configuration"
+        return "the runtime would expand the value as a variable reference"
     return header_problem(name, literal, _RESERVED_MCP_HEADERS)
 
 
@@ -448,14 +444,14 @@ def _check_connection(resolved: ResolvedServer) -> Iterator[Diagnostic]:
             yield server.document.diagnostic(
                 Reason.CAPABILITY_UNSUPPORTED,
                 ("spec", name),
-                "Codex would give up on the server before it can answer",
-                hint="write a time-out of a second or more, or remove the field",
+                "the timeout is so short that every Codex request would fail",
+                hint="use a timeout of at least one second, or remove the field",
             )
     if server.terminate_on_close is False:
         yield server.document.diagnostic(
             Reason.FIELD_IGNORED,
             ("spec", "terminateOnClose"),
-            "Codex ends its session whenever it closes a connection",
+            "Codex always terminates the MCP session when it closes the connection",
             hint="remove the field",
             severity=Severity.WARNING,
         )
@@ -465,13 +461,13 @@ def _tls_option_error(server: McpServer, field: str) -> Diagnostic:
     return server.document.diagnostic(
         Reason.CAPABILITY_UNSUPPORTED,
         ("spec", "tls", field),
-        f"Codex verifies every certificate against the system's authorities and cannot be told `{field}`",
-        hint="serve the MCP server with a public certificate",
+        f"Codex does not support `{field}`; it always verifies certificates against the system CAs",
+        hint="use a publicly trusted certificate on the MCP server",
     )
 
 
 def check_agents(agent: AgentConfiguration) -> Iterator[Diagnostic]:
-    """What makes Codex leave out a Shared agent without a word, or give it what is its parent's."""
+    """Report Shared agents that Codex would ignore or run with their parent's settings."""
     for child in agent.children:
         if not child.description.strip():
             yield _blank_description_error(child)
@@ -485,8 +481,8 @@ def _blank_description_error(child: AgentConfiguration) -> Diagnostic:
     return child.provenance.document.diagnostic(
         Reason.INVALID_SPEC,
         (*child.provenance.field, "description"),
-        f"Codex leaves out the agent `{child.name}`, whose description is blank",
-        hint="say what the agent is for",
+        f"Codex would ignore agent `{child.name}` because its description is blank",
+        hint="add a description",
     )
 
 
@@ -495,7 +491,7 @@ def _blank_prompt_error(child: AgentConfiguration) -> Diagnostic:
     return child.template.document.diagnostic(
         Reason.CAPABILITY_UNSUPPORTED,
         ("spec", "systemPrompt") if inline else ("spec", "systemPromptFrom", "key"),
-        f"Codex leaves out the agent `{child.name}`, whose prompt is blank",
+        f"Codex would ignore agent `{child.name}` because its prompt is blank",
         hint="write a prompt, or bind the agent as Dedicated",
     )
 
@@ -504,7 +500,7 @@ def _inherited_effort_error(child: AgentConfiguration) -> Diagnostic:
     return child.model_choice.document.diagnostic(
         Reason.CAPABILITY_UNSUPPORTED,
         child.model_choice.field,
-        f"Codex would give the agent `{child.name}` the `reasoningEffort` of its parent, since"
-        f" ModelConfig `{child.provider.model.name}` has none",
-        hint="set `reasoningEffort` there, too, or bind the agent as Dedicated",
+        f"in Codex, agent `{child.name}` would inherit its parent's `reasoningEffort` because ModelConfig"
+        f" `{child.provider.model.name}` does not set one",
+        hint="set `reasoningEffort` in that ModelConfig, or bind the agent as Dedicated",
     )

@@ -1,19 +1,7 @@
-"""The files of CODEX_HOME: with them alone Codex offers a boundary's agents and tools, and nothing else.
+"""Generate the files in CODEX_HOME.
 
-The runtime starts `codex app-server --strict-config`, or for one turn
-`codex exec --json --strict-config --skip-git-repo-check PROMPT`, in an empty working folder, these files in
-CODEX_HOME.
-
-Shared agents as Codex takes them: one TOML file each, and its own agents made impossible to spawn.
-
-The models of a boundary as Codex lists them, which decides most of the tools that it offers.
-
-A catalog of our own replaces the one that Codex brings. Only so is a known model not given a shell, a patch
-tool, code that calls tools by itself or a search for tools, none of which has a switch of its own.
-
-MCP servers as Codex connects to them: one table each, with exactly the selected tools.
-
-TOML as this program writes it: plain data in, text that every TOML 1.0 reader takes alike out.
+The files enable a boundary's agents and tools and disable Codex's built-in ones.
+`docs/reference/runtimes.md` gives the command line that they require.
 """
 
 from __future__ import annotations
@@ -77,7 +65,7 @@ _LOCKDOWN_SETTINGS: dict[str, Any] = {
         "update_plan": {"enabled": False},
     },
 }
-"""No text but the prompt, no tool but the selected ones, nobody who approves, nothing that calls home."""
+"""Settings that disable built-in instructions, built-in tools, approvals and telemetry."""
 
 _BUILT_IN_AGENTS = ("default", "explorer", "worker")
 _UNAVAILABLE = "unavailable"
@@ -85,10 +73,10 @@ _DELEGATION_PROMPT = """\
 Where the tool `spawn_agent` is offered, its agent types are agents that were bound to you on purpose. Spawn \
 one, without being asked again, whenever a task fits its description; wait for it and use what it answers.
 """
-"""Codex tells a model never to spawn an agent unless such a file asks for it."""
+"""The content of AGENTS.md. Without it, Codex instructs the model never to spawn agents."""
 
 _CONTEXT_WINDOW = 272_000
-"""Tokens: what Codex assumes of a model that it does not know, and nothing tells better."""
+"""Codex's default context window for unknown models, in tokens."""
 
 CREDENTIAL_PREFIX = "KAGENT_CODEX_MCP_CREDENTIAL"
 
@@ -101,7 +89,7 @@ _ORGANIZATION_VARIABLE = "OPENAI_ORGANIZATION"
 
 
 def codex_files(agent: AgentConfiguration, variables: Collection[str]) -> dict[str, str]:
-    """Every file by its path in CODEX_HOME; `variables` are the names that the process has."""
+    """Build all files, keyed by path. `variables` lists the process's environment variable names."""
     files = {
         **agent_files(agent),
         "config.toml": dump_toml(_build_config(agent, variables)),
@@ -134,7 +122,7 @@ _UNAVAILABLE_FILE = f"{_UNAVAILABLE}.toml"
 
 
 def agent_files(agent: AgentConfiguration) -> dict[str, str]:
-    """The files that an agent with Shared agents needs, by path; none for one without."""
+    """Build the files that define Shared agents, keyed by path."""
     if not agent.children:
         return {}
     blocked = {"model": agent.provider.model.model, "model_reasoning_effort": _UNAVAILABLE}
@@ -146,7 +134,10 @@ def agent_files(agent: AgentConfiguration) -> dict[str, str]:
 
 
 def agents_table(agent: AgentConfiguration) -> dict[str, Any]:
-    """The table `agents`, in which Codex's own ones ask for what no model has: spawning one fails."""
+    """Build the `agents` table of config.toml.
+
+    Built-in agents cannot be removed. They get an invalid reasoning effort instead, so spawning them fails.
+    """
     if not agent.children:
         return {"enabled": False}
     bound = {child.name for child in agent.children}
@@ -155,7 +146,7 @@ def agents_table(agent: AgentConfiguration) -> dict[str, Any]:
 
 
 def agent_entries(agent: AgentConfiguration) -> dict[str, dict[str, str]]:
-    """Every Shared agent as KAGENT_CONFIG_JSON names it (facts 6.2)."""
+    """Build the `agents` object of KAGENT_CONFIG_JSON."""
     return {
         child.name: {
             "description": child.description,
@@ -179,13 +170,17 @@ def _agent_table(child: AgentConfiguration) -> dict[str, str]:
 
 
 def reasoning_effort(agent: AgentConfiguration) -> str | None:
-    """How much an agent's model is to think, where its ModelConfig says so."""
+    """Return the `reasoningEffort` of an agent's ModelConfig, if set."""
     effort = agent.provider.block.get("reasoningEffort")
     return str(effort) if effort else None
 
 
 def model_catalog(agent: AgentConfiguration) -> str:
-    """The JSON catalog of every model that an agent of the boundary has, with the efforts asked of each."""
+    """Build a JSON catalog of the boundary's models and their reasoning efforts.
+
+    Codex's built-in catalog gives known models extra tools, such as a shell and a patch tool. Replacing the
+    catalog is the only way to disable them.
+    """
     efforts: dict[str, dict[str, None]] = {}
     for member in agent.members():
         known = efforts.setdefault(member.provider.model.model, {})
@@ -195,7 +190,7 @@ def model_catalog(agent: AgentConfiguration) -> str:
 
 
 def _model_entry(model: str, efforts: Iterable[str]) -> dict[str, Any]:
-    """One model without tools, images or instructions of its own; `v1` does not encrypt what agents say."""
+    """Describe a text-only model without built-in tools. `v1` leaves messages between agents unencrypted."""
     return {
         "slug": model,
         "display_name": model,
@@ -215,7 +210,7 @@ def _model_entry(model: str, efforts: Iterable[str]) -> dict[str, Any]:
 
 
 def server_credentials(agent: AgentConfiguration) -> tuple[EnvVar, ...]:
-    """The Secret references of all headers, in the order of the tools."""
+    """Return the Secret references for all MCP server headers, in server order."""
     return tuple(
         variable
         for named in named_servers(agent)
@@ -225,7 +220,7 @@ def server_credentials(agent: AgentConfiguration) -> tuple[EnvVar, ...]:
 
 
 def server_entries(agent: AgentConfiguration) -> dict[str, dict[str, Any]]:
-    """Every server as KAGENT_CONFIG_JSON names it (facts 6.2)."""
+    """Build the `mcp_servers` object of KAGENT_CONFIG_JSON."""
     return {
         named.name: {
             "url": _server_url(named),
@@ -238,10 +233,10 @@ def server_entries(agent: AgentConfiguration) -> dict[str, dict[str, Any]]:
 
 
 def server_tables(agent: AgentConfiguration) -> dict[str, dict[str, Any]]:
-    """Every server as a table of config.toml.
+    """Build the `mcp_servers` tables of config.toml.
 
-    One that cannot be reached ends the turn, since Codex would answer without its tools and not say so. A
-    selected tool needs no approval, since nobody is there to give it.
+    Servers are marked as required, because Codex would otherwise continue silently without their tools.
+    Tools are approved in advance, because the agent runs unattended.
     """
     return {named.name: _server_table(named) for named in named_servers(agent)}
 
@@ -268,7 +263,6 @@ def _server_url(named: NamedServer) -> str:
 
 
 def _server_timeouts(named: NamedServer) -> dict[str, float]:
-    """Seconds to get to know a server, and for the answer to one call."""
     if isinstance(named.server, DedicatedTool):
         return {"tool_timeout_sec": INVOKE_TIMEOUT}
     server = named.server.server
@@ -281,7 +275,7 @@ def _literal_headers(named: NamedServer) -> dict[str, str]:
 
 
 def _secret_headers(named: NamedServer) -> dict[str, str]:
-    """The variable of each header whose value is a Secret's."""
+    """Map each header that comes from a Secret to its environment variable."""
     return {
         name: credential_name(named.server.server.namespace, value, CREDENTIAL_PREFIX)
         for name, value in _server_headers(named)
@@ -290,7 +284,6 @@ def _secret_headers(named: NamedServer) -> dict[str, str]:
 
 
 def _server_headers(named: NamedServer) -> list[tuple[str, str | SecretKeyRef]]:
-    """Headers by name; a Dedicated agent's server is the runtime's own and needs none."""
     if isinstance(named.server, DedicatedTool):
         return []
     return sorted(named.server.headers, key=lambda header: header[0])
@@ -300,12 +293,15 @@ _ESCAPES = {code: f"\\u{code:04x}" for code in (*range(32), 127)} | _SHORT_ESCAP
 
 
 def dump_toml(table: Mapping[str, Any]) -> str:
-    """A document of texts, numbers, booleans, lists of these, and mappings; the keys keep their order."""
+    """Serialize a mapping as TOML 1.0, preserving key order.
+
+    The output is part of ActorTemplate digests, so it must not depend on a library's formatting.
+    """
     return "".join(_toml_lines(table, ())).lstrip("\n")
 
 
 def _toml_lines(table: Mapping[str, Any], path: tuple[str, ...]) -> Iterator[str]:
-    """The table's own values before its tables, since what follows a heading belongs to it."""
+    """Yield a table's values before its subtables, as TOML requires."""
     values = {name: value for name, value in table.items() if not isinstance(value, dict)}
     if path and (values or not table):
         yield f"\n[{'.'.join(_toml_key(name) for name in path)}]\n"
@@ -327,7 +323,7 @@ def _toml_value(value: object) -> str:
         return repr(value)
     if isinstance(value, list | tuple):
         return f"[{', '.join(_toml_value(item) for item in value)}]"
-    assert isinstance(value, str), f"TOML has no {type(value).__name__}"
+    assert isinstance(value, str), f"cannot serialize {type(value).__name__} as TOML"
     return _toml_string(value)
 
 
@@ -337,7 +333,10 @@ def _toml_string(value: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class ModelEndpoint:
-    """Where and as whom models are called; `variables` are the names that the process is given for it."""
+    """The connection settings that all agents in a Codex process must share.
+
+    `variables` lists the names of the provider's environment variables.
+    """
 
     provider: str
     base_url: str | None
@@ -346,7 +345,7 @@ class ModelEndpoint:
 
 
 def model_endpoint(provider: Provider) -> ModelEndpoint:
-    """What one ModelConfig says of its endpoint."""
+    """Extract the connection settings from a resolved ModelConfig."""
     headers = provider.model.spec.get("defaultHeaders") or {}
     base_url = None
     if provider.model.provider == "OpenAI":
@@ -356,12 +355,12 @@ def model_endpoint(provider: Provider) -> ModelEndpoint:
 
 
 def provider_name(endpoint: ModelEndpoint) -> str:
-    """The provider as config.toml names it: Codex lets nobody redefine `openai`."""
+    """Return the provider's name in config.toml. The built-in `openai` cannot be redefined."""
     return _PROVIDER_TABLES.get(endpoint.provider, endpoint.provider)
 
 
 def provider_table(endpoint: ModelEndpoint, variables: Collection[str]) -> dict[str, Any]:
-    """The provider's own table; `variables` are all that the process has."""
+    """Build a `model_providers` table. `variables` lists the process's environment variable names."""
     table: dict[str, Any] = {}
     if endpoint.base_url is not None:
         table = {"name": provider_name(endpoint), "base_url": endpoint.base_url, "wire_api": "responses"}

@@ -1,12 +1,6 @@
-"""The ADK: its AgentConfig, and what it would drop or mistake (facts 3).
+"""The adapter for the `python` and `kagent` variants, which read an ADK AgentConfig.
 
-The `python` and `kagent` variants: an ADK AgentConfig and a private agent card (facts 3, 4.2).
-
-The model union of the ADK AgentConfig: keys and order as facts 3 states them.
-
-The name of an agent as the ADK takes it: an identifier, and not the one of its caller.
-
-Tools as the ADK tells them apart: by name alone, and of two with one name it calls the last.
+Key names and their order match the output of the kagent controller.
 """
 
 from __future__ import annotations
@@ -65,7 +59,7 @@ _SESSION_DATABASE = "sqlite+aiosqlite:////data/sessions.db"
 
 KEY_HEADERS: KeyHeaders = {
     "OPENAI_API_KEY": (("authorization", "Bearer "),),
-    # The first from version 2 of the client of Anthropic, the second before: kagent-adk takes either.
+    # The Anthropic client sends `authorization` since version 2, and `x-api-key` before that.
     "ANTHROPIC_API_KEY": (("authorization", "Bearer "), ("x-api-key", "")),
     "AZURE_OPENAI_API_KEY": (("api-key", ""),),
     "FOUNDRY_API_KEY": (("api-key", ""),),
@@ -87,7 +81,7 @@ _MODEL_TYPES = {
 }
 
 _MODEL_FIELDS: Mapping[str, tuple[tuple[str, str, str], ...]] = {
-    # provider: (key in the configuration, field of the block, kind)
+    # provider: (AgentConfig key, ModelConfig field, conversion)
     "OpenAI": (
         ("base_url", "baseUrl", "always"),
         ("frequency_penalty", "frequencyPenalty", "number"),
@@ -152,9 +146,9 @@ _RESERVED_AGENT_NAME = "user"
 def adapt(
     bundle: Bundle,
     policy: Policy,
-    record: CapabilityRecord,  # noqa: ARG001 - the configuration names no version of its runtime
+    record: CapabilityRecord,  # noqa: ARG001 - required by the Adapter protocol
 ) -> AdapterOutput:
-    """Write the configuration of one boundary, its sub-agents included."""
+    """Build the AgentConfig and agent card for a boundary."""
     diagnostics = list(check_agent_name(bundle))
     members = bundle.agent.members()
     config = _agent_config(bundle.agent, policy, diagnostics)
@@ -174,23 +168,23 @@ def adapt(
     )
 
 
-def is_reserved_env(name: str) -> bool:  # noqa: ARG001 - the runtime reads no other settings
-    """Nothing beyond what is reserved for every runtime."""
+def is_reserved_env(name: str) -> bool:  # noqa: ARG001 - required by the Adapter protocol
+    """Return False, because this runtime reserves no additional variables."""
     return False
 
 
-def can_express(requirement: Requirement) -> bool:  # noqa: ARG001 - what it has no key for is told by its field
-    """Whatever a bundle can hold."""
+def can_express(requirement: Requirement) -> bool:  # noqa: ARG001 - required by the Adapter protocol
+    """Return True. Fields that AgentConfig lacks are reported separately as `FieldIgnored`."""
     return True
 
 
 def origins(provider: Provider) -> tuple[str, ...]:
-    """The provider's own endpoint."""
+    """Return the provider's standard origins."""
     return provider.origins
 
 
 def config_paths(bundle: Bundle) -> dict[str, ConfigPaths]:
-    """Where each agent's values stand in the AgentConfig, by binding path."""
+    """Return the paths of each agent's settings in the AgentConfig, keyed by binding path."""
     return dict(_agent_paths(bundle.agent, f"env[{CONFIG_VARIABLE}]"))
 
 
@@ -249,7 +243,7 @@ def _agent_config(agent: AgentConfiguration, policy: Policy, diagnostics: list[D
 def tools_by_key(
     tools: tuple[McpTool | DedicatedTool, ...],
 ) -> dict[str, list[McpTool | DedicatedTool]]:
-    """Tools by the key of the configuration that lists them, which goes by transport."""
+    """Group tools by transport, under the AgentConfig keys `http_tools` and `sse_tools`."""
     keys = {"http_tools": McpProtocol.STREAMABLE_HTTP, "sse_tools": McpProtocol.SSE}
     return {
         key: [tool for tool in tools if tool_protocol(tool) is protocol] for key, protocol in keys.items()
@@ -284,7 +278,7 @@ def _connection_params(resolved: ResolvedServer) -> dict[str, Any]:
 
 
 def model_settings(provider: Provider) -> tuple[dict[str, Any], list[Diagnostic]]:
-    """The `model` object of an AgentConfig, a fault for each number that is none and each field not told."""
+    """Build the `model` object of an AgentConfig, and report invalid numbers and ignored fields."""
     model, block = provider.model, provider.block
     settings: dict[str, Any] = {"type": _MODEL_TYPES[model.provider], "model": provider.model_name[0]}
     settings.update(_common_settings(model.spec))
@@ -307,7 +301,7 @@ def model_settings(provider: Provider) -> tuple[dict[str, Any], list[Diagnostic]
 
 
 def _sort_keys(value: Any) -> Any:
-    """A value with the keys of its maps sorted, so that their order in a manifest does not show."""
+    """Sort mapping keys recursively, so that their order in the manifest does not affect the output."""
     if isinstance(value, dict):
         return {key: _sort_keys(value[key]) for key in sorted(value)}
     return [_sort_keys(item) for item in value] if isinstance(value, list) else value
@@ -323,7 +317,7 @@ def _common_settings(spec: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
 
 
 def tls_settings(disable_verify: bool, disable_system_cas: bool) -> Iterator[tuple[str, Any]]:
-    """The three TLS keys together, or none where nothing departs from the defaults (facts 2.1)."""
+    """Yield all three TLS settings, or nothing if the defaults apply."""
     if disable_verify or disable_system_cas:
         yield "tls_insecure_skip_verify", disable_verify
         yield "tls_ca_cert_path", ""
@@ -331,7 +325,7 @@ def tls_settings(disable_verify: bool, disable_system_cas: bool) -> Iterator[tup
 
 
 def _parse_number(text: str) -> float | None:
-    """A decimal number as Go's ParseFloat takes it, less its hexadecimal and infinite forms."""
+    """Parse a finite decimal number like Go's `strconv.ParseFloat`, or return None."""
     try:
         number = float(text) if text.isascii() and "_" not in text and text == text.strip() else None
     except ValueError:
@@ -350,33 +344,29 @@ def _invalid_number_error(provider: Provider, field: str) -> Diagnostic:
 
 
 def check_agent_name(bundle: Bundle) -> Iterator[Diagnostic]:
-    """A fault where the pair's root has a name with which the runtime does not start.
+    """Report a root agent name that ADK rejects.
 
-    Every other agent is named by its binding, which the tree has checked already (DESIGN 6).
+    Other agents take the name of their binding, which is validated when the tree is built.
     """
     if bundle.path:
         return
     name = runtime_name(bundle.agent.name)
     if name != _RESERVED_AGENT_NAME and name.isidentifier():
         return
-    why = (
-        "keeps that name for its caller"
-        if name == _RESERVED_AGENT_NAME
-        else "takes no name that begins with a digit"
-    )
+    why = "the name is reserved" if name == _RESERVED_AGENT_NAME else "names cannot start with a digit"
     yield bundle.agent.template.document.diagnostic(
         Reason.NAME_INVALID,
         ("metadata", "name"),
-        f"the `python` runtime does not start an agent `{name}`: it {why}",
+        f"invalid agent name `{name}` for the `python` runtime: {why}",
         hint="rename the AgentTemplate",
     )
 
 
 def check_tool_names(agent: AgentConfiguration) -> Iterator[Diagnostic]:
-    """A fault for each tool of one agent, its Shared agents among them, that has the name of another one.
+    """Report duplicate names among an agent's MCP tools and Shared agents.
 
-    Dedicated agents are not held against each other: all their tools are `invoke`, and the runtime that
-    serves them tells them apart by their bindings.
+    ADK identifies tools by name and would call only the last one. Dedicated agents are exempt: their tools
+    are all named `invoke`, and the runtime distinguishes them by binding.
     """
     first: dict[str, str] = {}
     for name, description, provenance in _tool_names(agent):
@@ -386,13 +376,14 @@ def check_tool_names(agent: AgentConfiguration) -> Iterator[Diagnostic]:
             yield provenance.document.diagnostic(
                 Reason.NAME_INVALID,
                 provenance.field,
-                f"{description} is called `{name}`, as is {first[name]}, and the runtime calls one of them only",
+                f"{description} and {first[name]} are both named `{name}`, so the runtime could call only"
+                " one",
                 hint="select one of them, or rename the binding or the tool",
             )
 
 
 def _tool_names(agent: AgentConfiguration) -> Iterator[tuple[str, str, Provenance]]:
-    """Each tool's name, what it is and where it is selected."""
+    """Yield the name, description and source field of each tool."""
     for tool in agent.tools:
         if isinstance(tool, McpTool):
             origin = tool.provenance

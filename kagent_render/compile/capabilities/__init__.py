@@ -1,8 +1,6 @@
-"""Versioned records of what each adapter and pinned runtime can do; authors never claim them.
+"""Capability records, which list what a specific version of a runtime supports.
 
-The names that a capability record may use, and what kind of value each has.
-
-A capability record: one adapter with one pinned runtime, and what conformance runs proved of it.
+See `docs/reference/runtimes.md` for the file format.
 """
 
 from __future__ import annotations
@@ -32,38 +30,39 @@ _MODALITY = re.compile("[a-z][a-z0-9./+-]{0,62}")
 
 
 CAPABILITY_DESCRIPTIONS: Mapping[str, str] = {
-    "nativeAgentTools": "Shared agents run in the runtime of their parent",
-    "maxNativeAgentDepth": "how many Shared levels may follow each other",
+    "nativeAgentTools": "Shared agents run in their parent's process",
+    "maxNativeAgentDepth": "maximum nesting depth of Shared agents",
     "dedicatedAgentTools": "Dedicated agents are called through one MCP tool each",
-    "mcpInjection": "MCP servers of a template are configured with exactly the selected tools",
-    "streaming": "a turn is streamed as it comes",
+    "mcpInjection": "agents get exactly the selected MCP tools",
+    "streaming": "responses are streamed",
     "interruption": "a turn can be stopped",
-    "inputRequired": "a turn can wait for the caller",
+    "inputRequired": "a turn can pause for more input from the caller",
     "approvals": "a tool can wait for approval",
-    "inputModalities": "what a caller may send",
-    "outputModalities": "what an agent may answer",
-    "resume": "a conversation goes on after its runtime was suspended",
-    "checkpoint": "a checkpoint holds everything of a conversation",
-    "skills": "the root's skills are loaded, and no others",
-    "childSkills": "the skills of a Shared agent are loaded for that agent",
-    "childTools": "a Shared agent may have `own` tools that its parent lacks, or `fewer` than its parent",
-    "privateDedicatedTools": "Dedicated agents of a parent are out of reach of its Shared agents",
-    "childModels": "a Shared agent may have another model than its parent",
-    "mcpTransports": "how MCP servers may be reached",
-    "mcpCredentials": "a header of an MCP server may be a Secret's value",
-    "modelProviders": "whose models an agent may have",
-    "modelOptions": "the options of a ModelConfig that reach the model",
+    "inputModalities": "supported input types",
+    "outputModalities": "supported output types",
+    "resume": "a conversation continues after the runtime is suspended and resumed",
+    "checkpoint": "a checkpoint captures the full conversation state",
+    "skills": "the root agent can use skills",
+    "childSkills": "Shared agents can use skills",
+    "childTools": "a Shared agent can have tools that its parent lacks (`own`), or omit some of its parent's"
+    " (`fewer`)",
+    "privateDedicatedTools": "a Shared agent cannot call its parent's Dedicated agents",
+    "childModels": "a Shared agent can use a different model from its parent",
+    "mcpTransports": "supported MCP transports",
+    "mcpCredentials": "MCP server headers can come from Secrets",
+    "modelProviders": "supported model providers",
+    "modelOptions": "supported ModelConfig options",
 }
-"""One line for each name, for the documentation."""
+"""The text of the capability table in the documentation."""
 
 CapabilityValue = bool | int | str | tuple[str, ...]
-"""True or False, a depth, `unproven`, or the members of a list such as modalities."""
+"""A boolean, a maximum depth, `unproven` or a list of supported items."""
 
 UNPROVEN = "unproven"
-"""What no conformance run has shown yet: never enabled."""
+"""The value of a capability that has not been tested."""
 
 CAPABILITY_TYPES: Mapping[str, str] = {
-    # The Harness status (facts 1.1)
+    # Published in the Harness status
     "nativeAgentTools": FLAG,
     "maxNativeAgentDepth": COUNT,
     "dedicatedAgentTools": FLAG,
@@ -76,7 +75,7 @@ CAPABILITY_TYPES: Mapping[str, str] = {
     "outputModalities": MEMBERS,
     "resume": FLAG,
     "checkpoint": FLAG,
-    # What a boundary can need beyond that (decision 25)
+    # Used only by the renderer
     "skills": FLAG,
     "childSkills": FLAG,
     "childTools": MEMBERS,
@@ -87,18 +86,18 @@ CAPABILITY_TYPES: Mapping[str, str] = {
     "modelProviders": MEMBERS,
     "modelOptions": MEMBERS,
 }
-"""`true`, `false` or `unproven`; a count may be a number, and members the list of those that are there."""
+"""The value type of each capability. All types also accept `true`, `false` and `unproven`."""
 
 
 def is_member(capability: str, text: str) -> bool:
-    """Whether a capability can hold a member: another one would deny, or prove, what nothing can need."""
+    """Return whether `text` is a valid item for a list capability."""
     if capability in _ALLOWED_MEMBERS:
         return text in _ALLOWED_MEMBERS[capability]
     return (_OPTION if capability == "modelOptions" else _MODALITY).fullmatch(text) is not None
 
 
 def describe_members(capability: str) -> str:
-    """What the members of a capability look like, for a hint."""
+    """Describe the valid items of a list capability, for use in a hint."""
     if capability in _ALLOWED_MEMBERS:
         return f"one of {', '.join(f'`{member}`' for member in _ALLOWED_MEMBERS[capability])}"
     return "`PROVIDER.option`, such as `OpenAI.seed`" if capability == "modelOptions" else "`text`"
@@ -106,9 +105,9 @@ def describe_members(capability: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Capability:
-    """One value of a record, and what showed it: the conformance run, or the reason of a denial.
+    """A capability's value and the evidence for it.
 
-    `others_open` is set where nobody has shown anything of the members that the value does not list.
+    If `others_unproven` is set, items missing from a list value are untested rather than unsupported.
     """
 
     value: CapabilityValue
@@ -117,19 +116,22 @@ class Capability:
 
 
 def format_capability(capability: Capability) -> str:
-    """A value in a few words."""
+    """Format a capability's value for display."""
     value = capability.value
     if isinstance(value, tuple):
         return ", ".join((*value, *(["others unproven"] if capability.others_unproven else []))) or "none"
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
-_DENIED = Capability(False, "the record does not name it")
+_DENIED = Capability(False, "not listed in the record")
 
 
 @dataclass(frozen=True, slots=True)
 class CapabilityRecord:
-    """What one runtime can do; `images` are the digests it holds for, `digest` that of the record itself."""
+    """The capabilities of one runtime version.
+
+    `images` lists the image digests that the record applies to. `digest` identifies the record's content.
+    """
 
     name: str
     version: str
@@ -143,15 +145,15 @@ class CapabilityRecord:
 
     @property
     def runtime(self) -> str:
-        """The runtime and its version."""
+        """The runtime's name and version."""
         return f"{self.runtime_name} {self.runtime_version}"
 
     def capability(self, name: str) -> Capability:
-        """What the record says of a capability; one that it does not name is denied."""
+        """Look up a capability. A missing entry counts as unsupported."""
         return self.capabilities.get(name, _DENIED)
 
     def denies(self, requirement: Requirement) -> bool:
-        """Whether the record says that the runtime lacks what a field needs, or has less of it."""
+        """Return whether the record marks a requirement as unsupported."""
         found = self.capability(requirement.capability)
         value = found.value
         if isinstance(value, tuple):
@@ -161,7 +163,7 @@ class CapabilityRecord:
         return isinstance(value, int) and value < requirement.minimum
 
     def is_unproven(self, requirement: Requirement) -> bool:
-        """Whether nobody has shown yet that the runtime has what a field needs."""
+        """Return whether the record marks a requirement as untested."""
         found = self.capability(requirement.capability)
         if isinstance(found.value, tuple):
             return found.others_unproven and requirement.member not in found.value
@@ -169,7 +171,7 @@ class CapabilityRecord:
 
 
 def choose_record(records: Sequence[CapabilityRecord], adapter: str, image: str) -> CapabilityRecord | None:
-    """The record that names the image's digest, else the adapter's default."""
+    """Return the record that lists the image's digest, or else the adapter's default."""
     candidates = [record for record in records if record.adapter == adapter]
     digest = image.rpartition("@")[2]
     by_image = [record for record in candidates if digest in record.images]

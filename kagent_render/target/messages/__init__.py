@@ -1,14 +1,15 @@
-"""Substrate's messages as protoc writes them out of `proto/`: `ateapi_pb2`, and June's `ateapi_june_pb2`.
+"""Substrate's protobuf messages, generated from `proto/`.
 
-Loading either loads protobuf, so that only what speaks to a server or reads its resources does.
+`ateapi_pb2` is for the target `ateapi/v0.4`, and `ateapi_june_pb2` is for `ate.dev/v1alpha1`. Importing
+either loads protobuf, which slows startup.
 """
 
 from typing import Final
 
 SERVICE: Final = "ateapi.Control"
-"""The service that both generations are called by; June's descriptors say `ateapi_june.Control`."""
+"""The gRPC service name of both APIs, although their local proto packages differ."""
 
 
 def call_path(method: str) -> str:
-    """Where gRPC finds a method of the service, for messages of either generation."""
+    """Return the gRPC path of a method in either API."""
     return f"/{SERVICE}/{method}"
