@@ -24,7 +24,7 @@ from kagent_render.net import sanitize_text
 from kagent_render.output.layout import LOCK, has_valid_path
 from kagent_render.source.config import TARGETS
 from kagent_render.target.ate_v1alpha1 import validate_resource
-from kagent_render.target.ateapi_rules import ALPHA, RELEASED
+from kagent_render.target.ateapi_rules import RELEASED
 from kagent_render.target.base import identity_hash, manifest_path
 from kagent_render.target.registry import get_target
 
@@ -44,7 +44,7 @@ MAX_LABELS: Final = 256
 
 _CREDENTIALS: Final = "ate-secret://k8s.io/default/"
 
-_RELEASES: Final = {"ateapi/v0.4": RELEASED, "ateapi/v0.4.0-alpha1": ALPHA}
+_RELEASES: Final = {"ateapi/v0.4": RELEASED}
 
 _CACHE_VERSION: Final = 1
 _SUFFIX: Final = ".json"

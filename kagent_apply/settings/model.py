@@ -106,7 +106,7 @@ class Settings(BaseModel):
     substrate: Annotated[str, AfterValidator(_validate_substrate)] = _setting(
         EMBEDDED, "embedded|dns:///HOST:PORT", "what runs actors: this process, or a Substrate"
     )
-    target: Literal["ate.dev/v1alpha1", "ateapi/v0.4", "ateapi/v0.4.0-alpha1"] = _setting(
+    target: Literal["ate.dev/v1alpha1", "ateapi/v0.4"] = _setting(
         "ateapi/v0.4", "TARGET", "the generation of a Substrate that is not embedded"
     )
     substrate_ca: Path | None = _setting(

@@ -30,7 +30,7 @@ from kagent_apply.substrate.driver import ActorName
 from kagent_apply.substrate.transport import StatusError
 from kagent_render.diagnostics.model import format_field
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
-from kagent_render.target.ateapi_rules import ALPHA, RELEASED
+from kagent_render.target.ateapi_rules import RELEASED
 from kagent_render.target.ateapi_validation import read_rules, read_template
 from kagent_render.target.messages import ateapi_pb2
 
@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from kagent_render.diagnostics.model import FieldPath
 
 
-RELEASES: Final = {"ateapi/v0.4": RELEASED, "ateapi/v0.4.0-alpha1": ALPHA}
+RELEASES: Final = {"ateapi/v0.4": RELEASED}
 """Targets whose revisions the newest generation takes, and the release that names their fields."""
 
 _RENDER_HINT: Final = "render the agent again, and commit it"

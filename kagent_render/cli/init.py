@@ -13,7 +13,6 @@ from kagent_render.errors import RenderError
 TARGETS = {
     "ate.dev/v1alpha1": "the custom resource of June 2026: Substrate before v0.0.22",
     "ateapi/v0.4": "the resource of Substrate's own API, after the custom resource: Substrate v0.4.0",
-    "ateapi/v0.4.0-alpha1": "the same, as kagent's own Substrate has it: the pre-release v0.4.0-alpha1",
 }
 """Each target with the Substrate releases that have it."""
 

@@ -26,6 +26,18 @@ if TYPE_CHECKING:
 
 
 TOOLS_URL = "KAGENT_TOOLS_URL"
+FIXED_NAMES = (
+    "KAGENT_NAME",
+    "KAGENT_NAMESPACE",
+    "KAGENT_URL",
+    "KAGENT_GRPC_URL",
+    "PORT",
+    "KAGENT_A2A_GRPC_ADDRESS",
+    "KAGENT_PRE_RESPONSE_TRACE_FLUSH",
+    TOOLS_URL,
+)
+"""The variables that the renderer sets, in output order."""
+RESERVED_NAMES = frozenset({*FIXED_NAMES, CONFIG_VARIABLE, CARD_VARIABLE, FILES_VARIABLE})
 
 
 def assemble_bundle(
@@ -104,21 +116,6 @@ def _egress_origins(agent: AgentConfiguration, adapter: Adapter, policy: Policy)
                 skill.source.origin, policy.s3_endpoint, policy.s3_region, policy.insecure_registries
             )
             yield from filter(None, (origin,))
-
-
-FIXED_NAMES = (
-    "KAGENT_NAME",
-    "KAGENT_NAMESPACE",
-    "KAGENT_URL",
-    "KAGENT_GRPC_URL",
-    "PORT",
-    "KAGENT_A2A_GRPC_ADDRESS",
-    "KAGENT_PRE_RESPONSE_TRACE_FLUSH",
-    TOOLS_URL,
-)
-"""The variables that the renderer sets, in output order."""
-
-RESERVED_NAMES = frozenset({*FIXED_NAMES, CONFIG_VARIABLE, CARD_VARIABLE, FILES_VARIABLE})
 
 
 def fixed_variables(name: str, namespace: str, policy: Policy, *, tools: bool) -> tuple[EnvVar, ...]:

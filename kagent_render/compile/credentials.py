@@ -25,28 +25,23 @@ from kagent_render.diagnostics.model import Severity, deduplicate
 from kagent_render.diagnostics.reasons import Reason
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Iterable, Iterator, Mapping
 
+    from kagent_render.api.hub import SecretKeyRef
     from kagent_render.compile.adapters.base import Adapter
     from kagent_render.compile.bundle import Bundle
+    from kagent_render.compile.env import EnvVar, Provenance
+    from kagent_render.compile.mcp import ResolvedServer
     from kagent_render.compile.origins import Destination
+    from kagent_render.compile.policy import Policy
     from kagent_render.compile.providers import Provider
     from kagent_render.diagnostics.model import Diagnostic
 
+    Environment = Mapping[str, EnvVar]
+    BoundHeaders = Mapping[tuple[str, str], "SecretHeader"]
 
 MAX_HEADERS: Final = 16
 """The maximum number of headers that one Substrate egress rule can replace."""
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from kagent_render.compile.adapters.base import Adapter
-    from kagent_render.compile.bundle import Bundle
-    from kagent_render.compile.mcp import ResolvedServer
-    from kagent_render.compile.origins import Destination
-    from kagent_render.compile.providers import Provider
-
-    Environment = Mapping[str, EnvVar]
 
 FRAMING_HEADERS: Final = frozenset(
     {
@@ -70,6 +65,18 @@ _SECRET_KEY = re.compile(r"(?!\.$|\.\.)[-._a-zA-Z0-9]{1,253}")
 _SENSITIVE_FIELDS = frozenset({"defaultHeaders", "env", "headersFrom"})
 _BEARER = "AWS_BEARER_TOKEN_BEDROCK"
 _OTHER_PROVIDER = "use a different model provider"
+_TOKEN_IN_SECRET = f"set `apiKeySecret` to a Secret with the key `{_BEARER}`"
+_SIGNING_PROVIDERS = {
+    "Bedrock": ("signs each request with its keys", _TOKEN_IN_SECRET),
+    "SAPAICore": ("exchanges its keys for a token", _OTHER_PROVIDER),
+}
+"""Providers whose clients need the real key, with an explanation and a hint."""
+_METADATA_PROVIDERS = {
+    "GeminiVertexAI": ("Google's", ("spec", "provider"), _OTHER_PROVIDER),
+    "AnthropicVertexAI": ("Google's", ("spec", "provider"), _OTHER_PROVIDER),
+    "Bedrock": ("AWS's", ("spec", "apiKeySecret"), _TOKEN_IN_SECRET),
+}
+"""Providers that get credentials from a metadata server, as (cloud, field, hint)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,17 +91,16 @@ class SecretHeader:
     origin: Provenance
 
 
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
+@dataclass(frozen=True, slots=True)
+class LiteralHeader:
+    """A request header whose value does not come from a Secret.
 
-    from kagent_render.api.hub import SecretKeyRef
-    from kagent_render.compile.adapters.base import Adapter
-    from kagent_render.compile.bundle import Bundle
-    from kagent_render.compile.env import EnvVar, Provenance
-    from kagent_render.compile.policy import Policy
-    from kagent_render.diagnostics.model import Diagnostic
+    `header` is None for `apiKeyPassthrough`, which may use any header.
+    """
 
-    BoundHeaders = Mapping[tuple[str, str], SecretHeader]
+    destination: Destination
+    header: str | None
+    origin: Provenance
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,13 +150,43 @@ def bind_credentials(
     diagnostics += _check_schemes(bundle, adapter, bound)
     diagnostics += _check_tools_host(bundle, bound, policy)
     admitted, excess = _limit_headers(bound)
-    diagnostics += (
-        *excess,
-        *_check_plaintext(sent),
-    )
+    # Warnings go last, so that deduplication prefers an error at the same field.
+    diagnostics += (*excess, *_check_plaintext(sent))
     variables = _variables_by_header(sent)
     bindings = [_make_binding(key, admitted[key], variables[key]) for key in sorted(admitted)]
     return tuple(bindings), deduplicate(diagnostics)
+
+
+def egress_rules(
+    namespace: str, origins: tuple[str, ...], bindings: tuple[CredentialBinding, ...]
+) -> list[dict[str, Any]]:
+    """Build the `rules` of an EgressPolicy as protojson, with one rule per origin in sorted order."""
+    destinations = {str(found): found for found in map(parse_destination, origins)}
+    return [_egress_rule(namespace, destinations[origin], bindings) for origin in sorted(destinations)]
+
+
+def _egress_rule(
+    namespace: str, destination: Destination, bindings: Iterable[CredentialBinding]
+) -> dict[str, Any]:
+    rule: dict[str, Any] = {
+        "hostnames": [destination.host],
+        "ports": {"numbers": [destination.port]},
+    }
+    host_bindings = [binding for binding in bindings if binding.hostname == destination.host]
+    if host_bindings:
+        host_bindings.sort(key=lambda binding: binding.header)
+        rule["effects"] = {
+            "replaceHeaders": [_header_replacement(namespace, binding) for binding in host_bindings]
+        }
+    return {destination.scheme: rule}
+
+
+def _header_replacement(namespace: str, binding: CredentialBinding) -> dict[str, str]:
+    return {
+        "header": binding.header,
+        **({"prefix": binding.prefix} if binding.prefix else {}),
+        "credentialUri": credential_uri(namespace, binding.secret),
+    }
 
 
 def _make_binding(key: tuple[str, str], use: SecretHeader, variables: set[str]) -> CredentialBinding:
@@ -284,18 +320,6 @@ def _check_plaintext(uses: Iterable[SecretHeader]) -> Iterator[Diagnostic]:
             )
 
 
-@dataclass(frozen=True, slots=True)
-class LiteralHeader:
-    """A request header whose value does not come from a Secret.
-
-    `header` is None for `apiKeyPassthrough`, which may use any header.
-    """
-
-    destination: Destination
-    header: str | None
-    origin: Provenance
-
-
 def secret_headers(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterator[SecretHeader]:
     """Yield the headers that come from Secrets, first for models and then for MCP servers.
 
@@ -390,21 +414,6 @@ def _harness_override(variable: EnvVar) -> Iterator[Provenance]:
         yield Provenance(variable.origin.document, (*variable.origin.field[:-1], "value"))
 
 
-_TOKEN_IN_SECRET = f"set `apiKeySecret` to a Secret with the key `{_BEARER}`"
-_SIGNING_PROVIDERS = {
-    "Bedrock": ("signs each request with its keys", _TOKEN_IN_SECRET),
-    "SAPAICore": ("exchanges its keys for a token", _OTHER_PROVIDER),
-}
-"""Providers whose clients need the real key, with an explanation and a hint."""
-
-_METADATA_PROVIDERS = {
-    "GeminiVertexAI": ("Google's", ("spec", "provider"), _OTHER_PROVIDER),
-    "AnthropicVertexAI": ("Google's", ("spec", "provider"), _OTHER_PROVIDER),
-    "Bedrock": ("AWS's", ("spec", "apiKeySecret"), _TOKEN_IN_SECRET),
-}
-"""Providers that get credentials from a metadata server, as (cloud, field, hint)."""
-
-
 def _credential_diagnostic(
     origin: Provenance, message: str, hint: str, severity: Severity = Severity.ERROR
 ) -> Diagnostic:
@@ -492,35 +501,3 @@ def _check_metadata_credentials(provider: Provider, env: Environment) -> Iterato
 
 def _header_field(use: SecretHeader) -> Provenance:
     return Provenance(use.origin.document, (*use.origin.field[:-1], "name"))
-
-
-def egress_rules(
-    namespace: str, origins: tuple[str, ...], bindings: tuple[CredentialBinding, ...]
-) -> list[dict[str, Any]]:
-    """Build the `rules` of an EgressPolicy as protojson, with one rule per origin in sorted order."""
-    destinations = {str(found): found for found in map(parse_destination, origins)}
-    return [_egress_rule(namespace, destinations[origin], bindings) for origin in sorted(destinations)]
-
-
-def _egress_rule(
-    namespace: str, destination: Destination, bindings: Iterable[CredentialBinding]
-) -> dict[str, Any]:
-    rule: dict[str, Any] = {
-        "hostnames": [destination.host],
-        "ports": {"numbers": [destination.port]},
-    }
-    host_bindings = [binding for binding in bindings if binding.hostname == destination.host]
-    if host_bindings:
-        host_bindings.sort(key=lambda binding: binding.header)
-        rule["effects"] = {
-            "replaceHeaders": [_header_replacement(namespace, binding) for binding in host_bindings]
-        }
-    return {destination.scheme: rule}
-
-
-def _header_replacement(namespace: str, binding: CredentialBinding) -> dict[str, str]:
-    return {
-        "header": binding.header,
-        **({"prefix": binding.prefix} if binding.prefix else {}),
-        "credentialUri": credential_uri(namespace, binding.secret),
-    }

@@ -13,7 +13,6 @@ from kagent_render.gotemplate.errors import TemplateError, TemplateExecutionErro
 
 if TYPE_CHECKING:
     from kagent_render.diagnostics.model import Diagnostic, FieldPath
-    from kagent_render.gotemplate.exec import TemplateContext
 
 
 ConfigMapLookup = Callable[[str], ConfigMap | None]
@@ -109,16 +108,11 @@ def _source_keys(
 
 def _render(text: str, template: AgentTemplate, sources: dict[str, str]) -> tuple[str, tuple[str, ...]]:
     # Most prompts are plain text, so import the template engine only when needed.
-    from kagent_render.gotemplate.exec import parse_template
+    from kagent_render.gotemplate.exec import TemplateContext, parse_template
 
-    rendering = parse_template(text).render_with_uses(_context(template), sources)
+    context = TemplateContext(template.name, template.namespace, template.description, tool_names(template))
+    rendering = parse_template(text).render_with_uses(context, sources)
     return rendering.text, rendering.included
-
-
-def _context(template: AgentTemplate) -> TemplateContext:
-    from kagent_render.gotemplate.exec import TemplateContext
-
-    return TemplateContext(template.name, template.namespace, template.description, tool_names(template))
 
 
 def _missing_config_map_error(template: AgentTemplate, name: str, field: FieldPath) -> Diagnostic:

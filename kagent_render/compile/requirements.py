@@ -31,6 +31,23 @@ _TRANSPORTS = {McpProtocol.STREAMABLE_HTTP: "streamable-http", McpProtocol.SSE: 
 
 _USE_OTHER_HARNESS = "attach the template to another Harness"
 _USE_DEDICATED = "set `isolation: Dedicated` on the agent's binding"
+_HINTS: Mapping[str, str] = {
+    "nativeAgentTools": f"{_USE_DEDICATED}, or {_USE_OTHER_HARNESS}",
+    "maxNativeAgentDepth": f"{_USE_DEDICATED}, or {_USE_OTHER_HARNESS}",
+    "dedicatedAgentTools": f"set `isolation: Shared` on the binding, or {_USE_OTHER_HARNESS}",
+    "mcpInjection": _USE_OTHER_HARNESS,
+    "inputModalities": f"add it to the record if the runtime supports it, or {_USE_OTHER_HARNESS}",
+    "outputModalities": f"add it to the record if the runtime supports it, or {_USE_OTHER_HARNESS}",
+    "skills": f"remove the skill, or {_USE_OTHER_HARNESS}",
+    "childSkills": f"remove the skill, {_USE_DEDICATED}, or {_USE_OTHER_HARNESS}",
+    "childTools": f"select the same tools in parent and child, or {_USE_DEDICATED}",
+    "privateDedicatedTools": f"{_USE_DEDICATED}, or {_USE_OTHER_HARNESS}",
+    "childModels": f"choose the parent's ModelConfig, or {_USE_DEDICATED}",
+    "mcpTransports": f"bind a server with a supported transport, or {_USE_OTHER_HARNESS}",
+    "mcpCredentials": f"bind a server that needs no Secret, or {_USE_OTHER_HARNESS}",
+    "modelProviders": f"use a different model provider, or {_USE_OTHER_HARNESS}",
+    "modelOptions": f"remove the option, or {_USE_OTHER_HARNESS}",
+}
 
 
 def derive_requirements(agent: AgentConfiguration) -> tuple[Requirement, ...]:
@@ -203,25 +220,6 @@ def _unproven_warning(needs: list[Requirement], record: CapabilityRecord) -> Dia
 def _format_requirements(needs: list[Requirement]) -> str:
     names = [f"`{requirement}`" for requirement in needs]
     return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
-
-
-_HINTS: Mapping[str, str] = {
-    "nativeAgentTools": f"{_USE_DEDICATED}, or {_USE_OTHER_HARNESS}",
-    "maxNativeAgentDepth": f"{_USE_DEDICATED}, or {_USE_OTHER_HARNESS}",
-    "dedicatedAgentTools": f"set `isolation: Shared` on the binding, or {_USE_OTHER_HARNESS}",
-    "mcpInjection": _USE_OTHER_HARNESS,
-    "inputModalities": f"add it to the record if the runtime supports it, or {_USE_OTHER_HARNESS}",
-    "outputModalities": f"add it to the record if the runtime supports it, or {_USE_OTHER_HARNESS}",
-    "skills": f"remove the skill, or {_USE_OTHER_HARNESS}",
-    "childSkills": f"remove the skill, {_USE_DEDICATED}, or {_USE_OTHER_HARNESS}",
-    "childTools": f"select the same tools in parent and child, or {_USE_DEDICATED}",
-    "privateDedicatedTools": f"{_USE_DEDICATED}, or {_USE_OTHER_HARNESS}",
-    "childModels": f"choose the parent's ModelConfig, or {_USE_DEDICATED}",
-    "mcpTransports": f"bind a server with a supported transport, or {_USE_OTHER_HARNESS}",
-    "mcpCredentials": f"bind a server that needs no Secret, or {_USE_OTHER_HARNESS}",
-    "modelProviders": f"use a different model provider, or {_USE_OTHER_HARNESS}",
-    "modelOptions": f"remove the option, or {_USE_OTHER_HARNESS}",
-}
 
 
 def capability_hint(capability: str) -> str:

@@ -7,6 +7,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from kagent_render.api.hub import ArtifactSource
+from kagent_render.api.source_identity import format_source, source_identity
+from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.package import LockedContent, Package, PinnedSelection
 from kagent_render.compile.bundle import ResolvedSkill
 from kagent_render.compile.env import Provenance
@@ -14,21 +16,23 @@ from kagent_render.diagnostics.model import Severity
 from kagent_render.diagnostics.reasons import Reason
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-
-if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
     from kagent_render.api.hub import AgentTemplate
-    from kagent_render.artifacts.errors import ArtifactError
     from kagent_render.artifacts.skills.skill import ContentFinding
     from kagent_render.diagnostics.model import Diagnostic, FieldPath
 
     Packages = Mapping[ArtifactSource, Package | LockedContent | ArtifactError]
 
-
 _SEVERITY_ORDER: Final = (Severity.ERROR, Severity.WARNING, Severity.INFO)
+
+
+@dataclass(frozen=True, slots=True)
+class PinnedSkill:
+    """A skill's name and the tree digest of its directory."""
+
+    name: str
+    digest: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,8 +183,6 @@ class _ArtifactPinner:
         return locked
 
     def _pin(self, source: ArtifactSource, selection: PinnedSelection) -> None:
-        from kagent_render.api.source_identity import source_identity
-
         skills = tuple(PinnedSkill(name, digest) for name, digest in selection.skills.items())
         identity = source_identity(source)
         self.artifacts.append(
@@ -216,7 +218,7 @@ class _ArtifactPinner:
             message = "; ".join(finding.message for finding in group)
             hint = worst.hint or next((finding.hint for finding in group if finding.hint), None)
             if not worst.is_error:
-                message = f"{_text(source)}: {message}"
+                message = f"{format_source(source)}: {message}"
             self._add_diagnostic(reason, path, message, hint, worst.severity)
 
     def _select(self, name: str, source: ArtifactSource, digest: str, field: FieldPath) -> None:
@@ -227,8 +229,6 @@ def _unavailable_error(
     source: ArtifactSource, outcome: LockedContent | ArtifactError, names: tuple[str, ...], *, plugin: bool
 ) -> ArtifactError:
     """Explain why content is unavailable. A conflict between locks takes precedence."""
-    from kagent_render.artifacts.errors import ArtifactError
-
     if not isinstance(outcome, LockedContent):
         return outcome
     contradiction = outcome.find_conflict(names, plugin=plugin)
@@ -237,22 +237,8 @@ def _unavailable_error(
     expected, found = contradiction
     return ArtifactError(
         Reason.ARTIFACT_DIGEST_MISMATCH,
-        f"locks disagree about the digest of {_text(source)}, which is not available offline: one has"
+        f"locks disagree about the digest of {format_source(source)}, which is not available offline: one has"
         f" `{expected}`, another has `{found}`",
         hint="a lock or the source may have been tampered with; restore the locks from Git, or run"
         " `kagent-render verify` with network access",
     )
-
-
-def _text(source: ArtifactSource) -> str:
-    from kagent_render.api.source_identity import format_source
-
-    return format_source(source)
-
-
-@dataclass(frozen=True, slots=True)
-class PinnedSkill:
-    """A skill's name and the tree digest of its directory."""
-
-    name: str
-    digest: str

@@ -5,17 +5,17 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
+from kagent_render.errors import RenderError
 from kagent_render.gotemplate.runes import is_printable
 
 _BYTES_PER_STEP: Final = 8
 
 
-class TemplateError(Exception):
+class TemplateError(RenderError):
     """An error in a template. `line` and `column` are 1-based and relative to the template text."""
 
     def __init__(self, message: str, line: int, column: int = 1) -> None:
         super().__init__(message)
-        self.message = message
         self.line = line
         self.column = column
 
@@ -28,7 +28,7 @@ class TemplateExecutionError(TemplateError):
     """The template failed while rendering."""
 
 
-class EvaluationError(Exception):
+class EvaluationError(RenderError):
     """An error without a position. The parser or executor converts it to a `TemplateError`."""
 
 

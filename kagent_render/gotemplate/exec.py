@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Final
 
+from kagent_render.diagnostics.wording import find_similar, plural
 from kagent_render.gotemplate.errors import (
     DEFAULT_LIMITS,
     Budget,
@@ -197,12 +198,10 @@ class Execution:
 
 
 def _suggest_keys(key: str, sources: Mapping[str, str]) -> str:
-    from difflib import get_close_matches
-
     known = sorted(sources)
     if not known:
         return "there are no data sources"
-    nearest = sorted(get_close_matches(key[:300], known, n=3, cutoff=0.5)) or known[:3]
+    nearest = sorted(find_similar(key, known, cutoff=0.5)) or known[:3]
     return "available keys include " + ", ".join(quote_snippet(key) for key in nearest)
 
 
@@ -429,7 +428,7 @@ class Evaluator:
         function = self._execution.functions[word.name]
         if not function.accepts(count):
             least = "at least " if function.variadic else ""
-            wanted = f"{function.arguments} argument{'s' * (function.arguments != 1)}"
+            wanted = plural(function.arguments, "argument")
             raise EvaluationError(f"`{word.name}` takes {least}{wanted}, not {count}")
         return self._call_builtin(dot, word, operands, piped)
 

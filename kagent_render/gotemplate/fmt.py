@@ -67,6 +67,33 @@ def sprintln(values: Sequence[Value], budget: Budget) -> bytes:
     return printer.text()
 
 
+def sprintf(format_text: bytes, values: Sequence[Value], budget: Budget) -> bytes:
+    """Format values like `fmt.Sprintf`.
+
+    Raises:
+        EvaluationError: Formatting exceeds the budget or uses an unsupported feature.
+    """
+    return _Formatter(format_text, values, budget).run()
+
+
+@dataclass(slots=True)
+class Flags:
+    """The flags, width and precision of a format directive.
+
+    `sharp_v` and `plus_v` represent `%#v` and `%+v`. `precision` is None if it was not specified.
+    """
+
+    sharp: bool = False
+    zero: bool = False
+    plus: bool = False
+    minus: bool = False
+    space: bool = False
+    sharp_v: bool = False
+    plus_v: bool = False
+    width: int = 0
+    precision: int | None = None
+
+
 class Printer:
     """An output buffer that formats values using the current `flags`."""
 
@@ -184,15 +211,6 @@ class Printer:
         text = _fmt_integer(value, 16, "v", self.flags)
         self.flags.sharp = sharp
         return text
-
-
-def sprintf(format_text: bytes, values: Sequence[Value], budget: Budget) -> bytes:
-    """Format values like `fmt.Sprintf`.
-
-    Raises:
-        EvaluationError: Formatting exceeds the budget or uses an unsupported feature.
-    """
-    return _Formatter(format_text, values, budget).run()
 
 
 class _Formatter:
@@ -363,24 +381,6 @@ class _Formatter:
                 self.printer.write(type_name(value) + b"=")
             self.printer.show(value, "v")
         self.printer.write(b")")
-
-
-@dataclass(slots=True)
-class Flags:
-    """The flags, width and precision of a format directive.
-
-    `sharp_v` and `plus_v` represent `%#v` and `%+v`. `precision` is None if it was not specified.
-    """
-
-    sharp: bool = False
-    zero: bool = False
-    plus: bool = False
-    minus: bool = False
-    space: bool = False
-    sharp_v: bool = False
-    plus_v: bool = False
-    width: int = 0
-    precision: int | None = None
 
 
 def pad(text: bytes, flags: Flags, *, zeros: bool = True) -> bytes:

@@ -34,6 +34,9 @@ _JS: Final = {
     "=": "\\u003D",
 }
 _UNRESERVED: Final = frozenset(b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_.~")
+_QUERY: Final = tuple(
+    chr(byte) if byte in _UNRESERVED else "+" if byte == 0x20 else f"%{byte:02X}" for byte in range(256)
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,31 +128,9 @@ def is_equal_to_any(values: Sequence[Value]) -> bool:
     return any(_is_equal(first, other) for other in others)
 
 
-def is_greater_or_equal(values: Sequence[Value]) -> bool:
-    """Implement `ge`."""
-    return not is_less(values)
-
-
-def is_greater(values: Sequence[Value]) -> bool:
-    """Implement `gt`."""
-    return not is_less_or_equal(values)
-
-
-def escape_html(values: Sequence[Value], budget: Budget) -> bytes:
-    """Print the values and escape the result for HTML."""
-    text = runes.decode(_print_arguments(values, budget))
-    return "".join(_HTML.get(c, c) for c in text).encode("utf-8", "surrogateescape")
-
-
-def escape_js(values: Sequence[Value], budget: Budget) -> bytes:
-    """Print the values and escape the result for a JavaScript string."""
-    text = runes.decode(_print_arguments(values, budget))
-    return "".join(_escape_js_character(c) for c in text).encode("utf-8", "surrogateescape")
-
-
-def is_less_or_equal(values: Sequence[Value]) -> bool:
-    """Implement `le`."""
-    return is_less(values) or _is_equal(values[0], values[1])
+def is_unequal(values: Sequence[Value]) -> bool:
+    """Implement `ne`."""
+    return not _is_equal(values[0], values[1])
 
 
 def is_less(values: Sequence[Value]) -> bool:
@@ -171,14 +152,19 @@ def is_less(values: Sequence[Value]) -> bool:
     return left < right
 
 
-def is_unequal(values: Sequence[Value]) -> bool:
-    """Implement `ne`."""
-    return not _is_equal(values[0], values[1])
+def is_less_or_equal(values: Sequence[Value]) -> bool:
+    """Implement `le`."""
+    return is_less(values) or _is_equal(values[0], values[1])
 
 
-def escape_query(values: Sequence[Value], budget: Budget) -> bytes:
-    """Print the values and escape the result for a URL query."""
-    return "".join(_QUERY[byte] for byte in _print_arguments(values, budget)).encode()
+def is_greater(values: Sequence[Value]) -> bool:
+    """Implement `gt`."""
+    return not is_less_or_equal(values)
+
+
+def is_greater_or_equal(values: Sequence[Value]) -> bool:
+    """Implement `ge`."""
+    return not is_less(values)
 
 
 def _is_equal(left: Value, right: Value) -> bool:
@@ -189,6 +175,35 @@ def _is_equal(left: Value, right: Value) -> bool:
     if isinstance(left, Strings | Struct):
         raise EvaluationError(f"{describe_type(left)} cannot be compared")
     return _unwrap_byte(left) == _unwrap_byte(right)
+
+
+def _unwrap_byte(value: Value) -> Value:
+    return value.value if isinstance(value, Byte) else value
+
+
+def _comparison_kind(value: Value) -> type:
+    return int if isinstance(value, Byte) else type(value)
+
+
+def _incomparable_error(left: Value, right: Value) -> EvaluationError:
+    return EvaluationError(f"{describe_type(left)} and {describe_type(right)} cannot be compared")
+
+
+def escape_html(values: Sequence[Value], budget: Budget) -> bytes:
+    """Print the values and escape the result for HTML."""
+    text = runes.decode(_print_arguments(values, budget))
+    return "".join(_HTML.get(c, c) for c in text).encode("utf-8", "surrogateescape")
+
+
+def escape_js(values: Sequence[Value], budget: Budget) -> bytes:
+    """Print the values and escape the result for a JavaScript string."""
+    text = runes.decode(_print_arguments(values, budget))
+    return "".join(_escape_js_character(c) for c in text).encode("utf-8", "surrogateescape")
+
+
+def escape_query(values: Sequence[Value], budget: Budget) -> bytes:
+    """Print the values and escape the result for a URL query."""
+    return "".join(_QUERY[byte] for byte in _print_arguments(values, budget)).encode()
 
 
 def _print_arguments(values: Sequence[Value], budget: Budget) -> bytes:
@@ -205,23 +220,6 @@ def _escape_js_character(character: str) -> str:
     if rune < 0x80 or runes.is_printable(rune) or runes.invalid_byte(character) is not None:
         return character
     return f"\\u{rune:04X}"
-
-
-def _unwrap_byte(value: Value) -> Value:
-    return value.value if isinstance(value, Byte) else value
-
-
-def _comparison_kind(value: Value) -> type:
-    return int if isinstance(value, Byte) else type(value)
-
-
-def _incomparable_error(left: Value, right: Value) -> EvaluationError:
-    return EvaluationError(f"{describe_type(left)} and {describe_type(right)} cannot be compared")
-
-
-_QUERY: Final = tuple(
-    chr(byte) if byte in _UNRESERVED else "+" if byte == 0x20 else f"%{byte:02X}" for byte in range(256)
-)
 
 
 BUILTINS: Final = {

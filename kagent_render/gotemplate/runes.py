@@ -20,6 +20,81 @@ SPACES: Final = (
 
 _BYTE_ESCAPES: Final = range(0xDC80, 0xDD00)
 
+
+def is_letter(rune: int) -> bool:
+    """Return the result of Go's `unicode.IsLetter`."""
+    if rune < 0x80:
+        return 0x41 <= rune <= 0x5A or 0x61 <= rune <= 0x7A
+    return _within(rune, _parse_ranges(LETTERS))
+
+
+def is_digit(rune: int) -> bool:
+    """Return the result of Go's `unicode.IsDigit`."""
+    if rune < 0x80:
+        return 0x30 <= rune <= 0x39
+    return _within(rune, _parse_ranges(DIGITS))
+
+
+def is_printable(rune: int) -> bool:
+    """Return the result of Go's `strconv.IsPrint`."""
+    if rune < 0x80:
+        return 0x20 <= rune < 0x7F
+    return _within(rune, _parse_ranges(PRINTABLE))
+
+
+def is_alphanumeric(character: str) -> bool:
+    """Return whether a character is allowed in a template identifier."""
+    if character.isascii():
+        return character.isalnum() or character == "_"
+    return is_letter(ord(character)) or is_digit(ord(character))
+
+
+def is_valid(rune: int) -> bool:
+    """Return whether `rune` is in the Unicode range and is not a surrogate."""
+    return 0 <= rune < 0xD800 or 0xE000 <= rune <= 0x10FFFF
+
+
+def encode(rune: int) -> bytes:
+    """Encode a rune as UTF-8, using U+FFFD if it is invalid."""
+    return chr(rune if is_valid(rune) else REPLACEMENT).encode()
+
+
+def decode(text: bytes) -> str:
+    """Decode UTF-8, keeping invalid bytes as surrogates that `invalid_byte` can recover."""
+    return text.decode("utf-8", "surrogateescape")
+
+
+def invalid_byte(character: str) -> int | None:
+    """Return the invalid byte that `decode` mapped to this character, or None."""
+    rune = ord(character)
+    return rune - 0xDC00 if rune in _BYTE_ESCAPES else None
+
+
+def count(text: bytes) -> int:
+    """Count the runes in `text`. Each invalid byte counts as one rune."""
+    return len(text) if text.isascii() else len(decode(text))
+
+
+def truncate(text: bytes, runes: int) -> bytes:
+    """Return the first `runes` runes of `text`."""
+    if len(text) <= runes:
+        return text
+    # A rune has at most four bytes, so this slice cannot split any of the requested runes.
+    return decode(text[: 4 * runes])[:runes].encode("utf-8", "surrogateescape")
+
+
+@functools.cache
+def _parse_ranges(text: str) -> tuple[list[int], list[int]]:
+    bounds = [word.partition("-") for word in text.split()]
+    return [int(first, 16) for first, _, _ in bounds], [int(last or first, 16) for first, _, last in bounds]
+
+
+def _within(rune: int, ranges: tuple[list[int], list[int]]) -> bool:
+    firsts, lasts = ranges
+    index = bisect_right(firsts, rune) - 1
+    return index >= 0 and rune <= lasts[index]
+
+
 LETTERS: Final = """
     aa b5 ba c0-d6 d8-f6 f8-2c1 2c6-2d1 2e0-2e4 2ec 2ee 370-374 376-377 37a-37d 37f 386 388-38a 38c
     38e-3a1 3a3-3f5 3f7-481 48a-52f 531-556 559 560-588 5d0-5ea 5ef-5f2 620-64a 66e-66f 671-6d3 6d5
@@ -88,7 +163,6 @@ LETTERS: Final = """
     2a700-2b81d 2b820-2cead 2ceb0-2ebe0 2ebf0-2ee5d 2f800-2fa1d 30000-3134a 31350-33479
 """
 """Hexadecimal ranges that match Go's `unicode.IsLetter`."""
-
 DIGITS: Final = """
     660-669 6f0-6f9 7c0-7c9 966-96f 9e6-9ef a66-a6f ae6-aef b66-b6f be6-bef c66-c6f ce6-cef d66-d6f
     de6-def e50-e59 ed0-ed9 f20-f29 1040-1049 1090-1099 17e0-17e9 1810-1819 1946-194f 19d0-19d9 1a80-1a89
@@ -100,7 +174,6 @@ DIGITS: Final = """
     1e2f0-1e2f9 1e4f0-1e4f9 1e5f1-1e5fa 1e950-1e959 1fbf0-1fbf9
 """
 """Hexadecimal ranges that match Go's `unicode.IsDigit`."""
-
 PRINTABLE: Final = """
     a1-ac ae-377 37a-37f 384-38a 38c 38e-3a1 3a3-52f 531-556 559-58a 58d-58f 591-5c7 5d0-5ea 5ef-5f4
     606-61b 61d-6dc 6de-70d 710-74a 74d-7b1 7c0-7fa 7fd-82d 830-83e 840-85b 85e 860-86a 870-88f 897-8e1
@@ -181,77 +254,3 @@ PRINTABLE: Final = """
     2ebf0-2ee5d 2f800-2fa1d 30000-3134a 31350-33479 e0100-e01ef
 """
 """Hexadecimal ranges that match Go's `strconv.IsPrint`."""
-
-
-def is_letter(rune: int) -> bool:
-    """Return the result of Go's `unicode.IsLetter`."""
-    if rune < 0x80:
-        return 0x41 <= rune <= 0x5A or 0x61 <= rune <= 0x7A
-    return _within(rune, _parse_ranges(LETTERS))
-
-
-def is_digit(rune: int) -> bool:
-    """Return the result of Go's `unicode.IsDigit`."""
-    if rune < 0x80:
-        return 0x30 <= rune <= 0x39
-    return _within(rune, _parse_ranges(DIGITS))
-
-
-def is_printable(rune: int) -> bool:
-    """Return the result of Go's `strconv.IsPrint`."""
-    if rune < 0x80:
-        return 0x20 <= rune < 0x7F
-    return _within(rune, _parse_ranges(PRINTABLE))
-
-
-def is_alphanumeric(character: str) -> bool:
-    """Return whether a character is allowed in a template identifier."""
-    if character.isascii():
-        return character.isalnum() or character == "_"
-    return is_letter(ord(character)) or is_digit(ord(character))
-
-
-def is_valid(rune: int) -> bool:
-    """Return whether `rune` is in the Unicode range and is not a surrogate."""
-    return 0 <= rune < 0xD800 or 0xE000 <= rune <= 0x10FFFF
-
-
-def encode(rune: int) -> bytes:
-    """Encode a rune as UTF-8, using U+FFFD if it is invalid."""
-    return chr(rune if is_valid(rune) else REPLACEMENT).encode()
-
-
-def decode(text: bytes) -> str:
-    """Decode UTF-8, keeping invalid bytes as surrogates that `invalid_byte` can recover."""
-    return text.decode("utf-8", "surrogateescape")
-
-
-def invalid_byte(character: str) -> int | None:
-    """Return the invalid byte that `decode` mapped to this character, or None."""
-    rune = ord(character)
-    return rune - 0xDC00 if rune in _BYTE_ESCAPES else None
-
-
-def count(text: bytes) -> int:
-    """Count the runes in `text`. Each invalid byte counts as one rune."""
-    return len(text) if text.isascii() else len(decode(text))
-
-
-def truncate(text: bytes, runes: int) -> bytes:
-    """Return the first `runes` runes of `text`."""
-    if len(text) <= runes:
-        return text
-    # A rune has at most four bytes, so this slice cannot split any of the requested runes.
-    return decode(text[: 4 * runes])[:runes].encode("utf-8", "surrogateescape")
-
-
-@functools.cache
-def _parse_ranges(text: str) -> tuple[list[int], list[int]]:
-    bounds = [word.partition("-") for word in text.split()]
-    return [int(first, 16) for first, _, _ in bounds], [int(last or first, 16) for first, _, last in bounds]
-
-
-def _within(rune: int, ranges: tuple[list[int], list[int]]) -> bool:
-    firsts, lasts = ranges
-    index = bisect_right(firsts, rune) - 1
-    return index >= 0 and rune <= lasts[index]

@@ -11,15 +11,11 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from kagent_render.compile.adapters import get_adapter
-from kagent_render.compile.capabilities import UNPROVEN
 from kagent_render.compile.capabilities.loader import (
     RECORD_API_VERSION,
     RECORD_KIND,
     RecordInvalidError,
-    declared_capabilities,
-    read_derived_record,
-    read_record,
-    transcript_digest,
+    read_custom_record,
 )
 from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
@@ -114,14 +110,7 @@ class _RecordLoader:
         self.custom[record.name] = document
 
     def _decode(self, value: Any) -> CapabilityRecord:
-        identity = _digest(value)
-        record = read_derived_record(value, identity, self._built_in) or read_record(value, identity)
-        proven = any(found.value not in (False, UNPROVEN) for found in declared_capabilities(value).values())
-        if transcript_digest(value) is None and proven:
-            message = "a record that proves anything carries the digest of its conformance transcript"
-            hint = "set `spec.transcript`, or write `unproven` for what no run has shown"
-            raise RecordInvalidError(("spec", "transcript"), message, hint)
-        return record
+        return read_custom_record(value, _digest(value), self._built_in)
 
     def _add_error(self, path: str, line: int, column: int, message: str, hint: str) -> None:
         source = SourcePosition(path, line, column)

@@ -11,7 +11,6 @@ from kagent_render.api.syntax import is_dns_label, is_label_key, is_label_value
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.json import canonical_json
 from kagent_render.formats.yaml_writer import dump_yaml
-from kagent_render.target import base
 from kagent_render.target.base import (
     ActorTemplate,
     BuiltManifest,
@@ -19,6 +18,7 @@ from kagent_render.target.base import (
     SchemaViolation,
     Setting,
     actor_template_name,
+    check_env_limits,
     flux_annotations,
     identity_hash,
     is_safe_field_name,
@@ -30,8 +30,9 @@ if TYPE_CHECKING:
     from kagent_render.api.hub import AgentTemplate, Harness
     from kagent_render.compile.env import EnvVar
     from kagent_render.compile.policy import Policy
-    from kagent_render.diagnostics.model import Diagnostic
+    from kagent_render.diagnostics.model import Diagnostic, FieldPath
 
+    Check = Callable[[Any, FieldPath], Iterator[SchemaViolation]]
 
 TARGET = "ate.dev/v1alpha1"
 IS_RESOURCE = True
@@ -54,13 +55,6 @@ _PROTECTION = {
     "argocd.argoproj.io/sync-options": "Prune=false",
     "kustomize.toolkit.fluxcd.io/prune": "disabled",
 }
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from kagent_render.diagnostics.model import FieldPath
-
-    Check = Callable[[Any, FieldPath], Iterator[SchemaViolation]]
 
 _HINT: Final = "render the pair again"
 _ENV_NAME: Final = re.compile(r"[ -<>-~]+")
@@ -210,7 +204,7 @@ def check_names(template: AgentTemplate, harness: Harness) -> Iterator[Diagnosti
 
 def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) -> Iterator[Diagnostic]:
     """Report variables that exceed the target's limits. `env` must end with `documents`."""
-    return base.check_env_limits(_LIMITS, env, documents)
+    return check_env_limits(_LIMITS, env, documents)
 
 
 def setting_problem(setting: Setting, text: str) -> str | None:  # noqa: ARG001 - Target protocol

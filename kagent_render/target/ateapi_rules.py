@@ -23,11 +23,8 @@ _TOKEN: Final = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
 _PATH: Final = re.compile(r"/[A-Za-z0-9._~!$&'()*+,;=:@%/-]*")
 _UNCLEAN: Final = re.compile(r"(^|/)\.{0,2}(/|$)|[\0-\x1f\x7f-\x9f]")
 
-_RULES: Final = "list the hosts under `http`, `https` or `tlsPassthrough`"
-_KIND: Final = "remove it; an `ateapi` file always contains one ActorTemplate"
-
-_ONE_BUNDLE: Final = ("v0.4.0-alpha1 takes one", "write `name`")
-_AGAIN: Final = ("SnapshotConfig.onPause", "SnapshotConfig.onResume", "TrustBundleDataSource.name")
+_RULES_HINT: Final = "list the hosts under `http`, `https` or `tlsPassthrough`"
+_KIND_HINT: Final = "remove it; an `ateapi` file always contains one ActorTemplate"
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,8 +178,8 @@ RULES: Final = {
 """Constraints keyed by `Message.jsonFieldName`."""
 
 FORMER_NAMES: Final = {
-    "ActorTemplate.apiVersion": ("only Kubernetes objects have it", _KIND),
-    "ActorTemplate.kind": ("only Kubernetes objects have it", _KIND),
+    "ActorTemplate.apiVersion": ("only Kubernetes objects have it", _KIND_HINT),
+    "ActorTemplate.kind": ("only Kubernetes objects have it", _KIND_HINT),
     "ActorTemplate.pauseImage": ("it belongs to `ate.dev/v1alpha1`", "remove it"),
     "ActorTemplate.sandboxClass": ("it belongs to `ate.dev/v1alpha1`", "write `sandboxConfig.sandboxClass`"),
     "ActorTemplate.snapshotsConfig": (
@@ -190,10 +187,10 @@ FORMER_NAMES: Final = {
         "write `snapshotConfig`",
     ),
     "Container.readyz": ("it was renamed in v0.4", "write `wakeupProbe`"),
-    "EgressRule.all": ("it belongs to the v0.2 betas", _RULES),
-    "EgressRule.cidrs": ("it belongs to the v0.2 betas", _RULES),
-    "EgressRule.hostnames": ("it belongs to the v0.2 betas", _RULES),
-    "EgressRule.ipBlocks": ("it belongs to the v0.2 betas", _RULES),
+    "EgressRule.all": ("it belongs to the v0.2 betas", _RULES_HINT),
+    "EgressRule.cidrs": ("it belongs to the v0.2 betas", _RULES_HINT),
+    "EgressRule.hostnames": ("it belongs to the v0.2 betas", _RULES_HINT),
+    "EgressRule.ipBlocks": ("it belongs to the v0.2 betas", _RULES_HINT),
     "EnvVar.valueFrom": (
         "it belongs to `ate.dev/v1alpha1`",
         "use `value`, and inject the credential with `replaceHeaders` in an egress rule",
@@ -220,16 +217,3 @@ class Release:
 
 
 RELEASED: Final = Release("v0.4.0", FORMER_NAMES, RULES)
-
-ALPHA: Final = Release(
-    "v0.4.0-alpha1",
-    {
-        **{name: told for name, told in FORMER_NAMES.items() if name not in _AGAIN},
-        "TrustBundleDataSource.names": _ONE_BUNDLE,
-    },
-    {
-        **RULES,
-        "TrustBundleDataSource.names": UNCONSTRAINED,
-        "TrustBundleDataSource.name": FieldRule(required=True, max_length=253),
-    },
-)

@@ -12,14 +12,14 @@ from kagent_render.api.syntax import has_userinfo, is_dns_label, is_label_value
 from kagent_render.compile.env import EnvVar
 from kagent_render.formats.json import canonical_json
 from kagent_render.formats.yaml_writer import dump_yaml
-from kagent_render.target import base
-from kagent_render.target.ateapi_rules import RELEASED, is_pinned_image
+from kagent_render.target.ateapi_rules import is_pinned_image
 from kagent_render.target.base import (
     ActorTemplate,
     BuiltManifest,
     EnvLimits,
     Setting,
     actor_template_name,
+    check_env_limits,
     identity_hash,
 )
 
@@ -29,26 +29,7 @@ if TYPE_CHECKING:
     from kagent_render.api.hub import AgentTemplate, Harness
     from kagent_render.compile.policy import Policy
     from kagent_render.diagnostics.model import Diagnostic
-    from kagent_render.target.ateapi_rules import Release
 
-
-__all__ = [
-    "CONTAINER",
-    "FIXED",
-    "INJECTS_CREDENTIALS",
-    "IS_RESOURCE",
-    "RESERVED",
-    "SETTINGS",
-    "TARGET",
-    "build_manifest",
-    "check_environment",
-    "check_names",
-    "identity_fields",
-    "is_intact",
-    "toggle_protection",
-    "setting_problem",
-    "variables",
-]
 
 TARGET = "ateapi/v0.4"
 
@@ -78,6 +59,11 @@ MAX_NAME = 256
 """The maximum lengths of a variable's value and name, in characters."""
 
 CONTAINER = "containers[0]"
+SETTINGS: Mapping[Setting, str] = {
+    Setting.IMAGE: f"{CONTAINER}.image",
+    Setting.WORKER_POOL: "workerSelector.matchLabels",
+    Setting.SNAPSHOT_LOCATION: "snapshotConfig.storageLocation",
+}
 
 _SNAPSHOTS = "snapshotConfig."
 _MAX_SETTING_LENGTHS = {Setting.SNAPSHOT_LOCATION: 1024, Setting.IMAGE: 512}
@@ -145,50 +131,39 @@ def variables(policy: Policy) -> tuple[EnvVar, ...]:
 
 def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:  # noqa: ARG001 - Target protocol
     """Build the resource. It has no annotations, so a leading comment records the binding path."""
-    return build_resource(actor, FIXED, RELEASED)
+    spec = _spec(actor)
+    encoded = canonical_json(spec)
+    name = actor_template_name(actor, encoded).replace(".", "-")  # must be a DNS label
+    value = _resource(name, actor.namespace, spec)
+    _assert_valid(value)
+    digest = f"sha256:{hashlib.sha256(encoded).hexdigest()}"
+    return BuiltManifest(name, digest, value, _heading(actor.path))
 
 
 def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) -> Iterator[Diagnostic]:
     """Report variables that exceed the target's limits. `env` must end with `documents`."""
-    return base.check_env_limits(limits_of(TARGET), env, documents)
+    return check_env_limits(EnvLimits(TARGET, _characters, MAX_VALUE, "characters", MAX_NAME), env, documents)
 
 
 def setting_problem(setting: Setting, text: str) -> str | None:
     """Explain why a setting's value is invalid for this target, or return None."""
-    return resource_setting_problem(TARGET, setting, text)
-
-
-SETTINGS: Mapping[Setting, str] = {
-    Setting.IMAGE: f"{CONTAINER}.image",
-    Setting.WORKER_POOL: "workerSelector.matchLabels",
-    Setting.SNAPSHOT_LOCATION: "snapshotConfig.storageLocation",
-}
-
-
-def limits_of(target: str) -> EnvLimits:
-    """What every release of the API allows, told by the name of its target."""
-    return EnvLimits(target, _characters, MAX_VALUE, "characters", MAX_NAME)
+    what, max_length = f"the {setting}", _MAX_SETTING_LENGTHS.get(setting)
+    if max_length is not None and len(text) > max_length:
+        return f"{what} has {len(text)} characters, but `{TARGET}` allows {max_length}"
+    if setting is Setting.IMAGE and not is_pinned_image(text):
+        return f"`{TARGET}` requires {what} name to contain only letters, digits and `-._:/`"
+    if setting is Setting.SNAPSHOT_LOCATION and not _is_location(text):
+        return f"`{TARGET}` requires {what} to be a URI without credentials, such as `gs://bucket/agents`"
+    if setting is Setting.WORKER_POOL and not is_label_value(text):
+        return f"`{TARGET}` requires {what} to be a valid label value"
+    return None
 
 
 def _characters(variable: EnvVar) -> int:
     return len(variable.value) if isinstance(variable.value, str) else 0
 
 
-def build_resource(actor: ActorTemplate, fixed: Mapping[str, Any], release: Release) -> BuiltManifest:
-    """The resource as one release has it; `fixed` are the values that nobody chooses, by field.
-
-    It has no labels, so that a comment says which Dedicated boundary it is.
-    """
-    spec = _spec(actor, fixed)
-    encoded = canonical_json(spec)
-    name = actor_template_name(actor, encoded).replace(".", "-")  # must be a DNS label
-    value = _resource(name, actor.namespace, spec)
-    _assert_valid(value, release)
-    digest = f"sha256:{hashlib.sha256(encoded).hexdigest()}"
-    return BuiltManifest(name, digest, value, _heading(actor.path))
-
-
-def _assert_valid(value: dict[str, Any], release: Release) -> None:
+def _assert_valid(value: dict[str, Any]) -> None:
     """Assert that the manifest is a valid message. A failure is a bug in the renderer.
 
     Variable values have already been checked. Omitting them and the resource name lets most manifests of a
@@ -196,9 +171,7 @@ def _assert_valid(value: dict[str, Any], release: Release) -> None:
     """
     metadata = {**value["metadata"], "name": "name"}
     containers = [{**container, "env": _names(container["env"])} for container in value["containers"]]
-    violations = _validation_errors(
-        canonical_json({**value, "metadata": metadata, "containers": containers}), release
-    )
+    violations = _validation_errors(canonical_json({**value, "metadata": metadata, "containers": containers}))
     if violations or not is_dns_label(value["metadata"]["name"]):
         raise AssertionError("; ".join(violations) or "`metadata.name`: not a DNS label")
 
@@ -208,10 +181,10 @@ def _names(env: list[dict[str, str]]) -> list[dict[str, str]]:
 
 
 @functools.lru_cache(maxsize=256)
-def _validation_errors(encoded: bytes, release: Release) -> tuple[str, ...]:
-    from kagent_render.target.ateapi_validation import read_template
+def _validation_errors(encoded: bytes) -> tuple[str, ...]:
+    from kagent_render.target.ateapi_validation import read_template  # protobuf is slow to import
 
-    read = read_template(json.loads(encoded), release)
+    read = read_template(json.loads(encoded))
     return (
         tuple(f"`{violation.path}`: {violation.message}" for violation in read)
         if isinstance(read, list)
@@ -227,23 +200,23 @@ def _heading(path: str) -> str:
     return f"{_HEADING}{path}\n" if path else ""
 
 
-def _spec(actor: ActorTemplate, fixed: Mapping[str, Any]) -> dict[str, Any]:
-    scopes = {field: value for field, value in fixed.items() if field.startswith(_SNAPSHOTS)}
+def _spec(actor: ActorTemplate) -> dict[str, Any]:
+    scopes = {field: value for field, value in FIXED.items() if field.startswith(_SNAPSHOTS)}
     snapshots = {field.removeprefix(_SNAPSHOTS): value for field, value in scopes.items()}
     return {
         "workerSelector": {"matchLabels": {"kagent.dev/worker-pool": actor.worker_pool}},
         "containers": [
             {
-                "name": fixed[f"{CONTAINER}.name"],
+                "name": FIXED[f"{CONTAINER}.name"],
                 "image": actor.image,
                 "env": [_env_entry(variable) for variable in actor.env],
-                "wakeupProbe": fixed[f"{CONTAINER}.wakeupProbe"],
-                "volumeMounts": fixed[f"{CONTAINER}.volumeMounts"],
+                "wakeupProbe": FIXED[f"{CONTAINER}.wakeupProbe"],
+                "volumeMounts": FIXED[f"{CONTAINER}.volumeMounts"],
             }
         ],
-        "volumes": fixed["volumes"],
+        "volumes": FIXED["volumes"],
         "snapshotConfig": {**snapshots, "storageLocation": actor.snapshot_location},
-        "sandboxConfig": fixed["sandboxConfig"],
+        "sandboxConfig": FIXED["sandboxConfig"],
     }
 
 
@@ -283,20 +256,6 @@ def toggle_protection(value: dict[str, Any]) -> None:
 def check_names(template: AgentTemplate, harness: Harness) -> Iterator[Diagnostic]:  # noqa: ARG001 - Target protocol
     """Report nothing, because this target does not use names as label values."""
     return iter(())
-
-
-def resource_setting_problem(target: str, setting: Setting, text: str) -> str | None:
-    """Why no release's manifest can hold what somebody chose, told by the name of the target."""
-    what, max_length = f"the {setting}", _MAX_SETTING_LENGTHS.get(setting)
-    if max_length is not None and len(text) > max_length:
-        return f"{what} has {len(text)} characters, but `{target}` allows {max_length}"
-    if setting is Setting.IMAGE and not is_pinned_image(text):
-        return f"`{TARGET}` requires {what} name to contain only letters, digits and `-._:/`"
-    if setting is Setting.SNAPSHOT_LOCATION and not _is_location(text):
-        return f"`{TARGET}` requires {what} to be a URI without credentials, such as `gs://bucket/agents`"
-    if setting is Setting.WORKER_POOL and not is_label_value(text):
-        return f"`{TARGET}` requires {what} to be a valid label value"
-    return None
 
 
 def _is_location(text: str) -> bool:

@@ -13,6 +13,8 @@ from kagent_render.compile.assemble import (
     harness_variables,
     order_environment,
 )
+from kagent_render.compile.credentials import bind_credentials
+from kagent_render.compile.egress import check_egress
 from kagent_render.compile.env import EnvVar
 from kagent_render.compile.requirements import check_requirements
 from kagent_render.diagnostics.reasons import Reason
@@ -79,9 +81,6 @@ def compile_boundary(
 def _bind_and_check_egress(
     bundle: Bundle, adapter: Adapter, env: tuple[EnvVar, ...], policy: Policy
 ) -> tuple[tuple[CredentialBinding, ...], list[Diagnostic]]:
-    from kagent_render.compile.credentials import bind_credentials
-    from kagent_render.compile.egress import check_egress
-
     bindings, diagnostics = bind_credentials(bundle, adapter, env, policy)
     return bindings, [*check_egress(bundle, adapter, policy), *diagnostics]
 

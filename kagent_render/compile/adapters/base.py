@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from kagent_render.api.hub import ConfigMapKeyRef, GitSource, OciSource, Variant
 from kagent_render.compile.bundle import AgentConfiguration, DedicatedTool, McpTool
 from kagent_render.compile.env import EnvVar, Provenance
+from kagent_render.compile.mcp import credential_env
 from kagent_render.compile.origins import s3_endpoint
 from kagent_render.formats.json import compact_json
 
@@ -15,16 +16,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
     from kagent_render.api.hub import ArtifactSource, ModelConfig
-    from kagent_render.compile.bundle import Bundle, ResolvedSkill
-    from kagent_render.compile.mcp import ResolvedServer
-    from kagent_render.compile.policy import Policy
-
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from kagent_render.compile.bundle import Bundle, Requirement
+    from kagent_render.compile.bundle import Bundle, Requirement, ResolvedSkill
     from kagent_render.compile.capabilities import CapabilityRecord
+    from kagent_render.compile.mcp import ResolvedServer
     from kagent_render.compile.policy import Policy
     from kagent_render.compile.providers import Provider
     from kagent_render.diagnostics.model import Diagnostic
@@ -205,6 +199,16 @@ def named_servers(agent: AgentConfiguration) -> tuple[NamedServer, ...]:
         tools = tuple(dict.fromkeys((*known.tools, *names)))
         found[name] = NamedServer(name, known.server, tools, known.provenance)
     return tuple(found.values())
+
+
+def server_credentials(agent: AgentConfiguration, prefix: str) -> tuple[EnvVar, ...]:
+    """Return the Secret references for all MCP server headers, in server order."""
+    return tuple(
+        variable
+        for named in named_servers(agent)
+        if not isinstance(named.server, DedicatedTool)
+        for variable in credential_env(named.server, prefix)
+    )
 
 
 def all_tools(agent: AgentConfiguration) -> Iterator[McpTool | DedicatedTool]:

@@ -21,6 +21,7 @@ from kagent_render.compile.adapters.base import (
     document_variables,
     named_servers,
     runtime_name,
+    server_credentials,
     server_name,
     skill_resource,
 )
@@ -42,13 +43,13 @@ from kagent_render.compile.adapters.claude_config import (
     connection_variables,
     explicit_timeout,
     model_variables,
-    server_credentials,
     server_entries,
     tool_name,
 )
 from kagent_render.compile.bundle import DedicatedTool
 from kagent_render.diagnostics.model import Severity
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.wording import format_choices
 from kagent_render.formats.json import compact_json
 from kagent_render.graph.boundaries import fold_name
 
@@ -71,14 +72,18 @@ __all__ = [
     "KEY_HEADERS",
     "NAME",
     "adapt",
-    "origins",
+    "can_express",
     "config_paths",
     "is_reserved_env",
-    "can_express",
+    "origins",
 ]
 
 NAME = "claude"
 FORMAT = 1
+KEY_HEADERS: KeyHeaders = {
+    "ANTHROPIC_API_KEY": (("x-api-key", ""),),
+    "AWS_BEARER_TOKEN_BEDROCK": (("authorization", "Bearer "),),
+}
 
 _CONFIG_VERSION = 4
 _SUPPORTED_OPTIONS = ("maxTokens", "defaultHeaders")
@@ -173,10 +178,6 @@ _CREDENTIAL_HEADERS = {
     "Bedrock": "authorization",
 }
 
-KEY_HEADERS: KeyHeaders = {
-    "ANTHROPIC_API_KEY": (("x-api-key", ""),),
-    "AWS_BEARER_TOKEN_BEDROCK": (("authorization", "Bearer "),),
-}
 
 _MULTI_REGIONS = ("eu", "us")
 
@@ -196,7 +197,7 @@ def adapt(bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOu
         NAME,
         FORMAT,
         models=model_variables(agent),
-        servers=server_credentials(agent),
+        servers=server_credentials(agent, CREDENTIAL_PREFIX),
         documents=document_variables(bundle, documents),
         diagnostics=(
             *check_models(agent, {entry.name for entry in bundle.harness.env}),
@@ -218,6 +219,21 @@ def config_paths(bundle: Bundle) -> dict[str, ConfigPaths]:
     agent = bundle.agent
     resources = [skill.name for skill in _unique_skills(agent)]
     return {member.path: _agent_paths(member, agent, resources) for member in agent.members()}
+
+
+def is_reserved_env(name: str) -> bool:
+    """Return whether a variable could override the generated Claude Code configuration."""
+    return name not in _OVERRIDABLE_ENV and (
+        name in RESERVED_ENV_NAMES or name.startswith(RESERVED_ENV_PREFIXES)
+    )
+
+
+def origins(provider: Provider) -> tuple[str, ...]:
+    """Return the origins for a model. Vertex AI multi-regions use a different host."""
+    location = provider.block.get("location")
+    if provider.model.provider == "AnthropicVertexAI" and location in _MULTI_REGIONS:
+        return (f"https://aiplatform.{location}.rep.googleapis.com:443",)
+    return provider.origins
 
 
 def _build_config(
@@ -285,13 +301,6 @@ def _agent_paths(member: AgentConfiguration, root: AgentConfiguration, resources
     prefix = f"{files}[{AGENTS_FILE}].{member.name}"
     return ConfigPaths(
         prefix, member.name, f"{prefix}.description", f"{prefix}.model", f"{prefix}.prompt", tools, skills
-    )
-
-
-def is_reserved_env(name: str) -> bool:
-    """Return whether a variable could override the generated Claude Code configuration."""
-    return name not in _OVERRIDABLE_ENV and (
-        name in RESERVED_ENV_NAMES or name.startswith(RESERVED_ENV_PREFIXES)
     )
 
 
@@ -406,7 +415,7 @@ def _unsupported_provider_error(member: AgentConfiguration) -> Diagnostic:
         Reason.PROVIDER_UNSUPPORTED,
         chosen_by.field,
         f"ModelConfig `{model.name}` uses provider `{model.provider}`, which Claude Code does not support",
-        hint=f"use provider {_format_choices(_PROVIDERS)}, or attach the template to another Harness",
+        hint=f"use provider {format_choices(_PROVIDERS)}, or attach the template to another Harness",
     )
 
 
@@ -419,11 +428,6 @@ def _connection_mismatch_error(member: AgentConfiguration) -> Diagnostic:
         " because they share one Claude Code process",
         hint="use a ModelConfig with the root's provider and credential, or bind the agent as Dedicated",
     )
-
-
-def _format_choices(names: tuple[str, ...]) -> str:
-    quoted = [f"`{name}`" for name in names]
-    return f"{', '.join(quoted[:-1])} or {quoted[-1]}"
 
 
 def check_names(agent: AgentConfiguration) -> Iterator[Diagnostic]:
@@ -592,11 +596,3 @@ def _is_reserved_model_header(name: str, provider: str) -> bool:
 
 def _is_header_value(text: str) -> bool:
     return _HEADER_VALUE.fullmatch(text) is not None
-
-
-def origins(provider: Provider) -> tuple[str, ...]:
-    """Return the origins for a model. Vertex AI multi-regions use a different host."""
-    location = provider.block.get("location")
-    if provider.model.provider == "AnthropicVertexAI" and location in _MULTI_REGIONS:
-        return (f"https://aiplatform.{location}.rep.googleapis.com:443",)
-    return provider.origins

@@ -18,7 +18,7 @@ from kagent_render.compile.adapters.base import (
 )
 from kagent_render.compile.bundle import DedicatedTool
 from kagent_render.compile.env import EnvVar, Provenance
-from kagent_render.compile.mcp import credential_env, format_headers
+from kagent_render.compile.mcp import format_headers
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -68,6 +68,11 @@ BUNDLED_SKILLS = ("doctor", "plugin-authoring")
 def agent_name(agent: AgentConfiguration, root: AgentConfiguration) -> str:
     """Return an agent's key in agents.json."""
     return ROOT_AGENT if agent is root else agent.name
+
+
+def tool_name(server: str, tool: str) -> str:
+    """Return the qualified tool name that Claude Code uses in prompts and permissions."""
+    return f"mcp__{server}__{tool}"
 
 
 def config_files(
@@ -208,16 +213,6 @@ def connection_fields(entry: dict[str, Any]) -> dict[str, Any]:
     return {key: entry[key] for key in ("type", "url", "headers") if key in entry}
 
 
-def server_credentials(agent: AgentConfiguration) -> tuple[EnvVar, ...]:
-    """Return the Secret references for all MCP server headers, in server order."""
-    return tuple(
-        variable
-        for named in named_servers(agent)
-        if not isinstance(named.server, DedicatedTool)
-        for variable in credential_env(named.server, CREDENTIAL_PREFIX)
-    )
-
-
 def _server_entry(named: NamedServer) -> dict[str, Any]:
     if isinstance(named.server, DedicatedTool):
         return {"type": "http", "url": invoke_url(named.server), "timeout": INVOKE_TIMEOUT * 1000}
@@ -235,8 +230,3 @@ def explicit_timeout(server: McpServer) -> float | None:
     """Return the timeout in seconds if the manifest sets it, ignoring the CRD default."""
     spec = server.document.value.get("spec")
     return server.timeout if isinstance(spec, dict) and spec.get("timeout") is not None else None
-
-
-def tool_name(server: str, tool: str) -> str:
-    """Return the qualified tool name that Claude Code uses in prompts and permissions."""
-    return f"mcp__{server}__{tool}"

@@ -21,6 +21,7 @@ from kagent_render.compile.adapters.base import (
     agent_card,
     document_variables,
     runtime_name,
+    server_credentials,
     server_name,
     skill_resource,
 )
@@ -38,7 +39,6 @@ from kagent_render.compile.adapters.codex_config import (
     codex_files,
     model_endpoint,
     reasoning_effort,
-    server_credentials,
     server_entries,
 )
 from kagent_render.compile.bundle import McpTool
@@ -65,14 +65,18 @@ __all__ = [
     "KEY_HEADERS",
     "NAME",
     "adapt",
-    "origins",
+    "can_express",
     "config_paths",
     "is_reserved_env",
-    "can_express",
+    "origins",
 ]
 
 NAME = "codex"
 FORMAT = 1
+KEY_HEADERS: KeyHeaders = {
+    "OPENAI_API_KEY": (("authorization", "Bearer "),),
+    "AWS_BEARER_TOKEN_BEDROCK": (("authorization", "Bearer "),),
+}
 
 _CONFIG_VERSION = 3
 _UNSUPPORTED_CAPABILITIES = frozenset({"skills", "childSkills", "childTools"})
@@ -95,10 +99,6 @@ RESERVED_ENV_NAMES = frozenset(
 OVERRIDABLE_ENV = frozenset({"OPENAI_API_KEY", "OPENAI_ORGANIZATION"})
 """Variables that a Harness may set although they have a reserved prefix."""
 
-KEY_HEADERS: KeyHeaders = {
-    "OPENAI_API_KEY": (("authorization", "Bearer "),),
-    "AWS_BEARER_TOKEN_BEDROCK": (("authorization", "Bearer "),),
-}
 
 _PROVIDER_NAMES = {"OpenAI": "openai", "Bedrock": "amazon-bedrock"}
 """The supported providers and their names in KAGENT_CONFIG_JSON."""
@@ -158,7 +158,7 @@ def adapt(bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOu
         NAME,
         FORMAT,
         models=models,
-        servers=server_credentials(agent),
+        servers=server_credentials(agent, CREDENTIAL_PREFIX),
         documents=document_variables(bundle, documents),
         diagnostics=(*check_providers(agent), *check_agents(agent), *check_servers(agent)),
     )
@@ -192,6 +192,20 @@ def config_paths(bundle: Bundle) -> dict[str, ConfigPaths]:
     return found
 
 
+def is_reserved_env(name: str) -> bool:
+    """Return whether a variable could override the generated Codex configuration."""
+    return name not in OVERRIDABLE_ENV and (
+        name in RESERVED_ENV_NAMES or name.startswith(RESERVED_ENV_PREFIXES)
+    )
+
+
+def origins(provider: Provider) -> tuple[str, ...]:
+    """Return the origins for a model. Bedrock serves the Responses API from a separate host."""
+    if provider.model.provider == "Bedrock":
+        return (f"https://bedrock-mantle.{provider.block['region']}.api.aws:443",)
+    return provider.origins
+
+
 def _build_config(agent: AgentConfiguration, policy: Policy, record: CapabilityRecord) -> dict[str, Any]:
     config: dict[str, Any] = {
         "version": _CONFIG_VERSION,
@@ -213,20 +227,6 @@ def _build_config(agent: AgentConfiguration, policy: Policy, record: CapabilityR
 
 def _unique_skills(agent: AgentConfiguration) -> tuple[ResolvedSkill, ...]:
     return tuple({skill.name: skill for member in agent.members() for skill in member.skills}.values())
-
-
-def is_reserved_env(name: str) -> bool:
-    """Return whether a variable could override the generated Codex configuration."""
-    return name not in OVERRIDABLE_ENV and (
-        name in RESERVED_ENV_NAMES or name.startswith(RESERVED_ENV_PREFIXES)
-    )
-
-
-def origins(provider: Provider) -> tuple[str, ...]:
-    """Return the origins for a model. Bedrock serves the Responses API from a separate host."""
-    if provider.model.provider == "Bedrock":
-        return (f"https://bedrock-mantle.{provider.block['region']}.api.aws:443",)
-    return provider.origins
 
 
 def provider_entry(endpoint: ModelEndpoint) -> dict[str, str]:

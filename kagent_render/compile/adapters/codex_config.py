@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 from kagent_render.api.hub import SecretKeyRef
 from kagent_render.compile.adapters.base import INVOKE_TIMEOUT, invoke_url, named_servers
 from kagent_render.compile.bundle import DedicatedTool
-from kagent_render.compile.mcp import credential_env, credential_name
+from kagent_render.compile.mcp import credential_name
 from kagent_render.formats.json import compact_json
 
 if TYPE_CHECKING:
@@ -21,7 +21,6 @@ if TYPE_CHECKING:
 
     from kagent_render.compile.adapters.base import NamedServer
     from kagent_render.compile.bundle import AgentConfiguration
-    from kagent_render.compile.env import EnvVar
     from kagent_render.compile.providers import Provider
 
 
@@ -69,6 +68,7 @@ _LOCKDOWN_SETTINGS: dict[str, Any] = {
 
 _BUILT_IN_AGENTS = ("default", "explorer", "worker")
 _UNAVAILABLE = "unavailable"
+_UNAVAILABLE_FILE = f"{_UNAVAILABLE}.toml"
 _DELEGATION_PROMPT = """\
 Where the tool `spawn_agent` is offered, its agent types are agents that were bound to you on purpose. Spawn \
 one, without being asked again, whenever a task fits its description; wait for it and use what it answers.
@@ -82,10 +82,24 @@ CREDENTIAL_PREFIX = "KAGENT_CODEX_MCP_CREDENTIAL"
 
 _BARE_KEY = re.compile(r"[A-Za-z0-9_-]+")
 _SHORT_ESCAPES = {8: "\\b", 9: "\\t", 10: "\\n", 12: "\\f", 13: "\\r", 34: '\\"', 92: "\\\\"}
+_ESCAPES = {code: f"\\u{code:04x}" for code in (*range(32), 127)} | _SHORT_ESCAPES
 
 _PROVIDER_TABLES = {"OpenAI": "kagent-openai", "Bedrock": "amazon-bedrock"}
 _KEY_VARIABLE = "OPENAI_API_KEY"
 _ORGANIZATION_VARIABLE = "OPENAI_ORGANIZATION"
+
+
+@dataclass(frozen=True, slots=True)
+class ModelEndpoint:
+    """The connection settings that all agents in a Codex process must share.
+
+    `variables` lists the names of the provider's environment variables.
+    """
+
+    provider: str
+    base_url: str | None
+    headers: tuple[tuple[str, str], ...]
+    variables: tuple[str, ...]
 
 
 def codex_files(agent: AgentConfiguration, variables: Collection[str]) -> dict[str, str]:
@@ -118,7 +132,33 @@ def _build_config(agent: AgentConfiguration, variables: Collection[str]) -> dict
     return config
 
 
-_UNAVAILABLE_FILE = f"{_UNAVAILABLE}.toml"
+def model_endpoint(provider: Provider) -> ModelEndpoint:
+    """Extract the connection settings from a resolved ModelConfig."""
+    headers = provider.model.spec.get("defaultHeaders") or {}
+    base_url = None
+    if provider.model.provider == "OpenAI":
+        base_url = provider.block.get("baseUrl") or f"{provider.endpoint}/v1"
+    variables = tuple(variable.name for variable in provider.env)
+    return ModelEndpoint(provider.model.provider, base_url, tuple(sorted(headers.items())), variables)
+
+
+def provider_name(endpoint: ModelEndpoint) -> str:
+    """Return the provider's name in config.toml. The built-in `openai` cannot be redefined."""
+    return _PROVIDER_TABLES.get(endpoint.provider, endpoint.provider)
+
+
+def provider_table(endpoint: ModelEndpoint, variables: Collection[str]) -> dict[str, Any]:
+    """Build a `model_providers` table. `variables` lists the process's environment variable names."""
+    table: dict[str, Any] = {}
+    if endpoint.base_url is not None:
+        table = {"name": provider_name(endpoint), "base_url": endpoint.base_url, "wire_api": "responses"}
+        if _KEY_VARIABLE in variables:
+            table["env_key"] = _KEY_VARIABLE
+    if endpoint.headers:
+        table["http_headers"] = dict(endpoint.headers)
+    if _ORGANIZATION_VARIABLE in endpoint.variables:
+        table["env_http_headers"] = {"OpenAI-Organization": _ORGANIZATION_VARIABLE}
+    return table
 
 
 def agent_files(agent: AgentConfiguration) -> dict[str, str]:
@@ -209,16 +249,6 @@ def _model_entry(model: str, efforts: Iterable[str]) -> dict[str, Any]:
     }
 
 
-def server_credentials(agent: AgentConfiguration) -> tuple[EnvVar, ...]:
-    """Return the Secret references for all MCP server headers, in server order."""
-    return tuple(
-        variable
-        for named in named_servers(agent)
-        if not isinstance(named.server, DedicatedTool)
-        for variable in credential_env(named.server, CREDENTIAL_PREFIX)
-    )
-
-
 def server_entries(agent: AgentConfiguration) -> dict[str, dict[str, Any]]:
     """Build the `mcp_servers` object of KAGENT_CONFIG_JSON."""
     return {
@@ -289,9 +319,6 @@ def _server_headers(named: NamedServer) -> list[tuple[str, str | SecretKeyRef]]:
     return sorted(named.server.headers, key=lambda header: header[0])
 
 
-_ESCAPES = {code: f"\\u{code:04x}" for code in (*range(32), 127)} | _SHORT_ESCAPES
-
-
 def dump_toml(table: Mapping[str, Any]) -> str:
     """Serialize a mapping as TOML 1.0, preserving key order.
 
@@ -329,45 +356,3 @@ def _toml_value(value: object) -> str:
 
 def _toml_string(value: str) -> str:
     return f'"{value.translate(_ESCAPES)}"'
-
-
-@dataclass(frozen=True, slots=True)
-class ModelEndpoint:
-    """The connection settings that all agents in a Codex process must share.
-
-    `variables` lists the names of the provider's environment variables.
-    """
-
-    provider: str
-    base_url: str | None
-    headers: tuple[tuple[str, str], ...]
-    variables: tuple[str, ...]
-
-
-def model_endpoint(provider: Provider) -> ModelEndpoint:
-    """Extract the connection settings from a resolved ModelConfig."""
-    headers = provider.model.spec.get("defaultHeaders") or {}
-    base_url = None
-    if provider.model.provider == "OpenAI":
-        base_url = provider.block.get("baseUrl") or f"{provider.endpoint}/v1"
-    variables = tuple(variable.name for variable in provider.env)
-    return ModelEndpoint(provider.model.provider, base_url, tuple(sorted(headers.items())), variables)
-
-
-def provider_name(endpoint: ModelEndpoint) -> str:
-    """Return the provider's name in config.toml. The built-in `openai` cannot be redefined."""
-    return _PROVIDER_TABLES.get(endpoint.provider, endpoint.provider)
-
-
-def provider_table(endpoint: ModelEndpoint, variables: Collection[str]) -> dict[str, Any]:
-    """Build a `model_providers` table. `variables` lists the process's environment variable names."""
-    table: dict[str, Any] = {}
-    if endpoint.base_url is not None:
-        table = {"name": provider_name(endpoint), "base_url": endpoint.base_url, "wire_api": "responses"}
-        if _KEY_VARIABLE in variables:
-            table["env_key"] = _KEY_VARIABLE
-    if endpoint.headers:
-        table["http_headers"] = dict(endpoint.headers)
-    if _ORGANIZATION_VARIABLE in endpoint.variables:
-        table["env_http_headers"] = {"OpenAI-Organization": _ORGANIZATION_VARIABLE}
-    return table

@@ -45,10 +45,10 @@ __all__ = [
     "KEY_HEADERS",
     "NAME",
     "adapt",
-    "origins",
+    "can_express",
     "config_paths",
     "is_reserved_env",
-    "can_express",
+    "origins",
 ]
 
 NAME = "python"

@@ -20,6 +20,33 @@ FLAG: Final = "flag"
 COUNT: Final = "count"
 MEMBERS: Final = "members"
 
+CAPABILITY_TYPES: Mapping[str, str] = {
+    # Published in the Harness status
+    "nativeAgentTools": FLAG,
+    "maxNativeAgentDepth": COUNT,
+    "dedicatedAgentTools": FLAG,
+    "mcpInjection": FLAG,
+    "streaming": FLAG,
+    "interruption": FLAG,
+    "inputRequired": FLAG,
+    "approvals": FLAG,
+    "inputModalities": MEMBERS,
+    "outputModalities": MEMBERS,
+    "resume": FLAG,
+    "checkpoint": FLAG,
+    # Used only by the renderer
+    "skills": FLAG,
+    "childSkills": FLAG,
+    "childTools": MEMBERS,
+    "privateDedicatedTools": FLAG,
+    "childModels": FLAG,
+    "mcpTransports": MEMBERS,
+    "mcpCredentials": FLAG,
+    "modelProviders": MEMBERS,
+    "modelOptions": MEMBERS,
+}
+"""The value type of each capability. All types also accept `true`, `false` and `unproven`."""
+
 _ALLOWED_MEMBERS: Mapping[str, tuple[str, ...]] = {
     "childTools": ("own", "fewer"),
     "mcpTransports": ("streamable-http", "sse"),
@@ -60,33 +87,6 @@ CapabilityValue = bool | int | str | tuple[str, ...]
 
 UNPROVEN = "unproven"
 """The value of a capability that has not been tested."""
-
-CAPABILITY_TYPES: Mapping[str, str] = {
-    # Published in the Harness status
-    "nativeAgentTools": FLAG,
-    "maxNativeAgentDepth": COUNT,
-    "dedicatedAgentTools": FLAG,
-    "mcpInjection": FLAG,
-    "streaming": FLAG,
-    "interruption": FLAG,
-    "inputRequired": FLAG,
-    "approvals": FLAG,
-    "inputModalities": MEMBERS,
-    "outputModalities": MEMBERS,
-    "resume": FLAG,
-    "checkpoint": FLAG,
-    # Used only by the renderer
-    "skills": FLAG,
-    "childSkills": FLAG,
-    "childTools": MEMBERS,
-    "privateDedicatedTools": FLAG,
-    "childModels": FLAG,
-    "mcpTransports": MEMBERS,
-    "mcpCredentials": FLAG,
-    "modelProviders": MEMBERS,
-    "modelOptions": MEMBERS,
-}
-"""The value type of each capability. All types also accept `true`, `false` and `unproven`."""
 
 
 def is_member(capability: str, text: str) -> bool:

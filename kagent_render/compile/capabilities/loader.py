@@ -1,6 +1,7 @@
-"""Reads a capability record's document, and says what is wrong with one that is not a record.
+"""Parse capability records and load the built-in catalog.
 
-The records that this release ships, read once from package data.
+Locks contain the digest of a record, which covers its `evidence` strings. Editing a catalog file therefore
+makes the locks that use it stale, and the tests that it cites must keep their names.
 """
 
 from __future__ import annotations
@@ -9,8 +10,12 @@ import dataclasses
 import hashlib
 import re
 from importlib.resources import files
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Annotated, Any, Literal, TypeVar, get_args
 
+from pydantic import Field, ValidationError
+
+from kagent_render.api.base import CustomMessage, StrictModel
+from kagent_render.api.validation import translate_errors
 from kagent_render.compile.capabilities import (
     CAPABILITY_TYPES,
     COUNT,
@@ -22,225 +27,200 @@ from kagent_render.compile.capabilities import (
     describe_members,
     is_member,
 )
+from kagent_render.diagnostics.wording import format_choices, unknown_field_hint
+from kagent_render.errors import RenderError
 from kagent_render.formats.json import json_digest
+from kagent_render.formats.yaml_reader import read_yaml
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Mapping
 
+    from kagent_render.diagnostics.model import FieldPath
 
 RECORD_API_VERSION = "render.kagent.dev/v1alpha1"
 RECORD_KIND = "CapabilityRecord"
 
-ADAPTERS = ("claude", "codex", "python")
+_Adapter = Literal["claude", "codex", "python"]
+ADAPTERS: tuple[str, ...] = get_args(_Adapter)
 
-_DIGEST = re.compile("sha256:[0-9a-f]{64}")
-_Form = tuple[re.Pattern[str], str]
-_NAME: _Form = (
-    re.compile("[a-z0-9](?:[a-z0-9.-]{0,61}[a-z0-9])?"),
-    "at most 63 lower-case letters, digits, `-` and `.`",
-)
-_VERSION: _Form = re.compile("[0-9A-Za-z][0-9A-Za-z.+-]{0,62}"), "a version in quotes, such as `'1.2.3'`"
-_TEXT: _Form = re.compile(r"\w[\w .,:()/+-]{0,63}"), "a text of at most 64 letters, digits and spaces"
+_Digest = Annotated[
+    str,
+    Field(pattern="^sha256:[0-9a-f]{64}$"),
+    CustomMessage("invalid digest", "use `sha256:` followed by 64 lowercase hex digits"),
+]
+_RecordName = Annotated[
+    str,
+    Field(pattern="^[a-z0-9](?:[a-z0-9.-]{0,61}[a-z0-9])?$"),
+    CustomMessage("invalid record name", "use at most 63 lowercase letters, digits, `-` and `.`"),
+]
+_RuntimeName = Annotated[
+    str,
+    Field(pattern=re.compile(r"^\w[\w .,:()/+-]{0,63}\Z")),
+    CustomMessage("invalid runtime name", "use at most 64 letters, digits and spaces"),
+]
+_Version = Annotated[
+    str,
+    Field(pattern="^[0-9A-Za-z][0-9A-Za-z.+-]{0,62}$"),
+    CustomMessage("invalid version", "use a quoted version, such as `'1.2.3'`"),
+]
+_Model = TypeVar("_Model", bound=StrictModel)
 
 
-class RecordInvalidError(ValueError):
-    """What makes a document no capability record, at a field of it."""
+class RecordInvalidError(RenderError):
+    """A capability record is invalid at `field`."""
 
-    def __init__(self, field: tuple[str | int, ...], message: str, hint: str) -> None:
-        super().__init__(message)
+    def __init__(self, field: FieldPath, message: str, hint: str) -> None:
+        super().__init__(message, hint)
         self.field = field
-        self.message = message
-        self.hint = hint
+
+
+class _Metadata(StrictModel):
+    name: _RecordName
+
+
+class _Document(StrictModel):
+    api_version: Literal["render.kagent.dev/v1alpha1"]
+    kind: Literal["CapabilityRecord"]
+    metadata: _Metadata
+    spec: dict[str, Any]
+
+
+class _Entry(StrictModel):
+    value: Any  # the allowed type depends on the capability; see `_parse_value`
+    others: Literal["unproven"] | None = None
+    evidence: str | None = None
+
+
+class _Runtime(StrictModel):
+    name: _RuntimeName
+    version: _Version
+
+
+class _CommonSpec(StrictModel):
+    images: list[_Digest] | None = None
+    transcript: _Digest | None = None
+
+
+class _Spec(_CommonSpec):
+    version: _Version
+    adapter: _Adapter
+    runtime: _Runtime
+    default: bool = False
+    capabilities: dict[str, _Entry]
+
+
+class _DerivedSpec(_CommonSpec):
+    same_as: _RecordName
+    capabilities: dict[str, _Entry] | None = None
+
+
+def load_catalog() -> tuple[CapabilityRecord, ...]:
+    """Load the built-in records, sorted by name."""
+    entries = sorted((files(__package__) / "catalog").iterdir(), key=lambda entry: entry.name)
+    documents = (read_yaml(entry.read_bytes())[0].value for entry in entries if entry.name.endswith(".yaml"))
+    return tuple(read_record(document, json_digest(document)) for document in documents)
 
 
 def read_record(document: Mapping[str, Any], digest: str) -> CapabilityRecord:
-    """The record that a document holds; RecordInvalidError at the first field that is not as it must be."""
-    _check_head(document)
-    metadata, spec = document["metadata"], _mapping(document, (), "spec")
-    _expect(
-        spec, ("spec",), ("version", "adapter", "runtime", "images", "default", "transcript", "capabilities")
-    )
-    runtime = _mapping(spec, ("spec",), "runtime")
-    _expect(runtime, ("spec", "runtime"), ("name", "version"))
-    adapter = _text(spec, ("spec",), "adapter")
-    if adapter not in ADAPTERS:
-        raise RecordInvalidError(
-            ("spec", "adapter"), f"no adapter is named `{adapter[:64]}`", _one_of(ADAPTERS)
-        )
+    """Parse a record that does not use `sameAs`.
+
+    Raises:
+        RecordInvalidError: The document is invalid. Only the first error is reported.
+    """
+    parsed = _validate(_Document, document, ())
+    spec = _validate(_Spec, parsed.spec, ("spec",))
     return CapabilityRecord(
-        name=_text(metadata, ("metadata",), "name", _NAME),
-        version=_text(spec, ("spec",), "version", _VERSION),
-        adapter=adapter,
-        runtime_name=_text(runtime, ("spec", "runtime"), "name"),
-        runtime_version=_text(runtime, ("spec", "runtime"), "version", _VERSION),
-        images=frozenset(_images(spec)),
-        default=_flag(spec, "default"),
-        capabilities=_capabilities(_mapping(spec, ("spec",), "capabilities")),
+        name=parsed.metadata.name,
+        version=spec.version,
+        adapter=spec.adapter,
+        runtime_name=spec.runtime.name,
+        runtime_version=spec.runtime.version,
+        images=frozenset(spec.images or ()),
+        default=spec.default,
+        capabilities=_parse_capabilities(spec.capabilities),
         digest=digest,
     )
 
 
-def read_derived_record(
-    document: Mapping[str, Any], digest: str, known: Mapping[str, CapabilityRecord]
-) -> CapabilityRecord | None:
-    """The record of images that hold the runtime of a `known` one; None for a record of its own.
+def read_custom_record(
+    document: Mapping[str, Any], digest: str, built_in: Mapping[str, CapabilityRecord]
+) -> CapabilityRecord:
+    """Parse a project's record, which may inherit from a record in `built_in` through `sameAs`.
 
-    Values of its own replace those that it takes over. Its digest covers the digest of the other record.
+    The digest of an inheriting record also covers the digest of its base.
+
+    Raises:
+        RecordInvalidError: The document is invalid, or claims a capability without a transcript.
     """
-    spec = document.get("spec")
-    if not isinstance(spec, dict) or "sameAs" not in spec:
-        return None
-    _check_head(document)
-    _expect(spec, ("spec",), ("sameAs", "images", "transcript", "capabilities"))
-    name = _text(spec, ("spec",), "sameAs")
-    if name not in known:
-        message = f"this release has no capability record `{name[:64]}`"
-        raise RecordInvalidError(("spec", "sameAs"), message, _one_of(known))
+    parsed = _validate(_Document, document, ())
+    if "sameAs" not in parsed.spec:
+        record = read_record(document, digest)
+        _require_transcript(parsed.spec.get("transcript"), record.capabilities)
+        return record
+    spec = _validate(_DerivedSpec, parsed.spec, ("spec",))
+    if spec.same_as not in built_in:
+        message = f"unknown built-in capability record `{spec.same_as}`"
+        raise RecordInvalidError(("spec", "sameAs"), message, f"use {format_choices(list(built_in))}")
+    base, overrides = built_in[spec.same_as], _parse_capabilities(spec.capabilities or {})
+    _require_transcript(spec.transcript, overrides)
     return dataclasses.replace(
-        known[name],
-        name=_text(document["metadata"], ("metadata",), "name", _NAME),
-        images=frozenset(_images(spec)),
+        base,
+        name=parsed.metadata.name,
+        images=frozenset(spec.images or ()),
         default=False,
-        capabilities={**known[name].capabilities, **declared_capabilities(document)},
-        digest=f"sha256:{hashlib.sha256(f'{digest} {known[name].digest}'.encode()).hexdigest()}",
+        capabilities={**base.capabilities, **overrides},
+        digest=f"sha256:{hashlib.sha256(f'{digest} {base.digest}'.encode()).hexdigest()}",
     )
 
 
-def declared_capabilities(document: Mapping[str, Any]) -> dict[str, Capability]:
-    """The values that a record itself holds; a namesake may hold none."""
-    spec = document["spec"]
-    return _capabilities(_mapping(spec, ("spec",), "capabilities")) if "capabilities" in spec else {}
+def _validate(model: type[_Model], value: object, path: FieldPath) -> _Model:
+    try:
+        return model.model_validate(value)
+    except ValidationError as error:
+        problem = translate_errors(model, error.errors(include_url=False), path)[0]
+        raise RecordInvalidError(problem.field, problem.message, problem.hint) from None
 
 
-def transcript_digest(document: Mapping[str, Any]) -> str | None:
-    """The digest of the conformance transcript that a record carries; None where it has none."""
-    value = document["spec"].get("transcript")
-    if value is None:
-        return None
-    if not isinstance(value, str) or not _DIGEST.fullmatch(value):
+def _require_transcript(transcript: str | None, capabilities: Mapping[str, Capability]) -> None:
+    if transcript is None and any(entry.value not in (False, UNPROVEN) for entry in capabilities.values()):
         raise RecordInvalidError(
-            ("spec", "transcript"), "the transcript is no digest", "write `sha256:` and 64 digits"
+            ("spec", "transcript"),
+            "a record that claims a capability must include the digest of its test transcript",
+            "set `spec.transcript`, or mark untested capabilities as `unproven`",
         )
-    return value
 
 
-def _check_head(document: Mapping[str, Any]) -> None:
-    _expect(document, (), ("apiVersion", "kind", "metadata", "spec"))
-    _constant(document, "apiVersion", RECORD_API_VERSION)
-    _constant(document, "kind", RECORD_KIND)
-    _expect(_mapping(document, (), "metadata"), ("metadata",), ("name",))
+def _parse_capabilities(entries: Mapping[str, _Entry]) -> dict[str, Capability]:
+    for name in entries:
+        if name not in CAPABILITY_TYPES:
+            message, hint = f"unknown capability `{name[:64]}`", unknown_field_hint(name, CAPABILITY_TYPES)
+            raise RecordInvalidError(("spec", "capabilities", name), message, hint)
+    return {name: _parse_capability(name, entries[name]) for name in CAPABILITY_TYPES if name in entries}
 
 
-def _capabilities(found: Mapping[str, Any]) -> dict[str, Capability]:
-    at = ("spec", "capabilities")
-    _expect(found, at, CAPABILITY_TYPES)
-    return {name: _capability(name, found[name], (*at, name)) for name in CAPABILITY_TYPES if name in found}
+def _parse_capability(name: str, entry: _Entry) -> Capability:
+    path = ("spec", "capabilities", name)
+    value = _parse_value(name, entry.value, (*path, "value"))
+    if entry.others and not isinstance(value, tuple):
+        raise RecordInvalidError((*path, "others"), "`others` requires a list value", "remove `others`")
+    evidence = entry.evidence or ""
+    if not evidence.strip() and not (entry.evidence is None and value == UNPROVEN):
+        hint = "describe the test run, or use `{value: unproven}`"
+        raise RecordInvalidError((*path, "evidence"), "`evidence` is missing or blank", hint)
+    return Capability(value, evidence, others_unproven=entry.others is not None)
 
 
-def _capability(name: str, found: object, at: tuple[str, ...]) -> Capability:
-    if not isinstance(found, dict):
-        hint = "write `{value: unproven}`, or a value with its evidence"
-        raise RecordInvalidError(at, "a capability is a mapping of `value` and `evidence`", hint)
-    _expect(found, at, ("value", "others", "evidence"))
-    value = _value(name, found.get("value"), (*at, "value"))
-    others = found.get("others")
-    if others not in (None, UNPROVEN) or (others and not isinstance(value, tuple)):
-        message = "`others` says `unproven` of the members that a list leaves out"
-        raise RecordInvalidError((*at, "others"), message, "remove it, or write `others: unproven`")
-    return Capability(value, _evidence(value, found.get("evidence"), at), others_unproven=others == UNPROVEN)
-
-
-def _evidence(value: CapabilityValue, evidence: object, at: tuple[str, ...]) -> str:
-    if evidence is None and value == UNPROVEN:
-        return ""
-    if isinstance(evidence, str) and evidence.strip():
-        return evidence
-    hint = "name the conformance run in a text, or write `value: unproven` alone"
-    raise RecordInvalidError((*at, "evidence"), "a value without evidence proves nothing", hint)
-
-
-def _value(name: str, value: object, at: tuple[str, ...]) -> CapabilityValue:
-    """A value of the kind that the vocabulary gives a name."""
+def _parse_value(name: str, value: object, path: FieldPath) -> CapabilityValue:
     kind = CAPABILITY_TYPES[name]
-    if isinstance(value, bool) or value == UNPROVEN:
-        return value if isinstance(value, bool) else UNPROVEN
-    if kind == COUNT and isinstance(value, int) and value >= 0:
+    if value == UNPROVEN:
+        return UNPROVEN
+    if isinstance(value, bool) or (kind == COUNT and isinstance(value, int) and value >= 0):
         return value
     if kind == MEMBERS and isinstance(value, list):
-        return tuple(_member(name, entry, (*at, index)) for index, entry in enumerate(value))
-    choices = {
-        COUNT: "`true`, `false`, `unproven` or a number",
-        MEMBERS: "`true`, `false`, `unproven` or a list",
-    }
-    hint = f"write {choices.get(kind, '`true`, `false` or `unproven`')}"
-    raise RecordInvalidError(at, "this is no value of the capability", hint)
-
-
-def _member(name: str, entry: object, at: tuple[str | int, ...]) -> str:
-    if isinstance(entry, str) and is_member(name, entry):
-        return entry
-    raise RecordInvalidError(at, f"this is no member of `{name}`", f"write {describe_members(name)}")
-
-
-def _images(spec: Mapping[str, Any]) -> Iterable[str]:
-    found = spec.get("images") or []
-    if not isinstance(found, list):
-        raise RecordInvalidError(("spec", "images"), "images are a list of digests", "begin each with `-`")
-    for index, image in enumerate(found):
-        if not isinstance(image, str) or not _DIGEST.fullmatch(image):
-            hint = "write what follows `@` in the image: `sha256:` and 64 lower-case hex digits"
-            raise RecordInvalidError(("spec", "images", index), "the image is no digest", hint)
-        yield image
-
-
-def _flag(spec: Mapping[str, Any], name: str) -> bool:
-    value = spec.get(name, False)
-    if not isinstance(value, bool):
-        raise RecordInvalidError(("spec", name), f"`{name}` must be true or false", "write `true` or `false`")
-    return value
-
-
-def _constant(found: Mapping[str, Any], name: str, expected: str) -> None:
-    if found.get(name) != expected:
-        raise RecordInvalidError((name,), f"`{name}` must be `{expected}`", f"write `{name}: {expected}`")
-
-
-def _mapping(found: Mapping[str, Any], at: tuple[str, ...], name: str) -> Mapping[str, Any]:
-    value = found.get(name)
-    if not isinstance(value, dict):
-        raise RecordInvalidError((*at, name), f"`{name}` must be a mapping", f"add `{name}`")
-    return value
-
-
-def _text(found: Mapping[str, Any], at: tuple[str, ...], name: str, form: _Form = _TEXT) -> str:
-    value = found.get(name)
-    pattern, says = form
-    if isinstance(value, str) and pattern.fullmatch(value):
-        return value
-    message = f"`{name}` is missing" if value is None else f"`{name}` must be {says}"
-    raise RecordInvalidError((*at, name), message, f"write {says}")
-
-
-def _expect(found: Mapping[str, Any], at: tuple[str, ...], known: Iterable[str]) -> None:
-    """RecordInvalidError for the first key that is not `known`."""
-    names = tuple(known)
-    for key in found:
-        if key not in names:
-            raise RecordInvalidError((*at, str(key)), f"`{str(key)[:64]}` is unknown here", _one_of(names))
-
-
-def _one_of(names: Iterable[str]) -> str:
-    return f"use one of {', '.join(f'`{name}`' for name in names)}"
-
-
-def load_catalog() -> tuple[CapabilityRecord, ...]:
-    """Every shipped record, sorted by name."""
-    from kagent_render.formats.yaml_reader import read_yaml
-
-    records = []
-    directory = files(__package__) / "catalog"
-    for entry in sorted(directory.iterdir(), key=lambda item: item.name):
-        if entry.name.endswith(".yaml"):
-            value = read_yaml(entry.read_bytes())[0].value
-            records.append(read_record(value, json_digest(value)))
-    return tuple(records)
+        for index, item in enumerate(value):
+            if not isinstance(item, str) or not is_member(name, item):
+                hint = f"use {describe_members(name)}"
+                raise RecordInvalidError((*path, index), f"invalid item for `{name}`", hint)
+        return tuple(value)
+    other = {COUNT: "a number, ", MEMBERS: "a list, "}.get(kind, "")
+    raise RecordInvalidError(path, f"invalid value for `{name}`", f"use {other}`true`, `false` or `unproven`")

@@ -46,10 +46,10 @@ GENERATIONS = {
         "the revision is for `ate.dev/v1alpha1`, and Substrate is of `ateapi/v0.4`",
     ),
     "newest, TLS": Generation(
-        "ateapi/v0.4.0-alpha1",
+        "ateapi/v0.4",
         NEWEST,
         JUNE,
-        "the revision is for `ate.dev/v1alpha1`, and Substrate is of `ateapi/v0.4.0-alpha1`",
+        "the revision is for `ate.dev/v1alpha1`, and Substrate is of `ateapi/v0.4`",
     ),
     "june": Generation(
         "ate.dev/v1alpha1",

@@ -235,11 +235,9 @@ def test_a_manifest_that_cannot_be_used_is_refused_without_a_call(newest: Driven
     assert not newest.control.calls
 
 
-def test_fields_go_by_the_release_of_the_target(newest: Driven) -> None:
+def test_rejects_field_removed_in_v0_4(newest: Driven) -> None:
     snapshots = {"onPause": "SNAPSHOT_CONTENT_SCOPE_FULL", "storageLocation": "s3://snapshots/team"}
     early = member({**DOCUMENT, "snapshotConfig": snapshots})
-    newest.compute.prepare(revision(early, target="ateapi/v0.4.0-alpha1"), 1)
-    assert newest.control.templates[KEY].snapshot_config.on_pause
     with pytest.raises(DriverRejectedError, match=r"`snapshotConfig\.onPause`"):
         newest.compute.prepare(revision(early), 1)
 
