@@ -1,1 +1,1 @@
-"""Who calls, what they may do, and how much of it."""
+"""Authentication, authorization, rate limiting and audit logging."""

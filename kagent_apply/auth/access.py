@@ -1,4 +1,4 @@
-"""All that stands between a call and the service, out of what the operator configured."""
+"""Build the authenticator, policy, limiter and audit log from configuration."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from kagent_apply.auth.authn import (
 from kagent_apply.auth.files import WatchedFile
 from kagent_apply.auth.limits import LimitSettings, RequestLimiter
 from kagent_apply.auth.model import AccessConfigError
-from kagent_apply.auth.oidc import Issuer, validate_issuers
+from kagent_apply.auth.oidc import Issuer, open_issuer, validate_issuers
 from kagent_apply.auth.policy import PolicyFile, default_policy, parse_policy
 
 if TYPE_CHECKING:
@@ -31,10 +31,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class AccessSettings:
-    """Who is taken, in this order: tokens of a file, issuers, certificates; what they may do, and how much.
+    """Access control configuration. An empty value disables the corresponding feature.
 
-    With none of the three, callers of this machine are. `certificates` is empty where none are asked for.
-    Paths are empty where there is no such file.
+    Authentication tries static tokens, then OIDC issuers, then certificates. If none is configured, only
+    loopback callers are accepted.
     """
 
     token_file: str = ""
@@ -47,7 +47,7 @@ class AccessSettings:
 
     @property
     def authenticated(self) -> bool:
-        """Whether callers have to prove who they are."""
+        """Whether an authentication method is configured."""
         return bool(self.token_file or self.issuers or self.certificates)
 
 
@@ -59,7 +59,7 @@ class _Reloadable(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class AccessControl:
-    """What the service asks for each call."""
+    """The components that check and record each request."""
 
     authenticator: Authenticator
     authorizer: Authorizer
@@ -69,9 +69,9 @@ class AccessControl:
     _log: AuditLog | None = None
 
     def reload(self) -> None:
-        """Read every file again, ask for keys again, and open the audit log again: what SIGHUP means.
+        """Reload the configuration files and OIDC keys, and reopen the audit log.
 
-        Not to be called by the handler of the signal itself, which may interrupt what it would wait for.
+        This takes locks, so do not call it directly from a signal handler.
         """
         for source in self._sources:
             source.reload()
@@ -79,19 +79,20 @@ class AccessControl:
             self._log.reopen()
 
     def problems(self) -> list[str]:
-        """Why files and keys as they are now do not count, and earlier ones do."""
+        """Return the error of each file or key set whose last reload failed."""
         return [source.problem for source in self._sources if source.problem]
 
     def close(self) -> None:
-        """Let go of the audit log; nothing may be asked afterwards."""
+        """Close the audit log."""
         if self._log:
             self._log.close()
 
 
 def open_access_control(settings: AccessSettings, warn: Warn, clock: Clock = time.monotonic) -> AccessControl:
-    """Everything ready to be asked; raises AccessError.
+    """Load the configured files and start fetching OIDC keys in the background.
 
-    Issuers that cannot be reached are no reason not to start.
+    Raises:
+        AccessConfigError: A file or an issuer setting is invalid. An unreachable issuer is not an error.
     """
     if problems := validate_issuers(settings.issuers):
         raise AccessConfigError("\n".join(str(problem) for problem in problems))
@@ -117,9 +118,6 @@ def _open_methods(
         sources.append(tokens)
         yield StaticTokenAuth(tokens)
     for issuer in settings.issuers:
-        # What verifies tokens takes a tenth of a second to load, which a server without any does not need.
-        from kagent_apply.auth.oidc import open_issuer
-
         method, source = open_issuer(issuer, warn, clock)
         sources.append(source)
         yield method

@@ -1,6 +1,6 @@
-"""One call as the audit log has it.
+"""The audit log, which has one JSON line per request.
 
-The audit log: a line for every call, in a file or a stream.
+Write failures do not fail requests; see docs/design/decisions/audit-log-fails-open.md.
 """
 
 from __future__ import annotations
@@ -23,19 +23,24 @@ if TYPE_CHECKING:
 
 
 _MAX_VALUE_CHARS: Final = 300
-"""Characters of one value: more than any that passed validation has."""
+"""Longer values are truncated. Every valid request field is shorter than this."""
 
 _UNSAFE_MODE_BITS: Final = stat.S_IWGRP | stat.S_IRWXO
 
 
 @dataclass(frozen=True, slots=True)
 class AuditRecord:
-    """Who asked for what, and what came of it.
+    """A completed request.
 
-    `time` is when the call began, `duration` in seconds. `caller` is None where nobody was named, `verb`
-    where the call is none that a policy knows; `call` is its method of the API. `target` is the id, or the
-    agent, that it was about. `request` is `request_digest` of its `request_id`, `status` the gRPC status by
-    name.
+    Attributes:
+        time: When the request started.
+        caller: The authenticated caller, or None if the request failed before or during authentication.
+        call: The RPC method.
+        verb: The policy verb, or None if the request failed before authorization.
+        target: The instance, share or agent that the request refers to.
+        status: The name of the gRPC status code.
+        duration: The time taken, in seconds.
+        request: The `request_digest()` of the request ID, if there is one.
     """
 
     time: datetime
@@ -51,12 +56,12 @@ class AuditRecord:
 
 
 def request_digest(request_id: str) -> str:
-    """What tells the calls of one `request_id` from others, without telling it."""
+    """Hash a request ID, so that retries can be correlated without logging the ID."""
     return hashlib.sha256(request_id.encode(errors="surrogatepass")).hexdigest()[:16]
 
 
 def encode_record(record: AuditRecord) -> bytes:
-    """A record as a line of JSON in ASCII, whatever its values hold."""
+    """Encode a record as one line of ASCII JSON."""
     caller = record.caller
     return _encode_line(
         {
@@ -76,7 +81,6 @@ def encode_record(record: AuditRecord) -> bytes:
 
 
 def _encode_line(values: Mapping[str, str | float]) -> bytes:
-    """One object on one line; values that are too long end in `...`."""
     truncated = {key: _truncate(value) for key, value in values.items()}
     return json.dumps(truncated, ensure_ascii=True, separators=(",", ":")).encode("ascii") + b"\n"
 
@@ -90,58 +94,57 @@ def _truncate(value: str | float) -> str | float:
 
 
 class AuditFileError(AccessConfigError):
-    """The file of the log cannot be opened: one sentence, and what to do."""
-
-    def __init__(self, message: str, hint: str) -> None:
-        super().__init__(f"{message}; {hint}")
-        self.message = message
-        self.hint = hint
+    """The audit log cannot be opened or has unsafe permissions."""
 
 
 class AuditSink(Protocol):
-    """Where records go."""
+    """A destination for audit records."""
 
     @property
     def lost(self) -> int:
-        """How many records could not be written since the start."""
+        """The number of records that could not be written."""
         ...
 
     def write(self, record: AuditRecord) -> None:
-        """Keep a record; a call never fails for it."""
+        """Write a record. Never raises."""
         ...
 
 
 class NullAuditSink:
-    """Keeps nothing, and loses nothing."""
+    """The sink used when audit logging is disabled."""
 
     lost = 0
 
     def write(self, record: AuditRecord) -> None:
-        """Let a record go."""
+        """Discard the record."""
 
 
 def open_audit_file(path: str) -> int:
-    """A descriptor that appends to a file, made with mode 0600 where there is none; raises AuditFileError."""
+    """Open a file for appending and return its descriptor. A new file gets mode 0600.
+
+    Raises:
+        AuditFileError: The file cannot be opened, is not a regular file, or has unsafe permissions.
+    """
     flags = os.O_RDWR | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK
     try:
         descriptor = os.open(path, flags, 0o600)
     except (OSError, ValueError) as error:
-        cause = (isinstance(error, OSError) and error.strerror) or "not a path"
-        message = f"the audit log cannot be opened: {cause.lower()}"
-        raise AuditFileError(message, "see to its folder and mode; links are not followed") from None
+        cause = (isinstance(error, OSError) and error.strerror) or "invalid path"
+        message = f"cannot open the audit log: {cause.lower()}"
+        raise AuditFileError(message, "check the path and permissions; symlinks are not allowed") from None
     status = os.fstat(descriptor)
     if not stat.S_ISREG(status.st_mode) or status.st_mode & _UNSAFE_MODE_BITS:
         os.close(descriptor)
-        message = "the audit log is no regular file, or others may read or write it"
-        raise AuditFileError(message, "give the path of a file, and run `chmod 640` on it")
+        message = "the audit log is not a regular file, or its permissions are too open"
+        raise AuditFileError(message, "use a regular file and run `chmod 640` on it")
     return descriptor
 
 
 class AuditLog:
-    """Writes each record at once, whole lines in the order of the calls' ends.
+    """A thread-safe, unbuffered writer of audit records.
 
-    `open_descriptor` gives where to; it is called again by `reopen`, after the file was renamed. A record
-    that cannot be written is lost: `told` hears of the first, and the log itself says how many there were.
+    A record that cannot be written is dropped. `warn` is called when writes start to fail and when they
+    recover, and the number of dropped records is then written to the log.
     """
 
     def __init__(self, open_descriptor: Callable[[], int], warn: Warn) -> None:
@@ -154,11 +157,11 @@ class AuditLog:
 
     @property
     def lost(self) -> int:
-        """How many records could not be written since the start."""
+        """The number of records that could not be written."""
         return self._lost
 
     def write(self, record: AuditRecord) -> None:
-        """Write a record; a full disk does not stop the call."""
+        """Append a record, or count it as lost if the write fails."""
         line = encode_record(record)
         with self._lock:
             if self._append(self._recovery_prefix() + line):
@@ -167,27 +170,24 @@ class AuditLog:
                 self._record_loss()
 
     def reopen(self) -> None:
-        """Go on in the file that has the name now; in the old one where that cannot be opened."""
+        """Reopen the log after rotation. Keep the old file if the new one cannot be opened."""
         try:
             descriptor = self._open_descriptor()
         except AuditFileError as error:
-            self._warn(f"the audit log goes on in its old file: {error.message}; {error.hint}")
+            self._warn(f"still writing to the old audit log: {error.message}; {error.hint}")
             return
         with self._lock:
-            before, self._descriptor, self._partial_line = (
-                self._descriptor,
-                descriptor,
-                _ends_mid_line(descriptor),
-            )
-        os.close(before)
+            previous, self._descriptor = self._descriptor, descriptor
+            self._partial_line = _ends_mid_line(descriptor)
+        os.close(previous)
 
     def close(self) -> None:
-        """Let go of the file; nothing may be written afterwards."""
+        """Close the file."""
         with self._lock:
             os.close(self._descriptor)
 
     def _recovery_prefix(self) -> bytes:
-        """The end of a line of which only a part could be written, and how many records are missing."""
+        """Return the bytes that finish a partially written line and report lost records."""
         end = b"\n" if self._partial_line else b""
         if not self._unreported_losses:
             return end
@@ -205,18 +205,18 @@ class AuditLog:
 
     def _record_loss(self) -> None:
         if not self._unreported_losses:
-            self._warn("the audit log cannot be written to, and calls go on without it; make room for it")
+            self._warn("cannot write to the audit log, so requests are not recorded; check disk space")
         self._lost += 1
         self._unreported_losses += 1
 
     def _record_success(self) -> None:
         if self._unreported_losses:
-            self._warn(f"the audit log is written to again; {self._unreported_losses} records are missing")
+            self._warn(f"the audit log is writable again; records lost: {self._unreported_losses}")
         self._unreported_losses, self._partial_line = 0, False
 
 
 def _ends_mid_line(descriptor: int) -> bool:
-    """Whether a file ends within a line, as after a full disk; False for a stream."""
+    """Return whether the file ends with a partial line, as it can after the disk was full."""
     try:
         size = os.fstat(descriptor).st_size
         return size > 0 and os.pread(descriptor, 1, size - 1) != b"\n"

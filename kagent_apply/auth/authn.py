@@ -1,16 +1,6 @@
-"""What a call brings to show who makes it, out of the parts of gRPC's context.
+"""Authenticate callers by static token, client certificate or loopback address.
 
-One way to tell who calls.
-
-Several ways to tell who calls, asked in order.
-
-Callers by tokens that a file lists, of the kind `TokenList`.
-
-Callers by the client certificate that TLS has verified.
-
-Development on one machine: every caller of it is `local`.
-
-Whether a caller is at this machine, by the address that gRPC gives.
+`AuthenticatorChain` combines these methods with the OIDC method from `kagent_apply.auth.oidc`.
 """
 
 from __future__ import annotations
@@ -20,34 +10,44 @@ import hmac
 import re
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Annotated, Final, Literal, Protocol, Self
 
-from kagent_apply.auth.files import read_sections
+from pydantic import Field, model_validator
+
+from kagent_apply.auth.files import (
+    MAX_ITEMS,
+    ConfigDocument,
+    ConfigModel,
+    FileProblem,
+    InvalidFileError,
+    Name,
+    Names,
+    parse_document,
+    require,
+)
 from kagent_apply.auth.model import Caller, Credentials, PeerCertificate, UnauthenticatedError, is_valid_name
 from kagent_apply.settings.loopback import is_loopback_host
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
-    from kagent_apply.auth.files import Section, WatchedFile
+    from kagent_apply.auth.files import WatchedFile
 
 
 _BEARER: Final = re.compile(r"bearer +(?P<token>[!-~]+) *", re.IGNORECASE)
-"""RFC 6750 §2.1, with every visible character in a token, since those of a list may be anything."""
+"""RFC 6750, section 2.1, extended to all visible ASCII characters because static tokens may use them."""
 
-_HEADER_HINT: Final = "send one `authorization: Bearer TOKEN`, or none"
-
-TOKENS_KIND: Final = "TokenList"
+_HEADER_HINT: Final = "send a single `authorization: Bearer TOKEN` header"
 
 MIN_TOKEN_CHARS: Final = 32
-"""Characters: 128 bits in hexadecimal digits."""
+"""The length of a 128-bit token in hexadecimal."""
 
 _SHA256: Final = re.compile(r"[0-9a-f]{64}")
-_VISIBLE: Final = re.compile(r"[!-~]+")
+_TOKEN: Final = re.compile(rf"[!-~]{{{MIN_TOKEN_CHARS},}}")
 _TOKENS_METHOD: Final = "tokens"
 
 LOCAL_CALLER: Final = Caller("local", (), "local")
-"""Who calls, where nobody is asked."""
+"""The identity of every caller when no authentication method is configured."""
 
 _LOCAL_SCHEMES: Final = ("unix:", "unix-abstract:")
 _PEER: Final = re.compile(r"ipv[46]:(?:\[(?P<bracketed>.+)\]|(?P<plain>[^\[\]]+)):[0-9]+")
@@ -56,20 +56,23 @@ _PEER: Final = re.compile(r"ipv[46]:(?:\[(?P<bracketed>.+)\]|(?P<plain>[^\[\]]+)
 def read_credentials(
     metadata: Iterable[tuple[str, str | bytes]], auth_context: Mapping[str, Iterable[bytes]], peer: str
 ) -> Credentials:
-    """The credentials in a call's metadata and transport; UnauthenticatedError where a header is no token.
+    """Extract credentials from a request's gRPC metadata and TLS context.
 
-    A certificate counts as verified: servers of grpcio either ask for none, or verify it.
+    A certificate in the context is trusted, because grpcio verifies every certificate that it requests.
+
+    Raises:
+        UnauthenticatedError: The `authorization` header is repeated or is not a bearer token.
     """
     values = [value for key, value in metadata if key.lower() == "authorization"]
     if len(values) > 1:
-        raise UnauthenticatedError("the call has more than one `authorization`", _HEADER_HINT)
+        raise UnauthenticatedError("the request has several `authorization` headers", _HEADER_HINT)
     return Credentials(_parse_bearer(values[0]) if values else None, _read_certificate(auth_context), peer)
 
 
 def _parse_bearer(value: str | bytes) -> str:
     found = _BEARER.fullmatch(value) if isinstance(value, str) else None
     if found is None:
-        raise UnauthenticatedError("the `authorization` of the call is no bearer token", _HEADER_HINT)
+        raise UnauthenticatedError("the `authorization` header is not a bearer token", _HEADER_HINT)
     return found["token"]
 
 
@@ -83,58 +86,59 @@ def _read_certificate(auth_context: Mapping[str, Iterable[bytes]]) -> PeerCertif
 
 
 def _decode_property(auth_context: Mapping[str, Iterable[bytes]], key: str) -> list[str]:
-    """What cannot be decoded is kept as something that no name is."""
     return [value.decode(errors="backslashreplace") for value in auth_context.get(key, ())]
 
 
 @dataclass(frozen=True, slots=True)
 class Rejected:
-    """The credentials were meant for this method, and are not good: no other is asked."""
+    """The result for credentials that a method recognizes but rejects. No other method is tried."""
 
     message: str
     hint: str
 
 
-INVALID_TOKEN = Rejected("the bearer token is not valid", "get a new token, and try again")
-"""All that is told of a token that is not good, but for one that has expired."""
+INVALID_TOKEN = Rejected("the bearer token is not valid", "retry with a new token")
+"""Deliberately vague, so that an attacker does not learn which check failed."""
 
-EXPIRED_TOKEN = Rejected("the bearer token has expired", "get a new token, and try again")
+EXPIRED_TOKEN = Rejected("the bearer token has expired", "retry with a new token")
 
 
 class AuthMethod(Protocol):
-    """One kind of authentication; asked from several threads at once.
-
-    `name` is what a Caller and the audit log say of it, `taken` what a client has to send for it, and
-    `by_token` says whether that is a bearer token.
-    """
+    """An authentication method. Implementations must be thread-safe."""
 
     @property
-    def name(self) -> str: ...  # noqa: D102  (told above)
+    def name(self) -> str:
+        """The method's name in the audit log."""
+
     @property
-    def accepts(self) -> str: ...  # noqa: D102
+    def accepts(self) -> str:
+        """A description of the expected credentials, for error hints."""
+
     @property
-    def uses_token(self) -> bool: ...  # noqa: D102
+    def uses_token(self) -> bool:
+        """Whether the method checks bearer tokens."""
 
     def identify(self, credentials: Credentials) -> Caller | Rejected | None:
-        """The caller; None where the credentials are none of this method's, so that the next is asked.
+        """Identify or reject the caller, or return None to let the next method try.
 
-        Raises AuthenticationUnavailableError.
+        Raises:
+            AuthenticationUnavailableError: The credentials cannot be verified right now.
         """
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class AuthenticatorChain:
-    """The first method that knows the credentials says who calls.
+    """Tries authentication methods in order until one recognizes the credentials.
 
-    Whoever sends a bearer token is judged by it wherever one is taken: neither a certificate nor a loopback
-    address stands in for a token that is not good.
+    An invalid bearer token never falls back to a certificate or a loopback address; see
+    docs/design/decisions/no-fallback-after-invalid-token.md.
     """
 
     methods: tuple[AuthMethod, ...]
 
     def authenticate(self, credentials: Credentials) -> Caller:
-        """The caller; raises UnauthenticatedError and AuthenticationUnavailableError."""
+        """Return the caller, or raise an `AuthenticationError`."""
         for method in self._applicable_methods(credentials):
             result = method.identify(credentials)
             if isinstance(result, Caller):
@@ -151,18 +155,16 @@ class AuthenticatorChain:
         return credentials.bearer is not None and any(method.uses_token for method in self.methods)
 
     def _failure_message(self, credentials: Credentials) -> str:
-        return (
-            INVALID_TOKEN.message if self._uses_token(credentials) else "the call does not say who makes it"
-        )
+        return INVALID_TOKEN.message if self._uses_token(credentials) else "authentication is required"
 
     def _accepted_credentials(self) -> str:
         kinds = list(dict.fromkeys(method.accepts for method in self.methods))
-        return " or ".join(kinds) or "nothing: this server takes no calls"
+        return " or ".join(kinds) or "requests to a server that has an authentication method"
 
 
 @dataclass(frozen=True, slots=True)
 class StaticToken:
-    """Who has a token, and its sha256."""
+    """The SHA-256 digest of a token, and the caller that the token identifies."""
 
     caller: Caller
     digest: bytes = field(repr=False)
@@ -170,57 +172,69 @@ class StaticToken:
 
 @dataclass(frozen=True, slots=True)
 class StaticTokenAuth:
-    """Knows callers by the tokens of a file, as it is now or was when it was last understood."""
+    """Authenticates bearer tokens against the last valid version of a TokenList file."""
 
     file: WatchedFile[tuple[StaticToken, ...]]
     name: str = _TOKENS_METHOD
-    accepts: str = "a bearer token that this server lists"
+    accepts: str = "a bearer token from the server's token list"
     uses_token: bool = True
 
     def identify(self, credentials: Credentials) -> Caller | None:
-        """The caller who has the token; None where it is not listed."""
+        """Return the token's owner, or None if the token is not in the list."""
         if credentials.bearer is None:
             return None
         digest = _hash_token(credentials.bearer)
         found = None
-        # All are compared, each in the same time, so that no answer's time tells how near a guess was.
+        # Compare every entry in constant time to prevent timing attacks.
         for entry in self.file.current():
             if hmac.compare_digest(entry.digest, digest):
                 found = entry.caller
         return found
 
 
+_Token = Annotated[str, require(_TOKEN.fullmatch, f"at least {MIN_TOKEN_CHARS} visible ASCII characters")]
+_Digest = Annotated[str, require(_SHA256.fullmatch, "64 lowercase hexadecimal digits")]
+
+
+class _TokenEntry(ConfigModel):
+    subject: Name
+    groups: Names | None = None
+    token: _Token | None = None
+    sha256: _Digest | None = None
+
+    @model_validator(mode="after")
+    def _require_one_secret(self) -> Self:
+        if (self.token is None) == (self.sha256 is None):
+            raise ValueError("must have exactly one of `sha256` and `token`")
+        return self
+
+
+class _TokenListSpec(ConfigModel):
+    tokens: list[_TokenEntry] = Field(max_length=MAX_ITEMS)
+
+
+class _TokenList(ConfigDocument):
+    kind: Literal["TokenList"]
+    spec: _TokenListSpec
+
+
 def parse_tokens(path: str, data: bytes) -> tuple[StaticToken, ...]:
-    """The tokens that a file lists; raises FileFaultError, which holds none of them."""
-    return read_sections(path, data, TOKENS_KIND, _tokens)
+    """Parse a TokenList document.
 
-
-def _tokens(spec: Section) -> tuple[StaticToken, ...]:
-    found: dict[bytes, StaticToken] = {}
-    for section in spec.sections("tokens"):
-        token = _token(section)
-        if found.setdefault(token.digest, token) is not token and token.digest:
-            section.fault("", "the token is listed already", "give every entry a token of its own")
-    return tuple(found.values())
-
-
-def _token(section: Section) -> StaticToken:
-    subject = section.text("subject", is_valid_name, "a printable name without spaces around it")
-    groups = section.texts("groups", is_valid_name, "a printable name without spaces around it")
-    told = f"at least {MIN_TOKEN_CHARS} visible ASCII characters"
-    token = section.text(
-        "token", lambda text: len(text) >= MIN_TOKEN_CHARS and bool(_VISIBLE.fullmatch(text)), told
-    )
-    digest = section.text("sha256", lambda text: bool(_SHA256.fullmatch(text)), "64 digits of `0-9a-f`")
-    section.close()
-    if not section.has("subject"):
-        section.fault("", "the token is nobody's", "write its `subject`")
-    if section.has("token") == section.has("sha256"):
-        section.fault("", "exactly one of `sha256` and `token` must be there", "keep `sha256`")
-    return StaticToken(
-        Caller(subject, groups, _TOKENS_METHOD),
-        bytes.fromhex(digest) if digest else _hash_token(token) if token else b"",
-    )
+    Raises:
+        InvalidFileError: The document is invalid. The error never contains a token.
+    """
+    document, locator = parse_document(path, data, _TokenList)
+    tokens: dict[bytes, StaticToken] = {}
+    for index, entry in enumerate(document.spec.tokens):
+        digest = _hash_token(entry.token) if entry.token else bytes.fromhex(entry.sha256 or "")
+        if digest in tokens:
+            line, _ = locator.locate(("spec", "tokens", index))
+            raise InvalidFileError(
+                FileProblem(path, line, "duplicate token", "give each entry a unique token")
+            )
+        tokens[digest] = StaticToken(Caller(entry.subject, tuple(entry.groups or ()), _TOKENS_METHOD), digest)
+    return tuple(tokens.values())
 
 
 def _hash_token(token: str) -> bytes:
@@ -228,12 +242,12 @@ def _hash_token(token: str) -> bytes:
 
 
 _NO_IDENTITY = Rejected(
-    "the client certificate names nobody", "use one with one URI as its subject alternative name"
+    "the client certificate has no usable identity", "use a certificate with exactly one URI SAN"
 )
 
 
 class CertificateField(StrEnum):
-    """Where a certificate says who holds it."""
+    """A certificate field that can identify the caller."""
 
     URI = "uri"
     COMMON_NAME = "common-name"
@@ -241,7 +255,7 @@ class CertificateField(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class CertificateAuth:
-    """Names a caller by the first of `sources` that a certificate has, with `prefix` before it."""
+    """Authenticates by client certificate. The subject is `prefix` plus the first `sources` field found."""
 
     sources: tuple[CertificateField, ...] = (CertificateField.URI, CertificateField.COMMON_NAME)
     prefix: str = ""
@@ -250,7 +264,7 @@ class CertificateAuth:
     uses_token: bool = False
 
     def identify(self, credentials: Credentials) -> Caller | Rejected | None:
-        """The caller; None without a certificate, Rejected where it names nobody, or several."""
+        """Identify the certificate's holder, or return None if there is no certificate."""
         if credentials.certificate is None:
             return None
         for source in self.sources:
@@ -261,7 +275,7 @@ class CertificateAuth:
 
 
 def _read_identity(certificate: PeerCertificate, source: CertificateField) -> str | None:
-    """None where there is no such name; empty for one that cannot be used."""
+    """Return the field's value, None if it is absent, or an empty string if it is unusable."""
     return (
         _read_uri(certificate.uris)
         if source is CertificateField.URI
@@ -270,14 +284,14 @@ def _read_identity(certificate: PeerCertificate, source: CertificateField) -> st
 
 
 def _read_uri(uris: tuple[str, ...]) -> str | None:
-    """Of several none is chosen: a certificate of SPIFFE has exactly one (X.509-SVID §2)."""
+    """Accept only a single URI, as SPIFFE requires (X.509-SVID, section 2)."""
     if not uris:
         return None
     return uris[0] if len(uris) == 1 else ""
 
 
 def _read_common_name(text: str) -> str | None:
-    """What looks like a URI must not be taken for one that an authority gave."""
+    """Reject a common name that looks like a URI, because it could impersonate a SPIFFE ID."""
     if not text:
         return None
     return "" if "://" in text else text
@@ -285,19 +299,19 @@ def _read_common_name(text: str) -> str | None:
 
 @dataclass(frozen=True, slots=True)
 class LoopbackAuth:
-    """Takes callers of this machine without a proof, and no others."""
+    """Accepts loopback callers without credentials. Intended for local development."""
 
     name: str = "local"
-    accepts: str = "the call from the machine of the server"
+    accepts: str = "the request from a loopback address"
     uses_token: bool = False
 
     def identify(self, credentials: Credentials) -> Caller | None:
-        """The caller `local`; None for an address of another machine."""
+        """Return the caller `local`, or None if the peer is remote."""
         return LOCAL_CALLER if is_local_peer(credentials.peer) else None
 
 
 def is_local_peer(peer: str) -> bool:
-    """Whether a caller's address, as gRPC writes it, is of this machine."""
+    """Return whether a gRPC peer string is a loopback address or a Unix socket."""
     if peer.startswith(_LOCAL_SCHEMES):
         return True
     found = _PEER.fullmatch(peer.replace("%5B", "[").replace("%5D", "]"))

@@ -1,10 +1,6 @@
-"""Small files of the operator's, read whole, with what tells whether they have changed.
+"""Read, validate and reload the token, policy and JWKS files.
 
-A file's meaning, read again when the file changes.
-
-YAML files of the operator's: fields by name, and all that is wrong with them by line.
-
-Nothing that such a file holds is quoted.
+These files can contain secrets, so errors give line numbers and never quote the contents.
 """
 
 from __future__ import annotations
@@ -14,37 +10,48 @@ import stat
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any, Final, Generic, Literal, TypeVar, get_args
 
-from kagent_apply.auth.model import AccessConfigError, Clock, Warn
-from kagent_render.diagnostics.wording import suggest_field
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
+
+from kagent_apply.auth.model import AccessConfigError, Clock, Warn, is_valid_name
+from kagent_render.diagnostics.wording import unknown_field_hint
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 
 if TYPE_CHECKING:
-    from kagent_render.diagnostics.model import FieldPath
+    from pydantic_core import ErrorDetails
+
     from kagent_render.formats.document import Locator
 
 
 MAX_FILE_BYTES: Final = 1024 * 1024
-"""The largest file that is read."""
-
-_UNSAFE_MODE_BITS: Final = stat.S_IWGRP | stat.S_IRWXO
-
-T = TypeVar("T")
-
-_POLL_SECONDS: Final = 1.0
-
-API_VERSION: Final = "apply.kagent.dev/v1alpha1"
-
 MAX_ITEMS: Final = 10_000
-"""Items of one list."""
+"""The maximum length of any list in a file."""
 
 _MAX_PROBLEMS: Final = 20
+_POLL_SECONDS: Final = 1.0
+_UNSAFE_MODE_BITS: Final = stat.S_IWGRP | stat.S_IRWXO
+
+_MESSAGES: Final = {
+    "missing": ("is required", "add the field"),
+    "model_type": ("must be a mapping", "write one `name: value` line per field"),
+    "list_type": ("must be a list", "write `[A, B]`, or start each item with `-`"),
+    "string_type": ("must be a string", "quote the value"),
+    "literal_error": ("must be {expected}", "correct the value"),
+    "too_short": ("must not be empty", "add at least one item"),
+    "too_long": ("must have at most {max_length} items", "remove some items"),
+    "value_error": ("{error}", "correct the value"),
+}
+"""The message template and hint for each pydantic error type."""
+
+T = TypeVar("T")
+DocumentT = TypeVar("DocumentT", bound="ConfigDocument")
 
 
 @dataclass(frozen=True, slots=True)
 class FileProblem:
-    """A file of the operator's and the line in it, from 1; one sentence, and what to do."""
+    """An error in a configuration file. Lines are numbered from 1."""
 
     path: str
     line: int
@@ -56,7 +63,7 @@ class FileProblem:
 
 
 class InvalidFileError(AccessConfigError):
-    """Everything that is wrong with one file."""
+    """A configuration file is unreadable or invalid. `problems` lists the errors."""
 
     def __init__(self, *problems: FileProblem) -> None:
         super().__init__("\n".join(str(problem) for problem in problems))
@@ -65,7 +72,7 @@ class InvalidFileError(AccessConfigError):
 
 @dataclass(frozen=True, slots=True)
 class FileStamp:
-    """What is different after a file was written, replaced, or given another mode."""
+    """Metadata that changes when a file is written, replaced or given new permissions."""
 
     device: int
     inode: int
@@ -75,10 +82,12 @@ class FileStamp:
 
 
 def read_config_file(path: str, *, private: bool) -> tuple[bytes, FileStamp]:
-    """A file's bytes and stamp; raises FileFaultError.
+    """Return a file's contents and stamp.
 
-    A private one may be written by its owner alone, and be read by its owner and group; others just may not
-    be written by everybody.
+    The file must not be world-writable. A `private` file must also not be world-readable or group-writable.
+
+    Raises:
+        InvalidFileError: The file is unreadable, too large, or has unsafe permissions.
     """
     descriptor = _open(path)
     try:
@@ -98,16 +107,16 @@ def read_config_file(path: str, *, private: bool) -> tuple[bytes, FileStamp]:
 
 
 def read_stamp(path: str) -> FileStamp | None:
-    """The stamp of a file as it is now, links followed; None where it cannot be asked for."""
+    """Return a file's current stamp, following symlinks, or None if `stat` fails."""
     try:
-        return _make_stamp(os.stat(path))  # noqa: PTH116  (a Path for each question costs more than the answer)
+        return _make_stamp(Path(path).stat())
     except (OSError, ValueError):
         return None
 
 
 def _open(path: str) -> int:
     try:
-        # A pipe in the place of the file would be waited for.
+        # Without O_NONBLOCK, opening a FIFO would hang.
         return os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
     except (OSError, ValueError) as error:
         raise _read_error(path, error) from None
@@ -115,14 +124,14 @@ def _open(path: str) -> int:
 
 def _check_mode(path: str, status: os.stat_result, *, private: bool) -> None:
     if not stat.S_ISREG(status.st_mode):
-        raise _file_error(path, "this is no regular file", "give the path of a file")
+        raise _file_error(path, "not a regular file", "check the path")
     if private and status.st_mode & _UNSAFE_MODE_BITS:
-        message = "others than its owner and group may read the file, or others than its owner write it"
+        message = "the file is group-writable or accessible to other users"
         raise _file_error(
             path, message, "run `chmod 640`; in Kubernetes set `defaultMode: 0440` and `fsGroup`"
         )
     if status.st_mode & stat.S_IWOTH:
-        raise _file_error(path, "everybody may write the file", "run `chmod o-w`")
+        raise _file_error(path, "the file is world-writable", "run `chmod o-w`")
 
 
 def _make_stamp(status: os.stat_result) -> FileStamp:
@@ -130,8 +139,8 @@ def _make_stamp(status: os.stat_result) -> FileStamp:
 
 
 def _read_error(path: str, error: OSError | ValueError) -> InvalidFileError:
-    cause = error.strerror if isinstance(error, OSError) and error.strerror else "not a path"
-    return _file_error(path, f"the file cannot be read: {cause.lower()}", "see to its path and mode")
+    cause = error.strerror if isinstance(error, OSError) and error.strerror else "invalid path"
+    return _file_error(path, f"cannot read the file: {cause.lower()}", "check its path and permissions")
 
 
 def _file_error(path: str, message: str, hint: str) -> InvalidFileError:
@@ -139,10 +148,10 @@ def _file_error(path: str, message: str, hint: str) -> InvalidFileError:
 
 
 class WatchedFile(Generic[T]):
-    """What `read` makes of a file; looked at once a second at most, by whoever needs it.
+    """A parsed file that is reloaded when it changes.
 
-    What was understood last stays while a new file is not, and that is told once. Raises FileFaultError
-    where the first cannot be understood. `read` raises it too.
+    If the file is invalid at first, the constructor raises `InvalidFileError`. If it becomes invalid later,
+    the last valid version stays in effect and `warn` is called once.
     """
 
     def __init__(
@@ -161,11 +170,11 @@ class WatchedFile(Generic[T]):
 
     @property
     def problem(self) -> str:
-        """Why the file as it is now does not count; empty if it does."""
+        """The error from the last reload, or an empty string if it succeeded."""
         return self._problem
 
     def current(self) -> T:
-        """The meaning of the file; several threads at once get it, and one of them looks."""
+        """Return the parsed contents, checking for changes at most once a second. Thread-safe."""
         if self._clock() >= self._next_poll and self._lock.acquire(blocking=False):
             try:
                 self._poll(force=False)
@@ -174,7 +183,7 @@ class WatchedFile(Generic[T]):
         return self._value
 
     def reload(self) -> None:
-        """Read the file again, whether or not it seems to have changed."""
+        """Reload the file, even if it appears unchanged."""
         with self._lock:
             self._poll(force=True)
 
@@ -197,116 +206,81 @@ class WatchedFile(Generic[T]):
 
     def _report_problem(self, problem: str) -> None:
         if problem != self._problem:
-            self._warn(f"the file as it was before goes on counting: {problem}")
+            self._warn(f"reload failed; keeping the previous version of the file: {problem}")
         self._problem = problem
 
 
-def read_sections(path: str, data: bytes, kind: str, read: Callable[[Section], T]) -> T:
-    """What `read` makes of the `spec` of one document of `kind`; raises FileFaultError with all faults."""
+class ConfigModel(BaseModel):
+    """A mapping in a configuration file. Unknown fields and type coercion are not allowed."""
+
+    model_config = ConfigDict(strict=True, extra="forbid", hide_input_in_errors=True, defer_build=True)
+
+
+class ConfigDocument(ConfigModel):
+    """The root of a configuration file. Subclasses add `kind` and `spec`."""
+
+    api_version: Literal["apply.kagent.dev/v1alpha1"] = Field(alias="apiVersion")
+
+
+def require(predicate: Callable[[str], object], expected: str) -> AfterValidator:
+    """Return a validator that reports "must be `expected`" for strings that fail `predicate`."""
+
+    def validate(value: str) -> str:
+        if not predicate(value):
+            raise ValueError(f"must be {expected}")
+        return value
+
+    return AfterValidator(validate)
+
+
+Name = Annotated[str, require(is_valid_name, "a printable name without surrounding whitespace")]
+Names = Annotated[list[Name], Field(max_length=MAX_ITEMS)]
+
+
+def parse_document(path: str, data: bytes, model: type[DocumentT]) -> tuple[DocumentT, Locator]:
+    """Validate a YAML document against `model`, and return it with a locator for its fields.
+
+    Raises:
+        InvalidFileError: The document is invalid. Up to 20 errors are listed in line order.
+    """
     value, locator = _parse_yaml(path, data)
-    problems: list[FileProblem] = []
-    root = Section(path, locator, problems, (), value)
-    root.constant("apiVersion", API_VERSION)
-    root.constant("kind", kind)
-    spec = root.section("spec")
-    result = read(spec)
-    spec.close()
-    root.close()
-    if problems:
-        raise InvalidFileError(*sorted(problems, key=lambda problem: problem.line)[:_MAX_PROBLEMS])
-    return result
+    try:
+        return model.model_validate(value), locator
+    except ValidationError as error:
+        problems = [
+            FileProblem(path, locator.locate(item["loc"])[0], *_describe_error(item, model))
+            for item in error.errors(include_input=False)
+        ]
+    raise InvalidFileError(*sorted(problems, key=lambda problem: problem.line)[:_MAX_PROBLEMS])
 
 
 def _parse_yaml(path: str, data: bytes) -> tuple[object, Locator]:
     try:
         documents = [document for document in read_yaml(data) if document.value is not None]
     except YAMLInvalidError as error:
-        problem = FileProblem(path, error.line, "the file is not valid YAML", "correct this line")
+        problem = FileProblem(path, error.line, "the file is not valid YAML", "fix the syntax")
         raise InvalidFileError(problem) from None
     if len(documents) != 1:
-        raise InvalidFileError(FileProblem(path, 1, "the file must hold one document", "keep one document"))
+        raise InvalidFileError(
+            FileProblem(path, 1, "the file must contain exactly one YAML document", "check its contents")
+        )
     return documents[0].value, documents[0].locator
 
 
-class Section:
-    """One mapping: each read notes its field as known, and what is wrong with it."""
+def _describe_error(error: ErrorDetails, root: type[ConfigDocument]) -> tuple[str, str]:
+    """Return the message and hint for a validation error."""
+    location = error["loc"]
+    if error["type"] in ("extra_forbidden", "invalid_key"):
+        # The key is not quoted, because it could be a misplaced token.
+        return "unknown field", unknown_field_hint(str(location[-1]), _field_names(root, location[:-1]))
+    field = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in location)[1:]
+    subject = f"`{field}`" if field else "the document"
+    template, hint = _MESSAGES.get(error["type"], ("is invalid", "correct the value"))
+    return f"{subject} {template.format(**error.get('ctx', {}))}", hint
 
-    def __init__(
-        self, path: str, locator: Locator, problems: list[FileProblem], field: FieldPath, value: object
-    ) -> None:
-        self._path = path
-        self._locator = locator
-        self._faults = problems
-        self._field = field
-        self._known: list[str] = []
-        self._values: dict[str, Any] = value if isinstance(value, dict) else {}
-        if not isinstance(value, dict):
-            self.fault("", "this must be a mapping", "write one `name: value` line for each field")
 
-    def constant(self, key: str, expected: str) -> None:
-        """Note a fault unless the field has the one value that it can have."""
-        if self._take(key) != expected:
-            self.fault(key, f"`{key}` must be `{expected}`", f"write `{key}: {expected}`")
-
-    def section(self, key: str) -> Section:
-        """The mapping that a field has to be; of one that is missing nothing else is told."""
-        value, field = self._take(key), (*self._field, key)
-        if value is None:
-            self.fault(key, f"`{key}` is missing", f"write `{key}:`, and its fields below it")
-            return Section(self._path, self._locator, [], field, {})
-        return self._below(field, value)
-
-    def sections(self, key: str) -> list[Section]:
-        """The mappings of a list that has to be there, and may be empty."""
-        value = self._take(key)
-        if not isinstance(value, list) or len(value) > MAX_ITEMS:
-            self.fault(key, f"`{key}` must be a list of at most {MAX_ITEMS:,}", "begin each item with `-`")
-            return []
-        return [self._below((*self._field, key, at), item) for at, item in enumerate(value)]
-
-    def text(self, key: str, rule: Callable[[str], bool], told: str) -> str:
-        """A text that `rule` takes; empty where the field is absent, and where it is at fault."""
-        value = self._take(key)
-        if value is None or (isinstance(value, str) and rule(value)):
-            return value or ""
-        self.fault(
-            key, f"`{key}` must be {told}", "correct the value; write it in quotes where it is a number"
-        )
-        return ""
-
-    def texts(self, key: str, rule: Callable[[str], bool], told: str, *, least: int = 0) -> tuple[str, ...]:
-        """A list of texts that `rule` takes, `least` of them or more; empty where the field is absent."""
-        value = self._take(key)
-        items = [] if value is None else value
-        if not isinstance(items, list) or not least <= len(items) <= MAX_ITEMS:
-            bounds = f"from {least} to {MAX_ITEMS:,} items"
-            self.fault(key, f"`{key}` must be a list of {bounds}", f"write `{key}: [A, B]`")
-            return ()
-        good = tuple(item for item in items if isinstance(item, str) and rule(item))
-        if len(good) != len(items):
-            self.fault(key, f"each of `{key}` must be {told}", "correct the values")
-        return good
-
-    def has(self, key: str) -> bool:
-        """Whether the field is there, whatever it holds."""
-        return self._values.get(key) is not None
-
-    def close(self) -> None:
-        """Note every field that nothing read, with the name that was probably meant."""
-        for key in self._values:
-            if key not in self._known:
-                near = suggest_field(key, self._known)
-                hint = f"write `{near}`" if near else "remove the field"
-                self.fault(key, "the field is unknown", hint)
-
-    def fault(self, key: str, message: str, hint: str) -> None:
-        """Note what is wrong with a field of this mapping, or with the mapping itself."""
-        line, _ = self._locator.locate((*self._field, key) if key else self._field)
-        self._faults.append(FileProblem(self._path, line, message, hint))
-
-    def _below(self, field: FieldPath, value: object) -> Section:
-        return Section(self._path, self._locator, self._faults, field, value)
-
-    def _take(self, key: str) -> Any:
-        self._known.append(key)
-        return self._values.get(key)
+def _field_names(model: Any, location: tuple[int | str, ...]) -> list[str]:
+    """Return the field names of the nested model at `location`."""
+    for part in location:
+        model = get_args(model)[0] if isinstance(part, int) else model.model_fields[part].annotation
+    return [field.alias or name for name, field in model.model_fields.items()]

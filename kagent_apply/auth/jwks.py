@@ -1,11 +1,4 @@
-"""A JSON Web Key Set: the public keys of it that can verify a token, and with which algorithms.
-
-Where the keys of an issuer come from, as those see it that verify with them.
-
-Keys that a server publishes: kept, and fetched again when they are old or one is missing.
-
-One GET of a small document: no redirect, no proxy, and an end to it whatever the server does.
-"""
+"""Parse, download and cache JSON Web Key Sets (RFC 7517)."""
 
 from __future__ import annotations
 
@@ -21,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from urllib.parse import urlsplit
 
 from kagent_apply.auth.model import AuthenticationUnavailableError
+from kagent_apply.errors import ApplyError
 from kagent_apply.settings.loopback import is_loopback_host
 
 if TYPE_CHECKING:
@@ -32,11 +26,10 @@ if TYPE_CHECKING:
 
 
 MAX_KEYS: Final = 100
-"""Keys of one set."""
 
 MIN_RSA_BITS: Final = 2048
 MAX_RSA_BITS: Final = 8192
-"""Bits; verifying with larger keys takes callers' time."""
+"""Larger keys are ignored, because verification would be too slow."""
 
 _RSA: Final = frozenset({"RS256", "RS384", "RS512"})
 _CURVES: Final = {"P-256": "ES256", "P-384": "ES384", "P-521": "ES512", "Ed25519": "EdDSA"}
@@ -44,13 +37,13 @@ _CURVES: Final = {"P-256": "ES256", "P-384": "ES384", "P-521": "ES512", "Ed25519
 _OK = 200
 
 
-class KeySetError(Exception):
-    """What was read is no set of keys; the message is one sentence."""
+class KeySetError(ApplyError):
+    """A document is not a usable key set."""
 
 
 @dataclass(frozen=True, slots=True)
 class VerificationKey:
-    """A public key, its id, empty where it has none, and the algorithms that it may be used with."""
+    """A public key and the algorithms allowed for it. `id` is empty if the key has no `kid`."""
 
     id: str
     algorithms: frozenset[str]
@@ -58,14 +51,18 @@ class VerificationKey:
 
 
 def parse_key_set(data: bytes) -> tuple[VerificationKey, ...]:
-    """The usable keys of a set, at least one; raises KeySetError."""
+    """Return the keys in a JWKS document that can verify signatures.
+
+    Raises:
+        KeySetError: The document is malformed or has no such key.
+    """
     try:
         document = json.loads(data)
     except (ValueError, RecursionError):
         raise KeySetError("the key set is not JSON") from None
     members = document.get("keys") if isinstance(document, dict) else None
     if not isinstance(members, list) or len(members) > MAX_KEYS:
-        raise KeySetError(f"the key set has no list of at most {MAX_KEYS} `keys`")
+        raise KeySetError(f"the key set must have a `keys` list with at most {MAX_KEYS} entries")
     keys = tuple(key for member in members if (key := _parse_key(member)) is not None)
     if not keys:
         raise KeySetError("the key set has no key that can verify a token")
@@ -73,7 +70,7 @@ def parse_key_set(data: bytes) -> tuple[VerificationKey, ...]:
 
 
 def _parse_key(member: object) -> VerificationKey | None:
-    """None for what is of another use or kind, or not a public key: a set may hold such, too."""
+    """Parse one key, or return None if it is unsupported or not meant for signatures."""
     if not isinstance(member, Mapping) or not _is_verification_key(member):
         return None
     algorithms = _allowed_algorithms(member)
@@ -85,7 +82,7 @@ def _parse_key(member: object) -> VerificationKey | None:
 
 
 def _is_verification_key(member: Mapping[str, Any]) -> bool:
-    """RFC 7517 §4.2 and §4.3; whoever publishes a private key has lost it."""
+    """Check the key's intended use (RFC 7517, 4.2 and 4.3). A published private key is compromised."""
     operations = member.get("key_ops", ["verify"])
     return (
         "d" not in member
@@ -96,7 +93,7 @@ def _is_verification_key(member: Mapping[str, Any]) -> bool:
 
 
 def _allowed_algorithms(member: Mapping[str, Any]) -> frozenset[str]:
-    """By the key's own kind, never by what a token says; narrowed by `alg` where it has one."""
+    """Derive algorithms from the key instead of the token, which prevents algorithm confusion attacks."""
     curve = member.get("crv")
     if member.get("kty") == "RSA":
         possible = _RSA
@@ -122,42 +119,45 @@ def _load_public_key(member: Mapping[str, Any], algorithms: frozenset[str]) -> A
 
 
 class KeySource(Protocol):
-    """The keys of one issuer."""
+    """A source of one issuer's signing keys."""
 
     def find_keys(self, key_id: str) -> Sequence[VerificationKey]:
-        """The keys of that id; raises AuthenticationUnavailableError where they may be unknown for now."""
+        """Return the keys with this ID, or raise `AuthenticationUnavailableError` during an outage."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class FileKeys:
-    """Keys in a file, as it is now or was when it was last understood."""
+    """Keys from the last valid version of a JWKS file."""
 
     file: WatchedFile[tuple[VerificationKey, ...]]
 
     def find_keys(self, key_id: str) -> Sequence[VerificationKey]:
-        """The keys of that id."""
+        """Return the keys with this ID."""
         return select_keys(self.file.current(), key_id)
 
 
 def select_keys(keys: Sequence[VerificationKey], key_id: str) -> Sequence[VerificationKey]:
-    """Those of an id; for a token that names none, the only key if there is but one."""
+    """Return the keys with this ID. An empty ID matches only if the set has a single key."""
     if not key_id:
         return keys if len(keys) == 1 else ()
     return [key for key in keys if key.id == key_id]
 
 
-class KeyFetchError(Exception):
-    """Keys could not be fetched; the message is one sentence."""
+class KeyFetchError(ApplyError):
+    """An issuer's keys could not be downloaded."""
 
 
 @dataclass(frozen=True, slots=True)
 class KeyCacheOptions:
-    """In seconds, but for `waiting`.
+    """Timing of key refreshes. Durations are in seconds.
 
-    Keys are fetched again after `fresh`, and an unknown one is asked for, `pause` after the last attempt or
-    later. Without an answer they go on working for `stale`. A call waits `patience` for a key, and no more
-    than `waiting` calls at once do, so that unknown keys do not take all threads of the server.
+    Attributes:
+        refresh_after: The age at which keys are fetched again.
+        cooldown: The minimum interval between fetch attempts.
+        max_age: How long cached keys stay valid while the issuer is unreachable.
+        wait_timeout: How long a request may wait for a fetch.
+        max_waiters: How many requests may wait at once, so that forged key IDs cannot block every thread.
     """
 
     refresh_after: float = 600
@@ -168,7 +168,7 @@ class KeyCacheOptions:
 
 
 class KeyCache:
-    """The keys that `fetch` gives, in a thread of its own; it raises FetchError."""
+    """Caches an issuer's keys, and calls `fetch` in a background thread to refresh them."""
 
     def __init__(
         self,
@@ -191,18 +191,19 @@ class KeyCache:
 
     @property
     def problem(self) -> str:
-        """Why keys could not be fetched when it was last tried; empty if they could."""
+        """The error from the last fetch, or an empty string if it succeeded."""
         return self._problem
 
     def reload(self) -> None:
-        """Begin to fetch keys, unless that was tried a moment ago, and do not wait for them."""
+        """Start a background fetch, unless one is running or the cooldown has not passed."""
         with self._changed:
             self._start_fetch()
 
     def find_keys(self, key_id: str) -> Sequence[VerificationKey]:
-        """The keys of that id; waits for a key that is not known yet.
+        """Return the keys with this ID, waiting for a refresh if the ID is unknown.
 
-        Raises AuthenticationUnavailableError where the server did not say whether there is such a key.
+        Raises:
+            AuthenticationUnavailableError: The ID is unknown, and the refresh failed or is still running.
         """
         with self._changed:
             self._refresh_if_old()
@@ -212,11 +213,11 @@ class KeyCache:
             self._wait()
             found = self._lookup(key_id)
             if not found and (self._fetching or self._problem):
-                raise _unavailable_error()
+                raise AuthenticationUnavailableError("the OIDC signing keys are unavailable", "retry later")
             return found
 
     def _refresh_if_old(self) -> None:
-        """Have old keys fetched again; after a long rest that is waited for, since some may be revoked."""
+        """Refresh old keys. If they are very old, wait for the result, because some may be revoked."""
         age = self._age()
         if age >= self._options.refresh_after:
             self._start_fetch()
@@ -237,7 +238,7 @@ class KeyCache:
             return
         self._attempted_at = now
         threading.Thread(target=self._run, name="oidc-keys", daemon=True).start()
-        self._fetching = True  # it cannot end before, without the lock
+        self._fetching = True  # The new thread needs our lock to finish, so this cannot race.
 
     def _wait(self) -> None:
         if self._fetching and self._waiting < self._options.max_waiters:
@@ -253,25 +254,20 @@ class KeyCache:
             keys = self._fetch()
         except KeyFetchError as error:
             problem = str(error)
-        except Exception as error:  # a thread that dies would leave the others waiting for it for ever
-            problem = f"fetching them ended with `{type(error).__name__}`"
+        except Exception as error:  # Always clear `_fetching`, or no later fetch would start.
+            problem = f"unexpected `{type(error).__name__}`"
         with self._changed:
             if keys is not None:
                 self._keys, self._fetched_at = keys, self._clock()
             previous, self._problem, self._fetching = self._problem, problem, False
             self._changed.notify_all()
         if problem and problem != previous:
-            self._warn(f"the keys of an issuer cannot be fetched, and known ones go on working: {problem}")
-
-
-def _unavailable_error() -> AuthenticationUnavailableError:
-    message = "the keys of the token's issuer cannot be had at the moment"
-    return AuthenticationUnavailableError(message, "try again in a while")
+            self._warn(f"cannot fetch OIDC signing keys; using cached keys: {problem}")
 
 
 @dataclass(frozen=True, slots=True)
 class HttpLimits:
-    """Seconds to connect and for all the rest, and bytes of the document."""
+    """The connection and download timeouts in seconds, and the maximum document size in bytes."""
 
     connect: float = 3
     total: float = 5
@@ -279,21 +275,25 @@ class HttpLimits:
 
 
 def fetch_document(url: str, trust: ssl.SSLContext, limits: HttpLimits) -> bytes:
-    """The document at an address; raises FetchError, which holds nothing that the server said."""
+    """Download a small document without using a proxy or following redirects.
+
+    Raises:
+        KeyFetchError: The download failed. The message never quotes the response.
+    """
     if problem := check_key_url(url):
-        raise KeyFetchError(f"an address {problem}")
+        raise KeyFetchError(f"the URL {problem}")
     try:
         with _connect(urlsplit(url), trust, limits) as connection:
             return _exchange(connection, urlsplit(url), limits)
     except ssl.SSLCertVerificationError:
-        raise KeyFetchError("the certificate of the issuer's server cannot be verified") from None
+        raise KeyFetchError("cannot verify the issuer's TLS certificate") from None
     except (OSError, HTTPException, ValueError):
-        raise KeyFetchError("the issuer's server did not answer as it should, or not in time") from None
+        raise KeyFetchError("the request to the issuer failed or timed out") from None
 
 
 @contextlib.contextmanager
 def _connect(parts: SplitResult, trust: ssl.SSLContext, limits: HttpLimits) -> Iterator[HTTPConnection]:
-    """A connection that is cut off when its time is over, in the middle of whatever is being read."""
+    """Open a connection that is shut down after the total timeout, even during a read."""
     host, secure = parts.hostname or "", parts.scheme == "https"
     port = parts.port or (443 if secure else 80)
     timed_out = threading.Event()
@@ -311,7 +311,7 @@ def _connect(parts: SplitResult, trust: ssl.SSLContext, limits: HttpLimits) -> I
             connection = HTTPSConnection(host, port, context=trust) if secure else HTTPConnection(host, port)
             connection.sock = stream
             yield connection
-            if timed_out.is_set():  # where an answer has no length, its end looks as good as any
+            if timed_out.is_set():  # Without Content-Length, an aborted response looks complete.
                 raise TimeoutError
         finally:
             timer.cancel()
@@ -324,7 +324,7 @@ def _wrap_tls(plain: socket.socket, trust: ssl.SSLContext, host: str) -> ssl.SSL
 def _abort_connection(stream: socket.socket, timed_out: threading.Event) -> None:
     timed_out.set()
     with contextlib.suppress(OSError):
-        # That of SSLSocket would take away what the other thread is reading with.
+        # SSLSocket.shutdown() would discard the TLS state that the reading thread still uses.
         socket.socket.shutdown(stream, socket.SHUT_RDWR)
 
 
@@ -333,28 +333,26 @@ def _exchange(connection: HTTPConnection, parts: SplitResult, limits: HttpLimits
     connection.request("GET", target, headers={"Accept": "application/json", "Connection": "close"})
     response = connection.getresponse()
     if response.status != _OK:
-        raise KeyFetchError(
-            f"the issuer's server answered with status {response.status}; redirects are not followed"
-        )
+        raise KeyFetchError(f"the issuer returned HTTP status {response.status}; redirects are not followed")
     data = response.read(limits.size + 1)
     if len(data) > limits.size:
         raise KeyFetchError(f"the document is larger than {limits.size // 1024} KiB")
     if response.length:
-        raise KeyFetchError("the document ended too soon")
+        raise KeyFetchError("the response is truncated")
     return data
 
 
 def check_key_url(url: str) -> str:
-    """Why keys may not come from an address; empty if they may."""
+    """Return the reason why keys must not be fetched from `url`, or an empty string if it is safe."""
     try:
         parts = urlsplit(url)
         host, _ = parts.hostname or "", parts.port
     except ValueError:
-        return "is no URL"
+        return "is not a valid URL"
     if not host or not url.isascii() or not url.isprintable() or " " in url:
-        return "is no URL"
+        return "is not a valid URL"
     if "@" in parts.netloc or parts.fragment:
-        return "has a user, a password or a fragment"
+        return "must not contain credentials or a fragment"
     if parts.scheme == "https" or (parts.scheme == "http" and is_loopback_host(host)):
         return ""
-    return "does not begin with `https://`"
+    return "must start with `https://`"

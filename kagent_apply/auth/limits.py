@@ -1,9 +1,4 @@
-"""Whether a call is one too many.
-
-How many calls each caller may make in a while.
-
-How many calls are served at once, of each caller and of all.
-"""
+"""Rate and concurrency limits for authenticated callers."""
 
 from __future__ import annotations
 
@@ -14,6 +9,8 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import TYPE_CHECKING, Final
 
+from kagent_apply.errors import ApplyError
+
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
@@ -21,25 +18,23 @@ if TYPE_CHECKING:
 
 
 _RETRY_AFTER_SECONDS: Final = 1.0
-"""Seconds after which a call may find room; nobody knows when others end."""
+"""The suggested retry delay when a concurrency limit is reached."""
 
 MAX_TRACKED_CALLERS: Final = 10_000
-"""Callers whose calls are counted apart; whoever comes beyond them shares one count."""
+"""The maximum number of token buckets. Further callers share one bucket."""
 
 
-class LimitExceededError(Exception):
-    """A call too many: `RESOURCE_EXHAUSTED`, with `retry_after` in seconds for its RetryInfo."""
+class LimitExceededError(ApplyError):
+    """A request exceeded a limit. The caller should retry after `retry_after` seconds."""
 
     def __init__(self, message: str, hint: str, retry_after: float) -> None:
-        super().__init__(message)
-        self.message = message
-        self.hint = hint
+        super().__init__(message, hint)
         self.retry_after = retry_after
 
 
 @dataclass(frozen=True, slots=True)
 class LimitSettings:
-    """The limits of a server; what is None has none."""
+    """The request rate per caller and the concurrency limits. None means unlimited."""
 
     rate: Rate | None = None
     per_caller: int | None = None
@@ -47,7 +42,7 @@ class LimitSettings:
 
 
 class RequestLimiter:
-    """Admits calls of known callers, by their subject; from several threads at once, and without waiting."""
+    """Applies the rate and concurrency limits. It is thread-safe, and rejects instead of queueing."""
 
     def __init__(self, settings: LimitSettings, clock: Clock) -> None:
         self._rate = RateLimiter(settings.rate, clock) if settings.rate else None
@@ -55,11 +50,11 @@ class RequestLimiter:
 
     @contextmanager
     def admit(self, subject: str) -> Iterator[None]:
-        """A call that is counted while it lasts; raises LimitExceededError."""
+        """Count a request for the duration of the block, or raise `LimitExceededError`."""
         if (scope := self._concurrency.enter(subject)) is not None:
             raise _concurrency_error(scope)
         try:
-            # After the other, so that a call which is refused there takes nothing of the rate.
+            # Check the rate second, so that a request rejected for concurrency does not use a token.
             self._take_token(subject)
             yield
         finally:
@@ -68,52 +63,50 @@ class RequestLimiter:
     def _take_token(self, subject: str) -> None:
         wait = self._rate.take(subject) if self._rate else 0.0
         if wait:
-            message = "you make more calls in a while than this server lets one caller make"
-            raise LimitExceededError(message, "wait as long as the reply says, and try again", wait)
+            raise LimitExceededError("rate limit exceeded", "retry later", wait)
 
 
 def _concurrency_error(scope: LimitScope) -> LimitExceededError:
     if scope is LimitScope.SERVER:
-        message, hint = "the server has as many calls under way as it takes", "try again in a while"
+        message, hint = "the server has too many requests in progress", "retry later"
     else:
-        message = "you have as many calls under way as this server lets one caller have"
-        hint = "wait until one has ended, and try again"
+        message, hint = "you have too many requests in progress", "retry when one has finished"
     return LimitExceededError(message, hint, _RETRY_AFTER_SECONDS)
 
 
 @dataclass(frozen=True, slots=True)
 class Rate:
-    """So many calls a second for ever, and `burst` of them at once after a rest."""
+    """The refill rate and capacity of a token bucket."""
 
     per_second: float
     burst: int
 
     def __post_init__(self) -> None:
         if not self.per_second > 0 or self.burst < 1:
-            raise ValueError("a rate has to let calls through")
+            raise ValueError("the rate must be positive and the burst at least 1")
 
 
 @dataclass(frozen=True, slots=True)
 class TokenBucket:
-    """What is left of a burst as of a time."""
+    """The number of tokens available at a monotonic time."""
 
     tokens: float
     updated_at: float
 
 
 def refill_bucket(bucket: TokenBucket, rate: Rate, now: float) -> TokenBucket:
-    """The bucket at a later time."""
+    """Return the bucket with the tokens that it has gained by `now`."""
     gained = (now - bucket.updated_at) * rate.per_second
     return TokenBucket(min(float(rate.burst), bucket.tokens + gained), now)
 
 
 def seconds_until_token(bucket: TokenBucket, rate: Rate) -> float:
-    """How long until a call may be made; 0 where one may."""
+    """Return the time until a token is available, or 0 if one already is."""
     return max(0.0, (1 - bucket.tokens) / rate.per_second)
 
 
 class RateLimiter:
-    """A bucket for every caller who made a call lately."""
+    """A token bucket rate limiter with one bucket per recent caller."""
 
     def __init__(self, rate: Rate, clock: Clock, max_callers: int = MAX_TRACKED_CALLERS) -> None:
         self._rate = rate
@@ -127,14 +120,14 @@ class RateLimiter:
 
     @property
     def callers(self) -> int:
-        """How many buckets there are."""
+        """The number of callers that have a separate bucket."""
         return len(self._buckets)
 
     def take(self, caller: str) -> float:
-        """Count a call: 0 where it may be made, else the seconds until one may, and it is not counted."""
+        """Take a token and return 0, or return the seconds to wait if the bucket is empty."""
         with self._lock:
-            now = self._now = max(self._now, self._clock())  # a clock that goes back adds nothing
-            # The shared one is full, unless it had to serve this caller, too, a moment ago.
+            now = self._now = max(self._now, self._clock())  # Ignore a clock that moves backwards.
+            # New callers start from the shared bucket, which is full unless the table recently overflowed.
             bucket = refill_bucket(self._buckets.get(caller, self._shared), self._rate, now)
             wait = seconds_until_token(bucket, self._rate)
             if not wait:
@@ -145,7 +138,7 @@ class RateLimiter:
         if caller in self._buckets or self._has_capacity(now):
             self._buckets[caller] = bucket
         else:
-            # To drop somebody's bucket would give them a new burst.
+            # Do not evict a bucket: its caller would get a fresh burst.
             self._shared = bucket
 
     def _has_capacity(self, now: float) -> bool:
@@ -157,23 +150,22 @@ class RateLimiter:
         return len(self._buckets) < self._max_callers
 
     def _is_full(self, bucket: TokenBucket, now: float) -> bool:
-        """Whether it is as one that is not kept."""
         return refill_bucket(bucket, self._rate, now).tokens >= self._rate.burst
 
 
 class LimitScope(Enum):
-    """Whose calls are too many."""
+    """Identifies which concurrency limit was reached."""
 
     CALLER = "caller"
     SERVER = "server"
 
 
 class ConcurrencyLimiter:
-    """Counts calls under way; a bound that is None is none. Only callers with one take memory."""
+    """Limits requests in progress, per caller and overall. None means unlimited."""
 
     def __init__(self, per_caller: int | None, overall: int | None) -> None:
         if any(limit is not None and limit < 1 for limit in (per_caller, overall)):
-            raise ValueError("a bound has to let calls through")
+            raise ValueError("a concurrency limit must be at least 1")
         self._per_caller = per_caller
         self._overall = overall
         self._lock = threading.Lock()
@@ -182,11 +174,11 @@ class ConcurrencyLimiter:
 
     @property
     def callers(self) -> int:
-        """How many callers have a call under way."""
+        """The number of callers with a request in progress."""
         return len(self._in_flight)
 
     def enter(self, caller: str) -> LimitScope | None:
-        """Count a call that begins; what is full where it may not, and then it is not counted."""
+        """Reserve a slot and return None, or return the limit that was reached."""
         with self._lock:
             if self._overall is not None and self._total >= self._overall:
                 return LimitScope.SERVER
@@ -197,7 +189,7 @@ class ConcurrencyLimiter:
             return None
 
     def leave(self, caller: str) -> None:
-        """Count a call that has ended, once for every `enter` that let it begin."""
+        """Release a slot that `enter()` reserved."""
         with self._lock:
             self._total -= 1
             self._in_flight[caller] -= 1

@@ -1,9 +1,4 @@
-"""What the service asks about whoever calls it: who that is, and whether they may.
-
-What can name a caller: subjects and groups, whoever vouches for them.
-
-What the service does not start with.
-"""
+"""Types, interfaces and errors shared by authentication and authorization."""
 
 from __future__ import annotations
 
@@ -12,34 +7,36 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final, Protocol
 
+from kagent_apply.errors import ApplyError
+
 MAX_NAME_CHARS: Final = 256
-"""Characters of a subject or a group."""
+"""The maximum length of a subject or group name."""
 
 Clock = Callable[[], float]
-"""Seconds that only ever grow: `time.monotonic`."""
+"""A monotonic clock that returns seconds."""
 
 Warn = Callable[[str], None]
-"""Tells the operator of what calls go on in spite of: a log."""
+"""A callback that logs a non-fatal problem."""
 
 
 class Verb(StrEnum):
-    """What a caller asks to do in a namespace, as a policy names it (facts 8.2)."""
+    """An action that a policy can allow in a namespace."""
 
     CREATE = "create"
     GET = "get"
     LIST = "list"
     UPDATE = "update"
-    """Suspending and resuming."""
+    """Suspend and resume instances."""
     DELETE = "delete"
     SHARE = "share"
-    """Making, listing and revoking shares."""
+    """Create, list and revoke shares."""
     ALL_CREATORS = "all-creators"
-    """Listing what others created, which needs `list` besides."""
+    """List other callers' instances. Also requires `list`."""
 
 
 @dataclass(frozen=True, slots=True)
 class PeerCertificate:
-    """What names the holder of a certificate that TLS has verified: its common name, and URIs beside it."""
+    """The common name and URI SANs of a verified client certificate."""
 
     common_name: str = ""
     uris: tuple[str, ...] = ()
@@ -47,10 +44,7 @@ class PeerCertificate:
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
-    """What a call brings to show who makes it; `peer` is its address as gRPC writes it.
-
-    No text of this value shows the token.
-    """
+    """A request's bearer token, client certificate and gRPC peer address."""
 
     bearer: str | None = field(default=None, repr=False)
     certificate: PeerCertificate | None = None
@@ -59,9 +53,11 @@ class Credentials:
 
 @dataclass(frozen=True, slots=True)
 class Caller:
-    """Whoever calls; `method` is the kind of authentication that says so, such as `tokens` or `oidc`.
+    """An authenticated identity.
 
-    `subject` is the creator of what they create.
+    Attributes:
+        subject: The name that is stored as the creator of the caller's instances.
+        method: The authentication method, such as `tokens` or `oidc`.
     """
 
     subject: str
@@ -69,44 +65,39 @@ class Caller:
     method: str = ""
 
 
-class AuthenticationError(Exception):
-    """Nobody can be named as the caller: one sentence, and what to do; neither holds what was sent."""
-
-    def __init__(self, message: str, hint: str) -> None:
-        super().__init__(message)
-        self.message = message
-        self.hint = hint
+class AuthenticationError(ApplyError):
+    """The caller could not be identified. The message never contains credentials."""
 
 
 class UnauthenticatedError(AuthenticationError):
-    """The credentials name nobody: `UNAUTHENTICATED`."""
+    """Credentials are missing or invalid."""
 
 
 class AuthenticationUnavailableError(AuthenticationError):
-    """Whether they name somebody cannot be found out just now: `UNAVAILABLE`, try again."""
+    """Credentials cannot be verified right now, so the caller should retry."""
 
 
 class Authenticator(Protocol):
-    """Tells who calls; asked from several threads at once."""
+    """Identifies callers. Implementations must be thread-safe."""
 
     def authenticate(self, credentials: Credentials) -> Caller:
-        """The caller; raises UnauthenticatedError and AuthenticationUnavailableError."""
+        """Return the caller, or raise an `AuthenticationError`."""
         ...
 
 
 class Authorizer(Protocol):
-    """Tells what a caller may do; asked from several threads at once, and answers without waiting."""
+    """Decides what callers may do. Implementations must be thread-safe and must not block."""
 
     def allows(self, caller: Caller, verb: Verb, namespace: str, name: str = "") -> bool:
-        """Whether a caller may; `name` is what it is done to, where that is one thing.
+        """Return whether the caller may perform `verb`, optionally on the object called `name`.
 
-        Whose instances they may do it to is asked elsewhere: their own.
+        Ownership of the instance is checked separately.
         """
         ...
 
 
 def is_valid_name(text: object) -> bool:
-    """Whether it is text that a store, a policy and a log can all hold: printable, without spaces around."""
+    """Return whether `text` is a valid subject or group: printable, short and without outer spaces."""
     return (
         isinstance(text, str)
         and 0 < len(text) <= MAX_NAME_CHARS
@@ -115,5 +106,5 @@ def is_valid_name(text: object) -> bool:
     )
 
 
-class AccessConfigError(Exception):
-    """Something that the operator configured cannot be used; the text has a line for each fault."""
+class AccessConfigError(ApplyError):
+    """The access control configuration is invalid."""

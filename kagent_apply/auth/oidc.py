@@ -1,16 +1,7 @@
-"""Callers by JSON Web Tokens that an OpenID Connect issuer signs.
+"""Authenticate callers with JSON Web Tokens from an OpenID Connect issuer.
 
-An issuer whose tokens are taken, as it is configured.
-
-Callers by the tokens of one issuer.
-
-A JSON Web Token: read before anything is believed of it, and its signature.
-
-Whom the claims of a token name, once its signature is known to be good.
-
-The keys of an issuer, from where it publishes them.
-
-An issuer with its keys, ready to be asked.
+PyJWT verifies signatures, and this module validates claims. PyJWT is imported on first use, because it
+adds 0.1 seconds to the startup of servers that do not need it.
 """
 
 from __future__ import annotations
@@ -48,35 +39,37 @@ if TYPE_CHECKING:
 
 
 ALGORITHMS: Final = ("RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "EdDSA")
-"""Those with a public key, of which there is no other with a key that is a secret as well."""
+"""The supported signature algorithms. Symmetric ones are excluded, because the keys are public."""
 
 MAX_CLOCK_SKEW_SECONDS: Final = 300.0
 
 WallClock = Callable[[], float]
-"""Seconds since 1970: `time.time`."""
+"""A clock that returns Unix time."""
 
 MAX_TOKEN_CHARS: Final = 16 * 1024
-"""Characters."""
 
 _TOKEN_TYPES: Final = ("", "jwt", "at+jwt", "application/jwt", "application/at+jwt")
-"""Of ID tokens and access tokens; one that was made for something else is no proof (RFC 8725 §3.11)."""
+"""The `typ` values of ID and access tokens. Other JWTs are rejected (RFC 8725, section 3.11)."""
 
 MAX_GROUPS: Final = 1000
-"""Groups of one caller."""
 
 OIDC: Final = "oidc"
-"""The name of this kind of authentication."""
 
 _DISCOVERY_PATH: Final = "/.well-known/openid-configuration"
 
 
 @dataclass(frozen=True, slots=True)
 class Issuer:
-    """Takes tokens of `url` for one of `audiences`.
+    """Configuration of a trusted issuer.
 
-    Its keys are at `jwks_url`, in `jwks_file`, or where its discovery document says. `ca_file` is what
-    vouches for its server in the place of the system's authorities. `prefix` goes before every subject and
-    group, and `clock_skew` is in seconds.
+    Keys come from `jwks_url` or `jwks_file`, or from OIDC discovery if neither is set.
+
+    Attributes:
+        url: The required `iss` claim.
+        audiences: The accepted `aud` values.
+        ca_file: A CA bundle that replaces the system trust store.
+        prefix: Text added before every subject and group.
+        clock_skew: The tolerance for time claims, in seconds.
     """
 
     url: str
@@ -92,60 +85,58 @@ class Issuer:
 
 
 def validate_issuers(issuers: Sequence[Issuer]) -> list[FieldViolation]:
-    """All that is wrong with the issuers of a server, one by one and together."""
+    """Return all errors in the issuers' settings, including conflicts between issuers."""
     problems = [problem for issuer in issuers for problem in _validate_issuer(issuer)]
     if len({issuer.url for issuer in issuers}) < len(issuers):
-        problems.append(
-            FieldViolation("issuer", "an issuer is configured twice", "keep one, with all `audiences`")
-        )
+        problems.append(FieldViolation("issuer", "an issuer is configured twice", "merge the two entries"))
     elif any(a.prefix.startswith(b.prefix) for a, b in permutations(issuers, 2)):
-        # Each could name a subject of the other, and have that one's instances.
-        message = "two issuers could name the same subject"
-        problems.append(FieldViolation("prefix", message, "give each issuer a `prefix` that begins no other"))
+        # One issuer could impersonate a subject of the other and access its instances.
+        message = "two issuers could produce the same subject"
+        problems.append(FieldViolation("prefix", message, "give the issuers non-overlapping prefixes"))
     return problems
 
 
 def _validate_issuer(issuer: Issuer) -> Iterator[FieldViolation]:
-    for field, url in (("issuer", issuer.url), ("jwks_url", issuer.jwks_url)):
-        reason = check_key_url(url) if url or field == "issuer" else ""
+    for name, url in (("issuer", issuer.url), ("jwks_url", issuer.jwks_url)):
+        reason = check_key_url(url) if url or name == "issuer" else ""
         if reason:
-            yield FieldViolation(field, f"`{field}` {reason}", "write an `https` URL")
+            yield FieldViolation(name, f"`{name}` {reason}", "use an HTTPS URL")
     if issuer.jwks_url and issuer.jwks_file:
-        yield FieldViolation("jwks_file", "keys are both at a URL and in a file", "keep one of the two")
+        yield FieldViolation("jwks_file", "`jwks_file` cannot be used with `jwks_url`", "remove one of them")
     if not issuer.audiences or not all(issuer.audiences):
-        message = "`audiences` names nobody, so that a token for any service would do"
-        yield FieldViolation("audiences", message, "name the audience that tokens for this server have")
+        message = "`audiences` is empty or has an empty entry"
+        yield FieldViolation("audiences", message, "list the `aud` values of tokens for this server")
     yield from _validate_claim_settings(issuer)
 
 
 def _validate_claim_settings(issuer: Issuer) -> Iterator[FieldViolation]:
     if not issuer.algorithms or not set(issuer.algorithms) <= set(ALGORITHMS):
-        message = "`algorithms` names none, or one that is not taken"
-        yield FieldViolation("algorithms", message, f"name some of {', '.join(ALGORITHMS)}")
+        message = "`algorithms` is empty or has an unsupported algorithm"
+        yield FieldViolation("algorithms", message, f"choose from {', '.join(ALGORITHMS)}")
     if not is_valid_name(f"{issuer.prefix}a"):
         yield FieldViolation(
-            "prefix", "`prefix` is not printable, or begins with a space", "write such as `corp:`"
+            "prefix", "`prefix` is not printable, or begins with a space", "use a prefix such as `corp:`"
         )
     if not issuer.subject_claim:
         yield FieldViolation("subject_claim", "`subject_claim` is empty", "name a claim, such as `sub`")
     if not 0 <= issuer.clock_skew <= MAX_CLOCK_SKEW_SECONDS:
-        message = f"`clock_skew` is not from 0 to {MAX_CLOCK_SKEW_SECONDS:.0f} seconds"
-        yield FieldViolation("clock_skew", message, "write `30`, and keep clocks right")
+        message = f"`clock_skew` must be between 0 and {MAX_CLOCK_SKEW_SECONDS:.0f} seconds"
+        yield FieldViolation("clock_skew", message, "use the default of 30 seconds")
 
 
 @dataclass(frozen=True, slots=True)
 class OidcAuth:
-    """Knows callers by tokens that say they are of `issuer`, and are signed by one of `keys`."""
+    """Authenticates bearer tokens from one issuer."""
 
     issuer: Issuer
     keys: KeySource
     now: WallClock
     name: str = OIDC
-    accepts: str = "a bearer token of an OIDC issuer that this server takes"
+    accepts: str = "a bearer token from a trusted OIDC issuer"
     uses_token: bool = True
 
     def identify(self, credentials: Credentials) -> Caller | Rejected | None:
-        """The caller; None for what is no token of this issuer. Raises AuthenticationUnavailableError."""
+        """Verify the token, or return None if it does not claim to come from this issuer."""
         token = parse_token(credentials.bearer) if credentials.bearer is not None else None
         if token is None or token.claims.get("iss") != self.issuer.url:
             return None
@@ -156,7 +147,7 @@ class OidcAuth:
         )
 
     def _is_signed(self, token: UnverifiedToken) -> bool:
-        # Before a key is looked for, which an unknown one could make a request of.
+        # Check the algorithm first, because looking up an unknown key can trigger a download.
         if token.algorithm not in self.issuer.algorithms:
             return False
         return any(is_signed_by(token, key) for key in self.keys.find_keys(token.key_id))
@@ -164,7 +155,7 @@ class OidcAuth:
 
 @dataclass(frozen=True, slots=True)
 class UnverifiedToken:
-    """What a token says of itself; `key_id` is empty where it names no key."""
+    """A parsed JWT whose signature has not been checked. `key_id` is empty if it has no `kid`."""
 
     text: str = field(repr=False)
     algorithm: str
@@ -173,7 +164,7 @@ class UnverifiedToken:
 
 
 def parse_token(text: str) -> UnverifiedToken | None:
-    """A signed token in the compact form; None for anything else, also for one with demands of its own."""
+    """Parse a compact JWT without verifying it. Return None if it is malformed or unsupported."""
     from jwt.api_jws import PyJWS
     from jwt.exceptions import PyJWTError
 
@@ -191,7 +182,7 @@ def parse_token(text: str) -> UnverifiedToken | None:
 
 
 def is_signed_by(token: UnverifiedToken, key: VerificationKey) -> bool:
-    """Whether a key of that algorithm verifies the token."""
+    """Return whether the key allows the token's algorithm and verifies its signature."""
     from jwt.api_jws import PyJWS
     from jwt.exceptions import PyJWTError
 
@@ -205,7 +196,7 @@ def is_signed_by(token: UnverifiedToken, key: VerificationKey) -> bool:
 
 
 def _is_supported_header(header: Mapping[str, Any]) -> bool:
-    """Without an extension that would have to be understood (RFC 7515 §4.1.11), and made to be a proof."""
+    """Reject critical extensions (RFC 7515, section 4.1.11) and unknown token types."""
     kind, key_id = header.get("typ", ""), header.get("kid", "")
     return (
         "crit" not in header
@@ -216,7 +207,7 @@ def _is_supported_header(header: Mapping[str, Any]) -> bool:
 
 
 def validate_claims(claims: Mapping[str, Any], issuer: Issuer, now: float) -> Caller | Rejected:
-    """The caller whom a token of `issuer` names at `now`, in seconds since 1970 (RFC 7519 §4.1)."""
+    """Check a verified token's claims at Unix time `now`, and identify the caller (RFC 7519, 4.1)."""
     expires = _parse_numeric_date(claims.get("exp"))
     if claims.get("iss") != issuer.url or not _audience_matches(claims, issuer) or expires is None:
         return INVALID_TOKEN
@@ -242,7 +233,7 @@ def _is_valid_yet(claims: Mapping[str, Any], now: float) -> bool:
 
 
 def _parse_numeric_date(value: object) -> float | None:
-    """A NumericDate; None for what is none, such as `1e999`, which would never come."""
+    """Parse a JWT timestamp. Return None unless it is finite, because `1e999` would never expire."""
     if isinstance(value, bool) or not isinstance(value, int | float):
         return None
     try:
@@ -256,7 +247,7 @@ def _read_caller(claims: Mapping[str, Any], issuer: Issuer) -> Caller | None:
     subject, groups = claims.get(issuer.subject_claim), _read_groups(claims, issuer)
     if not isinstance(subject, str) or not subject or groups is None:
         return None
-    # Anybody can claim an address with an issuer that has not asked the address (OpenID Connect Core §5.7).
+    # An unverified email address could belong to anyone (OpenID Connect Core, section 5.7).
     if issuer.subject_claim == "email" and claims.get("email_verified") is not True:
         return None
     prefixed = issuer.prefix + subject
@@ -274,14 +265,14 @@ def _read_groups(claims: Mapping[str, Any], issuer: Issuer) -> tuple[str, ...] |
 
 @dataclass(frozen=True, slots=True)
 class KeyFetcher:
-    """Fetches the keys at `jwks_url`, or where the discovery document of the issuer says they are."""
+    """Downloads an issuer's keys from `jwks_url`, or from the URL in its discovery document."""
 
     issuer: Issuer
     trust: ssl.SSLContext
     limits: HttpLimits
 
     def fetch(self) -> tuple[VerificationKey, ...]:
-        """The keys as they are published now; raises FetchError."""
+        """Download the current keys, or raise `KeyFetchError`."""
         data = fetch_document(self.issuer.jwks_url or self._discover_jwks_url(), self.trust, self.limits)
         try:
             return parse_key_set(data)
@@ -289,21 +280,21 @@ class KeyFetcher:
             raise KeyFetchError(str(error)) from None
 
     def _discover_jwks_url(self) -> str:
-        """The address in the discovery document (OpenID Connect Discovery §4)."""
+        """Read `jwks_uri` from the discovery document (OpenID Connect Discovery, section 4)."""
         data = fetch_document(self.issuer.url.rstrip("/") + _DISCOVERY_PATH, self.trust, self.limits)
         try:
             document = json.loads(data)
         except (ValueError, RecursionError):
             raise KeyFetchError("the discovery document is not JSON") from None
         if not isinstance(document, dict) or document.get("issuer") != self.issuer.url:
-            raise KeyFetchError("the discovery document is another issuer's")
+            raise KeyFetchError("the discovery document belongs to a different issuer")
         return self._validate_jwks_url(document.get("jwks_uri"))
 
     def _validate_jwks_url(self, url: object) -> str:
-        """No issuer elsewhere may have this machine asked for something."""
+        """Reject unsafe URLs. An HTTPS issuer must not direct requests to a local HTTP service."""
         plain = isinstance(url, str) and not url.startswith("https:")
         if not isinstance(url, str) or check_key_url(url) or (plain and self.issuer.url.startswith("https:")):
-            raise KeyFetchError("the discovery document names no address that keys may come from")
+            raise KeyFetchError("the discovery document has a missing or unsafe `jwks_uri`")
         return url
 
 
@@ -317,7 +308,13 @@ def trust_of(ca_file: str) -> ssl.SSLContext:
 def open_issuer(
     issuer: Issuer, warn: Warn, clock: Clock
 ) -> tuple[OidcAuth, KeyCache | WatchedFile[tuple[VerificationKey, ...]]]:
-    """The method, and where its keys come from; those of a server are on their way. Raises FileFaultError."""
+    """Return an issuer's authentication method and its reloadable key source.
+
+    Remote keys are fetched in the background.
+
+    Raises:
+        InvalidFileError: The JWKS file or CA bundle is invalid.
+    """
     if issuer.jwks_file:
         file = WatchedFile(issuer.jwks_file, _read_keys, warn, clock, private=False)
         return OidcAuth(issuer, FileKeys(file), time.time), file
@@ -332,7 +329,7 @@ def _read_keys(path: str, data: bytes) -> tuple[VerificationKey, ...]:
         return parse_key_set(data)
     except KeySetError as error:
         raise InvalidFileError(
-            FileProblem(path, 1, str(error), "write the JWKS of the issuer to it")
+            FileProblem(path, 1, str(error), "save the issuer's JWKS in this file")
         ) from None
 
 
@@ -340,5 +337,5 @@ def _load_ca_bundle(ca_file: str) -> ssl.SSLContext:
     try:
         return trust_of(ca_file)
     except (OSError, ValueError):
-        message = "the file holds no certificate that can be read"
-        raise InvalidFileError(FileProblem(ca_file, 1, message, "write the authority's PEM to it")) from None
+        message = "cannot read a certificate from the file"
+        raise InvalidFileError(FileProblem(ca_file, 1, message, "use a CA bundle in PEM format")) from None

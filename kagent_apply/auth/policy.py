@@ -1,40 +1,35 @@
-"""Who may do what where: rules that only ever allow.
-
-The policy in a YAML file of the kind `AccessPolicy`, as it is now.
-
-What the bearer of a share's token may do in the conversation with an agent (facts 8.2).
-"""
+"""Authorization rules: the AccessPolicy file, and the permissions that shares grant."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Annotated, Final, Literal, Self
 
-from kagent_apply.auth.files import read_sections
-from kagent_apply.auth.model import Verb, is_valid_name
+from pydantic import Field, model_validator
+
+from kagent_apply.auth.files import MAX_ITEMS, ConfigDocument, ConfigModel, Names, parse_document, require
+from kagent_apply.auth.model import Verb
 from kagent_apply.model.instance import Permission
 from kagent_render.api.syntax import is_dns_label
 
 if TYPE_CHECKING:
-    from kagent_apply.auth.files import Section, WatchedFile
+    from kagent_apply.auth.files import WatchedFile
     from kagent_apply.auth.model import Caller
 
 
 ANY: Final = "*"
-"""Every subject, every group or every namespace, as a rule writes it."""
+"""The wildcard that matches any subject, group or namespace."""
 
 WILDCARD_VERBS: Final = frozenset(Verb) - {Verb.ALL_CREATORS}
-"""What a caller does to own instances: all that `*` stands for among verbs."""
-
-POLICY_KIND: Final = "AccessPolicy"
+"""The verbs that `*` grants. Seeing other callers' instances must be granted explicitly."""
 
 _VERBS: Final = ", ".join(f"`{verb}`" for verb in Verb)
 
 
 @dataclass(frozen=True, slots=True)
 class PolicyRule:
-    """Lets callers of one of `subjects`, or in one of `groups`, do `verbs` in `namespaces`."""
+    """Grants `verbs` in `namespaces` to callers that match `subjects` or `groups`."""
 
     subjects: frozenset[str]
     groups: frozenset[str]
@@ -42,7 +37,7 @@ class PolicyRule:
     verbs: frozenset[Verb]
 
     def allows(self, caller: Caller, verb: Verb, namespace: str) -> bool:
-        """Whether this rule lets a caller do it."""
+        """Return whether this rule allows the request."""
         return verb in self.verbs and _matches(self.namespaces, namespace) and self._applies_to(caller)
 
     def _applies_to(self, caller: Caller) -> bool:
@@ -53,17 +48,17 @@ class PolicyRule:
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """Lets a caller do what one of its rules does, and nothing else."""
+    """A list of allow rules. Requests that match no rule are denied."""
 
     rules: tuple[PolicyRule, ...]
 
     def allows(self, caller: Caller, verb: Verb, namespace: str, name: str = "") -> bool:  # noqa: ARG002
-        """Whether a rule lets a caller do it; rules tell no names apart."""
+        """Return whether any rule allows the request. Rules do not depend on `name`."""
         return any(rule.allows(caller, verb, namespace) for rule in self.rules)
 
 
 def default_policy() -> Policy:
-    """What holds without a policy file: everybody does everything, to own instances alone."""
+    """Return a policy that lets all callers manage their own instances in every namespace."""
     everywhere = frozenset({ANY})
     return Policy((PolicyRule(everywhere, frozenset(), everywhere, WILDCARD_VERBS),))
 
@@ -74,50 +69,58 @@ def _matches(patterns: frozenset[str], name: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class PolicyFile:
-    """Lets callers do what the file says now, or said when it was last understood."""
+    """Authorizes requests against the last valid version of a policy file."""
 
     file: WatchedFile[Policy]
 
     def allows(self, caller: Caller, verb: Verb, namespace: str, name: str = "") -> bool:
-        """Whether a rule of the file lets a caller do it."""
+        """Return whether the current policy allows the request."""
         return self.file.current().allows(caller, verb, namespace, name)
 
 
+_Namespace = Annotated[str, require(lambda text: text == ANY or is_dns_label(text), "a namespace or `*`")]
+_VerbName = Annotated[str, require(lambda text: text in {ANY, *Verb}, f"{_VERBS} or `*`")]
+
+
+class _RuleEntry(ConfigModel):
+    subjects: Names | None = None
+    groups: Names | None = None
+    namespaces: list[_Namespace] = Field(min_length=1, max_length=MAX_ITEMS)
+    verbs: list[_VerbName] = Field(min_length=1, max_length=MAX_ITEMS)
+
+    @model_validator(mode="after")
+    def _require_callers(self) -> Self:
+        if self.subjects is None and self.groups is None:
+            raise ValueError("must have `subjects` or `groups`")
+        return self
+
+    def to_rule(self) -> PolicyRule:
+        verbs = frozenset(Verb(verb) for verb in self.verbs if verb != ANY)
+        return PolicyRule(
+            frozenset(self.subjects or ()),
+            frozenset(self.groups or ()),
+            frozenset(self.namespaces),
+            verbs | WILDCARD_VERBS if ANY in self.verbs else verbs,
+        )
+
+
+class _PolicySpec(ConfigModel):
+    rules: list[_RuleEntry] = Field(max_length=MAX_ITEMS)
+
+
+class _AccessPolicy(ConfigDocument):
+    kind: Literal["AccessPolicy"]
+    spec: _PolicySpec
+
+
 def parse_policy(path: str, data: bytes) -> Policy:
-    """The policy that a file holds; raises FileFaultError."""
-    return read_sections(path, data, POLICY_KIND, _policy)
-
-
-def _policy(spec: Section) -> Policy:
-    return Policy(tuple(_rule(section) for section in spec.sections("rules")))
-
-
-def _rule(section: Section) -> PolicyRule:
-    subjects = section.texts("subjects", is_valid_name, "a subject or `*`")
-    groups = section.texts("groups", is_valid_name, "a group or `*`")
-    namespaces = section.texts("namespaces", _is_namespace, "the name of a namespace or `*`", least=1)
-    verbs = section.texts("verbs", _is_verb, f"{_VERBS} or `*`", least=1)
-    section.close()
-    if not (section.has("subjects") or section.has("groups")):
-        section.fault("", "the rule is for nobody", "name `subjects` or `groups`, or write `subjects: ['*']`")
-    return PolicyRule(frozenset(subjects), frozenset(groups), frozenset(namespaces), _verbs(verbs))
-
-
-def _verbs(written: tuple[str, ...]) -> frozenset[Verb]:
-    named = frozenset(Verb(verb) for verb in written if verb != ANY)
-    return named | WILDCARD_VERBS if ANY in written else named
-
-
-def _is_namespace(text: str) -> bool:
-    return text == ANY or is_dns_label(text)
-
-
-def _is_verb(text: str) -> bool:
-    return text == ANY or text in set(Verb)
+    """Parse an AccessPolicy document, or raise `InvalidFileError`."""
+    document, _ = parse_document(path, data, _AccessPolicy)
+    return Policy(tuple(entry.to_rule() for entry in document.spec.rules))
 
 
 class SharedAction(StrEnum):
-    """What can be done to the tasks of a shared instance."""
+    """An action on the tasks of a shared instance."""
 
     GET = "get"
     LIST = "list"
@@ -134,5 +137,5 @@ _PERMITTED: Final = {
 
 
 def share_permits(permission: Permission, action: SharedAction) -> bool:
-    """Whether a share of `permission` is enough; no share reaches the instance itself, or other shares."""
+    """Return whether a share allows an action on tasks. Shares never allow managing the instance."""
     return action in _PERMITTED[permission]

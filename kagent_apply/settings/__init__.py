@@ -1,4 +1,1 @@
-"""What the service is told at its start: flags, a file, the environment.
-
-What an address of a network means, to whichever room it is given.
-"""
+"""Server settings, loaded from flags, environment variables and a YAML file."""

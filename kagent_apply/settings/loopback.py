@@ -1,4 +1,4 @@
-"""Which addresses only programs of this machine can reach: the one rule for all that listens or connects."""
+"""Recognize loopback addresses, which are exempt from TLS and authentication requirements."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ import ipaddress
 
 
 def is_loopback_host(host: str) -> bool:
-    """Whether a host is this machine alone: a loopback address, or `localhost` (RFC 6761 6.3).
+    """Return whether `host` is a loopback IP address or `localhost` (RFC 6761, section 6.3).
 
-    No other name counts, whatever it means just now.
+    Other names are not resolved, because their DNS records can change.
     """
     if host.lower().removesuffix(".") == "localhost":
         return True
@@ -21,7 +21,7 @@ def is_loopback_host(host: str) -> bool:
 
 
 def is_loopback_address(address: str) -> bool:
-    """Whether `HOST:PORT` is at this machine alone; an IPv6 address without brackets is none that counts."""
+    """Return whether `HOST:PORT` has a loopback host. IPv6 addresses must be in brackets."""
     host, colon, port = address.rpartition(":")
     if not (colon and port.isascii() and port.isdigit()):
         return False

@@ -1,7 +1,4 @@
-"""Every setting of the server, with its kind, its default and its line of help.
-
-Where a server keeps its state when nobody says where.
-"""
+"""The settings model, from which the `serve` flags and their help text are generated."""
 
 from __future__ import annotations
 
@@ -17,10 +14,10 @@ if TYPE_CHECKING:
 
 
 DEFAULT_LISTEN: Final = "127.0.0.1:8084"
-"""kagent's own port, on this machine alone."""
+"""The port that kagent uses, on the loopback interface."""
 
 EMBEDDED: Final = "embedded"
-"""The Substrate that is a part of this process."""
+"""The `--substrate` value that selects the local backend."""
 
 _LISTEN: Final = re.compile(r"(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9.-]+):(?P<port>[0-9]{1,5})")
 _SUBSTRATE: Final = re.compile(r"dns:///(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9.-]+):[0-9]{1,5}")
@@ -36,31 +33,31 @@ _LEASE: Final = re.compile(rf"{_LABEL}/[a-z0-9](?:[a-z0-9.-]{{0,251}}[a-z0-9])?"
 def _validate_listen(text: str) -> str:
     match = _LISTEN.fullmatch(text)
     if match is None or int(match["port"]) > _MAX_PORT:
-        raise ValueError(f"is not `HOST:PORT`, such as `{DEFAULT_LISTEN}`")
+        raise ValueError(f"must be `HOST:PORT`, such as `{DEFAULT_LISTEN}`")
     return text
 
 
 def _validate_namespaces(names: tuple[str, ...]) -> tuple[str, ...]:
     if not all(_NAMESPACE.fullmatch(name) for name in names):
-        raise ValueError("has what is no name of a namespace")
+        raise ValueError("contains an invalid namespace name")
     return names
 
 
 def _validate_lease(text: str) -> str:
     if text and not _LEASE.fullmatch(text):
-        raise ValueError("is not `NAMESPACE/NAME`")
+        raise ValueError("must be `NAMESPACE/NAME`")
     return text
 
 
 def _validate_substrate(text: str) -> str:
     if text != EMBEDDED and not _SUBSTRATE.fullmatch(text):
-        raise ValueError("is neither `embedded` nor `dns:///HOST:PORT`")
+        raise ValueError("must be `embedded` or `dns:///HOST:PORT`")
     return text
 
 
 def _validate_store(text: str) -> str:
-    if text and not _STORE.fullmatch(text):  # which may hold a password, so that no message shows it
-        raise ValueError("is neither `sqlite:///PATH` nor `postgresql://…`")
+    if text and not _STORE.fullmatch(text):
+        raise ValueError("must be `sqlite:///PATH` or `postgresql://…`")
     return text
 
 
@@ -84,120 +81,143 @@ def _setting(default: Any, metavar: str, description: str) -> Any:
 
 
 class Settings(BaseModel):
-    """What a server is told; the names are those of the flags, of the file and of the environment."""
+    """Configuration of a kagent-apply server.
+
+    Each field is also a flag, a configuration file key and an environment variable. For example, `tls_cert`
+    is `--tls-cert`, `tls-cert` and `KAGENT_APPLY_TLS_CERT`. Durations are in seconds.
+    """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
-    repo: str = _setting(".", "PATH|URL", "the Git repository with the rendered revisions")
-    ref: str = _setting("HEAD", "REF", "the branch, tag or commit that is served")
-    poll: Seconds = _setting(30.0, "SECONDS", "how often the ref is read again")
-    listen: Listen = _setting(DEFAULT_LISTEN, "HOST:PORT", "where calls are taken")
-    tls_cert: Path | None = _setting(
-        None, "FILE", "the server's certificate chain, read again when it changes"
-    )
-    tls_key: Path | None = _setting(None, "FILE", "the key of that certificate")
+    # Repository
+    repo: str = _setting(".", "PATH|URL", "Git repository that contains the rendered revisions.")
+    ref: str = _setting("HEAD", "REF", "Branch, tag or commit to serve.")
+    poll: Seconds = _setting(30.0, "SECONDS", "How often to check for new commits.")
+
+    # Listener
+    listen: Listen = _setting(DEFAULT_LISTEN, "HOST:PORT", "Address of the gRPC API.")
+    tls_cert: Path | None = _setting(None, "FILE", "Server certificate chain. Reloaded when it changes.")
+    tls_key: Path | None = _setting(None, "FILE", "Private key for --tls-cert.")
     tls_client_ca: Path | None = _setting(
-        None, "FILE", "who vouches for clients: each has to show a certificate"
+        None, "FILE", "CA bundle for verifying client certificates. Makes mutual TLS mandatory."
     )
-    state: Path | None = _setting(None, "FOLDER", "where state is kept; default: in the user's state folder")
+
+    # Storage
+    state: Path | None = _setting(
+        None, "DIRECTORY", "State directory. Defaults to one under XDG_STATE_HOME or ~/.local/state."
+    )
     store: Annotated[str, AfterValidator(_validate_store)] = _setting(
-        "", "URL", "where instances are kept: sqlite:///PATH or postgresql://…; default: a file in --state"
+        "", "URL", "Instance database: sqlite:///PATH or postgresql://…. Defaults to SQLite in --state."
     )
+
+    # Actors
     substrate: Annotated[str, AfterValidator(_validate_substrate)] = _setting(
-        EMBEDDED, "embedded|dns:///HOST:PORT", "what runs actors: this process, or a Substrate"
+        EMBEDDED, "embedded|dns:///HOST:PORT", "Address of Substrate, or `embedded` for the local backend."
     )
-    target: Literal["ate.dev/v1alpha1", "ateapi/v0.4", "ateapi/v0.4.0-alpha1"] = _setting(
-        "ateapi/v0.4", "TARGET", "the generation of a Substrate that is not embedded"
+    target: Literal["ate.dev/v1alpha1", "ateapi/v0.4"] = _setting(
+        "ateapi/v0.4", "TARGET", "API version of the external Substrate: ate.dev/v1alpha1 or ateapi/v0.4."
     )
     substrate_ca: Path | None = _setting(
-        None, "FILE", "who vouches for Substrate, in place of the system's CAs"
+        None, "FILE", "CA bundle for verifying Substrate. Defaults to the system trust store."
     )
-    substrate_cert: Path | None = _setting(None, "FILE", "the certificate that Substrate is shown")
+    substrate_cert: Path | None = _setting(None, "FILE", "Client certificate to present to Substrate.")
     substrate_key: Path | None = _setting(
-        None, "FILE", "the key of that certificate, unless it is in the same file"
+        None, "FILE", "Private key for --substrate-cert, if it is in a separate file."
     )
-    substrate_plaintext: bool = _setting(False, "", "speak to Substrate without TLS")
-    commands: Path | None = _setting(None, "FILE", "which command stands in for which image, embedded")
-    echo: bool = _setting(False, "", "run no commands: every agent repeats what it is told, embedded")
+    substrate_plaintext: bool = _setting(False, "", "Connect to Substrate without TLS.")
+    commands: Path | None = _setting(
+        None, "FILE", "YAML file that maps images to local commands. Local backend only."
+    )
+    echo: bool = _setting(False, "", "Replace every agent with one that echoes messages. Local backend only.")
+
+    # Controller
     cluster: bool = _setting(
-        False, "", "look at a Kubernetes cluster, wait for ActorTemplates there, write status and tidy up"
+        False, "", "Run the Kubernetes controller, which writes status and deletes unused ActorTemplates."
     )
     kubeconfig: Path | None = _setting(
-        None, "FILE", "how the cluster is reached; default: in a Pod its service account, else KUBECONFIG"
+        None, "FILE", "Kubeconfig file. Defaults to the Pod's service account, then KUBECONFIG."
     )
-    kube_context: str = _setting("", "NAME", "the context of the kubeconfig; default: the current one")
+    kube_context: str = _setting("", "NAME", "Kubeconfig context. Defaults to the current context.")
     cluster_writes: Literal["all", "status", "nothing"] = _setting(
-        "all", "all|status|nothing", "what is written there: status and deletions, status alone, or nothing"
+        "all", "all|status|nothing", "What the controller may change. `all` includes garbage collection."
     )
-    all_namespaces: bool = _setting(False, "", "watch all namespaces at once, not those of the pairs alone")
+    all_namespaces: bool = _setting(False, "", "Watch all namespaces, not only those with committed agents.")
     exclusive_namespaces: Namespaces = _setting(
-        (), "NAMESPACE,…", "the namespaces in which no other repository has agents"
+        (), "NAMESPACE,…", "Namespaces that no other repository deploys to. Used for garbage collection."
     )
     cluster_grace: Seconds = _setting(
-        600.0, "SECONDS", "how long nothing may need an ActorTemplate before it is deleted"
+        600.0, "SECONDS", "How long an ActorTemplate must be unused before it is deleted."
     )
     cluster_lease: Annotated[str, AfterValidator(_validate_lease)] = _setting(
         "",
         "NAMESPACE/NAME",
-        "the Lease whose holder writes; default: `kagent-apply` in the namespace of the Pod, else none",
+        "Lease for leader election. In a Pod, defaults to `kagent-apply` in the Pod's namespace.",
     )
-    tokens: Path | None = _setting(None, "FILE", "the bearer tokens that are taken, and whose they are")
-    oidc_issuer: str = _setting("", "URL", "whose OIDC tokens are taken")
-    oidc_audiences: Strings = _setting((), "NAME,…", "for whom an OIDC token has to be")
-    oidc_groups_claim: str = _setting("", "CLAIM", "where an OIDC token names groups")
-    oidc_prefix: str = _setting("", "TEXT", "what goes before every subject and group of an OIDC token")
+
+    # Access control
+    tokens: Path | None = _setting(None, "FILE", "TokenList file. Enables static bearer tokens.")
+    oidc_issuer: str = _setting("", "URL", "Issuer URL. Enables OIDC authentication.")
+    oidc_audiences: Strings = _setting((), "NAME,…", "Accepted values of an OIDC token's `aud` claim.")
+    oidc_groups_claim: str = _setting("", "CLAIM", "OIDC claim that lists the caller's groups.")
+    oidc_prefix: str = _setting("", "TEXT", "Prefix to add to OIDC subjects and groups.")
     oidc_jwks: Path | None = _setting(
-        None, "FILE", "the issuer's keys; default: fetched from where the issuer says that they are"
+        None, "FILE", "JWKS file with the issuer's keys. By default, keys are fetched by OIDC discovery."
     )
-    oidc_ca: Path | None = _setting(None, "FILE", "who vouches for the issuer's server")
+    oidc_ca: Path | None = _setting(None, "FILE", "CA bundle for verifying the OIDC issuer's server.")
     client_cert_identity: CertificateFields = _setting(
-        (), "uri|common-name,…", "what of a client's certificate names the caller"
+        (), "uri|common-name,…", "Client certificate fields that identify the caller, in priority order."
     )
     policy: Path | None = _setting(
-        None, "FILE", "who may do what; default: everybody with their own instances"
+        None, "FILE", "AccessPolicy file. By default, callers can manage their own instances anywhere."
     )
-    audit: Path | None = _setting(None, "FILE", "a line for each call")
+    audit: Path | None = _setting(None, "FILE", "Append a JSON audit record to this file for each request.")
+
+    # Limits
     rate_limit: Annotated[float, Field(gt=0, allow_inf_nan=False)] | None = _setting(
-        None, "NUMBER", "calls a second of one caller, beyond a burst of ten seconds"
+        None, "NUMBER", "Maximum requests per second per caller. The burst size is ten times this value."
     )
-    max_rpcs_per_caller: Count | None = _setting(None, "NUMBER", "calls of one caller at once")
-    max_concurrent_rpcs: Count = _setting(1_000, "NUMBER", "calls of all callers at once")
-    max_waiting_operations: Count = _setting(64, "NUMBER", "calls at once that wait for actors")
+    max_rpcs_per_caller: Count | None = _setting(None, "NUMBER", "Maximum concurrent requests per caller.")
+    max_concurrent_rpcs: Count = _setting(1_000, "NUMBER", "Maximum concurrent requests in total.")
+    max_waiting_operations: Count = _setting(
+        64, "NUMBER", "Maximum create, suspend, resume and delete requests handled at once. Others queue."
+    )
     max_rpc_timeout: Seconds = _setting(
-        300.0, "SECONDS", "the longest deadline of a call, and that of one without"
+        300.0, "SECONDS", "Maximum request timeout. Also applies to requests without a deadline."
     )
     max_request_bytes: Annotated[int, Field(ge=1_024, le=64 << 20)] = _setting(
-        1 << 20, "BYTES", "the largest request that is read"
+        1 << 20, "BYTES", "Maximum size of a request message."
     )
+
+    # Monitoring and shutdown
     metrics_listen: OptionalListen = _setting(
-        "", "HOST:PORT", "where /metrics, /livez and /readyz answer over HTTP; default: nowhere"
+        "", "HOST:PORT", "Serve /metrics, /livez and /readyz over HTTP at this address."
     )
     log_format: Literal["auto", "json", "text"] = _setting(
-        "auto", "auto|json|text", "how log lines are written; auto is text on a terminal, else JSON"
+        "auto", "auto|json|text", "Log format. `auto` uses text on a terminal and JSON otherwise."
     )
     log_level: Literal["debug", "info", "warning", "error"] = _setting(
-        "info", "LEVEL", "the least that is logged: debug, info, warning or error"
+        "info", "LEVEL", "Minimum log level: debug, info, warning or error."
     )
     drain: Annotated[float, Field(ge=0, le=3_600, allow_inf_nan=False)] = _setting(
-        25.0, "SECONDS", "how long calls get to end when the server is told to"
+        25.0, "SECONDS", "How long to wait for running requests at shutdown."
     )
 
     @property
     def embedded(self) -> bool:
-        """Whether actors run here."""
+        """Whether actors run on the local backend."""
         return self.substrate == EMBEDDED
 
     @property
     def authenticated(self) -> bool:
-        """Whether callers have to prove who they are."""
+        """Whether an authentication method is configured."""
         return bool(self.tokens or self.oidc_issuer or self.client_cert_identity)
 
 
 def state_directory(settings: Settings, environment: Mapping[str, str], home: Path, cwd: Path) -> Path:
-    """A folder of the user's for each repository and ref, never inside of the repository.
+    """Return the directory in which the server keeps its state.
 
-    It is below `XDG_STATE_HOME`, or `~/.local/state` (XDG Base Directory 0.8); the same for every working
-    directory from which one repository is served, and for every folder of it.
+    By default, each repository and ref gets a directory under `XDG_STATE_HOME` or `~/.local/state`.
+    Starting the server from a subdirectory of the repository gives the same result.
     """
     if settings.state is not None:
         return cwd / settings.state
@@ -214,7 +234,7 @@ def state_directory(settings: Settings, environment: Mapping[str, str], home: Pa
 
 
 def _find_repository_root(directory: Path) -> Path:
-    """The top of the repository that a folder is in, as Git finds it; where there is none, the folder."""
+    """Return the root of the enclosing Git repository, or `directory` if there is none."""
     for candidate in (directory, *directory.parents):
         is_bare = (candidate / "HEAD").is_file() and (candidate / "objects").is_dir()
         if is_bare or (candidate / ".git").exists():
@@ -223,5 +243,5 @@ def _find_repository_root(directory: Path) -> Path:
 
 
 def store_url(settings: Settings, directory: Path) -> str:
-    """The store that was asked for, or an SQLite file in the folder of the state."""
+    """Return the configured store URL, or that of a SQLite file in the state directory."""
     return settings.store or f"sqlite:///{directory / 'store.sqlite'}"
