@@ -53,7 +53,7 @@ generate: .venv/.ready ## Regenerate the CLI reference and the README's screensh
 	$(BIN)/python -m scripts.screenshot
 
 golden: .venv/.ready ## Record the expected output of the golden repositories
-	$(BIN)/pytest tests/golden/test_golden.py tests/golden/test_targets.py --snapshot-update
+	$(BIN)/pytest tests/golden --snapshot-update
 	$(BIN)/python -m tests.docs.target_table
 
 bench: .venv/.ready ## Measure speed and memory against the budgets

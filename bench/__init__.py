@@ -1,1 +1,1 @@
-"""Ratios against the tools that users know, both sides in one run on one machine."""
+"""Benchmarks. Each result is a ratio to a baseline that is measured in the same run."""

@@ -1,4 +1,4 @@
-"""`python -m bench [ROW...]`: each budget as a ratio to a tool that users know, and whether it is kept."""
+"""Run the benchmarks and compare each ratio with its budget."""
 
 from __future__ import annotations
 
@@ -14,33 +14,42 @@ from bench.workspace import MEMORY, temporary_directory
 
 
 def main(arguments: list[str] | None = None) -> int:
-    """Print the rows that are asked for, all unless told; 1 where a budget is not kept."""
-    usual = Size()
+    """Run the selected benchmarks and return 1 if any exceeds its budget."""
+    defaults = Size()
     parser = argparse.ArgumentParser(prog="python -m bench", description=__doc__)
-    parser.add_argument("rows", nargs="*", metavar="ROW", help=f"{', '.join(ROWS)}; all unless told")
-    parser.add_argument("--templates", type=int, default=usual.templates, help="default: %(default)s")
-    parser.add_argument("--factor", type=int, default=usual.factor, help="of `growth`, default: %(default)s")
-    parser.add_argument("--rounds", type=int, default=usual.rounds, help="default: %(default)s")
-    parser.add_argument("--plugins", type=int, default=usual.plugins, help="of `git`, default: %(default)s")
-    asked = parser.parse_args(arguments)
-    if unknown := set(asked.rows) - ROWS.keys():
-        parser.error(f"no row `{min(unknown)}`")
-    return _print(asked.rows or list(ROWS), Size(asked.templates, asked.factor, asked.rounds, asked.plugins))
+    parser.add_argument("rows", nargs="*", metavar="NAME", help=f"{', '.join(ROWS)} (default: all)")
+    for name, text in {
+        "templates": "number of AgentTemplates",
+        "factor": "size multiplier for `growth`",
+        "rounds": "measurements per result",
+        "plugins": "number of plugins for `git`",
+    }.items():
+        parser.add_argument(
+            f"--{name}", type=int, default=getattr(defaults, name), help=f"{text} (default: %(default)s)"
+        )
+    options = parser.parse_args(arguments)
+    if unknown := set(options.rows) - ROWS.keys():
+        parser.error(f"unknown benchmark `{min(unknown)}`")
+    return _run_benchmarks(
+        options.rows or list(ROWS), Size(options.templates, options.factor, options.rounds, options.plugins)
+    )
 
 
-def _print(names: list[str], size: Size) -> int:
+def _run_benchmarks(names: list[str], size: Size) -> int:
     exceeded = False
     with temporary_directory() as directory:
-        kind = "a folder in memory" if MEMORY in directory.parents else "the folder of temporary files"
-        print(f"Python {platform.python_version()}, {os.cpu_count()} CPUs, in {kind}, {size.rounds} rounds")
-        print(f"{'what':54} {'ratio':>6} {'budget':>6}        (the other side)")
+        kind = "memory" if MEMORY in directory.parents else "the temporary directory"
+        print(
+            f"Python {platform.python_version()}, {os.cpu_count()} CPUs, files in {kind}, {size.rounds} rounds"
+        )
+        print(f"{'benchmark':54} {'ratio':>6} {'budget':>6}        (baseline)")
         for name in names:
-            with tempfile.TemporaryDirectory(dir=directory) as own:
-                for line in ROWS[name](Path(own), size):
-                    kept = "kept" if line.ratio <= line.budget else "MISSED"
-                    exceeded |= line.ratio > line.budget
+            with tempfile.TemporaryDirectory(dir=directory) as workspace:
+                for result in ROWS[name](Path(workspace), size):
+                    status = "ok" if result.ratio <= result.budget else "MISSED"
+                    exceeded |= result.ratio > result.budget
                     print(
-                        f"{line.what:54} {line.ratio:6.2f} {line.budget:6.2f} {kept:6} ({line.other})",
+                        f"{result.name:54} {result.ratio:6.2f} {result.budget:6.2f} {status:6} ({result.baseline})",
                         flush=True,
                     )
     return int(exceeded)

@@ -1,31 +1,28 @@
-"""Two sides measured in turn, so that what else the machine does meets both."""
+"""Timing, process measurement and result types."""
 
 from __future__ import annotations
 
 import statistics
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    Side = Callable[[], float]
-    """Does the work once and gives what it took in seconds."""
+Timer = Callable[[], float]
+"""Does the work once and returns the elapsed seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class Ratio:
-    """The median of the ratios of neighbouring measurements, and the other side's median in seconds."""
+    """The median ratio of paired measurements, and the baseline's median in seconds."""
 
     value: float
-    other_seconds: float
+    baseline_seconds: float
 
 
-def alternate(ours: Side, other: Side, rounds: int) -> Ratio:
-    """Measure A B A B ..., after one round that only warms up what the system caches."""
-    ours(), other()
-    pairs = [(ours(), other()) for _ in range(rounds)]
+def alternate(subject: Timer, baseline: Timer, rounds: int) -> Ratio:
+    """Time both sides alternately, so that background load affects both. The first round is a warm-up."""
+    subject(), baseline()
+    pairs = [(subject(), baseline()) for _ in range(rounds)]
     return Ratio(
-        statistics.median(mine / theirs for mine, theirs in pairs),
-        statistics.median(theirs for _, theirs in pairs),
+        statistics.median(measured / reference for measured, reference in pairs),
+        statistics.median(reference for _, reference in pairs),
     )

@@ -1,6 +1,6 @@
-"""Clients of a gRPC server, in a process of their own: each waits for its reply before it calls again.
+"""A gRPC load generator: `python -m bench.callers SERVER METHOD COUNT` prints the elapsed seconds.
 
-As a program it prints the seconds that `COUNT` calls of a method took, at `SERVER`.
+Each client waits for a response before it sends the next request.
 """
 
 from __future__ import annotations
@@ -23,11 +23,11 @@ if TYPE_CHECKING:
 CLIENTS = 16
 CREATE = "/kagent.api.v1alpha1.AgentInstanceService/CreateAgentInstance"
 AGENT = ("agent-team", "python-runtime", "incident-researcher")
-"""Of examples/substrate-v0.4: an agent of one member."""
+"""An agent from examples/substrate-v0.4 that needs one actor."""
 
 
 def seconds(server: str, method: str, count: int) -> float:
-    """What so many calls took in a process of their own."""
+    """Make `count` calls from a separate process and return the elapsed seconds."""
     return float(printed(PYTHON, "-m", "bench.callers", server, method, str(count)))
 
 
@@ -46,7 +46,7 @@ def _requests(method: str) -> Iterator[bytes]:
 
 
 def _measure(server: str, method: str, count: int) -> float:
-    """Each client has a connection of its own, and made one call before the time begins."""
+    """Time the calls. Each client has its own connection and makes one warm-up call first."""
     options = [("grpc.use_local_subchannel_pool", 1)]
     requests = list(itertools.islice(_requests(method), count + CLIENTS))
     with ExitStack() as closing, ThreadPoolExecutor(CLIENTS) as pool:

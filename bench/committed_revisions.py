@@ -1,4 +1,4 @@
-"""The index of committed revisions over a rendered repository, in this process."""
+"""Benchmark the service's index of committed revisions."""
 
 from __future__ import annotations
 
@@ -22,18 +22,18 @@ POLL_BUDGET = 0.1
 
 
 class _AllReady:
-    """A Substrate that has every ActorTemplate already."""
+    """A fake Substrate on which every ActorTemplate is ready."""
 
     def prepare(self, revision: PreparedRevision, timeout: float) -> bool:  # noqa: ARG002
         return True
 
 
-def first_load(repository: Repository, place: Path) -> Callable[[], float]:
-    """Gives the seconds until everything serves in a process that knows nothing."""
+def first_load(repository: Repository, directory: Path) -> Callable[[], float]:
+    """Return a timer that loads all revisions with an empty cache."""
     numbers = itertools.count()
 
     def load() -> float:
-        index = _index(repository, place / f"kept-{next(numbers)}")
+        index = _index(repository, directory / f"kept-{next(numbers)}")
         started = time.perf_counter()
         _refresh(index, repository)
         return time.perf_counter() - started
@@ -41,9 +41,9 @@ def first_load(repository: Repository, place: Path) -> Callable[[], float]:
     return load
 
 
-def poll_after_one_change(repository: Repository, place: Path) -> Callable[[], float]:
-    """Gives the seconds that one more commit with one other pair takes."""
-    index = _index(repository, place / "kept")
+def poll_after_one_change(repository: Repository, directory: Path) -> Callable[[], float]:
+    """Return a timer that loads a new commit in which one pair changed."""
+    index = _index(repository, directory / "kept")
     _refresh(index, repository)
     numbers = itertools.count()
 
@@ -60,12 +60,12 @@ def poll_after_one_change(repository: Repository, place: Path) -> Callable[[], f
     return poll
 
 
-def _index(repository: Repository, kept: Path) -> RevisionIndex:
+def _index(repository: Repository, cache: Path) -> RevisionIndex:
     from kagent_apply.revisions.index import RevisionIndex
     from kagent_apply.revisions.verified import RevisionCache
     from kagent_render.git.local import LocalRepository
 
-    return RevisionIndex(LocalRepository(repository.root, "HEAD"), _AllReady(), RevisionCache(kept))
+    return RevisionIndex(LocalRepository(repository.root, "HEAD"), _AllReady(), RevisionCache(cache))
 
 
 def _refresh(index: RevisionIndex, repository: Repository) -> None:

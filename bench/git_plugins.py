@@ -1,6 +1,6 @@
-"""Plugins by commit from a Git server: our fetcher, and the Git program beside it.
+"""Compare the Git fetcher with `git fetch`.
 
-As a program, it fetches the plugins that a file lists as JSON, in the process that a user would start.
+`python -m bench.git_plugins FILE` fetches the plugins that a JSON file lists as URL and commit pairs.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ JOBS = 8
 FILES = 10
 BUDGET = 1.0
 WHOLE_BUDGET = 1.5
-"""Of a whole `render`, which does more than the other side; the budget of the fetching alone is 1.0."""
+"""The budget for a complete `render`, which does more work than the baseline."""
 
 ZEROS = "0" * 64
 AGENT = """\
@@ -43,20 +43,20 @@ spec:
 
 @dataclass(frozen=True, slots=True)
 class Plugins:
-    """Repositories on a running server, each with the commit that is wanted of it."""
+    """Plugin repositories on a running Git server, with the commit to fetch from each."""
 
     directory: Path
     url: str
     commits: dict[str, str]
 
     def fetch(self) -> float:
-        """Fetch all with ours, in a new process."""
-        listed = self.directory / "plugins.json"
-        listed.write_text(json.dumps([[f"{self.url}/{name}", at] for name, at in self.commits.items()]))
-        return run(PYTHON, "-m", "bench.git_plugins", str(listed)).seconds
+        """Time the built-in fetcher in a new process."""
+        list_file = self.directory / "plugins.json"
+        list_file.write_text(json.dumps([[f"{self.url}/{name}", at] for name, at in self.commits.items()]))
+        return run(PYTHON, "-m", "bench.git_plugins", str(list_file)).seconds
 
     def render(self) -> float:
-        """Prepare an agent for each plugin in a new process, with nothing cached."""
+        """Time a `render` of one agent per plugin, with an empty cache."""
         root, cache = self.directory / "agents", self.directory / "cache"
         for directory in (root, cache):
             shutil.rmtree(directory, ignore_errors=True)
@@ -70,19 +70,19 @@ class Plugins:
         return run(PROGRAM, "render", "-j", str(JOBS), str(root), environment=environment).seconds
 
     def fetch_with_git(self) -> float:
-        """Fetch all with the Git program, as many at a time, into new bare repositories."""
+        """Time `git fetch` into new bare repositories, at the same concurrency."""
         clones = self.directory / "clones"
         shutil.rmtree(clones, ignore_errors=True)
         clones.mkdir()
-        listed = self.directory / "plugins.txt"
-        listed.write_text("".join(f"{name} {at}\n" for name, at in self.commits.items()))
-        one = f"git init -q --bare {clones}/$1 && git -C {clones}/$1 fetch -q --depth 1 {self.url}/$1 $2"
-        return run("sh", "-c", f"xargs -P {JOBS} -n 2 sh -c '{one}' - < {listed}").seconds
+        list_file = self.directory / "plugins.txt"
+        list_file.write_text("".join(f"{name} {at}\n" for name, at in self.commits.items()))
+        script = f"git init -q --bare {clones}/$1 && git -C {clones}/$1 fetch -q --depth 1 {self.url}/$1 $2"
+        return run("sh", "-c", f"xargs -P {JOBS} -n 2 sh -c '{script}' - < {list_file}").seconds
 
 
 @contextmanager
 def served_plugins(directory: Path, count: int) -> Iterator[Plugins]:
-    """New repositories behind a server in a process of its own."""
+    """Create `count` plugin repositories and serve them from a separate process."""
     served = directory / "served"
     commits = {f"plugin-{number:02}": "" for number in range(count)}
     for name in commits:
@@ -97,10 +97,10 @@ def served_plugins(directory: Path, count: int) -> Iterator[Plugins]:
             server.stdin.close()
 
 
-def _write_plugin(place: Path, name: str) -> str:
-    skill = place / "skills" / name
+def _write_plugin(directory: Path, name: str) -> str:
+    skill = directory / "skills" / name
     skill.mkdir(parents=True)
-    (place / "plugin.json").write_text(json.dumps({"$schema": SCHEMA, "name": name}))
+    (directory / "plugin.json").write_text(json.dumps({"$schema": SCHEMA, "name": name}))
     (skill / "SKILL.md").write_text(f"---\nname: {name}\ndescription: Does its part.\n---\nText.\n")
     for number in range(FILES - 2):
         (skill / f"reference-{number}.md").write_text(f"Line {number} of {name}.\n" * 60)
@@ -110,15 +110,15 @@ def _write_plugin(place: Path, name: str) -> str:
         [*IDENTITY, "commit", "--quiet", "--message", "one"],
         [*IDENTITY, "commit", "--quiet", "--message", "two", "--allow-empty"],
     ):
-        run("git", "-C", str(place), *command)
+        run("git", "-C", str(directory), *command)
     head = subprocess.run(
-        ["git", "-C", place, "rev-parse", "HEAD"], capture_output=True, check=True, text=True
+        ["git", "-C", directory, "rev-parse", "HEAD"], capture_output=True, check=True, text=True
     )
     return head.stdout.strip()
 
 
 def main() -> int:
-    """Fetch the plugins of the file that is named; 1 where any of them is not complete."""
+    """Fetch the listed plugins and return 1 if any is incomplete."""
     from kagent_render.api.hub import ArtifactSource, GitSource
     from kagent_render.artifacts.fetch import FetchOptions, resolve_sources
     from kagent_render.artifacts.git import GitFetcher
@@ -127,8 +127,8 @@ def main() -> int:
     from kagent_render.fs import MemoryFiles
 
     origins = [GitSource(url, commit) for url, commit in json.loads(Path(sys.argv[1]).read_text())]
-    means = FetchOptions(VendoredStore(MemoryFiles({}), {}), {GitSource: GitFetcher()}, jobs=JOBS)
-    outcomes = resolve_sources([ArtifactSource(origin, "") for origin in origins], means)
+    options = FetchOptions(VendoredStore(MemoryFiles({}), {}), {GitSource: GitFetcher()}, jobs=JOBS)
+    outcomes = resolve_sources([ArtifactSource(origin, "") for origin in origins], options)
     complete = [isinstance(found, Package) and len(found.files) == FILES for found in outcomes.values()]
     return 0 if all(complete) else 1
 

@@ -1,4 +1,4 @@
-"""`kagent-apply serve` in a process of its own, over a commit of examples/substrate-v0.4."""
+"""Start the servers for the service benchmarks."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _READY = re.compile(rb"ready on 127\.0\.0\.1:(\d+)")
 
 @dataclass(frozen=True, slots=True)
 class Served:
-    """A server: its address, its process, and the folder of its state."""
+    """A running kagent-apply server and its state directory."""
 
     address: str
     pid: int
@@ -30,7 +30,7 @@ class Served:
 
 @contextmanager
 def served(directory: Path, *flags: str, echo: bool = True) -> Iterator[Served]:
-    """A server, with actors in its process unless told otherwise, ended when the block does."""
+    """Serve examples/substrate-v0.4 in a separate process, by default with echo actors."""
     repository, state = committed(directory / "repository"), directory / "state"
     command = [*SERVICE_PROGRAM, "serve", "--listen", "127.0.0.1:0", *(["--echo"] if echo else [])]
     command += ["--repo", str(repository), "--state", str(state), *flags]
@@ -44,7 +44,7 @@ def served(directory: Path, *flags: str, echo: bool = True) -> Iterator[Served]:
 
 @contextmanager
 def one_row_server(url: str) -> Iterator[str]:
-    """The address of a server that commits one row at each call."""
+    """Start the baseline server and yield its address."""
     command = [PYTHON, "-m", "bench.one_row_server", url]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
         assert server.stdin is not None
@@ -55,21 +55,21 @@ def one_row_server(url: str) -> Iterator[str]:
             server.stdin.close()
 
 
-def committed(place: Path) -> Path:
-    """The example in a repository of its own, made where it is not there yet."""
-    if not place.exists():
-        shutil.copytree(EXAMPLE, place)
+def committed(directory: Path) -> Path:
+    """Create a Git repository from the example, unless it already exists."""
+    if not directory.exists():
+        shutil.copytree(EXAMPLE, directory)
         for command in (
             ["init", "--quiet"],
             ["add", "."],
             [*IDENTITY, "commit", "--quiet", "--message", "all"],
         ):
-            run("git", "-C", str(place), *command)
-    return place
+            run("git", "-C", str(directory), *command)
+    return directory
 
 
 def _port(server: subprocess.Popen[bytes]) -> int:
-    """The port out of the log, the rest of which is read and dropped."""
+    """Read the port from the server's log and discard the rest of the log."""
     assert server.stderr is not None
     seen = b""
     for line in server.stderr:
@@ -77,4 +77,4 @@ def _port(server: subprocess.Popen[bytes]) -> int:
         if found := _READY.search(line):
             threading.Thread(target=server.stderr.read, daemon=True).start()
             return int(found[1])
-    raise RuntimeError(f"the server did not begin: {seen.decode()}")
+    raise RuntimeError(f"the server did not start: {seen.decode()}")

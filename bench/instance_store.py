@@ -1,4 +1,4 @@
-"""The store of instances: many callers at once, a page among many, and thousands of lives."""
+"""Benchmark the instance store: concurrent writes, pagination and memory growth."""
 
 from __future__ import annotations
 
@@ -54,46 +54,49 @@ REVISION = PreparedRevision(
     {"team": "payments", "tier": "gold"},
     (PreparedMember("", "triage-python-0", "sha256:1", b"x" * 2000),),
 )
-_HOLD = LeaseRequest("bench", 60.0)
+_LEASE = LeaseRequest("bench", 60.0)
 
 
 @dataclass(frozen=True)
-class OneByOne:
-    """What SQLite does by itself: each caller has a connection, waits for its turn, and commits alone."""
+class UnbatchedDatabase:
+    """The baseline for group commit: one SQLite connection per thread and one commit per write."""
 
     path: Path
-    engine_of: threading.local
+    local: threading.local
 
     def write(self, work: Work[T]) -> T:
         """Commit one change."""
-        if not hasattr(self.engine_of, "connection"):
+        if not hasattr(self.local, "connection"):
             engine = create_sqlite_engine(self.path, "busy_timeout = 60000")
             event.listen(engine, "begin", lambda connection: connection.exec_driver_sql("BEGIN IMMEDIATE"))
-            self.engine_of.connection = engine.connect()
-        with self.engine_of.connection.begin():
-            return work(self.engine_of.connection)
+            self.local.connection = engine.connect()
+        with self.local.connection.begin():
+            return work(self.local.connection)
 
     read = write_one = write
 
     def close(self) -> None:
-        """Its threads are gone, and their connections with them."""
+        """Do nothing; the connections close when their threads exit."""
 
 
 def new_instance() -> Instance:
-    """An instance about to be created."""
+    """Return a new instance in the CREATING state."""
     now = datetime.now(UTC)
-    found = new_instance_id(now)
-    standing, members = LifecycleStatus(State.CREATING, Operation.CREATE, 1), plan_members(found, REVISION)
+    instance_id = new_instance_id(now)
+    status, members = (
+        LifecycleStatus(State.CREATING, Operation.CREATE, 1),
+        plan_members(instance_id, REVISION),
+    )
     return Instance(
-        found, _AGENT, "ann", found, REVISION.revision, REVISION.labels, standing, members, now, now
+        instance_id, _AGENT, "ann", instance_id, REVISION.revision, REVISION.labels, status, members, now, now
     )
 
 
 def create(store: Store) -> Instance:
     """Reserve an instance, issue its creation and finish it: three transactions."""
     new = new_instance()
-    store.reserve(new, REVISION, _HOLD)
-    issued = store.replace(new, replace(new, status=replace(new.status, issued=True)), _HOLD)
+    store.reserve(new, REVISION, _LEASE)
+    issued = store.replace(new, replace(new, status=replace(new.status, issued=True)), _LEASE)
     assert issued is not None
     ready = store.replace(issued, replace(issued, status=LifecycleStatus(State.READY, claim=1)), None)
     assert ready is not None
@@ -101,17 +104,17 @@ def create(store: Store) -> Instance:
 
 
 def grouped(directory: Path, count: int) -> Callable[[], float]:
-    """The seconds in which our store creates so many instances for many callers."""
+    """Return a timer that creates `count` instances concurrently, with group commit."""
     return lambda: _seconds(SqlStore(open_sqlite(directory / f"{uuid4()}.db")), count)
 
 
 def one_by_one(directory: Path, count: int) -> Callable[[], float]:
-    """The same with a commit for each transaction."""
+    """Return a timer that creates `count` instances concurrently, without group commit."""
 
     def measure() -> float:
         path = directory / f"{uuid4()}.db"
         open_sqlite(path).close()
-        return _seconds(SqlStore(OneByOne(path, threading.local())), count)
+        return _seconds(SqlStore(UnbatchedDatabase(path, threading.local())), count)
 
     return measure
 
@@ -124,7 +127,7 @@ def _seconds(store: Store, count: int) -> float:
 
 
 def page_among(directory: Path, count: int) -> Callable[[], float]:
-    """The seconds for pages from the middle of so many instances, by two labels that all of them have."""
+    """Return a timer that reads the middle page of `count` instances, filtered by two labels."""
     store = open_store(f"sqlite:///{directory / f'{count}.db'}")
     with ThreadPoolExecutor(CALLERS) as pool:
         ids = sorted(one.id for one in pool.map(lambda _: create(store), range(count)))
@@ -140,15 +143,15 @@ def page_among(directory: Path, count: int) -> Callable[[], float]:
 
 
 def growth_of_lives(directory: Path, cycles: int) -> tuple[float, int]:
-    """Memory after so many lives over that after a tenth of them before, and how many files more are open."""
+    """Create and delete `cycles` instances; return the memory ratio and the increase in open files."""
     with closing(open_store(f"sqlite:///{directory / 'lives.db'}")) as store:
-        _live(store, max(cycles // 10, 1))
+        _create_and_delete(store, max(cycles // 10, 1))
         memory, files = _memory(), _open_files()
-        _live(store, cycles)
+        _create_and_delete(store, cycles)
         return _memory() / memory, _open_files() - files
 
 
-def _live(store: Store, cycles: int) -> None:
+def _create_and_delete(store: Store, cycles: int) -> None:
     for _ in range(cycles):
         ready = create(store)
         store.replace(ready, replace(ready, status=LifecycleStatus(State.DELETED, claim=1)), None)

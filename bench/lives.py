@@ -1,4 +1,4 @@
-"""Instances that are created, suspended and deleted through a server, and what it keeps of them."""
+"""Create, suspend and delete many instances to detect resource leaks in the server."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ TIMEOUT = 120.0
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """What a server holds: bytes of memory, open files, and files in the folder of its state."""
+    """A server's resident memory in bytes, open file descriptors and entries in its state directory."""
 
     memory: int
     handles: int
@@ -34,7 +34,7 @@ class Held:
 
 
 def held(server: Served) -> Held:
-    """As of now."""
+    """Measure the server's current resource usage."""
     process = Path(f"/proc/{server.pid}")
     pages = int((process / "statm").read_text().split()[1])
     handles = len(list((process / "fd").iterdir()))
@@ -43,16 +43,16 @@ def held(server: Served) -> Held:
 
 
 def live(address: str, count: int, clients: int = CLIENTS) -> None:
-    """So many instances from their creation to their end, by clients that share a connection each."""
+    """Create, suspend and delete `count` instances, using one connection per client."""
     with ExitStack() as closing, ThreadPoolExecutor(clients) as pool:
         options = [("grpc.use_local_subchannel_pool", 1)]
         channels = [closing.enter_context(grpc.insecure_channel(address, options)) for _ in range(clients)]
         shares: Iterator[int] = (count // clients + (number < count % clients) for number in range(clients))
-        for _ in pool.map(_live, channels, shares):
+        for _ in pool.map(_run_client, channels, shares):
             pass
 
 
-def _live(channel: Any, count: int) -> None:
+def _run_client(channel: Any, count: int) -> None:
     create, suspend, delete = (
         channel.unary_unary(
             f"{SERVICE}/{name}AgentInstance",
@@ -63,9 +63,15 @@ def _live(channel: Any, count: int) -> None:
     )
     namespace, harness, template = AGENT
     for _ in range(count):
-        asked = api.CreateAgentInstanceRequest(
+        request = api.CreateAgentInstanceRequest(
             namespace=namespace, harness=harness, agent_template=template, request_id=str(uuid.uuid4())
         )
-        made = create(asked, timeout=TIMEOUT).agent_instance.id
-        suspend(api.SuspendAgentInstanceRequest(namespace=namespace, agent_instance_id=made), timeout=TIMEOUT)
-        delete(api.DeleteAgentInstanceRequest(namespace=namespace, agent_instance_id=made), timeout=TIMEOUT)
+        instance_id = create(request, timeout=TIMEOUT).agent_instance.id
+        suspend(
+            api.SuspendAgentInstanceRequest(namespace=namespace, agent_instance_id=instance_id),
+            timeout=TIMEOUT,
+        )
+        delete(
+            api.DeleteAgentInstanceRequest(namespace=namespace, agent_instance_id=instance_id),
+            timeout=TIMEOUT,
+        )

@@ -1,5 +1,3 @@
-"""How much is measured, and one line of what came of it."""
-
 from __future__ import annotations
 
 from dataclasses import dataclass
@@ -11,7 +9,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Size:
-    """How much is measured; the budgets hold for the defaults."""
+    """The workload size. Budgets apply to the defaults."""
 
     templates: int = 1000
     factor: int = 10
@@ -21,14 +19,14 @@ class Size:
 
 @dataclass(frozen=True, slots=True)
 class Measured:
-    """One line of the result; `other` says what the ratio is to."""
+    """One benchmark result, with a description of its baseline."""
 
-    what: str
+    name: str
     ratio: float
     budget: float
-    other: str
+    baseline: str
 
 
-def against(what: str, ratio: Ratio, budget: float, other: str) -> Measured:
-    """The line of two sides that were measured in turn."""
-    return Measured(what, ratio.value, budget, f"{other}, {ratio.other_seconds:.3f} s")
+def against(name: str, ratio: Ratio, budget: float, baseline: str) -> Measured:
+    """Build a result from a paired measurement."""
+    return Measured(name, ratio.value, budget, f"{baseline}, {ratio.baseline_seconds:.3f} s")

@@ -1,6 +1,6 @@
-"""The least that a service with a store can do: an empty call that commits one row.
+"""The baseline for CreateAgentInstance: an empty RPC that commits one row.
 
-As a program it serves over the store of a URL until its input ends, and prints its port.
+`python -m bench.one_row_server STORE_URL` prints its port and serves until stdin is closed.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ if TYPE_CHECKING:
 SERVICE = "bench.OneRow"
 METHOD = f"/{SERVICE}/Commit"
 _THREADS = 64
-"""As many as wait for actors in `kagent-apply serve`."""
+"""Matches the default `--max-waiting-operations` of `kagent-apply serve`."""
 
 
 def main(url: str) -> None:
-    """Serve until the input ends."""
+    """Serve until stdin is closed."""
     with closing(open_store(url)) as store:
         server = grpc.server(ThreadPoolExecutor(_THREADS), handlers=[_handler(store, create(store))])
         port = server.add_insecure_port("127.0.0.1:0")

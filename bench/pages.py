@@ -1,4 +1,4 @@
-"""Pages of a list of instances, asked of a server whose store has many of them or few."""
+"""Benchmark the pagination of ListAgentInstances."""
 
 from __future__ import annotations
 
@@ -28,26 +28,26 @@ if TYPE_CHECKING:
 LIMIT: Final = 50
 BUDGET: Final = 1.5
 LABELS: Final = REVISION.labels
-"""Which all instances have."""
+"""Labels that match every instance."""
 
 _PAGES: Final = 20
-_LET_GO: Final = LeaseRequest("bench", 0.0)
+_EXPIRED_LEASE: Final = LeaseRequest("bench", 0.0)
 
 
 def fill(url: str, count: int) -> Sequence[str]:
-    """The ids of so many READY instances of the caller that nobody asks who they are, in order."""
+    """Store `count` READY instances for the user `local` and return their sorted ids."""
     with closing(open_store(url)) as store, ThreadPoolExecutor(CALLERS) as pool:
         return sorted(pool.map(lambda _: _put(store), range(count)))
 
 
 def _put(store: Store) -> str:
     new = replace(new_instance(), creator="local", status=LifecycleStatus(State.READY, claim=1))
-    assert store.reserve(new, REVISION, _LET_GO)
+    assert store.reserve(new, REVISION, _EXPIRED_LEASE)
     return new.id
 
 
 def after(ids: Sequence[str]) -> dict[str, str]:
-    """What asks for the first page, one in the middle, and the last that is full."""
+    """Return the tokens of the first page, a middle page and the last full page."""
     return {
         "first": "",
         "middle": encode_page_token(ids[len(ids) // 2]),
@@ -56,14 +56,14 @@ def after(ids: Sequence[str]) -> dict[str, str]:
 
 
 def pages(server: str, token: str, labels: Mapping[str, str]) -> Callable[[], float]:
-    """Gives the seconds in which one client gets a page so many times."""
+    """Return a timer that requests one page repeatedly."""
     request = api.ListAgentInstancesRequest(
         namespace=REVISION.agent.namespace,
         match_labels=labels,
         page=PageRequest(limit=LIMIT, page_token=token),
     )
 
-    def ask() -> float:
+    def measure() -> float:
         with grpc.insecure_channel(server) as channel:
             call = channel.unary_unary(
                 f"{SERVICE}/ListAgentInstances",
@@ -77,4 +77,4 @@ def pages(server: str, token: str, labels: Mapping[str, str]) -> Callable[[], fl
                 call(request, timeout=TIMEOUT)
             return time.perf_counter() - started
 
-    return ask
+    return measure

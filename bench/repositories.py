@@ -1,4 +1,4 @@
-"""Repositories of any size, the same for the same numbers."""
+"""Generate deterministic repositories of any size."""
 
 from __future__ import annotations
 
@@ -131,11 +131,11 @@ spec:
         env:
         - {{name: HOME, value: /opt/data/home}}
 """
-"""What the operator itself would run of an agent, as far as its Component patches it."""
+"""The parts of the operator's objects that a rendered Component patches."""
 
 
 def write_platform_repository(root: Path, agents: int, plugins: int = 10) -> Path:
-    """Write `agents` PlatformAgents with so many `plugins` each, one file and one namespace an agent."""
+    """Write `agents` PlatformAgents with `plugins` plugins each, in separate files and namespaces."""
     root.mkdir(parents=True, exist_ok=True)
     (root / "kagent-render.yaml").write_text(PLATFORM_CONFIG)
     for number in range(agents):
@@ -148,7 +148,7 @@ def write_platform_repository(root: Path, agents: int, plugins: int = 10) -> Pat
 
 
 def write_gateways(directory: Path, rendered: Path, agents: int) -> Path:
-    """Write a kustomization for each agent that applies its Component to what the operator would run."""
+    """Write one kustomization per agent that applies its Component to the operator's objects."""
     names = [f"ops-{number:03}" for number in range(agents)]
     for name in names:
         own = directory / name

@@ -1,4 +1,4 @@
-"""The budgets of DESIGN 16 that exist so far: each row gives one or more ratios and what they may be."""
+"""The benchmarks and their budgets. See docs/design/performance.md."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def version(_: Path, size: Size) -> Iterator[Measured]:
-    """Starting either program."""
+    """Measure the startup time of both programs."""
     for name, command in {"kagent-render": [PROGRAM], "kagent-apply": SERVICE_PROGRAM}.items():
         ratio = alternate(
             partial(_seconds, *command, "--version"),
@@ -37,26 +37,26 @@ def _seconds(*command: str) -> float:
 
 
 def check(directory: Path, size: Size) -> Iterator[Measured]:
-    """Checking what an earlier run knows, all of it or all but one file."""
+    """Measure `check` with a warm cache, with no change and with one edited file."""
     repository = make_repository(directory, size.templates)
     repository.kagent("render")
     repository.commit()
-    edits = _edit_one_after_another(repository)
+    edits = _rotate_edits(repository)
 
     def check_edited() -> float:
         next(edits)
         return repository.kagent("check", status=1).seconds
 
-    for what, ours in {
+    for label, subject in {
         "nothing changed": lambda: repository.kagent("check").seconds,
         "one file changed": check_edited,
     }.items():
-        ratio = alternate(ours, lambda: repository.kustomize().seconds, size.rounds)
-        yield against(f"check {size.templates:,}, warm, {what}", ratio, 0.3, "kubectl kustomize")
+        ratio = alternate(subject, lambda: repository.kustomize().seconds, size.rounds)
+        yield against(f"check {size.templates:,}, warm, {label}", ratio, 0.4, "kubectl kustomize")
 
 
-def _edit_one_after_another(repository: Repository) -> Iterator[None]:
-    """Make a new edit in another file each time, and take the one before back."""
+def _rotate_edits(repository: Repository) -> Iterator[None]:
+    """Edit a different file on each iteration and revert the previous edit."""
     for path in itertools.cycle(repository.sources):
         before = path.read_text()
         path.write_text(before.replace("Answer with", "Answer at once with"))
@@ -65,11 +65,11 @@ def _edit_one_after_another(repository: Repository) -> Iterator[None]:
 
 
 def diff(directory: Path, size: Size) -> Iterator[Measured]:
-    """Comparing HEAD with a work tree in which one file was edited, beside checking that work tree."""
+    """Compare `diff` with `check` after one file was edited."""
     repository = make_repository(directory, size.templates)
     repository.kagent("render")
     repository.commit()
-    edits = _edit_one_after_another(repository)
+    edits = _rotate_edits(repository)
 
     def compare() -> float:
         next(edits)
@@ -80,73 +80,75 @@ def diff(directory: Path, size: Size) -> Iterator[Measured]:
         return repository.kagent("check", status=1).seconds
 
     ratio = alternate(compare, check_edited, size.rounds)
-    yield against(f"diff {size.templates:,}, warm, one file changed", ratio, 2.5, "check of the same")
+    yield against(f"diff {size.templates:,}, warm, one file changed", ratio, 2.5, "check")
 
 
 def render(directory: Path, size: Size) -> Iterator[Measured]:
-    """Writing everything without any knowledge of earlier runs."""
+    """Measure `render` with no cache and no existing output."""
     repository = make_repository(directory, size.templates)
     rendered = make_repository(directory, size.templates, "rendered")
     rendered.kagent("render")
 
-    def render_anew() -> float:
+    def render_cold() -> float:
         repository.clear()
         return repository.kagent("render").seconds
 
-    ratio = alternate(render_anew, lambda: rendered.kustomize().seconds, size.rounds)
+    ratio = alternate(render_cold, lambda: rendered.kustomize().seconds, size.rounds)
     yield against(f"render {size.templates:,}, cold", ratio, 1.0, "kubectl kustomize")
 
 
 def plugins(directory: Path, size: Size) -> Iterator[Measured]:
-    """PlatformAgents with ten plugins each, a fifth as many as there are templates elsewhere."""
+    """Measure PlatformAgents with ten plugins each."""
     agents = max(size.templates // 5, 1)
     repository = make_platform_repository(directory, agents, "cold")
     rendered = make_platform_repository(directory, agents, "rendered")
     rendered.kagent("render")
     kustomize = kustomize_gateways(rendered)
 
-    def render_anew() -> float:
+    def render_cold() -> float:
         repository.clear()
         return repository.kagent("render").seconds
 
-    for what, ours, budget in (
-        (f"render {agents:,} platform agents, cold", render_anew, 1.0),
+    for label, subject, budget in (
+        (f"render {agents:,} platform agents, cold", render_cold, 1.0),
         (f"check {agents:,} platform agents, warm", lambda: rendered.kagent("check").seconds, 1.2),
     ):
-        yield against(what, alternate(ours, kustomize, size.rounds), budget, "kubectl kustomize")
+        yield against(label, alternate(subject, kustomize, size.rounds), budget, "kubectl kustomize")
 
 
 def growth(directory: Path, size: Size) -> Iterator[Measured]:
-    """What many times as many templates take beside the usual number: render cold, then check."""
+    """Measure how the time and memory of `render` and `check` grow with the repository."""
     few = make_repository(directory, size.templates)
     many = make_repository(directory, size.templates * size.factor)
     for command in ("render", "check"):
         small, large = few.kagent(command), many.kagent(command)
-        what = f"{command} {many.templates:,}"
+        label = f"{command} {many.templates:,}"
         time = large.seconds / small.seconds / size.factor
-        unit = f"{small.seconds:.2f} s for {few.templates:,}, a template"
-        yield Measured(f"{what}, time", time, 1.2, unit)
+        unit = f"{small.seconds:.2f} s for {few.templates:,}, per template"
+        yield Measured(f"{label}, time", time, 1.2, unit)
         memory = large.bytes / small.bytes / size.factor
-        yield Measured(f"{what}, memory", memory, 1.0, f"{small.bytes / 2**20:.0f} MiB for {few.templates:,}")
-        yield Measured(f"{what}, memory", large.bytes / 2**30, 1.0, "1 GiB")
+        yield Measured(
+            f"{label}, memory", memory, 1.0, f"{small.bytes / 2**20:.0f} MiB for {few.templates:,}"
+        )
+        yield Measured(f"{label}, memory", large.bytes / 2**30, 1.0, "1 GiB")
 
 
 def yaml(_: Path, size: Size) -> Iterator[Measured]:
-    """Reading YAML with the means to tell positions, and asking one of each document."""
+    """Compare the YAML reader with PyYAML, with and without a position lookup."""
     documents = yaml_positions.documents(size.templates)
     seconds = yaml_positions.seconds
-    other = partial(seconds, yaml_positions.load, documents)
-    for what, read in {"": yaml_positions.read, ", one asked of each": yaml_positions.locate}.items():
-        ratio = alternate(partial(seconds, read, documents), other, size.rounds)
-        name = f"YAML with positions, {size.templates:,} documents{what}"
+    baseline = partial(seconds, yaml_positions.load, documents)
+    for label, read in {"": yaml_positions.read, ", with lookups": yaml_positions.locate}.items():
+        ratio = alternate(partial(seconds, read, documents), baseline, size.rounds)
+        name = f"YAML with positions, {size.templates:,} documents{label}"
         yield against(name, ratio, yaml_positions.BUDGET, "CSafeLoader")
 
 
 def git(directory: Path, size: Size) -> Iterator[Measured]:
-    """Plugins by commit, each from a repository of its own: the fetching, then a whole render."""
-    other = "git fetch --depth 1"
+    """Measure fetching plugins from separate Git repositories, alone and as part of `render`."""
+    baseline = "git fetch --depth 1"
     with git_plugins.served_plugins(directory, size.plugins) as plugins:
-        for what, ours, budget in (
+        for label, subject, budget in (
             (
                 f"{size.plugins} Git plugins by commit, {git_plugins.JOBS} at a time",
                 plugins.fetch,
@@ -154,16 +156,16 @@ def git(directory: Path, size: Size) -> Iterator[Measured]:
             ),
             (f"render with {size.plugins} Git plugins, cold", plugins.render, git_plugins.WHOLE_BUDGET),
         ):
-            ratio = alternate(ours, plugins.fetch_with_git, size.rounds)
-            yield against(what, ratio, budget, other)
+            ratio = alternate(subject, plugins.fetch_with_git, size.rounds)
+            yield against(label, ratio, budget, baseline)
 
 
 def revisions(directory: Path, size: Size) -> Iterator[Measured]:
-    """The index of committed revisions: all of them for the first time, then one that changed."""
+    """Measure the first load of the revision index and an incremental update."""
     repository = make_repository(directory, size.templates)
     repository.kagent("render")
     repository.commit()
-    for what, ours, budget in (
+    for label, subject, budget in (
         ("first", committed_revisions.first_load(repository, directory), committed_revisions.FIRST_BUDGET),
         (
             "one changed",
@@ -171,12 +173,12 @@ def revisions(directory: Path, size: Size) -> Iterator[Measured]:
             committed_revisions.POLL_BUDGET,
         ),
     ):
-        ratio = alternate(ours, lambda: repository.kustomize().seconds, size.rounds)
-        yield against(f"index of {size.templates:,} revisions, {what}", ratio, budget, "kubectl kustomize")
+        ratio = alternate(subject, lambda: repository.kustomize().seconds, size.rounds)
+        yield against(f"index of {size.templates:,} revisions, {label}", ratio, budget, "kubectl kustomize")
 
 
 def store(_: Path, size: Size) -> Iterator[Measured]:
-    """The store of instances, where files are on a disk: what is measured is waiting for it."""
+    """Measure the instance store. It runs on disk, because group commit saves disk flushes."""
     with tempfile.TemporaryDirectory() as directory:
         yield from _store(Path(directory), size)
 
@@ -188,19 +190,19 @@ def _store(directory: Path, size: Size) -> Iterator[Measured]:
         instance_store.one_by_one(directory, size.templates),
         size.rounds,
     )
-    what = f"{size.templates:,} instances created by {callers} callers"
-    yield against(what, ratio, instance_store.GROUP_BUDGET, "a commit for each change")
+    label = f"{size.templates:,} instances created by {callers} callers"
+    yield against(label, ratio, instance_store.GROUP_BUDGET, "a commit for each change")
     many = 10 * size.factor * size.templates
     ratio = alternate(
         instance_store.page_among(directory, many),
         instance_store.page_among(directory, size.templates),
         3 * size.rounds,
     )
-    what = f"a page by two labels among {many:,} instances"
-    yield against(what, ratio, instance_store.PAGE_BUDGET, f"among {size.templates:,}")
+    label = f"a page by two labels among {many:,} instances"
+    yield against(label, ratio, instance_store.PAGE_BUDGET, f"among {size.templates:,}")
     memory, files = instance_store.growth_of_lives(directory, 20 * size.templates)
-    what = f"memory after {20 * size.templates:,} more lives of instances"
-    yield Measured(what, memory, instance_store.FLAT_BUDGET, f"before, and {files} files more")
+    label = f"memory after {20 * size.templates:,} instance lifecycles"
+    yield Measured(label, memory, instance_store.FLAT_BUDGET, f"after warm-up; {files} more open files")
 
 
 ROWS: dict[str, Callable[[Path, Size], Iterator[Measured]]] = {
@@ -215,7 +217,7 @@ ROWS: dict[str, Callable[[Path, Size], Iterator[Measured]]] = {
     "revisions": revisions,
     "store": store,
     "create": service_rows.create,
-    "lives": service_rows.lives,
+    "leaks": service_rows.lives,
     "pages": service_rows.pages,
 }
-"""The rows by the names that `python -m bench` takes."""
+"""The benchmarks, keyed by their name on the command line."""

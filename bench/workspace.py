@@ -1,4 +1,4 @@
-"""The folder that is measured in: repositories and caches that are gone afterwards."""
+"""Temporary repositories and caches for the benchmarks."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ IDENTITY = ("-c", "user.name=bench", "-c", "user.email=bench@example.com")
 
 @dataclass(frozen=True, slots=True)
 class Repository:
-    """One repository with a cache folder of its own; `templates` agents, one file each."""
+    """A generated repository with one file per agent and a private cache directory."""
 
     root: Path
     cache: Path
@@ -27,11 +27,11 @@ class Repository:
 
     @property
     def sources(self) -> list[Path]:
-        """The files of the agents, in order."""
+        """The sorted paths of the agent manifests."""
         return sorted(self.root.glob("*/agent-*.yaml"))
 
     def kagent(self, command: str, status: int = 0) -> Taken:
-        """Run one of our commands on the repository."""
+        """Run a kagent-render command on the repository."""
         environment = {"XDG_CACHE_HOME": str(self.cache)}
         return run(PROGRAM, command, "--offline", str(self.root), status=status, environment=environment)
 
@@ -45,7 +45,7 @@ class Repository:
         return run(KUBECTL, "kustomize", str(self.root / "rendered"))
 
     def commit(self) -> None:
-        """Commit everything: a repository is checked in Git."""
+        """Initialize a Git repository and commit all files."""
         for command in (
             ["init", "--quiet"],
             ["add", "."],
@@ -53,38 +53,38 @@ class Repository:
         ):
             run("git", "-C", str(self.root), *command)
 
-    def forget(self) -> None:
+    def clear_cache(self) -> None:
         """Remove the cache."""
         shutil.rmtree(self.cache, ignore_errors=True)
 
     def clear(self) -> None:
         """Remove the output and the cache."""
         shutil.rmtree(self.root / "rendered", ignore_errors=True)
-        self.forget()
+        self.clear_cache()
 
 
 @contextmanager
 def temporary_directory() -> Iterator[Path]:
-    """A new folder, in memory where there is such a place: a slow disk would measure the disk."""
+    """Create a temporary directory, in memory if possible, so that disk speed does not affect results."""
     memory = MEMORY if MEMORY.is_dir() and os.access(MEMORY, os.W_OK) else None
     with tempfile.TemporaryDirectory(prefix="kagent-bench-", dir=memory) as directory:
         yield Path(directory)
 
 
 def make_repository(directory: Path, templates: int, name: str = "") -> Repository:
-    """A repository that is not rendered yet."""
-    place = directory / (name or f"agents-{templates}")
-    return Repository(write_repository(place / "repository", templates), place / "cache", templates)
+    """Generate an unrendered repository of AgentTemplates."""
+    parent = directory / (name or f"agents-{templates}")
+    return Repository(write_repository(parent / "repository", templates), parent / "cache", templates)
 
 
 def make_platform_repository(directory: Path, agents: int, name: str) -> Repository:
-    """A repository of PlatformAgents that is not rendered yet."""
-    place = directory / name
-    return Repository(write_platform_repository(place / "repository", agents), place / "cache", agents)
+    """Generate an unrendered repository of PlatformAgents."""
+    parent = directory / name
+    return Repository(write_platform_repository(parent / "repository", agents), parent / "cache", agents)
 
 
 def kustomize_gateways(repository: Repository) -> Callable[[], float]:
-    """Something that runs `kubectl kustomize` over the gateways of a rendered repository's agents."""
-    place = repository.root.parent
-    directory = write_gateways(place / "gateways", repository.root / "rendered", repository.templates)
+    """Return a timer that runs `kubectl kustomize` on the gateways of a rendered repository."""
+    parent = repository.root.parent
+    directory = write_gateways(parent / "gateways", repository.root / "rendered", repository.templates)
     return lambda: run(KUBECTL, "kustomize", str(directory)).seconds

@@ -1,4 +1,4 @@
-"""What YAML with positions costs: our reader and PyYAML's C loader over the same documents."""
+"""Compare the position-aware YAML reader with PyYAML's C loader."""
 
 from __future__ import annotations
 
@@ -41,27 +41,27 @@ spec:
 
 
 def documents(count: int) -> list[bytes]:
-    """As many streams of one document each."""
+    """Return `count` single-document YAML streams."""
     return [MANIFEST.format(number=number).encode() for number in range(count)]
 
 
 def load(document: bytes) -> object:
-    """Read with PyYAML's C loader, which gives no positions."""
+    """Parse with PyYAML's C loader, which does not record positions."""
     return list(load_all(document, Loader=CSafeLoader))
 
 
 def read(document: bytes) -> object:
-    """Read with ours, which can tell every position."""
+    """Parse with the project's reader."""
     return read_yaml(document)
 
 
 def locate(document: bytes) -> object:
-    """Read with ours, and ask each document for a position."""
+    """Parse with the project's reader and look up one position per document."""
     return [found.locator.locate(("spec",)) for found in read_yaml(document)]
 
 
 def seconds(reader: Callable[[bytes], object], streams: list[bytes]) -> float:
-    """The processor's time for all streams."""
+    """Return the CPU seconds needed to read all streams."""
     start = time.process_time()
     for stream in streams:
         reader(stream)

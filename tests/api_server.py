@@ -1,12 +1,11 @@
-"""A Kubernetes API server for custom resources and ConfigMaps, for kubectl and plain requests.
+"""A real Kubernetes API server that serves custom resources and ConfigMaps.
 
     with ApiServer() as server:
-        server.define(definition)                      # a CustomResourceDefinition, until it is served
-        answer = server.create(manifest)               # strict, and nothing is kept
+        server.define(definition)             # creates a CRD and waits for it
+        response = server.create(manifest)    # a dry run with strict validation
         server.kubectl("apply", "--server-side", "-f", path)
 
-ConfigMaps are those of kube-apiserver, with its validation. There is nothing else of the core:
-namespaces need not exist.
+ConfigMaps use kube-apiserver's validation. No other core resource is served, so namespaces need not exist.
 """
 
 from __future__ import annotations
@@ -31,12 +30,12 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
 
-_PATIENCE = 60
+_TIMEOUT_SECONDS = 60
 
 
 @dataclass(frozen=True)
 class Answer:
-    """What the server said; `value` is the object, or the Status that refuses it."""
+    """An API response. `value` is the object, or a Status if the request failed."""
 
     status: int
     value: Mapping[str, Any]
@@ -48,19 +47,19 @@ class Answer:
 
     @property
     def fields(self) -> set[str]:
-        """The fields at fault; an unknown field is a text in the message alone."""
+        """The invalid fields. Unknown fields are reported only in the message."""
         causes = self.value.get("details", {}).get("causes", ())
         return {cause["field"] for cause in causes if cause["field"] != "<nil>"}
 
     @property
     def message(self) -> str:
-        """What the Status says."""
+        """The message of the Status."""
         return str(self.value.get("message", ""))
 
 
 @dataclass(frozen=True)
 class Done:
-    """How one call of kubectl ended."""
+    """The exit code and output of a command."""
 
     status: int
     out: str
@@ -68,7 +67,7 @@ class Done:
 
 
 class ApiServer:
-    """A running `tests/oracles/apiserver` with a folder of its own; a context manager that ends it."""
+    """A context manager that runs `tests/oracles/apiserver` in a temporary directory."""
 
     def __init__(self) -> None:
         self._directory = tempfile.TemporaryDirectory(prefix="apiserver-")
@@ -88,7 +87,7 @@ class ApiServer:
 
     @property
     def kubeconfig(self) -> Path:
-        """The file by which clients find the server."""
+        """The path of the kubeconfig for this server."""
         return Path(self._directory.name) / "kubeconfig"
 
     def request(self, method: str, path: str, body: object = None, **parameters: str) -> Answer:
@@ -98,18 +97,18 @@ class ApiServer:
         reply = self._pool.request(method, f"{path}?{query}", body=data, headers=self._headers)
         try:
             value = json.loads(reply.data)
-        except ValueError:  # nothing answers to the path, not even with a Status
+        except ValueError:  # unknown paths return plain text
             value = {"message": reply.data.decode()}
         return Answer(reply.status, value)
 
     def define(self, definition: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Create a CustomResourceDefinition and wait until it is established and its versions are served.
+        """Create a CustomResourceDefinition and wait until it is established and served.
 
-        A server answers for a kind a moment before it says so in the definition's status.
+        The server starts serving a kind shortly before it updates the definition's status.
         """
         resources = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
-        made = self.request("POST", resources, definition, fieldValidation="Strict")
-        assert made.status == 201, made.message
+        created = self.request("POST", resources, definition, fieldValidation="Strict")
+        assert created.status == 201, created.message
         spec = definition["spec"]
         for version in spec["versions"]:
             api_version = f"{spec['group']}/{version['name']}"
@@ -120,28 +119,28 @@ class ApiServer:
         return self._await(f"{resources}/{definition['metadata']['name']}", _is_established).value
 
     def create(self, manifest: Mapping[str, Any], *, keep: bool = False) -> Answer:
-        """Create an object with strict validation; nothing is kept unless told."""
+        """Create an object with strict validation. This is a dry run unless `keep` is true."""
         root, plural = self._paths[manifest["apiVersion"], manifest["kind"]]
         path = f"{root}/namespaces/{manifest['metadata']['namespace']}/{plural}"
         dry = {} if keep else {"dryRun": "All"}
         return self.request("POST", path, manifest, fieldValidation="Strict", **dry)
 
     def kubectl(self, *args: str) -> Done:
-        """Call kubectl, which knows no other server."""
+        """Run kubectl against this server."""
         environment = {**os.environ, "HOME": self._directory.name, "KUBECONFIG": str(self.kubeconfig)}
-        done = subprocess.run(
+        result = subprocess.run(
             [find_program("kubectl"), *args], capture_output=True, text=True, env=environment, check=False
         )
-        return Done(done.returncode, done.stdout, done.stderr)
+        return Done(result.returncode, result.stdout, result.stderr)
 
     def flux(self, manifests: str) -> Done:
-        """Apply manifests as Flux does; a line for each says what became of it."""
+        """Apply manifests with Flux's library. The output has one result line per object."""
         command = [str(go_program("fluxapply")), str(self.kubeconfig)]
-        done = subprocess.run(command, input=manifests, capture_output=True, text=True, check=False)
-        return Done(done.returncode, done.stdout, done.stderr)
+        result = subprocess.run(command, input=manifests, capture_output=True, text=True, check=False)
+        return Done(result.returncode, result.stdout, result.stderr)
 
     def close(self) -> None:
-        """End the server, whose state goes with it."""
+        """Stop the server and delete its state."""
         self._process.kill()
         self._process.communicate()
         self._log.close()
@@ -154,17 +153,17 @@ class ApiServer:
         self.close()
 
     def _await(
-        self, path: str, is_ready: Callable[[Answer], bool] = lambda answer: not answer.refused
+        self, path: str, is_ready: Callable[[Answer], bool] = lambda response: not response.refused
     ) -> Answer:
-        end = time.monotonic() + _PATIENCE
-        while not is_ready(answer := self.request("GET", path)):
-            assert time.monotonic() < end, f"{path} is not ready: {answer.message}"
+        end = time.monotonic() + _TIMEOUT_SECONDS
+        while not is_ready(response := self.request("GET", path)):
+            assert time.monotonic() < end, f"{path} is not ready: {response.message}"
             time.sleep(0.05)
-        return answer
+        return response
 
 
-def _is_established(answer: Answer) -> bool:
-    conditions = answer.value.get("status", {}).get("conditions", [])
+def _is_established(response: Answer) -> bool:
+    conditions = response.value.get("status", {}).get("conditions", [])
     return any(found["type"] == "Established" and found["status"] == "True" for found in conditions)
 
 

@@ -1,4 +1,4 @@
-"""A real browser for pages that are written: every request and every complaint of a page is noted."""
+"""Open generated pages in Chromium and record their network requests and console messages."""
 
 from __future__ import annotations
 
@@ -16,28 +16,28 @@ if TYPE_CHECKING:
 
 
 _FLAGS = (
-    *("--headless", "--no-sandbox", "--disable-gpu", "--no-first-run", "--disable-sync"),
+    *("--headless", "--disable-gpu", "--no-first-run", "--disable-sync"),
     *("--disable-background-networking", "--disable-component-update"),
 )
 
 
 @dataclass
 class Visit:
-    """One page that was opened; `requests` are those beyond the page itself."""
+    """An open page. `requests` excludes the request for the page itself."""
 
     page: Page
     requests: list[str] = field(default_factory=list)
     complaints: list[str] = field(default_factory=list)
 
     def overflows(self) -> bool:
-        """Whether the page as a whole scrolls sideways."""
+        """Return whether the page scrolls horizontally."""
         return bool(
             self.page.evaluate("document.documentElement.scrollWidth > document.documentElement.clientWidth")
         )
 
 
 def chromium() -> str:
-    """The browser of this machine."""
+    """Return the path of the Chromium executable."""
     found = shutil.which("chromium") or shutil.which("chromium-browser")
     if found is None:
         skip_or_fail("no `chromium` on PATH to open pages")
@@ -46,7 +46,7 @@ def chromium() -> str:
 
 @contextmanager
 def browser() -> Iterator[Browser]:
-    """A browser without a window while it is used."""
+    """Run a headless browser."""
     from playwright.sync_api import sync_playwright
 
     with sync_playwright() as playwright:
@@ -59,7 +59,7 @@ def browser() -> Iterator[Browser]:
 
 @contextmanager
 def visiting(opened: Browser, file: Path, width: int, *, dark: bool = False) -> Iterator[Visit]:
-    """A file opened in a window of so many pixels; what it asks for beyond itself is refused and noted."""
+    """Open a file in a window `width` pixels wide. Block and record all other requests."""
     address = file.resolve().as_uri()
     with _window(opened, width, dark, address) as visit:
         visit.page.goto(address)
@@ -68,7 +68,7 @@ def visiting(opened: Browser, file: Path, width: int, *, dark: bool = False) -> 
 
 @contextmanager
 def showing(opened: Browser, text: str, width: int = 1_400, *, dark: bool = False) -> Iterator[Visit]:
-    """A page of this text, likewise; it has no address, and whatever it asks for is refused and noted."""
+    """Open an HTML string. Block and record all requests."""
     with _window(opened, width, dark) as visit:
         visit.page.set_content(text)
         yield visit
@@ -81,7 +81,7 @@ def _window(opened: Browser, width: int, dark: bool, allowed: str = "") -> Itera
     )
     visit = Visit(context.new_page())
 
-    def judge(route: Route) -> None:
+    def handle_request(route: Route) -> None:
         url = route.request.url
         if url == allowed:
             route.continue_()
@@ -89,7 +89,7 @@ def _window(opened: Browser, width: int, dark: bool, allowed: str = "") -> Itera
         visit.requests.append(url)
         route.abort()
 
-    context.route("**/*", judge)
+    context.route("**/*", handle_request)
     visit.page.on("console", lambda message: visit.complaints.append(message.text))
     visit.page.on("pageerror", lambda error: visit.complaints.append(str(error)))
     try:

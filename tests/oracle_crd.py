@@ -1,12 +1,12 @@
-"""A Kubernetes API server's judgement of custom resources, from the CRDs of the shared oracles folder.
+"""Validate custom resources against upstream CRDs, using the Kubernetes validation libraries.
 
     with CrdOracle() as oracle:
         verdict = oracle.validate("ate.dev_actortemplates.yaml", "v1alpha1", manifest)
     assert not verdict.refused, verdict
     verdict.defaulted["spec"]                  # nulls dropped, defaults filled in, unknown fields pruned
 
-The whole manifest is judged, with apiVersion, kind and metadata. One process serves a whole test session:
-share one oracle in a session-scoped fixture. Tests that use it carry `@pytest.mark.oracle`.
+The whole manifest is validated, including its metadata. Share one oracle through a fixture, and mark the
+tests that use it with `@pytest.mark.oracle`.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Verdict:
-    """What the server would answer to a create request with strict field validation.
+    """The result of a create request with strict field validation.
 
-    `errors` are texts `field: type: detail`; `unknown` the paths of fields that the schema does not have.
+    `errors` have the form `field: type: detail`. `unknown` lists the fields that the schema does not define.
     """
 
     errors: tuple[str, ...]
@@ -40,7 +40,7 @@ class Verdict:
 
 
 class CrdOracle:
-    """A running `tests/oracles/crd`; also a context manager that ends it."""
+    """A context manager that runs `tests/oracles/crd`."""
 
     def __init__(self) -> None:
         self._process = subprocess.Popen(
@@ -48,16 +48,16 @@ class CrdOracle:
         )
 
     def validate(self, crd: str, version: str, manifest: Mapping[str, Any]) -> Verdict:
-        """Judge `manifest` by the named version of the CRD in the oracle file `crd`."""
-        question = {"crd": str(upstream_crd(crd)), "version": version, "object": manifest}
+        """Validate `manifest` against one version of the upstream CRD in the file `crd`."""
+        request = {"crd": str(upstream_crd(crd)), "version": version, "object": manifest}
         pipe = _open(self._process.stdin)
-        pipe.write(json.dumps(question) + "\n")
+        pipe.write(json.dumps(request) + "\n")
         pipe.flush()
-        answer = json.loads(_open(self._process.stdout).readline())
-        if problem := answer.get("problem"):
+        response = json.loads(_open(self._process.stdout).readline())
+        if problem := response.get("problem"):
             raise ValueError(problem)
-        errors = tuple(f"{item['field']}: {item['type']}: {item['detail']}" for item in answer["errors"])
-        return Verdict(errors, tuple(answer["unknown"]), answer["defaulted"])
+        errors = tuple(f"{item['field']}: {item['type']}: {item['detail']}" for item in response["errors"])
+        return Verdict(errors, tuple(response["unknown"]), response["defaulted"])
 
     def close(self) -> None:
         """End the process."""

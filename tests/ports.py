@@ -1,18 +1,18 @@
-"""Ports for servers that tests start again where they were."""
+"""Choose ports for test servers that must restart on the same address."""
 
 from __future__ import annotations
 
 import random
 import socket
 
-_BELOW_THOSE_OF_CLIENTS = range(20_000, 32_000)
-"""Linux gives connections that go out a port from 32768 on, and so none of them takes that of a server."""
+_PORTS = range(20_000, 32_000)
+"""Below Linux's ephemeral range, so an outgoing connection cannot take the port during a restart."""
 
 
 def lasting_port() -> int:
-    """A port of 127.0.0.1 that is free now, and that nobody is given by chance."""
+    """Return a free loopback port outside the ephemeral range."""
     while True:
-        port = random.choice(_BELOW_THOSE_OF_CLIENTS)
+        port = random.choice(_PORTS)
         with socket.socket() as probe:
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:

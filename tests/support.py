@@ -1,4 +1,4 @@
-"""Real parts that tests use: found or built here, skipped on a user's machine, required in CI."""
+"""Find or build the external programs and files that tests need."""
 
 from __future__ import annotations
 
@@ -21,23 +21,23 @@ REPOSITORY = TESTS.parent
 
 
 def skip_or_fail(reason: str) -> None:
-    """Skip with `reason`, or fail where every part has to be there."""
+    """Skip the test because a dependency is missing. In CI, fail instead."""
     if os.environ.get("CI"):
         pytest.fail(f"needed in CI: {reason}")
     pytest.skip(reason)
 
 
 def find_program(name: str) -> str:
-    """A program that a Python package brought into this environment, else the machine's own."""
-    beside = Path(sys.executable).parent / name
-    found = str(beside) if beside.exists() else shutil.which(name)
+    """Find a program in the virtual environment or on PATH."""
+    local = Path(sys.executable).parent / name
+    found = str(local) if local.exists() else shutil.which(name)
     if found is None:
-        skip_or_fail(f"no `{name}` beside this Python or on PATH")
+        skip_or_fail(f"`{name}` is not installed")
     return str(found)
 
 
 def upstream_crd(name: str) -> Path:
-    """A file of the shared oracles folder beside this checkout."""
+    """Return the path of a CRD that `make upstream-crds` downloads."""
     path = upstream_crds.DIRECTORY / name
     if not path.exists():
         skip_or_fail(f"{path} is missing; run `make upstream-crds`")
@@ -45,7 +45,7 @@ def upstream_crd(name: str) -> Path:
 
 
 def find_go() -> str:
-    """The Go toolchain."""
+    """Return the path of the `go` command."""
     found = shutil.which("go")
     if found is None:
         skip_or_fail("no Go toolchain on PATH")
@@ -54,18 +54,18 @@ def find_go() -> str:
 
 @functools.cache
 def go_tool(package: str, version: str) -> Path:
-    """The one program that a package of a published Go module builds to, built once per version."""
+    """Build a published Go command and cache the binary by version."""
     target = Path(tempfile.gettempdir()) / f"kagent-tool-{package.replace('/', '-')}-{version}"
     if not target.exists():
         with tempfile.TemporaryDirectory() as directory:
-            done = subprocess.run(
+            result = subprocess.run(
                 [find_go(), "install", f"{package}@{version}"],
                 capture_output=True,
                 text=True,
                 env={**os.environ, "CGO_ENABLED": "0", "GOBIN": directory},
             )
-            if done.returncode:
-                skip_or_fail(f"the Go toolchain could not build {package}: {done.stderr[-2000:]}")
+            if result.returncode:
+                skip_or_fail(f"the Go toolchain could not build {package}: {result.stderr[-2000:]}")
             (built,) = Path(directory).iterdir()
             shutil.move(built, partial := target.with_suffix(f".{os.getpid()}"))
         partial.replace(target)
@@ -74,39 +74,33 @@ def go_tool(package: str, version: str) -> Path:
 
 @functools.cache
 def go_module(module: str, version: str) -> Path:
-    """The folder of a published Go module's files."""
+    """Download a Go module and return its directory."""
     with tempfile.TemporaryDirectory() as directory:
-        done = subprocess.run(
+        result = subprocess.run(
             [find_go(), "mod", "download", "-json", f"{module}@{version}"],
             cwd=directory,
             capture_output=True,
             text=True,
         )
-    if done.returncode:
-        skip_or_fail(f"the Go module {module} {version} cannot be had: {done.stdout[-2000:]}")
-    return Path(json.loads(done.stdout)["Dir"])
+    if result.returncode:
+        skip_or_fail(f"cannot download {module} {version}: {result.stdout[-2000:]}")
+    return Path(json.loads(result.stdout)["Dir"])
 
 
 @functools.cache
 def go_oracle_module(oracle: str, module: str) -> Path:
-    """The folder of a module that `tests/oracles/<oracle>` needs."""
-    go = shutil.which("go")
-    if go is None:
-        skip_or_fail("no Go toolchain on PATH to get a module with")
+    """Return the directory of a Go dependency of `tests/oracles/<oracle>`."""
     source = TESTS / "oracles" / oracle
     for arguments in (("mod", "download", module), ("list", "-m", "-f", "{{.Dir}}", module)):
-        done = subprocess.run([str(go), *arguments], cwd=source, capture_output=True, text=True)
-        if done.returncode:
-            skip_or_fail(f"the Go toolchain could not get {module}: {done.stderr[-2000:]}")
-    return Path(done.stdout.strip())
+        result = subprocess.run([find_go(), *arguments], cwd=source, capture_output=True, text=True)
+        if result.returncode:
+            skip_or_fail(f"the Go toolchain could not get {module}: {result.stderr[-2000:]}")
+    return Path(result.stdout.strip())
 
 
 @functools.cache
 def go_program(name: str) -> Path:
-    """Build `tests/oracles/<name>`, a Go module of our own, once per content of its sources."""
-    go = shutil.which("go")
-    if go is None:
-        skip_or_fail("no Go toolchain on PATH to build the reference implementation")
+    """Build `tests/oracles/<name>` and cache the binary by the digest of its sources."""
     source = TESTS / "oracles" / name
     digest = hashlib.sha256()
     for path in sorted(source.iterdir()):
@@ -114,14 +108,14 @@ def go_program(name: str) -> Path:
     target = Path(tempfile.gettempdir()) / f"kagent-oracle-{name}-{digest.hexdigest()[:16]}"
     if not target.exists():
         partial = target.with_suffix(f".{os.getpid()}")
-        done = subprocess.run(
-            [str(go), "build", "-o", str(partial), "."],
+        result = subprocess.run(
+            [find_go(), "build", "-o", str(partial), "."],
             cwd=source,
             capture_output=True,
             text=True,
             env={**os.environ, "CGO_ENABLED": "0", "GOFLAGS": "-mod=mod"},
         )
-        if done.returncode:
-            skip_or_fail(f"the Go toolchain could not build {name}: {done.stderr[-2000:]}")
+        if result.returncode:
+            skip_or_fail(f"the Go toolchain could not build {name}: {result.stderr[-2000:]}")
         partial.replace(target)
     return target

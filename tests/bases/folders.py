@@ -1,4 +1,4 @@
-"""The kustomizations of this repository, and what Components among them are added to."""
+"""Find and build the kustomizations in this repository."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ REPO_SERVER = {
         },
     },
 }
-"""Argo CD's Deployment as far as a sidecar sees it (manifests/base/repo-server)."""
+"""The parts of Argo CD's repo-server Deployment that the sidecar uses."""
 
 SETTINGS = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "argocd-cm"}, "data": {"url": "x"}}
 
@@ -44,7 +44,7 @@ APPLY = {
         },
     },
 }
-"""The Deployment of `kustomize/apply` as far as its Component sees it."""
+"""The parts of the kagent-apply Deployment that its Component patches."""
 
 COMPONENTS = {
     "kustomize/apply/cluster": APPLY,
@@ -55,7 +55,7 @@ COMPONENTS = {
 
 
 def kustomizations(kind: str) -> list[str]:
-    """The folders with a kustomization of a kind, from the top of the repository."""
+    """Return the repository-relative directories of all kustomizations of one kind."""
     files = [
         path for top in ("kustomize", "examples") for path in (REPOSITORY / top).rglob("kustomization.yaml")
     ]
@@ -64,7 +64,7 @@ def kustomizations(kind: str) -> list[str]:
 
 
 def build(directory: Path | str) -> list[Any]:
-    """The objects that `kubectl kustomize` gives."""
+    """Run `kubectl kustomize` and return the objects."""
     done = subprocess.run(
         [find_program("kubectl"), "kustomize", str(directory)], cwd=REPOSITORY, capture_output=True, text=True
     )
@@ -74,9 +74,9 @@ def build(directory: Path | str) -> list[Any]:
 
 
 def build_component(component: str, directory: Path, namespace: str = "argocd") -> list[Any]:
-    """The objects of a kustomization in `folder` that has a Component and the object that it changes."""
+    """Apply a Component to its sample object, using `directory` for temporary files."""
     (directory / "object.yaml").write_text(yaml.safe_dump(COMPONENTS[component]))
-    # kustomize takes no absolute path, and none through a link.
+    # kustomize rejects absolute paths and symbolic links.
     climb = Path(*[".."] * (len(directory.resolve().parts) - 1))
     path = (climb / (REPOSITORY / component).resolve().relative_to("/")).as_posix()
     document = {**_HEAD, "namespace": namespace, "resources": ["object.yaml"], "components": [path]}

@@ -1,4 +1,4 @@
-"""What runs kagent-apply in a cluster: objects that Kubernetes takes, and that may do nothing else."""
+"""The kustomize base for kagent-apply is valid and follows least privilege."""
 
 from __future__ import annotations
 
@@ -11,10 +11,9 @@ import pytest
 import yaml
 from kubernetes.client import ApiClient
 
+from kagent_apply.settings.loader import ConfigFile, load_settings
 from tests.bases.folders import build, build_component
 from tests.support import REPOSITORY
-
-pytestmark = pytest.mark.server
 
 _DIRECTORY = REPOSITORY / "kustomize/apply"
 _CLUSTER = "kustomize/apply/cluster"
@@ -35,13 +34,11 @@ _MODELS = {
 
 @pytest.fixture(scope="module")
 def base() -> list[Any]:
-    """What the folder gives."""
     return build("kustomize/apply")
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> list[Any]:
-    """The Component, beside the Deployment that it changes."""
     return build_component(_CLUSTER, tmp_path_factory.mktemp("cluster"), namespace="kagent")
 
 
@@ -52,13 +49,11 @@ def _one(objects: list[Any], kind: str) -> Any:
 
 @pytest.fixture(scope="module")
 def pod(base: list[Any]) -> Any:
-    """The Pod that the Deployment makes."""
     return _one(base, "Deployment")["spec"]["template"]
 
 
 @pytest.fixture(scope="module")
 def container(pod: Any) -> Any:
-    """Its one container."""
     (only,) = pod["spec"]["containers"]
     assert "initContainers" not in pod["spec"]
     return only
@@ -66,12 +61,11 @@ def container(pod: Any) -> Any:
 
 @pytest.fixture(scope="module")
 def settings() -> dict[str, Any]:
-    """The settings that the server is given."""
     found: dict[str, Any] = yaml.safe_load((_DIRECTORY / "settings.yaml").read_text())
     return found
 
 
-def test_kubernetes_own_client_knows_every_field(base: list[Any], cluster: list[Any]) -> None:
+def test_kubernetes_client_recognizes_every_field(base: list[Any], cluster: list[Any]) -> None:
     client = ApiClient()
     for item in (*base, *cluster):
         model = client.deserialize(json.dumps(item), _MODELS[item["kind"]], "application/json")
@@ -79,13 +73,13 @@ def test_kubernetes_own_client_knows_every_field(base: list[Any], cluster: list[
         assert known == item, item["kind"]
 
 
-def test_all_of_it_is_in_one_namespace_and_has_our_label(base: list[Any]) -> None:
+def test_objects_share_a_namespace_and_label(base: list[Any]) -> None:
     for item in base:
         assert item["metadata"]["namespace"] == "kagent"
         assert item["metadata"]["labels"].items() >= _POD.items()
 
 
-def test_the_container_has_every_probe_and_each_asks_what_is_served(container: Any) -> None:
+def test_probes_use_the_served_endpoints(container: Any) -> None:
     paths = {
         name: container[f"{name}Probe"]["httpGet"]["path"] for name in ("startup", "liveness", "readiness")
     }
@@ -94,10 +88,10 @@ def test_the_container_has_every_probe_and_each_asks_what_is_served(container: A
     for name in paths:
         probe = container[f"{name}Probe"]
         assert probe["httpGet"]["port"] in ports
-        assert probe["timeoutSeconds"] > 2  # as long as all checks together
+        assert probe["timeoutSeconds"] > 2  # longer than the server's timeout for its health checks
 
 
-def test_the_container_may_do_nothing_but_its_work(pod: Any, container: Any) -> None:
+def test_container_is_unprivileged(pod: Any, container: Any) -> None:
     context = container["securityContext"]
     assert context["readOnlyRootFilesystem"] is True
     assert context["allowPrivilegeEscalation"] is False
@@ -115,7 +109,7 @@ def test_the_container_may_do_nothing_but_its_work(pod: Any, container: Any) -> 
     assert not [volume for volume in pod["spec"]["volumes"] if "hostPath" in volume]
 
 
-def test_the_container_asks_for_what_it_needs_and_has_limits(container: Any) -> None:
+def test_container_has_resource_requests_and_limits(container: Any) -> None:
     assert {"cpu", "memory", "ephemeral-storage"} <= set(container["resources"]["requests"])
     assert {"memory", "ephemeral-storage"} <= set(container["resources"]["limits"])
 
@@ -127,7 +121,7 @@ def test_without_the_component_the_pod_has_no_token(base: list[Any], cluster: li
     assert _one(cluster, "Deployment")["spec"]["template"]["spec"]["automountServiceAccountToken"] is True
 
 
-def test_the_image_is_named_by_digest_alone(container: Any) -> None:
+def test_image_is_pinned_by_digest(container: Any) -> None:
     assert re.fullmatch(r"[^:@]+@sha256:[0-9a-f]{64}", container["image"])
 
 
@@ -143,7 +137,7 @@ def test_selectors_find_the_pod(base: list[Any], pod: Any) -> None:
     assert all(selector and selector.items() <= labels for selector in selectors)
 
 
-def test_one_replica_may_go_while_another_stays(base: list[Any]) -> None:
+def test_one_replica_stays_available_during_disruptions(base: list[Any]) -> None:
     deployment = _one(base, "Deployment")["spec"]
     assert deployment["replicas"] >= 2
     assert deployment["strategy"]["rollingUpdate"]["maxUnavailable"] == 0
@@ -151,18 +145,20 @@ def test_one_replica_may_go_while_another_stays(base: list[Any]) -> None:
 
 
 def test_the_ports_are_the_same_everywhere(base: list[Any], container: Any, settings: dict[str, Any]) -> None:
-    of_container = {port["name"]: port["containerPort"] for port in container["ports"]}
+    container_ports = {port["name"]: port["containerPort"] for port in container["ports"]}
     service = _one(base, "Service")["spec"]["ports"]
-    assert {port["targetPort"]: port["port"] for port in service} == of_container
+    assert {port["targetPort"]: port["port"] for port in service} == container_ports
     allowed = _one(base, "NetworkPolicy")["spec"]["ingress"]
-    assert sorted(port["port"] for rule in allowed for port in rule["ports"]) == sorted(of_container.values())
+    assert sorted(port["port"] for rule in allowed for port in rule["ports"]) == sorted(
+        container_ports.values()
+    )
     assert {
         "grpc": int(settings["listen"].rpartition(":")[2]),
         "metrics": int(settings["metrics-listen"].rpartition(":")[2]),
-    } == of_container
+    } == container_ports
 
 
-def test_metrics_are_for_one_namespace_and_what_is_let_out_is_listed(base: list[Any]) -> None:
+def test_network_policy_restricts_metrics_and_egress(base: list[Any]) -> None:
     policy = _one(base, "NetworkPolicy")["spec"]
     assert sorted(policy["policyTypes"]) == ["Egress", "Ingress"]
     (metrics,) = [rule for rule in policy["ingress"] if rule["ports"][0]["port"] == 8086]
@@ -174,16 +170,12 @@ def test_metrics_are_for_one_namespace_and_what_is_let_out_is_listed(base: list[
     assert all(rule.get("ports") or rule.get("to") for rule in policy["egress"])
 
 
-def test_the_end_leaves_time_for_the_pause_and_the_drain(
-    pod: Any, container: Any, settings: dict[str, Any]
-) -> None:
+def test_grace_period_covers_pre_stop_and_drain(pod: Any, container: Any, settings: dict[str, Any]) -> None:
     pause = container["lifecycle"]["preStop"]["sleep"]["seconds"]
     assert pod["spec"]["terminationGracePeriodSeconds"] >= pause + settings["drain"] + 5
 
 
-def test_every_mount_has_a_volume_and_every_file_of_the_settings_a_mount(
-    pod: Any, container: Any, settings: dict[str, Any]
-) -> None:
+def test_configured_paths_are_mounted(pod: Any, container: Any, settings: dict[str, Any]) -> None:
     volumes = {volume["name"]: volume for volume in pod["spec"]["volumes"]}
     mounts = {mount["mountPath"]: mount for mount in container["volumeMounts"]}
     assert sorted(mount["name"] for mount in mounts.values()) == sorted(volumes)
@@ -198,29 +190,28 @@ def test_every_mount_has_a_volume_and_every_file_of_the_settings_a_mount(
         assert "sizeLimit" in source.get("emptyDir", {"sizeLimit": ""})
 
 
-def test_another_setting_is_another_roll_out(base: list[Any], pod: Any) -> None:
+def test_changed_settings_trigger_a_rollout(base: list[Any], pod: Any) -> None:
     name = _one(base, "ConfigMap")["metadata"]["name"]
     assert re.fullmatch(r"kagent-apply-[a-z0-9]{10}", name)
     assert {"name": "settings", "configMap": {"name": name}} in pod["spec"]["volumes"]
 
 
-def test_the_password_of_the_store_is_in_no_file_of_ours(container: Any, settings: dict[str, Any]) -> None:
+def test_store_url_comes_from_a_secret(container: Any, settings: dict[str, Any]) -> None:
     assert "store" not in settings
     (entry,) = [entry for entry in container["env"] if entry["name"] == "KAGENT_APPLY_STORE"]
     assert set(entry["valueFrom"]) == {"secretKeyRef"}
 
 
-def test_the_server_takes_its_settings(container: Any, settings: dict[str, Any]) -> None:
-    reading = pytest.importorskip("kagent_apply.settings.loader")
+def test_server_accepts_the_settings(container: Any, settings: dict[str, Any]) -> None:
     assert container["args"][:2] == ["serve", "--config"]
-    file = reading.File("settings.yaml", (_DIRECTORY / "settings.yaml").read_text())
+    file = ConfigFile("settings.yaml", (_DIRECTORY / "settings.yaml").read_text())
     environment = {entry["name"]: entry.get("value", "postgresql://db/kagent") for entry in container["env"]}
-    read, odd = reading.read_settings({}, environment, file)
-    assert (read.listen, read.store, odd) == (settings["listen"], "postgresql://db/kagent", ())
+    loaded, warnings = load_settings({}, environment, file)
+    assert (loaded.listen, loaded.store, warnings) == (settings["listen"], "postgresql://db/kagent", ())
 
 
 def _rules(rules: list[Any]) -> set[tuple[str, str, str]]:
-    """Group, resource and verb of everything that is granted."""
+    """Expand RBAC rules into (group, resource, verb) tuples."""
     return {
         (group, resource, verb)
         for rule in rules
@@ -230,7 +221,7 @@ def _rules(rules: list[Any]) -> set[tuple[str, str, str]]:
     }
 
 
-def test_the_component_grants_what_the_page_says_and_no_more(cluster: list[Any]) -> None:
+def test_component_grants_only_the_documented_permissions(cluster: list[Any]) -> None:
     text = (REPOSITORY / "docs/cluster.md").read_text()
     role = yaml.safe_load(
         text.partition("## What the service account")[2].split("```yaml\n")[1].split("```")[0]
@@ -250,27 +241,25 @@ def test_the_component_grants_what_the_page_says_and_no_more(cluster: list[Any])
         assert binding["roleRef"]["name"] == _one(cluster, kind.removesuffix("Binding"))["metadata"]["name"]
 
 
-def test_the_component_has_the_server_watch_the_cluster(
+def test_component_enables_the_controller(
     cluster: list[Any],
 ) -> None:
-    from kagent_apply.settings.loader import ConfigFile, load_settings
-
     (container,) = _one(cluster, "Deployment")["spec"]["template"]["spec"]["containers"]
     environment = {entry["name"]: entry["value"] for entry in container["env"]}
     text = (_DIRECTORY / "settings.yaml").read_text()
     assert not load_settings({}, {}, ConfigFile("settings.yaml", text))[0].cluster
-    read, odd = load_settings({}, environment, ConfigFile("settings.yaml", text))
-    assert (read.cluster, odd) == (True, ())
+    loaded, warnings = load_settings({}, environment, ConfigFile("settings.yaml", text))
+    assert (loaded.cluster, warnings) == (True, ())
 
 
-def test_the_component_lets_the_server_ask_the_api_server_and_nobody_in(cluster: list[Any]) -> None:
+def test_component_allows_only_egress_to_the_api_server(cluster: list[Any]) -> None:
     policy = _one(cluster, "NetworkPolicy")["spec"]
     assert policy["podSelector"]["matchLabels"] == _POD
     assert policy["policyTypes"] == ["Egress"]
     assert {port["port"] for rule in policy["egress"] for port in rule["ports"]} == {443, 6443}
 
 
-def test_the_image_holds_what_is_locked_and_runs_as_the_pods_user(pod: Any) -> None:
+def test_image_installs_locked_packages_and_runs_as_the_pod_user(pod: Any) -> None:
     text = re.sub(r"\\\n", " ", (_DIRECTORY / "Containerfile").read_text())
     steps = [line for line in text.splitlines() if line and not line.startswith("#")]
     last = steps[[line.startswith("FROM") for line in steps].index(True, 2) :]

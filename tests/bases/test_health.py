@@ -1,4 +1,4 @@
-"""What Argo CD's Lua and Flux's CEL say of an ActorTemplate in each phase of Substrate's."""
+"""The Argo CD (Lua) and Flux (CEL) health checks handle every ActorTemplate phase."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ _CHECKS = yaml.safe_load((REPOSITORY / "examples/flux/agents.yaml").read_text())
 (CHECK,) = [check for check in _CHECKS if check["kind"] == "ActorTemplate"]
 
 
-def ask(*questions: dict[str, Any]) -> list[dict[str, Any]]:
-    """The oracle's answers, in order."""
+def evaluate(*requests: dict[str, Any]) -> list[dict[str, Any]]:
+    """Evaluate Lua scripts or CEL expressions with the real interpreters."""
     done = subprocess.run(
         [str(go_program("health"))],
-        input="".join(json.dumps(question) + "\n" for question in questions),
+        input="".join(json.dumps(request) + "\n" for request in requests),
         capture_output=True,
         text=True,
         check=True,
@@ -32,7 +32,6 @@ def ask(*questions: dict[str, Any]) -> list[dict[str, Any]]:
 
 
 def template(**status: object) -> dict[str, Any]:
-    """An ActorTemplate with a status, or with none."""
     return {"kind": "ActorTemplate", "metadata": {"generation": 1}, **({"status": status} if status else {})}
 
 
@@ -46,8 +45,8 @@ LUA = {
     "waiting": (template(phase="WaitGoldenActor"), "Progressing", "Waiting"),
     "ready": (template(phase="Ready"), "Healthy", "is taken"),
     "failed": (template(phase="Failed"), "Degraded", "could not"),
-    "failed, and says why": (template(phase="Failed", conditions=[_FAILED]), "Degraded", "cannot be pulled"),
-    "failed, with conditions that say nothing": (
+    "failed with a message": (template(phase="Failed", conditions=[_FAILED]), "Degraded", "cannot be pulled"),
+    "failed without a message": (
         template(phase="Failed", conditions=[{"status": "False"}]),
         "Degraded",
         "could not",
@@ -57,9 +56,9 @@ LUA = {
 
 @pytest.mark.parametrize(("value", "status", "message"), LUA.values(), ids=LUA)
 def test_argo_cd_sees_health(value: dict[str, Any], status: str, message: str) -> None:
-    (answer,) = ask({"lua": SCRIPT, "object": value})
-    assert answer["status"] == status
-    assert message in answer["message"]
+    (result,) = evaluate({"lua": SCRIPT, "object": value})
+    assert result["status"] == status
+    assert message in result["message"]
 
 
 CEL = {
@@ -72,10 +71,10 @@ CEL = {
 
 @pytest.mark.parametrize(("value", "expected"), CEL.values(), ids=CEL)
 def test_flux_sees_health(value: dict[str, Any], expected: dict[str, bool]) -> None:
-    answers = ask(*({"cel": CHECK[name], "object": value} for name in expected))
-    assert [answer.get("value") for answer in answers] == list(expected.values()), answers
+    results = evaluate(*({"cel": CHECK[name], "object": value} for name in expected))
+    assert [result.get("value") for result in results] == list(expected.values()), results
 
 
-def test_without_a_status_flux_knows_nothing_and_waits() -> None:
-    (answer,) = ask({"cel": CHECK["current"], "object": template()})
-    assert "no such attribute" in answer["problem"]
+def test_flux_waits_while_the_status_is_missing() -> None:
+    (result,) = evaluate({"cel": CHECK["current"], "object": template()})
+    assert "no such attribute" in result["problem"]

@@ -1,4 +1,4 @@
-"""Every base and example is a kustomization that builds, and the plugin's sidecar may do nothing but work."""
+"""Every base and example builds, and the Argo CD sidecar follows least privilege."""
 
 from __future__ import annotations
 
@@ -12,8 +12,6 @@ import yaml
 from tests.bases.folders import COMPONENTS, build, build_component, kustomizations
 from tests.running import run
 from tests.support import REPOSITORY
-
-pytestmark = pytest.mark.server
 
 
 @pytest.mark.parametrize("directory", kustomizations("Kustomization"))
@@ -32,7 +30,7 @@ def test_every_component_has_an_object_to_change() -> None:
 
 
 @pytest.mark.parametrize("example", ["incident", "variants/python", "variants/claude", "variants/codex"])
-def test_generate_gives_what_kustomize_gives(example: str) -> None:
+def test_generate_matches_kustomize(example: str) -> None:
     done = run("generate", f"examples/{example}", cwd=REPOSITORY)
     assert done.status == 0, done.err
     built = build(f"examples/{example}/rendered")
@@ -57,13 +55,13 @@ def sidecar(plugin: dict[str, Any]) -> Any:
     return next(container for container in containers if container["name"] == "kagent-render")
 
 
-def test_the_sidecar_stands_beside_argo_cds_own_container(plugin: dict[str, Any]) -> None:
+def test_sidecar_is_added_to_the_repo_server(plugin: dict[str, Any]) -> None:
     pod = plugin["Deployment"]["spec"]["template"]["spec"]
     assert {container["name"] for container in pod["containers"]} == {"argocd-repo-server", "kagent-render"}
     assert pod["automountServiceAccountToken"] is False
 
 
-def test_the_sidecar_has_no_right_that_it_can_do_without(sidecar: Any) -> None:
+def test_sidecar_is_unprivileged(sidecar: Any) -> None:
     context = sidecar["securityContext"]
     assert (context["runAsNonRoot"], context["runAsUser"]) == (True, 999)
     assert context["readOnlyRootFilesystem"] is True
@@ -73,7 +71,7 @@ def test_the_sidecar_has_no_right_that_it_can_do_without(sidecar: Any) -> None:
     assert "memory" in sidecar["resources"]["limits"]
 
 
-def test_every_mount_has_a_volume_and_what_is_written_to_is_one(plugin: dict[str, Any], sidecar: Any) -> None:
+def test_writable_paths_are_on_volumes(plugin: dict[str, Any], sidecar: Any) -> None:
     volumes = {volume["name"] for volume in plugin["Deployment"]["spec"]["template"]["spec"]["volumes"]}
     mounts = {mount["mountPath"]: mount for mount in sidecar["volumeMounts"]}
     assert {mount["name"] for mount in mounts.values()} <= volumes
@@ -82,9 +80,7 @@ def test_every_mount_has_a_volume_and_what_is_written_to_is_one(plugin: dict[str
     assert all(value.startswith("/tmp/") for value in homes)
 
 
-def test_the_plugins_file_is_that_of_the_directory_and_a_change_of_it_restarts_the_pod(
-    plugin: dict[str, Any], sidecar: Any
-) -> None:
+def test_changed_plugin_config_restarts_the_pod(plugin: dict[str, Any], sidecar: Any) -> None:
     settings = plugin["ConfigMap"]
     assert settings["data"]["plugin.yaml"] == (REPOSITORY / "kustomize/argocd-cmp/plugin.yaml").read_text()
     name = settings["metadata"]["name"]

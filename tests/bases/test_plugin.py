@@ -1,4 +1,4 @@
-"""`plugin.yaml` is a plugin as Argo CD reads one, and its commands do what Argo CD expects of them."""
+"""`plugin.yaml` and its commands follow Argo CD's plugin contract."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ PLUGIN: Any = yaml.safe_load((DIRECTORY / "plugin.yaml").read_text())
 SPEC = PLUGIN["spec"]
 
 SPEC_KEYS = {"version", "init", "generate", "discover", "parameters", "preserveFileMode", "provideGitCreds"}
-"""What Argo CD 3 reads below `spec`; anything else it ignores without a word."""
+"""The `spec` keys that Argo CD 3 reads. It silently ignores others."""
 
 ANNOUNCED_KEYS = {
     "name",
@@ -34,7 +34,7 @@ ANNOUNCED_KEYS = {
 
 
 def call(command: dict[str, Any], directory: Path, env: dict[str, str] | None = None) -> Run:
-    """Run one of the plugin's commands as Argo CD does, in the application's folder."""
+    """Run a plugin command in the Application's directory, as Argo CD does."""
     words: list[str] = [*command["command"], *command.get("args", ())]
     name, *args = words
     assert name == "kagent-render"
@@ -51,14 +51,14 @@ def test_argo_cd_knows_every_key() -> None:
         assert isinstance(announced["string"], str)
 
 
-def test_the_example_names_the_plugin_as_argo_cd_calls_it() -> None:
+def test_example_uses_the_plugin_name() -> None:
     application = yaml.safe_load((REPOSITORY / "examples/argocd/plugin/application.yaml").read_text())
     version = SPEC.get("version")
     expected = f"{PLUGIN['metadata']['name']}-{version}" if version else PLUGIN["metadata"]["name"]
     assert application["spec"]["source"]["plugin"]["name"] == expected
 
 
-def test_discovery_says_something_only_where_there_is_a_root(incident: Path, tmp_path: Path) -> None:
+def test_discovery_matches_only_project_roots(incident: Path, tmp_path: Path) -> None:
     assert call(SPEC["discover"]["find"], incident).out
     elsewhere = tmp_path / "elsewhere"
     elsewhere.mkdir()
@@ -66,7 +66,7 @@ def test_discovery_says_something_only_where_there_is_a_root(incident: Path, tmp
     assert (found.status, found.out) == (0, "")
 
 
-def test_what_is_announced_can_be_set(incident: Path) -> None:
+def test_announced_parameters_are_accepted(incident: Path) -> None:
     dynamic = call(SPEC["parameters"]["dynamic"], incident).json
     announced = [*SPEC["parameters"]["static"], *dynamic]
     assert len({found["name"] for found in announced}) == len(announced) == 3
@@ -89,26 +89,26 @@ def test_modes_are_preserved_because_digests_cover_them() -> None:
 
 @pytest.fixture(scope="module")
 def steps() -> list[str]:
-    """The instructions of the image, one a line."""
+    """Return the Containerfile's instructions, with continuation lines joined."""
     text = (DIRECTORY / "Containerfile").read_text()
     lines = re.sub(r"\\\n", " ", text).splitlines()
     return [line for line in lines if line and not line.startswith("#")]
 
 
-def test_both_stages_are_of_the_image_that_the_builder_pins(steps: list[str]) -> None:
+def test_both_stages_use_the_configurable_base_image(steps: list[str]) -> None:
     bases = [line.split()[1] for line in steps if line.startswith("FROM")]
     assert bases == ["${PYTHON_IMAGE}", "${PYTHON_IMAGE}"]
     assert steps[0].startswith("ARG PYTHON_IMAGE=")
 
 
-def test_the_image_runs_as_argo_cds_user_and_holds_no_shell_script(steps: list[str]) -> None:
+def test_image_runs_the_program_as_the_argo_cd_user(steps: list[str]) -> None:
     last = steps[[line.startswith("FROM") for line in steps].index(True, 2) :]
     assert "USER 999:999" in last
     assert 'ENTRYPOINT ["kagent-render"]' in last
     assert not [line for line in last if line.startswith(("RUN", "ADD"))]
 
 
-def test_nothing_is_installed_but_what_is_locked(steps: list[str]) -> None:
+def test_image_installs_only_locked_packages(steps: list[str]) -> None:
     for line in steps:
         for command in re.findall(r"pip (?:install|wheel|download)[^&]*", line):
             assert "--no-index" in command or "--require-hashes" in command

@@ -1,4 +1,4 @@
-"""Objects of Argo CD and Flux in the examples are such as their CRDs take."""
+"""The Argo CD and Flux examples are valid against the upstream CRDs."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ CRDS = {
 
 
 def objects() -> Iterator[tuple[str, Any]]:
-    """Every object of the examples whose kind has a CRD here."""
+    """Yield the example objects whose kind is in `CRDS`."""
     for top in ("argocd", "flux"):
         for path in sorted((REPOSITORY / "examples" / top).rglob("*.yaml")):
             for value in yaml.safe_load_all(path.read_text()):
@@ -51,7 +51,7 @@ def oracle() -> Iterator[CrdOracle]:
 
 
 @pytest.mark.parametrize("name", OBJECTS)
-def test_an_object_is_taken_without_a_word(name: str, oracle: CrdOracle) -> None:
+def test_example_object_is_valid(name: str, oracle: CrdOracle) -> None:
     value = OBJECTS[name]
     module, version, directory, file = CRDS[value["apiVersion"], value["kind"]]
     crd = Path(go_module(module, version)) / directory / file
@@ -59,5 +59,5 @@ def test_an_object_is_taken_without_a_word(name: str, oracle: CrdOracle) -> None
     assert not verdict.refused, verdict
 
 
-def test_every_kind_is_looked_at() -> None:
+def test_every_crd_has_an_example() -> None:
     assert {(value["apiVersion"], value["kind"]) for value in OBJECTS.values()} == CRDS.keys()

@@ -1,4 +1,4 @@
-"""The measurements run; how long anything takes is not looked at here."""
+"""Smoke tests for the benchmarks. They do not assert on timings."""
 
 from __future__ import annotations
 
@@ -14,20 +14,20 @@ pytestmark = pytest.mark.process
 
 
 @pytest.mark.parametrize("row", ROWS)
-def test_a_row_measures_and_prints_its_ratio(row: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_benchmark_prints_a_result(row: str, capsys: pytest.CaptureFixture[str]) -> None:
     main([row, "--templates", "2", "--factor", "2", "--rounds", "1", "--plugins", "2"])
     lines = capsys.readouterr().out.splitlines()[2:]
     assert lines
-    assert all(line.split("(")[0].rstrip().endswith(("kept", "MISSED")) for line in lines)
+    assert all(line.split("(")[0].rstrip().endswith(("ok", "MISSED")) for line in lines)
 
 
-def test_a_row_that_does_not_exist_is_refused(capsys: pytest.CaptureFixture[str]) -> None:
+def test_unknown_benchmark_is_rejected(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
         main(["speed"])
-    assert "no row `speed`" in capsys.readouterr().err
+    assert "unknown benchmark `speed`" in capsys.readouterr().err
 
 
-def test_the_ratio_is_the_median_of_neighbours_and_leaves_the_first_round_out() -> None:
+def test_ratio_is_the_median_of_pairs_after_the_warm_up() -> None:
     ours, other = iter([100.0, 1.0, 4.0, 9.0]), itertools.chain([1.0, 1.0, 2.0, 3.0])
     ratio = alternate(lambda: next(ours), lambda: next(other), 3)
-    assert (ratio.value, ratio.other_seconds) == (2.0, 2.0)
+    assert (ratio.value, ratio.baseline_seconds) == (2.0, 2.0)

@@ -1,4 +1,4 @@
-"""Console blocks of pages: their commands are run, and what they show is held against what happens."""
+"""Run the commands in documentation examples and compare their output."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _GIT = {
 
 
 def console_commands(text: str, name: str) -> Iterator[tuple[str, str]]:
-    """Each command of the console blocks of one name, with the output below it."""
+    """Yield each command and its expected output from the console blocks labelled `name`."""
     for block in code_blocks(text, "console"):
         if block.path == name:
             for part in re.split(r"^\$ ", block.text, flags=re.MULTILINE)[1:]:
@@ -32,7 +32,7 @@ def console_commands(text: str, name: str) -> Iterator[tuple[str, str]]:
 
 
 def run_command(command: str, directory: Path) -> tuple[int, str]:
-    """Run one command in a folder; gives its exit status, and its output with stderr after stdout."""
+    """Run a command and return its exit code and its stdout followed by its stderr."""
     arguments = shlex.split(command)
     if arguments[0] == "kagent-render":
         done = run(*arguments[1:], cwd=directory)
@@ -43,6 +43,6 @@ def run_command(command: str, directory: Path) -> tuple[int, str]:
 
 
 def matches_output(shown: str, real: str) -> bool:
-    """Whether `shown` is `real` with parts left out where it has an ellipsis."""
+    """Return whether `real` matches `shown`, in which a line with an ellipsis matches any text."""
     pattern = ".*".join(re.escape(part) for part in shown.split(_ELISION))
     return re.fullmatch(pattern, real, re.DOTALL) is not None

@@ -1,4 +1,4 @@
-"""Markdown pages as tests read them: sections by heading, and fenced blocks with their info strings."""
+"""Extract sections and code blocks from Markdown pages."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _FENCE = re.compile(r"^```([a-z-]*)(?: +(\S+))?\n(.*?)^```$", re.MULTILINE | re.
 
 @dataclass(frozen=True)
 class Block:
-    """One fenced block; `path` is the file that its info string names, if any."""
+    """A fenced code block. `path` is the optional label after the language."""
 
     language: str
     path: str
@@ -21,18 +21,18 @@ class Block:
 
 
 def read_page(name: str) -> str:
-    """The text of a page by its path in the repository."""
+    """Read a page by its repository-relative path."""
     return (REPOSITORY / name).read_text(encoding="utf-8")
 
 
 def code_blocks(text: str, language: str | None = None) -> list[Block]:
-    """The fenced blocks of a text in order, all or those of one language."""
+    """Return the fenced code blocks, optionally only those of one language."""
     found = [Block(*match.groups(default="")) for match in _FENCE.finditer(text)]
     return [block for block in found if language in (None, block.language)]
 
 
 def sections(text: str, level: int) -> dict[str, str]:
-    """The text below each heading of one level, up to the next heading of that level or above."""
+    """Map each heading of the given level to the text of its section."""
     found: dict[str, str] = {}
     title, fenced = None, False
     for line in text.splitlines(keepends=True):

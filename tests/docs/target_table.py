@@ -47,15 +47,15 @@ def _table(rows: Iterable[tuple[str, str, str]]) -> str:
 
 
 def _lock(row: Row) -> tuple[str, str, str]:
-    return row.what, _cell(row.old, row.told[0]), _cell(row.new, row.told[1])
+    return row.what, _cell(row.old, row.notes[0]), _cell(row.new, row.notes[1])
 
 
 def _manifest(row: Row) -> tuple[str, str, str]:
     told = _TOLD[row.what]() if row.what in _TOLD else _constant(NEW, row.new)
     return (
         row.what,
-        _cell(row.old, row.told[0] or _constant(OLD, row.old)),
-        _cell(row.new, row.told[1] or told),
+        _cell(row.old, row.notes[0] or _constant(OLD, row.old)),
+        _cell(row.new, row.notes[1] or told),
     )
 
 

@@ -1,4 +1,4 @@
-"""A terminal for tests: programs run at it as a person runs them, and what they show is read from it."""
+"""Run programs in a pseudo-terminal."""
 
 from __future__ import annotations
 
@@ -13,19 +13,19 @@ from pathlib import Path
 
 @dataclass
 class TerminalProcess:
-    """A program at a terminal, and what it has shown so far."""
+    """A running program and its output so far."""
 
     process: subprocess.Popen[bytes]
     terminal: int
     shown: str = ""
 
     def until_line(self, text: str) -> None:
-        """Read on until a whole line with something is shown; fails where the program ends before."""
+        """Read until a complete line contains `text`. Fail if the program exits first."""
         while "\n" not in self.shown.partition(text)[2]:
             assert self._read(), self.shown
 
     def rest(self) -> str:
-        """All that it shows until it ends."""
+        """Read until the program exits and return all output."""
         while self._read():
             pass
         return self.shown
@@ -33,7 +33,7 @@ class TerminalProcess:
     def _read(self) -> bool:
         try:
             data = os.read(self.terminal, 1 << 16)
-        except OSError:  # how Linux says that nobody writes any more
+        except OSError:  # Linux returns EIO after the program closes the terminal
             return False
         self.shown += data.decode().replace("\r\n", "\n")
         return bool(data)
@@ -43,14 +43,16 @@ class TerminalProcess:
 def run_in_terminal(
     command: Sequence[str], directory: Path, env: Mapping[str, str]
 ) -> Iterator[TerminalProcess]:
-    """A program at a terminal of 120 columns without colours, ended afterwards."""
-    ours, its = pty.openpty()
+    """Run a program in a terminal with 120 columns and no color."""
+    primary, secondary = pty.openpty()
     given = {"PATH": os.environ["PATH"], "COLUMNS": "120", "NO_COLOR": "1", **env}
-    with subprocess.Popen(command, stdin=its, stdout=its, stderr=its, cwd=directory, env=given) as process:
-        os.close(its)
+    with subprocess.Popen(
+        command, stdin=secondary, stdout=secondary, stderr=secondary, cwd=directory, env=given
+    ) as process:
+        os.close(secondary)
         try:
-            yield TerminalProcess(process, ours)
+            yield TerminalProcess(process, primary)
         finally:
             process.terminate()
             process.wait()
-            os.close(ours)
+            os.close(primary)

@@ -1,4 +1,4 @@
-"""Repositories that are authored once and rendered for each target, and their golden directories."""
+"""Helpers for the repositories that have a golden directory for each target."""
 
 from __future__ import annotations
 
@@ -16,29 +16,29 @@ AUTHORED = {"incident": EXAMPLE, "ten-trees-python": REPOSITORIES / "ten-trees-p
 
 
 def directory(name: str, target: str) -> Path:
-    """Where the output of a repository for one target is recorded."""
+    """Return the golden directory of a repository for a target."""
     return GOLDEN / name / target.replace("/", "-")
 
 
-def author(name: str, place: Path, target: str) -> Path:
-    """A copy of a repository without output, whose RenderConfig names the target; nothing else is edited."""
-    shutil.copytree(AUTHORED[name], place, ignore=shutil.ignore_patterns("rendered"))
-    switch(place, target)
-    return place
+def author(name: str, destination: Path, target: str) -> Path:
+    """Copy a repository without its output and set its target."""
+    shutil.copytree(AUTHORED[name], destination, ignore=shutil.ignore_patterns("rendered"))
+    switch(destination, target)
+    return destination
 
 
 def pairs(output: Path) -> list[str]:
-    """The folder of each pair of an output."""
+    """Return the relative directory of each rendered pair."""
     return sorted(path.parent.relative_to(output).as_posix() for path in output.rglob("revision.lock.yaml"))
 
 
 def read_lock(output: Path, pair: str) -> Any:
-    """The lock of a pair as plain data."""
+    """Read a pair's lock as plain data."""
     return read_yaml((output / pair / "revision.lock.yaml").read_bytes())[0].value
 
 
 def read_manifests(output: Path, pair: str) -> dict[str, Any]:
-    """The manifest of each boundary of a pair, by binding path."""
+    """Read a pair's ActorTemplates, keyed by binding path."""
     boundaries = read_lock(output, pair)["spec"]["boundaries"]
     return {
         found["path"]: read_yaml((output / pair / found["manifest"]).read_bytes())[0].value
@@ -47,16 +47,16 @@ def read_manifests(output: Path, pair: str) -> dict[str, Any]:
 
 
 def record(name: str, target: str, output: Mapping[str, bytes]) -> None:
-    """Write the golden directory of a repository anew."""
-    place = directory(name, target)
-    shutil.rmtree(place, ignore_errors=True)
+    """Replace a golden directory with `output`."""
+    destination = directory(name, target)
+    shutil.rmtree(destination, ignore_errors=True)
     for path, content in output.items():
-        (place / path).parent.mkdir(parents=True, exist_ok=True)
-        (place / path).write_bytes(content)
+        (destination / path).parent.mkdir(parents=True, exist_ok=True)
+        (destination / path).write_bytes(content)
 
 
 def differing(name: str, target: str, output: Mapping[str, bytes]) -> Iterator[str]:
-    """Each path that is not as recorded, with how it differs."""
+    """Describe each difference between `output` and the golden directory."""
     golden = tree(directory(name, target))
     for path in sorted({*golden, *output}):
         if path not in output:

@@ -1,6 +1,6 @@
-"""What another target may change, field by field: everything else of an output stays byte for byte.
+"""The fields that may differ between targets. All other output must be byte-identical.
 
-The page `docs/targets.md` has its table from here, and the tests hold both against the golden directories.
+The table in `docs/reference/targets.md` is generated from these rows.
 """
 
 from __future__ import annotations
@@ -14,25 +14,25 @@ CONTAINER = "containers[0]"
 
 @dataclass(frozen=True)
 class Row:
-    """Where something stands for each target; empty where it does not. `moved`: its value is the same.
+    """The path of one field in each target, or an empty string if the target lacks it.
 
-    `told` says what a table shows in place of a value, by target.
+    `moved` means that only the path differs. `notes` replace the two values in the generated table.
     """
 
     what: str
     old: str
     new: str
     moved: bool = False
-    told: tuple[str, str] = ("", "")
+    notes: tuple[str, str] = ("", "")
 
 
 MANIFEST = (
     Row("version", "apiVersion", ""),
     Row("kind", "kind", ""),
     Row("namespace", "metadata.namespace", "metadata.atespace", moved=True),
-    Row("name", "metadata.name", "metadata.name", told=("its own digest", "its own digest")),
+    Row("name", "metadata.name", "metadata.name", notes=("differs by target", "differs by target")),
     Row("labels", "metadata.labels", ""),
-    Row("annotations", "metadata.annotations", "", told=("", "a Dedicated boundary has a comment instead")),
+    Row("annotations", "metadata.annotations", "", notes=("", "a Dedicated boundary has a comment instead")),
     Row("pause image", "spec.pauseImage", ""),
     Row("worker pool", "spec.workerSelector", "workerSelector", moved=True),
     Row("sandbox", "spec.sandboxClass", "sandboxConfig"),
@@ -48,42 +48,52 @@ MANIFEST = (
 """The fields of an ActorTemplate besides its environment."""
 
 ENV = f"{CONTAINER}.env[]"
-LITERAL = Row("literal", f"spec.{ENV}.value", f"{ENV}.value", moved=True, told=("", "left out where empty"))
+LITERAL = Row("literal", f"spec.{ENV}.value", f"{ENV}.value", moved=True, notes=("", "omitted if empty"))
 CREDENTIAL = Row("credential", f"spec.{ENV}.valueFrom.secretKeyRef", f"{ENV}.value")
-GIVEN = Row("variables of the target", "", ENV)
+GIVEN = Row("variables added by the target", "", ENV)
 
 LOCK = (
     Row("target", "target", "target"),
-    Row("revision", "revision", "revision", told=("its own digest", "its own digest")),
+    Row("revision", "revision", "revision", notes=("differs by target", "differs by target")),
     Row("pause image", "inputs[spec.substrate.pauseImage]", ""),
     Row(
-        "where credentials go",
+        "credential bindings",
         "",
         "credentials[].bindings",
-        told=("", "`hostname`, `header` and `prefix` of each header"),
+        notes=("", "`hostname`, `header` and `prefix` of each header"),
     ),
-    Row("egress policy", "", "egress[].rules", told=("", "a rule for each origin")),
-    Row("ActorTemplate", "boundaries[].actorTemplate", "boundaries[].actorTemplate", told=("its name",) * 2),
+    Row("egress policy", "", "egress[].rules", notes=("", "a rule for each origin")),
     Row(
-        "its digest",
-        "boundaries[].specDigest",
-        "boundaries[].specDigest",
-        told=("of `spec`", "of all but `metadata`"),
+        "ActorTemplate",
+        "boundaries[].actorTemplate",
+        "boundaries[].actorTemplate",
+        notes=("differs by target",) * 2,
     ),
-    Row("its file", "boundaries[].manifest", "boundaries[].manifest", told=("by its name",) * 2),
+    Row(
+        "ActorTemplate digest",
+        "boundaries[].specDigest",
+        "boundaries[].specDigest",
+        notes=("covers `spec`", "covers everything except `metadata`"),
+    ),
+    Row(
+        "ActorTemplate file",
+        "boundaries[].manifest",
+        "boundaries[].manifest",
+        notes=("named after the ActorTemplate",) * 2,
+    ),
 )
 """The fields of a lock, below `spec`, that may differ."""
 
 
 def at(value: Any, path: str) -> Any:
-    """What stands at a path; None where nothing does."""
+    """Return the value at a dotted path, or None."""
     for step in path.replace("[0]", ".0").split("."):
         value = value[int(step)] if step == "0" else (value or {}).get(step)
     return value
 
 
 def leaves(value: Any, path: str = "") -> Iterator[str]:
-    """The path of every scalar, the one container apart as the first of its list."""
+    """Yield the path of every leaf. Lists other than `containers` count as leaves."""
     if isinstance(value, Mapping) and value:
         for name, inner in value.items():
             yield from leaves(inner, f"{path}.{name}" if path else name)
@@ -95,12 +105,12 @@ def leaves(value: Any, path: str = "") -> Iterator[str]:
 
 
 def is_below(path: str, field: str) -> bool:
-    """Whether a path is a field or stands below it."""
+    """Return whether `path` is `field` or is nested in it."""
     return path == field or path.startswith((f"{field}.", f"{field}["))
 
 
 def environment(container: Mapping[str, Any]) -> dict[str, Any]:
-    """Each variable by its name: a text, or what refers to a Secret."""
+    """Map each variable name to its literal value or Secret reference."""
     return {
         entry["name"]: entry["valueFrom"] if "valueFrom" in entry else entry.get("value", "")
         for entry in container["env"]
@@ -108,16 +118,16 @@ def environment(container: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def without(lock: Any) -> Any:
-    """A lock without what may differ."""
+    """Return a copy of a lock without the fields that depend on the target."""
     spec = dict(lock["spec"])
     del spec["target"], spec["revision"]
     spec["inputs"] = [found for found in spec["inputs"] if found.get("key") != "spec.substrate.pauseImage"]
-    spec["credentials"] = [_but(found, "bindings") for found in spec["credentials"]]
-    spec["egress"] = [_but(found, "rules") for found in spec["egress"]]
+    spec["credentials"] = [_omit(found, "bindings") for found in spec["credentials"]]
+    spec["egress"] = [_omit(found, "rules") for found in spec["egress"]]
     named = ("actorTemplate", "specDigest", "manifest")
-    spec["boundaries"] = [_but(found, *named) for found in spec["boundaries"]]
+    spec["boundaries"] = [_omit(found, *named) for found in spec["boundaries"]]
     return {**lock, "spec": spec}
 
 
-def _but(entry: Mapping[str, Any], *names: str) -> dict[str, Any]:
+def _omit(entry: Mapping[str, Any], *names: str) -> dict[str, Any]:
     return {name: value for name, value in entry.items() if name not in names}

@@ -1,4 +1,4 @@
-"""Another target changes what it must and nothing else, in each pair of whole repositories."""
+"""Switching the target changes only the documented fields."""
 
 from __future__ import annotations
 
@@ -27,14 +27,14 @@ def golden(name: str) -> Outputs:
 
 
 def boundaries(outputs: Outputs, pair: str) -> list[tuple[Any, Any]]:
-    """The manifests of each boundary for both targets."""
+    """Return the two targets' manifests for each boundary."""
     old, new = (read_manifests(output, pair) for output in outputs)
     assert list(old) == list(new)
     return [(old[path], new[path]) for path in old]
 
 
 def check_lock(outputs: Outputs, pair: str) -> None:
-    """A lock differs in what is listed, and in nothing else."""
+    """Check that the locks differ only in the documented fields."""
     old, new = (read_lock(output, pair) for output in outputs)
     assert without(old) == without(new)
     assert (old["spec"]["target"], new["spec"]["target"]) == (OLD, NEW)
@@ -42,7 +42,7 @@ def check_lock(outputs: Outputs, pair: str) -> None:
 
 
 def check_policy(outputs: Outputs, pair: str) -> None:
-    """What a lock has besides is made of what the older one has: origins and Secrets."""
+    """Check that the egress rules match the lock's origins and credentials."""
     old, new = (read_lock(output, pair) for output in outputs)
     assert all("bindings" not in found for found in old["spec"]["credentials"])
     assert all("rules" not in found for found in old["spec"]["egress"])
@@ -65,7 +65,7 @@ def check_policy(outputs: Outputs, pair: str) -> None:
 
 
 def check_fields(outputs: Outputs, pair: str) -> None:
-    """Every field of both manifests is listed once, and what moved has the same value."""
+    """Check that every field is documented once and that moved fields keep their value."""
     for old, new in boundaries(outputs, pair):
         for value, fields in ((old, [row.old for row in MANIFEST]), (new, [row.new for row in MANIFEST])):
             for path in leaves(value):
@@ -77,7 +77,7 @@ def check_fields(outputs: Outputs, pair: str) -> None:
 
 
 def check_environment(outputs: Outputs, pair: str) -> None:
-    """Every variable is the same byte for byte, but for credentials and what the target gives."""
+    """Check that variables are identical, except credentials and those that the target adds."""
     given = {variable.name: variable.value for variable in ateapi_v0_4.variables(Policy(NEW))}
     for old, new in boundaries(outputs, pair):
         before = environment(old["spec"]["containers"][0])
@@ -94,11 +94,11 @@ CHECKS = [check_lock, check_policy, check_fields, check_environment]
 
 @each_pair
 @pytest.mark.parametrize("check", CHECKS)
-def test_a_pair_differs_in_what_is_listed_alone(check: Any, name: str, pair: str) -> None:
+def test_pair_differs_only_in_documented_fields(check: Any, name: str, pair: str) -> None:
     check(golden(name), pair)
 
 
-def test_variables_of_every_sort_are_among_the_pairs() -> None:
+def test_golden_pairs_cover_every_kind_of_variable() -> None:
     manifests = [old for name, pair in PAIRS for old, _ in boundaries(golden(name), pair)]
     names = {variable for found in manifests for variable in environment(found["spec"]["containers"][0])}
     assert names >= {"KAGENT_CONFIG_JSON", "KAGENT_AGENT_CARD_JSON", "KAGENT_TOOLS_URL", "LOG_LEVEL"}
@@ -107,7 +107,7 @@ def test_variables_of_every_sort_are_among_the_pairs() -> None:
 
 
 @pytest.mark.parametrize("name", ["ten-trees-claude", "ten-trees-codex"])
-def test_the_files_of_a_cli_are_the_same_for_both_targets(name: str, tmp_path: Path) -> None:
+def test_claude_and_codex_files_do_not_depend_on_the_target(name: str, tmp_path: Path) -> None:
     roots = [Path(shutil.copytree(REPOSITORIES / name, tmp_path / target)) for target in (OLD, NEW)]
     switch(roots[1], NEW)
     for root in roots:
@@ -121,7 +121,7 @@ def test_the_files_of_a_cli_are_the_same_for_both_targets(name: str, tmp_path: P
 
 
 @pytest.mark.parametrize("name", AUTHORED)
-def test_a_dedicated_boundary_is_named_in_the_first_line_of_its_file(name: str) -> None:
+def test_dedicated_manifest_starts_with_its_binding_path(name: str) -> None:
     for pair in pairs(directory(name, NEW)):
         for found in read_lock(directory(name, NEW), pair)["spec"]["boundaries"]:
             text = (directory(name, NEW) / pair / found["manifest"]).read_text()
@@ -130,6 +130,6 @@ def test_a_dedicated_boundary_is_named_in_the_first_line_of_its_file(name: str) 
 
 
 @pytest.mark.parametrize("name", AUTHORED)
-def test_both_targets_write_the_same_files_but_for_the_names_of_actor_templates(name: str) -> None:
+def test_only_actor_template_file_names_depend_on_the_target(name: str) -> None:
     old, new = ({path for path in tree(output) if "/actortemplates/" not in path} for output in golden(name))
     assert old == new

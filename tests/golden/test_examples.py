@@ -1,4 +1,4 @@
-"""The examples are rendered as the program renders them, and are what their comments say."""
+"""The examples are up to date and behave as their READMEs describe."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ SHARED = {"summarizer", "assessor"}
 
 
 @pytest.mark.parametrize("root", ROOTS, ids=lambda root: root.relative_to(EXAMPLES).as_posix())
-def test_an_example_is_current(root: Any) -> None:
+def test_example_is_up_to_date(root: Any) -> None:
     done = run("check", "--frozen", cwd=root)
     assert done.status == 0, done.err
 
@@ -39,25 +39,25 @@ def test_the_same_templates_are_attached_to_all_three_runtimes() -> None:
     assert len(set(found.values())) == 1
 
 
-def test_the_example_for_the_newer_target_has_the_same_agents_and_skills() -> None:
+def test_v0_4_example_has_the_same_agents_and_skills() -> None:
     for name in ("agents", ".kagent"):
         assert tree(NEWER / name) == tree(EXAMPLES / "incident" / name)
 
 
-def test_the_example_for_the_newer_target_is_configured_as_the_other_but_for_what_it_must() -> None:
+def test_v0_4_example_config_differs_only_in_target_and_pause_image() -> None:
     old, new = ((root / "kagent-render.yaml").read_text() for root in (EXAMPLES / "incident", NEWER))
     kept = "".join(line for line in old.splitlines(keepends=True) if "pauseImage" not in line)
     assert new == kept.replace("target: ate.dev/v1alpha1", "target: ateapi/v0.4") != kept
 
 
-def test_a_pause_image_that_no_target_needs_changes_no_byte_of_the_output() -> None:
-    """The recorded output is that of the older example's RenderConfig, which has one."""
+def test_unused_pause_image_does_not_change_the_output() -> None:
+    """The golden directories are rendered with a pause image; the v0.4 example has none."""
     assert tree(NEWER / "rendered") == tree(both_targets.directory("incident", NEW))
     assert tree(EXAMPLES / "incident" / "rendered") == tree(both_targets.directory("incident", OLD))
 
 
 def variables(variant: str, template: str) -> dict[str, Any]:
-    """The JSON documents of a root boundary's ActorTemplate by variable."""
+    """Parse the JSON variables of the root boundary's ActorTemplate."""
     directory = VARIANTS / variant / "rendered/release-team/runtime" / template / "actortemplates"
     for path in sorted(directory.iterdir()):
         manifest = yaml.safe_load(path.read_text())
@@ -70,7 +70,7 @@ def variables(variant: str, template: str) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("variant", ["python", "claude", "codex"])
-def test_a_variant_s_root_has_two_shared_agents_and_one_dedicated_one(variant: str) -> None:
+def test_variant_has_two_shared_agents_and_one_dedicated_agent(variant: str) -> None:
     found = variables(variant, "release-manager")
     config = found["KAGENT_CONFIG_JSON"]
     if variant == "python":
@@ -91,12 +91,12 @@ MOUNTS = [
 
 
 def manifest(*path: str) -> Any:
-    """The one object of a file of the example with plugins."""
+    """Read a manifest from the plugins example."""
     return yaml.safe_load(PLUGINS.joinpath(*path).read_text())
 
 
 def gateway_with_plugins() -> Any:
-    """The operator's Deployment with what the three plugins add to it, written out by hand."""
+    """Build the expected Deployment independently of the compiler."""
     deployment = copy.deepcopy(manifest("gateway", "deployment.yaml"))
     template = deployment["spec"]["template"]
     container = template["spec"]["containers"][0]
@@ -110,7 +110,7 @@ def gateway_with_plugins() -> Any:
     return deployment
 
 
-def test_a_kustomization_over_the_component_gives_the_operator_s_objects_with_the_plugins() -> None:
+def test_component_adds_the_plugins_to_the_operator_objects() -> None:
     command = [find_program("kubectl"), "kustomize", str(PLUGINS / "gateway")]
     done = subprocess.run(command, capture_output=True, check=True)
     built = {found["kind"]: found for found in yaml.safe_load_all(done.stdout)}
@@ -124,7 +124,7 @@ def test_a_kustomization_over_the_component_gives_the_operator_s_objects_with_th
     assert built["ConfigMap"]["data"] == {**before, **manifest(component, "configmap.yaml")["data"]}
 
 
-def test_the_config_map_of_the_example_is_the_operator_s_without_plugins() -> None:
+def test_example_config_map_matches_an_agent_without_plugins() -> None:
     text = (PLUGINS / "agents" / "platform-agent.yaml").read_text()
     (agent,) = decode_documents(documents(text))[0].platform_agents.values()
     shown = manifest("gateway", "configmap.yaml")["data"]

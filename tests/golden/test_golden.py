@@ -1,4 +1,4 @@
-"""Whole repositories and the whole output of each; `make golden` records what a reviewer then reads."""
+"""Compare the output of whole repositories with snapshots. `make golden` updates them."""
 
 from __future__ import annotations
 
@@ -12,47 +12,41 @@ from tests.running import run, tree
 
 REPOSITORIES = Path(__file__).parent / "repositories"
 OLD, NEW = "ate.dev/v1alpha1", "ateapi/v0.4"
-"""The custom resource, and the resource of Substrate's own API."""
 
 BY_TARGET = {"ten-trees-python"}
-"""Repositories whose output stands in directories: `test_targets.py`."""
+"""Repositories that `test_targets.py` covers instead."""
 
-AT_FAULT = {OLD: {"platform-agents-at-fault", "custom-resource-alone"}}
-AT_FAULT[NEW] = {"providers", "upstream", "custom-resource-alone"}
-"""Repositories of which something is at fault, which is recorded, too."""
+WITH_ERRORS = {OLD: {"platform-agents-at-fault", "custom-resource-alone"}}
+WITH_ERRORS[NEW] = {"providers", "upstream", "custom-resource-alone"}
+"""Repositories that contain deliberate errors, by target."""
 
 _NAMES = sorted({path.name for path in REPOSITORIES.iterdir()} - BY_TARGET)
 
 
 def switch(root: Path, target: str) -> None:
-    """Let a root's RenderConfig name another target, and leave every other byte of it."""
+    """Set `spec.target` in a project's RenderConfig without reformatting the file."""
     config = root / "kagent-render.yaml"
     (line,) = (line for line in config.read_text().splitlines() if line.startswith("  target: "))
     config.write_text(config.read_text().replace(line, f"  target: {target}"))
 
 
-@pytest.mark.parametrize("name", _NAMES)
-def test_a_repository_renders_to_its_recorded_output(
-    name: str, tmp_path: Path, snapshot: SnapshotAssertion
-) -> None:
-    root = shutil.copytree(REPOSITORIES / name, tmp_path / name)
-    assert rendered(Path(root), at_fault=name in AT_FAULT[OLD]) == snapshot
+CASES = [(name, OLD) for name in _NAMES]
+CASES += [(name, NEW) for name in _NAMES if not name.startswith("platform-agents")]
 
 
-@pytest.mark.parametrize("name", [name for name in _NAMES if not name.startswith("platform-agents")])
-def test_the_same_repository_renders_to_its_recorded_output_for_the_newer_target(
-    name: str, tmp_path: Path, snapshot: SnapshotAssertion
-) -> None:
-    root = Path(shutil.copytree(REPOSITORIES / name, tmp_path / name))
-    switch(root, NEW)
-    assert rendered(root, at_fault=name in AT_FAULT[NEW]) == snapshot
+def render_copy(name: str, target: str, root: Path) -> str:
+    """Copy a golden repository to `root`, render it and return stderr."""
+    shutil.copytree(REPOSITORIES / name, root)
+    if target != OLD:
+        switch(root, target)
+    has_errors = name in WITH_ERRORS[target]
+    result = run("render", "--offline", *(["--keep-going"] if has_errors else []), cwd=root)
+    assert result.status == int(has_errors), result.err
+    return result.err
 
 
-def rendered(root: Path, *, at_fault: bool) -> str:
-    """Every file of a root's output, after what was told where something is at fault."""
-    done = run("render", "--offline", *(["--keep-going"] if at_fault else []), cwd=root)
-    assert done.status == (1 if at_fault else 0), done.err
-    output = {path: data.decode() for path, data in tree(root / "rendered").items()}
-    if at_fault:
-        output = {"stderr": done.err, **output}
-    return "\n".join(f"=== {path}\n{text}" for path, text in output.items())
+@pytest.mark.parametrize(("name", "target"), CASES)
+def test_rendered_files(name: str, target: str, tmp_path: Path, snapshot: SnapshotAssertion) -> None:
+    render_copy(name, target, tmp_path / name)
+    files = tree(tmp_path / name / "rendered")
+    assert "\n".join(f"=== {path}\n{data.decode()}" for path, data in files.items()) == snapshot

@@ -1,4 +1,4 @@
-"""A capability that a shipped record no longer has fails the pairs that need it, and no other."""
+"""Disabling a capability fails exactly the pairs that require it."""
 
 from __future__ import annotations
 
@@ -22,27 +22,27 @@ from tests.running import run
 _CATALOG = files("kagent_render.compile.capabilities") / "catalog"
 
 
-def without(file: str, capability: str) -> list[CapabilityRecord]:
-    """The shipped records, one capability of the record in `file` being false."""
+def catalog_without(file: str, capability: str) -> list[CapabilityRecord]:
+    """Return the built-in records with one capability of one record disabled."""
     document: Any = copy.deepcopy(read_yaml((_CATALOG / file).read_bytes())[0].value)
     document["spec"]["capabilities"][capability] = {"value": False, "evidence": "planted"}
     edited = read_record(document, json_digest(document))
     return [edited if record.name == edited.name else record for record in load_catalog()]
 
 
-def needs(root: Path) -> dict[str, set[str]]:
-    """The capabilities that each pair of a rendered root needs, by its lock."""
+def required_capabilities(root: Path) -> dict[str, set[str]]:
+    """Read the capabilities that each pair requires from its lock."""
     found: dict[str, set[str]] = {}
     for path in root.rglob("revision.lock.yaml"):
         lock = read_yaml(path.read_bytes())[0].value
         required = {need for boundary in lock["spec"]["boundaries"] for need in boundary["requirements"]}
         found[path.parent.name] = {
-            name for name in CAPABILITY_TYPES if any(_is_of(name, need) for need in required)
+            name for name in CAPABILITY_TYPES if any(_requires(name, need) for need in required)
         }
     return found
 
 
-def _is_of(capability: str, requirement: str) -> bool:
+def _requires(capability: str, requirement: str) -> bool:
     return requirement == capability or requirement.startswith((f"{capability}=", f"{capability}>="))
 
 
@@ -54,15 +54,15 @@ def _is_of(capability: str, requirement: str) -> bool:
         ("ten-trees-codex", "codex.yaml"),
     ],
 )
-def test_a_planted_edit_flips_exactly_the_pairs_that_need_the_capability(
+def test_disabled_capability_fails_only_the_pairs_that_require_it(
     name: str, file: str, tmp_path: Path
 ) -> None:
     root = tmp_path / name
     shutil.copytree(REPOSITORIES / name, root)
     assert run("render", "--offline", cwd=root).status == 0
-    needed = needs(root)
+    needed = required_capabilities(root)
     for capability in sorted({name for names in needed.values() for name in names}):
-        with patch.object(preparing, "load_catalog", lambda gone=capability: without(file, gone)):
+        with patch.object(preparing, "load_catalog", lambda gone=capability: catalog_without(file, gone)):
             done = run("check", "--offline", "-o", "json", cwd=root)
         assert {pair["template"] for pair in done.json["pairs"] if not is_compatible(pair)} == {
             template for template, names in needed.items() if capability in names

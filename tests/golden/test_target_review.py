@@ -1,4 +1,4 @@
-"""`diff` tells every field that another target changes, by its own row or by one that it follows from."""
+"""`diff` reports every field that changes when the target is switched."""
 
 from __future__ import annotations
 
@@ -16,22 +16,22 @@ from tests.golden.test_golden import NEW, OLD, switch
 from tests.running import run
 from tests.source.git_repositories import git
 
-FOLLOWS = {
+GROUPS = {
     **dict.fromkeys(("version", "kind", "namespace", "name", "labels", "annotations"), "manifests"),
     **dict.fromkeys(("worker pool", "image", "snapshot location"), "settings"),
 }
-"""Fields of manifests that a row about the whole of them tells."""
+"""Manifest fields that are reported as part of a larger group."""
 
-OF_PAIRS = {
+LOCK_TOPICS = {
     "target": "target",
     "pause image": "substrate",
-    "where credentials go": "binding",
+    "credential bindings": "binding",
     "egress policy": "egress",
 }
-"""Fields of locks, and the topic that tells each."""
+"""The review topic that reports each lock field."""
 
-DERIVED = {"revision", "ActorTemplate", "its digest", "its file"}
-"""Fields of locks that are digests of the others, and names with digests in them."""
+DERIVED = {"revision", "ActorTemplate", "ActorTemplate digest", "ActorTemplate file"}
+"""Lock fields that are computed from the other fields."""
 
 
 @pytest.fixture(scope="module")
@@ -54,61 +54,59 @@ def review(repository: Path) -> dict[str, Any]:
 
 
 @pytest.fixture(scope="module")
-def back(repository: Path) -> dict[str, Any]:
+def reverse_review(repository: Path) -> dict[str, Any]:
     found: dict[str, Any] = run("diff", "HEAD", "HEAD~", "-o", "json", cwd=repository).json
     return found
 
 
 def shape(review: dict[str, Any]) -> dict[str, tuple[str, str]]:
-    """What is told once of every ActorTemplate: before and after, by the name of the part."""
+    """Return the before and after values of the changes common to all ActorTemplates."""
     (root,) = review["roots"]
     rows = [change for change in root["changes"] if change["topic"] == "shape"]
     assert len({change["name"] for change in rows}) == len(rows)
     return {change["name"]: (change["before"] or "", change["after"] or "") for change in rows}
 
 
-def rows_of(review: dict[str, Any], pair: str) -> list[dict[str, Any]]:
-    """Every change of a pair."""
+def pair_changes(review: dict[str, Any], pair: str) -> list[dict[str, Any]]:
+    """Return the changes of one pair."""
     (subject,) = (it for it in review["pairs"] if pair.endswith(f"/{it['template']}"))
     found: list[dict[str, Any]] = subject["changes"]
     return found
 
 
 @pytest.mark.parametrize("row", MANIFEST, ids=lambda row: row.what)
-def test_every_field_of_a_manifest_is_told(review: dict[str, Any], row: Any) -> None:
-    told = shape(review)
+def test_every_manifest_field_is_reported(review: dict[str, Any], row: Any) -> None:
+    changes = shape(review)
     if row.what == "pause image":
         for pair in pairs(directory("incident", OLD)):
-            assert "pause image" in {change["name"] for change in rows_of(review, pair)}
-    elif row.what in FOLLOWS:
-        before, after = told[FOLLOWS[row.what]]
+            assert "pause image" in {change["name"] for change in pair_changes(review, pair)}
+    elif row.what in GROUPS:
+        before, after = changes[GROUPS[row.what]]
         assert before != after
-        assert FOLLOWS[row.what] == "manifests" or (row.old in before and row.new in after)
+        assert GROUPS[row.what] == "manifests" or (row.old in before and row.new in after)
     else:
         part = FIXED_FIELD_GROUPS[(row.new or row.old).rpartition(".")[2]]
-        before, after = told[part]
+        before, after = changes[part]
         assert f"{row.old} = " in before
         assert f"{row.new} = " in after or not row.new
 
 
-def test_every_fixed_field_of_a_generation_has_a_part() -> None:
-    for generation in map(get_target, TARGETS):
-        assert {field.rpartition(".")[2] for field in generation.FIXED} <= FIXED_FIELD_GROUPS.keys()
+def test_every_fixed_field_belongs_to_a_group() -> None:
+    for target in map(get_target, TARGETS):
+        assert {field.rpartition(".")[2] for field in target.FIXED} <= FIXED_FIELD_GROUPS.keys()
 
 
 @pytest.mark.parametrize("pair", pairs(directory("incident", OLD)))
-def test_every_field_of_a_lock_is_told(review: dict[str, Any], pair: str) -> None:
-    topics = {change["topic"] for change in rows_of(review, pair)}
-    assert {row.what for row in LOCK} == OF_PAIRS.keys() | DERIVED
-    assert set(OF_PAIRS.values()) <= topics
-    assert topics <= {*OF_PAIRS.values(), "credential"}
+def test_every_lock_field_is_reported(review: dict[str, Any], pair: str) -> None:
+    topics = {change["topic"] for change in pair_changes(review, pair)}
+    assert {row.what for row in LOCK} == LOCK_TOPICS.keys() | DERIVED
+    assert set(LOCK_TOPICS.values()) <= topics
+    assert topics <= {*LOCK_TOPICS.values(), "credential"}
 
 
 @pytest.mark.parametrize("pair", pairs(directory("incident", OLD)))
-def test_every_credential_is_told_as_leaving_the_environment_and_where_it_goes(
-    review: dict[str, Any], pair: str
-) -> None:
-    rows = rows_of(review, pair)
+def test_credentials_move_from_the_environment_to_header_bindings(review: dict[str, Any], pair: str) -> None:
+    rows = pair_changes(review, pair)
     left = {(change["place"], change["name"]) for change in rows if change["topic"] == "credential"}
     held = {
         (path, name)
@@ -127,16 +125,16 @@ def test_every_credential_is_told_as_leaving_the_environment_and_where_it_goes(
 
 
 @pytest.mark.parametrize("pair", pairs(directory("incident", OLD)))
-def test_every_runtime_is_told_to_be_held_to_its_hosts(review: dict[str, Any], pair: str) -> None:
-    told = {it["place"]: it for it in rows_of(review, pair) if it["topic"] == "egress"}
+def test_egress_enforcement_is_reported_for_every_boundary(review: dict[str, Any], pair: str) -> None:
+    changes = {it["place"]: it for it in pair_changes(review, pair) if it["topic"] == "egress"}
     for egress in read_lock(directory("incident", NEW), pair)["spec"]["egress"]:
-        row = told.pop(egress["boundary"])
+        row = changes.pop(egress["boundary"])
         assert (row["effect"], row["after"]) == ("narrows", "held to by a policy")
         assert row["detail"] == ", ".join(egress["origins"])
-    assert told == {}
+    assert changes == {}
 
 
-def test_every_variable_of_the_target_is_told(review: dict[str, Any]) -> None:
+def test_variables_added_by_the_target_are_reported(review: dict[str, Any]) -> None:
     (pair, *_) = pairs(directory("incident", NEW))
     manifests = read_manifests(directory("incident", NEW), pair)
     old = read_manifests(directory("incident", OLD), pair)
@@ -147,12 +145,12 @@ def test_every_variable_of_the_target_is_told(review: dict[str, Any]) -> None:
     assert names == {name for name in names if name in shape(review)["variables"][1]}
 
 
-def test_switching_back_tells_the_reverse_and_that_credentials_and_egress_widen(
-    review: dict[str, Any], back: dict[str, Any]
+def test_switching_back_widens_credentials_and_egress(
+    review: dict[str, Any], reverse_review: dict[str, Any]
 ) -> None:
-    assert shape(back) == {name: (after, before) for name, (before, after) in shape(review).items()}
+    assert shape(reverse_review) == {name: (after, before) for name, (before, after) in shape(review).items()}
     for pair in pairs(directory("incident", OLD)):
-        effects = {it["topic"]: it["effect"] for it in rows_of(back, pair)}
+        effects = {it["topic"]: it["effect"] for it in pair_changes(reverse_review, pair)}
         assert (effects["credential"], effects["egress"], effects["binding"]) == (
             "widens",
             "widens",
@@ -161,7 +159,7 @@ def test_switching_back_tells_the_reverse_and_that_credentials_and_egress_widen(
 
 
 @pytest.mark.parametrize("form", ["text", "markdown", "html"])
-def test_every_format_says_what_a_reader_has_to_know(repository: Path, form: str) -> None:
+def test_every_format_includes_the_main_changes(repository: Path, form: str) -> None:
     shown = run("diff", "HEAD~", "HEAD", "-o", form, cwd=repository).out
     for text in (
         "behind a placeholder",
@@ -174,13 +172,13 @@ def test_every_format_says_what_a_reader_has_to_know(repository: Path, form: str
         assert text in shown.replace("\\", ""), text
 
 
-def test_what_all_pairs_have_in_common_is_told_once(repository: Path, review: dict[str, Any]) -> None:
+def test_changes_common_to_all_pairs_are_reported_once(repository: Path, review: dict[str, Any]) -> None:
     lines = run("diff", "HEAD~", "HEAD", cwd=repository).out.splitlines()
     assert len([line for line in lines if " shape " in line]) == len(shape(review))
     assert len(lines) <= 50
 
 
-def test_an_edit_within_one_target_tells_nothing_of_it(repository: Path, tmp_path: Path) -> None:
+def test_edit_without_a_target_switch_reports_no_target_changes(repository: Path, tmp_path: Path) -> None:
     root = author("incident", tmp_path / "incident", NEW)
     assert run("render", "--offline", cwd=root).status == 0
     git(root, "init", "--quiet", ".")

@@ -1,4 +1,4 @@
-"""One authored repository gives the recorded output for each target: `make golden` records it again."""
+"""Compare each target's output with its golden directory. `make golden` updates them."""
 
 from __future__ import annotations
 
@@ -43,8 +43,8 @@ def test_kustomize_yields_the_actor_templates_or_a_config_map_for_each_pair(name
     assert sorted(found["revision.lock.yaml"] for found in data) == sorted(
         (output / pair / "revision.lock.yaml").read_text() for pair in pairs(output)
     )
-    carried = [name for found in data for name in found if name != "revision.lock.yaml"]
-    assert sorted(carried) == sorted(f"{name}.yaml" for name in files)
+    packaged = [name for found in data for name in found if name != "revision.lock.yaml"]
+    assert sorted(packaged) == sorted(f"{name}.yaml" for name in files)
 
 
 def test_every_golden_directory_belongs_to_a_repository() -> None:

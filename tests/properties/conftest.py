@@ -1,4 +1,4 @@
-"""Every test here starts without anything remembered from other runs, its child processes too."""
+"""Give each test, and its child processes, an empty cache."""
 
 from __future__ import annotations
 
@@ -13,7 +13,6 @@ if TYPE_CHECKING:
 
 @pytest.fixture(autouse=True)
 def cache(tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The user's cache folder, empty."""
     directory = tmp_path_factory.mktemp("cache")
     monkeypatch.setenv("XDG_CACHE_HOME", str(directory))
     return directory
@@ -21,7 +20,7 @@ def cache(tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPa
 
 @pytest.fixture(autouse=True, scope="module")
 def _module_cache(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
-    """The same for what fixtures of a whole module render."""
+    """Isolate the cache of module-scoped fixtures."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_CACHE_HOME", str(tmp_path_factory.mktemp("cache")))
         yield

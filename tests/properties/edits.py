@@ -1,4 +1,4 @@
-"""Edits of a repository that change nothing which any pair depends on."""
+"""Edits that must not change the rendered output."""
 
 from __future__ import annotations
 
@@ -18,24 +18,24 @@ if TYPE_CHECKING:
 
 
 def in_every_text(change: Callable[[bytes], bytes]) -> Edit:
-    """An edit of every file's text."""
+    """Return an edit that applies `change` to the text of every file."""
     return lambda manifests: {path: change(text) for path, text in one_file_each(manifests).items()}
 
 
 def in_every_manifest(change: Callable[[Manifest], Any]) -> Edit:
-    """An edit of every object, which `change` makes in place."""
+    """Return an edit that lets `change` modify every manifest in place."""
 
     def edit(manifests: list[Manifest]) -> Mapping[str, bytes]:
         edited = copy.deepcopy(manifests)
-        for one in edited:
-            change(one)
+        for manifest in edited:
+            change(manifest)
         return one_file_each(edited)
 
     return edit
 
 
-def beside(*added: Manifest, path: str | None = None) -> Edit:
-    """More objects: each in a file of its own, or all at the start of the first file."""
+def add_manifests(*added: Manifest, path: str | None = None) -> Edit:
+    """Return an edit that adds manifests to the file `path`, by default to the first file."""
 
     def edit(manifests: list[Manifest]) -> Mapping[str, bytes]:
         files = one_file_each(manifests)
@@ -48,16 +48,16 @@ def beside(*added: Manifest, path: str | None = None) -> Edit:
 
 
 def reverse_keys(value: Any) -> Any:
-    """The same value with the keys of every mapping in reverse order."""
+    """Reverse the key order of every nested mapping."""
     if isinstance(value, dict):
         return {key: reverse_keys(value[key]) for key in reversed(value)}
     return [reverse_keys(item) for item in value] if isinstance(value, list) else value
 
 
-def write_defaults(one: Manifest) -> None:
-    """Write out what an API server would set."""
-    spec = one.get("spec") or {}
-    match one["kind"]:
+def write_defaults(manifest: Manifest) -> None:
+    """Set the defaults that an API server would set."""
+    spec = manifest.get("spec") or {}
+    match manifest["kind"]:
         case "ModelConfig":
             spec.setdefault("provider", "OpenAI")
             for block, fields in make.DEFAULTS.items():
@@ -76,27 +76,27 @@ def write_defaults(one: Manifest) -> None:
                     tool["agent"].setdefault("isolation", "Shared")
 
 
-def write_nulls(one: Manifest) -> None:
-    """Write null for optional fields that are not there."""
+def write_nulls(manifest: Manifest) -> None:
+    """Set missing optional fields to null."""
     optional = {
         "AgentTemplate": ["description", "skills", "plugins"],
         "Harness": ["env"],
         "ModelConfig": ["defaultHeaders", "tls"],
         "RemoteMCPServer": ["headersFrom", "tls"],
     }
-    for name in optional.get(one["kind"], ()):
-        one["spec"].setdefault(name, None)
+    for name in optional.get(manifest["kind"], ()):
+        manifest["spec"].setdefault(name, None)
 
 
-def annotate(one: Manifest) -> None:
-    """Add what other tools write into metadata."""
-    one["metadata"]["annotations"] = {"example.com/owner": "someone"}
+def annotate(manifest: Manifest) -> None:
+    """Add an unrelated annotation."""
+    manifest["metadata"]["annotations"] = {"example.com/owner": "someone"}
 
 
 def _as_json(manifests: list[Manifest]) -> dict[str, bytes]:
     return {
-        path: json.dumps(one, indent=1).encode()
-        for path, one in zip(one_file_each(manifests), manifests, strict=True)
+        path: json.dumps(manifest, indent=1).encode()
+        for path, manifest in zip(one_file_each(manifests), manifests, strict=True)
     }
 
 
@@ -119,21 +119,22 @@ EDITS: Final[dict[str, Edit]] = {
     ),
     "document marks": in_every_text(lambda text: b"---\n" + text + b"...\n---\n# nothing\n"),
     "a byte order mark": in_every_text(lambda text: b"\xef\xbb\xbf" + text),
-    "line ends of Windows": in_every_text(lambda text: text.replace(b"\n", b"\r\n")),
+    "CRLF line endings": in_every_text(lambda text: text.replace(b"\n", b"\r\n")),
     "JSON in place of YAML": _as_json,
-    "one List of all": _as_lists,
-    "keys in another order": lambda manifests: one_file_each([reverse_keys(one) for one in manifests]),
+    "a single List": _as_lists,
+    "keys in another order": lambda manifests: one_file_each(
+        [reverse_keys(manifest) for manifest in manifests]
+    ),
     "defaults written out": in_every_manifest(write_defaults),
     "nulls written out": in_every_manifest(write_nulls),
     "annotations": in_every_manifest(annotate),
-    "neighbours in the same file": beside(*_UNUSED),
-    "neighbours in another file": beside(*_UNUSED, path="another/file.yml"),
-    "a file that another program understands": lambda manifests: {
+    "unused objects in the same file": add_manifests(*_UNUSED),
+    "unused objects in another file": add_manifests(*_UNUSED, path="another/file.yml"),
+    "a Helm template": lambda manifests: {
         **one_file_each(manifests),
         "chart/templates/one.yaml": b"{{- if .Values.on }}\nkind: Secret\n{{- end }}\n",
     },
 }
-"""Every edit by what a reviewer would call it."""
 
 EXPLICIT_CONFIG: Final[dict[str, Any]] = copy.deepcopy(CONFIG)
 """The configuration with every default written out."""

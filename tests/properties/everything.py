@@ -1,4 +1,4 @@
-"""A repository that uses every kind of input, and edits of it that must show in the output."""
+"""A repository that uses every kind of input, and edits that must change its output."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def objects() -> list[Manifest]:
-    """Two namespaces that use every kind of input."""
+    """Return the manifests of two namespaces, one per API version."""
     return [*_namespace("team", "v1alpha2", "OpenAI"), *_namespace("other", "v1alpha3", "Bedrock")]
 
 
@@ -47,12 +47,12 @@ def _namespace(name: str, version: str, provider: str) -> list[Manifest]:
 
 
 def _set(kind: str, name: str, *steps: str | int, to: object) -> Callable[[list[Manifest]], None]:
-    """Sets one field of the objects with this kind and name in both namespaces."""
+    """Return an edit that sets one field of the named object in both namespaces."""
 
     def edit(manifests: list[Manifest]) -> None:
-        for one in manifests:
-            if one["kind"] == kind and one["metadata"]["name"] == name:
-                value: Any = one
+        for manifest in manifests:
+            if manifest["kind"] == kind and manifest["metadata"]["name"] == name:
+                value: Any = manifest
                 for step in steps[:-1]:
                     value = value[step]
                 value[steps[-1]] = to
@@ -64,7 +64,7 @@ RELATED: Final[dict[str, Callable[[list[Manifest]], None]]] = {
     "a prompt in a ConfigMap": _set("ConfigMap", "texts", "data", "rules", to="Other."),
     "a header in a ConfigMap": _set("ConfigMap", "texts", "data", "agent", to="other/1"),
     "a prompt": _set("AgentTemplate", "critic", "spec", "systemPrompt", to="Other."),
-    "a prompt that is no template": _set("AgentTemplate", "lead", "spec", "promptTemplate", to=None),
+    "templating disabled": _set("AgentTemplate", "lead", "spec", "promptTemplate", to=None),
     "a description": _set("AgentTemplate", "helper", "spec", "description", to="Other."),
     "a label": _set("AgentTemplate", "helper", "metadata", "labels", "tier", to="two"),
     "the tools of a server": _set("AgentTemplate", "lead", "spec", "tools", 0, "mcp", "tools", to=["a"]),
@@ -102,11 +102,11 @@ RELATED: Final[dict[str, Callable[[list[Manifest]], None]]] = {
         "Harness", "runtime", "spec", "workload", "image", to=f"registry.example.com/x@sha256:{make.ZEROS}"
     ),
 }
-"""Every edit of `objects` that changes what some pair depends on."""
+"""Edits that each change an input of at least one pair."""
 
 RELATED_SETTINGS: Final[dict[str, dict[str, Any]]] = {
     "controller": {"controller": {"name": "other", "namespace": "kagent"}},
-    "its namespace": {"controller": {"name": "kagent-controller", "namespace": "other"}},
+    "controller namespace": {"controller": {"name": "kagent-controller", "namespace": "other"}},
     "tools": {"tools": {"url": "https://other:1"}},
     "region": {"artifacts": {"s3": {"region": "eu-west-1"}}},
     "endpoint": {"artifacts": {"s3": {"region": "eu-central-1", "endpoint": "https://other.example.com"}}},
@@ -120,11 +120,11 @@ RELATED_SETTINGS: Final[dict[str, dict[str, Any]]] = {
         }.items()
     },
 }
-"""Every setting of RenderConfig that the output depends on, with another value."""
+"""A changed value for each RenderConfig setting that affects the output."""
 
 
 def edited(edit: Callable[[list[Manifest]], None]) -> list[Manifest]:
-    """`objects` after an edit."""
+    """Return a copy of the manifests with `edit` applied."""
     found = copy.deepcopy(objects())
     edit(found)
     return found

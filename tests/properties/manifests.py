@@ -1,4 +1,4 @@
-"""Manifests as values: one of everything that a pair can depend on."""
+"""Builders for every kind of manifest that a pair can depend on."""
 
 from __future__ import annotations
 
@@ -37,11 +37,11 @@ DEFAULTS: Final[dict[str, tuple[tuple[str, Any], ...]]] = {
     "sapAICore": (("resourceGroup", "default"),),
     "foundry": (("apiVersion", "2024-10-21"),),
 }
-"""What an API server sets where a provider's block leaves it out."""
+"""The defaults that an API server sets in each provider block."""
 
 
 def manifest(api: str, kind: str, name: str, namespace: str = "team", **content: Any) -> Manifest:
-    """One object; `content` stands beside its metadata, and `labels` in it."""
+    """Build a manifest. `labels` goes into the metadata; other keywords become top-level fields."""
     metadata = {"namespace": namespace, "name": name}
     if labels := content.pop("labels", None):
         metadata["labels"] = labels
@@ -49,7 +49,7 @@ def manifest(api: str, kind: str, name: str, namespace: str = "team", **content:
 
 
 def harness(version: str, name: str, namespace: str = "team", env: list[Any] | None = None) -> Manifest:
-    """A Harness that admits every template of its namespace."""
+    """Build a Harness that admits every template in its namespace."""
     spec: dict[str, Any] = {
         "python" if version == "v1alpha2" else "kagent": {},
         "workload": {"image": IMAGE},
@@ -66,7 +66,7 @@ def harness(version: str, name: str, namespace: str = "team", env: list[Any] | N
 
 
 def template(version: str, name: str, harnesses: list[str], namespace: str = "team", **spec: Any) -> Manifest:
-    """An AgentTemplate; it includes `harnesses` where its dialect has a list of them."""
+    """Build an AgentTemplate. `harnesses` applies only to v1alpha2."""
     content: dict[str, Any] = {"modelConfig": {"name": "model"}, **spec}
     if version == "v1alpha2":
         content["harnesses"] = {"include": [{"name": one} for one in harnesses]}
@@ -76,19 +76,19 @@ def template(version: str, name: str, harnesses: list[str], namespace: str = "te
 
 
 def model(version: str, provider: str, name: str = "model", namespace: str = "team") -> Manifest:
-    """A ModelConfig of `provider`."""
+    """Build a ModelConfig for `provider`."""
     spec = {"model": f"{name}-1", "provider": provider, **copy.deepcopy(PROVIDERS[provider])}
     return manifest(f"kagent.dev/{version}", "ModelConfig", name, namespace, spec=spec)
 
 
 def server(version: str, name: str, namespace: str = "team", **spec: Any) -> Manifest:
-    """A RemoteMCPServer at an address of its own."""
+    """Build a RemoteMCPServer whose URL is derived from its name."""
     content = {"description": name, "url": f"https://{name}.example.com/mcp", **spec}
     return manifest(f"kagent.dev/{version}", "RemoteMCPServer", name, namespace, spec=content)
 
 
 def agent(name: str, target: str, isolation: str | None = None) -> dict[str, Any]:
-    """A binding to another template; without an isolation it is Shared."""
+    """Build a binding to another template, Shared by default."""
     binding: dict[str, Any] = {
         "name": name,
         "description": f"asks {target}",
@@ -100,23 +100,23 @@ def agent(name: str, target: str, isolation: str | None = None) -> dict[str, Any
 
 
 def mcp(name: str, *tools: str, kind: str = "RemoteMCPServer") -> dict[str, Any]:
-    """A binding to tools of an MCP server."""
+    """Build a binding to the tools of an MCP server."""
     return {"mcp": {"server": {"kind": kind, "name": name}, "tools": list(tools)}}
 
 
 def plugin(version: str) -> dict[str, Any]:
-    """Skills of the plugin that `repository.write` vendors."""
+    """Select a skill from the vendored plugin."""
     return {"source": {"bucket": {"s3": plugin_object(version)}}, "skills": ["code-review"]}
 
 
 def plugin_object(version: str) -> dict[str, str]:
-    """The S3 object of the vendored plugin; v1alpha3 has to name an endpoint."""
+    """Return the vendored plugin's S3 location. v1alpha3 requires an endpoint."""
     found = {"bucket": "agent-content", "key": "plugins/practices.zip", "versionId": "one"}
     return found if version == "v1alpha2" else {**found, "endpoint": "https://s3.example.com"}
 
 
 def supporting(namespace: str = "team") -> list[Manifest]:
-    """The ConfigMap and the Secret that the objects above refer to."""
+    """Build the ConfigMap and Secret that the other manifests reference."""
     texts = {
         "prompt": "Read this first.\n\nThen that: ${HOME} and $${HOME}.\n",
         "rules": "Mind {{ .AgentTemplateName }}'s äöü.",

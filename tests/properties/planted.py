@@ -1,4 +1,4 @@
-"""Repositories with one credential in each, at a place where people put them."""
+"""Repositories that each contain a credential in a place where users might put one."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.properties.manifests import Manifest
 from tests.properties.repositories import CONFIG, one_file_each, text_of
 
 WORD: Final = "sk-Pl4ntedQ7vZ2mX9cR5tK8wB3nJ6hL1"
-"""A credential by its shape; wherever a case says `WORD`, this is written."""
+"""A realistic credential. It replaces the text `WORD` in every case."""
 
 ENCODED: Final = base64.b64encode(WORD.encode()).decode()
 
@@ -25,19 +25,19 @@ BASE: Final = [
 
 
 def _files(*manifests: Manifest) -> Files:
-    """The base with these in place of what has their identity, or added to it."""
+    """Return the base repository with `manifests` added or replaced."""
     found = {path: content.decode() for path, content in one_file_each([*BASE, *manifests]).items()}
     return {"kagent-render.yaml": text_of([CONFIG]).decode(), **found}
 
 
-def _joined(*manifests: Manifest) -> Files:
+def _single_file(*manifests: Manifest) -> Files:
     return {
         "kagent-render.yaml": text_of([CONFIG]).decode(),
         "all.yaml": text_of([*manifests, *BASE]).decode(),
     }
 
 
-def _beside(text: str, path: str = "secret.yaml") -> Files:
+def _with_file(text: str, path: str = "secret.yaml") -> Files:
     return {**_files(), path: text}
 
 
@@ -71,19 +71,19 @@ def _server(url: str, **spec: Any) -> tuple[Manifest, Manifest]:
     )
 
 
-def _configured(**spec: Any) -> Files:
+def _with_config(**spec: Any) -> Files:
     config = {**CONFIG, "spec": {**CONFIG["spec"], **spec}}
     return {**_files(), "kagent-render.yaml": text_of([config]).decode()}
 
 
 _HEAD: Final = "apiVersion: v1\nkind: Secret\nmetadata: {namespace: team, name: llm}\n"
-_FAULTY: Final = make.template("v1alpha2", "faulty", ["nobody"], extra=1)
+_INVALID: Final = make.template("v1alpha2", "faulty", ["missing"], extra=1)
 
 SECRETS: Final[dict[str, Files]] = {
     "data in another file": _files(_secret(data={"token": ENCODED})),
     "stringData in another file": _files(_secret(stringData={"token": WORD})),
-    "data in the same file": _joined(_secret(data={"token": ENCODED}), _FAULTY),
-    "stringData in the same file": _joined(_secret(stringData={"token": WORD}), _FAULTY),
+    "data in the same file": _single_file(_secret(data={"token": ENCODED}), _INVALID),
+    "stringData in the same file": _single_file(_secret(stringData={"token": WORD}), _INVALID),
     "an annotation of kubectl": _files(
         make.manifest("v1", "Secret", "llm", data={})
         | {
@@ -94,34 +94,34 @@ SECRETS: Final[dict[str, Files]] = {
             }
         }
     ),
-    "a List": _beside(
+    "a List": _with_file(
         json.dumps({"apiVersion": "v1", "kind": "List", "items": [_secret(stringData={"token": WORD})]})
     ),
-    "data that is a list": _beside(_HEAD + "data: [WORD]"),
-    "data that is text": _beside(_HEAD + "data: WORD\nstringData: WORD"),
-    "a field that Secrets do not have": _beside(_HEAD + "dta: {token: WORD}"),
-    "no namespace": _beside("apiVersion: v1\nkind: Secret\nmetadata: {name: llm}\nstringData: {a: WORD}"),
-    "no metadata": _beside("apiVersion: v1\nkind: Secret\nstringData: {a: WORD}"),
-    "metadata that is text": _beside("apiVersion: v1\nkind: Secret\nmetadata: WORD\n"),
-    "a name that is a list": _beside(
+    "data that is a list": _with_file(_HEAD + "data: [WORD]"),
+    "data that is text": _with_file(_HEAD + "data: WORD\nstringData: WORD"),
+    "a field that Secrets do not have": _with_file(_HEAD + "dta: {token: WORD}"),
+    "no namespace": _with_file("apiVersion: v1\nkind: Secret\nmetadata: {name: llm}\nstringData: {a: WORD}"),
+    "no metadata": _with_file("apiVersion: v1\nkind: Secret\nstringData: {a: WORD}"),
+    "metadata that is text": _with_file("apiVersion: v1\nkind: Secret\nmetadata: WORD\n"),
+    "a name that is a list": _with_file(
         "apiVersion: v1\nkind: Secret\nmetadata: {name: [WORD], namespace: WORD}"
     ),
     "two Secrets of one name that a model needs": {
-        **_joined(_model("Bedrock"), _secret("aws", data={"AWS_ACCESS_KEY_ID": ENCODED})),
+        **_single_file(_model("Bedrock"), _secret("aws", data={"AWS_ACCESS_KEY_ID": ENCODED})),
         "again.yaml": text_of([_secret("aws", stringData={"AWS_SECRET_ACCESS_KEY": WORD})]).decode(),
     },
     "a SealedSecret": _files(
         make.manifest("bitnami.com/v1alpha1", "SealedSecret", "llm", spec={"encryptedData": {"token": WORD}})
     ),
 }
-"""Secrets that are YAML."""
+"""Secrets in valid YAML."""
 
 _BROKEN: Final = {
     "an unknown alias": "token: *WORD",
     "a tag": "token: !WORD x",
     "a long tag": "token: !<tag:WORD> x",
-    "an anchor and nothing": "token: &WORD *x",
-    "a character that may not begin": "token: @WORD",
+    "an anchor on an alias": "token: &WORD *x",
+    "a reserved first character": "token: @WORD",
     "a block header": "token: |WORD",
     "an escape": 'token: "\\WORD"',
     "a quote that does not end": 'token: "WORD',
@@ -138,25 +138,27 @@ _BROKEN: Final = {
 }
 
 BROKEN: Final = {
-    **{name: _beside(f"{_HEAD}stringData:\n  {line}\n") for name, line in _BROKEN.items()},
+    **{name: _with_file(f"{_HEAD}stringData:\n  {line}\n") for name, line in _BROKEN.items()},
     **{
-        f"{name}, beside a template": _beside(
-            f"{text_of([_FAULTY]).decode()}---\n{_HEAD}stringData:\n  {line}\n", "all.yaml"
+        f"{name}, beside a template": _with_file(
+            f"{text_of([_INVALID]).decode()}---\n{_HEAD}stringData:\n  {line}\n", "all.yaml"
         )
         for name, line in _BROKEN.items()
     },
-    "a directive": _beside(f"%WORD 1\n---\n{_HEAD}"),
-    "a kind that is quoted oddly": _beside('apiVersion: v1\n"kind": "Sec\\u0072et"\nstringData: {a: "WORD}'),
-    "no kind at all": _beside('apiVersion: v1\nstringData: {a: "WORD'),
+    "a directive": _with_file(f"%WORD 1\n---\n{_HEAD}"),
+    "a kind that is quoted oddly": _with_file(
+        'apiVersion: v1\n"kind": "Sec\\u0072et"\nstringData: {a: "WORD}'
+    ),
+    "no kind at all": _with_file('apiVersion: v1\nstringData: {a: "WORD'),
 }
-"""Secrets that no YAML reader takes."""
+"""Secrets in invalid YAML."""
 
 _USER: Final = "https://someone:WORD@host.example.com/x"
 _ODD: Final = "https:\\\\someone:WORD@host.example.com"
 
 ADDRESSES: Final = {
     "git": _files(_git(_USER)),
-    "git, oddly": _files(_git(_ODD)),
+    "git with backslashes": _files(_git(_ODD)),
     "git with a token as the user": _files(_git("https://WORD@host.example.com/x")),
     "oci": _files(_template(skills=[{"name": "s", "source": {"oci": f"u:WORD@host/x@sha256:{make.ZEROS}"}}])),
     "oci without a digest": _files(_template(skills=[{"name": "s", "source": {"oci": "u:WORD@host/x"}}])),
@@ -195,21 +197,21 @@ ADDRESSES: Final = {
         make.harness("v1alpha2", "runtime")
         | {"spec": {"python": {}, "workload": {"image": f"u:WORD@host/x@sha256:{make.ZEROS}"}}}
     ),
-    "tools": _configured(tools={"url": _USER}),
-    "S3 of the configuration": _configured(artifacts={"s3": {"endpoint": _USER}}),
-    "snapshots of the configuration": _configured(
+    "tools": _with_config(tools={"url": _USER}),
+    "S3 of the configuration": _with_config(artifacts={"s3": {"endpoint": _USER}}),
+    "snapshots of the configuration": _with_config(
         substrate={**CONFIG["spec"]["substrate"], "snapshotLocation": _USER}
     ),
-    "pause image of the configuration": _configured(
+    "pause image of the configuration": _with_config(
         substrate={**CONFIG["spec"]["substrate"], "pauseImage": f"u:WORD@host/x@sha256:{make.ZEROS}"}
     ),
-    "images of the configuration": _configured(images={"python": f"u:WORD@host/x@sha256:{make.ZEROS}"}),
-    "mirror": _configured(artifacts={"oci": {"mirrors": {"ghcr.io": _USER}}}),
-    "mirrored registry": _configured(artifacts={"oci": {"mirrors": {"u:WORD@ghcr.io": "x"}}}),
-    "insecure registry": _configured(artifacts={"oci": {"insecure": ["u:WORD@host"]}}),
-    "a field that the configuration does not have": _configured(token="WORD"),
+    "images of the configuration": _with_config(images={"python": f"u:WORD@host/x@sha256:{make.ZEROS}"}),
+    "mirror": _with_config(artifacts={"oci": {"mirrors": {"ghcr.io": _USER}}}),
+    "mirrored registry": _with_config(artifacts={"oci": {"mirrors": {"u:WORD@ghcr.io": "x"}}}),
+    "insecure registry": _with_config(artifacts={"oci": {"insecure": ["u:WORD@host"]}}),
+    "a field that the configuration does not have": _with_config(token="WORD"),
 }
-"""URLs with user information; none of these may prepare."""
+"""URLs with user information. All must fail to render."""
 
 _QUERY: Final = "https://host.example.com/x?access_token=WORD"
 
@@ -244,7 +246,7 @@ QUERIES: Final = {
     "MCP server with another scheme": _files(*_server("ftp://host.example.com/x?access_token=WORD")),
     "MCP server with TLS": _files(*_server("http://host.example.com/x?access_token=WORD", tls={})),
     "model with another scheme": _files(_model("OpenAI", openAI={"baseUrl": "ftp://h/x?access_token=WORD"})),
-    "tools of the configuration": _configured(tools={"url": "ftp://h/x?access_token=WORD"}),
+    "tools of the configuration": _with_config(tools={"url": "ftp://h/x?access_token=WORD"}),
 }
 """URLs with a credential in their query, in repositories that fail."""
 
@@ -261,7 +263,7 @@ FAULTY_LITERALS: Final = {
     "env that is a list": _files(_with_env({"name": "A", "value": ["WORD"]})),
     "env twice": _files(_with_env({"name": "A", "value": "WORD"}, {"name": "A", "value": "WORD"})),
     "env with a reserved name": _files(_with_env({"name": "PORT", "value": "WORD"})),
-    "env in one line with another fault": {
+    "env in one line with another error": {
         **_files(),
         "harness.yaml": _in_one_line(
             make.manifest(
@@ -288,14 +290,14 @@ FAULTY_LITERALS: Final = {
         )
     ),
 }
-"""Literals in manifests that are not valid, or that may not be written."""
+"""Credential literals in manifests that are rejected."""
 
 LITERALS: Final = {
     "env": _files(_with_env({"name": "API_TOKEN", "value": "WORD"})),
     "header": _files(*_server("https://h/x", headersFrom=[{"name": "Authorization", "value": "WORD"}])),
     "header of a model": _files(_model("OpenAI", defaultHeaders={"Authorization": "WORD"})),
 }
-"""Literals that are written to the ActorTemplate because that is what they say."""
+"""Credential literals that are valid, and are therefore written to the ActorTemplate."""
 
 UNREACHABLE: Final = _files(
     _template(
@@ -316,4 +318,4 @@ UNREACHABLE: Final = _files(
         ]
     )
 )
-"""A plugin in an object store that nobody runs."""
+"""A plugin in an unreachable object store."""

@@ -1,4 +1,4 @@
-"""PlatformAgents and plugins as values, alone and as generated repositories."""
+"""Builders and Hypothesis strategies for PlatformAgents and AgentPlugins."""
 
 from __future__ import annotations
 
@@ -47,20 +47,22 @@ HARNESSES: Final[tuple[dict[str, Any], ...]] = (
 
 
 def agent(name: str, namespace: str = "team", **spec: Any) -> Manifest:
-    """A PlatformAgent; `harness` is added to what every one has."""
+    """Build a PlatformAgent. `harness` is merged with the required fields."""
     harness = {"clusterName": "c", "location": "l", "projectId": "p", **spec.pop("harness", {})}
     return make.manifest(API, "PlatformAgent", name, namespace, spec={"harness": harness, **spec})
 
 
-def plugin(name: str, of: str, namespace: str = "team", **spec: Any) -> Manifest:
-    """A plugin whose image has a digest."""
+def plugin(name: str, agent_name: str, namespace: str = "team", **spec: Any) -> Manifest:
+    """Build an AgentPlugin whose image is pinned by digest."""
     image = f"registry.example.com/plugins/{name}@sha256:{make.ZEROS}"
-    return make.manifest(API, "AgentPlugin", name, namespace, spec={"agentRef": of, "image": image, **spec})
+    return make.manifest(
+        API, "AgentPlugin", name, namespace, spec={"agentRef": agent_name, "image": image, **spec}
+    )
 
 
 @st.composite
 def platform_agents(draw: Callable[..., Any], namespace: str = "team") -> list[Manifest]:
-    """One or two agents with up to five plugins, none of which is at fault."""
+    """Generate one or two agents with up to five valid plugins."""
     names = draw(st.sampled_from([["keeper"], ["keeper", "concierge"]]))
     agents = [
         agent(name, namespace, harness=draw(st.sampled_from(HARNESSES)), **draw(st.sampled_from(SPECS)))

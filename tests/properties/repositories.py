@@ -1,4 +1,4 @@
-"""Repositories made of manifests: generated ones, ways to lay them out in files, and their rendering."""
+"""Generate, write and render repositories for the property tests."""
 
 from __future__ import annotations
 
@@ -38,12 +38,12 @@ _STORE: Final = ".kagent/artifacts"
 
 
 def text_of(manifests: Iterable[Manifest]) -> bytes:
-    """Manifests as one YAML stream in block style."""
+    """Serialize manifests as one block-style YAML stream."""
     return yaml.dump_all(manifests, Dumper=yaml.CSafeDumper, sort_keys=False, allow_unicode=True).encode()
 
 
 def one_file_each(manifests: Sequence[Manifest]) -> dict[str, bytes]:
-    """Every manifest in a file that is named for it."""
+    """Put each manifest in a separate file."""
     return {
         f"{m['metadata']['namespace']}/{m['kind']}-{m['metadata']['name']}.yaml": text_of([m])
         for m in manifests
@@ -51,7 +51,7 @@ def one_file_each(manifests: Sequence[Manifest]) -> dict[str, bytes]:
 
 
 def write(directory: Path, files: Files, config: Mapping[str, Any] = CONFIG) -> Path:
-    """A root with these sources in place of what it had; the plugin of the example is vendored."""
+    """Replace a project's sources with `files` and vendor the example plugin."""
     for path in source_paths(directory):
         path.unlink()
     for name, content in {"kagent-render.yaml": text_of([dict(config)]), **files}.items():
@@ -63,7 +63,7 @@ def write(directory: Path, files: Files, config: Mapping[str, Any] = CONFIG) -> 
 
 
 def source_paths(directory: Path) -> list[Path]:
-    """Every source file of a root."""
+    """Return the paths of a project's source files."""
     kept = {"rendered", ".git", ".kagent"}
     return [
         path
@@ -86,19 +86,19 @@ def _vendor(store: Path) -> None:
 
 
 def render(directory: Path, *flags: str, stdin: bytes | None = None) -> dict[str, bytes]:
-    """Render a root that is expected to be valid, and give its whole output."""
+    """Render a valid project and return all output files."""
     done = run("render", "--offline", "--allow-empty", *flags, cwd=directory, stdin=stdin)
     assert done.status == 0, done.err
     return tree(directory / "rendered")
 
 
 def check(directory: Path, *flags: str) -> Run:
-    """Check a root without a network."""
+    """Run `check --offline`."""
     return run("check", "--offline", *flags, cwd=directory)
 
 
 def pair_of(path: str) -> tuple[str, ...] | None:
-    """The pair that a path of the output belongs to."""
+    """Return the pair that an output path belongs to, if any."""
     parts = path.split("/")
     return tuple(parts[:3]) if len(parts) > 3 else None
 
@@ -118,7 +118,7 @@ PROMPTS: Final[tuple[dict[str, Any], ...]] = (
 
 @st.composite
 def namespaces(draw: Callable[..., Any], namespace: str = "team") -> list[Manifest]:
-    """Every object of one namespace that prepares: each template is a root with every Harness."""
+    """Generate a valid namespace in which every template pairs with every Harness."""
     version = draw(st.sampled_from(["v1alpha2", "v1alpha3"]))
     names = draw(st.sampled_from([["runtime"], ["runtime", "other.runtime"]]))
     env = draw(st.lists(st.sampled_from(make.ENV), unique_by=lambda entry: entry["name"]))
@@ -138,24 +138,24 @@ def namespaces(draw: Callable[..., Any], namespace: str = "team") -> list[Manife
 def _templates(
     draw: Callable[..., Any], version: str, harnesses: list[str], namespace: str
 ) -> list[Manifest]:
-    """Up to four templates; each binds only later ones, Shared where those hold nothing Shared."""
+    """Generate up to four templates without cycles or nested Shared bindings."""
     count = draw(st.integers(1, 4))
-    made: list[Manifest] = []
-    holds_shared: dict[int, bool] = {}
+    templates: list[Manifest] = []
+    has_shared_child: dict[int, bool] = {}
     for number in reversed(range(count)):
         later = list(range(number + 1, count))
         targets = draw(st.lists(st.sampled_from(later), unique=True, max_size=2)) if later else []
         tools, shares = [], False
         for target in targets:
-            isolations = ["Dedicated"] if holds_shared[target] else ["Dedicated", "Shared", None]
+            isolations = ["Dedicated"] if has_shared_child[target] else ["Dedicated", "Shared", None]
             isolation = draw(st.sampled_from(isolations))
             shares |= isolation != "Dedicated"
             tools.append(make.agent(f"ask-{number}-{target}", f"agent-{target}", isolation))
-        holds_shared[number] = shares
+        has_shared_child[number] = shares
         spec = draw(_behaviour(version))
         spec["tools"] = [*spec["tools"], *tools]
-        made.append(make.template(version, f"agent-{number}", harnesses, namespace, **spec))
-    return made
+        templates.append(make.template(version, f"agent-{number}", harnesses, namespace, **spec))
+    return templates
 
 
 @st.composite
@@ -173,6 +173,6 @@ def _behaviour(draw: Callable[..., Any], version: str) -> dict[str, Any]:
 
 @st.composite
 def repositories(draw: Callable[..., Any]) -> list[Manifest]:
-    """The objects of one or two namespaces."""
+    """Generate the manifests of one or two namespaces."""
     count = draw(st.sampled_from([1, 1, 2]))
     return [one for name in ["team", "other"][:count] for one in draw(namespaces(name))]

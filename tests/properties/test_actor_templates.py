@@ -1,4 +1,4 @@
-"""Every ActorTemplate that is written is what the June resource's API server stores, to the byte."""
+"""Rendered ActorTemplates pass the upstream CRD's validation and need no defaulting."""
 
 from __future__ import annotations
 
@@ -39,17 +39,17 @@ def actor_templates(output: Mapping[str, bytes]) -> list[dict[str, Any]]:
     ]
 
 
-def assert_all_stored_as_written(oracle: CrdOracle, output: Mapping[str, bytes], least: int = 1) -> None:
+def assert_all_stored_as_written(oracle: CrdOracle, output: Mapping[str, bytes], minimum: int = 1) -> None:
     found = actor_templates(output)
-    assert len(found) >= least
-    for one in found:
-        assert_stored_as_written(oracle, one)
+    assert len(found) >= minimum
+    for manifest in found:
+        assert_stored_as_written(oracle, manifest)
 
 
-def assert_stored_as_written(oracle: CrdOracle, one: dict[str, Any]) -> None:
-    verdict = oracle.validate("ate.dev_actortemplates.yaml", "v1alpha1", one)
-    assert not verdict.refused, (one, verdict)
-    assert verdict.defaulted == one
+def assert_stored_as_written(oracle: CrdOracle, manifest: dict[str, Any]) -> None:
+    verdict = oracle.validate("ate.dev_actortemplates.yaml", "v1alpha1", manifest)
+    assert not verdict.refused, (manifest, verdict)
+    assert verdict.defaulted == manifest
 
 
 def test_the_example(oracle: CrdOracle, tmp_path: Path) -> None:
@@ -85,9 +85,10 @@ def test_servers_of_every_shape(oracle: CrdOracle, tmp_path: Path) -> None:
             "kagent.dev/v1alpha1", "MCPServer", "deployed", spec={"deployment": {"image": "x", "port": 3001}}
         ),
     ]
-    names = [one["metadata"]["name"] for one in servers]
+    names = [manifest["metadata"]["name"] for manifest in servers]
     tools = [
-        make.mcp(name, f"run_{name}", kind=one["kind"]) for name, one in zip(names, servers, strict=True)
+        make.mcp(name, f"run_{name}", kind=manifest["kind"])
+        for name, manifest in zip(names, servers, strict=True)
     ]
     objects = [
         make.harness("v1alpha2", "runtime"),
@@ -119,8 +120,8 @@ def test_dedicated_boundaries_below_shared_ones(oracle: CrdOracle, tmp_path: Pat
     assert_all_stored_as_written(oracle, output, 7)
 
 
-def written(target: str) -> list[Any]:
-    """Every manifest for a target that the unit tests have written."""
+def saved_templates(target: str) -> list[Any]:
+    """Return the manifests that the unit tests rendered for a target."""
     assert RENDERED_TEMPLATES_DIR is not None
     found = (
         yaml.load(file.read_bytes(), yaml.CSafeLoader)
@@ -130,39 +131,40 @@ def written(target: str) -> list[Any]:
 
 
 after_unit_tests = pytest.mark.skipif(
-    RENDERED_TEMPLATES_DIR is None, reason="judges what `make unit` keeps; run `make unit integration`"
+    RENDERED_TEMPLATES_DIR is None or not RENDERED_TEMPLATES_DIR.exists(),
+    reason="run `make test` before `make test-integration`",
 )
 
 
 @after_unit_tests
-def test_whatever_any_test_has_written(oracle: CrdOracle) -> None:
-    kept = written("ate.dev/v1alpha1")
-    assert len(kept) > 100
-    for manifest in kept:
+def test_custom_resources_rendered_by_unit_tests_are_valid(oracle: CrdOracle) -> None:
+    templates = saved_templates("ate.dev/v1alpha1")
+    assert len(templates) > 100
+    for manifest in templates:
         assert_stored_as_written(oracle, manifest)
 
 
 @after_unit_tests
-def test_whatever_any_test_has_written_for_substrate_s_own_api() -> None:
-    kept = written("ateapi/v0.4")
-    assert len(kept) > 20
-    for manifest in kept:
+def test_ateapi_templates_rendered_by_unit_tests_are_valid() -> None:
+    templates = saved_templates("ateapi/v0.4")
+    assert len(templates) > 20
+    for manifest in templates:
         assert not isinstance(faults := read_template(manifest), list), faults
 
 
-FAULTS: dict[str, Callable[[dict[str, Any]], object]] = {
+INVALID_EDITS: dict[str, Callable[[dict[str, Any]], object]] = {
     "a required field is missing": lambda spec: spec.pop("pauseImage"),
-    "a field of another generation": lambda spec: spec.update(timeoutSeconds=1),
+    "a field of another API version": lambda spec: spec.update(timeoutSeconds=1),
     "an image without a digest": lambda spec: spec["containers"][0].update(image="unpinned:latest"),
     "a default that is not written out": lambda spec: spec.pop("sandboxClass"),
 }
 
 
-@pytest.mark.parametrize("break_spec", FAULTS.values(), ids=FAULTS)
-def test_the_judge_notices(
+@pytest.mark.parametrize("break_spec", INVALID_EDITS.values(), ids=INVALID_EDITS)
+def test_oracle_detects_an_invalid_template(
     oracle: CrdOracle, tmp_path: Path, break_spec: Callable[[dict[str, Any]], object]
 ) -> None:
-    one = actor_templates(render(copy_example(tmp_path / "example", rendered=False)))[0]
-    break_spec(one["spec"])
-    verdict = oracle.validate("ate.dev_actortemplates.yaml", "v1alpha1", one)
-    assert verdict.refused or verdict.defaulted != one
+    manifest = actor_templates(render(copy_example(tmp_path / "example", rendered=False)))[0]
+    break_spec(manifest["spec"])
+    verdict = oracle.validate("ate.dev_actortemplates.yaml", "v1alpha1", manifest)
+    assert verdict.refused or verdict.defaulted != manifest

@@ -1,4 +1,4 @@
-"""The output in Git, merged as people merge, and in kustomize, built as GitOps tools build it."""
+"""Rendered output merges with plain Git and builds with kustomize."""
 
 from __future__ import annotations
 
@@ -21,14 +21,12 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 
-pytestmark = pytest.mark.process
-
 AGENTS = "agents/specialists.yaml"
 
 
 @pytest.fixture
 def repository(tmp_path: Path) -> Path:
-    """The example as a repository of its own, rendered and committed."""
+    """Commit the rendered example to a new repository."""
     root = copy_example(tmp_path / "repository")
     commit(root, "the example")
     return root
@@ -40,7 +38,7 @@ def commit(root: Path, message: str) -> None:
 
 
 def on_branch(root: Path, name: str, sources: Mapping[str, bytes]) -> None:
-    """A branch off `main` with these sources, rendered."""
+    """Create a branch from `main`, write `sources`, render and commit."""
     git(root, "checkout", "--quiet", "-b", name, "main")
     for path, content in sources.items():
         (root / path).write_bytes(content)
@@ -48,14 +46,14 @@ def on_branch(root: Path, name: str, sources: Mapping[str, bytes]) -> None:
     commit(root, name)
 
 
-def reworded(path: str, old: str, new: str) -> dict[str, bytes]:
+def edit_source(path: str, old: str, new: str) -> dict[str, bytes]:
     text = (EXAMPLE / path).read_text()
     assert old in text
     return {path: text.replace(old, new).encode()}
 
 
-def added(name: str) -> dict[str, bytes]:
-    """A new template in a file of its own."""
+def new_template(name: str) -> dict[str, bytes]:
+    """Return a source file that defines a new template."""
     template = make.template("v1alpha2", name, ["python-runtime"], "agent-team", systemPrompt=f"I am {name}.")
     template["spec"]["modelConfig"]["name"] = "default-model"
     template["metadata"]["labels"] = {"example.com/runtime": "python"}
@@ -63,7 +61,7 @@ def added(name: str) -> dict[str, bytes]:
 
 
 def merge(root: Path, *branches: str) -> list[str]:
-    """Merge branches into `main` with plain Git; the files that the last merge leaves in conflict."""
+    """Merge branches into `main` and return the conflicted files."""
     git(root, "checkout", "--quiet", "main")
     for branch in branches:
         command = ["git", "merge", "--quiet", "--no-edit", branch]
@@ -71,8 +69,8 @@ def merge(root: Path, *branches: str) -> list[str]:
     return git(root, "diff", "--name-only", "--diff-filter=U").splitlines()
 
 
-def test_branches_that_change_neighbouring_pairs_merge_and_are_current(repository: Path) -> None:
-    on_branch(repository, "both", {**added("alpha"), **added("beta")})
+def test_edits_to_adjacent_pairs_merge_cleanly(repository: Path) -> None:
+    on_branch(repository, "both", {**new_template("alpha"), **new_template("beta")})
     git(repository, "branch", "--force", "main", "both")
     changed = {name: {f"agents/{name}.yaml": source} for name, source in _reworded_additions()}
     on_branch(repository, "left", changed["alpha"])
@@ -84,21 +82,22 @@ def test_branches_that_change_neighbouring_pairs_merge_and_are_current(repositor
 
 def _reworded_additions() -> list[tuple[str, bytes]]:
     return [
-        (name, added(name)[f"agents/{name}.yaml"].replace(b"I am", b"You are")) for name in ("alpha", "beta")
+        (name, new_template(name)[f"agents/{name}.yaml"].replace(b"I am", b"You are"))
+        for name in ("alpha", "beta")
     ]
 
 
 @pytest.mark.parametrize(
     ("first", "second"), [("alpha", "beta"), ("alpha", "zeta"), ("incident-a", "incident-r")]
 )
-def test_branches_that_add_neighbouring_pairs_merge_and_at_most_the_order_of_a_list_is_left(
+def test_added_pairs_merge_and_differ_at_most_in_list_order(
     repository: Path, first: str, second: str
 ) -> None:
-    on_branch(repository, "left", added(first))
-    on_branch(repository, "right", added(second))
+    on_branch(repository, "left", new_template(first))
+    on_branch(repository, "right", new_template(second))
     assert merge(repository, "left", "right") == []
     merged = tree(repository / "rendered")
-    assert kustomize(repository / "rendered") == written(merged)
+    assert kustomize(repository / "rendered") == template_names(merged)
     rendered = render(repository)
     changed = [path for path in rendered if merged.get(path) != rendered[path]]
     assert merged.keys() == rendered.keys()
@@ -106,11 +105,11 @@ def test_branches_that_add_neighbouring_pairs_merge_and_at_most_the_order_of_a_l
     assert all(sorted(merged[path].splitlines()) == sorted(rendered[path].splitlines()) for path in changed)
 
 
-def test_branches_that_change_one_tree_conflict_in_its_pair_alone_and_rendering_resolves_that(
+def test_edits_to_one_tree_conflict_only_in_its_pair_and_render_resolves_them(
     repository: Path,
 ) -> None:
-    on_branch(repository, "left", reworded(AGENTS, "Review the investigation", "Read the investigation"))
-    on_branch(repository, "right", reworded(AGENTS, "Investigate the", "Study the"))
+    on_branch(repository, "left", edit_source(AGENTS, "Review the investigation", "Read the investigation"))
+    on_branch(repository, "right", edit_source(AGENTS, "Investigate the", "Study the"))
     conflicts = merge(repository, "left", "right")
     assert {pair_of(path.removeprefix("rendered/")) for path in conflicts} == {
         ("agent-team", "python-runtime", "incident-coordinator")
@@ -123,7 +122,7 @@ def test_branches_that_change_one_tree_conflict_in_its_pair_alone_and_rendering_
     assert check(repository, "--rev", "HEAD").status == 0
 
 
-def test_a_checkout_that_converts_line_ends_is_current(repository: Path, tmp_path: Path) -> None:
+def test_checkout_with_autocrlf_is_up_to_date(repository: Path, tmp_path: Path) -> None:
     clone = tmp_path / "clone"
     git(tmp_path, "clone", "--quiet", "--config", "core.autocrlf=true", str(repository), str(clone))
     assert b"\r\n" in (clone / AGENTS).read_bytes()
@@ -135,7 +134,7 @@ def test_a_checkout_that_converts_line_ends_is_current(repository: Path, tmp_pat
 
 
 def kustomize(directory: Path) -> list[str]:
-    """The names of what `kubectl kustomize` yields, each an ActorTemplate."""
+    """Return the names of the ActorTemplates that `kubectl kustomize` builds."""
     done = subprocess.run([find_program("kubectl"), "kustomize", str(directory)], capture_output=True)
     assert done.returncode == 0, done.stderr.decode()
     objects = [item for item in yaml.safe_load_all(done.stdout) if item]
@@ -143,17 +142,17 @@ def kustomize(directory: Path) -> list[str]:
     return sorted(item["metadata"]["name"] for item in objects)
 
 
-def written(output: Mapping[str, bytes]) -> list[str]:
-    """The names of the ActorTemplates in an output."""
+def template_names(output: Mapping[str, bytes]) -> list[str]:
+    """Return the names of the rendered ActorTemplates."""
     return sorted(Path(path).stem for path in output if "/actortemplates/" in path)
 
 
 def test_kustomize_yields_the_actor_templates_of_existing_pairs(repository: Path) -> None:
-    assert kustomize(repository / "rendered") == written(tree(repository / "rendered"))
+    assert kustomize(repository / "rendered") == template_names(tree(repository / "rendered"))
     (repository / "agents/incident-coordinator.yaml").unlink()
     output = render(repository)
-    assert kustomize(repository / "rendered") == written(output)
-    assert [name.rpartition("-")[0] for name in written(output)] == [
+    assert kustomize(repository / "rendered") == template_names(output)
+    assert [name.rpartition("-")[0] for name in template_names(output)] == [
         "incident-researcher-python-runtime",
         "incident-reviewer-python-runtime",
     ]
@@ -188,6 +187,6 @@ def test_the_proposals_example_gives_three_roots_and_four_actor_templates(reposi
 
 
 def environment(manifest: bytes) -> dict[str, Any]:
-    """The literal variables of an ActorTemplate."""
+    """Return the literal environment variables of an ActorTemplate."""
     entries = yaml.safe_load(manifest)["spec"]["containers"][0]["env"]
     return {entry["name"]: entry.get("value") for entry in entries}

@@ -1,4 +1,4 @@
-"""What a boundary says reaches what Claude Code reads, or a diagnostic; no text leaves its place."""
+"""Every input reaches Claude Code's configuration unchanged or produces a diagnostic."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import json
 from dataclasses import dataclass
 from typing import Any
 
-import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -14,10 +13,8 @@ from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.target.boundary import CompiledBoundary
 from tests.compile.claude import claude, config_of, file_of
 
-pytestmark = pytest.mark.process
-
 texts = st.text(st.characters(codec="utf-8", exclude_categories=["Cc", "Cs"]), min_size=1, max_size=20)
-"""Any text that YAML holds in double quotes; quotes, braces and expansions among it."""
+"""Text that fits in a double-quoted YAML scalar, including quotes, braces and variable references."""
 names = st.from_regex("[A-Za-z][A-Za-z0-9_-]{0,9}", fullmatch=True)
 hostile = st.sampled_from(
     ['"', "\\", "${HOME}", '"}', "\u2028", "Agent(x)", "*", "mcp__x", "a b", "'", "{{x}}"]
@@ -71,7 +68,7 @@ def resource(kind: str, name: str, spec: dict[str, Any]) -> str:
 
 
 def template(name: str, agent: Agent, bound: dict[str, int]) -> list[str]:
-    """A template and its model; `bound` are the names of its Shared agents with their number."""
+    """Build a template and its model. `bound` maps Shared binding names to template numbers."""
     tools: list[dict[str, Any]] = [
         {"mcp": {"server": {"kind": "RemoteMCPServer", "name": f"s{number}"}, "tools": chosen}}
         for number, chosen in agent.selected.items()
@@ -108,7 +105,7 @@ def bindings(bound: dict[str, int]) -> list[dict[str, Any]]:
 DESCRIPTIONS = ["First.\n- x: y", 'Second "quoted" ${HOME}']
 
 
-def told(faults: list[Diagnostic], field: str) -> bool:
+def has_diagnostic(faults: list[Diagnostic], field: str) -> bool:
     return any((fault.field or "").startswith(field) for fault in faults)
 
 
@@ -119,7 +116,7 @@ def told(faults: list[Diagnostic], field: str) -> bool:
     st.lists(agents, min_size=2, max_size=2),
     st.lists(names, min_size=2, max_size=2, unique_by=lambda name: name.lower().replace("-", "_")),
 )
-def test_everything_reaches_its_place_or_a_diagnostic(
+def test_every_input_is_rendered_or_reported(
     available: list[Server], root: Agent, children: list[Agent], bound: list[str]
 ) -> None:
     if "user" in (name.lower() for name in bound):
@@ -155,17 +152,17 @@ def _check_agents(boundary: CompiledBoundary, faults: list[Diagnostic], agents: 
         entry = written[name]
         assert (entry["prompt"], entry["model"]) == (agent.prompt, agent.model)
         changed = agent.model in ("haiku", "z[1m]")
-        assert not changed or told(faults, "spec.model")
+        assert not changed or has_diagnostic(faults, "spec.model")
         selected = {f"mcp__s{number}__{tool}" for number, tools in agent.selected.items() for tool in tools}
         assert {tool for tool in entry["tools"] if not tool.startswith("Agent(")} == selected
         if any(not tool.replace("_", "").isalnum() for tools in agent.selected.values() for tool in tools):
-            assert told(faults, "spec.tools")
+            assert has_diagnostic(faults, "spec.tools")
     root, *children = agents.items()
     assert config["append_system_prompt"] == root[1].prompt
-    assert [told["description"] for told in config["agents"].values()] == DESCRIPTIONS
+    assert [entry["description"] for entry in config["agents"].values()] == DESCRIPTIONS
     assert [written[name]["description"] for name, _ in children] == DESCRIPTIONS
     assert written["kagent.root"]["tools"][-1] == f"Agent({', '.join(name for name, _ in children)})"
-    assert root[1].prompt.strip() or told(faults, "spec.systemPrompt")
+    assert root[1].prompt.strip() or has_diagnostic(faults, "spec.systemPrompt")
 
 
 def _check_servers(
@@ -177,10 +174,10 @@ def _check_servers(
     for number in used:
         server, entry = available[number], written[f"s{number}"]
         assert (entry["type"], entry["url"]) == ("sse" if server.sse else "http", server.url)
-        assert "${" not in server.url or told(faults, "spec.url")
+        assert "${" not in server.url or has_diagnostic(faults, "spec.url")
         assert entry.get("headers", {}) == server.headers
         for name, value in server.headers.items():
             if name == "Host" or "${" in value or not value.isascii() or value != value.strip():
-                assert told(faults, "spec.headersFrom")
+                assert has_diagnostic(faults, "spec.headersFrom")
         if server.timeout is not None:
-            assert entry.get("timeout") == server.timeout or told(faults, "spec.timeout")
+            assert entry.get("timeout") == server.timeout or has_diagnostic(faults, "spec.timeout")

@@ -1,4 +1,4 @@
-"""Whatever is authored reaches what Codex reads or is told, and stays in its place there."""
+"""Every input reaches Codex's configuration unchanged or produces a diagnostic."""
 
 from __future__ import annotations
 
@@ -14,8 +14,6 @@ from kagent_render.target.boundary import CompiledBoundary
 from tests.compile.boundaries import Packages, documents_of, env_of, skill
 from tests.compile.codex import codex, config_of, file_of
 from tests.manifests import model, server
-
-pytestmark = pytest.mark.process
 
 TEXT = st.text(st.characters(exclude_categories=["Cs"], exclude_characters="\x00"), min_size=1, max_size=40)
 LINE = st.text(st.characters(min_codepoint=32, max_codepoint=126), min_size=1, max_size=40)
@@ -67,18 +65,18 @@ SLOW = settings(deadline=None, max_examples=10, suppress_health_check=list(Healt
 
 
 def quoted(text: str) -> str:
-    """A YAML scalar that holds any text."""
+    """Quote any text as a YAML scalar."""
     plain = (char if " " <= char <= "~" and char not in '"\\' else f"\\U{ord(char):08x}" for char in text)
     return f'"{"".join(plain)}"'
 
 
 def flow(fields: dict[str, str]) -> str:
-    """A flow mapping of values that are written already."""
+    """Join serialized values into a YAML flow mapping."""
     return f"{{{', '.join(f'{name}: {value}' for name, value in fields.items())}}}"
 
 
 def llm(value: dict[str, Any], name: str, effort: str) -> str:
-    """A ModelConfig's spec; only the model and the effort may differ in one process."""
+    """Build a ModelConfig spec. Agents in one Codex process may differ only in model and effort."""
     block = {
         "apiFormat": "responses",
         "baseUrl": quoted(value["base URL"]),
@@ -98,7 +96,7 @@ def llm(value: dict[str, Any], name: str, effort: str) -> str:
 
 
 def manifest(name: str, prompt: str, spec: str, chosen: str) -> str:
-    """An AgentTemplate that may hold any text."""
+    """Build an AgentTemplate with an arbitrary prompt."""
     return (
         f"apiVersion: kagent.dev/v1alpha2\nkind: AgentTemplate\nmetadata: {{namespace: team, name: {name}}}\n"
         f"spec:\n  modelConfig: {{name: {chosen}}}\n  systemPrompt: {quoted(prompt)}\n{spec}"
@@ -107,7 +105,7 @@ def manifest(name: str, prompt: str, spec: str, chosen: str) -> str:
 
 
 def mcp_server(value: dict[str, Any]) -> str:
-    """An MCP server that sets every field."""
+    """Build an MCP server that sets every field."""
     secret = flow({"type": "Secret", "name": quoted(value["secret"]), "key": "k"})
     literal = {"name": quoted(value["header name"]), "value": quoted(value["header"])}
     spec = {
@@ -123,8 +121,8 @@ def mcp_server(value: dict[str, Any]) -> str:
     return server(flow(spec), quoted(value["server"]))
 
 
-def compiled(value: dict[str, Any]) -> tuple[CompiledBoundary, list[Diagnostic]]:
-    """A boundary with every sort of field that Codex may be told."""
+def compile_inputs(value: dict[str, Any]) -> tuple[CompiledBoundary, list[Diagnostic]]:
+    """Compile a boundary that uses every field that Codex supports."""
     chosen = flow({"kind": "RemoteMCPServer", "name": quoted(value["server"])})
     mcp = flow({"mcp": flow({"server": chosen, "tools": f"[{quoted(value['tool'])}]"})})
     binding = {"name": quoted(value["child"]), "description": quoted(value["child description"])}
@@ -145,29 +143,27 @@ def compiled(value: dict[str, Any]) -> tuple[CompiledBoundary, list[Diagnostic]]
     )
 
 
-def told(boundary: CompiledBoundary, faults: list[Diagnostic]) -> Any:
-    """All that comes of a boundary."""
-    said = [(fault.reason, str(fault.object), fault.field, fault.message) for fault in faults]
-    return documents_of(boundary), env_of(boundary), boundary.bundle.egress, said
+def observe(boundary: CompiledBoundary, faults: list[Diagnostic]) -> Any:
+    """Return the observable results of a compilation."""
+    reported = [(fault.reason, str(fault.object), fault.field, fault.message) for fault in faults]
+    return documents_of(boundary), env_of(boundary), boundary.bundle.egress, reported
 
 
 @SLOW
 @pytest.mark.parametrize("field", FIELDS)
 @given(data=st.data(), value=VALUES)
-def test_what_is_authored_reaches_the_output_or_is_told(
-    field: str, data: st.DataObject, value: dict[str, Any]
-) -> None:
-    # SSE, which is refused, has no session to end.
+def test_every_input_is_rendered_or_reported(field: str, data: st.DataObject, value: dict[str, Any]) -> None:
+    # SSE is rejected, and has no session for terminateOnClose to end.
     one = value if field == "protocol" else {**value, "protocol": "STREAMABLE_HTTP"}
     other = {**one, field: data.draw(FIELDS[field])}
     assume(other[field] != one[field])
-    assert told(*compiled(one)) != told(*compiled(other))
+    assert observe(*compile_inputs(one)) != observe(*compile_inputs(other))
 
 
 @SLOW
 @given(VALUES)
-def test_no_text_leaves_its_place(value: dict[str, Any]) -> None:
-    boundary, _ = compiled(value)
+def test_text_cannot_inject_configuration(value: dict[str, Any]) -> None:
+    boundary, _ = compile_inputs(value)
     name, config, own = value["server"], config_of(boundary), file_of(boundary, "config.toml")
     table, entry = own["mcp_servers"][name], config["mcp_servers"][name]
     child = file_of(boundary, f"agents/{value['child']}.toml")

@@ -1,4 +1,4 @@
-"""The same input gives the same bytes: anywhere, in any order, in any environment, from any source."""
+"""The output does not depend on the path, file order, environment or input source."""
 
 from __future__ import annotations
 
@@ -18,8 +18,6 @@ from tests.source.git_repositories import git, stage_files
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = pytest.mark.process
-
 PROGRAM = "from kagent_render.cli.main import main; main()"
 
 
@@ -35,12 +33,12 @@ def expected(tmp_path_factory: pytest.TempPathFactory) -> dict[str, bytes]:
     ["x", "ein/langer/Weg/mit Leerzeichen/und äöü 漢字/" + "tief/" * 30, "a'b\"c$d"],
     ids=["short", "deep", "odd"],
 )
-def test_no_place_matters(tmp_path: Path, expected: dict[str, bytes], place: str) -> None:
+def test_output_does_not_depend_on_the_path(tmp_path: Path, expected: dict[str, bytes], place: str) -> None:
     (tmp_path / place).mkdir(parents=True)
     assert render(write(tmp_path / place, one_file_each(objects()))) == expected
 
 
-def test_joined_and_split_files_give_the_same(tmp_path: Path, expected: dict[str, bytes]) -> None:
+def test_output_does_not_depend_on_the_file_layout(tmp_path: Path, expected: dict[str, bytes]) -> None:
     write(tmp_path, {"all.yaml": text_of(reversed(objects()))})
     assert render(tmp_path) == expected
     write(tmp_path, {f"{99 - place}.yml": text_of([one]) for place, one in enumerate(objects())})
@@ -48,7 +46,7 @@ def test_joined_and_split_files_give_the_same(tmp_path: Path, expected: dict[str
 
 
 @pytest.mark.parametrize("jobs", ["1", "2", "64"])
-def test_no_parallelism_matters(tmp_path: Path, expected: dict[str, bytes], jobs: str) -> None:
+def test_output_does_not_depend_on_concurrency(tmp_path: Path, expected: dict[str, bytes], jobs: str) -> None:
     assert render(write(tmp_path, one_file_each(objects())), "-j", jobs) == expected
 
 
@@ -67,7 +65,7 @@ def test_no_parallelism_matters(tmp_path: Path, expected: dict[str, bytes], jobs
     ],
     ids=["C", "Turkish", "Latin-1"],
 )
-def test_no_environment_matters(
+def test_output_does_not_depend_on_the_environment(
     tmp_path: Path, expected: dict[str, bytes], environment: dict[str, str]
 ) -> None:
     write(tmp_path, one_file_each(objects()))
@@ -81,7 +79,7 @@ def test_no_environment_matters(
     assert tree(tmp_path / "rendered") == expected
 
 
-def test_no_umask_and_no_age_matters(tmp_path: Path, expected: dict[str, bytes]) -> None:
+def test_output_does_not_depend_on_umask_or_timestamps(tmp_path: Path, expected: dict[str, bytes]) -> None:
     write(tmp_path, one_file_each(objects()))
     for path in tmp_path.rglob("*.yaml"):
         os.utime(path, (0, 0))
@@ -92,14 +90,12 @@ def test_no_umask_and_no_age_matters(tmp_path: Path, expected: dict[str, bytes])
         os.umask(before)
 
 
-def test_standard_input_gives_the_same(tmp_path: Path, expected: dict[str, bytes]) -> None:
+def test_stdin_produces_the_same_output(tmp_path: Path, expected: dict[str, bytes]) -> None:
     write(tmp_path, {"ignored.yaml": text_of([make.harness("v1alpha2", "not-this-one")])})
     assert render(tmp_path, "-f", "-", stdin=text_of(objects())) == expected
 
 
-def test_a_commit_and_the_index_are_as_current_as_the_work_tree(
-    tmp_path: Path, expected: dict[str, bytes]
-) -> None:
+def test_rev_and_staged_ignore_work_tree_edits(tmp_path: Path, expected: dict[str, bytes]) -> None:
     write(tmp_path, one_file_each(objects()))
     render(tmp_path)
     stage_files(tmp_path, {})
@@ -112,7 +108,7 @@ def test_a_commit_and_the_index_are_as_current_as_the_work_tree(
     assert check(tmp_path).status == 1
 
 
-def test_a_nested_root_gives_what_it_gives_alone(tmp_path: Path, expected: dict[str, bytes]) -> None:
+def test_nested_root_does_not_affect_its_parent(tmp_path: Path, expected: dict[str, bytes]) -> None:
     write(tmp_path, one_file_each(objects()))
     (tmp_path / "nested").mkdir()
     write(tmp_path / "nested", one_file_each(objects()[:2]))

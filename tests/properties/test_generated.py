@@ -1,4 +1,4 @@
-"""What holds for every repository: generated ones, rendered by the program itself."""
+"""Properties that must be true for every generated repository."""
 
 from __future__ import annotations
 
@@ -29,15 +29,13 @@ if TYPE_CHECKING:
     from tests.properties.manifests import Manifest
 
 
-pytestmark = pytest.mark.process
-
-few = settings(max_examples=12, derandomize=True, deadline=None, database=None)
-least = settings(few, max_examples=2)
+few_examples = settings(max_examples=12, derandomize=True, deadline=None, database=None)
+two_examples = settings(few_examples, max_examples=2)
 
 
 @contextmanager
 def rendered(manifests: list[Manifest]) -> Iterator[tuple[Path, dict[str, bytes]]]:
-    """A root on disk and its output."""
+    """Render manifests in a temporary project and yield its root and output."""
     with tempfile.TemporaryDirectory() as directory:
         root = write(Path(directory), one_file_each(manifests))
         yield root, render(root)
@@ -49,9 +47,9 @@ def identities(root: Path) -> dict[str, tuple[int, int]]:
     }
 
 
-@few
+@few_examples
 @given(repositories())
-def test_a_second_run_finds_all_current_and_touches_nothing(
+def test_second_render_touches_no_file(
     manifests: list[Manifest],
 ) -> None:
     with rendered(manifests) as (root, output):
@@ -61,7 +59,7 @@ def test_a_second_run_finds_all_current_and_touches_nothing(
         assert identities(root) == before
 
 
-@few
+@few_examples
 @given(repositories())
 def test_every_file_is_canonical_and_every_lock_is_read_back(
     manifests: list[Manifest],
@@ -71,11 +69,11 @@ def test_every_file_is_canonical_and_every_lock_is_read_back(
     assert broken_promises(output) == []
     assert {pair_of(path) for path in output} - {None} == pairs_of(manifests)
     for path, content in output.items():
-        place = classify_path(path)
-        assert place is not None, path
-        if place.role is FileRole.LOCK:
+        location = classify_path(path)
+        assert location is not None, path
+        if location.role is FileRole.LOCK:
             assert isinstance(read_lock(content, path), Lock)
-        if place.role is not FileRole.ATTRIBUTES:
+        if location.role is not FileRole.ATTRIBUTES:
             text = content.decode().removeprefix(HEADER)
             (document,) = read_yaml(text.encode())
             assert dump_yaml(document.value) == text
@@ -83,7 +81,7 @@ def test_every_file_is_canonical_and_every_lock_is_read_back(
 
 def pairs_of(manifests: list[Manifest]) -> set[tuple[str, ...]]:
     def names(kind: str) -> list[tuple[str, str]]:
-        found = [one["metadata"] for one in manifests if one["kind"] == kind]
+        found = [manifest["metadata"] for manifest in manifests if manifest["kind"] == kind]
         return [(meta["namespace"], meta["name"]) for meta in found]
 
     return {
@@ -94,26 +92,26 @@ def pairs_of(manifests: list[Manifest]) -> set[tuple[str, ...]]:
     }
 
 
-@few
+@few_examples
 @given(repositories(), st.integers(0, 2**32))
-def test_no_order_and_no_file_name_matters(manifests: list[Manifest], seed: int) -> None:
+def test_output_does_not_depend_on_file_names_or_order(manifests: list[Manifest], seed: int) -> None:
     with rendered(manifests) as (root, output):
         write(root, scattered(manifests, random.Random(seed)))
         assert render(root, "--exit-code") == output
 
 
-def scattered(manifests: list[Manifest], dice: random.Random) -> dict[str, bytes]:
-    """The objects in any order, in one to six files with names that sort anyhow."""
-    mixed = dice.sample(manifests, len(manifests))
+def scattered(manifests: list[Manifest], rng: random.Random) -> dict[str, bytes]:
+    """Distribute the manifests randomly over up to six files."""
+    mixed = rng.sample(manifests, len(manifests))
     files: dict[str, list[Manifest]] = {}
-    for one in mixed:
-        name = f"{dice.choice('az')}{dice.randrange(3)}/ä ö.yaml"
-        files.setdefault(name, []).append(one)
-    return {name: text_of(held) for name, held in files.items()}
+    for manifest in mixed:
+        name = f"{rng.choice('az')}{rng.randrange(3)}/ä ö.yaml"
+        files.setdefault(name, []).append(manifest)
+    return {name: text_of(contents) for name, contents in files.items()}
 
 
 @pytest.mark.parametrize("edit", EDITS.values(), ids=EDITS)
-@least
+@two_examples
 @given(manifests=repositories())
 def test_an_unrelated_edit_changes_no_byte(
     manifests: list[Manifest],
@@ -126,7 +124,7 @@ def test_an_unrelated_edit_changes_no_byte(
         assert render(root, "--exit-code") == output
 
 
-@least
+@two_examples
 @given(repositories())
 def test_defaults_written_into_the_configuration_change_no_byte(
     manifests: list[Manifest],
@@ -137,15 +135,19 @@ def test_defaults_written_into_the_configuration_change_no_byte(
 
 
 @pytest.mark.parametrize("name", ["agent-00", "zz", "runtime"])
-@least
+@two_examples
 @given(manifests=repositories())
-def test_a_pair_more_or_less_changes_its_own_directory_and_the_list_of_its_namespace_alone(
+def test_adding_a_pair_changes_only_its_directory_and_the_namespace_kustomization(
     manifests: list[Manifest], name: str
 ) -> None:
     with rendered(manifests) as (root, output):
-        harnesses = [one for one in manifests if one["kind"] == "Harness"]
+        harnesses = [manifest for manifest in manifests if manifest["kind"] == "Harness"]
         version = harnesses[0]["apiVersion"].rpartition("/")[2]
-        team = [one["metadata"]["name"] for one in harnesses if one["metadata"]["namespace"] == "team"]
+        team = [
+            manifest["metadata"]["name"]
+            for manifest in harnesses
+            if manifest["metadata"]["namespace"] == "team"
+        ]
         extra = make.template(version, name, team, systemPrompt="One more.")
         write(root, one_file_each([*manifests, extra]))
         after = render(root)

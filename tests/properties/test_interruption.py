@@ -1,4 +1,4 @@
-"""A run that dies between any two writes, and two runs at once: no lock ever lies, the next run repairs."""
+"""Locks stay consistent when `render` crashes or runs concurrently, and the next run recovers."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 pytestmark = pytest.mark.process
 
-KEEPING = {**CONFIG, "spec": {**CONFIG["spec"], "retention": {"revisions": 3}}}
+RETAINING_CONFIG = {**CONFIG, "spec": {**CONFIG["spec"], "retention": {"revisions": 3}}}
 BASE = [make.harness("v1alpha2", "runtime"), make.model("v1alpha2", "OpenAI")]
 
 
@@ -43,25 +43,25 @@ OLD = [*BASE, agent("kept", "old"), agent("changed", "old"), agent("gone", "old"
 NEW = [*BASE, agent("kept", "old"), agent("changed", "new"), agent("added", "new")]
 
 
-def edited(directory: Path) -> Path:
-    """A repository whose commit holds the old output, with new sources: a pair changed, gone and added."""
-    write(directory, one_file_each(OLD), KEEPING)
+def edited_project(directory: Path) -> Path:
+    """Commit the old output, then change one pair, remove one and add one."""
+    write(directory, one_file_each(OLD), RETAINING_CONFIG)
     render(directory)
     stage_files(directory, {})
     git(directory, "commit", "--quiet", "--message", "old")
-    return write(directory, one_file_each(NEW), KEEPING)
+    return write(directory, one_file_each(NEW), RETAINING_CONFIG)
 
 
 @pytest.fixture(scope="module")
 def expected(tmp_path_factory: pytest.TempPathFactory) -> dict[str, bytes]:
-    output = render(edited(tmp_path_factory.mktemp("whole")))
+    output = render(edited_project(tmp_path_factory.mktemp("whole")))
     assert sum(path.endswith("lock.yaml") for path in output) == 3
-    assert sum("/changed/actortemplates/" in path for path in output) == 3, "one of the old is retained"
+    assert sum("/changed/actortemplates/" in path for path in output) == 3, "one old template is retained"
     return output
 
 
-def assert_promises(root: Path) -> None:
-    """Every lock is whole, and names manifests that are there with their digests."""
+def assert_locks_consistent(root: Path) -> None:
+    """Assert that every lock is complete and that its manifests exist with the right digests."""
     found = tree(root / "rendered")
     assert broken_promises(found) == []
     locks = [path for path in found if path.endswith("/revision.lock.yaml")]
@@ -70,12 +70,12 @@ def assert_promises(root: Path) -> None:
         assert isinstance(read_lock(found[path], path), Lock), path
 
 
-class DeathError(Exception):
-    """What stands for the end of the process."""
+class CrashError(Exception):
+    """Simulates a crash of the process."""
 
 
-class Mortal(disk.DiskOutput):
-    """An output folder that dies in the place of its n-th change, in the middle of a new file."""
+class CrashingOutput(disk.DiskOutput):
+    """An output directory that crashes after `left` operations, leaving any new file half written."""
 
     left: int
 
@@ -85,7 +85,7 @@ class Mortal(disk.DiskOutput):
             self.die()
 
     def die(self) -> None:
-        raise DeathError
+        raise CrashError
 
     def create(self, path: str, data: bytes, *, executable: bool = False) -> None:
         if type(self).left == 0:
@@ -110,15 +110,15 @@ class Mortal(disk.DiskOutput):
         super().remove_tree(path)
 
 
-def test_a_run_may_die_before_any_change(
+def test_render_recovers_from_a_crash_at_every_step(
     tmp_path: Path, expected: dict[str, bytes], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    edited(tmp_path)
+    edited_project(tmp_path)
     for moment in itertools.count():
         git(tmp_path, "checkout", "--quiet", "HEAD", "--", "rendered")
         git(tmp_path, "clean", "--quiet", "-fd", "--", "rendered")
         died = dies(tmp_path, moment, monkeypatch)
-        assert_promises(tmp_path)
+        assert_locks_consistent(tmp_path)
         if not died:
             break
         assert check(tmp_path).status == 1 or tree(tmp_path / "rendered") == expected
@@ -128,77 +128,73 @@ def test_a_run_may_die_before_any_change(
 
 
 def dies(root: Path, moment: int, monkeypatch: pytest.MonkeyPatch) -> bool:
-    """Run `render` so that it dies before its n-th change; False where it has fewer."""
+    """Run `render` with a crash at step `moment`. Return False if it finishes before that step."""
     with monkeypatch.context() as patch:
-        patch.setattr(disk, "DiskOutput", Mortal)
-        Mortal.left = moment
+        patch.setattr(disk, "DiskOutput", CrashingOutput)
+        CrashingOutput.left = moment
         try:
             run("render", "--offline", cwd=root)
-        except DeathError:
+        except CrashError:
             return True
     return False
 
 
 KILLED = """
 import os, signal, sys
-from kagent_render.emit import disk
-from tests.properties.test_interruption import Mortal
+from kagent_render.output import disk
+from tests.properties.test_interruption import CrashingOutput
 
-Mortal.left = int(sys.argv.pop(1))
-Mortal.die = lambda self: os.kill(os.getpid(), signal.SIGKILL)
-disk.DiskOutput = Mortal
+CrashingOutput.left = int(sys.argv.pop(1))
+CrashingOutput.die = lambda self: os.kill(os.getpid(), signal.SIGKILL)
+disk.DiskOutput = CrashingOutput
 from kagent_render.cli.main import main
 main()
 """
 
 
-def started(root: Path, program: str, *args: str) -> subprocess.Popen[Any]:
+def start_render(root: Path, program: str, *args: str) -> subprocess.Popen[Any]:
     environment = {**os.environ, "PYTHONPATH": str(REPOSITORY)}
     command = [sys.executable, "-c", program, *args, "render", "--offline"]
     return subprocess.Popen(command, cwd=root, env=environment, stderr=subprocess.PIPE)
 
 
 @pytest.mark.parametrize("moment", [3, 10, 22])
-def test_a_killed_process_leaves_what_the_next_run_repairs(
-    tmp_path: Path, expected: dict[str, bytes], moment: int
-) -> None:
-    edited(tmp_path)
-    process = started(tmp_path, KILLED, str(moment))
-    _, said = process.communicate()
-    assert process.returncode == -signal.SIGKILL, said
-    assert_promises(tmp_path)
+def test_render_recovers_from_sigkill(tmp_path: Path, expected: dict[str, bytes], moment: int) -> None:
+    edited_project(tmp_path)
+    process = start_render(tmp_path, KILLED, str(moment))
+    _, stderr = process.communicate()
+    assert process.returncode == -signal.SIGKILL, stderr
+    assert_locks_consistent(tmp_path)
     assert render(tmp_path) == expected
 
 
-def test_two_runs_at_once_give_what_one_gives(tmp_path: Path, expected: dict[str, bytes]) -> None:
-    edited(tmp_path)
+def test_concurrent_renders_produce_the_expected_output(tmp_path: Path, expected: dict[str, bytes]) -> None:
+    edited_project(tmp_path)
     program = "from kagent_render.cli.main import main; main()"
-    processes = [started(tmp_path, program) for _ in range(3)]
+    processes = [start_render(tmp_path, program) for _ in range(3)]
     for process in processes:
-        _, said = process.communicate()
-        assert process.returncode == 0, said
+        _, stderr = process.communicate()
+        assert process.returncode == 0, stderr
     assert tree(tmp_path / "rendered") == expected
 
 
-def test_a_run_that_another_one_overtakes_leaves_the_output_of_one_of_them(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """The other run writes between this one's reading and its writing."""
-    write(tmp_path, one_file_each(OLD), KEEPING)
+def test_interleaved_renders_leave_consistent_output(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A second run writes after the first has read its inputs but before it writes."""
+    write(tmp_path, one_file_each(OLD), RETAINING_CONFIG)
     before = render(tmp_path)
-    write(tmp_path, one_file_each(NEW), KEEPING)
+    write(tmp_path, one_file_each(NEW), RETAINING_CONFIG)
     real = disk.DiskOutput.open_descriptor
 
     def overtaken(self: disk.DiskOutput) -> int:
-        monkeypatch.setattr(disk.DiskOutput, "handle", real)
-        write(tmp_path, one_file_each(OLD), KEEPING)
+        monkeypatch.setattr(disk.DiskOutput, "open_descriptor", real)
+        write(tmp_path, one_file_each(OLD), RETAINING_CONFIG)
         assert render(tmp_path) == before
         return real(self)
 
-    monkeypatch.setattr(disk.DiskOutput, "handle", overtaken)
+    monkeypatch.setattr(disk.DiskOutput, "open_descriptor", overtaken)
     render(tmp_path)
-    assert_promises(tmp_path)
-    write(tmp_path, one_file_each(NEW), KEEPING)
+    assert_locks_consistent(tmp_path)
+    write(tmp_path, one_file_each(NEW), RETAINING_CONFIG)
     render(tmp_path)
     assert check(tmp_path).status == 0
-    assert_promises(tmp_path)
+    assert_locks_consistent(tmp_path)

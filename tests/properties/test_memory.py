@@ -1,4 +1,4 @@
-"""What an edit must change it changes, whatever earlier runs on the same machine have remembered."""
+"""The render cache is invalidated by every edit that affects the output."""
 
 from __future__ import annotations
 
@@ -15,13 +15,11 @@ if TYPE_CHECKING:
 
     from tests.properties.manifests import Manifest
 
-pytestmark = pytest.mark.process
 
-
-def assert_shows(
+def assert_invalidates(
     root: Path, manifests: list[Manifest], config: Mapping[str, Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """That the edited root is stale, and is then written as on a machine that never saw the old one."""
+    """Assert that the edit is detected and renders identically with a warm and an empty cache."""
     before = render(write(root / "warm", one_file_each(objects())))
     write(root / "warm", one_file_each(manifests), config)
     assert check(root / "warm").status == 1
@@ -32,21 +30,21 @@ def assert_shows(
 
 
 @pytest.mark.parametrize("edit", RELATED.values(), ids=RELATED)
-def test_a_related_edit_shows(
+def test_manifest_edit_invalidates_the_cache(
     tmp_path: Path, edit: Callable[[list[Manifest]], None], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert_shows(tmp_path, edited(edit), CONFIG, monkeypatch)
+    assert_invalidates(tmp_path, edited(edit), CONFIG, monkeypatch)
 
 
 @pytest.mark.parametrize("setting", RELATED_SETTINGS.values(), ids=RELATED_SETTINGS)
-def test_a_related_setting_shows(
+def test_config_edit_invalidates_the_cache(
     tmp_path: Path, setting: dict[str, Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     config = {**CONFIG, "spec": {**CONFIG["spec"], **setting}}
-    assert_shows(tmp_path, objects(), config, monkeypatch)
+    assert_invalidates(tmp_path, objects(), config, monkeypatch)
 
 
-def test_an_edit_that_is_taken_back_gives_the_bytes_that_were(tmp_path: Path) -> None:
+def test_reverting_an_edit_restores_the_output(tmp_path: Path) -> None:
     before = render(write(tmp_path, one_file_each(objects())))
     for edit in RELATED.values():
         render(write(tmp_path, one_file_each(edited(edit))))

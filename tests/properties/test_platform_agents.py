@@ -1,4 +1,4 @@
-"""What holds for every repository with PlatformAgents, whatever its files, and however a run ends."""
+"""Determinism, crash safety and credential redaction for PlatformAgents."""
 
 from __future__ import annotations
 
@@ -36,14 +36,12 @@ if TYPE_CHECKING:
     from tests.properties.manifests import Manifest
 
 
-pytestmark = pytest.mark.process
-
-few = settings(max_examples=12, derandomize=True, deadline=None, database=None)
+few_examples = settings(max_examples=12, derandomize=True, deadline=None, database=None)
 
 
 @st.composite
 def repositories(draw: Callable[..., Any]) -> list[Manifest]:
-    """Agents of one or two namespaces, with pairs beside them or without."""
+    """Generate PlatformAgents in one or two namespaces, optionally with pairs."""
     found: list[Manifest] = draw(platform_agents())
     if draw(st.booleans()):
         found += draw(platform_agents("other"))
@@ -52,31 +50,31 @@ def repositories(draw: Callable[..., Any]) -> list[Manifest]:
 
 @contextmanager
 def rendered(manifests: list[Manifest]) -> Iterator[tuple[Path, dict[str, bytes]]]:
-    """A root on disk and its output."""
+    """Render manifests in a temporary project and yield its root and output."""
     with tempfile.TemporaryDirectory() as directory:
         root = write(Path(directory), one_file_each(manifests), CONFIGURED)
         yield root, render(root)
 
 
-@few
+@few_examples
 @given(repositories(), st.integers(0, 2**32))
-def test_no_order_and_no_file_name_matters(manifests: list[Manifest], seed: int) -> None:
+def test_output_does_not_depend_on_file_names_or_order(manifests: list[Manifest], seed: int) -> None:
     with rendered(manifests) as (root, output):
-        first = told(root)
+        first = diagnostics(root)
         write(root, scattered(manifests, random.Random(seed)), CONFIGURED)
         assert render(root, "--exit-code") == output
-        assert told(root) == first
+        assert diagnostics(root) == first
 
 
-def told(root: Path) -> list[str]:
-    """What is said of the repository, without the places."""
+def diagnostics(root: Path) -> list[str]:
+    """Return the project's diagnostics without their source positions."""
     found = check(root, "-o", "json").json["diagnostics"]
     return sorted(json.dumps({**diagnostic, "source": None}) for diagnostic in found)
 
 
-@few
+@few_examples
 @given(repositories())
-def test_a_second_run_finds_all_current_and_memory_changes_nothing(manifests: list[Manifest]) -> None:
+def test_second_render_changes_nothing_with_or_without_the_cache(manifests: list[Manifest]) -> None:
     with rendered(manifests) as (root, output):
         assert check(root).status == 0
         assert check(root, "--no-cache").status == 0
@@ -84,9 +82,9 @@ def test_a_second_run_finds_all_current_and_memory_changes_nothing(manifests: li
         assert render(root, "--exit-code", "--no-cache") == output
 
 
-@few
+@few_examples
 @given(repositories())
-def test_every_file_is_canonical_and_every_lock_says_what_stands_beside_it(manifests: list[Manifest]) -> None:
+def test_files_are_canonical_and_match_their_locks(manifests: list[Manifest]) -> None:
     with rendered(manifests) as (_, output):
         pass
     assert broken_promises(output) == []
@@ -115,9 +113,11 @@ def role(path: str) -> FileRole:
     return place.role
 
 
-@few
+@few_examples
 @given(platform_agents(), namespaces())
-def test_agents_and_pairs_change_no_byte_of_each_other(agents: list[Manifest], pairs: list[Manifest]) -> None:
+def test_platform_agents_and_pairs_do_not_affect_each_other(
+    agents: list[Manifest], pairs: list[Manifest]
+) -> None:
     with rendered([*agents, *pairs]) as (_, both), rendered(agents) as (_, alone):
         pass
     with rendered(pairs) as (_, without):
@@ -125,9 +125,9 @@ def test_agents_and_pairs_change_no_byte_of_each_other(agents: list[Manifest], p
     assert both == {**alone, **without}
 
 
-@few
+@few_examples
 @given(platform_agents())
-def test_a_plugin_more_or_less_changes_the_directory_of_its_agent_alone(manifests: list[Manifest]) -> None:
+def test_adding_a_plugin_changes_only_its_agent(manifests: list[Manifest]) -> None:
     with rendered(manifests) as (root, output):
         more = plugin("more", "keeper", config="platforms: {more: true}\n")
         write(root, one_file_each([*manifests, more]), CONFIGURED)
@@ -139,7 +139,7 @@ def test_a_plugin_more_or_less_changes_the_directory_of_its_agent_alone(manifest
         assert render(root) == output
 
 
-# A run that ends before it is done
+# Crash recovery
 
 OLD = [
     agent("changed"),
@@ -159,8 +159,8 @@ NEW = [
 ]
 
 
-def edited(directory: Path) -> Path:
-    """A repository whose commit holds the old output, with new sources: an agent changed, gone and added."""
+def edited_project(directory: Path) -> Path:
+    """Commit the old output, then change one agent, remove one and add one."""
     write(directory, one_file_each(OLD), CONFIGURED)
     render(directory)
     stage_files(directory, {})
@@ -168,18 +168,18 @@ def edited(directory: Path) -> Path:
     return write(directory, one_file_each(NEW), CONFIGURED)
 
 
-def test_a_run_may_die_before_any_change(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_render_recovers_from_a_crash_at_every_step(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "whole").mkdir()
-    expected = render(edited(tmp_path / "whole"))
+    expected = render(edited_project(tmp_path / "whole"))
     root = tmp_path / "dying"
     root.mkdir()
-    edited(root)
+    edited_project(root)
     old = tree(root / "rendered")
     for moment in itertools.count():
         git(root, "checkout", "--quiet", "HEAD", "--", "rendered")
         git(root, "clean", "--quiet", "-fd", "--", "rendered")
         died = dies(root, moment, monkeypatch)
-        assert_whole(tree(root / "rendered"), old, expected)
+        assert_no_partial_files(tree(root / "rendered"), old, expected)
         if not died:
             break
         assert check(root).status == 1 or tree(root / "rendered") == expected
@@ -188,8 +188,8 @@ def test_a_run_may_die_before_any_change(tmp_path: Path, monkeypatch: pytest.Mon
     assert moment > 20
 
 
-def assert_whole(found: dict[str, bytes], old: dict[str, bytes], new: dict[str, bytes]) -> None:
-    """Every file under its own name is one of the two runs', and every lock can be read."""
+def assert_no_partial_files(found: dict[str, bytes], old: dict[str, bytes], new: dict[str, bytes]) -> None:
+    """Assert that each output file is entirely old or entirely new, and that every lock parses."""
     assert broken_promises(found) == []
     for path, content in found.items():
         if classify_path(path) is not None:
@@ -198,37 +198,37 @@ def assert_whole(found: dict[str, bytes], old: dict[str, bytes], new: dict[str, 
                 assert isinstance(read_agent_lock(content, path), AgentLock)
 
 
-# Nothing of a credential
+# Credential redaction
 
-WORD = "sk-Pl4ntedQ7vZ2mX9cR5tK8wB3nJ6hL1"
+CREDENTIAL = "sk-Pl4ntedQ7vZ2mX9cR5tK8wB3nJ6hL1"
 PLANTED: dict[str, dict[str, Any]] = {
-    "env": {"env": [{"name": "API_TOKEN", "value": WORD}]},
-    "env of the operator's own name": {"env": [{"name": "PATH", "value": WORD}]},
-    "env that overrides": {"env": [{"name": "HOME", "value": WORD}]},
+    "env": {"env": [{"name": "API_TOKEN", "value": CREDENTIAL}]},
+    "env reserved by the operator": {"env": [{"name": "PATH", "value": CREDENTIAL}]},
+    "env that overrides": {"env": [{"name": "HOME", "value": CREDENTIAL}]},
     "env with both": {
-        "env": [{"name": "A", "value": WORD, "valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}}}]
+        "env": [{"name": "A", "value": CREDENTIAL, "valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}}}]
     },
-    "env with a misspelt field": {"env": [{"name": "A", "valeu": WORD}]},
-    "env that is a list": {"env": [{"name": "A", "value": [WORD]}]},
-    "env that is a mapping": {"env": {"A": WORD}},
-    "env twice": {"env": [{"name": "A", "value": WORD}, {"name": "A", "value": "b"}]},
-    "config": {"config": f"platforms: {{slack: {{token: {WORD}}}}}\n"},
-    "config in a list": {"config": f"platforms: {{slack: {{names: [a, {WORD}]}}}}\n"},
-    "config in a mapping of a list": {"config": f"platforms: {{slack: {{names: [{{b: {WORD}}}]}}}}\n"},
-    "config under a plain name": {"config": f"approvals: {{name: {WORD}}}\n"},
-    "config in a text of several lines": {"config": f"platforms: {{text: 'a\n\n  b {WORD}'}}\n"},
-    "config in a literal block": {"config": f"platforms:\n  slack:\n    token: {WORD}\n"},
-    "config that is dropped": {"config": f"agent: {{token: {WORD}}}\n"},
-    "config that is no YAML": {"config": f"platforms: {{token: {WORD}\n"},
-    "config that is no YAML at the word": {"config": f"platforms:\n- a\n  {WORD}: [\n"},
-    "config that is no mapping": {"config": WORD},
-    "config with an unknown alias": {"config": f"platforms: *{WORD}\n"},
-    "config that is a mapping": {"config": {"platforms": {"token": WORD}}},
-    "config that erases": {"config": f"platforms: {WORD}\n"},
-    "config that is unmergeable": {"config": f"platform_toolsets: {{slack: [{{token: {WORD}}}]}}\n"},
-    "config that is shadowed": {"config": f"approvals: {{cron_mode: {WORD}}}\n"},
-    "image with a password": {"image": f"user:{WORD}@registry.example.com/a:v1"},
-    "image that is none": {"image": f"https://user:{WORD}@registry.example.com/a:v1"},
+    "env with a misspelt field": {"env": [{"name": "A", "valeu": CREDENTIAL}]},
+    "env that is a list": {"env": [{"name": "A", "value": [CREDENTIAL]}]},
+    "env that is a mapping": {"env": {"A": CREDENTIAL}},
+    "env twice": {"env": [{"name": "A", "value": CREDENTIAL}, {"name": "A", "value": "b"}]},
+    "config": {"config": f"platforms: {{slack: {{token: {CREDENTIAL}}}}}\n"},
+    "config in a list": {"config": f"platforms: {{slack: {{names: [a, {CREDENTIAL}]}}}}\n"},
+    "config in a mapping of a list": {"config": f"platforms: {{slack: {{names: [{{b: {CREDENTIAL}}}]}}}}\n"},
+    "config under a plain name": {"config": f"approvals: {{name: {CREDENTIAL}}}\n"},
+    "config in a text of several lines": {"config": f"platforms: {{text: 'a\n\n  b {CREDENTIAL}'}}\n"},
+    "config in a literal block": {"config": f"platforms:\n  slack:\n    token: {CREDENTIAL}\n"},
+    "config that is dropped": {"config": f"agent: {{token: {CREDENTIAL}}}\n"},
+    "config that is invalid YAML": {"config": f"platforms: {{token: {CREDENTIAL}\n"},
+    "config that is invalid YAML at the credential": {"config": f"platforms:\n- a\n  {CREDENTIAL}: [\n"},
+    "config that is not a mapping": {"config": CREDENTIAL},
+    "config with an unknown alias": {"config": f"platforms: *{CREDENTIAL}\n"},
+    "config that is a mapping": {"config": {"platforms": {"token": CREDENTIAL}}},
+    "config that erases": {"config": f"platforms: {CREDENTIAL}\n"},
+    "config that is unmergeable": {"config": f"platform_toolsets: {{slack: [{{token: {CREDENTIAL}}}]}}\n"},
+    "config that is shadowed": {"config": f"approvals: {{cron_mode: {CREDENTIAL}}}\n"},
+    "image with a password": {"image": f"user:{CREDENTIAL}@registry.example.com/a:v1"},
+    "invalid image": {"image": f"https://user:{CREDENTIAL}@registry.example.com/a:v1"},
 }
 COMMANDS = (
     ("render", "--verbose", "--keep-going"),
@@ -252,24 +252,26 @@ def test_a_planted_credential_is_never_shown(
     root = write(tmp_path, {**one_file_each(found), "planted.yaml": text}, CONFIGURED)
     for command in COMMANDS:
         done = run(*command, "--offline", cwd=root)
-        assert WORD[:12] not in done.out + done.err, command
-    assert {path.rpartition("/")[2] for path, data in tree(root / "rendered").items() if shows(data)} <= {
+        assert CREDENTIAL[:12] not in done.out + done.err, command
+    assert {
+        path.rpartition("/")[2] for path, data in tree(root / "rendered").items() if contains_credential(data)
+    } <= {
         "configmap.yaml",
         "gateway.yaml",
     }
-    assert [path for path, data in tree(cache).items() if shows(data)] == []
+    assert [path for path, data in tree(cache).items() if contains_credential(data)] == []
 
 
-def shows(data: bytes) -> bool:
-    return WORD[:12].encode() in data
+def contains_credential(data: bytes) -> bool:
+    return CREDENTIAL[:12].encode() in data
 
 
-def test_a_literal_that_looks_like_a_credential_is_a_warning_of_its_plugin(tmp_path: Path) -> None:
-    planted = plugin("b", "keeper", env=[{"name": "API_TOKEN", "value": WORD}])
+def test_credential_literal_produces_a_warning(tmp_path: Path) -> None:
+    planted = plugin("b", "keeper", env=[{"name": "API_TOKEN", "value": CREDENTIAL}])
     root = write(tmp_path, one_file_each([agent("keeper"), planted]), CONFIGURED)
     done = run("render", "--offline", "-o", "json", cwd=root)
     assert done.status == 0
     assert "CredentialLiteral" in {found["reason"] for found in done.json["diagnostics"]}
     patch = yaml.safe_load((root / "rendered/team/_agentplugins/keeper/gateway.yaml").read_text())
-    assert patch["spec"]["template"]["spec"]["containers"][0]["env"][0]["value"] == WORD
+    assert patch["spec"]["template"]["spec"]["containers"][0]["env"][0]["value"] == CREDENTIAL
     assert make.ZEROS in str(patch)

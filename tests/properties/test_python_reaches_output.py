@@ -1,7 +1,6 @@
-"""Whatever a ModelConfig or an MCP server sets shows in what the `python` runtime gets, or is said.
+"""Every ModelConfig and MCP server field reaches the `python` runtime or produces a diagnostic.
 
-One field is set, changed or removed. Then the configuration, the environment or the egress of the boundary
-changes, or a diagnostic stands at that field.
+Each test changes or removes one field and compares the boundary's environment and egress.
 """
 
 from __future__ import annotations
@@ -22,8 +21,6 @@ from kagent_render.api.modelconfig import ModelConfigSpecV1alpha2
 from kagent_render.api.remotemcpserver import RemoteMCPServerSpec
 from tests.compile.boundaries import compiled, resolve, template
 from tests.manifests import documents
-
-pytestmark = pytest.mark.process
 
 Fields = dict[str, st.SearchStrategy[Any]]
 Values = dict[str, Any]
@@ -125,27 +122,33 @@ SERVER: Final[Fields] = {
     "terminateOnClose": st.just(False),
     **{name: values for name, values in COMMON.items() if name.startswith("tls.")},
 }
-SERVED: Final[Fields] = {
+DEPLOYED_SERVER: Final[Fields] = {
     "deployment": st.fixed_dictionaries({"port": POSITIVE}),
     "timeout": DURATION,
     "httpTransport": st.fixed_dictionaries({"path": st.sampled_from(["/mcp", "/a", "/b"])}),
 }
 
 NOT_FOR_AGENTS: Final = {
-    "description": "tells people what the server is",
-    "allowedNamespaces": "admits agents of other namespaces, and here is one namespace only",
+    "description": "documentation only",
+    "allowedNamespaces": "cross-namespace access, which these tests do not use",
     "transportType": "how the server runs in its Pod",
     "stdioTransport": "how the server runs in its Pod",
-    "authn": "what the server asks of its callers",
-    "authz": "what the server asks of its callers",
-    "routeFilter": "what the server asks of its callers",
+    "authn": "server-side access control",
+    "authz": "server-side access control",
+    "routeFilter": "server-side access control",
 }
-"""Fields of an MCP server that no runtime could be told, with what they are for."""
+"""MCP server fields that do not affect a runtime, with the reason."""
 
-ALONE: Final = {"azureAdToken", "tokenExchange", "caCertSecretRef", "caCertSecretKey", "disableSystemCAs"}
-"""Set where they are tried only: most are errors, and beside an error there is no output to compare."""
+ONLY_UNDER_TEST: Final = {
+    "azureAdToken",
+    "tokenExchange",
+    "caCertSecretRef",
+    "caCertSecretKey",
+    "disableSystemCAs",
+}
+"""Fields that are set only when under test, because most cause an error that suppresses the output."""
 
-APART: Final = (
+MUTUALLY_EXCLUSIVE: Final = (
     {"maxTokens", "maxCompletionTokens"},
     {"endpoint", "endpointFrom"},
     {"apiKeySecret", "apiKeyPassthrough"},
@@ -165,15 +168,15 @@ _TEXTS = (
 
 
 @dataclass(frozen=True)
-class Seen:
-    """What came of one manifest: its defaulted spec, its output and the fields of its diagnostics."""
+class Observation:
+    """A manifest's defaulted spec, its compiled output and the fields that have diagnostics."""
 
     spec: object
     output: object
     fields: frozenset[str]
 
-    def says(self, field: str) -> bool:
-        """Whether a diagnostic stands at a field or in it."""
+    def has_diagnostic(self, field: str) -> bool:
+        """Return whether `field` or a nested field has a diagnostic."""
         return any(found == field or found.startswith((f"{field}.", f"{field}[")) for found in self.fields)
 
 
@@ -182,7 +185,7 @@ def last(field: str) -> str:
 
 
 def nested(values: Values) -> dict[str, Any]:
-    """Dotted fields as the mappings that they stand for."""
+    """Expand dotted keys into nested mappings."""
     made: dict[str, Any] = {}
     for field, value in values.items():
         *above, name = field.split(".")
@@ -201,8 +204,8 @@ def manifest(kind: str, name: str, values: Values) -> str:
     )
 
 
-def look(kind: str, values: Values) -> Seen:
-    """Compile a template that uses the object; what the API server refuses is no example."""
+def observe(kind: str, values: Values) -> Observation:
+    """Compile a template that uses the object. Discard examples that fail schema validation."""
     text = manifest(kind, "own", values)
     decoded, faults = decode_documents(documents(text))
     assume(not any(fault.is_error for fault in faults))
@@ -216,18 +219,20 @@ def look(kind: str, values: Values) -> Seen:
     if resolution.resolved is not None:
         boundary, more = compiled(lead, text, _TEXTS)
         found, output = [*found, *more], (boundary.env, boundary.bundle.egress)
-    told = {fault.field or "" for fault in found if not fault.reason.startswith("Capability")}
-    return Seen(json.dumps([source.spec for source in sources], sort_keys=True), output, frozenset(told))
+    covered = {fault.field or "" for fault in found if not fault.reason.startswith("Capability")}
+    return Observation(
+        json.dumps([source.spec for source in sources], sort_keys=True), output, frozenset(covered)
+    )
 
 
 @st.composite
 def changes(draw: st.DrawFn, field: str, fields: Fields, required: frozenset[str]) -> tuple[Values, Values]:
-    """Values that set a field among others, and the same with it changed or, where it may be, removed."""
-    others = [name for name in fields if name in required or last(name) not in ALONE]
+    """Generate two sets of values that differ only in `field`."""
+    others = [name for name in fields if name in required or last(name) not in ONLY_UNDER_TEST]
     chosen = {field, *required, *draw(st.sets(st.sampled_from(others)))}
     needed = {NEEDS.get(last(name)) for name in chosen}
     chosen |= {name for name in fields if last(name) in needed}
-    for pair in APART:
+    for pair in MUTUALLY_EXCLUSIVE:
         if {last(name) for name in chosen} >= pair:
             lost = pair - {last(field)} if last(field) in pair else {max(pair)}
             chosen = {name for name in chosen if last(name) not in lost}
@@ -238,16 +243,16 @@ def changes(draw: st.DrawFn, field: str, fields: Fields, required: frozenset[str
     return before, {**without, field: draw(fields[field])}
 
 
-def assert_shows(kind: str, field: str, before: Values, after: Values) -> None:
-    one, other = look(kind, before), look(kind, after)
+def assert_has_effect(kind: str, field: str, before: Values, after: Values) -> None:
+    one, other = observe(kind, before), observe(kind, after)
     assume(one.spec != other.spec)
     path = f"spec.{field}".replace("SecretKey", "SecretRef") if field.startswith("tls.") else f"spec.{field}"
-    said = one.says(path) or other.says(path)
-    assert said or one.output != other.output, (path, before, after)
-    assert said or one.output is not None, (path, before)
+    reported = one.has_diagnostic(path) or other.has_diagnostic(path)
+    assert reported or one.output != other.output, (path, before, after)
+    assert reported or one.output is not None, (path, before)
 
 
-def of_provider(provider: str) -> tuple[Fields, frozenset[str]]:
+def provider_fields(provider: str) -> tuple[Fields, frozenset[str]]:
     block = PROVIDER_BLOCKS[provider]
     fields = {**COMMON, **{f"{block}.{name}": values for name, values in BLOCKS[provider].items()}}
     required = {"projectID", "location", "azureEndpoint", "apiVersion", "region", "deployment"}
@@ -265,35 +270,35 @@ def of_provider(provider: str) -> tuple[Fields, frozenset[str]]:
 
 @pytest.mark.parametrize(
     ("provider", "field"),
-    [(provider, field) for provider in PROVIDER_BLOCKS for field in sorted(of_provider(provider)[0])],
+    [(provider, field) for provider in PROVIDER_BLOCKS for field in sorted(provider_fields(provider)[0])],
 )
 @_few
 @given(data=st.data())
-def test_every_setting_of_a_model_shows_or_is_said(provider: str, field: str, data: st.DataObject) -> None:
-    before, after = data.draw(changes(field, *of_provider(provider)))
-    # Azure calls a deployment, whatever the model behind it is named
+def test_every_model_field_is_rendered_or_reported(provider: str, field: str, data: st.DataObject) -> None:
+    before, after = data.draw(changes(field, *provider_fields(provider)))
+    # Azure addresses a deployment and ignores the model name.
     assume(field != "model" or "azureOpenAI.azureDeployment" not in before)
-    assert_shows("ModelConfig", field, {**before, "provider": provider}, {**after, "provider": provider})
+    assert_has_effect("ModelConfig", field, {**before, "provider": provider}, {**after, "provider": provider})
 
 
 @pytest.mark.parametrize(
     ("kind", "field"),
-    [*(("RemoteMCPServer", field) for field in SERVER), *(("MCPServer", field) for field in SERVED)],
+    [*(("RemoteMCPServer", field) for field in SERVER), *(("MCPServer", field) for field in DEPLOYED_SERVER)],
 )
 @_few
 @given(data=st.data())
-def test_every_setting_of_a_server_shows_or_is_said(kind: str, field: str, data: st.DataObject) -> None:
-    fields, required = (SERVER, {"url"}) if kind == "RemoteMCPServer" else (SERVED, {"deployment"})
+def test_every_server_field_is_rendered_or_reported(kind: str, field: str, data: st.DataObject) -> None:
+    fields, required = (SERVER, {"url"}) if kind == "RemoteMCPServer" else (DEPLOYED_SERVER, {"deployment"})
     before, after = data.draw(changes(field, fields, frozenset(required)))
-    given_too = {"description": "d"} if kind == "RemoteMCPServer" else {}
-    assert_shows(kind, field, {**before, **given_too}, {**after, **given_too})
+    extra = {"description": "d"} if kind == "RemoteMCPServer" else {}
+    assert_has_effect(kind, field, {**before, **extra}, {**after, **extra})
 
 
 def names(model: Any) -> set[str]:
     return {field.alias or name for name, field in model.model_fields.items()}
 
 
-def test_no_field_of_a_model_is_left_out() -> None:
+def test_strategies_cover_every_model_field() -> None:
     spec = ModelConfigSpecV1alpha2
     by_alias = {field.alias: field.annotation for field in spec.model_fields.values()}
     assert names(spec) - set(PROVIDER_BLOCKS.values()) - {"provider", "tls"} == {
@@ -305,8 +310,8 @@ def test_no_field_of_a_model_is_left_out() -> None:
         assert names(model) == set(BLOCKS[provider])
 
 
-def test_no_field_of_a_server_is_left_out() -> None:
-    told = {name.split(".")[0] for name in (*SERVER, *SERVED)}
+def test_strategies_cover_every_server_field() -> None:
+    covered = {name.split(".")[0] for name in (*SERVER, *DEPLOYED_SERVER)}
     known = names(RemoteMCPServerSpec) | names(McpServerSpec)
-    assert known - set(NOT_FOR_AGENTS) == told
+    assert known - set(NOT_FOR_AGENTS) == covered
     assert set(NOT_FOR_AGENTS) <= known

@@ -1,4 +1,4 @@
-"""A credential that stands anywhere in a repository or its environment is never shown, nor written."""
+"""Credentials in the repository or the environment never appear in messages, output or the cache."""
 
 from __future__ import annotations
 
@@ -16,8 +16,6 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from tests.properties.planted import Files
-
-pytestmark = pytest.mark.process
 
 COMMANDS = (
     ("render", "--verbose", "--keep-going"),
@@ -47,24 +45,24 @@ def plant(root: Path, files: Files) -> Path:
     return write(root, texts)
 
 
-def said(root: Path, env: Mapping[str, str] | None = None) -> Iterator[tuple[str, str]]:
-    """Every command with what it printed."""
+def command_outputs(root: Path, env: Mapping[str, str] | None = None) -> Iterator[tuple[str, str]]:
+    """Run each command and yield it with its output."""
     for command in COMMANDS:
         done = run(*command, "--offline", cwd=root, env=env)
         yield " ".join(command), done.out + done.err
 
 
-def shows(text: str | bytes) -> bool:
-    """Whether a text holds the credential, or enough of its start to be of use."""
+def contains_credential(text: str | bytes) -> bool:
+    """Return whether the text contains the start of the credential, plain or in base64."""
     data = text if isinstance(text, bytes) else text.encode()
     return WORD[:12].encode() in data or ENCODED[:12].encode() in data
 
 
 def assert_hidden(root: Path, cache: Path, env: Mapping[str, str] | None = None) -> None:
-    for command, text in said(root, env):
-        assert not shows(text), f"{command}\n{text}"
+    for command, text in command_outputs(root, env):
+        assert not contains_credential(text), f"{command}\n{text}"
     for directory in (root / "rendered", cache):
-        assert [path for path, data in tree(directory).items() if shows(data)] == []
+        assert [path for path, data in tree(directory).items() if contains_credential(data)] == []
 
 
 HIDDEN = {
@@ -86,7 +84,7 @@ def test_a_planted_credential_is_neither_shown_nor_written(tmp_path: Path, cache
 
 
 @pytest.mark.parametrize("files", planted.ADDRESSES.values(), ids=planted.ADDRESSES)
-def test_no_address_with_a_user_prepares(tmp_path: Path, files: Files) -> None:
+def test_url_with_user_information_is_rejected(tmp_path: Path, files: Files) -> None:
     assert run("render", "--offline", cwd=plant(tmp_path, files)).status in (1, 2)
 
 
@@ -102,21 +100,21 @@ def test_a_literal_is_written_with_a_warning_and_not_shown(tmp_path: Path, name:
     done = run("render", "--offline", "--verbose", cwd=root)
     assert done.status == 0
     assert "CredentialLiteral" in done.err
-    assert not shows(done.err + done.out)
-    holding = [path for path, data in tree(root / "rendered").items() if shows(data)]
+    assert not contains_credential(done.err + done.out)
+    holding = [path for path, data in tree(root / "rendered").items() if contains_credential(data)]
     assert len(holding) == 1
     assert "/actortemplates/" in holding[0]
     strict = run("check", "--offline", "--strict", "-o", "json", cwd=root)
     assert strict.status == 1
     assert "CredentialLiteral" in {fault["reason"] for fault in strict.errors}
-    for command, text in said(root):
-        assert not shows(text), f"{command}\n{text}"
+    for command, text in command_outputs(root):
+        assert not contains_credential(text), f"{command}\n{text}"
 
 
-def test_an_object_store_that_fails_shows_nothing_of_the_environment(tmp_path: Path) -> None:
+def test_s3_failure_does_not_reveal_the_environment(tmp_path: Path) -> None:
     root = plant(tmp_path, planted.UNREACHABLE)
     for command in COMMANDS[:3]:
         done = run(*command, cwd=root, env=ENVIRONMENT)
         assert done.status == 1
-        assert not shows(done.out + done.err), done.err
+        assert not contains_credential(done.out + done.err), done.err
     assert {fault["reason"] for fault in done.errors} >= {"ArtifactFetchFailed"}, done.out
