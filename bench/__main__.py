@@ -8,8 +8,8 @@ import platform
 import tempfile
 from pathlib import Path
 
-from bench.measured import Size
-from bench.rows import ROWS
+from bench.measure import Size
+from bench.suite import BENCHMARKS
 from bench.workspace import MEMORY, temporary_directory
 
 
@@ -17,7 +17,7 @@ def main(arguments: list[str] | None = None) -> int:
     """Run the selected benchmarks and return 1 if any exceeds its budget."""
     defaults = Size()
     parser = argparse.ArgumentParser(prog="python -m bench", description=__doc__)
-    parser.add_argument("rows", nargs="*", metavar="NAME", help=f"{', '.join(ROWS)} (default: all)")
+    parser.add_argument("rows", nargs="*", metavar="NAME", help=f"{', '.join(BENCHMARKS)} (default: all)")
     for name, text in {
         "templates": "number of AgentTemplates",
         "factor": "size multiplier for `growth`",
@@ -28,10 +28,11 @@ def main(arguments: list[str] | None = None) -> int:
             f"--{name}", type=int, default=getattr(defaults, name), help=f"{text} (default: %(default)s)"
         )
     options = parser.parse_args(arguments)
-    if unknown := set(options.rows) - ROWS.keys():
+    if unknown := set(options.rows) - BENCHMARKS.keys():
         parser.error(f"unknown benchmark `{min(unknown)}`")
     return _run_benchmarks(
-        options.rows or list(ROWS), Size(options.templates, options.factor, options.rounds, options.plugins)
+        options.rows or list(BENCHMARKS),
+        Size(options.templates, options.factor, options.rounds, options.plugins),
     )
 
 
@@ -45,7 +46,7 @@ def _run_benchmarks(names: list[str], size: Size) -> int:
         print(f"{'benchmark':54} {'ratio':>6} {'budget':>6}        (baseline)")
         for name in names:
             with tempfile.TemporaryDirectory(dir=directory) as workspace:
-                for result in ROWS[name](Path(workspace), size):
+                for result in BENCHMARKS[name](Path(workspace), size):
                     status = "ok" if result.ratio <= result.budget else "MISSED"
                     exceeded |= result.ratio > result.budget
                     print(

@@ -15,10 +15,11 @@ from typing import TYPE_CHECKING, Any
 
 import grpc
 
-from bench.processes import PYTHON, printed
+from bench.measure import PYTHON, capture_output
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+
 
 CLIENTS = 16
 CREATE = "/kagent.api.v1alpha1.AgentInstanceService/CreateAgentInstance"
@@ -26,9 +27,9 @@ AGENT = ("agent-team", "python-runtime", "incident-researcher")
 """An agent from examples/substrate-v0.4 that needs one actor."""
 
 
-def seconds(server: str, method: str, count: int) -> float:
+def time_calls(server: str, method: str, count: int) -> float:
     """Make `count` calls from a separate process and return the elapsed seconds."""
-    return float(printed(PYTHON, "-m", "bench.callers", server, method, str(count)))
+    return float(capture_output(PYTHON, "-m", "bench.callers", server, method, str(count)))
 
 
 def _requests(method: str) -> Iterator[bytes]:

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from bench.processes import run
+from bench.measure import run
 from bench.workspace import IDENTITY
 
 if TYPE_CHECKING:

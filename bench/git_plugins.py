@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from bench.processes import PROGRAM, PYTHON, run
+from bench.measure import PROGRAM, PYTHON, run
 from bench.repositories import CONFIG, HARNESS
 from bench.workspace import IDENTITY
 from kagent_render.artifacts.skills.plugin import SCHEMA
@@ -22,7 +22,7 @@ from kagent_render.artifacts.skills.plugin import SCHEMA
 JOBS = 8
 FILES = 10
 BUDGET = 1.0
-WHOLE_BUDGET = 1.5
+RENDER_BUDGET = 1.5
 """The budget for a complete `render`, which does more work than the baseline."""
 
 ZEROS = "0" * 64
@@ -81,7 +81,7 @@ class Plugins:
 
 
 @contextmanager
-def served_plugins(directory: Path, count: int) -> Iterator[Plugins]:
+def serve_plugins(directory: Path, count: int) -> Iterator[Plugins]:
     """Create `count` plugin repositories and serve them from a separate process."""
     served = directory / "served"
     commits = {f"plugin-{number:02}": "" for number in range(count)}

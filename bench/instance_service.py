@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from bench.processes import PYTHON, SERVICE_PROGRAM, run
+from bench.measure import PYTHON, SERVICE_PROGRAM, run
 from bench.workspace import IDENTITY
 
 EXAMPLE = Path(__file__).parents[1] / "examples" / "substrate-v0.4"
@@ -20,7 +20,7 @@ _READY = re.compile(rb"ready on 127\.0\.0\.1:(\d+)")
 
 
 @dataclass(frozen=True, slots=True)
-class Served:
+class Server:
     """A running kagent-apply server and its state directory."""
 
     address: str
@@ -29,14 +29,14 @@ class Served:
 
 
 @contextmanager
-def served(directory: Path, *flags: str, echo: bool = True) -> Iterator[Served]:
+def run_server(directory: Path, *flags: str, echo: bool = True) -> Iterator[Server]:
     """Serve examples/substrate-v0.4 in a separate process, by default with echo actors."""
-    repository, state = committed(directory / "repository"), directory / "state"
+    repository, state = commit_example(directory / "repository"), directory / "state"
     command = [*SERVICE_PROGRAM, "serve", "--listen", "127.0.0.1:0", *(["--echo"] if echo else [])]
     command += ["--repo", str(repository), "--state", str(state), *flags]
     with subprocess.Popen(command, stdin=subprocess.DEVNULL, stderr=subprocess.PIPE) as server:
         try:
-            yield Served(f"127.0.0.1:{_port(server)}", server.pid, state)
+            yield Server(f"127.0.0.1:{_port(server)}", server.pid, state)
         finally:
             server.send_signal(signal.SIGTERM)
             server.wait()
@@ -55,7 +55,7 @@ def one_row_server(url: str) -> Iterator[str]:
             server.stdin.close()
 
 
-def committed(directory: Path) -> Path:
+def commit_example(directory: Path) -> Path:
     """Create a Git repository from the example, unless it already exists."""
     if not directory.exists():
         shutil.copytree(EXAMPLE, directory)

@@ -103,12 +103,12 @@ def create(store: Store) -> Instance:
     return ready
 
 
-def grouped(directory: Path, count: int) -> Callable[[], float]:
+def batched_timer(directory: Path, count: int) -> Callable[[], float]:
     """Return a timer that creates `count` instances concurrently, with group commit."""
     return lambda: _seconds(SqlStore(open_sqlite(directory / f"{uuid4()}.db")), count)
 
 
-def one_by_one(directory: Path, count: int) -> Callable[[], float]:
+def unbatched_timer(directory: Path, count: int) -> Callable[[], float]:
     """Return a timer that creates `count` instances concurrently, without group commit."""
 
     def measure() -> float:
@@ -126,7 +126,7 @@ def _seconds(store: Store, count: int) -> float:
         return time.perf_counter() - start
 
 
-def page_among(directory: Path, count: int) -> Callable[[], float]:
+def page_timer(directory: Path, count: int) -> Callable[[], float]:
     """Return a timer that reads the middle page of `count` instances, filtered by two labels."""
     store = open_store(f"sqlite:///{directory / f'{count}.db'}")
     with ThreadPoolExecutor(CALLERS) as pool:
@@ -142,7 +142,7 @@ def page_among(directory: Path, count: int) -> Callable[[], float]:
     return measure
 
 
-def growth_of_lives(directory: Path, cycles: int) -> tuple[float, int]:
+def measure_growth(directory: Path, cycles: int) -> tuple[float, int]:
     """Create and delete `cycles` instances; return the memory ratio and the increase in open files."""
     with closing(open_store(f"sqlite:///{directory / 'lives.db'}")) as store:
         _create_and_delete(store, max(cycles // 10, 1))

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 import grpc
 
 from bench.instance_store import CALLERS, REVISION, new_instance
-from bench.lives import SERVICE, TIMEOUT
+from bench.lifecycles import SERVICE, TIMEOUT
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
 from kagent_apply.api.v1alpha1.common_pb2 import PageRequest
 from kagent_apply.model.instance import LifecycleStatus, State
@@ -46,7 +46,7 @@ def _put(store: Store) -> str:
     return new.id
 
 
-def after(ids: Sequence[str]) -> dict[str, str]:
+def page_tokens(ids: Sequence[str]) -> dict[str, str]:
     """Return the tokens of the first page, a middle page and the last full page."""
     return {
         "first": "",
@@ -55,7 +55,7 @@ def after(ids: Sequence[str]) -> dict[str, str]:
     }
 
 
-def pages(server: str, token: str, labels: Mapping[str, str]) -> Callable[[], float]:
+def page_timer(server: str, token: str, labels: Mapping[str, str]) -> Callable[[], float]:
     """Return a timer that requests one page repeatedly."""
     request = api.ListAgentInstancesRequest(
         namespace=REVISION.agent.namespace,

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from bench.processes import KUBECTL, PROGRAM, Taken, run
+from bench.measure import KUBECTL, PROGRAM, ProcessUsage, run
 from bench.repositories import write_gateways, write_platform_repository, write_repository
 
 MEMORY = Path("/dev/shm")
@@ -30,17 +30,17 @@ class Repository:
         """The sorted paths of the agent manifests."""
         return sorted(self.root.glob("*/agent-*.yaml"))
 
-    def kagent(self, command: str, status: int = 0) -> Taken:
+    def kagent(self, command: str, status: int = 0) -> ProcessUsage:
         """Run a kagent-render command on the repository."""
         environment = {"XDG_CACHE_HOME": str(self.cache)}
         return run(PROGRAM, command, "--offline", str(self.root), status=status, environment=environment)
 
-    def diff(self) -> Taken:
+    def diff(self) -> ProcessUsage:
         """Compare HEAD with the work tree."""
         environment = {"XDG_CACHE_HOME": str(self.cache)}
         return run(PROGRAM, "diff", "--offline", "--path", str(self.root), environment=environment)
 
-    def kustomize(self) -> Taken:
+    def kustomize(self) -> ProcessUsage:
         """Run `kubectl kustomize` over the output."""
         return run(KUBECTL, "kustomize", str(self.root / "rendered"))
 

@@ -34,7 +34,7 @@ _TIMEOUT_SECONDS = 60
 
 
 @dataclass(frozen=True)
-class Answer:
+class ApiResponse:
     """An API response. `value` is the object, or a Status if the request failed."""
 
     status: int
@@ -58,7 +58,7 @@ class Answer:
 
 
 @dataclass(frozen=True)
-class Done:
+class CommandResult:
     """The exit code and output of a command."""
 
     status: int
@@ -90,7 +90,7 @@ class ApiServer:
         """The path of the kubeconfig for this server."""
         return Path(self._directory.name) / "kubeconfig"
 
-    def request(self, method: str, path: str, body: object = None, **parameters: str) -> Answer:
+    def request(self, method: str, path: str, body: object = None, **parameters: str) -> ApiResponse:
         """Send one request."""
         query = "&".join(f"{key}={value}" for key, value in parameters.items())
         data = None if body is None else json.dumps(body).encode()
@@ -99,7 +99,7 @@ class ApiServer:
             value = json.loads(reply.data)
         except ValueError:  # unknown paths return plain text
             value = {"message": reply.data.decode()}
-        return Answer(reply.status, value)
+        return ApiResponse(reply.status, value)
 
     def define(self, definition: Mapping[str, Any]) -> Mapping[str, Any]:
         """Create a CustomResourceDefinition and wait until it is established and served.
@@ -118,26 +118,26 @@ class ApiServer:
             self._await(f"/apis/{spec['group']}/{version}/{spec['names']['plural']}")
         return self._await(f"{resources}/{definition['metadata']['name']}", _is_established).value
 
-    def create(self, manifest: Mapping[str, Any], *, keep: bool = False) -> Answer:
+    def create(self, manifest: Mapping[str, Any], *, keep: bool = False) -> ApiResponse:
         """Create an object with strict validation. This is a dry run unless `keep` is true."""
         root, plural = self._paths[manifest["apiVersion"], manifest["kind"]]
         path = f"{root}/namespaces/{manifest['metadata']['namespace']}/{plural}"
         dry = {} if keep else {"dryRun": "All"}
         return self.request("POST", path, manifest, fieldValidation="Strict", **dry)
 
-    def kubectl(self, *args: str) -> Done:
+    def kubectl(self, *args: str) -> CommandResult:
         """Run kubectl against this server."""
         environment = {**os.environ, "HOME": self._directory.name, "KUBECONFIG": str(self.kubeconfig)}
         result = subprocess.run(
             [find_program("kubectl"), *args], capture_output=True, text=True, env=environment, check=False
         )
-        return Done(result.returncode, result.stdout, result.stderr)
+        return CommandResult(result.returncode, result.stdout, result.stderr)
 
-    def flux(self, manifests: str) -> Done:
+    def flux(self, manifests: str) -> CommandResult:
         """Apply manifests with Flux's library. The output has one result line per object."""
         command = [str(go_program("fluxapply")), str(self.kubeconfig)]
         result = subprocess.run(command, input=manifests, capture_output=True, text=True, check=False)
-        return Done(result.returncode, result.stdout, result.stderr)
+        return CommandResult(result.returncode, result.stdout, result.stderr)
 
     def close(self) -> None:
         """Stop the server and delete its state."""
@@ -153,8 +153,8 @@ class ApiServer:
         self.close()
 
     def _await(
-        self, path: str, is_ready: Callable[[Answer], bool] = lambda response: not response.refused
-    ) -> Answer:
+        self, path: str, is_ready: Callable[[ApiResponse], bool] = lambda response: not response.refused
+    ) -> ApiResponse:
         end = time.monotonic() + _TIMEOUT_SECONDS
         while not is_ready(response := self.request("GET", path)):
             assert time.monotonic() < end, f"{path} is not ready: {response.message}"
@@ -162,7 +162,7 @@ class ApiServer:
         return response
 
 
-def _is_established(response: Answer) -> bool:
+def _is_established(response: ApiResponse) -> bool:
     conditions = response.value.get("status", {}).get("conditions", [])
     return any(found["type"] == "Established" and found["status"] == "True" for found in conditions)
 

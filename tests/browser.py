@@ -58,7 +58,7 @@ def browser() -> Iterator[Browser]:
 
 
 @contextmanager
-def visiting(opened: Browser, file: Path, width: int, *, dark: bool = False) -> Iterator[Visit]:
+def open_file(opened: Browser, file: Path, width: int, *, dark: bool = False) -> Iterator[Visit]:
     """Open a file in a window `width` pixels wide. Block and record all other requests."""
     address = file.resolve().as_uri()
     with _window(opened, width, dark, address) as visit:
@@ -67,7 +67,7 @@ def visiting(opened: Browser, file: Path, width: int, *, dark: bool = False) -> 
 
 
 @contextmanager
-def showing(opened: Browser, text: str, width: int = 1_400, *, dark: bool = False) -> Iterator[Visit]:
+def open_html(opened: Browser, text: str, width: int = 1_400, *, dark: bool = False) -> Iterator[Visit]:
     """Open an HTML string. Block and record all requests."""
     with _window(opened, width, dark) as visit:
         visit.page.set_content(text)

@@ -9,7 +9,7 @@ _PORTS = range(20_000, 32_000)
 """Below Linux's ephemeral range, so an outgoing connection cannot take the port during a restart."""
 
 
-def lasting_port() -> int:
+def free_port() -> int:
     """Return a free loopback port outside the ephemeral range."""
     while True:
         port = random.choice(_PORTS)

@@ -18,7 +18,7 @@ from typing import Any
 
 import psycopg
 
-from tests.ports import lasting_port
+from tests.ports import free_port
 from tests.support import skip_or_fail
 
 USER = "kagent"
@@ -125,7 +125,7 @@ def running(*, fsync: bool = False) -> Iterator[PostgreSQL]:
     directory = Path(tempfile.mkdtemp(prefix="kagent-postgresql-"))
     try:
         _make(binaries, directory)
-        server = PostgreSQL(binaries, directory, fsync, lasting_port())
+        server = PostgreSQL(binaries, directory, fsync, free_port())
         server.start()
         try:
             yield server

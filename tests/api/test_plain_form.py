@@ -14,7 +14,7 @@ from kagent_render.api.serialization import deserialize_resource, serialize_reso
 from kagent_render.source.objects import read_objects
 from tests.properties import manifests as make
 from tests.properties.everything import objects
-from tests.properties.repositories import repositories, text_of
+from tests.properties.repositories import repositories, to_yaml
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -31,7 +31,7 @@ SELECTOR = {"matchExpressions": [{"key": "tier", "operator": "NotIn", "values": 
 
 
 def resources(manifests: Sequence[Manifest]) -> list[Resource]:
-    found = (decode_document(document) for document in read_objects("a.yaml", text_of(manifests)))
+    found = (decode_document(document) for document in read_objects("a.yaml", to_yaml(manifests)))
     return [item.resource for item in found if item.resource is not None]
 
 

@@ -12,7 +12,7 @@ import yaml
 from kubernetes.client import ApiClient
 
 from kagent_apply.settings.loader import ConfigFile, load_settings
-from tests.bases.folders import build, build_component
+from tests.bases.kustomize import build, build_component
 from tests.support import REPOSITORY
 
 _DIRECTORY = REPOSITORY / "kustomize/apply"

@@ -21,14 +21,14 @@ _CHECKS = yaml.safe_load((REPOSITORY / "examples/flux/agents.yaml").read_text())
 
 def evaluate(*requests: dict[str, Any]) -> list[dict[str, Any]]:
     """Evaluate Lua scripts or CEL expressions with the real interpreters."""
-    done = subprocess.run(
+    result = subprocess.run(
         [str(go_program("health"))],
         input="".join(json.dumps(request) + "\n" for request in requests),
         capture_output=True,
         text=True,
         check=True,
     )
-    return [json.loads(line) for line in done.stdout.splitlines()]
+    return [json.loads(line) for line in result.stdout.splitlines()]
 
 
 def template(**status: object) -> dict[str, Any]:

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.bases.folders import COMPONENTS, build, build_component, kustomizations
+from tests.bases.kustomize import COMPONENTS, build, build_component, kustomizations
 from tests.running import run
 from tests.support import REPOSITORY
 
@@ -31,14 +31,14 @@ def test_every_component_has_an_object_to_change() -> None:
 
 @pytest.mark.parametrize("example", ["incident", "variants/python", "variants/claude", "variants/codex"])
 def test_generate_matches_kustomize(example: str) -> None:
-    done = run("generate", f"examples/{example}", cwd=REPOSITORY)
-    assert done.status == 0, done.err
+    result = run("generate", f"examples/{example}", cwd=REPOSITORY)
+    assert result.status == 0, result.err
     built = build(f"examples/{example}/rendered")
 
     def by_name(item: Any) -> tuple[str, str]:
         return item["metadata"]["namespace"], item["metadata"]["name"]
 
-    assert list(yaml.safe_load_all(done.out)) == sorted(built, key=by_name)
+    assert list(yaml.safe_load_all(result.out)) == sorted(built, key=by_name)
 
 
 @pytest.fixture(scope="module")

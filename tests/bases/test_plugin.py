@@ -71,15 +71,15 @@ def test_announced_parameters_are_accepted(incident: Path) -> None:
     announced = [*SPEC["parameters"]["static"], *dynamic]
     assert len({found["name"] for found in announced}) == len(announced) == 3
     chosen = [{"name": found["name"], "string": found["string"]} for found in announced]
-    done = call(SPEC["generate"], incident, {"ARGOCD_APP_PARAMETERS": json.dumps(chosen)})
-    assert (done.status, done.out) == (0, run("generate", cwd=incident).out)
+    result = call(SPEC["generate"], incident, {"ARGOCD_APP_PARAMETERS": json.dumps(chosen)})
+    assert (result.status, result.out) == (0, run("generate", cwd=incident).out)
 
 
 def test_the_examples_parameters_are_known(incident: Path) -> None:
     application = yaml.safe_load((REPOSITORY / "examples/argocd/plugin/application.yaml").read_text())
     parameters = application["spec"]["source"]["plugin"]["parameters"]
-    done = call(SPEC["generate"], incident, {"ARGOCD_APP_PARAMETERS": json.dumps(parameters)})
-    assert done.status != 2, done.err
+    result = call(SPEC["generate"], incident, {"ARGOCD_APP_PARAMETERS": json.dumps(parameters)})
+    assert result.status != 2, result.err
 
 
 def test_modes_are_preserved_because_digests_cover_them() -> None:

@@ -7,13 +7,13 @@ import itertools
 import pytest
 
 from bench.__main__ import main
-from bench.alternation import alternate
-from bench.rows import ROWS
+from bench.measure import alternate
+from bench.suite import BENCHMARKS
 
 pytestmark = pytest.mark.process
 
 
-@pytest.mark.parametrize("row", ROWS)
+@pytest.mark.parametrize("row", BENCHMARKS)
 def test_benchmark_prints_a_result(row: str, capsys: pytest.CaptureFixture[str]) -> None:
     main([row, "--templates", "2", "--factor", "2", "--rounds", "1", "--plugins", "2"])
     lines = capsys.readouterr().out.splitlines()[2:]

@@ -12,7 +12,7 @@ from kagent_render.formats.yaml_reader import read_yaml
 from tests.cli.platform import AGENT_FILES
 from tests.cli.team import INPUTS, PAIR_DIRECTORY, actor_templates, edit, lock_spec
 from tests.cli.test_ateapi_target import BEARER, write_root
-from tests.golden.test_golden import NEW, OLD, switch
+from tests.golden.test_golden import NEW, OLD, set_target
 from tests.running import copy_example, run, tree
 from tests.source.git_repositories import git
 
@@ -22,7 +22,7 @@ TARGETS = pytest.mark.parametrize(("first", "second"), [(OLD, NEW), (NEW, OLD)],
 
 def render(root: Path, target: str) -> dict[str, bytes]:
     """The output of a root for a target."""
-    switch(root, target)
+    set_target(root, target)
     done = run("render", "--offline", cwd=root)
     assert done.status == 0, done.err
     return tree(root / "rendered")
@@ -225,7 +225,7 @@ def test_output_of_another_target_is_no_edit_where_nothing_can_be_prepared_for_t
 ) -> None:
     root = write_root(tmp_path / "root", inputs=INPUTS)
     render(root, OLD)
-    switch(root, NEW)
+    set_target(root, NEW)
     done = run("check", "-o", "json", cwd=root)
     assert done.status == 1
     assert {found["reason"] for found in done.errors} == {"CredentialUnsupported"}

@@ -17,7 +17,7 @@ from kagent_render.diagnostics.model import Diagnostic
 from tests.api.generation import mutate, valid_value
 from tests.api.manifests import decode_value, manifest
 from tests.api.test_crd_agreement import hub_spec
-from tests.api_server import Answer, ApiServer
+from tests.api_server import ApiResponse, ApiServer
 
 pytestmark = pytest.mark.server
 
@@ -49,7 +49,7 @@ def _same_place(one: str, other: str) -> bool:
     return plain[0].startswith(plain[1]) or plain[1].startswith(plain[0])
 
 
-def _unplaced(answer: Answer, errors: list[Diagnostic]) -> list[str]:
+def _unplaced(answer: ApiResponse, errors: list[Diagnostic]) -> list[str]:
     """The fields that the server names and we do not; ones that it does not know are in its message."""
     found = [str(error.field) for error in errors]
     unknown = re.findall(r'unknown field "([^"]*)"', answer.message)

@@ -11,7 +11,7 @@ import pytest
 from kagent_render.api.crd import CRDS, build_crd
 from kagent_render.api.decoding import KIND_VERSIONS
 from tests.api.manifests import decode_value, manifest
-from tests.api_server import Answer, ApiServer
+from tests.api_server import ApiResponse, ApiServer
 from tests.cluster.violations import VALID, VIOLATIONS, Violation
 
 pytestmark = pytest.mark.server
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.server
 Servers = dict[str, ApiServer]
 
 
-def _ask(servers: Servers, version: str, kind: str, spec: dict[str, Any]) -> tuple[Answer, set[str]]:
+def _ask(servers: Servers, version: str, kind: str, spec: dict[str, Any]) -> tuple[ApiResponse, set[str]]:
     """What the server says, and the fields where we find an error."""
     subject = manifest(version, kind, spec)
     answer = servers[version].create(subject)

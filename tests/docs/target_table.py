@@ -11,8 +11,17 @@ from typing import Any
 
 from kagent_render.formats.json import compact_json
 from tests.docs.markdown import read_page
-from tests.golden.both_targets import AUTHORED, directory, pairs, read_manifests
-from tests.golden.differences import CREDENTIAL, GIVEN, LITERAL, LOCK, MANIFEST, Row, at, environment
+from tests.golden.both_targets import SOURCES, directory, pairs, read_manifests
+from tests.golden.differences import (
+    CREDENTIAL,
+    LITERAL,
+    LOCK,
+    MANIFEST,
+    TARGET_VARIABLES,
+    Row,
+    environment,
+    value_at,
+)
 from tests.golden.test_golden import NEW, OLD
 from tests.support import REPOSITORY
 
@@ -22,7 +31,7 @@ _MARKS = {name: (f"<!-- {name} -->\n", f"<!-- /{name} -->\n") for name in ("mani
 
 def tables() -> dict[str, str]:
     """The rows about ActorTemplates, and those about locks."""
-    rows = (*MANIFEST, LITERAL, CREDENTIAL, GIVEN)
+    rows = (*MANIFEST, LITERAL, CREDENTIAL, TARGET_VARIABLES)
     return {"manifests": _table(_manifest(row) for row in rows), "locks": _table(map(_lock, LOCK))}
 
 
@@ -69,7 +78,7 @@ def _constant(target: str, path: str) -> str:
     """The value at a path where every recorded manifest has the same."""
     if not path or "[]" in path:
         return ""
-    found = {compact_json(at(manifest, path)) for manifest in _manifests(target)}
+    found = {compact_json(value_at(manifest, path)) for manifest in _manifests(target)}
     if len(found) != 1:
         return ""
     (text,) = found
@@ -101,7 +110,7 @@ def _environment(manifest: Any) -> dict[str, Any]:
     return environment(manifest.get("spec", manifest)["containers"][0])
 
 
-_TOLD = {CREDENTIAL.what: _placeholder, GIVEN.what: _given}
+_TOLD = {CREDENTIAL.what: _placeholder, TARGET_VARIABLES.what: _given}
 
 
 @functools.cache
@@ -110,7 +119,7 @@ def _manifests(target: str) -> tuple[Any, ...]:
 
 
 def _read(target: str) -> Iterator[Any]:
-    for name in AUTHORED:
+    for name in SOURCES:
         for pair in pairs(directory(name, target)):
             yield from read_manifests(directory(name, target), pair).values()
 

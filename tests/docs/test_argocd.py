@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from tests.apply.cli.calling import call
-from tests.bases.folders import REPO_SERVER, SETTINGS, build
+from tests.bases.kustomize import REPO_SERVER, SETTINGS, build
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import run

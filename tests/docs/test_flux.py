@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.bases.folders import build
+from tests.bases.kustomize import build
 from tests.docs.markdown import read_page
 from tests.running import run
 from tests.support import REPOSITORY

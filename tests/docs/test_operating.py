@@ -21,7 +21,7 @@ from kagent_apply.telemetry.probes import ReadinessCheck, ReadinessChecker
 from kagent_apply.telemetry.tracing import TraceContext, inside
 from tests.apply.telemetry.pairs import Index, pair
 from tests.apply.telemetry.scraping import new_metrics
-from tests.bases.folders import build
+from tests.bases.kustomize import build
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.support import REPOSITORY
 

@@ -14,7 +14,7 @@ from kagent_render.target.ateapi_v0_4 import MAX_VALUE
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import read_page, sections
 from tests.docs.target_table import PAGE, placed, tables
-from tests.golden.test_golden import NEW, OLD, REPOSITORIES, switch
+from tests.golden.test_golden import NEW, OLD, REPOSITORIES, set_target
 from tests.running import run
 from tests.support import REPOSITORY
 
@@ -40,7 +40,7 @@ def test_the_switch_runs_as_the_page_shows(tmp_path: Path) -> None:
 def told(target: str, directory: Path) -> set[str]:
     """The reasons of all that is found for a target in the repository that the page names."""
     root = Path(shutil.copytree(REPOSITORIES / "custom-resource-alone", directory))
-    switch(root, target)
+    set_target(root, target)
     found = run("check", "--offline", "-o", "json", cwd=root).json["diagnostics"]
     return {it["reason"] for it in found} - {"CapabilityUnproven", "LockMissing"}
 

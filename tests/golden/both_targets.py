@@ -8,11 +8,11 @@ from pathlib import Path
 from typing import Any
 
 from kagent_render.formats.yaml_reader import read_yaml
-from tests.golden.test_golden import REPOSITORIES, switch
+from tests.golden.test_golden import REPOSITORIES, set_target
 from tests.running import EXAMPLE, tree
 
 GOLDEN = Path(__file__).parent / "targets"
-AUTHORED = {"incident": EXAMPLE, "ten-trees-python": REPOSITORIES / "ten-trees-python"}
+SOURCES = {"incident": EXAMPLE, "ten-trees-python": REPOSITORIES / "ten-trees-python"}
 
 
 def directory(name: str, target: str) -> Path:
@@ -20,10 +20,10 @@ def directory(name: str, target: str) -> Path:
     return GOLDEN / name / target.replace("/", "-")
 
 
-def author(name: str, destination: Path, target: str) -> Path:
+def copy_for_target(name: str, destination: Path, target: str) -> Path:
     """Copy a repository without its output and set its target."""
-    shutil.copytree(AUTHORED[name], destination, ignore=shutil.ignore_patterns("rendered"))
-    switch(destination, target)
+    shutil.copytree(SOURCES[name], destination, ignore=shutil.ignore_patterns("rendered"))
+    set_target(destination, target)
     return destination
 
 
@@ -55,7 +55,7 @@ def record(name: str, target: str, output: Mapping[str, bytes]) -> None:
         (destination / path).write_bytes(content)
 
 
-def differing(name: str, target: str, output: Mapping[str, bytes]) -> Iterator[str]:
+def describe_differences(name: str, target: str, output: Mapping[str, bytes]) -> Iterator[str]:
     """Describe each difference between `output` and the golden directory."""
     golden = tree(directory(name, target))
     for path in sorted({*golden, *output}):

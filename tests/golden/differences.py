@@ -50,7 +50,7 @@ MANIFEST = (
 ENV = f"{CONTAINER}.env[]"
 LITERAL = Row("literal", f"spec.{ENV}.value", f"{ENV}.value", moved=True, notes=("", "omitted if empty"))
 CREDENTIAL = Row("credential", f"spec.{ENV}.valueFrom.secretKeyRef", f"{ENV}.value")
-GIVEN = Row("variables added by the target", "", ENV)
+TARGET_VARIABLES = Row("variables added by the target", "", ENV)
 
 LOCK = (
     Row("target", "target", "target"),
@@ -85,7 +85,7 @@ LOCK = (
 """The fields of a lock, below `spec`, that may differ."""
 
 
-def at(value: Any, path: str) -> Any:
+def value_at(value: Any, path: str) -> Any:
     """Return the value at a dotted path, or None."""
     for step in path.replace("[0]", ".0").split("."):
         value = value[int(step)] if step == "0" else (value or {}).get(step)
@@ -117,7 +117,7 @@ def environment(container: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def without(lock: Any) -> Any:
+def strip_target_fields(lock: Any) -> Any:
     """Return a copy of a lock without the fields that depend on the target."""
     spec = dict(lock["spec"])
     del spec["target"], spec["revision"]

@@ -10,15 +10,15 @@ import pytest
 
 from kagent_render.compile.policy import Policy
 from kagent_render.target import ateapi_v0_4
-from tests.golden.both_targets import AUTHORED, directory, pairs, read_lock, read_manifests
-from tests.golden.differences import MANIFEST, at, environment, is_below, leaves, without
-from tests.golden.test_golden import NEW, OLD, REPOSITORIES, switch
+from tests.golden.both_targets import SOURCES, directory, pairs, read_lock, read_manifests
+from tests.golden.differences import MANIFEST, environment, is_below, leaves, strip_target_fields, value_at
+from tests.golden.test_golden import NEW, OLD, REPOSITORIES, set_target
 from tests.running import run, tree
 
 Outputs = tuple[Path, Path]
 """The output of one repository for the older and for the newer target."""
 
-PAIRS = [(name, pair) for name in AUTHORED for pair in pairs(directory(name, OLD))]
+PAIRS = [(name, pair) for name in SOURCES for pair in pairs(directory(name, OLD))]
 each_pair = pytest.mark.parametrize(("name", "pair"), PAIRS, ids=[pair for _, pair in PAIRS])
 
 
@@ -36,7 +36,7 @@ def boundaries(outputs: Outputs, pair: str) -> list[tuple[Any, Any]]:
 def check_lock(outputs: Outputs, pair: str) -> None:
     """Check that the locks differ only in the documented fields."""
     old, new = (read_lock(output, pair) for output in outputs)
-    assert without(old) == without(new)
+    assert strip_target_fields(old) == strip_target_fields(new)
     assert (old["spec"]["target"], new["spec"]["target"]) == (OLD, NEW)
     assert old["spec"]["revision"] != new["spec"]["revision"]
 
@@ -73,7 +73,7 @@ def check_fields(outputs: Outputs, pair: str) -> None:
                 assert len(known) == (0 if ".env" in path else 1), path
         for row in MANIFEST:
             if row.moved:
-                assert at(old, row.old) == at(new, row.new), row.what
+                assert value_at(old, row.old) == value_at(new, row.new), row.what
 
 
 def check_environment(outputs: Outputs, pair: str) -> None:
@@ -109,7 +109,7 @@ def test_golden_pairs_cover_every_kind_of_variable() -> None:
 @pytest.mark.parametrize("name", ["ten-trees-claude", "ten-trees-codex"])
 def test_claude_and_codex_files_do_not_depend_on_the_target(name: str, tmp_path: Path) -> None:
     roots = [Path(shutil.copytree(REPOSITORIES / name, tmp_path / target)) for target in (OLD, NEW)]
-    switch(roots[1], NEW)
+    set_target(roots[1], NEW)
     for root in roots:
         assert run("render", "--offline", cwd=root).status == 0
     outputs = roots[0] / "rendered", roots[1] / "rendered"
@@ -120,7 +120,7 @@ def test_claude_and_codex_files_do_not_depend_on_the_target(name: str, tmp_path:
             assert "KAGENT_FILES_JSON" in environment(old["spec"]["containers"][0])
 
 
-@pytest.mark.parametrize("name", AUTHORED)
+@pytest.mark.parametrize("name", SOURCES)
 def test_dedicated_manifest_starts_with_its_binding_path(name: str) -> None:
     for pair in pairs(directory(name, NEW)):
         for found in read_lock(directory(name, NEW), pair)["spec"]["boundaries"]:
@@ -129,7 +129,7 @@ def test_dedicated_manifest_starts_with_its_binding_path(name: str) -> None:
             assert text.startswith(head)
 
 
-@pytest.mark.parametrize("name", AUTHORED)
+@pytest.mark.parametrize("name", SOURCES)
 def test_only_actor_template_file_names_depend_on_the_target(name: str) -> None:
     old, new = ({path for path in tree(output) if "/actortemplates/" not in path} for output in golden(name))
     assert old == new

@@ -29,8 +29,8 @@ SHARED = {"summarizer", "assessor"}
 
 @pytest.mark.parametrize("root", ROOTS, ids=lambda root: root.relative_to(EXAMPLES).as_posix())
 def test_example_is_up_to_date(root: Any) -> None:
-    done = run("check", "--frozen", cwd=root)
-    assert done.status == 0, done.err
+    result = run("check", "--frozen", cwd=root)
+    assert result.status == 0, result.err
 
 
 def test_the_same_templates_are_attached_to_all_three_runtimes() -> None:
@@ -112,8 +112,8 @@ def gateway_with_plugins() -> Any:
 
 def test_component_adds_the_plugins_to_the_operator_objects() -> None:
     command = [find_program("kubectl"), "kustomize", str(PLUGINS / "gateway")]
-    done = subprocess.run(command, capture_output=True, check=True)
-    built = {found["kind"]: found for found in yaml.safe_load_all(done.stdout)}
+    result = subprocess.run(command, capture_output=True, check=True)
+    built = {found["kind"]: found for found in yaml.safe_load_all(result.stdout)}
     component = "rendered/kubeagents-system/_agentplugins/platform-agent"
     trigger = "kubeagents.x-k8s.io/config-hash"
     patch = manifest(component, "gateway.yaml")["spec"]["template"]["metadata"]["annotations"]

@@ -23,7 +23,7 @@ WITH_ERRORS[NEW] = {"providers", "upstream", "custom-resource-alone"}
 _NAMES = sorted({path.name for path in REPOSITORIES.iterdir()} - BY_TARGET)
 
 
-def switch(root: Path, target: str) -> None:
+def set_target(root: Path, target: str) -> None:
     """Set `spec.target` in a project's RenderConfig without reformatting the file."""
     config = root / "kagent-render.yaml"
     (line,) = (line for line in config.read_text().splitlines() if line.startswith("  target: "))
@@ -38,7 +38,7 @@ def render_copy(name: str, target: str, root: Path) -> str:
     """Copy a golden repository to `root`, render it and return stderr."""
     shutil.copytree(REPOSITORIES / name, root)
     if target != OLD:
-        switch(root, target)
+        set_target(root, target)
     has_errors = name in WITH_ERRORS[target]
     result = run("render", "--offline", *(["--keep-going"] if has_errors else []), cwd=root)
     assert result.status == int(has_errors), result.err

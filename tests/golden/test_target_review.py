@@ -10,9 +10,9 @@ import pytest
 from kagent_render.review.facts import FIXED_FIELD_GROUPS
 from kagent_render.source.config import TARGETS
 from kagent_render.target.registry import get_target
-from tests.golden.both_targets import author, directory, pairs, read_lock, read_manifests
+from tests.golden.both_targets import copy_for_target, directory, pairs, read_lock, read_manifests
 from tests.golden.differences import LOCK, MANIFEST, environment
-from tests.golden.test_golden import NEW, OLD, switch
+from tests.golden.test_golden import NEW, OLD, set_target
 from tests.running import run
 from tests.source.git_repositories import git
 
@@ -37,10 +37,10 @@ DERIVED = {"revision", "ActorTemplate", "ActorTemplate digest", "ActorTemplate f
 @pytest.fixture(scope="module")
 def repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The incident example with one commit for each target."""
-    root = author("incident", tmp_path_factory.mktemp("review") / "incident", OLD)
+    root = copy_for_target("incident", tmp_path_factory.mktemp("review") / "incident", OLD)
     git(root, "init", "--quiet", "--initial-branch=main", ".")
     for target in (OLD, NEW):
-        switch(root, target)
+        set_target(root, target)
         assert run("render", "--offline", cwd=root).status == 0
         git(root, "add", "--all", "--force", ".")
         git(root, "commit", "--quiet", "--message", target)
@@ -179,7 +179,7 @@ def test_changes_common_to_all_pairs_are_reported_once(repository: Path, review:
 
 
 def test_edit_without_a_target_switch_reports_no_target_changes(repository: Path, tmp_path: Path) -> None:
-    root = author("incident", tmp_path / "incident", NEW)
+    root = copy_for_target("incident", tmp_path / "incident", NEW)
     assert run("render", "--offline", cwd=root).status == 0
     git(root, "init", "--quiet", ".")
     git(root, "add", "--all", "--force", ".")

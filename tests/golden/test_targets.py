@@ -8,28 +8,36 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.golden.both_targets import AUTHORED, GOLDEN, author, differing, directory, pairs, record
+from tests.golden.both_targets import (
+    GOLDEN,
+    SOURCES,
+    copy_for_target,
+    describe_differences,
+    directory,
+    pairs,
+    record,
+)
 from tests.golden.test_golden import NEW, OLD
 from tests.running import run, tree
 from tests.support import find_program
 
 
 @pytest.mark.parametrize("target", [OLD, NEW])
-@pytest.mark.parametrize("name", AUTHORED)
+@pytest.mark.parametrize("name", SOURCES)
 def test_a_repository_renders_to_the_golden_directory_of_each_target(
     name: str, target: str, tmp_path: Path, request: pytest.FixtureRequest
 ) -> None:
-    root = author(name, tmp_path / name, target)
-    done = run("render", "--offline", cwd=root)
-    assert done.status == 0, done.err
+    root = copy_for_target(name, tmp_path / name, target)
+    result = run("render", "--offline", cwd=root)
+    assert result.status == 0, result.err
     output = tree(root / "rendered")
     if request.config.getoption("update_snapshots"):
         record(name, target, output)
-    assert not (found := "\n\n".join(differing(name, target, output))), found
+    assert not (found := "\n\n".join(describe_differences(name, target, output))), found
 
 
 @pytest.mark.parametrize("target", [OLD, NEW])
-@pytest.mark.parametrize("name", AUTHORED)
+@pytest.mark.parametrize("name", SOURCES)
 def test_kustomize_yields_the_actor_templates_or_a_config_map_for_each_pair(name: str, target: str) -> None:
     output = directory(name, target)
     command = [find_program("kubectl"), "kustomize", str(output)]
@@ -48,5 +56,5 @@ def test_kustomize_yields_the_actor_templates_or_a_config_map_for_each_pair(name
 
 
 def test_every_golden_directory_belongs_to_a_repository() -> None:
-    known = {directory(name, target) for name in AUTHORED for target in (OLD, NEW)}
+    known = {directory(name, target) for name in SOURCES for target in (OLD, NEW)}
     assert set(GOLDEN.glob("*/*")) == known

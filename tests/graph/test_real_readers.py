@@ -15,7 +15,7 @@ from kagent_render.explain.overview import Overview
 from kagent_render.explain.page import render_page
 from kagent_render.explain.svg import PictureNode, draw_tree
 from tests.browser import browser as started
-from tests.browser import showing
+from tests.browser import open_html
 from tests.graph.mermaid_library import mermaid_library
 from tests.graph.overviews import HOSTILE, TEAM, hostile
 from tests.support import find_program
@@ -48,7 +48,7 @@ def browser() -> Iterator[Browser]:
 @pytest.fixture(scope="module")
 def mermaid(browser: Browser) -> Iterator[Page]:
     library = mermaid_library()
-    with showing(browser, "<!doctype html><title>t</title><body></body>") as visit:
+    with open_html(browser, "<!doctype html><title>t</title><body></body>") as visit:
         page = visit.page
         page.add_script_tag(content=library)
         page.evaluate("mermaid.initialize({startOnLoad: false})")
@@ -101,7 +101,7 @@ def test_a_page_fits_narrow_and_wide_windows_light_and_dark(browser: Browser, ov
     text = render_page([overview], "Agents")
     backgrounds = set()
     for width, dark in ((400, False), (1_400, True)):
-        with showing(browser, text, width, dark=dark) as visit:
+        with open_html(browser, text, width, dark=dark) as visit:
             found = visit.page.evaluate(MEASURE)
             assert found["wide"] <= 0
             assert found["overflowing"] == []
@@ -111,5 +111,5 @@ def test_a_page_fits_narrow_and_wide_windows_light_and_dark(browser: Browser, ov
 
 
 def test_the_longest_names_stay_in_their_boxes(browser: Browser) -> None:
-    with showing(browser, draw_tree(LONG, "t", embed_style=True), 400) as visit:
+    with open_html(browser, draw_tree(LONG, "t", embed_style=True), 400) as visit:
         assert visit.page.evaluate(MEASURE)["overflowing"] == []

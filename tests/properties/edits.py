@@ -7,7 +7,7 @@ import json
 from typing import TYPE_CHECKING, Any, Final
 
 from tests.properties import manifests as make
-from tests.properties.repositories import CONFIG, one_file_each, text_of
+from tests.properties.repositories import CONFIG, one_file_each, to_yaml
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -41,8 +41,8 @@ def add_manifests(*added: Manifest, path: str | None = None) -> Edit:
         files = one_file_each(manifests)
         if path is None:
             first = next(iter(files))
-            return {**files, first: text_of(added) + b"---\n" + files[first]}
-        return {**files, path: text_of(added)}
+            return {**files, first: to_yaml(added) + b"---\n" + files[first]}
+        return {**files, path: to_yaml(added)}
 
     return edit
 
@@ -101,7 +101,7 @@ def _as_json(manifests: list[Manifest]) -> dict[str, bytes]:
 
 
 def _as_lists(manifests: list[Manifest]) -> dict[str, bytes]:
-    return {"all.yaml": text_of([{"apiVersion": "v1", "kind": "List", "items": manifests}])}
+    return {"all.yaml": to_yaml([{"apiVersion": "v1", "kind": "List", "items": manifests}])}
 
 
 _UNUSED: Final = [

@@ -37,7 +37,7 @@ CONFIG: Final[dict[str, Any]] = {
 _STORE: Final = ".kagent/artifacts"
 
 
-def text_of(manifests: Iterable[Manifest]) -> bytes:
+def to_yaml(manifests: Iterable[Manifest]) -> bytes:
     """Serialize manifests as one block-style YAML stream."""
     return yaml.dump_all(manifests, Dumper=yaml.CSafeDumper, sort_keys=False, allow_unicode=True).encode()
 
@@ -45,7 +45,7 @@ def text_of(manifests: Iterable[Manifest]) -> bytes:
 def one_file_each(manifests: Sequence[Manifest]) -> dict[str, bytes]:
     """Put each manifest in a separate file."""
     return {
-        f"{m['metadata']['namespace']}/{m['kind']}-{m['metadata']['name']}.yaml": text_of([m])
+        f"{m['metadata']['namespace']}/{m['kind']}-{m['metadata']['name']}.yaml": to_yaml([m])
         for m in manifests
     }
 
@@ -54,7 +54,7 @@ def write(directory: Path, files: Files, config: Mapping[str, Any] = CONFIG) -> 
     """Replace a project's sources with `files` and vendor the example plugin."""
     for path in source_paths(directory):
         path.unlink()
-    for name, content in {"kagent-render.yaml": text_of([dict(config)]), **files}.items():
+    for name, content in {"kagent-render.yaml": to_yaml([dict(config)]), **files}.items():
         (directory / name).parent.mkdir(parents=True, exist_ok=True)
         (directory / name).write_bytes(content)
     if not (directory / _STORE).exists():
@@ -82,13 +82,13 @@ def _vendor(store: Path) -> None:
         for version in ("v1alpha3", "v1alpha2")
     ]
     index = {"apiVersion": "render.kagent.dev/v1alpha1", "kind": "ArtifactIndex", "artifacts": entries}
-    (store / "index.yaml").write_bytes(text_of([index]))
+    (store / "index.yaml").write_bytes(to_yaml([index]))
 
 
 def render(directory: Path, *flags: str, stdin: bytes | None = None) -> dict[str, bytes]:
     """Render a valid project and return all output files."""
-    done = run("render", "--offline", "--allow-empty", *flags, cwd=directory, stdin=stdin)
-    assert done.status == 0, done.err
+    result = run("render", "--offline", "--allow-empty", *flags, cwd=directory, stdin=stdin)
+    assert result.status == 0, result.err
     return tree(directory / "rendered")
 
 

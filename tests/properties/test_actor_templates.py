@@ -149,7 +149,7 @@ def test_ateapi_templates_rendered_by_unit_tests_are_valid() -> None:
     templates = saved_templates("ateapi/v0.4")
     assert len(templates) > 20
     for manifest in templates:
-        assert not isinstance(faults := read_template(manifest), list), faults
+        assert not isinstance(diagnostics := read_template(manifest), list), diagnostics
 
 
 INVALID_EDITS: dict[str, Callable[[dict[str, Any]], object]] = {

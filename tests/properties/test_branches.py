@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from tests.properties import manifests as make
-from tests.properties.repositories import check, pair_of, render, text_of
+from tests.properties.repositories import check, pair_of, render, to_yaml
 from tests.running import EXAMPLE, copy_example, tree
 from tests.source.git_repositories import ENVIRONMENT, git, stage_files
 from tests.support import find_program
@@ -57,7 +57,7 @@ def new_template(name: str) -> dict[str, bytes]:
     template = make.template("v1alpha2", name, ["python-runtime"], "agent-team", systemPrompt=f"I am {name}.")
     template["spec"]["modelConfig"]["name"] = "default-model"
     template["metadata"]["labels"] = {"example.com/runtime": "python"}
-    return {f"agents/{name}.yaml": text_of([template])}
+    return {f"agents/{name}.yaml": to_yaml([template])}
 
 
 def merge(root: Path, *branches: str) -> list[str]:
@@ -115,7 +115,7 @@ def test_edits_to_one_tree_conflict_only_in_its_pair_and_render_resolves_them(
         ("agent-team", "python-runtime", "incident-coordinator")
     }
     found = check(repository, "-o", "json")
-    assert "LockConflict" in {fault["reason"] for fault in found.errors}
+    assert "LockConflict" in {diagnostic["reason"] for diagnostic in found.errors}
     render(repository)
     assert check(repository).status == 0
     commit(repository, "resolved")
@@ -135,9 +135,9 @@ def test_checkout_with_autocrlf_is_up_to_date(repository: Path, tmp_path: Path) 
 
 def kustomize(directory: Path) -> list[str]:
     """Return the names of the ActorTemplates that `kubectl kustomize` builds."""
-    done = subprocess.run([find_program("kubectl"), "kustomize", str(directory)], capture_output=True)
-    assert done.returncode == 0, done.stderr.decode()
-    objects = [item for item in yaml.safe_load_all(done.stdout) if item]
+    result = subprocess.run([find_program("kubectl"), "kustomize", str(directory)], capture_output=True)
+    assert result.returncode == 0, result.stderr.decode()
+    objects = [item for item in yaml.safe_load_all(result.stdout) if item]
     assert {item["kind"] for item in objects} <= {"ActorTemplate"}
     return sorted(item["metadata"]["name"] for item in objects)
 

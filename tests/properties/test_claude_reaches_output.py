@@ -105,8 +105,8 @@ def bindings(bound: dict[str, int]) -> list[dict[str, Any]]:
 DESCRIPTIONS = ["First.\n- x: y", 'Second "quoted" ${HOME}']
 
 
-def has_diagnostic(faults: list[Diagnostic], field: str) -> bool:
-    return any((fault.field or "").startswith(field) for fault in faults)
+def has_diagnostic(diagnostics: list[Diagnostic], field: str) -> bool:
+    return any((diagnostic.field or "").startswith(field) for diagnostic in diagnostics)
 
 
 @settings(max_examples=60, deadline=None)
@@ -129,9 +129,9 @@ def test_every_input_is_rendered_or_reported(
         *template("lead", root, dict(zip(bound, (0, 1), strict=True))),
         *(text for number, child in enumerate(children) for text in template(f"t{number}", child, {})),
     ]
-    boundary, faults = claude(*manifests)
-    _check_agents(boundary, faults, {"kagent.root": root, **dict(zip(bound, children, strict=True))})
-    _check_servers(boundary, faults, available, [root, *children])
+    boundary, diagnostics = claude(*manifests)
+    _check_agents(boundary, diagnostics, {"kagent.root": root, **dict(zip(bound, children, strict=True))})
+    _check_servers(boundary, diagnostics, available, [root, *children])
 
 
 def _spec(server: Server) -> dict[str, Any]:
@@ -145,28 +145,30 @@ def _spec(server: Server) -> dict[str, Any]:
     }
 
 
-def _check_agents(boundary: CompiledBoundary, faults: list[Diagnostic], agents: dict[str, Agent]) -> None:
+def _check_agents(
+    boundary: CompiledBoundary, diagnostics: list[Diagnostic], agents: dict[str, Agent]
+) -> None:
     written, config = file_of(boundary, "agents.json"), config_of(boundary)
     assert list(written) == list(agents)
     for name, agent in agents.items():
         entry = written[name]
         assert (entry["prompt"], entry["model"]) == (agent.prompt, agent.model)
         changed = agent.model in ("haiku", "z[1m]")
-        assert not changed or has_diagnostic(faults, "spec.model")
+        assert not changed or has_diagnostic(diagnostics, "spec.model")
         selected = {f"mcp__s{number}__{tool}" for number, tools in agent.selected.items() for tool in tools}
         assert {tool for tool in entry["tools"] if not tool.startswith("Agent(")} == selected
         if any(not tool.replace("_", "").isalnum() for tools in agent.selected.values() for tool in tools):
-            assert has_diagnostic(faults, "spec.tools")
+            assert has_diagnostic(diagnostics, "spec.tools")
     root, *children = agents.items()
     assert config["append_system_prompt"] == root[1].prompt
     assert [entry["description"] for entry in config["agents"].values()] == DESCRIPTIONS
     assert [written[name]["description"] for name, _ in children] == DESCRIPTIONS
     assert written["kagent.root"]["tools"][-1] == f"Agent({', '.join(name for name, _ in children)})"
-    assert root[1].prompt.strip() or has_diagnostic(faults, "spec.systemPrompt")
+    assert root[1].prompt.strip() or has_diagnostic(diagnostics, "spec.systemPrompt")
 
 
 def _check_servers(
-    boundary: CompiledBoundary, faults: list[Diagnostic], available: list[Server], agents: list[Agent]
+    boundary: CompiledBoundary, diagnostics: list[Diagnostic], available: list[Server], agents: list[Agent]
 ) -> None:
     written = file_of(boundary, "mcp.json")["mcpServers"]
     used = {number for agent in agents for number in agent.selected}
@@ -174,10 +176,10 @@ def _check_servers(
     for number in used:
         server, entry = available[number], written[f"s{number}"]
         assert (entry["type"], entry["url"]) == ("sse" if server.sse else "http", server.url)
-        assert "${" not in server.url or has_diagnostic(faults, "spec.url")
+        assert "${" not in server.url or has_diagnostic(diagnostics, "spec.url")
         assert entry.get("headers", {}) == server.headers
         for name, value in server.headers.items():
             if name == "Host" or "${" in value or not value.isascii() or value != value.strip():
-                assert has_diagnostic(faults, "spec.headersFrom")
+                assert has_diagnostic(diagnostics, "spec.headersFrom")
         if server.timeout is not None:
-            assert entry.get("timeout") == server.timeout or has_diagnostic(faults, "spec.timeout")
+            assert entry.get("timeout") == server.timeout or has_diagnostic(diagnostics, "spec.timeout")

@@ -143,9 +143,12 @@ def compile_inputs(value: dict[str, Any]) -> tuple[CompiledBoundary, list[Diagno
     )
 
 
-def observe(boundary: CompiledBoundary, faults: list[Diagnostic]) -> Any:
+def observe(boundary: CompiledBoundary, diagnostics: list[Diagnostic]) -> Any:
     """Return the observable results of a compilation."""
-    reported = [(fault.reason, str(fault.object), fault.field, fault.message) for fault in faults]
+    reported = [
+        (diagnostic.reason, str(diagnostic.object), diagnostic.field, diagnostic.message)
+        for diagnostic in diagnostics
+    ]
     return documents_of(boundary), env_of(boundary), boundary.bundle.egress, reported
 
 

@@ -11,12 +11,13 @@ import pytest
 
 from tests.properties import manifests as make
 from tests.properties.everything import objects
-from tests.properties.repositories import check, one_file_each, render, text_of, write
+from tests.properties.repositories import check, one_file_each, render, to_yaml, write
 from tests.running import tree
 from tests.source.git_repositories import git, stage_files
 
 if TYPE_CHECKING:
     from pathlib import Path
+
 
 PROGRAM = "from kagent_render.cli.main import main; main()"
 
@@ -39,9 +40,9 @@ def test_output_does_not_depend_on_the_path(tmp_path: Path, expected: dict[str, 
 
 
 def test_output_does_not_depend_on_the_file_layout(tmp_path: Path, expected: dict[str, bytes]) -> None:
-    write(tmp_path, {"all.yaml": text_of(reversed(objects()))})
+    write(tmp_path, {"all.yaml": to_yaml(reversed(objects()))})
     assert render(tmp_path) == expected
-    write(tmp_path, {f"{99 - place}.yml": text_of([one]) for place, one in enumerate(objects())})
+    write(tmp_path, {f"{99 - place}.yml": to_yaml([one]) for place, one in enumerate(objects())})
     assert render(tmp_path, "--exit-code") == expected
 
 
@@ -69,13 +70,13 @@ def test_output_does_not_depend_on_the_environment(
     tmp_path: Path, expected: dict[str, bytes], environment: dict[str, str]
 ) -> None:
     write(tmp_path, one_file_each(objects()))
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", PROGRAM, "render", "--offline"],
         cwd=tmp_path,
         env={"PATH": os.environ["PATH"], "HOME": str(tmp_path / "home"), **environment},
         capture_output=True,
     )
-    assert done.returncode == 0, done.stderr
+    assert result.returncode == 0, result.stderr
     assert tree(tmp_path / "rendered") == expected
 
 
@@ -91,8 +92,8 @@ def test_output_does_not_depend_on_umask_or_timestamps(tmp_path: Path, expected:
 
 
 def test_stdin_produces_the_same_output(tmp_path: Path, expected: dict[str, bytes]) -> None:
-    write(tmp_path, {"ignored.yaml": text_of([make.harness("v1alpha2", "not-this-one")])})
-    assert render(tmp_path, "-f", "-", stdin=text_of(objects())) == expected
+    write(tmp_path, {"ignored.yaml": to_yaml([make.harness("v1alpha2", "not-this-one")])})
+    assert render(tmp_path, "-f", "-", stdin=to_yaml(objects())) == expected
 
 
 def test_rev_and_staged_ignore_work_tree_edits(tmp_path: Path, expected: dict[str, bytes]) -> None:
@@ -101,7 +102,7 @@ def test_rev_and_staged_ignore_work_tree_edits(tmp_path: Path, expected: dict[st
     stage_files(tmp_path, {})
     assert check(tmp_path, "--staged").status == 0
     git(tmp_path, "commit", "--quiet", "--message", "all")
-    write(tmp_path, {"ours.yaml": text_of([make.harness("v1alpha2", "uncommitted")])})
+    write(tmp_path, {"ours.yaml": to_yaml([make.harness("v1alpha2", "uncommitted")])})
     for source in (["--rev", "HEAD"], ["--staged"]):
         found = check(tmp_path, *source)
         assert found.status == 0, found.err

@@ -21,7 +21,7 @@ from kagent_render.output.plan import HEADER
 from tests.output.outputs import broken_promises
 from tests.properties import manifests as make
 from tests.properties.edits import EDITS, EXPLICIT_CONFIG
-from tests.properties.repositories import check, one_file_each, pair_of, render, repositories, text_of, write
+from tests.properties.repositories import check, one_file_each, pair_of, render, repositories, to_yaml, write
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
@@ -96,18 +96,18 @@ def pairs_of(manifests: list[Manifest]) -> set[tuple[str, ...]]:
 @given(repositories(), st.integers(0, 2**32))
 def test_output_does_not_depend_on_file_names_or_order(manifests: list[Manifest], seed: int) -> None:
     with rendered(manifests) as (root, output):
-        write(root, scattered(manifests, random.Random(seed)))
+        write(root, shuffle_into_files(manifests, random.Random(seed)))
         assert render(root, "--exit-code") == output
 
 
-def scattered(manifests: list[Manifest], rng: random.Random) -> dict[str, bytes]:
+def shuffle_into_files(manifests: list[Manifest], rng: random.Random) -> dict[str, bytes]:
     """Distribute the manifests randomly over up to six files."""
     mixed = rng.sample(manifests, len(manifests))
     files: dict[str, list[Manifest]] = {}
     for manifest in mixed:
         name = f"{rng.choice('az')}{rng.randrange(3)}/ä ö.yaml"
         files.setdefault(name, []).append(manifest)
-    return {name: text_of(contents) for name, contents in files.items()}
+    return {name: to_yaml(contents) for name, contents in files.items()}
 
 
 @pytest.mark.parametrize("edit", EDITS.values(), ids=EDITS)

@@ -117,7 +117,7 @@ def test_render_recovers_from_a_crash_at_every_step(
     for moment in itertools.count():
         git(tmp_path, "checkout", "--quiet", "HEAD", "--", "rendered")
         git(tmp_path, "clean", "--quiet", "-fd", "--", "rendered")
-        died = dies(tmp_path, moment, monkeypatch)
+        died = render_with_crash(tmp_path, moment, monkeypatch)
         assert_locks_consistent(tmp_path)
         if not died:
             break
@@ -127,7 +127,7 @@ def test_render_recovers_from_a_crash_at_every_step(
     assert moment > 20
 
 
-def dies(root: Path, moment: int, monkeypatch: pytest.MonkeyPatch) -> bool:
+def render_with_crash(root: Path, moment: int, monkeypatch: pytest.MonkeyPatch) -> bool:
     """Run `render` with a crash at step `moment`. Return False if it finishes before that step."""
     with monkeypatch.context() as patch:
         patch.setattr(disk, "DiskOutput", CrashingOutput)

@@ -24,9 +24,9 @@ from kagent_render.output.plan import HEADER
 from tests.output.outputs import broken_promises
 from tests.properties import manifests as make
 from tests.properties.platform_agents import CONFIGURED, agent, platform_agents, plugin
-from tests.properties.repositories import check, namespaces, one_file_each, render, text_of, write
-from tests.properties.test_generated import scattered
-from tests.properties.test_interruption import dies
+from tests.properties.repositories import check, namespaces, one_file_each, render, to_yaml, write
+from tests.properties.test_generated import shuffle_into_files
+from tests.properties.test_interruption import render_with_crash
 from tests.running import run, tree
 from tests.source.git_repositories import git, stage_files
 
@@ -61,7 +61,7 @@ def rendered(manifests: list[Manifest]) -> Iterator[tuple[Path, dict[str, bytes]
 def test_output_does_not_depend_on_file_names_or_order(manifests: list[Manifest], seed: int) -> None:
     with rendered(manifests) as (root, output):
         first = diagnostics(root)
-        write(root, scattered(manifests, random.Random(seed)), CONFIGURED)
+        write(root, shuffle_into_files(manifests, random.Random(seed)), CONFIGURED)
         assert render(root, "--exit-code") == output
         assert diagnostics(root) == first
 
@@ -178,7 +178,7 @@ def test_render_recovers_from_a_crash_at_every_step(tmp_path: Path, monkeypatch:
     for moment in itertools.count():
         git(root, "checkout", "--quiet", "HEAD", "--", "rendered")
         git(root, "clean", "--quiet", "-fd", "--", "rendered")
-        died = dies(root, moment, monkeypatch)
+        died = render_with_crash(root, moment, monkeypatch)
         assert_no_partial_files(tree(root / "rendered"), old, expected)
         if not died:
             break
@@ -248,11 +248,11 @@ def test_a_planted_credential_is_never_shown(
     found = [agent("keeper"), plugin("a", "keeper", config="platforms: {slack: {token: x}}\n")]
     planted = plugin("b", "keeper")
     planted["spec"].update(spec)
-    text = json.dumps(planted).encode() if one_line else text_of([planted])
+    text = json.dumps(planted).encode() if one_line else to_yaml([planted])
     root = write(tmp_path, {**one_file_each(found), "planted.yaml": text}, CONFIGURED)
     for command in COMMANDS:
-        done = run(*command, "--offline", cwd=root)
-        assert CREDENTIAL[:12] not in done.out + done.err, command
+        result = run(*command, "--offline", cwd=root)
+        assert CREDENTIAL[:12] not in result.out + result.err, command
     assert {
         path.rpartition("/")[2] for path, data in tree(root / "rendered").items() if contains_credential(data)
     } <= {
@@ -269,9 +269,9 @@ def contains_credential(data: bytes) -> bool:
 def test_credential_literal_produces_a_warning(tmp_path: Path) -> None:
     planted = plugin("b", "keeper", env=[{"name": "API_TOKEN", "value": CREDENTIAL}])
     root = write(tmp_path, one_file_each([agent("keeper"), planted]), CONFIGURED)
-    done = run("render", "--offline", "-o", "json", cwd=root)
-    assert done.status == 0
-    assert "CredentialLiteral" in {found["reason"] for found in done.json["diagnostics"]}
+    result = run("render", "--offline", "-o", "json", cwd=root)
+    assert result.status == 0
+    assert "CredentialLiteral" in {found["reason"] for found in result.json["diagnostics"]}
     patch = yaml.safe_load((root / "rendered/team/_agentplugins/keeper/gateway.yaml").read_text())
     assert patch["spec"]["template"]["spec"]["containers"][0]["env"][0]["value"] == CREDENTIAL
     assert make.ZEROS in str(patch)

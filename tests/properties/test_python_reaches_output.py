@@ -207,8 +207,8 @@ def manifest(kind: str, name: str, values: Values) -> str:
 def observe(kind: str, values: Values) -> Observation:
     """Compile a template that uses the object. Discard examples that fail schema validation."""
     text = manifest(kind, "own", values)
-    decoded, faults = decode_documents(documents(text))
-    assume(not any(fault.is_error for fault in faults))
+    decoded, diagnostics = decode_documents(documents(text))
+    assume(not any(diagnostic.is_error for diagnostic in diagnostics))
     model = 'name: "own"' if kind == "ModelConfig" else "name: model"
     binding = f"{{mcp: {{server: {{kind: {kind}, name: own}}, tools: [a]}}}}"
     tools = "" if kind == "ModelConfig" else f"tools: [{binding}]"
@@ -219,7 +219,9 @@ def observe(kind: str, values: Values) -> Observation:
     if resolution.resolved is not None:
         boundary, more = compiled(lead, text, _TEXTS)
         found, output = [*found, *more], (boundary.env, boundary.bundle.egress)
-    covered = {fault.field or "" for fault in found if not fault.reason.startswith("Capability")}
+    covered = {
+        diagnostic.field or "" for diagnostic in found if not diagnostic.reason.startswith("Capability")
+    }
     return Observation(
         json.dumps([source.spec for source in sources], sort_keys=True), output, frozenset(covered)
     )

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.properties import planted
-from tests.properties.planted import ENCODED, WORD
+from tests.properties import credential_cases
+from tests.properties.credential_cases import ENCODED, WORD
 from tests.properties.repositories import write
 from tests.running import run, tree
 
@@ -15,7 +15,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
     from pathlib import Path
 
-    from tests.properties.planted import Files
+    from tests.properties.credential_cases import Files
+
 
 COMMANDS = (
     ("render", "--verbose", "--keep-going"),
@@ -48,8 +49,8 @@ def plant(root: Path, files: Files) -> Path:
 def command_outputs(root: Path, env: Mapping[str, str] | None = None) -> Iterator[tuple[str, str]]:
     """Run each command and yield it with its output."""
     for command in COMMANDS:
-        done = run(*command, "--offline", cwd=root, env=env)
-        yield " ".join(command), done.out + done.err
+        result = run(*command, "--offline", cwd=root, env=env)
+        yield " ".join(command), result.out + result.err
 
 
 def contains_credential(text: str | bytes) -> bool:
@@ -68,11 +69,11 @@ def assert_hidden(root: Path, cache: Path, env: Mapping[str, str] | None = None)
 HIDDEN = {
     f"{table}: {name}": files
     for table, cases in {
-        "Secret": planted.SECRETS,
-        "broken": planted.BROKEN,
-        "address": planted.ADDRESSES,
-        "query": planted.QUERIES,
-        "literal": planted.FAULTY_LITERALS,
+        "Secret": credential_cases.SECRETS,
+        "broken": credential_cases.BROKEN,
+        "address": credential_cases.ADDRESSES,
+        "query": credential_cases.QUERIES,
+        "literal": credential_cases.FAULTY_LITERALS,
     }.items()
     for name, files in cases.items()
 }
@@ -83,38 +84,38 @@ def test_a_planted_credential_is_neither_shown_nor_written(tmp_path: Path, cache
     assert_hidden(plant(tmp_path, files), cache)
 
 
-@pytest.mark.parametrize("files", planted.ADDRESSES.values(), ids=planted.ADDRESSES)
+@pytest.mark.parametrize("files", credential_cases.ADDRESSES.values(), ids=credential_cases.ADDRESSES)
 def test_url_with_user_information_is_rejected(tmp_path: Path, files: Files) -> None:
     assert run("render", "--offline", cwd=plant(tmp_path, files)).status in (1, 2)
 
 
 def test_the_environment_is_neither_shown_nor_written(tmp_path: Path, cache: Path) -> None:
-    root = plant(tmp_path, planted.SECRETS["data in another file"])
+    root = plant(tmp_path, credential_cases.SECRETS["data in another file"])
     assert_hidden(root, cache, ENVIRONMENT)
     assert run("check", "--offline", cwd=root).status == 0
 
 
-@pytest.mark.parametrize("name", planted.LITERALS)
+@pytest.mark.parametrize("name", credential_cases.LITERALS)
 def test_a_literal_is_written_with_a_warning_and_not_shown(tmp_path: Path, name: str) -> None:
-    root = plant(tmp_path, planted.LITERALS[name])
-    done = run("render", "--offline", "--verbose", cwd=root)
-    assert done.status == 0
-    assert "CredentialLiteral" in done.err
-    assert not contains_credential(done.err + done.out)
+    root = plant(tmp_path, credential_cases.LITERALS[name])
+    result = run("render", "--offline", "--verbose", cwd=root)
+    assert result.status == 0
+    assert "CredentialLiteral" in result.err
+    assert not contains_credential(result.err + result.out)
     holding = [path for path, data in tree(root / "rendered").items() if contains_credential(data)]
     assert len(holding) == 1
     assert "/actortemplates/" in holding[0]
     strict = run("check", "--offline", "--strict", "-o", "json", cwd=root)
     assert strict.status == 1
-    assert "CredentialLiteral" in {fault["reason"] for fault in strict.errors}
+    assert "CredentialLiteral" in {diagnostic["reason"] for diagnostic in strict.errors}
     for command, text in command_outputs(root):
         assert not contains_credential(text), f"{command}\n{text}"
 
 
 def test_s3_failure_does_not_reveal_the_environment(tmp_path: Path) -> None:
-    root = plant(tmp_path, planted.UNREACHABLE)
+    root = plant(tmp_path, credential_cases.UNREACHABLE)
     for command in COMMANDS[:3]:
-        done = run(*command, cwd=root, env=ENVIRONMENT)
-        assert done.status == 1
-        assert not contains_credential(done.out + done.err), done.err
-    assert {fault["reason"] for fault in done.errors} >= {"ArtifactFetchFailed"}, done.out
+        result = run(*command, cwd=root, env=ENVIRONMENT)
+        assert result.status == 1
+        assert not contains_credential(result.out + result.err), result.err
+    assert {diagnostic["reason"] for diagnostic in result.errors} >= {"ArtifactFetchFailed"}, result.out

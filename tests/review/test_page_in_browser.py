@@ -11,7 +11,7 @@ import pytest
 from kagent_render.review import topics
 from kagent_render.review.facts import Fact
 from kagent_render.review.page import format_html
-from tests.browser import browser, visiting
+from tests.browser import browser, open_file
 from tests.cli.reviewed import edit_everything, write_base
 from tests.review.reviews import HOSTILE, hostile_review, review, side, subject
 from tests.running import run
@@ -46,7 +46,7 @@ def written(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def test_the_page_asks_for_nothing_complains_of_nothing_and_fits(
     opened: Browser, written: Path, width: int, dark: bool
 ) -> None:
-    with visiting(opened, written, width, dark=dark) as visit:
+    with open_file(opened, written, width, dark=dark) as visit:
         assert (visit.requests, visit.complaints, visit.overflows()) == ([], [], False)
         assert visit.page.locator("svg.kr-picture").count() == 5
         assert visit.page.locator("#s3 svg").is_visible()
@@ -58,7 +58,7 @@ def test_the_page_asks_for_nothing_complains_of_nothing_and_fits(
 def test_letters_from_right_to_left_swap_no_values(opened: Browser, tmp_path: Path) -> None:
     one, two = (side(Fact(topics.VARIANT, "", "", name)) for name in ("\u05d0\u05d1", "\u05d2\u05d3"))
     (tmp_path / "page.html").write_text(format_html(review(subject(one, two))))
-    with visiting(opened, tmp_path / "page.html", 1_400) as visit:
+    with open_file(opened, tmp_path / "page.html", 1_400) as visit:
         before, after = (
             visit.page.get_by_text(text, exact=True).bounding_box()
             for text in ("\u05d0\u05d1", "\u05d2\u05d3")
@@ -71,13 +71,13 @@ def test_letters_from_right_to_left_swap_no_values(opened: Browser, tmp_path: Pa
 @pytest.mark.parametrize("text", HOSTILE)
 def test_a_hostile_page_asks_for_nothing_and_runs_nothing(opened: Browser, tmp_path: Path, text: str) -> None:
     (tmp_path / "page.html").write_text(format_html(hostile_review(text * 30)))
-    with visiting(opened, tmp_path / "page.html", 400) as visit:
+    with open_file(opened, tmp_path / "page.html", 400) as visit:
         assert (visit.requests, visit.complaints, visit.overflows()) == ([], [], False)
         assert visit.page.locator("main section").count() == 1
 
 
 def test_the_filter_works_by_keyboard_and_leaves_what_widens(opened: Browser, written: Path) -> None:
-    with visiting(opened, written, 1400) as visit:
+    with open_file(opened, written, 1400) as visit:
         visit.page.keyboard.press("Tab")
         visit.page.keyboard.press("Space")
         assert visit.page.locator(".changes > .effect-widens:visible").count() > 0
@@ -87,7 +87,7 @@ def test_the_filter_works_by_keyboard_and_leaves_what_widens(opened: Browser, wr
 
 
 def test_links_lead_to_their_subjects(opened: Browser, written: Path) -> None:
-    with visiting(opened, written, 400) as visit:
+    with open_file(opened, written, 400) as visit:
         visit.page.keyboard.press("Tab")
         visit.page.keyboard.press("Tab")
         visit.page.keyboard.press("Enter")
@@ -96,6 +96,6 @@ def test_links_lead_to_their_subjects(opened: Browser, written: Path) -> None:
 
 def test_a_review_of_nothing_is_a_page_as_well(opened: Browser, tmp_path: Path) -> None:
     (tmp_path / "page.html").write_text(format_html(review(same=3)))
-    with visiting(opened, tmp_path / "page.html", 400) as visit:
+    with open_file(opened, tmp_path / "page.html", 400) as visit:
         assert (visit.requests, visit.complaints, visit.overflows()) == ([], [], False)
         assert visit.page.get_by_text("No agent changed: 3 pairs are the same").is_visible()

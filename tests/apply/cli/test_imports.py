@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from bench.instance_service import committed
+from bench.instance_service import commit_example
 from tests.support import REPOSITORY
 
 _LOADED = """
@@ -61,7 +61,7 @@ def test_a_command_loads_what_it_needs(arguments: list[str], loaded: set[str]) -
 
 @pytest.mark.server
 def test_a_server_on_a_laptop_loads_no_client_of_what_it_is_not_told_of(tmp_path: Path) -> None:
-    repository = committed(tmp_path / "repository")
+    repository = commit_example(tmp_path / "repository")
     loaded = _loaded(_ASSEMBLED, str(repository), str(tmp_path / "state"))
     assert "sqlalchemy" in loaded
     assert loaded.isdisjoint({"jwt", "kubernetes", "opentelemetry", "psycopg"})

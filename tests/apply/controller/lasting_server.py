@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Self
 import trustme
 
 from kagent_apply.controller.client import KubernetesError, connect
-from tests.ports import lasting_port
+from tests.ports import free_port
 from tests.support import go_program
 
 if TYPE_CHECKING:
@@ -72,7 +72,7 @@ class LastingServer:
     def __init__(self) -> None:
         self._directory = tempfile.TemporaryDirectory(prefix="apiserver-")
         self.directory = Path(self._directory.name)
-        self._port = lasting_port()
+        self._port = free_port()
         self._flags = self._write_certificates()
         self._process: subprocess.Popen[str] | None = None
         self.start()

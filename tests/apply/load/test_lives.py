@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from bench.instance_service import served
-from bench.lives import held, live
+from bench.instance_service import run_server
+from bench.lifecycles import resource_usage, run_lifecycles
 
 pytestmark = pytest.mark.process
 
@@ -19,11 +19,11 @@ LEAK = 4096
 
 
 def test_a_server_holds_no_more_after_many_lives(tmp_path: Path) -> None:
-    with served(tmp_path) as server:
-        live(server.address, FIRST, CLIENTS)
-        before = held(server)
-        live(server.address, MORE, CLIENTS)
-        after = held(server)
+    with run_server(tmp_path) as server:
+        run_lifecycles(server.address, FIRST, CLIENTS)
+        before = resource_usage(server)
+        run_lifecycles(server.address, MORE, CLIENTS)
+        after = resource_usage(server)
     assert after.memory - before.memory < MORE * LEAK, (before, after)
     assert after.handles - before.handles < MORE / 50, (before, after)
     assert after.files - before.files < MORE / 50, (before, after)

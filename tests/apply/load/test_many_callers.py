@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from bench.instance_service import EXAMPLE, Served, served
+from bench.instance_service import EXAMPLE, Server, run_server
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
 from tests.apply.load.callers import Client, client_of, each_with_a_connection
 from tests.apply.local.calls import python
@@ -25,9 +25,9 @@ EACH = 3
 
 
 @pytest.fixture(params=["sqlite", "postgresql"])
-def server(request: pytest.FixtureRequest, tmp_path: Path, postgresql_server: PostgreSQL) -> Iterator[Served]:
+def server(request: pytest.FixtureRequest, tmp_path: Path, postgresql_server: PostgreSQL) -> Iterator[Server]:
     flags = ["--store", postgresql_server.fresh_database()] if request.param == "postgresql" else []
-    with served(tmp_path, *flags) as running:
+    with run_server(tmp_path, *flags) as running:
         yield running
 
 
@@ -36,13 +36,13 @@ def _request(client: int, number: int) -> str:
     return f"shared-{client // 2}" if number == 0 else f"own-{client}-{number}"
 
 
-def _actors(server: Served) -> int:
+def _actors(server: Server) -> int:
     with sqlite3.connect(f"file:{server.state}/substrate/control.sqlite?mode=ro", uri=True) as records:
         (count,) = records.execute("SELECT count(*) FROM resource WHERE kind = 'actor'").fetchone()
     return int(count)
 
 
-def test_a_request_that_is_sent_twice_makes_one_instance_with_one_actor(server: Served) -> None:
+def test_a_request_that_is_sent_twice_makes_one_instance_with_one_actor(server: Server) -> None:
     def work(client: Client, number: int) -> list[api.AgentInstance]:
         return [client.create(_request(number, place)) for place in range(EACH)]
 
@@ -74,7 +74,7 @@ def _commands(directory: Path) -> Path:
 
 def test_fifty_actors_run_as_processes_and_end_with_their_instances(tmp_path: Path) -> None:
     flags = ["--commands", str(_commands(tmp_path))]
-    with served(tmp_path, *flags, echo=False) as server:
+    with run_server(tmp_path, *flags, echo=False) as server:
         made = each_with_a_connection(server.address, CLIENTS, lambda client, n: [client.create(str(n))])
         assert {instance.state for instance in made} == {api.AGENT_INSTANCE_STATE_READY}
         assert len(living(tmp_path)) == CLIENTS

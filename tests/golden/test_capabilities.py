@@ -63,12 +63,14 @@ def test_disabled_capability_fails_only_the_pairs_that_require_it(
     needed = required_capabilities(root)
     for capability in sorted({name for names in needed.values() for name in names}):
         with patch.object(preparing, "load_catalog", lambda gone=capability: catalog_without(file, gone)):
-            done = run("check", "--offline", "-o", "json", cwd=root)
-        assert {pair["template"] for pair in done.json["pairs"] if not is_compatible(pair)} == {
+            result = run("check", "--offline", "-o", "json", cwd=root)
+        assert {pair["template"] for pair in result.json["pairs"] if not is_compatible(pair)} == {
             template for template, names in needed.items() if capability in names
         }, capability
-        refused = [fault for fault in done.errors if fault["reason"] == "CapabilityUnsupported"]
-        assert all(f"`{capability}" in fault["message"] for fault in refused)
+        refused = [
+            diagnostic for diagnostic in result.errors if diagnostic["reason"] == "CapabilityUnsupported"
+        ]
+        assert all(f"`{capability}" in diagnostic["message"] for diagnostic in refused)
 
 
 def is_compatible(pair: dict[str, Any]) -> bool:

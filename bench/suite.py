@@ -8,20 +8,18 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from bench import committed_revisions, git_plugins, instance_store, service_rows, yaml_positions
-from bench.alternation import alternate
-from bench.measured import Measured, against
-from bench.processes import PROGRAM, PYTHON, SERVICE_PROGRAM, run
+from bench import committed_revisions, git_plugins, instance_store, service_suite, yaml_positions
+from bench.measure import PROGRAM, PYTHON, SERVICE_PROGRAM, Result, alternate, ratio_result, run
 from bench.workspace import kustomize_gateways, make_platform_repository, make_repository
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from bench.measured import Size
+    from bench.measure import Size
     from bench.workspace import Repository
 
 
-def version(_: Path, size: Size) -> Iterator[Measured]:
+def version(_: Path, size: Size) -> Iterator[Result]:
     """Measure the startup time of both programs."""
     for name, command in {"kagent-render": [PROGRAM], "kagent-apply": SERVICE_PROGRAM}.items():
         ratio = alternate(
@@ -29,14 +27,14 @@ def version(_: Path, size: Size) -> Iterator[Measured]:
             partial(_seconds, PYTHON, "-c", "import click"),
             3 * size.rounds,
         )
-        yield against(f"{name} --version", ratio, 1.5, 'python -c "import click"')
+        yield ratio_result(f"{name} --version", ratio, 1.5, 'python -c "import click"')
 
 
 def _seconds(*command: str) -> float:
     return run(*command).seconds
 
 
-def check(directory: Path, size: Size) -> Iterator[Measured]:
+def check(directory: Path, size: Size) -> Iterator[Result]:
     """Measure `check` with a warm cache, with no change and with one edited file."""
     repository = make_repository(directory, size.templates)
     repository.kagent("render")
@@ -52,7 +50,7 @@ def check(directory: Path, size: Size) -> Iterator[Measured]:
         "one file changed": check_edited,
     }.items():
         ratio = alternate(subject, lambda: repository.kustomize().seconds, size.rounds)
-        yield against(f"check {size.templates:,}, warm, {label}", ratio, 0.4, "kubectl kustomize")
+        yield ratio_result(f"check {size.templates:,}, warm, {label}", ratio, 0.4, "kubectl kustomize")
 
 
 def _rotate_edits(repository: Repository) -> Iterator[None]:
@@ -64,7 +62,7 @@ def _rotate_edits(repository: Repository) -> Iterator[None]:
         path.write_text(before)
 
 
-def diff(directory: Path, size: Size) -> Iterator[Measured]:
+def diff(directory: Path, size: Size) -> Iterator[Result]:
     """Compare `diff` with `check` after one file was edited."""
     repository = make_repository(directory, size.templates)
     repository.kagent("render")
@@ -80,10 +78,10 @@ def diff(directory: Path, size: Size) -> Iterator[Measured]:
         return repository.kagent("check", status=1).seconds
 
     ratio = alternate(compare, check_edited, size.rounds)
-    yield against(f"diff {size.templates:,}, warm, one file changed", ratio, 2.5, "check")
+    yield ratio_result(f"diff {size.templates:,}, warm, one file changed", ratio, 2.5, "check")
 
 
-def render(directory: Path, size: Size) -> Iterator[Measured]:
+def render(directory: Path, size: Size) -> Iterator[Result]:
     """Measure `render` with no cache and no existing output."""
     repository = make_repository(directory, size.templates)
     rendered = make_repository(directory, size.templates, "rendered")
@@ -94,10 +92,10 @@ def render(directory: Path, size: Size) -> Iterator[Measured]:
         return repository.kagent("render").seconds
 
     ratio = alternate(render_cold, lambda: rendered.kustomize().seconds, size.rounds)
-    yield against(f"render {size.templates:,}, cold", ratio, 1.0, "kubectl kustomize")
+    yield ratio_result(f"render {size.templates:,}, cold", ratio, 1.0, "kubectl kustomize")
 
 
-def plugins(directory: Path, size: Size) -> Iterator[Measured]:
+def plugins(directory: Path, size: Size) -> Iterator[Result]:
     """Measure PlatformAgents with ten plugins each."""
     agents = max(size.templates // 5, 1)
     repository = make_platform_repository(directory, agents, "cold")
@@ -113,10 +111,10 @@ def plugins(directory: Path, size: Size) -> Iterator[Measured]:
         (f"render {agents:,} platform agents, cold", render_cold, 1.0),
         (f"check {agents:,} platform agents, warm", lambda: rendered.kagent("check").seconds, 1.2),
     ):
-        yield against(label, alternate(subject, kustomize, size.rounds), budget, "kubectl kustomize")
+        yield ratio_result(label, alternate(subject, kustomize, size.rounds), budget, "kubectl kustomize")
 
 
-def growth(directory: Path, size: Size) -> Iterator[Measured]:
+def growth(directory: Path, size: Size) -> Iterator[Result]:
     """Measure how the time and memory of `render` and `check` grow with the repository."""
     few = make_repository(directory, size.templates)
     many = make_repository(directory, size.templates * size.factor)
@@ -125,15 +123,13 @@ def growth(directory: Path, size: Size) -> Iterator[Measured]:
         label = f"{command} {many.templates:,}"
         time = large.seconds / small.seconds / size.factor
         unit = f"{small.seconds:.2f} s for {few.templates:,}, per template"
-        yield Measured(f"{label}, time", time, 1.2, unit)
+        yield Result(f"{label}, time", time, 1.2, unit)
         memory = large.bytes / small.bytes / size.factor
-        yield Measured(
-            f"{label}, memory", memory, 1.0, f"{small.bytes / 2**20:.0f} MiB for {few.templates:,}"
-        )
-        yield Measured(f"{label}, memory", large.bytes / 2**30, 1.0, "1 GiB")
+        yield Result(f"{label}, memory", memory, 1.0, f"{small.bytes / 2**20:.0f} MiB for {few.templates:,}")
+        yield Result(f"{label}, memory", large.bytes / 2**30, 1.0, "1 GiB")
 
 
-def yaml(_: Path, size: Size) -> Iterator[Measured]:
+def yaml(_: Path, size: Size) -> Iterator[Result]:
     """Compare the YAML reader with PyYAML, with and without a position lookup."""
     documents = yaml_positions.documents(size.templates)
     seconds = yaml_positions.seconds
@@ -141,26 +137,26 @@ def yaml(_: Path, size: Size) -> Iterator[Measured]:
     for label, read in {"": yaml_positions.read, ", with lookups": yaml_positions.locate}.items():
         ratio = alternate(partial(seconds, read, documents), baseline, size.rounds)
         name = f"YAML with positions, {size.templates:,} documents{label}"
-        yield against(name, ratio, yaml_positions.BUDGET, "CSafeLoader")
+        yield ratio_result(name, ratio, yaml_positions.BUDGET, "CSafeLoader")
 
 
-def git(directory: Path, size: Size) -> Iterator[Measured]:
+def git(directory: Path, size: Size) -> Iterator[Result]:
     """Measure fetching plugins from separate Git repositories, alone and as part of `render`."""
     baseline = "git fetch --depth 1"
-    with git_plugins.served_plugins(directory, size.plugins) as plugins:
+    with git_plugins.serve_plugins(directory, size.plugins) as plugins:
         for label, subject, budget in (
             (
                 f"{size.plugins} Git plugins by commit, {git_plugins.JOBS} at a time",
                 plugins.fetch,
                 git_plugins.BUDGET,
             ),
-            (f"render with {size.plugins} Git plugins, cold", plugins.render, git_plugins.WHOLE_BUDGET),
+            (f"render with {size.plugins} Git plugins, cold", plugins.render, git_plugins.RENDER_BUDGET),
         ):
             ratio = alternate(subject, plugins.fetch_with_git, size.rounds)
-            yield against(label, ratio, budget, baseline)
+            yield ratio_result(label, ratio, budget, baseline)
 
 
-def revisions(directory: Path, size: Size) -> Iterator[Measured]:
+def revisions(directory: Path, size: Size) -> Iterator[Result]:
     """Measure the first load of the revision index and an incremental update."""
     repository = make_repository(directory, size.templates)
     repository.kagent("render")
@@ -174,38 +170,40 @@ def revisions(directory: Path, size: Size) -> Iterator[Measured]:
         ),
     ):
         ratio = alternate(subject, lambda: repository.kustomize().seconds, size.rounds)
-        yield against(f"index of {size.templates:,} revisions, {label}", ratio, budget, "kubectl kustomize")
+        yield ratio_result(
+            f"index of {size.templates:,} revisions, {label}", ratio, budget, "kubectl kustomize"
+        )
 
 
-def store(_: Path, size: Size) -> Iterator[Measured]:
+def store(_: Path, size: Size) -> Iterator[Result]:
     """Measure the instance store. It runs on disk, because group commit saves disk flushes."""
     with tempfile.TemporaryDirectory() as directory:
         yield from _store(Path(directory), size)
 
 
-def _store(directory: Path, size: Size) -> Iterator[Measured]:
+def _store(directory: Path, size: Size) -> Iterator[Result]:
     callers = instance_store.CALLERS
     ratio = alternate(
-        instance_store.grouped(directory, size.templates),
-        instance_store.one_by_one(directory, size.templates),
+        instance_store.batched_timer(directory, size.templates),
+        instance_store.unbatched_timer(directory, size.templates),
         size.rounds,
     )
     label = f"{size.templates:,} instances created by {callers} callers"
-    yield against(label, ratio, instance_store.GROUP_BUDGET, "a commit for each change")
+    yield ratio_result(label, ratio, instance_store.GROUP_BUDGET, "a commit for each change")
     many = 10 * size.factor * size.templates
     ratio = alternate(
-        instance_store.page_among(directory, many),
-        instance_store.page_among(directory, size.templates),
+        instance_store.page_timer(directory, many),
+        instance_store.page_timer(directory, size.templates),
         3 * size.rounds,
     )
     label = f"a page by two labels among {many:,} instances"
-    yield against(label, ratio, instance_store.PAGE_BUDGET, f"among {size.templates:,}")
-    memory, files = instance_store.growth_of_lives(directory, 20 * size.templates)
+    yield ratio_result(label, ratio, instance_store.PAGE_BUDGET, f"among {size.templates:,}")
+    memory, files = instance_store.measure_growth(directory, 20 * size.templates)
     label = f"memory after {20 * size.templates:,} instance lifecycles"
-    yield Measured(label, memory, instance_store.FLAT_BUDGET, f"after warm-up; {files} more open files")
+    yield Result(label, memory, instance_store.FLAT_BUDGET, f"after warm-up; {files} more open files")
 
 
-ROWS: dict[str, Callable[[Path, Size], Iterator[Measured]]] = {
+BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "version": version,
     "check": check,
     "diff": diff,
@@ -216,8 +214,8 @@ ROWS: dict[str, Callable[[Path, Size], Iterator[Measured]]] = {
     "git": git,
     "revisions": revisions,
     "store": store,
-    "create": service_rows.create,
-    "leaks": service_rows.lives,
-    "pages": service_rows.pages,
+    "create": service_suite.create,
+    "leaks": service_suite.leaks,
+    "pages": service_suite.pages,
 }
 """The benchmarks, keyed by their name on the command line."""

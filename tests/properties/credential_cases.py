@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from tests.properties import manifests as make
 from tests.properties.manifests import Manifest
-from tests.properties.repositories import CONFIG, one_file_each, text_of
+from tests.properties.repositories import CONFIG, one_file_each, to_yaml
 
 WORD: Final = "sk-Pl4ntedQ7vZ2mX9cR5tK8wB3nJ6hL1"
 """A realistic credential. It replaces the text `WORD` in every case."""
@@ -27,13 +27,13 @@ BASE: Final = [
 def _files(*manifests: Manifest) -> Files:
     """Return the base repository with `manifests` added or replaced."""
     found = {path: content.decode() for path, content in one_file_each([*BASE, *manifests]).items()}
-    return {"kagent-render.yaml": text_of([CONFIG]).decode(), **found}
+    return {"kagent-render.yaml": to_yaml([CONFIG]).decode(), **found}
 
 
 def _single_file(*manifests: Manifest) -> Files:
     return {
-        "kagent-render.yaml": text_of([CONFIG]).decode(),
-        "all.yaml": text_of([*manifests, *BASE]).decode(),
+        "kagent-render.yaml": to_yaml([CONFIG]).decode(),
+        "all.yaml": to_yaml([*manifests, *BASE]).decode(),
     }
 
 
@@ -73,7 +73,7 @@ def _server(url: str, **spec: Any) -> tuple[Manifest, Manifest]:
 
 def _with_config(**spec: Any) -> Files:
     config = {**CONFIG, "spec": {**CONFIG["spec"], **spec}}
-    return {**_files(), "kagent-render.yaml": text_of([config]).decode()}
+    return {**_files(), "kagent-render.yaml": to_yaml([config]).decode()}
 
 
 _HEAD: Final = "apiVersion: v1\nkind: Secret\nmetadata: {namespace: team, name: llm}\n"
@@ -108,7 +108,7 @@ SECRETS: Final[dict[str, Files]] = {
     ),
     "two Secrets of one name that a model needs": {
         **_single_file(_model("Bedrock"), _secret("aws", data={"AWS_ACCESS_KEY_ID": ENCODED})),
-        "again.yaml": text_of([_secret("aws", stringData={"AWS_SECRET_ACCESS_KEY": WORD})]).decode(),
+        "again.yaml": to_yaml([_secret("aws", stringData={"AWS_SECRET_ACCESS_KEY": WORD})]).decode(),
     },
     "a SealedSecret": _files(
         make.manifest("bitnami.com/v1alpha1", "SealedSecret", "llm", spec={"encryptedData": {"token": WORD}})
@@ -141,7 +141,7 @@ BROKEN: Final = {
     **{name: _with_file(f"{_HEAD}stringData:\n  {line}\n") for name, line in _BROKEN.items()},
     **{
         f"{name}, beside a template": _with_file(
-            f"{text_of([_INVALID]).decode()}---\n{_HEAD}stringData:\n  {line}\n", "all.yaml"
+            f"{to_yaml([_INVALID]).decode()}---\n{_HEAD}stringData:\n  {line}\n", "all.yaml"
         )
         for name, line in _BROKEN.items()
     },

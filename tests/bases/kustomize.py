@@ -65,12 +65,12 @@ def kustomizations(kind: str) -> list[str]:
 
 def build(directory: Path | str) -> list[Any]:
     """Run `kubectl kustomize` and return the objects."""
-    done = subprocess.run(
+    result = subprocess.run(
         [find_program("kubectl"), "kustomize", str(directory)], cwd=REPOSITORY, capture_output=True, text=True
     )
-    assert done.returncode == 0, done.stderr
-    assert "deprecated" not in done.stderr.lower()
-    return list(yaml.safe_load_all(done.stdout))
+    assert result.returncode == 0, result.stderr
+    assert "deprecated" not in result.stderr.lower()
+    return list(yaml.safe_load_all(result.stdout))
 
 
 def build_component(component: str, directory: Path, namespace: str = "argocd") -> list[Any]:

@@ -18,14 +18,15 @@ from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from bench.instance_service import Served
+    from bench.instance_service import Server
+
 
 SERVICE = "/kagent.api.v1alpha1.AgentInstanceService"
 TIMEOUT = 120.0
 
 
 @dataclass(frozen=True, slots=True)
-class Held:
+class ResourceUsage:
     """A server's resident memory in bytes, open file descriptors and entries in its state directory."""
 
     memory: int
@@ -33,16 +34,16 @@ class Held:
     files: int
 
 
-def held(server: Served) -> Held:
+def resource_usage(server: Server) -> ResourceUsage:
     """Measure the server's current resource usage."""
     process = Path(f"/proc/{server.pid}")
     pages = int((process / "statm").read_text().split()[1])
     handles = len(list((process / "fd").iterdir()))
     files = sum(len(names) + len(directories) for _, directories, names in os.walk(server.state))
-    return Held(pages * os.sysconf("SC_PAGE_SIZE"), handles, files)
+    return ResourceUsage(pages * os.sysconf("SC_PAGE_SIZE"), handles, files)
 
 
-def live(address: str, count: int, clients: int = CLIENTS) -> None:
+def run_lifecycles(address: str, count: int, clients: int = CLIENTS) -> None:
     """Create, suspend and delete `count` instances, using one connection per client."""
     with ExitStack() as closing, ThreadPoolExecutor(clients) as pool:
         options = [("grpc.use_local_subchannel_pool", 1)]
