@@ -1,1 +1,5 @@
-"""The kube-agents AgentPlugin compiler: what the operator would make of a PlatformAgent and its plugins."""
+"""Compile kube-agents AgentPlugins into kustomize patches.
+
+This package reproduces what the kube-agents operator does for a PlatformAgent, which runs on the Hermes agent
+runtime. Start reading at `compile`. See docs/guides/agent-plugins.md.
+"""

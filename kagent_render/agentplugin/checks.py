@@ -1,7 +1,4 @@
-"""What is to be told of one compiled agent, but for its plugins' `config` and the content of images.
-
-What the images of an agent's plugins give cause to tell: tags, missing dependencies, other contents.
-"""
+"""Check a compiled agent for problems with profiles, mounts, size and plugin images."""
 
 from __future__ import annotations
 
@@ -34,7 +31,7 @@ if TYPE_CHECKING:
 _PROFILE_FIELD: Final = ("spec", "targetProfile")
 
 BUNDLED_PLUGINS: Final = frozenset((*BUILT_IN_PLUGINS, "agent_roster", "legacy_slash_commands"))
-"""The plugins that the agent's own image has (B §4)."""
+"""The plugins included in the agent's own image. Other plugins may depend on them."""
 
 _IMAGE_FIELD: Final = ("spec", "image")
 
@@ -42,7 +39,7 @@ _IMAGE_FIELD: Final = ("spec", "image")
 def check_agent(
     compiled: CompiledAgent, images: Mapping[str, PluginImage | PullFailure]
 ) -> Iterator[Diagnostic]:
-    """Statuses, profiles, variables, mounts, restarts and size; `images` as they were compiled with."""
+    """Check plugin statuses, profiles, variables and mounts, the config hash, and the ConfigMap size."""
     yield from report_degraded(compiled, images)
     for plugin in compiled.rendered:
         yield from _check_profile(plugin, front_door=compiled.agent.front_door)
@@ -60,7 +57,8 @@ def _check_profile(plugin: AgentPlugin, *, front_door: bool) -> Iterator[Diagnos
         yield plugin.document.diagnostic(
             Reason.PLUGIN_NOT_SERVED,
             _PROFILE_FIELD,
-            f"the plugin is in the default profile, and `platformFrontDoor` sends every chat to `{PLATFORM_PROFILE}`",
+            "the plugin is in the default profile, but `platformFrontDoor` sends every chat to"
+            f" `{PLATFORM_PROFILE}`",
             hint=f"set `targetProfile: {PLATFORM_PROFILE}`",
             severity=Severity.WARNING,
         )
@@ -71,15 +69,15 @@ def _report_missing_profile(plugin: AgentPlugin) -> Diagnostic:
         return plugin.document.diagnostic(
             Reason.PROFILE_NOT_FOUND,
             _PROFILE_FIELD,
-            f"profile `{plugin.profile}`, and with it the plugin, comes when its cluster is onboarded",
-            hint="see that the cluster is onboarded under this name",
+            f"the plugin will load only after the cluster for profile `{plugin.profile}` is onboarded",
+            hint="check that the cluster is onboarded under this name",
             severity=Severity.INFO,
         )
     return plugin.document.diagnostic(
         Reason.PROFILE_NOT_FOUND,
         _PROFILE_FIELD,
-        f"nothing scaffolds profile `{plugin.profile}`, so the plugin would never load",
-        hint=f"write `{PLATFORM_PROFILE}` or a cluster's profile, `cluster-...`, or leave it out for the default one",
+        f"profile `{plugin.profile}` is never created, so the plugin would not load",
+        hint=f"use `{PLATFORM_PROFILE}` or a `cluster-*` profile, or omit `targetProfile` for the default",
         severity=Severity.WARNING,
     )
 
@@ -99,14 +97,13 @@ def _report_mount_conflict(volume: PluginVolume, conflicts: str, agent: str) -> 
     return volume.plugin.document.diagnostic(
         Reason.PLUGIN_MOUNT_CONFLICT,
         ("metadata", "name"),
-        f"`spec.deployment` of PlatformAgent `{agent}` has {conflicts} too, which a pod can have only once",
-        hint="rename the plugin, or what the PlatformAgent adds",
+        f"PlatformAgent `{agent}` already uses {conflicts} in `spec.deployment`",
+        hint="rename the plugin, or change the PlatformAgent's volume or mount",
         severity=Severity.WARNING,
     )
 
 
 def _normalize_path(path: str) -> str:
-    """A mount path without what makes no difference to where it is."""
     return posixpath.normpath(f"/{path.lstrip('/')}")
 
 
@@ -115,23 +112,23 @@ def _check_config_hash(compiled: CompiledAgent) -> Iterator[Diagnostic]:
         yield compiled.agent.document.diagnostic(
             Reason.CONFIG_HASH_OVERRIDDEN,
             ("spec", "deployment", "podAnnotations", CONFIG_HASH_ANNOTATION),
-            f"`{CONFIG_HASH_ANNOTATION}` is set by hand, so that a changed configuration restarts nothing",
+            f"`{CONFIG_HASH_ANNOTATION}` is set manually, so configuration changes will not restart the pod",
             hint="remove the annotation",
             severity=Severity.WARNING,
         )
 
 
 def _check_size(compiled: CompiledAgent) -> Iterator[Diagnostic]:
-    """A ConfigMap that no API server takes, told at the longest config."""
+    """Report an oversized ConfigMap at the plugin with the largest config."""
     size = sum(len(key) + len(text.encode()) for key, text in compiled.data.items())
     if size > MAX_CONFIG_BYTES and compiled.rendered:
         longest = max(compiled.rendered, key=lambda plugin: len(plugin.config))
         yield longest.document.diagnostic(
             Reason.PLUGIN_CONFIG_INVALID,
             CONFIG_FIELD,
-            f"the ConfigMap of PlatformAgent `{compiled.agent.name}` is larger than the 1 MiB that Kubernetes"
-            " takes, so that no plugin's config is applied; this one is the longest",
-            hint="shorten it",
+            f"the ConfigMap of PlatformAgent `{compiled.agent.name}` exceeds the Kubernetes limit of 1 MiB;"
+            " this plugin has the largest config",
+            hint="reduce the size of `spec.config`",
         )
 
 
@@ -141,10 +138,13 @@ def check_images(
     current: Mapping[str, PluginImage | PullFailure],
     defined: Collection[str],
 ) -> Iterator[Diagnostic]:
-    """Every finding about the image of a rendered plugin, at its `spec.image`; none is an error.
+    """Yield warnings and notes about the tags, contents and dependencies of plugin images.
 
-    `locked` is what the locks pin, `current` what registries said now where they were asked in spite of that,
-    `defined` the environment variables that the operator sets.
+    Args:
+        compiled: The agent whose rendered plugins are checked.
+        locked: The images that existing locks pin.
+        current: Fresh registry responses for pinned images, if any were requested.
+        defined: The names of the environment variables that the operator sets.
     """
     plugins, variables = _plugin_names_by_profile(compiled), _defined_variables(compiled, defined)
     for plugin in compiled.rendered:
@@ -163,7 +163,7 @@ def check_images(
 def _report_tag(
     plugin: AgentPlugin, image: PluginImage, before: PluginImage | None, now: PluginImage | PullFailure | None
 ) -> Diagnostic:
-    """One warning for a tag: that it moved or went since the lock was written, else that it may."""
+    """Warn that a tag has moved, has been deleted, or could move."""
     if before is not None and isinstance(now, PullFailure):
         return _report_deleted_tag(plugin, before.digest, now)
     if before is not None and isinstance(now, PluginImage) and before.digest != now.digest:
@@ -171,32 +171,30 @@ def _report_tag(
     return _image_warning(
         plugin,
         Reason.IMAGE_TAG_MUTABLE,
-        f"`{plugin.image}` may come to mean another image than the one that is rendered",
-        f"write `{plugin.image}@{image.digest}`",
+        f"`{plugin.image}` uses a mutable tag, which may later point to a different image",
+        f"pin it as `{plugin.image}@{image.digest}`",
     )
 
 
 def _report_moved_tag(plugin: AgentPlugin, image: PluginImage, before: str, now: str) -> Diagnostic:
-    """A tag that names another digest than when the lock was written; `image` is the one that is rendered."""
     updated = image.digest == now
-    pin_hint, update_hint = f"write `{plugin.image}@{before}`", "run `kagent-render render --update-images`"
+    pin_hint = f"use `{plugin.image}@{before}` to keep the old one"
     return _image_warning(
         plugin,
         Reason.IMAGE_TAG_MOVED,
-        f"`{plugin.image}` was `{abbreviate_hashes(before)}` in the lock and is `{abbreviate_hashes(now)}` now",
-        f"review the new image, or {pin_hint} to stay"
+        f"`{plugin.image}` moved from `{abbreviate_hashes(before)}` to `{abbreviate_hashes(now)}`",
+        f"review the new image, or {pin_hint}"
         if updated
-        else f"{update_hint} to take it, or {pin_hint}",
+        else f"run `kagent-render render --update-images` to accept the new image, or {pin_hint}",
     )
 
 
 def _report_deleted_tag(plugin: AgentPlugin, before: str, now: PullFailure) -> Diagnostic:
-    """A tag that names nothing any more, though what it named may be there under its digest."""
     return _image_warning(
         plugin,
         Reason.IMAGE_TAG_MOVED,
-        f"`{plugin.image}` was `{abbreviate_hashes(before)}` in the lock and is nothing now: {now.cause}",
-        f"write `{plugin.image}@{before}`",
+        f"`{plugin.image}` is locked to `{abbreviate_hashes(before)}`, but the tag is gone: {now.cause}",
+        f"pin it as `{plugin.image}@{before}`",
     )
 
 
@@ -205,22 +203,23 @@ def _report_uninspected(plugin: AgentPlugin, image: PluginImage) -> Iterator[Dia
         yield plugin.document.diagnostic(
             Reason.PLUGIN_IMAGE_MISMATCH,
             _IMAGE_FIELD,
-            f"what `{plugin.image}` holds is not known: {image.note}",
-            hint="see for yourself that it has `plugin.yaml` and `__init__.py` at its root",
+            f"the contents of `{plugin.image}` were not checked: {image.note}",
+            hint="check that the image has `plugin.yaml` and `__init__.py` at its root",
             severity=Severity.INFO,
         )
 
 
 def _check_contents(plugin: AgentPlugin, manifest: HermesManifest, note: str) -> Iterator[Diagnostic]:
-    """What Hermes misses, and a name that is not the AgentPlugin's: skills are addressed by it (B §4)."""
+    """Warn about missing files, or a manifest name that differs from the AgentPlugin's."""
     problems = [note] if note else []
     if manifest.name not in ("", plugin.name):
-        problems.append(f"its manifest names the plugin `{manifest.name}`, and skills are addressed by that")
+        problems.append(f"its manifest has the name `{manifest.name}`, which Hermes uses to look up skills")
     if problems:
         yield _image_warning(
             plugin,
             Reason.PLUGIN_IMAGE_MISMATCH,
-            f"`{plugin.image}` is not what Hermes expects of the plugin `{plugin.name}`: {'; '.join(problems)}",
+            f"the image `{plugin.image}` of plugin `{plugin.name}` has unexpected contents: "
+            + "; ".join(problems),
             f"publish it with `__init__.py` and a `plugin.yaml` that has `name: {plugin.name}` at its root",
         )
 
@@ -228,19 +227,19 @@ def _check_contents(plugin: AgentPlugin, manifest: HermesManifest, note: str) ->
 def _check_dependencies(
     plugin: AgentPlugin, manifest: HermesManifest, installed: Collection[str], variables: Collection[str]
 ) -> Iterator[Diagnostic]:
-    """Plugins that the same profile lacks, and variables that nothing of the same pod defines."""
+    """Warn about required plugins and environment variables that are missing."""
     plugins, env = _missing(manifest.requires_plugins, installed), _missing(manifest.requires_env, variables)
     if plugins or env:
         yield _image_warning(
             plugin,
             Reason.PLUGIN_DEPENDENCY_MISSING,
-            f"`{plugin.image}` requires what the agent does not have: {_format_dependencies(plugins, env)}",
+            f"`{plugin.image}` has missing dependencies: {_format_dependencies(plugins, env)}",
             _dependency_hint(plugin, plugins, env),
         )
 
 
 def _plugin_names_by_profile(compiled: CompiledAgent) -> dict[str, set[str]]:
-    """What the plugins of each profile are called, by object and by manifest: Hermes takes either."""
+    """Collect the object names and manifest names in each profile, because Hermes accepts either."""
     names: dict[str, set[str]] = {}
     for plugin in compiled.rendered:
         profile_names = names.setdefault(plugin.profile, set(BUNDLED_PLUGINS))

@@ -1,8 +1,7 @@
-"""Compiles the PlatformAgents of a root with their plugins, or says what keeps one from that.
+"""Compile PlatformAgents with their plugins.
 
-From a PlatformAgent and plugins to what the operator would make of them; read this first.
-
-The image volumes of a gateway's pod, and where its container mounts them.
+`compile_agents` handles a whole project and collects diagnostics. `compile_agent` reproduces the operator's
+result for one agent.
 """
 
 from __future__ import annotations
@@ -55,7 +54,7 @@ if TYPE_CHECKING:
 
 
 _PROFILE_MOUNT_ROOT: Final = "/opt/agent-plugins"
-"""Outside the agent's home: a mount inside a profile's tree would keep the profile from being scaffolded."""
+"""Outside the agent's home, because a mount inside a profile's directory prevents its creation."""
 
 _DEFAULT_PULL_POLICY: Final = "IfNotPresent"
 
@@ -70,10 +69,16 @@ def compile_agents(
     strict: bool,
     unreadable_sources: bool = False,
 ) -> PlatformAgents:
-    """Compile every PlatformAgent; `resolve` gives the images, each asked for once.
+    """Compile every PlatformAgent in a project.
 
-    `refused` are objects with an error of their own, which `strict` may have made of a warning. No agent
-    compiles where sources are `unread`: one of them may hold a plugin that would be left out.
+    Args:
+        documents: All source documents, including those that failed validation.
+        inventory: The valid objects.
+        kube_version: RenderConfig's `spec.kubeVersion`.
+        resolve: Resolves image references. It is called once.
+        rejected: Objects that already have an error.
+        strict: Whether to treat warnings as errors.
+        unreadable_sources: If true, no agent is compiled, because an unreadable file may contain a plugin.
     """
     plugins = list(inventory.agent_plugins.values())
     blocked = _find_blocked(documents, inventory, unreadable_sources=unreadable_sources)
@@ -97,7 +102,6 @@ def compile_agents(
 
 
 def _group_by_agent(plugins: Iterable[AgentPlugin]) -> Mapping[PlatformAgentRef, Sequence[AgentPlugin]]:
-    """The plugins by the agent that they name, so that no agent has to look at all of them."""
     groups: defaultdict[PlatformAgentRef, list[AgentPlugin]] = defaultdict(list)
     for plugin in plugins:
         groups[PlatformAgentRef(plugin.namespace, plugin.agent)].append(plugin)
@@ -105,7 +109,7 @@ def _group_by_agent(plugins: Iterable[AgentPlugin]) -> Mapping[PlatformAgentRef,
 
 
 class _AgentCompiler:
-    """Compiles the agents of one root; `findings` gathers what is told of those that compiled."""
+    """Compiles agents one at a time, and collects non-blocking problems in `diagnostics`."""
 
     def __init__(
         self,
@@ -121,7 +125,7 @@ class _AgentCompiler:
         self._images = images
 
     def compile(self, agent: PlatformAgent) -> AgentOutcome:
-        """The agent with its plugins, or what nobody can say of their images."""
+        """Compile and check one agent. It fails only if its images cannot be resolved."""
         plugins = self._plugins[_agent_ref(agent)]
         required = required_images(agent, plugins)
         selected = [plugin for plugin in select_plugins(agent, plugins) if plugin.image in required]
@@ -147,7 +151,7 @@ class _AgentCompiler:
         return AgentOutcome(_agent_ref(agent), compiled)
 
     def _check_lost_pins(self, agent: PlatformAgent, selected: Sequence[AgentPlugin]) -> Iterator[Diagnostic]:
-        """What is wrong with the agent's lock where it may pin a tag that no other lock pins."""
+        """Report a damaged lock if it may have held the only pinned digest for a tag."""
         lock_error = self._images.lock_errors.get(_agent_ref(agent))
         tags = [plugin.image for plugin in selected if "@" not in plugin.image]
         if lock_error is not None and any(tag not in self._images.locked for tag in tags):
@@ -157,10 +161,10 @@ class _AgentCompiler:
 def _report_unverified(
     plugins: Sequence[AgentPlugin], failures: Mapping[str, ArtifactError]
 ) -> Iterator[Diagnostic]:
-    """Images that are taken by their digest alone."""
+    """Warn about digests that were accepted without contacting the registry."""
     for plugin in plugins:
         if (failure := failures.get(plugin.image)) is not None:
-            message = f"{failure.message}; its digest stands, and whether it can be pulled is not known"
+            message = f"{failure.message}; using the digest without checking that it can be pulled"
             yield _image_diagnostic(plugin, failure, message, Severity.WARNING)
 
 
@@ -183,7 +187,6 @@ def _agent_ref(agent: PlatformAgent) -> PlatformAgentRef:
 def _report_registry_errors(
     plugins: Sequence[AgentPlugin], images: Mapping[str, ImageOutcome]
 ) -> Iterator[Diagnostic]:
-    """Images of which nobody can say whether a registry has them."""
     for plugin in plugins:
         outcome = images.get(plugin.image)
         if isinstance(outcome, ArtifactError):
@@ -193,7 +196,7 @@ def _report_registry_errors(
 def _find_blocked(
     documents: Sequence[Document], inventory: Inventory, *, unreadable_sources: bool
 ) -> set[PlatformAgentRef]:
-    """Agents that are not valid themselves, or may have a plugin that is not."""
+    """Return the agents that are invalid, or that an invalid plugin may reference."""
     known = {*map(_agent_ref, inventory.platform_agents.values())}
     blocked = {
         PlatformAgentRef(namespace, name)
@@ -209,7 +212,7 @@ def _find_blocked(
 
 
 def _is_broken_plugin(document: Document, inventory: Inventory) -> bool:
-    """Whether a document was to be a plugin and is none."""
+    """Return whether a document looks like an AgentPlugin but failed validation."""
     ref = document.ref
     return (
         _resembles_kind(document, "AgentPlugin") and (ref.namespace, ref.name) not in inventory.agent_plugins
@@ -217,7 +220,7 @@ def _is_broken_plugin(document: Document, inventory: Inventory) -> bool:
 
 
 def _is_unidentified_agent(document: Document, existing: Collection[tuple[str, str]]) -> bool:
-    """Whether a document was to be an agent and is none of those that are known, valid or not."""
+    """Return whether a document looks like a PlatformAgent but matches no known agent."""
     ref = document.ref
     return _resembles_kind(document, "PlatformAgent") and (ref.namespace, ref.name) not in existing
 
@@ -228,7 +231,7 @@ def _resembles_kind(document: Document, kind: str) -> bool:
 
 
 def _may_reference(document: Document, agent: PlatformAgentRef) -> bool:
-    """Whether a plugin that could not be decoded names an agent, as far as it says anything readable."""
+    """Return whether an invalid plugin could reference the agent. Unreadable fields match anything."""
     spec, namespace = document.value.get("spec"), document.ref.namespace
     name = spec.get("agentRef") if isinstance(spec, dict) else None
     same_namespace = not namespace or namespace == agent.namespace
@@ -236,7 +239,7 @@ def _may_reference(document: Document, agent: PlatformAgentRef) -> bool:
 
 
 def required_images(agent: PlatformAgent, plugins: Iterable[AgentPlugin]) -> tuple[str, ...]:
-    """The distinct image references of the agent's admitted plugins, in their order."""
+    """Return the distinct image references of the plugins that the operator accepts for an agent."""
     return tuple(dict.fromkeys(plugin.image for plugin in admit_plugins(select_plugins(agent, plugins))))
 
 
@@ -246,10 +249,10 @@ def compile_agent(
     kube_version: str | None,
     images: Mapping[str, PluginImage | PullFailure],
 ) -> CompiledAgent:
-    """What the operator renders for `agent`; `images` by reference, those not looked up left out.
+    """Compute what the operator would render for an agent. `images` is keyed by reference.
 
-    A plugin whose image cannot be pulled is left out where image volumes are mounted: its volume would keep
-    the agent from starting, and without the volume its enablement would name an absent plugin.
+    If image volumes are supported, a plugin whose image cannot be pulled is omitted entirely. Mounting it
+    would stop the pod from starting.
     """
     selected = select_plugins(agent, plugins)
     volumes = agent_image_volumes(agent, kube_version)
@@ -297,7 +300,7 @@ def _pull_failures(
 def plugin_volumes(
     home: str, plugins: Iterable[AgentPlugin], images: Mapping[str, PluginImage | PullFailure]
 ) -> tuple[PluginVolume, ...]:
-    """One volume per plugin, in the order given, whatever its profile."""
+    """Return one image volume per plugin, in the given order."""
     return tuple(
         PluginVolume(
             plugin=plugin,
@@ -311,14 +314,14 @@ def plugin_volumes(
 
 
 def mount_path(home: str, plugin: AgentPlugin) -> str:
-    """Where a plugin is mounted; `home` is taken as it is written, a trailing slash included."""
+    """Return a plugin's mount path. Like the operator, this keeps a trailing slash in `home`."""
     if plugin.profile:
         return f"{_PROFILE_MOUNT_ROOT}/{plugin.profile}/{plugin.name}"
     return f"{home}/plugins/{plugin.name}"
 
 
 def pin_reference(reference: str, image: PluginImage | PullFailure | None) -> str:
-    """The reference with its digest; as it is written where it has one, or none is known."""
+    """Append the resolved digest to a reference that does not already have one."""
     if "@" in reference or not isinstance(image, PluginImage):
         return reference
     return f"{reference}@{image.digest}"

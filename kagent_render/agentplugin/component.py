@@ -1,11 +1,4 @@
-"""From compiled PlatformAgents to the files of their Components.
-
-The output folder of one PlatformAgent: a kustomize Component, a report of statuses, and the lock.
-
-The patch of an agent's workload: the plugins' volumes, mounts and variables, and the restart trigger.
-
-The statuses that the operator would give an agent's plugins, as a report that is applied nowhere.
-"""
+"""Render a compiled PlatformAgent as a kustomize Component, a status report and a lock."""
 
 from __future__ import annotations
 
@@ -14,7 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from kagent_render.agentplugin.configmap import CONFIG_HASH_ANNOTATION
-from kagent_render.agentplugin.lock import dump_agent_lock
+from kagent_render.agentplugin.lock import dump_agent_lock, pin_agent
 from kagent_render.agentplugin.model import UPSTREAM
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.lock.io import API_VERSION
@@ -40,14 +33,14 @@ STATUS_FILE: Final = "status.yaml"
 _REGEX_SPECIAL: Final = re.compile(r"[^-a-zA-Z0-9]")
 
 CONTAINER: Final = "platform-agent"
-"""The one container that plugins reach."""
+"""The container that receives the plugins' mounts and variables."""
 
 STATUS_REPORT_KIND: Final = "AgentPluginStatusReport"
 
 
 @dataclass(frozen=True, slots=True)
 class LockedPlatformAgent:
-    """A PlatformAgent with its lock and the files that it consists of."""
+    """A compiled PlatformAgent with its lock and rendered files."""
 
     outcome: AgentOutcome
     lock: AgentLock
@@ -57,7 +50,7 @@ class LockedPlatformAgent:
 def lock_agents(
     outcomes: Iterable[AgentOutcome], config: RenderConfig, digests: SpecDigests
 ) -> dict[PlatformAgentRef, LockedPlatformAgent]:
-    """Lock every PlatformAgent that compiled."""
+    """Render the files and lock of every PlatformAgent that compiled."""
     return {
         outcome.ref: _lock_agent(outcome, config, digests)
         for outcome in outcomes
@@ -66,9 +59,6 @@ def lock_agents(
 
 
 def _lock_agent(outcome: AgentOutcome, config: RenderConfig, digests: SpecDigests) -> LockedPlatformAgent:
-
-    from kagent_render.agentplugin.lock import pin_agent
-
     compiled = outcome.compiled
     assert compiled is not None
     files = component_files(compiled)
@@ -77,7 +67,7 @@ def _lock_agent(outcome: AgentOutcome, config: RenderConfig, digests: SpecDigest
 
 
 def component_files(compiled: CompiledAgent) -> dict[str, bytes]:
-    """The files that the agent's lock has the digests of, by name; the same values give the same bytes."""
+    """Render the two patches and the status report, keyed by file name."""
     texts = {
         CONFIG_MAP_FILE: dump_yaml(_config_map_patch(compiled)),
         GATEWAY_FILE: dump_yaml(gateway_patch(compiled)),
@@ -87,7 +77,7 @@ def component_files(compiled: CompiledAgent) -> dict[str, bytes]:
 
 
 def agent_files(compiled: CompiledAgent, files: Mapping[str, bytes], lock: AgentLock) -> dict[str, bytes]:
-    """Every file of the agent's folder by its name: `files` with the kustomization and the lock."""
+    """Add the kustomization and the lock to the result of `component_files`."""
     texts = {KUSTOMIZATION: _kustomization_text(compiled, lock.upstream), LOCK: dump_agent_lock(lock)}
     return {**files, **{name: text.encode() for name, text in texts.items()}}
 
@@ -117,7 +107,7 @@ def _component(compiled: CompiledAgent) -> dict[str, Any]:
                 "target": {
                     "group": "apps",
                     "version": "v1",
-                    "kind": "Deployment|StatefulSet",  # the operator runs either
+                    "kind": "Deployment|StatefulSet",  # The operator may create either kind.
                     **_patch_target(compiled, "gateway"),
                 },
             },
@@ -126,10 +116,10 @@ def _component(compiled: CompiledAgent) -> dict[str, Any]:
 
 
 def _patch_target(compiled: CompiledAgent, suffix: str) -> dict[str, str]:
-    """Name and namespace of a target, which kustomize reads as anchored regular expressions.
+    """Return the name and namespace patterns of a patch target, which are regular expressions.
 
-    An object whose namespace a kustomization sets later has none when it is patched: kustomize selects it
-    under `default`.
+    The namespace also matches `default`, because kustomize applies patches before its `namespace:` field and
+    treats a missing namespace as `default`.
     """
     namespaces = dict.fromkeys((_escape_regex(compiled.agent.namespace), "default"))
     return {"name": _escape_regex(f"{compiled.agent.name}-{suffix}"), "namespace": "|".join(namespaces)}
@@ -140,7 +130,7 @@ def _escape_regex(name: str) -> str:
 
 
 def _config_map_patch(compiled: CompiledAgent) -> dict[str, Any]:
-    """The plugins' keys only: the others of the operator stay."""
+    """Build a patch that sets the rendered keys and leaves the ConfigMap's other keys alone."""
     annotations = flux_annotations(compiled.data.values())
     return {
         "apiVersion": "v1",
@@ -154,11 +144,10 @@ def _config_map_patch(compiled: CompiledAgent) -> dict[str, Any]:
 
 
 def gateway_patch(compiled: CompiledAgent) -> dict[str, Any]:
-    """A strategic merge patch for the Deployment or StatefulSet `<agent>-gateway`.
+    """Build the strategic merge patch for the Deployment or StatefulSet `<agent>-gateway`.
 
-    Lists merge by name, mounts by path, so that what the operator put there stays. kustomize places the
-    entries of a patch first: a plugin's `$(NAME)` for a variable of the operator is not expanded there, as it
-    is where the operator appends the plugin's.
+    kustomize puts patched variables first, whereas the operator appends them. As a result, a plugin's
+    `$(NAME)` cannot refer to one of the operator's variables.
     """
     template = {**_pod_metadata(compiled), **_pod_spec(compiled)}
     annotations = flux_annotations(entry.variable.value or "" for entry in compiled.env)
@@ -174,7 +163,7 @@ def gateway_patch(compiled: CompiledAgent) -> dict[str, Any]:
 
 
 def _pod_metadata(compiled: CompiledAgent) -> dict[str, Any]:
-    """The annotation, unless the agent sets its own, which wins."""
+    """Set the config-hash annotation, unless the PlatformAgent overrides it."""
     if CONFIG_HASH_ANNOTATION in compiled.agent.pod_annotations:
         return {}
     return {"metadata": {"annotations": {CONFIG_HASH_ANNOTATION: compiled.config_hash}}}
@@ -201,10 +190,10 @@ def _volume_patch(volume: PluginVolume) -> dict[str, Any]:
 
 
 def _env_patch(variable: PluginEnvVar) -> dict[str, Any]:
-    """A variable that replaces the operator's of the same name wholly, whatever that had.
+    """Build an env entry that completely replaces an existing variable of the same name.
 
-    The null removes what must not remain beside the value or the source. kustomize passes over a
-    `$patch: replace` of the list item itself.
+    One of `value` and `valueFrom` is null, which deletes the old field. `$patch: replace` on the list item
+    would be simpler, but kustomize 5.5 and 5.8 ignore it.
     """
     source = variable.source
     return {
@@ -215,7 +204,7 @@ def _env_patch(variable: PluginEnvVar) -> dict[str, Any]:
 
 
 def status_report(compiled: CompiledAgent, upstream: str) -> dict[str, Any]:
-    """One entry per plugin that names the agent, sorted by name; times are left out."""
+    """Build the contents of `status.yaml`, with one entry per plugin, sorted by name."""
     statuses = sorted(compiled.statuses, key=lambda status: status.plugin.name)
     return {
         "apiVersion": API_VERSION,

@@ -1,16 +1,6 @@
-"""Reads a plugin's `spec.config` as the operator does, down to what it ignores.
+"""Parse, merge and check the `spec.config` of plugins, following the operator's rules.
 
-Where the keys of a plugin's config are written: lines of the text that `spec.config` holds.
-
-Merges config as the operator does: mappings by key, lists by union, all else by replacement.
-
-Names out of a manifest as a message shows them: few, and none too long.
-
-Merges config as `merge` does, and tells what a later writer takes from an earlier one.
-
-What is wrong with the configs of one agent's plugins, alone and together.
-
-The diagnostics about `spec.config`, each made of what was found: key names alone, never a value.
+Diagnostics mention keys but never values, because a value may be a credential.
 """
 
 from __future__ import annotations
@@ -38,7 +28,7 @@ ALLOWED_SUBTREES: Final = ("approvals", "platforms", "platform_toolsets")
 """The top-level keys that a plugin may set."""
 
 MAX_CONFIG_BYTES: Final = 1 << 20
-"""What Kubernetes takes as the data of one ConfigMap."""
+"""The Kubernetes size limit for a ConfigMap."""
 
 _TYPE_NAMES: Final = {list: "a list", str: "a text", bool: "a boolean"}
 
@@ -49,21 +39,25 @@ _MAX_NAMES_SHOWN: Final = 5
 _MAX_SHOWN_LENGTH: Final = 100
 
 MANAGED_SUBTREES: Final = ("platforms",)
-"""The subtrees that the managed config takes, whatever profile a plugin is for."""
+"""The keys that are merged into `managed-config.yaml`, which applies to every profile."""
 
 OVERLAY_SUBTREES: Final = ("approvals", "platform_toolsets")
-"""The subtrees that the overlay of a plugin's profile takes."""
+"""The keys that are merged into the overlay of the plugin's profile."""
 
 _MERGE_KEY: Final = "<<"
+
+_SPECIAL_SCALARS: Final = ("=", _MERGE_KEY)
+"""Strings with a special meaning in YAML 1.1. Go's yaml.v2 leaves them unquoted, and PyYAML rejects them."""
 
 _WARNING: Final = Severity.WARNING
 _MAX_LOSSES_SHOWN: Final = 3
 
 
 def read_config(text: str) -> PluginConfig:
-    """The config that YAML text holds; the first document counts, and blank text has no keys.
+    """Parse the first YAML document in `text`. Blank text is an empty config.
 
-    What a few aliases make too large for any cluster is ignored here, where the operator fails with it.
+    A config that expands to more than 1 MiB is ignored, which guards against YAML alias bombs. The `problem`
+    text is written to `status.yaml`, so rewording it changes the rendered output.
     """
     if not text.strip():
         return PluginConfig()
@@ -75,18 +69,18 @@ def read_config(text: str) -> PluginConfig:
         return PluginConfig()
     if not isinstance(value, dict):
         kind = _TYPE_NAMES.get(type(value), "a number")
-        hint = "write a mapping with keys among `approvals`, `platforms` and `platform_toolsets`"
+        hint = "use a mapping with the keys `approvals`, `platforms` or `platform_toolsets`"
         return PluginConfig(problem=f"the root is {kind} and no mapping", hint=hint)
     kept = {name: value[name] for name in ALLOWED_SUBTREES if name in value}
     if _minimum_size(kept, {}) > MAX_CONFIG_BYTES:
         problem = "it sets more than the 1 MiB that a ConfigMap holds"
-        return PluginConfig(problem=problem, line=None, hint="shorten it")
+        return PluginConfig(problem=problem, line=None, hint="reduce the size of `spec.config`")
     allowed = {name: _decode_like_go(entry) for name, entry in kept.items()}
     return PluginConfig(allowed, tuple(sorted(value.keys() - set(ALLOWED_SUBTREES))))
 
 
 def config_status_message(config: PluginConfig) -> str:
-    """The sentence that the operator adds to the plugin's status; empty where there is nothing to say."""
+    """Return the sentence that the operator appends to the status if config is ignored, or else ""."""
     if config.problem:
         location = "" if config.line is None else f"line {config.line}: "
         return f"spec.config is not valid YAML and was ignored: {location}{config.problem}."
@@ -97,7 +91,7 @@ def config_status_message(config: PluginConfig) -> str:
 
 
 def _minimum_size(value: Any, cache: dict[int, int]) -> int:
-    """How many bytes a value has at least when it is written out; `known` has those of shared collections."""
+    """Return a lower bound on the serialized size in bytes, measuring each aliased collection once."""
     if isinstance(value, str):
         return len(value)
     if not isinstance(value, dict | list):
@@ -110,7 +104,7 @@ def _minimum_size(value: Any, cache: dict[int, int]) -> int:
 
 
 def _decode_like_go(value: Any) -> Any:
-    """The same value as Go's JSON decoder gives it: every number a float64, every collection of its own."""
+    """Deep-copy a value, rounding numbers to float64 as Go's JSON decoder does."""
     if isinstance(value, dict):
         return {key: _decode_like_go(entry) for key, entry in value.items()}
     if isinstance(value, list):
@@ -119,9 +113,9 @@ def _decode_like_go(value: Any) -> Any:
 
 
 def config_position(plugin: AgentPlugin, *paths: FieldPath) -> SourcePosition:
-    """Where the first of some keys of a config is written; the config has to be one that can be read.
+    """Return the source position of the earliest of the given keys in a valid config.
 
-    Exact in a literal block; else, and without a key, the place of the config itself.
+    Keys can only be located in a literal (`|`) block. Otherwise this returns the position of `spec.config`.
     """
     if not paths or plugin.document.locator.locate_literal(plugin.document.prefix + CONFIG_FIELD) is None:
         return plugin.document.position(CONFIG_FIELD)
@@ -130,15 +124,18 @@ def config_position(plugin: AgentPlugin, *paths: FieldPath) -> SourcePosition:
 
 
 def config_line(plugin: AgentPlugin, line: int) -> SourcePosition:
-    """Where a line of a config, from 1, is written."""
+    """Return the source position of a 1-based line in the config."""
     return plugin.document.text_position(CONFIG_FIELD, line, 1)
 
 
-def merge_configs(base: Mapping[str, Any], *extras: Mapping[str, Any]) -> dict[str, Any]:
-    """`base` with each of `extras` merged into it in turn: a value that shares nothing with any of them.
+# Merging
 
-    A list keeps its items and takes those that it lacks, in their order. Null, and a value of another type,
-    replaces what is there.
+
+def merge_configs(base: Mapping[str, Any], *extras: Mapping[str, Any]) -> dict[str, Any]:
+    """Deep-merge `extras` into a copy of `base`, in order.
+
+    Mappings are merged by key, and lists gain the items that they lack. Any other value, including null or a
+    value of a different type, replaces the earlier one.
     """
     merged = {key: _copy(value) for key, value in base.items()}
     lists = _ListMerger()
@@ -148,7 +145,7 @@ def merge_configs(base: Mapping[str, Any], *extras: Mapping[str, Any]) -> dict[s
 
 
 def equality_key(value: Any) -> Hashable:
-    """A stand-in that is equal for values that Go finds deeply equal: 1 and 1.0, but not 1 and true."""
+    """Return a hashable key that follows Go's deep equality: 1 equals 1.0, but not true."""
     if isinstance(value, dict):
         return "mapping", frozenset((key, equality_key(entry)) for key, entry in value.items())
     if isinstance(value, list):
@@ -157,14 +154,14 @@ def equality_key(value: Any) -> Hashable:
 
 
 class _ListMerger:
-    """Unites lists; what is in each is looked up once, however often it grows."""
+    """Merges lists, caching each list's items so that repeated merges take linear time."""
 
     def __init__(self) -> None:
-        # The list is kept beside its items, so that no other one is ever at its address.
+        # Keep a reference to each list, so that its id cannot be reused.
         self._known: dict[int, tuple[list[Any], set[Hashable]]] = {}
 
     def extend_unique(self, base: list[Any], extra: list[Any]) -> None:
-        """Append to `base` those items of `extra` that it lacks."""
+        """Append the items of `extra` that are not already in `base`."""
         if id(base) not in self._known:
             self._known[id(base)] = (base, {equality_key(item) for item in base})
         _, known = self._known[id(base)]
@@ -191,35 +188,12 @@ def _copy(value: Any) -> Any:
     return [_copy(item) for item in value] if isinstance(value, list) else value
 
 
-def format_names(names: Sequence[str]) -> str:
-    """Names as literals: `` `a`, `b` and 3 more ``."""
-    shown = [f"`{_truncate_name(name)}`" for name in names[:_MAX_NAMES_SHOWN]]
-    if len(names) > _MAX_NAMES_SHOWN:
-        return f"{', '.join(shown)} and {len(names) - _MAX_NAMES_SHOWN:,} more"
-    return _join_with_and(shown)
-
-
-def format_paths(paths: Sequence[FieldPath]) -> str:
-    """Keys within a config as literals, each with the keys that lead to it."""
-    return format_names(
-        [format_field(path) for path in paths[: _MAX_NAMES_SHOWN + 1]]
-        + [""] * (len(paths) - _MAX_NAMES_SHOWN - 1)
-    )
-
-
-def _join_with_and(parts: Sequence[str]) -> str:
-    """`a, b and c`."""
-    *leading, last = parts
-    return f"{', '.join(leading)} and {last}" if leading else last
-
-
-def _truncate_name(name: str) -> str:
-    return name if len(name) <= _MAX_SHOWN_LENGTH else f"{name[: _MAX_SHOWN_LENGTH - 1]}…"
-
-
 @dataclass(slots=True)
 class TrackedValue:
-    """A value and the plugin that wrote it last, empty for the operator; a mapping's entries are Written."""
+    """A config value and the plugin that last set it.
+
+    `writer` is empty for the operator. If the value is a mapping, its entries are TrackedValues too.
+    """
 
     writer: str
     value: Any
@@ -227,26 +201,26 @@ class TrackedValue:
 
 @dataclass(frozen=True, slots=True)
 class Replacement:
-    """A value that another one takes the place of, at `path`."""
+    """A value at `path` that a later plugin overwrote."""
 
     path: FieldPath
     earlier: TrackedValue
 
     @property
     def erases(self) -> bool:
-        """Whether entries or items are lost, rather than one value."""
+        """Whether the overwritten value was a non-empty mapping or list."""
         return isinstance(self.earlier.value, dict | list) and bool(self.earlier.value)
 
     @property
     def writers(self) -> list[str]:
-        """Who wrote what is lost, in the order of its entries."""
+        """The plugins that set the overwritten entries. An empty name means the operator."""
         lost = self.earlier.value
         entries = list(lost.values()) if isinstance(lost, dict) else []
         return list(dict.fromkeys(entry.writer for entry in entries or [self.earlier]))
 
 
 def track_value(value: Any, writer: str) -> TrackedValue:
-    """A value that `writer` writes where nothing is."""
+    """Attribute a value and all its nested entries to `writer`."""
     if isinstance(value, dict):
         return TrackedValue(writer, {key: track_value(entry, writer) for key, entry in value.items()})
     return TrackedValue(writer, list(value) if isinstance(value, list) else value)
@@ -255,7 +229,10 @@ def track_value(value: Any, writer: str) -> TrackedValue:
 def merge_tracked(
     base: dict[str, TrackedValue], extra: Mapping[str, Any], writer: str, path: FieldPath = ()
 ) -> Iterator[Replacement]:
-    """Merge `extra` into `base`, which changes as the replacements are taken."""
+    """Merge `extra` into `base` in place, and yield each overwritten value.
+
+    The merge happens as the iterator is consumed.
+    """
     for key, value in extra.items():
         existing = base.get(key)
         if existing is not None and isinstance(existing.value, dict) and isinstance(value, dict):
@@ -272,19 +249,17 @@ def _is_same(existing: TrackedValue, value: Any) -> bool:
     return not isinstance(existing.value, dict | list) and equality_key(existing.value) == equality_key(value)
 
 
-_SPECIAL_SCALARS: Final = ("=", _MERGE_KEY)
-"""Texts with a meaning of their own in YAML 1.1, which PyYAML refuses and yaml.v2 does not quote."""
-
-
 def check_configs(
     configured: Iterable[ConfiguredPlugin],
     base: Mapping[str, Any],
     overlays: Mapping[str, Mapping[str, Any]] = MappingProxyType({}),
 ) -> Iterator[Diagnostic]:
-    """The diagnostics about an agent's rendered plugins with their configs, in name order.
+    """Check each plugin's config, both by itself and against the values that it overrides.
 
-    `base` is the operator's managed config without plugins; `overlays` is what its overlay of a profile
-    holds without plugins, by the profile as plugins name it.
+    Args:
+        configured: The rendered plugins and their configs.
+        base: The operator's managed config before any plugin is merged.
+        overlays: The operator's overlays before any plugin is merged, keyed by `targetProfile`.
     """
     managed = _track_operator_values(base)
     profiles = {profile: _track_operator_values(overlay) for profile, overlay in overlays.items()}
@@ -322,7 +297,7 @@ def _check_replacements(
         yield _report_erased(plugin, erasing)
     elif nulls:
         yield _report_nulls(plugin, nulls)
-    # That a plugin replaces a value of the operator's own is what its config is for.
+    # Overriding an operator default is intended, so only report conflicts between plugins.
     conflicting = [item for item in replaced if not item.erases and item.earlier.writer]
     if conflicting:
         yield _report_conflicts(plugin, conflicting)
@@ -337,7 +312,7 @@ def _subtrees(config: PluginConfig, names: Sequence[str]) -> dict[str, Any]:
 
 
 def _find_nulls(value: Any, path: FieldPath) -> Iterator[FieldPath]:
-    """The keys of an overlay that are null, and take what the profile itself has there."""
+    """Yield the paths of null values, which erase the profile's own settings."""
     for key, entry in value.items():
         if entry is None:
             yield (*path, key)
@@ -346,7 +321,7 @@ def _find_nulls(value: Any, path: FieldPath) -> Iterator[FieldPath]:
 
 
 def _find_nested_lists(value: Any, path: FieldPath) -> Iterator[FieldPath]:
-    """The outermost lists with a mapping or list in them, whose items the merge in the pod cannot compare."""
+    """Yield the paths of lists that contain mappings or lists, which the pod cannot merge."""
     if isinstance(value, list) and any(isinstance(item, dict | list) for item in value):
         yield path
     elif isinstance(value, dict):
@@ -355,7 +330,7 @@ def _find_nested_lists(value: Any, path: FieldPath) -> Iterator[FieldPath]:
 
 
 def _find_unreadable(value: Any, path: FieldPath) -> Iterator[FieldPath]:
-    """The places of texts that the operator writes bare, and at which the pod's reader stops."""
+    """Yield the paths of strings that would break the pod's YAML parser."""
     if isinstance(value, dict):
         for key, entry in value.items():
             if key == _MERGE_KEY:
@@ -369,7 +344,7 @@ def _find_unreadable(value: Any, path: FieldPath) -> Iterator[FieldPath]:
 
 
 def _find_shadowed(value: Mapping[str, Any], base: Mapping[str, Any], path: FieldPath) -> Iterator[FieldPath]:
-    """The keys whose value `base` sets to another."""
+    """Yield the paths that `base` overrides with a different value."""
     for key, entry in value.items():
         pinned = base.get(key, entry)
         if isinstance(entry, dict) and isinstance(pinned, dict):
@@ -379,88 +354,82 @@ def _find_shadowed(value: Mapping[str, Any], base: Mapping[str, Any], path: Fiel
 
 
 def _report_invalid(plugin: AgentPlugin, config: PluginConfig) -> Diagnostic:
-    """A config that is ignored as a whole."""
     if config.line is None:
         summary, position = "the config cannot be applied", config_position(plugin)
     else:
         summary = f"line {config.line} of the config is not valid YAML"
         position = config_line(plugin, config.line)
-    message = f"{summary}, so all is ignored: {config.problem}"
+    message = f"{summary}, so the whole config is ignored: {config.problem}"
     return _config_diagnostic(
         plugin, Reason.PLUGIN_CONFIG_INVALID, message, config.hint or f"correct line {config.line}", position
     )
 
 
 def _report_dropped(plugin: AgentPlugin, keys: Sequence[str]) -> Diagnostic:
-    """Keys that are ignored, for the operator takes but three."""
-    message = f"the operator ignores {format_names(keys)}, for a plugin may set only {format_names(ALLOWED_SUBTREES)}"
+    allowed = format_names(ALLOWED_SUBTREES)
+    message = f"the operator ignores {format_names(keys)}, because a plugin may set only {allowed}"
     misspelled = [
         (key, name) for key in keys for name in ALLOWED_SUBTREES if key.lower().replace("-", "_") == name
     ]
-    hint = f"rename it to `{misspelled[0][1]}`" if misspelled else "remove what is ignored from `spec.config`"
+    hint = (
+        f"rename it to `{misspelled[0][1]}`" if misspelled else "remove the ignored keys from `spec.config`"
+    )
     position = config_position(plugin, *((key,) for key in keys))
     return _config_diagnostic(plugin, Reason.PLUGIN_CONFIG_DROPPED, message, hint, position)
 
 
 def _report_erased(plugin: AgentPlugin, replacements: Sequence[Replacement]) -> Diagnostic:
-    """Mappings and lists of the operator or of earlier plugins that are replaced as a whole."""
     losses = [_describe_loss(replacement) for replacement in replacements[:_MAX_LOSSES_SHOWN]]
     more = len(replacements) - len(losses)
-    message = "; ".join(losses) + (f"; and so at {more:,} more keys" if more else "")
-    hint = "write a mapping or a list as it is there, or leave the key out"
+    message = "; ".join(losses) + (f"; and {more:,} more" if more else "")
+    hint = "use the same type as the existing value, or remove the key"
     return _config_diagnostic(
         plugin, Reason.PLUGIN_CONFIG_ERASES, message, hint, _first_position(plugin, replacements), _WARNING
     )
 
 
 def _report_nulls(plugin: AgentPlugin, paths: Sequence[FieldPath]) -> Diagnostic:
-    """Nulls in an overlay, which replace what the profile's own configuration has."""
-    are = "are" if len(paths) > 1 else "is"
-    message = f"{format_paths(paths)} {are} null, which erases what the profile itself has there"
-    hint = "write a value, or leave the key out"
+    message = f"setting {format_paths(paths)} to null erases the profile's own settings there"
+    hint = "set a value, or remove the key"
     position = config_position(plugin, *paths)
     return _config_diagnostic(plugin, Reason.PLUGIN_CONFIG_ERASES, message, hint, position, _WARNING)
 
 
 def _report_conflicts(plugin: AgentPlugin, replacements: Sequence[Replacement]) -> Diagnostic:
-    """Values that earlier plugins set otherwise."""
     paths = format_paths([replacement.path for replacement in replacements])
     writers = list(dict.fromkeys(replacement.earlier.writer for replacement in replacements))
-    are, plugins = ("are" if len(replacements) > 1 else "is"), ("plugins" if len(writers) > 1 else "plugin")
-    others = f"{plugins} {format_names(writers)}"
-    message = f"{paths} {are} set otherwise by {others}; `{plugin.name}` wins, as the last by name"
-    hint = f"set {'each' if len(replacements) > 1 else 'it'} in one plugin alone"
+    message = (
+        f"this config conflicts with {format_names(writers)} at {paths};"
+        f" `{plugin.name}` wins because its name sorts last"
+    )
+    hint = "set each key in only one plugin"
     return _config_diagnostic(
         plugin, Reason.PLUGIN_CONFLICT, message, hint, _first_position(plugin, replacements), _WARNING
     )
 
 
 def _report_unmergeable(plugin: AgentPlugin, paths: Sequence[FieldPath]) -> Diagnostic:
-    """Lists that the merge in the pod may fail at, and the whole overlay of the profile with it."""
     message = (
-        f"the items of {format_paths(paths)} are mappings or lists: where the profile has that list too, "
-        "the pod applies nothing that plugins set for the profile, and enables none of them there"
+        f"the pod cannot merge the mappings or lists inside {format_paths(paths)}: if the profile defines"
+        " the same list, none of its plugins are configured or enabled"
     )
-    hint = "write items that are texts, numbers or booleans"
+    hint = "use only strings, numbers or booleans as list items"
     position = config_position(plugin, *paths)
     return _config_diagnostic(plugin, Reason.PLUGIN_CONFIG_UNMERGEABLE, message, hint, position, _WARNING)
 
 
 def _report_unreadable(plugin: AgentPlugin, paths: Sequence[FieldPath]) -> Diagnostic:
-    """Texts at which the pod stops reading what the operator writes."""
-    holds = "hold" if len(paths) > 1 else "holds"
     message = (
-        f"{format_paths(paths)} {holds} the text `=` or `<<`, which the operator writes without quotes: "
-        "the pod cannot read the file then, and ignores it as a whole"
+        f"the operator writes the `=` or `<<` in {format_paths(paths)} without quotes,"
+        " so the pod cannot parse the file and ignores all of it"
     )
-    hint = "write another text"
+    hint = "use a different string"
     position = config_position(plugin, *paths)
     return _config_diagnostic(plugin, Reason.PLUGIN_CONFIG_UNMERGEABLE, message, hint, position, _WARNING)
 
 
 def _report_shadowed(plugin: AgentPlugin, paths: Sequence[FieldPath]) -> Diagnostic:
-    """Values that the managed config, which holds for every profile, hides."""
-    message = f"the operator's managed config sets {format_paths(paths)} otherwise, for every profile"
+    message = f"the operator's managed config overrides {format_paths(paths)} in every profile"
     hint = f"remove {format_paths(paths)}"
     position = config_position(plugin, *paths)
     return _config_diagnostic(plugin, Reason.PLUGIN_NOT_SERVED, message, hint, position, _WARNING)
@@ -468,9 +437,9 @@ def _report_shadowed(plugin: AgentPlugin, paths: Sequence[FieldPath]) -> Diagnos
 
 def _describe_loss(replacement: Replacement) -> str:
     value, path = replacement.earlier.value, format_paths([replacement.path])
-    kind, lost = ("mapping", format_names(list(value))) if isinstance(value, dict) else ("list", "its items")
+    kind, lost = ("mapping", format_names(list(value))) if isinstance(value, dict) else ("list", "the items")
     writers = [f"plugin `{writer}`" if writer else "the operator" for writer in replacement.writers]
-    return f"{path} is no {kind} here, which erases what {_join_with_and(writers)} wrote: {lost}"
+    return f"{path} is not a {kind}, so it erases {lost} set by {_join_with_and(writers)}"
 
 
 def _first_position(plugin: AgentPlugin, replacements: Sequence[Replacement]) -> SourcePosition:
@@ -485,8 +454,36 @@ def _config_diagnostic(
     source: SourcePosition,
     severity: Severity = Severity.ERROR,
 ) -> Diagnostic:
-    # The line of a key may hold its value, and that may be a credential.
+    # Hide the source line, because the value next to the key may be a credential.
     diagnostic = plugin.document.diagnostic(
         reason, CONFIG_FIELD, message, hint=hint, severity=severity, sensitive=True
     )
     return dataclasses.replace(diagnostic, source=source)
+
+
+# Diagnostics
+
+
+def format_names(names: Sequence[str]) -> str:
+    """Format names for a message, such as "`a`, `b` and 3 more"."""
+    shown = [f"`{_truncate_name(name)}`" for name in names[:_MAX_NAMES_SHOWN]]
+    if len(names) > _MAX_NAMES_SHOWN:
+        return f"{', '.join(shown)} and {len(names) - _MAX_NAMES_SHOWN:,} more"
+    return _join_with_and(shown)
+
+
+def format_paths(paths: Sequence[FieldPath]) -> str:
+    """Format config key paths for a message."""
+    return format_names(
+        [format_field(path) for path in paths[: _MAX_NAMES_SHOWN + 1]]
+        + [""] * (len(paths) - _MAX_NAMES_SHOWN - 1)
+    )
+
+
+def _join_with_and(parts: Sequence[str]) -> str:
+    *leading, last = parts
+    return f"{', '.join(leading)} and {last}" if leading else last
+
+
+def _truncate_name(name: str) -> str:
+    return name if len(name) <= _MAX_SHOWN_LENGTH else f"{name[: _MAX_SHOWN_LENGTH - 1]}…"

@@ -1,12 +1,7 @@
-"""The data of the agent's ConfigMap, and the digest by which a change of it restarts the pod.
+"""Build the data of a PlatformAgent's ConfigMap as the operator does.
 
-`managed-config.yaml`: what the operator pins for every profile, with the plugins' `platforms`.
-
-`managed.env`: the variables that the operator pins for the chat platforms; no plugin touches it.
-
-The overlays of the profiles' configurations, which the pod merges into what its image brings.
-
-What the operator itself writes into the overlays, before any plugin.
+`managed-config.yaml` and `managed.env` apply to every profile. Each profile can also have an overlay, which
+the pod merges into the configuration in its image.
 """
 
 from __future__ import annotations
@@ -34,7 +29,7 @@ if TYPE_CHECKING:
 
 
 CONFIG_HASH_ANNOTATION: Final = f"{KUBEAGENTS_GROUP}/config-hash"
-"""The pod's annotation whose change makes the agent start anew with its changed configuration."""
+"""The pod annotation that triggers a restart when the configuration changes."""
 
 _ESCAPED_BY_GO: Final = {ord(sign): f"\\u{ord(sign):04x}" for sign in "<>&\u2028\u2029"}
 
@@ -46,10 +41,10 @@ _TYPING_STATUS: Final = "Kage is thinking…"
 MANAGED_ENV_KEY: Final = "managed.env"
 
 _RELAY_URL: Final = "http://127.0.0.1:8765"
-"""The credential proxy of the same pod."""
+"""The address of the credential proxy in the agent's pod."""
 
 _SPECIALIST_MEMORY: Final = frozenset({"kube_agents_memory", "hindsight"})
-"""The providers that can serve a profile which has no user of its own."""
+"""Memory providers that work for a profile that is not tied to one user."""
 
 _FRONT_DOOR_TOOLSETS: Final = (
     "hermes-cli",
@@ -65,32 +60,32 @@ _MAX_IN_PROGRESS: Final = 2
 
 
 def config_map_data(agent: PlatformAgent, plugins: Sequence[ConfiguredPlugin]) -> dict[str, str]:
-    """The ConfigMap's data by key, keys sorted; the operator's own `leader_elect.py` is not among them."""
+    """Return the ConfigMap's data, sorted by key. The operator's `leader_elect.py` is not included."""
     texts = {key: marshal_yaml(value) for key, value in config_map_values(agent, plugins).items()}
     texts[MANAGED_ENV_KEY] = managed_env(agent)
     return dict(sorted(texts.items()))
 
 
 def config_map_values(agent: PlatformAgent, plugins: Sequence[ConfiguredPlugin]) -> dict[str, dict[str, Any]]:
-    """What those of the ConfigMap's texts mean that are YAML, by key."""
+    """Return the ConfigMap's YAML entries as plain data, before serialization."""
     managed = managed_config(agent, (config for _, config in plugins))
     return {**build_overlays(agent, plugins), MANAGED_CONFIG_KEY: managed}
 
 
 def config_hash(data: Mapping[str, str]) -> str:
-    """The hex sha256 of the data as Go's `json.Marshal` writes it: what the pod's annotation says."""
+    """Return the hex SHA-256 of the data, encoded as Go's `json.Marshal` would encode it."""
     text = json.dumps(data, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
     return hashlib.sha256(text.translate(_ESCAPED_BY_GO).encode()).hexdigest()
 
 
 def managed_config(agent: PlatformAgent, configs: Iterable[PluginConfig]) -> dict[str, Any]:
-    """The operator's own values, then each config's `platforms`, targeted or not, in the order given."""
+    """Merge each plugin's `platforms` into the operator's config, regardless of its profile."""
     added = ({"platforms": config.values["platforms"]} for config in configs if "platforms" in config.values)
     return merge_configs(operator_config(agent), *added)
 
 
 def operator_config(agent: PlatformAgent) -> dict[str, Any]:
-    """What the operator pins before any plugin."""
+    """Return the contents of `managed-config.yaml` before any plugin is merged."""
     chat = agent.google_chat
     return {
         "approvals": {"cron_mode": "approve"},
@@ -127,12 +122,12 @@ def _verbosity(chat: GoogleChat) -> Mapping[str, Any]:
 
 
 def managed_env(agent: PlatformAgent) -> str:
-    """One `KEY=value` a line, in the operator's order; empty where no platform is enabled."""
+    """Return the text of `managed.env`, which is empty if no chat platform is enabled."""
     return "".join(f"{name}={value}\n" for name, value in managed_variables(agent))
 
 
 def managed_variables(agent: PlatformAgent) -> list[tuple[str, str]]:
-    """The variables with their values, in the operator's order."""
+    """Return the (name, value) entries of `managed.env`, in the operator's order."""
     variables: list[tuple[str, str]] = []
     if agent.google_chat is not None and agent.google_chat.enabled:
         variables += _google_chat_variables(agent.google_chat)
@@ -158,15 +153,15 @@ def _slack_variables(slack: Slack) -> Iterator[tuple[str, str]]:
 
 
 def _allow_all_users(allowed: Sequence[str]) -> str:
-    """Whether nobody is kept out: by no list, or by one that holds an empty name alone."""
+    """Return "true" if the allowlist is empty or contains only an empty string."""
     return "true" if tuple(allowed) in ((), ("",)) else "false"
 
 
 def build_overlays(agent: PlatformAgent, plugins: Iterable[ConfiguredPlugin]) -> dict[str, Any]:
-    """The overlays by ConfigMap key, in no order; one that would be empty is left out.
+    """Return the non-empty profile overlays, keyed by ConfigMap key.
 
-    A plugin that targets `default` by name is in none of them: the schema refuses it, and the operator has no
-    overlay for it.
+    As in the operator, a plugin with an explicit `targetProfile: default` is skipped. The CRD rejects that
+    value.
     """
     by_profile = _group_by_profile(plugins)
     overlays = {overlay_key(name): _profile_overlay(agent, name, group) for name, group in by_profile.items()}
@@ -175,7 +170,7 @@ def build_overlays(agent: PlatformAgent, plugins: Iterable[ConfiguredPlugin]) ->
 
 
 def operator_overlay(agent: PlatformAgent, profile: str) -> Mapping[str, Any]:
-    """What the overlay of a profile holds before any plugin."""
+    """Return a profile's overlay before any plugin is merged."""
     return _profile_overlay(agent, profile, ())
 
 
@@ -196,7 +191,7 @@ def _profile_overlay(
 def _overlay_layers(
     agent: PlatformAgent, profile: str, plugins: Sequence[ConfiguredPlugin]
 ) -> Iterator[Mapping[str, Any]]:
-    """The parts of one overlay; a later one adds to an earlier one, and wins over its scalars."""
+    """Yield the layers of an overlay, from lowest to highest precedence."""
     if profile in (DEFAULT_PROFILE, PLATFORM_PROFILE):
         yield limits_overlay(agent.tuning.get(profile))
     if profile == PLATFORM_PROFILE:
@@ -211,7 +206,7 @@ def _overlay_layers(
 
 
 def limits_overlay(limits: ProfileLimits | None) -> dict[str, Any]:
-    """The `agent` block of those limits that are set; empty where none is."""
+    """Return an `agent` block with the configured limits, or {} if there are none."""
     if limits is None:
         return {}
     values = {"api_max_retries": limits.api_max_retries, "max_turns": limits.max_turns}
@@ -220,13 +215,13 @@ def limits_overlay(limits: ProfileLimits | None) -> dict[str, Any]:
 
 
 def memory_overlay(agent: PlatformAgent) -> dict[str, Any]:
-    """The `memory` block of the platform profile: no provider where the agent's serves single users only."""
+    """Return the platform profile's `memory` block, disabling any per-user provider."""
     provider = agent.memory_provider.strip()
     return {"memory": {"provider": provider if provider.lower() in _SPECIALIST_MEMORY else ""}}
 
 
 def front_door_overlay(agent: PlatformAgent) -> dict[str, Any]:
-    """What makes the platform profile the one that chats reach; empty where it is not."""
+    """Return the settings that route chats to the platform profile if `platformFrontDoor` is set."""
     if not agent.front_door:
         return {}
     return {
@@ -240,7 +235,7 @@ def front_door_overlay(agent: PlatformAgent) -> dict[str, Any]:
 
 
 def kanban_overlay(agent: PlatformAgent) -> Mapping[str, Any]:
-    """The `kanban` block of the default profile: the agent's own cap, empty where it sets none."""
+    """Return the default profile's `kanban` block, or {} if `maxInProgress` is unset."""
     if agent.max_in_progress is None:
         return {}
     return {"kanban": {"max_in_progress": agent.max_in_progress}}

@@ -1,10 +1,6 @@
-"""The names of the variables that the operator itself gives the gateway's container.
+"""Merge and check the environment variables that plugins add to the agent's container.
 
-The variables that plugins give the container `platform-agent` of the gateway.
-
-What is to be told of the variables that plugins set; never a variable's value.
-
-What the Secrets of a repository lack of what plugins' variables refer to.
+Diagnostics never include a variable's value.
 """
 
 from __future__ import annotations
@@ -24,7 +20,7 @@ if TYPE_CHECKING:
 
 
 HOME_VARIABLE: Final = "PLATFORM_AGENT_HOME"
-"""The variable that says where the agent's home is; mounts do not follow it."""
+"""Sets the agent's home directory. Changing it does not move the volume mounts."""
 
 RESERVED_VARIABLES: Final = (
     "HERMES_MANAGED_DIR",
@@ -37,7 +33,7 @@ RESERVED_VARIABLES: Final = (
     "API_SERVER_MODEL_NAME",
     "HERMES_GATEWAY_PROFILE",
 )
-"""Appended after those of plugins, so that the operator's own value holds."""
+"""Variables that the operator appends after the plugins' variables. Plugins cannot override them."""
 _FORWARDED_VARIABLES: Final = frozenset(
     {
         "ALERT_DAILY_LIMIT_CRITICAL",
@@ -47,7 +43,7 @@ _FORWARDED_VARIABLES: Final = frozenset(
         "OTEL_SDK_DISABLED",
     }
 )
-"""What the operator takes from the agent's own `deployment.env` beside those names that it sets itself."""
+"""Variables that the operator copies from the PlatformAgent's `spec.deployment.env`."""
 
 _CLUSTER_VARIABLES: Final = (
     "AGENT_BROWSER_ARGS",
@@ -97,7 +93,7 @@ _DEFAULTS: Final = (
 
 
 def operator_defaults(agent: PlatformAgent) -> tuple[str, ...]:
-    """The names that the operator sets, or may set, and that a plugin can override, in its order."""
+    """Return the names of the operator's variables that a plugin can override."""
     google_chat = agent.google_chat is not None and agent.google_chat.enabled
     slack = agent.slack is not None and agent.slack.enabled
     return (
@@ -111,7 +107,7 @@ def operator_defaults(agent: PlatformAgent) -> tuple[str, ...]:
 
 
 class Named(Protocol):
-    """What a variable's name can be asked of."""
+    """An environment variable of any type that has a name."""
 
     @property
     def name(self) -> str:
@@ -123,9 +119,9 @@ Variable = TypeVar("Variable", bound=Named)
 
 
 def merge_env(defaults: Iterable[Variable], custom: Iterable[Variable]) -> tuple[Variable, ...]:
-    """The operator's merge: `custom` replaces `defaults` in their places, and what is new comes after them.
+    """Merge variables as the operator does: override defaults in place and append new names.
 
-    The last entry of a name in `custom` is the one that counts, at the place of the first.
+    If `custom` repeats a name, the last value is used at the position of the first.
     """
     overrides = {variable.name: variable for variable in custom}
     merged = [overrides.get(variable.name, variable) for variable in defaults]
@@ -134,17 +130,16 @@ def merge_env(defaults: Iterable[Variable], custom: Iterable[Variable]) -> tuple
 
 
 def plugin_variables(plugins: Iterable[AgentPlugin]) -> Iterator[PluginVariable]:
-    """Every `env` entry of the plugins, in their order."""
+    """Yield every `spec.env` entry of the plugins, in order."""
     for plugin in plugins:
         for index, variable in enumerate(plugin.env):
             yield PluginVariable(plugin, index, variable)
 
 
 def gateway_variables(plugins: Iterable[AgentPlugin]) -> tuple[PluginVariable, ...]:
-    """What the plugins set in the gateway's container.
+    """Return the merged variables that the plugins add to the container.
 
-    The names that the operator owns are left out: it sends both entries, and a server-side apply refuses a
-    list that has one name twice.
+    Reserved names are omitted, because server-side apply rejects a list with duplicate names.
     """
     return merge_env(
         (), (entry for entry in plugin_variables(plugins) if entry.name not in RESERVED_VARIABLES)
@@ -152,7 +147,7 @@ def gateway_variables(plugins: Iterable[AgentPlugin]) -> tuple[PluginVariable, .
 
 
 def check_environment(agent: PlatformAgent, rendered: Sequence[AgentPlugin]) -> Iterator[Diagnostic]:
-    """Names that are the operator's, names of the operator's that are overridden, and plugins at odds."""
+    """Report reserved names, overridden operator variables and conflicts between plugins."""
     allowed = []
     for entry in _effective_definitions(rendered):
         if entry.name in RESERVED_VARIABLES:
@@ -167,7 +162,7 @@ def check_environment(agent: PlatformAgent, rendered: Sequence[AgentPlugin]) -> 
 
 
 def _effective_definitions(plugins: Sequence[AgentPlugin]) -> Iterator[PluginVariable]:
-    """Each plugin's own definition of each name that it sets: the last one."""
+    """Yield each plugin's last definition of each variable."""
     for plugin in plugins:
         yield from merge_env((), plugin_variables([plugin]))
 
@@ -189,8 +184,8 @@ def _report_reserved(entry: PluginVariable) -> Diagnostic:
     return _env_diagnostic(
         entry,
         Reason.RESERVED_ENV_NAME,
-        f"`{entry.name}` is the operator's own, which would send it twice and have the workload refused",
-        hint="remove the entry, which is left out of the output",
+        f"`{entry.name}` is reserved by the operator; setting it twice makes the workload invalid",
+        hint="remove the variable; it is omitted from the output",
     )
 
 
@@ -199,15 +194,15 @@ def _report_override(entry: PluginVariable) -> Diagnostic:
         return _env_diagnostic(
             entry,
             Reason.ENV_OVERRIDES_OPERATOR,
-            f"`{entry.name}` moves the agent's home, but not what is mounted there",
+            f"`{entry.name}` changes the agent's home directory but does not move the volume mounts",
             hint="remove the entry, or set `spec.harness.hermes.agentHome` of the PlatformAgent",
             severity=Severity.WARNING,
         )
     return _env_diagnostic(
         entry,
         Reason.ENV_OVERRIDES_OPERATOR,
-        f"`{entry.name}` wins over what the operator gives the gateway under that name",
-        hint="remove the entry unless you mean it for the whole agent",
+        f"`{entry.name}` overrides a variable that the operator sets",
+        hint="remove the variable unless it should apply to the whole agent",
         severity=Severity.INFO,
     )
 
@@ -216,9 +211,9 @@ def _report_conflict(earlier: PluginVariable, entry: PluginVariable) -> Diagnost
     return _env_diagnostic(
         entry,
         Reason.PLUGIN_CONFLICT,
-        f"`{entry.name}` is set to something else by plugin `{earlier.plugin.name}`, over which"
-        f" `{entry.plugin.name}` wins, being later in name order",
-        hint="set it in one of the two, or to the same in both",
+        f"plugin `{earlier.plugin.name}` sets `{entry.name}` to a different value;"
+        f" `{entry.plugin.name}` wins because its name sorts last",
+        hint="set the variable in only one plugin, or use the same value in both",
         severity=Severity.WARNING,
     )
 
@@ -235,7 +230,7 @@ def _env_diagnostic(
 def check_secret_keys(
     compiled: CompiledAgent, secrets: Mapping[tuple[str, str], Secret]
 ) -> Iterator[Diagnostic]:
-    """A warning for each key that a Secret with a manifest lacks; others are not known here."""
+    """Warn about references to missing Secret keys. Secrets without a manifest cannot be checked."""
     for variable in compiled.env:
         reference = (variable.variable.source or {}).get("secretKeyRef")
         if reference is None or reference.get("optional"):

@@ -1,8 +1,7 @@
-"""Config as the operator writes it: sigs.k8s.io/yaml's `Marshal`, which is yaml.v2 over Go's JSON.
+"""Serialize YAML byte for byte like Go's sigs.k8s.io/yaml, which the operator uses.
 
-yaml.v2 is a port of libyaml, so that libyaml's writer, driven event by event, gives the same bytes.
-
-The order in which yaml.v2 writes a mapping's keys: as people count, `a2` before `a10`.
+That library wraps yaml.v2, a port of libyaml. Given the same key order and scalar styles, libyaml's emitter
+therefore produces the same bytes.
 """
 
 from __future__ import annotations
@@ -12,6 +11,9 @@ import itertools
 import re
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Final
+
+import yaml
+from yaml import events
 
 from kagent_render.formats.yaml_scalars import is_timestamp, resolve_plain, to_json_value
 
@@ -32,18 +34,14 @@ _INT64_OFFSET: Final = 2**63
 
 
 def marshal_yaml(value: Mapping[str, Any]) -> str:
-    """The YAML of plain data with text keys, as the operator writes it into a ConfigMap."""
-    import yaml
-
-    events = list(_document_events(value))
-    text: str = yaml.emit(events, Dumper=yaml.CDumper, width=_WIDTH, allow_unicode=True)
-    # libyaml marks the end of a document that closes with a kept line break; yaml.v2 does not.
+    """Serialize plain data with string keys as the operator does."""
+    stream = list(_document_events(value))
+    text: str = yaml.emit(stream, Dumper=yaml.CDumper, width=_WIDTH, allow_unicode=True)
+    # libyaml adds an end marker after a final `|+` block, but yaml.v2 does not.
     return text.removesuffix(_END_MARK)
 
 
 def _document_events(value: Mapping[str, Any]) -> Iterator[Event]:
-    from yaml import events
-
     yield events.StreamStartEvent()
     yield events.DocumentStartEvent(explicit=False)
     yield from _node_events(dict(value))
@@ -52,8 +50,6 @@ def _document_events(value: Mapping[str, Any]) -> Iterator[Event]:
 
 
 def _node_events(value: Any) -> Iterator[Event]:
-    from yaml import events
-
     if isinstance(value, dict):
         yield events.MappingStartEvent(None, None, implicit=True, flow_style=False)
         for key in natural_order(value):
@@ -70,28 +66,26 @@ def _node_events(value: Any) -> Iterator[Event]:
 
 
 def _scalar_event(value: Any) -> Event:
-    from yaml.events import ScalarEvent
-
     text, style = (value, _string_style(value)) if isinstance(value, str) else (_format_scalar(value), None)
-    return ScalarEvent(None, None, (True, True), text, style=style)
+    return events.ScalarEvent(None, None, (True, True), text, style=style)
 
 
 def _string_style(text: str) -> str | None:
-    """The style that is asked for; the writer takes double quotes where it cannot be had."""
+    """Choose a scalar style. The emitter falls back to double quotes if that style is not possible."""
     if "\n" in text:
         return "|"
     return None if _is_plain(text) else '"'
 
 
 def _is_plain(text: str) -> bool:
-    """Whether YAML 1.1 reads `text` without quotes as the same text."""
+    """Return whether YAML 1.1 reads the unquoted text as a string."""
     if is_timestamp(text) or _SEXAGESIMAL.fullmatch(text):
         return False
     return isinstance(resolve_plain(text), str)
 
 
 def _format_scalar(value: float | bool | None) -> str:
-    """A number, boolean or null as Go writes it; all numbers are float64 there."""
+    """Format a number, boolean or null as Go does, treating every number as a float64."""
     if value is None or isinstance(value, bool):
         return {None: "null", True: "true", False: "false"}[value]
     number = to_json_value(float(value))
@@ -101,7 +95,7 @@ def _format_scalar(value: float | bool | None) -> str:
 
 
 def _format_float(value: float) -> str:
-    """A float as Go's `%g` has it: the shortest digits, with an exponent from six digits on."""
+    """Format a float like Go's `%g`, using the fewest digits that round-trip."""
     if _NO_EXPONENT_RANGE[0] <= abs(value) < _NO_EXPONENT_RANGE[1]:
         return repr(value)
     sign, digits, exponent = Decimal(repr(value)).normalize().as_tuple()
@@ -111,7 +105,7 @@ def _format_float(value: float) -> str:
 
 
 def natural_order(keys: Iterable[str]) -> list[str]:
-    """Keys sorted as yaml.v2 does: what is no letter first, runs of digits by their number."""
+    """Sort keys as yaml.v2 does: non-letters first, and digits by numeric value (`a2` before `a10`)."""
     return sorted(keys, key=functools.cmp_to_key(_compare_keys))
 
 
@@ -123,22 +117,22 @@ def _compare_keys(one: str, other: str) -> int:
 
 
 def _sort_weight(text: str, other: str, index: int) -> tuple[int, ...]:
-    """What decides between two texts that differ first at `at`."""
+    """Return the sort key of `text` relative to `other`, given the first index at which they differ."""
     character = ord(text[index])
     if text[index].isalpha() or other[index].isalpha():
         return int(text[index].isalpha()), character
-    # A zero behind other digits is a digit of their number, and no leading zero.
+    # A zero that follows a non-zero digit is significant, unlike a leading zero.
     within = "0" in (text[index], other[index]) and _ends_in_number(text[:index])
     return (*_parse_digits(text, index, int(within)), character)
 
 
 def _ends_in_number(text: str) -> bool:
-    """Whether the digits at the end of `text` are not all zeros."""
+    """Return whether the trailing digits of `text` include a non-zero digit."""
     return any(digit != "0" for digit in itertools.takewhile(str.isdecimal, reversed(text)))
 
 
 def _parse_digits(text: str, index: int, number: int) -> tuple[int, int]:
-    """The number that `number` and the digits from `at` spell, and where they end; Go wraps at 64 bits."""
+    """Append the digits at `index` to `number`, overflowing like int64. Return it and the end index."""
     for digit in itertools.takewhile(str.isdecimal, text[index:]):
         number = (number * 10 + ord(digit) - ord("0") + _INT64_OFFSET) % (2 * _INT64_OFFSET) - _INT64_OFFSET
         index += 1

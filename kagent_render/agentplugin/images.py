@@ -1,9 +1,9 @@
-"""Pinning the images of plugins: what a lock knows, else what the registries say of each reference now.
+"""Resolve plugin images to digests and inspect their contents.
 
-What an image holds for Hermes: the manifest `plugin.yaml` and the module `__init__.py` at its root.
+The `plugin.yaml` format follows hermes_cli/plugins_manifest.py in NousResearch/hermes-agent. Images are
+untrusted, so only names and versions that match a strict pattern are kept.
 
-The keys and their forms are those of hermes_cli/plugins_manifest.py and plugins_cmd.py of
-NousResearch/hermes-agent. A manifest is foreign: nothing of it but names of a plain form gets any further.
+The notes about an image are written to the lock. Rewording one changes the revision.
 """
 
 from __future__ import annotations
@@ -41,12 +41,12 @@ if TYPE_CHECKING:
     Outcome = PluginImage | PullFailure | ArtifactError
 
 _UNINSPECTED_NOTE: Final = "it was not looked at when it was pinned"
-_NO_NETWORK: Final = "this run may not use the network"
+_NO_NETWORK: Final = "network access is disabled"
 _UNREADABLE: Final = frozenset({Reason.ARTIFACT_UNSAFE, Reason.ARTIFACT_TOO_LARGE})
-"""What keeps the files of an image from being read here, and may well not keep a kubelet from mounting it."""
+"""Errors that prevent inspection here, although a kubelet may still be able to mount the image."""
 
 MANIFEST_FILES: Final = ("plugin.yaml", "plugin.yml")
-"""Where Hermes looks for the manifest; the first that is there counts."""
+"""The manifest file names that Hermes tries, in order."""
 
 MODULE_FILE: Final = "__init__.py"
 """The module whose `register(ctx)` Hermes calls."""
@@ -66,11 +66,13 @@ def resolve_images(
     *,
     require_contents: bool = False,
 ) -> dict[str, Outcome]:
-    """Each image of `wanted` at its digest, or why it has none; each reference once, in their order.
+    """Resolve each image reference, reusing the `pinned` results when possible.
 
-    What is `pinned` is taken as it is; where an image has to be `seen`, a digest alone does not stand for it.
-    A PullFailure is the image's, a kubelet meets it too; an ArtifactFailure says that the registry cannot be
-    asked, or sends what is not its digest's.
+    If `require_contents` is true, an offline run also needs each unpinned image to be in the cache.
+
+    Returns:
+        For each reference, a PluginImage, a PullFailure that a kubelet would also hit, or an artifact error
+            if the registry is unreachable or sent corrupt data.
     """
     references = list(dict.fromkeys(required))
     known = {
@@ -87,7 +89,7 @@ def resolve_images(
 
 
 def _matches_reference(image: PluginImage, reference: str) -> bool:
-    """Whether a pin is one of `reference`: a reference with a digest has no other."""
+    """Return whether a pinned image agrees with the digest in `reference`, if it has one."""
     _, at, digest = reference.partition("@")
     return not at or digest == image.digest
 
@@ -95,7 +97,7 @@ def _matches_reference(image: PluginImage, reference: str) -> bool:
 def _resolve_offline(
     references: Sequence[str], resources: FetchOptions, *, require_contents: bool
 ) -> dict[str, Outcome]:
-    """What is known of images without a network: a digest that a reference has, and what the cache holds."""
+    """Resolve images using only the digests in their references and the local cache."""
     fetched = {name: _pin_from_reference(name) for name in references}
     pins = [pin for pin in fetched.values() if isinstance(pin, PluginImage)]
     packages = resolve_sources([_artifact_source(pin) for pin in pins], resources)
@@ -112,17 +114,16 @@ def _resolve_offline(
 
 
 def mark_uninspected(image: PluginImage) -> PluginImage:
-    """An image whose digest stands although nobody looked at it; a lock says the same for every cause."""
+    """Mark an image as not inspected. The note is fixed, so the lock does not depend on the cause."""
     return dataclasses.replace(image, manifest=None, note=_UNINSPECTED_NOTE)
 
 
 def is_uninspected(image: PluginImage) -> bool:
-    """Whether nobody looked at an image."""
+    """Return whether an image was pinned without inspecting its contents."""
     return image.note == _UNINSPECTED_NOTE
 
 
 def _pin_from_reference(reference: str) -> Outcome:
-    """What a reference itself says of its image."""
     try:
         image = parse_image(reference)
     except OciError as error:
@@ -138,7 +139,7 @@ def _not_cached_error(reference: str) -> ArtifactError:
     return ArtifactError(
         Reason.ARTIFACT_UNAVAILABLE_OFFLINE,
         f"the image `{sanitize_text(reference)}` is not in the cache, and {_NO_NETWORK}",
-        "run the command where there is a network",
+        "run the command again with network access",
     )
 
 
@@ -146,13 +147,13 @@ def _not_pinned_error(reference: str) -> ArtifactError:
     return ArtifactError(
         Reason.ARTIFACT_UNAVAILABLE_OFFLINE,
         f"no lock pins the image `{sanitize_text(reference)}`, and {_NO_NETWORK}",
-        "where there is a network, run `kagent-render render` and commit the lock, or write the image with"
-        " its `@sha256:` digest",
+        "run `kagent-render render` with network access and commit the lock, or add an `@sha256:` digest"
+        " to the image",
     )
 
 
 def _resolve_online(references: Sequence[str], resources: FetchOptions) -> dict[str, Outcome]:
-    """Every digest first, then the files of what has one."""
+    """Fetch all digests in parallel, then download and inspect the images."""
     if not references:
         return {}
     progress = FetchProgress(len(references), resources.on_progress)
@@ -206,14 +207,14 @@ def _inspect_image(image: PluginImage, source: ArtifactSource, fetched: Package 
     return fetched
 
 
-class _InvalidManifestError(Exception):  # noqa: N818  (names what is wrong, as every failure here does)
-    """The manifest, or one key of it, is passed over; the message completes `PATH ...`."""
+class _InvalidManifestError(Exception):
+    """The manifest cannot be used. The message is appended to its file name."""
 
 
 def read_image(package: Package) -> tuple[HermesManifest, str]:
-    """The manifest at an image's root, and what Hermes misses there or would pass over, as one clause.
+    """Return an image's manifest and a note that lists any problems with its contents.
 
-    Without a manifest it is one without a name. The clause is empty where there is nothing to say.
+    If the image has no manifest, the result has an empty name.
     """
     manifest, problems = HermesManifest(""), ["it has no `plugin.yaml` at its root"]
     path = next((path for path in MANIFEST_FILES if path in package.files), None)
@@ -226,7 +227,7 @@ def read_image(package: Package) -> tuple[HermesManifest, str]:
 
 
 def read_manifest(data: bytes) -> tuple[HermesManifest, tuple[str, ...]]:
-    """What a manifest says, as far as it can be used, and what is wrong with it; completes `PATH ...`."""
+    """Return the usable fields of a `plugin.yaml`, and its problems as phrases to follow the file name."""
     problems: list[str] = []
     try:
         members = _parse_manifest(data)
@@ -242,7 +243,7 @@ def read_manifest(data: bytes) -> tuple[HermesManifest, tuple[str, ...]]:
 
 
 def _parse_manifest(data: bytes) -> Members:
-    """The one mapping of the file, where keys may be set twice; an empty file is an empty one."""
+    """Parse the manifest as one mapping, allowing duplicate keys and an empty file."""
     if len(data) > _MAX_MANIFEST_BYTES:
         raise _InvalidManifestError("is larger than 256 KiB")
     try:
@@ -258,7 +259,6 @@ def _parse_manifest(data: bytes) -> Members:
 
 
 def _read_name(members: Members, problems: list[str]) -> str:
-    """The name; without one Hermes takes the directory's, which is the AgentPlugin's."""
     name = members.get("name", "")
     if "name" in members and not _is_name(name):
         problems.append("has a `name` that is not the name of a plugin")
@@ -267,13 +267,13 @@ def _read_name(members: Members, problems: list[str]) -> str:
 
 
 def _read_version(members: Members) -> str:
-    """A version that is written as text; the digits of a number are not known any more."""
+    """Return the version if it is a string. An unquoted `1.10` has already been parsed as 1.1."""
     version = members.get("version")
     return version if isinstance(version, str) and _VERSION.fullmatch(version) else ""
 
 
 def _read_requirements(members: Members, key: str, name_key: str, problems: list[str]) -> tuple[str, ...]:
-    """The names in a list of texts, or of mappings that have the name under `named`."""
+    """Read names from a list whose items are strings or mappings with the key `name_key`."""
     entries = members.get(key) or []
     if not isinstance(entries, list) or len(entries) > _MAX_REQUIREMENTS:
         problems.append(f"has `{key}` that are not a list of at most {_MAX_REQUIREMENTS} entries")

@@ -1,10 +1,6 @@
-"""The Hermes profiles of an agent's pod, and the ConfigMap keys of their overlays.
+"""Data types for compiled PlatformAgents, their plugins and their Hermes profiles.
 
-What is known of a plugin's image: the digest behind its reference, and what its `plugin.yaml` says.
-
-What compiling one PlatformAgent with its plugins gives: plain values, before any file.
-
-The PlatformAgents of a root with their plugins, as they come out of preparation.
+HermesManifest, PluginImage and PullFailure are written to the lock, so their fields are part of its format.
 """
 
 from __future__ import annotations
@@ -19,39 +15,58 @@ if TYPE_CHECKING:
 
 
 DEFAULT_PROFILE: Final = "default"
-"""The profile of a plugin that names none; its home is the agent's home itself."""
+"""The profile of a plugin that has no `targetProfile`."""
 
 PLATFORM_PROFILE: Final = "platform"
-"""The specialist that the agent's image scaffolds when it starts."""
+"""The specialist profile that the agent's image creates at startup."""
 
 CLUSTER_CLASS_KEY: Final = "profileclass-cluster.overlay.yaml"
-"""The overlay of every `cluster-*` profile, outside the names that a profile's own overlay can have."""
+"""The ConfigMap key of the overlay that applies to every `cluster-*` profile."""
 
 UPSTREAM: Final = "gke-labs/kube-agents@f4e8b934"
-"""The repository and revision of the operator whose behaviour is modelled."""
+"""The operator commit whose behaviour this package reproduces."""
 
 ConfiguredPlugin = tuple["AgentPlugin", "PluginConfig"]
-"""A plugin and what its `spec.config` says."""
+"""A plugin and its parsed `spec.config`."""
 
 BUILT_IN_PROFILES: Final = (PLATFORM_PROFILE,)
-"""The named profiles that exist without anything being onboarded."""
+"""The named profiles that exist before any cluster is onboarded."""
 
 
 def overlay_key(profile: str) -> str:
-    """The ConfigMap key of a profile's overlay."""
+    """Return the ConfigMap key of a profile's overlay."""
     return f"profile-{profile}.overlay.yaml"
 
 
 def is_cluster_profile(profile: str) -> bool:
-    """Whether the profile appears when its cluster is onboarded."""
+    """Return whether the profile is created when a cluster is onboarded."""
     return profile.startswith("cluster-")
 
 
 @dataclass(frozen=True, slots=True)
-class HermesManifest:
-    """The part of a Hermes `plugin.yaml` that matters before it runs.
+class PluginConfig:
+    """A plugin's parsed `spec.config`.
 
-    `name` is empty where the file is not there or gives none, so that Hermes takes the directory's.
+    Attributes:
+        values: The allowed top-level keys, with YAML aliases expanded into copies.
+        dropped: The other top-level keys, sorted.
+        problem: Why the whole config is ignored, or empty if it is valid.
+        line: The 1-based line of the problem, or None if it has no single location.
+        hint: How to fix the problem.
+    """
+
+    values: Mapping[str, Any] = field(default_factory=dict)
+    dropped: tuple[str, ...] = ()
+    problem: str = ""
+    line: int | None = 1
+    hint: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class HermesManifest:
+    """The fields of a Hermes `plugin.yaml` that the renderer checks.
+
+    `name` is empty if the file is missing or has no name. Hermes then uses the directory name.
     """
 
     name: str
@@ -62,10 +77,10 @@ class HermesManifest:
 
 @dataclass(frozen=True, slots=True)
 class PluginImage:
-    """An image pinned by digest.
+    """A plugin image, pinned by digest.
 
-    `manifest` is None where the image was not or could not be read; `note` then says why, in a clause. With a
-    manifest, `note` says what Hermes misses in the image or would pass over.
+    If `manifest` is None, `note` says why the image was not inspected. Otherwise `note` lists any problems
+    with its contents.
     """
 
     reference: str
@@ -76,7 +91,7 @@ class PluginImage:
 
 @dataclass(frozen=True, slots=True)
 class PullFailure:
-    """An image that its registry does not have, or refuses to give; `cause` is a clause, `hint` an action."""
+    """An image that cannot be pulled, for example because it does not exist or access is denied."""
 
     reference: str
     cause: str
@@ -85,7 +100,10 @@ class PullFailure:
 
 @dataclass(frozen=True, slots=True)
 class ImageVolumes:
-    """Whether the cluster mounts image volumes; `annotation`, `kubeVersion` or `default` decided."""
+    """Whether the cluster supports image volumes.
+
+    `decided_by` is `annotation`, `kubeVersion` or `default`.
+    """
 
     supported: bool
     decided_by: str
@@ -93,9 +111,9 @@ class ImageVolumes:
 
 @dataclass(frozen=True, slots=True)
 class PluginVolume:
-    """One image volume of the gateway's pod, and where its container `platform-agent` mounts it.
+    """A plugin's image volume and its mount in the `platform-agent` container.
 
-    `reference` is the image with its digest; empty where the plugin names no image.
+    `reference` includes the digest. It is empty if the plugin has no image.
     """
 
     plugin: AgentPlugin
@@ -107,7 +125,7 @@ class PluginVolume:
 
 @dataclass(frozen=True, slots=True)
 class PluginVariable:
-    """One environment variable of the container `platform-agent`, and the plugin that defines it."""
+    """An environment variable from a plugin. `index` is its position in the plugin's `spec.env`."""
 
     plugin: AgentPlugin
     index: int
@@ -121,10 +139,10 @@ class PluginVariable:
 
 @dataclass(frozen=True, slots=True)
 class PluginStatus:
-    """The status that a plugin has; no time plays a part.
+    """The status that the operator would give a plugin, without timestamps.
 
-    `target_agents` None is the null of an AgentNotFound, `observed_generation` None that the manifest has no
-    generation.
+    `target_agents` is None for AgentNotFound. `observed_generation` is None if the manifest has no
+    `metadata.generation`.
     """
 
     plugin: AgentPlugin
@@ -142,12 +160,16 @@ class PluginStatus:
 
 @dataclass(frozen=True, slots=True)
 class CompiledAgent:
-    """One PlatformAgent with its plugins.
+    """A PlatformAgent compiled with its plugins.
 
-    `selected` are all plugins that name the agent, in name order; `rendered` those of them that the output
-    holds. `data` is the ConfigMap's, `config_hash` its digest as the pod's annotation has it. `images` has
-    what is known of each rendered plugin's image, by its reference, `pull_failures` the images that cannot be
-    had. `configured` are the rendered plugins with their configs as they were read.
+    Attributes:
+        selected: All plugins that reference the agent, sorted by name.
+        rendered: The selected plugins that appear in the output.
+        data: The data of the agent's ConfigMap.
+        config_hash: The hash of `data`, used as a pod annotation.
+        images: The rendered plugins' images, keyed by reference.
+        pull_failures: The images that could not be pulled, keyed by reference.
+        configured: The rendered plugins with their parsed configs.
     """
 
     agent: PlatformAgent
@@ -164,7 +186,7 @@ class CompiledAgent:
     configured: tuple[ConfiguredPlugin, ...] = ()
 
     def image_of(self, plugin: AgentPlugin) -> PluginImage | None:
-        """The image that the output names for a plugin; None for one that is left out."""
+        """Return a plugin's pinned image, or None if the plugin is omitted or the image is unresolved."""
         return self.images.get(plugin.image) if plugin in self.rendered else None
 
 
@@ -180,12 +202,14 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class ResolvedImages:
-    """What is known of images by their references.
+    """The results of resolving plugin images, keyed by reference.
 
-    `taken` is what the output names, `locked` what the committed locks pin, and `current` what registries say
-    now where they were asked although a lock pins the image. `unasked` are images whose digest is taken
-    although their registry could not be asked, with the reason. `damaged` says of agents why their locks pin
-    nothing.
+    Attributes:
+        selected: The result to render for each image.
+        locked: The images that existing locks pin.
+        current: Fresh registry responses for pinned images, if the command requested them.
+        unverified: The error for each image whose digest was accepted while its registry was unreachable.
+        lock_errors: The diagnostic for each agent whose lock could not be read.
     """
 
     selected: Mapping[str, ImageOutcome] = field(default_factory=dict)
@@ -197,7 +221,10 @@ class ResolvedImages:
 
 @dataclass(frozen=True, slots=True)
 class AgentOutcome:
-    """A PlatformAgent compiled, or None with its faults; `blocked` where it needs an invalid document."""
+    """The result of compiling one PlatformAgent.
+
+    On failure `compiled` is None. `blocked` means that the cause is an invalid manifest, reported elsewhere.
+    """
 
     ref: PlatformAgentRef
     compiled: CompiledAgent | None
@@ -207,10 +234,11 @@ class AgentOutcome:
 
 @dataclass(frozen=True, slots=True)
 class PlatformAgents:
-    """Every PlatformAgent of one root, in order.
+    """The results of compiling all PlatformAgents in a project.
 
-    `findings` are told, errors among them, and keep nothing from being written: what they are about is left
-    out of the output, as the operator would. `orphans` are the statuses of plugins that no agent takes.
+    Attributes:
+        diagnostics: Problems with individual plugins. Even the errors among them do not block writing.
+        orphans: The statuses of plugins whose agent does not exist.
     """
 
     outcomes: tuple[AgentOutcome, ...] = ()
@@ -219,30 +247,15 @@ class PlatformAgents:
 
     @property
     def errors(self) -> list[Diagnostic]:
-        """What keeps agents from being written."""
+        """The errors that prevent agents from being written."""
         return [error for outcome in self.outcomes for error in outcome.errors]
 
 
 def has_platform_agents(inventory: Inventory) -> bool:
-    """Whether a root holds anything of the kinds, valid or not."""
+    """Return whether the inventory has any PlatformAgent or AgentPlugin, including invalid ones."""
     kinds = ("AgentPlugin", "PlatformAgent")
     return bool(
         inventory.platform_agents
         or inventory.agent_plugins
         or any(kind in kinds for kind, *_ in inventory.broken)
     )
-
-
-@dataclass(frozen=True, slots=True)
-class PluginConfig:
-    """What of a plugin's config counts: the allowed subtrees, no part of which another value shares.
-
-    `dropped` are the other top-level keys, sorted. `problem` says why the whole text is ignored, empty where
-    it is not; it shows in the text's `line`, from 1, or in all of it, and `hint` is an action against it.
-    """
-
-    values: Mapping[str, Any] = field(default_factory=dict)
-    dropped: tuple[str, ...] = ()
-    problem: str = ""
-    line: int | None = 1
-    hint: str | None = None

@@ -1,12 +1,6 @@
-"""The names of plugins: which are valid, which collide, and what a volume is called.
+"""Decide which plugins the operator accepts, compute their statuses, and report degraded ones.
 
-Which plugins an agent has, and which of them the operator renders.
-
-Whether a cluster mounts OCI image volumes: on by default from Kubernetes 1.35.
-
-The status that the operator gives a plugin.
-
-Why a plugin is degraded, told at the field that is at fault.
+The capitalized status messages follow the operator's wording and are written to `status.yaml`.
 """
 
 from __future__ import annotations
@@ -37,10 +31,10 @@ BUILT_IN_PLUGINS: Final = (
     "incident_context",
     "bootstrap_onboarding",
 )
-"""The plugins of the agent's image that none may shadow, as upstream lists them."""
+"""The built-in plugins whose names the operator reserves."""
 
 MAX_NAME_BYTES: Final = 56
-"""Bytes of a plugin's name, so that `plugin-<name>` is a volume's name."""
+"""The longest name for which `plugin-<name>` is a valid volume name."""
 
 _NAME: Final = re.compile(r"[a-z][a-z0-9]*")
 _SEPARATORS: Final = str.maketrans("", "", "-_")
@@ -81,6 +75,23 @@ _MESSAGES: Final = {
     ),
 }
 
+_UNSUPPORTED: Final = {
+    BY_ANNOTATION: (
+        f"the annotation `{IMAGE_VOLUMES_ANNOTATION}` turns image volumes off",
+        'remove the annotation of PlatformAgent `{agent}`, or set it to `"true"`',
+    ),
+    BY_KUBE_VERSION: (
+        "image volumes require Kubernetes 1.35, but RenderConfig's `spec.kubeVersion` is older",
+        "update `spec.kubeVersion`; or, if the cluster enables the `ImageVolume` feature gate,"
+        f' annotate PlatformAgent `{{agent}}` with `{IMAGE_VOLUMES_ANNOTATION}: "true"`',
+    ),
+    BY_DEFAULT: (
+        "image volume support is unknown, because `spec.kubeVersion` is missing or invalid",
+        'set `spec.kubeVersion` of the RenderConfig to the cluster version, `"1.35"` or newer,'
+        f' or annotate PlatformAgent `{{agent}}` with `{IMAGE_VOLUMES_ANNOTATION}: "true"`',
+    ),
+}
+
 _NAME_FIELD: Final = ("metadata", "name")
 _IMAGE_FIELD: Final = ("spec", "image")
 _AGENT_FIELD: Final = ("spec", "agentRef")
@@ -88,22 +99,22 @@ _INVALID_NAME_CHARACTERS: Final = re.compile(r"^[0-9]+|[^a-z0-9]")
 
 
 def is_valid_name(name: str) -> bool:
-    """Whether a plugin may have this name: it becomes a directory and a Python module."""
+    """Return whether a plugin name is valid. It is used as a directory and Python module name."""
     return len(name.encode()) <= MAX_NAME_BYTES and _NAME.fullmatch(name) is not None
 
 
 def normalize_name(name: str) -> str:
-    """The form in which names are compared: lower case, without the separators that built-ins have."""
+    """Normalize a name for comparison by lowercasing it and removing `-` and `_`."""
     return name.strip().lower().translate(_SEPARATORS)
 
 
 def find_built_in(name: str) -> str | None:
-    """The built-in plugin that `name` collides with; None where there is none."""
+    """Return the built-in plugin that `name` collides with, if any."""
     return _BUILT_IN_BY_NORMALIZED_NAME.get(normalize_name(name))
 
 
 def volume_name(name: str) -> str:
-    """The name of a plugin's volume, at most 63 characters."""
+    """Return the name of a plugin's volume, which has at most 63 characters."""
     full = f"plugin-{name}"
     if len(full) <= _MAX_VOLUME_NAME_LENGTH:
         return full
@@ -114,20 +125,20 @@ _BUILT_IN_BY_NORMALIZED_NAME: Final = {normalize_name(name): name for name in BU
 
 
 def select_plugins(agent: PlatformAgent, plugins: Iterable[AgentPlugin]) -> tuple[AgentPlugin, ...]:
-    """The plugins of the agent's namespace that name it exactly, valid or not, in name order."""
+    """Return all plugins in the agent's namespace that reference it, sorted by name."""
     matching = (
         plugin
         for plugin in plugins
         if plugin.agent and plugin.agent == agent.name and plugin.namespace == agent.namespace
     )
-    # Code points sort as their UTF-8 bytes do, which is the operator's order.
+    # Code point order matches the UTF-8 byte order that the operator uses.
     return tuple(sorted(matching, key=lambda plugin: plugin.name))
 
 
 def admit_plugins(selected: Iterable[AgentPlugin]) -> tuple[AgentPlugin, ...]:
-    """Those of the selected plugins that reach the ConfigMap and the pod: the first of each valid name.
+    """Return the plugins that the operator renders: those with a valid, unique name.
 
-    An invalid name does not count as seen here, though it does where statuses are computed.
+    Unlike in `plugin_statuses`, an invalid name does not make a later plugin a duplicate.
     """
     seen: set[str] = set()
     admitted = []
@@ -142,22 +153,22 @@ def admit_plugins(selected: Iterable[AgentPlugin]) -> tuple[AgentPlugin, ...]:
 def find_orphans(
     plugins: Iterable[AgentPlugin], agents: Container[tuple[str, str]]
 ) -> tuple[AgentPlugin, ...]:
-    """The plugins that name none of the `agents` (namespace, name), by namespace and name."""
+    """Return the plugins whose agent is not in `agents`, which holds (namespace, name) tuples."""
     orphans = (plugin for plugin in plugins if (plugin.namespace, plugin.agent) not in agents)
     return tuple(sorted(orphans, key=lambda plugin: (plugin.namespace, plugin.name)))
 
 
 def agent_image_volumes(agent: PlatformAgent, kube_version: str | None) -> ImageVolumes:
-    """Whether the agent's pod may have image volumes; unsupported where nothing says so."""
+    """Decide whether the agent's pod can use image volumes."""
     major, minor = split_version(kube_version or "")
     return detect_image_volumes(agent.annotations.get(IMAGE_VOLUMES_ANNOTATION), major, minor)
 
 
 def detect_image_volumes(annotation: str | None, major: str, minor: str) -> ImageVolumes:
-    """What the annotation says, else what the API server's major and minor version do.
+    """Decide image volume support from the annotation or, without one, the Kubernetes version.
 
-    A version that is no number decides nothing: a volume that the cluster does not know would make it
-    refuse the whole workload.
+    An unparsable version counts as unsupported, because a cluster without image volumes would reject the
+    whole workload.
     """
     if annotation is not None:
         return ImageVolumes(annotation.strip().lower() == "true", BY_ANNOTATION)
@@ -168,13 +179,13 @@ def detect_image_volumes(annotation: str | None, major: str, minor: str) -> Imag
 
 
 def split_version(text: str) -> tuple[str, str]:
-    """Major and minor of a version such as `v1.35.1-gke.100`; the minor with all that follows it."""
+    """Split a version such as `v1.35.1-gke.100` into the major version and the rest."""
     major, _, minor = text.removeprefix("v").partition(".")
     return major, minor
 
 
 def _parse_int(text: str) -> int | None:
-    """A decimal number as Go's `strconv.Atoi` reads one."""
+    """Parse an integer like Go's `strconv.Atoi`, returning None if it is invalid."""
     return int(text) if _NUMBER.fullmatch(text) else None
 
 
@@ -186,10 +197,10 @@ def plugin_statuses(
     *,
     image_volumes: bool,
 ) -> tuple[PluginStatus, ...]:
-    """The status of each selected plugin, in the order given; `configs` has those rendered, by name.
+    """Compute each selected plugin's status. `configs` is keyed by plugin name.
 
-    An invalid name counts as seen here, though it does not where plugins are admitted: the same name without
-    its separators is then rendered, and told as a duplicate.
+    This reproduces an operator quirk: the invalid name `my-plugin` makes `myplugin` a duplicate here,
+    although `admit_plugins` still renders it.
     """
     seen: set[str] = set()
     statuses = []
@@ -208,7 +219,7 @@ def plugin_statuses(
 
 
 def orphan_statuses(orphans: Iterable[AgentPlugin]) -> tuple[PluginStatus, ...]:
-    """The status of plugins whose agent does not exist; one that names no agent at all is never given any."""
+    """Return an AgentNotFound status for each orphan. A plugin with an empty `agentRef` gets none."""
     return tuple(
         PluginStatus(
             plugin,
@@ -226,7 +237,6 @@ def orphan_statuses(orphans: Iterable[AgentPlugin]) -> tuple[PluginStatus, ...]:
 def _degraded_reason(
     plugin: AgentPlugin, failure: PullFailure | None, *, duplicate: bool, image_volumes: bool
 ) -> Reason | None:
-    """The first reason why a plugin is not ready."""
     if not is_valid_name(plugin.name):
         return Reason.INVALID_PLUGIN_NAME
     if duplicate:
@@ -252,33 +262,15 @@ def _ready_status(agent: PlatformAgent, plugin: AgentPlugin, config: PluginConfi
 
 
 def _target_agents(agent: PlatformAgent, plugin: AgentPlugin) -> tuple[str, ...]:
-    """The agents that the manifest's own status has, and this one; a former agent is never taken out."""
+    """Add the agent to the manifest's `status.targetAgents`. The operator never removes old entries."""
     known = plugin.target_agents
     return known if agent.name in known else (*known, agent.name)
-
-
-_UNSUPPORTED: Final = {
-    BY_ANNOTATION: (
-        f"the annotation `{IMAGE_VOLUMES_ANNOTATION}` turns image volumes off",
-        'remove the annotation of PlatformAgent `{agent}`, or set it to `"true"`',
-    ),
-    BY_KUBE_VERSION: (
-        "`spec.kubeVersion` of the RenderConfig is below 1.35, from which on clusters have image volumes",
-        "set `spec.kubeVersion` to the version that the cluster has now, or, where its feature gate"
-        f' `ImageVolume` is on, annotate PlatformAgent `{{agent}}` with `{IMAGE_VOLUMES_ANNOTATION}: "true"`',
-    ),
-    BY_DEFAULT: (
-        "neither an annotation nor a `kubeVersion` that can be read says that the cluster has image volumes",
-        'set `spec.kubeVersion` of the RenderConfig to the version that the cluster has, `"1.35"` or newer,'
-        f' or annotate PlatformAgent `{{agent}}` with `{IMAGE_VOLUMES_ANNOTATION}: "true"`',
-    ),
-}
 
 
 def report_degraded(
     compiled: CompiledAgent, images: Mapping[str, PluginImage | PullFailure]
 ) -> Iterator[Diagnostic]:
-    """One error for each plugin of the agent that is not ready, in name order."""
+    """Yield an error for each degraded plugin, at the field that caused it."""
     owners: dict[str, str] = {}
     rendered = {id(plugin) for plugin in compiled.rendered}
     for status in compiled.statuses:
@@ -298,13 +290,13 @@ def report_degraded(
 def report_orphans(
     orphans: Iterable[AgentPlugin], agents: Collection[tuple[str, str]]
 ) -> Iterator[Diagnostic]:
-    """One error for each plugin that none of the `agents` (namespace, name) takes."""
+    """Yield an error for each plugin whose agent does not exist."""
     for plugin in orphans:
         hint = _orphan_hint(plugin, agents)
         missing = f"PlatformAgent `{plugin.agent}` does not exist in namespace `{plugin.namespace}`"
-        message = missing if plugin.agent else "an empty `agentRef` names no PlatformAgent"
+        message = missing if plugin.agent else "`agentRef` is empty"
         yield plugin.document.diagnostic(
-            Reason.AGENT_NOT_FOUND, _AGENT_FIELD, f"{message}, so the plugin is applied nowhere", hint=hint
+            Reason.AGENT_NOT_FOUND, _AGENT_FIELD, f"{message}, so the plugin is not applied", hint=hint
         )
 
 
@@ -315,32 +307,32 @@ def _orphan_hint(plugin: AgentPlugin, agents: Collection[tuple[str, str]]) -> st
     if suggestion is None and not plugin.agent and len(names) == 1:
         suggestion = names[0]
     if suggestion is not None:
-        return f"write `{suggestion}`"
+        return f"did you mean `{suggestion}`?"
     if elsewhere:
-        return f"move the plugin to namespace `{elsewhere[0]}`, where that PlatformAgent is"
-    return "write the name of a PlatformAgent of this namespace, or add its manifest"
+        return f"move the plugin to namespace `{elsewhere[0]}`, which contains that PlatformAgent"
+    return "set `agentRef` to a PlatformAgent in this namespace, or add the missing manifest"
 
 
 def _report_invalid_name(plugin: AgentPlugin) -> Diagnostic:
     suggestion = _INVALID_NAME_CHARACTERS.sub("", plugin.name.lower())[:MAX_NAME_BYTES]
-    example = f" such as `{suggestion}`" if suggestion and not suggestion[0].isdigit() else ""
+    example = f", such as `{suggestion}`" if suggestion and not suggestion[0].isdigit() else ""
     return plugin.document.diagnostic(
         Reason.INVALID_PLUGIN_NAME,
         _NAME_FIELD,
-        f"{format_names([plugin.name])} cannot be the name of a plugin, which is a directory and a Python module",
-        hint=f"choose a name{example} of at most {MAX_NAME_BYTES} lower-case letters and digits, a letter first",
+        f"{format_names([plugin.name])} is not a valid plugin name",
+        hint=f"use at most {MAX_NAME_BYTES} lowercase letters and digits, starting with a letter{example}",
     )
 
 
 def _report_duplicate_name(plugin: AgentPlugin, other: str, *, rendered: bool) -> Diagnostic:
     built_in = find_built_in(plugin.name)
     owner = f"the built-in plugin `{built_in}`" if built_in else f"plugin `{other}`"
-    suffix = ", and is rendered all the same" if rendered else ""
+    suffix = "; it is still rendered" if rendered else ""
     return plugin.document.diagnostic(
         Reason.DUPLICATE_PLUGIN_NAME,
         _NAME_FIELD,
-        f"`{plugin.name}` is the name of {owner} when case and separators are left out{suffix}",
-        hint=f"rename the plugin{'' if built_in else ' or the other one'}",
+        f"`{plugin.name}` has the same name as {owner}, ignoring case and separators{suffix}",
+        hint="rename the plugin" if built_in else "rename one of the two plugins",
     )
 
 
@@ -349,7 +341,7 @@ def _report_unsupported(plugin: AgentPlugin, compiled: CompiledAgent) -> Diagnos
     return plugin.document.diagnostic(
         Reason.IMAGE_VOLUME_UNSUPPORTED,
         _IMAGE_FIELD,
-        f"the image is not mounted, though the plugin stays enabled: {cause}",
+        f"the plugin is enabled, but its image is not mounted: {cause}",
         hint=hint.format(agent=compiled.agent.name),
     )
 
@@ -359,7 +351,7 @@ def _report_pull_failure(plugin: AgentPlugin, compiled: CompiledAgent, failure: 
     return plugin.document.diagnostic(
         Reason.IMAGE_PULL_FAILED,
         _IMAGE_FIELD,
-        f"{image} cannot be pulled, and the plugin is left out to let PlatformAgent"
+        f"{image} cannot be pulled, so the plugin is omitted to let PlatformAgent"
         f" `{compiled.agent.name}` start: {failure.cause}",
-        hint=failure.hint or "push the image, or write a reference that its registry has",
+        hint=failure.hint or "push the image, or correct `spec.image`",
     )

@@ -1,1 +1,1 @@
-"""The prepared-revision lock: its values, its canonical form and its digest."""
+"""Lock files, which record every input of a rendered pair. See docs/reference/lock.md."""

@@ -1,7 +1,4 @@
-"""What a lock pins.
-
-The digest of every object's defaulted spec: what stands for its generation in a lock.
-"""
+"""The inputs for building a lock: a compiled pair and the digests of its source objects."""
 
 from __future__ import annotations
 
@@ -30,7 +27,7 @@ _FIELD_DIGEST_LENGTH: Final = 12
 
 @dataclass(frozen=True, slots=True)
 class CompiledPair:
-    """A pair with all its boundaries compiled, each with its manifest; `resolved` is by template name."""
+    """A compiled pair, with one manifest per boundary. `resolved` is keyed by template name."""
 
     pair: PairRef
     target: str
@@ -42,14 +39,14 @@ class CompiledPair:
 
 
 class SpecDigests:
-    """The digest `of` each object's spec; those of its fields are made when they are asked for."""
+    """The digest of each object's spec, with defaults applied."""
 
-    def __init__(self, of: Mapping[ObjectRef, str]) -> None:
-        self.by_ref = of
+    def __init__(self, by_ref: Mapping[ObjectRef, str]) -> None:
+        self.by_ref = by_ref
         self._fields: dict[ObjectRef, dict[str, str]] = {}
 
     def field_digests(self, resource: ManifestObject) -> dict[str, str]:
-        """The short digest of each top-level field, once for all places where the object stands."""
+        """Return the short digest of each top-level spec field, cached per object."""
         cached = self._fields.get(resource.ref)
         if cached is None:
             cached = self._fields[resource.ref] = field_digests(resource.spec)
@@ -58,14 +55,14 @@ class SpecDigests:
 
 @dataclass(frozen=True, slots=True)
 class DigestedInventory:
-    """An inventory whose specs all have a digest; those that cannot have one are among its broken."""
+    """An inventory and its spec digests. Objects that cannot be digested are marked as broken."""
 
     inventory: Inventory
     digests: SpecDigests
 
 
 def digest_specs(inventory: Inventory) -> tuple[DigestedInventory, list[Diagnostic]]:
-    """Digest the spec of every object of our own kinds once."""
+    """Digest every object's spec, and report values that canonical JSON cannot represent."""
     digests: dict[ObjectRef, str] = {}
     broken: set[tuple[str, str, str]] = set()
     diagnostics: list[Diagnostic] = []
@@ -93,13 +90,16 @@ def _report_undigestable(resource: ManifestObject, error: CanonicalFormError) ->
     return resource.document.diagnostic(
         Reason.INVALID_SPEC,
         ("spec", *error.path),
-        f"the value {error.problem}, so it has no canonical form",
-        hint="write it as text, or use a number that every reader reads the same",
+        f"the value {error.problem}, which canonical JSON cannot represent",
+        hint="quote the value as a string, or use a number that fits in a float64",
     )
 
 
 def field_digests(spec: Mapping[str, Any]) -> dict[str, str]:
-    """12 hex digits per top-level field, so that a stale lock can name what was edited without history."""
+    """Return a 12-digit digest of each top-level field.
+
+    These let `check` name the edited field without needing Git history.
+    """
     return {
         name: hashlib.sha256(canonical_json(spec[name])).hexdigest()[:_FIELD_DIGEST_LENGTH]
         for name in sorted(spec)

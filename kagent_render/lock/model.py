@@ -1,32 +1,49 @@
-"""The prepared-revision lock as values: everything that one pair pinned.
+"""The contents of a pair's lock.
 
-Binding paths are texts such as `planner/critic`; the root's is empty. Digests are `sha256:<64 hex>`.
+These dataclasses also define the file format: pydantic writes their fields in declaration order, in
+camelCase, and omits default values. Renaming or reordering a field changes every rendered lock.
+
+A `path` is a binding path such as `planner/critic`, and is empty for the root agent. Digests have the form
+`sha256:<64 hex digits>`.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Annotated, Any, Final
+
+from pydantic import PlainSerializer, SerializerFunctionWrapHandler, StrictBool, WrapSerializer
 
 from kagent_render.lock.retention import RetainedRevision
 from kagent_render.target.base import manifest_path
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from kagent_render.diagnostics.model import PairRef
 
-
 SCHEMA_VERSION: Final = 1
-"""A reader refuses any other version."""
+"""Increased for incompatible format changes. Readers reject newer versions."""
 
 SCHEMA_REVISION: Final = 1
-"""Grows with fields that older readers may ignore."""
+"""Increased when fields are added that older readers can ignore."""
+
+SortedMap = Annotated[Mapping[str, str], PlainSerializer(lambda entries: dict(sorted(entries.items())))]
+SortedStrings = Annotated[tuple[str, ...], PlainSerializer(sorted)]
+JsonObject = Annotated[Mapping[str, Any], PlainSerializer(lambda entries: {**entries})]
+
+
+def sorted_by(*keys: str) -> WrapSerializer:
+    """Return a field annotation that sorts a list by the given camelCase keys when it is written."""
+
+    def serialize(items: Any, handler: SerializerFunctionWrapHandler) -> Any:
+        return sorted(handler(items), key=lambda item: [item.get(key, "") for key in keys])
+
+    return WrapSerializer(serialize)
 
 
 @dataclass(frozen=True, slots=True)
 class LockSchema:
-    """The schema that a lock follows."""
+    """The version of the lock file format."""
 
     version: int = SCHEMA_VERSION
     revision: int = SCHEMA_REVISION
@@ -34,32 +51,32 @@ class LockSchema:
 
 @dataclass(frozen=True, slots=True)
 class LockedHarness:
-    """The Harness; `fields` names what changed when `spec_digest` no longer fits (see `field_digests`)."""
+    """The pair's Harness. `fields` maps each top-level spec field to a short digest."""
 
     api_version: str
     name: str
     variant: str
     image: str
     spec_digest: str
-    fields: Mapping[str, str]
+    fields: SortedMap
 
 
 @dataclass(frozen=True, slots=True)
 class LockedTemplate:
-    """One node of the tree; labels and description are for people and not part of the revision."""
+    """The AgentTemplate at one binding path. The revision does not cover `labels` or `description`."""
 
     path: str
     name: str
     api_version: str
     spec_digest: str
-    fields: Mapping[str, str]
-    labels: Mapping[str, str]
+    fields: SortedMap
+    labels: SortedMap = field(default_factory=dict)
     description: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class LockedBinding:
-    """One agent binding; `boundary` is the path of the boundary that its node runs in."""
+    """A sub-agent binding. `boundary` is the path of the boundary that the sub-agent runs in."""
 
     path: str
     isolation: str
@@ -69,29 +86,29 @@ class LockedBinding:
 
 @dataclass(frozen=True, slots=True)
 class LockedPrompt:
-    """The system prompt of one node as the model gets it; `template` tells whether it was rendered."""
+    """An agent's final system prompt. `template` is true if it was rendered from a template."""
 
     path: str
-    template: bool
+    template: StrictBool
     digest: str
     text: str
 
 
 @dataclass(frozen=True, slots=True)
 class LockedInput:
-    """One object, or one key of it, that the revision depends on; `used_by` holds binding paths."""
+    """An object or key that the pair depends on. `used_by` lists the binding paths that use it."""
 
     api_version: str
     kind: str
     name: str
+    key: str | None = field(default=None, kw_only=True)
     digest: str
-    used_by: tuple[str, ...]
-    key: str | None = None
+    used_by: SortedStrings
 
 
 @dataclass(frozen=True, slots=True)
 class LockedSkill:
-    """One skill of an artifact and the node that selected it."""
+    """A skill from an artifact, with the binding path of the agent that selected it."""
 
     name: str
     path: str
@@ -100,7 +117,7 @@ class LockedSkill:
 
 @dataclass(frozen=True, slots=True)
 class LockedPluginManifest:
-    """What a package's `plugin.json` calls itself."""
+    """The name and version from a package's `plugin.json`."""
 
     name: str
     version: str | None = None
@@ -108,17 +125,17 @@ class LockedPluginManifest:
 
 @dataclass(frozen=True, slots=True)
 class LockedArtifact:
-    """One immutable artifact; `source` is plain data in the shape of a manifest's source block."""
+    """A pinned artifact. `source` has the same structure as a source block in an AgentTemplate."""
 
-    source: Mapping[str, Any]
+    source: JsonObject
     tree_digest: str
-    skills: tuple[LockedSkill, ...]
-    manifest: LockedPluginManifest | None = None
+    manifest: LockedPluginManifest | None = field(default=None, kw_only=True)
+    skills: Annotated[tuple[LockedSkill, ...], sorted_by("path", "name")]
 
 
 @dataclass(frozen=True, slots=True)
 class LockedHeader:
-    """A header of one host where the egress gateway puts `prefix` and a credential."""
+    """An HTTP header that the egress gateway sets to `prefix` plus a credential on requests to a host."""
 
     hostname: str
     header: str
@@ -127,34 +144,34 @@ class LockedHeader:
 
 @dataclass(frozen=True, slots=True)
 class LockedCredential:
-    """One variable of one boundary that comes out of a Secret: name and key, never a value.
+    """An environment variable that comes from a Secret key. The Secret's value is never recorded.
 
-    `bindings` are the headers that carry it, where the egress gateway puts it in.
+    On targets with an egress gateway, `bindings` lists the headers that receive the credential.
     """
 
     boundary: str
     env: str
     name: str
     key: str
-    optional: bool = False
-    bindings: tuple[LockedHeader, ...] = ()
+    optional: StrictBool = False
+    bindings: Annotated[tuple[LockedHeader, ...], sorted_by("hostname", "header")] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class LockedEgress:
-    """The origins that one boundary may reach, as `scheme://host:port`.
+    """The origins that a boundary may connect to, as `scheme://host:port`.
 
-    `rules` are those of its actors' egress policy in protojson form; None where its target has no policy.
+    `rules` is the egress policy in protojson form, or None if the target has no egress policies.
     """
 
     boundary: str
-    origins: tuple[str, ...]
-    rules: tuple[Mapping[str, Any], ...] | None = None
+    origins: SortedStrings
+    rules: tuple[JsonObject, ...] | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class LockedCapabilities:
-    """The capability record that the Harness's runtime was held against."""
+    """The capability record that the pair was checked against."""
 
     record: str
     version: str
@@ -163,7 +180,7 @@ class LockedCapabilities:
 
 @dataclass(frozen=True, slots=True)
 class LockedAdapter:
-    """What wrote a boundary's runtime configuration, and the configuration's format."""
+    """The adapter that generated a boundary's runtime configuration, and its format version."""
 
     name: str
     format: str
@@ -171,25 +188,26 @@ class LockedAdapter:
 
 @dataclass(frozen=True, slots=True)
 class LockedBoundary:
-    """One runtime boundary and its ActorTemplate; `spec_digest` is over the ActorTemplate's spec."""
+    """A boundary, with the name and spec digest of its ActorTemplate."""
 
     path: str
     adapter: LockedAdapter
-    requirements: tuple[str, ...]
+    requirements: SortedStrings
     actor_template: str
     spec_digest: str
 
     @property
     def manifest(self) -> str:
-        """The manifest's path from the lock's folder."""
+        """The manifest's path, relative to the lock's directory."""
         return manifest_path(self.actor_template)
 
 
 @dataclass(frozen=True, slots=True)
 class Lock:
-    """One pair's prepared revision, its id in `revision` (`lock_document.seal` sets it).
+    """A pair's prepared revision.
 
-    The order within a field does not count, except in `retained`.
+    `revision` is empty until `seal_lock` computes it. `retained` is ordered newest first. The other tuples
+    may be in any order, because they are sorted when the lock is written.
     """
 
     pair: PairRef
@@ -210,5 +228,5 @@ class Lock:
 
     @property
     def actor_templates(self) -> tuple[str, ...]:
-        """The names of the current revision's ActorTemplates, in the order of the boundaries."""
+        """The names of the current revision's ActorTemplates, in boundary order."""
         return tuple(boundary.actor_template for boundary in self.boundaries)

@@ -1,4 +1,4 @@
-"""Everything that one compiled pair depends on, as the lock that pins it."""
+"""Build a pair's lock from its compiled form."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from kagent_render.api.hub import OciSource, S3Source, SecretKeyRef
 from kagent_render.artifacts.oci.reference import registry_host
 from kagent_render.compile.bundle import Bundle
+from kagent_render.compile.credentials import egress_rules
 from kagent_render.formats.json import json_digest, text_digest
 from kagent_render.lock.model import (
     Lock,
@@ -48,7 +49,7 @@ CONFIG_NAME = "kagent-render"
 
 
 def pin_pair(compiled: CompiledPair, digests: SpecDigests, policy: Policy) -> Lock:
-    """The lock of a compiled pair, not sealed yet; what it retains is left to retention."""
+    """Build the lock for a compiled pair. The caller seals it and adds the retained revisions."""
     harness = compiled.harness
     return Lock(
         pair=compiled.pair,
@@ -103,7 +104,7 @@ def _pin_prompt(node: AgentNode, resolved: Mapping[str, ResolvedTemplate]) -> Lo
 
 
 def _pin_inputs(compiled: CompiledPair, policy: Policy) -> tuple[LockedInput, ...]:
-    """One entry per object or key, with the binding paths of the nodes that use it."""
+    """Return one entry per object or key, with the binding paths that use it."""
     used: defaultdict[tuple[str, str, str, str | None, str], list[str]] = defaultdict(list)
     for node in compiled.nodes:
         for entry in compiled.resolved[node.template.name].inputs:
@@ -115,7 +116,7 @@ def _pin_inputs(compiled: CompiledPair, policy: Policy) -> tuple[LockedInput, ..
                 boundary.bundle.path
             )
     return tuple(
-        LockedInput(api_version, kind, name, content, tuple(paths), key)
+        LockedInput(api_version, kind, name, content, tuple(paths), key=key)
         for (api_version, kind, name, key, content), paths in used.items()
     )
 
@@ -126,7 +127,10 @@ def _setting_digest(value: str | None) -> str:
 
 
 def used_settings(bundle: Bundle, policy: Policy) -> Iterator[tuple[str, str | None]]:
-    """RenderConfig's fields that one boundary takes a value from, with the value."""
+    """Yield (field, value) for each RenderConfig field that affects a boundary.
+
+    Only these fields are pinned, so editing any other field does not make the lock stale.
+    """
     harness = bundle.harness
     yield "spec.controller.name", policy.controller_name
     yield "spec.controller.namespace", policy.controller_namespace
@@ -153,7 +157,7 @@ def used_settings(bundle: Bundle, policy: Policy) -> Iterator[tuple[str, str | N
 
 
 def _pin_artifacts(compiled: CompiledPair) -> tuple[LockedArtifact, ...]:
-    """One entry per source and selection, with the nodes that selected from it."""
+    """Return one entry per source and skill selection, merging agents that select the same skills."""
     artifacts: dict[tuple[str, str], LockedArtifact] = {}
     for node in compiled.nodes:
         for pin in compiled.resolved[node.template.name].artifacts:
@@ -162,7 +166,9 @@ def _pin_artifacts(compiled: CompiledPair) -> tuple[LockedArtifact, ...]:
             existing = artifacts.get(key)
             manifest = LockedPluginManifest(*pin.manifest) if pin.manifest else None
             before = existing.skills if existing else ()
-            artifacts[key] = LockedArtifact(pin.identity, pin.tree_digest, (*before, *skills), manifest)
+            artifacts[key] = LockedArtifact(
+                pin.identity, pin.tree_digest, (*before, *skills), manifest=manifest
+            )
     return tuple(artifacts.values())
 
 
@@ -182,7 +188,7 @@ def _pin_credentials(compiled: CompiledPair) -> Iterator[LockedCredential]:
 
 
 def _pin_headers(boundary: CompiledBoundary, variable: EnvVar) -> tuple[LockedHeader, ...]:
-    """Where a variable's placeholder is replaced; it may share a header with another one of its Secret."""
+    """Return the headers into which the egress gateway injects this variable's credential."""
     matching = (binding for binding in boundary.bindings if variable.name in binding.variables)
     return tuple(LockedHeader(binding.hostname, binding.header, binding.prefix) for binding in matching)
 
@@ -190,7 +196,6 @@ def _pin_headers(boundary: CompiledBoundary, variable: EnvVar) -> tuple[LockedHe
 def _pin_egress_rules(boundary: CompiledBoundary, target: str) -> tuple[dict[str, Any], ...] | None:
     if not get_target(target).INJECTS_CREDENTIALS:
         return None
-    from kagent_render.compile.credentials import egress_rules
 
     bundle = boundary.bundle
     return tuple(egress_rules(bundle.namespace, bundle.egress, boundary.bindings))

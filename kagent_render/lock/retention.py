@@ -1,11 +1,6 @@
-"""An earlier revision as a lock retains it.
+"""Decide which ActorTemplates from earlier revisions stay in the output.
 
-What retention needs of an earlier lock, found without reading the rest of it.
-
-A canonical lock has each of these lines at an indent that nothing else has: text of several lines is always
-indented further.
-
-Which earlier revisions' ActorTemplates stay, so that running instances keep what they were made from.
+A running instance is pinned to the ActorTemplate that it was created from, so an edit must not delete it.
 """
 
 from __future__ import annotations
@@ -29,7 +24,7 @@ _RETAINED_ENTRY: Final = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class RetainedRevision:
-    """An earlier revision whose ActorTemplates stay for instances that are pinned to it, newest first."""
+    """A revision and the names of its ActorTemplates."""
 
     revision: str
     actor_templates: tuple[str, ...]
@@ -37,14 +32,18 @@ class RetainedRevision:
 
 @dataclass(frozen=True, slots=True)
 class LockHistory:
-    """A lock's revision with its ActorTemplates, and the earlier ones that it retains, newest first."""
+    """A lock's current revision and its retained revisions, newest first."""
 
     current: RetainedRevision
     retained: tuple[RetainedRevision, ...]
 
 
 def read_history(text: bytes) -> LockHistory | None:
-    """The history in a lock's text; None where it is no canonical lock."""
+    """Extract the history from a lock without verifying it. Return None if it has no revision.
+
+    Regular expressions are much faster than parsing the YAML. They cannot match text inside a prompt, because
+    canonical YAML indents multi-line strings further than these keys.
+    """
     revision = _REVISION_LINE.search(text)
     if revision is None:
         return None
@@ -62,7 +61,7 @@ def _parse_names(lines: bytes) -> list[str]:
 
 
 def merge_histories(first: LockHistory, other: LockHistory) -> LockHistory:
-    """What a merge of two locks has to retain: the first's revision is the latest, then the other's."""
+    """Combine the histories from both sides of a Git merge, keeping `first`'s revision as current."""
     earlier: dict[str, RetainedRevision] = {}
     for entry in (other.current, *first.retained, *other.retained):
         if entry.revision != first.current.revision:
@@ -71,7 +70,7 @@ def merge_histories(first: LockHistory, other: LockHistory) -> LockHistory:
 
 
 def encode_histories(histories: Mapping[str, LockHistory]) -> bytes:
-    """Histories by path, as one text to keep."""
+    """Serialize histories, keyed by lock path, for the cache."""
     return json.dumps(
         {
             path: [[entry.revision, *entry.actor_templates] for entry in (history.current, *history.retained)]
@@ -81,7 +80,7 @@ def encode_histories(histories: Mapping[str, LockHistory]) -> bytes:
 
 
 def decode_histories(content: bytes) -> dict[str, LockHistory]:
-    """The histories that `encode_histories` was given."""
+    """Parse the output of `encode_histories`."""
     histories = {}
     for path, revisions in json.loads(content).items():
         current, *retained = (RetainedRevision(names[0], tuple(names[1:])) for names in revisions)
@@ -90,16 +89,16 @@ def decode_histories(content: bytes) -> dict[str, LockHistory]:
 
 
 class CurrentRevision(Protocol):
-    """A revision with the ActorTemplates that it writes itself: a lock, or what its text says of it."""
+    """The current revision, as either a Lock or a RetainedRevision."""
 
     @property
     def revision(self) -> str:
-        """`sha256:` and the hex digest."""
+        """The revision digest."""
         ...
 
     @property
     def actor_templates(self) -> tuple[str, ...]:
-        """The names of its ActorTemplates."""
+        """The names of the revision's ActorTemplates."""
         ...
 
 
@@ -109,10 +108,13 @@ def select_retained(
     revisions: int,
     in_use: Collection[str] = frozenset(),
 ) -> tuple[RetainedRevision, ...]:
-    """What a lock retains of the history that the `committed` lock knows (DESIGN 12).
+    """Select the earlier revisions that a new lock retains, newest first.
 
-    `revisions` counts the current one. An ActorTemplate that is `in_use` stays beyond that number. What the
-    current revision writes itself is not listed again.
+    Args:
+        current: The new revision. Its own ActorTemplates are excluded from the result.
+        committed: The history of the committed lock, if there is one.
+        revisions: The number of revisions to keep, including the current one.
+        in_use: ActorTemplates to keep regardless of age.
     """
     kept: list[RetainedRevision] = []
     current_names = frozenset(current.actor_templates)
@@ -129,9 +131,9 @@ def select_retained(
 
 
 def descends_from(working: LockHistory, committed: LockHistory) -> bool:
-    """Whether a lock was written, or rendered anew, on top of the `committed` one.
+    """Return whether the working lock was rendered on top of the committed one.
 
-    One of another branch or of another time says nothing about what may go.
+    A lock from another branch or an older commit is not evidence that anything was pruned.
     """
     known = {working.current.revision, *(earlier.revision for earlier in working.retained)}
     same = set(committed.current.actor_templates) <= set(working.current.actor_templates)
@@ -141,11 +143,11 @@ def descends_from(working: LockHistory, committed: LockHistory) -> bool:
 def drop_pruned(
     committed: LockHistory, working: LockHistory, revisions: int, in_use: Collection[str] = frozenset()
 ) -> LockHistory:
-    """The `committed` history without what the lock that is there now has let go (decision 42).
+    """Remove from the committed history the revisions that were pruned in the working tree.
 
-    Let go is what that lock does not list although `revisions` leaves room for it, and with it whatever is
-    older; what it merely had no room for is not. What is `in_use` is never let go, and neither is the
-    committed revision itself.
+    A revision counts as pruned if the working lock omits it although it is within the `revisions` limit, or
+    if it is omitted and older than a pruned one. The committed revision and anything `in_use` are kept.
+    See docs/design/decisions/retention-respects-uncommitted-pruning.md.
     """
     if not descends_from(working, committed):
         return committed
@@ -174,7 +176,7 @@ def drop_pruned(
 def intersect_history(
     history: LockHistory, other: LockHistory | None, in_use: Collection[str] = frozenset()
 ) -> LockHistory:
-    """A history without the earlier revisions that the `other` knows nothing of, but for what is `in_use`."""
+    """Drop retained revisions that `other` does not list, except for ActorTemplates that are in use."""
     known = {other.current.revision, *(earlier.revision for earlier in other.retained)} if other else set()
     kept = (
         earlier
@@ -190,12 +192,11 @@ def intersect_history(
 def _is_listed(
     expected: RetainedRevision, listed: Collection[tuple[str, str]], in_use: Collection[str]
 ) -> bool:
-    """Whether a lock lists what it has to of a revision; what is in use counts either way."""
     return all((expected.revision, name) in listed or name in in_use for name in expected.actor_templates)
 
 
 def _earlier_revisions(current: CurrentRevision, committed: LockHistory | None) -> list[RetainedRevision]:
-    """The earlier revisions, newest first; one that is current again is no longer earlier."""
+    """List the committed revisions other than the current one, newest first."""
     if committed is None:
         return []
     return [

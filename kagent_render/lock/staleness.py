@@ -1,4 +1,4 @@
-"""Why a lock is stale: each input that differs between the committed lock and the one prepared now."""
+"""Explain why a pair's lock is stale by comparing it with a newly compiled one."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ _SECRET_KINDS: Final = ("Secret", "SealedSecret", "ExternalSecret")
 
 @dataclass(frozen=True, slots=True)
 class StaleCause:
-    """One difference: the object it is about, its field where that is known, and a sentence.
+    """One reason that a lock is stale.
 
-    `kind` is empty for what belongs to no object of the repository.
+    `kind`, `name` and `field` locate the change. They are empty if no object in the repository caused it.
     """
 
     message: str
@@ -31,20 +31,20 @@ class StaleCause:
     field: FieldPath = ()
 
 
-RENDERER_CHANGED: Final = StaleCause("this release writes the same inputs otherwise")
-"""What is left where no input differs: the program does."""
+RENDERER_CHANGED: Final = StaleCause("this version of kagent-render renders the same inputs differently")
+"""The fallback cause when no input has changed."""
 
 
 def find_causes(old: Lock, new: Lock) -> list[StaleCause]:
-    """Every cause, sources first; what merely follows from one of them is not a cause of its own."""
+    """List the root causes of the differences between two locks, source edits first."""
     causes = list(dict.fromkeys((*_source_causes(old, new), *_renderer_causes(old, new))))
     return causes or list(_bookkeeping_causes(old, new)) or [RENDERER_CHANGED]
 
 
 def only_renderer_changed(old: Lock, new: Lock, custom_records: Collection[str] = ()) -> bool:
-    """Whether no input differs, so that another release of the program wrote the same otherwise.
+    """Return whether the locks differ only because different kagent-render versions wrote them.
 
-    `own_records` are the capability records of the repository, which are inputs as well.
+    `custom_records` names the repository's own capability records. Changing one counts as a source edit.
     """
     same_record = old.capabilities == new.capabilities or new.capabilities.record not in custom_records
     return same_record and old.retained == new.retained and not list(_source_causes(old, new))
@@ -72,7 +72,7 @@ def _harness_causes(old: LockedHarness, new: LockedHarness) -> Iterator[StaleCau
 
 
 def _template_causes(old: Iterable[LockedTemplate], new: Iterable[LockedTemplate]) -> Iterator[StaleCause]:
-    """Templates by name: one that stands at several places of the tree is edited once."""
+    """Compare templates by name, so that a template bound several times is reported once."""
     before = {template.name: template for template in old}
     after = {template.name: template for template in new}
     for name in sorted(before.keys() & after.keys()):
@@ -90,13 +90,14 @@ def _template_causes(old: Iterable[LockedTemplate], new: Iterable[LockedTemplate
 
 
 def api_version_cause(kind: str, name: str) -> StaleCause:
-    return StaleCause(f"{kind} `{name}` is of another version", kind, name, ("apiVersion",))
+    """Describe a change to an object's `apiVersion`."""
+    return StaleCause(f"the `apiVersion` of {kind} `{name}` changed", kind, name, ("apiVersion",))
 
 
 def _spec_causes(
     kind: str, name: str, old: Mapping[str, str], new: Mapping[str, str], *, version_changed: bool
 ) -> Iterator[StaleCause]:
-    """The edits of a spec; fields that another version added or removed follow from the version."""
+    """Yield spec edits. After an `apiVersion` change, ignore fields that were added or removed."""
     if not version_changed:
         yield from field_causes(kind, name, old, new)
     elif in_both := {field for field in old.keys() & new.keys() if old[field] != new[field]}:
@@ -108,7 +109,7 @@ def _spec_causes(
 def field_causes(
     kind: str, name: str, old: Mapping[str, str], new: Mapping[str, str]
 ) -> Iterator[StaleCause]:
-    """Each top-level field of a spec whose digest differs; the spec as a whole where none is known to."""
+    """Yield a cause for each top-level field whose digest changed, or else one for the whole spec."""
     edited = [field for field in sorted({*old, *new}) if old.get(field) != new.get(field)]
     for field in edited:
         verb = (
@@ -120,12 +121,13 @@ def field_causes(
 
 
 def _input_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
-    """Inputs whose content differs; one that came or went follows from the edit of what refers to it.
+    """Yield a cause for each input whose contents changed.
 
-    Only the keys of a Secret come and go by themselves: a reference needs no manifest.
+    Added and removed inputs are skipped, because the edit to the referencing object is already reported.
+    Secrets are the exception: their manifests are optional, so one can appear without any other edit.
     """
-    yield from _secret_causes(old, new, "are listed by no {kind} any more")
-    yield from _secret_causes(new, old, "are listed by {kind} `{name}` now")
+    yield from _secret_causes(old, new, "removed")
+    yield from _secret_causes(new, old, "added")
     before = {(entry.kind, entry.name, entry.key): entry for entry in old.inputs}
     for entry in new.inputs:
         previous = before.get((entry.kind, entry.name, entry.key))
@@ -142,7 +144,7 @@ def _input_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
             message = f"the key `{entry.key}` of ConfigMap `{entry.name}` was edited"
             yield StaleCause(message, entry.kind, entry.name, ("data", entry.key or ""))
         elif entry.kind in _SECRET_KINDS:
-            yield StaleCause(f"{entry.kind} `{entry.name}` has other keys", entry.kind, entry.name)
+            yield StaleCause(f"the keys of {entry.kind} `{entry.name}` changed", entry.kind, entry.name)
         else:
             if previous.api_version != entry.api_version:
                 yield api_version_cause(entry.kind, entry.name)
@@ -150,23 +152,25 @@ def _input_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
                 yield StaleCause(f"{entry.kind} `{entry.name}` was edited", entry.kind, entry.name, ("spec",))
 
 
-def _secret_causes(having: Lock, lacking: Lock, wording: str) -> Iterator[StaleCause]:
-    """Manifests of Secrets that one lock has and the other lacks, although both take values of the Secret."""
-    known = {(entry.kind, entry.name) for entry in lacking.inputs}
-    referenced = {credential.name for credential in having.credentials} & {
-        credential.name for credential in lacking.credentials
-    }
-    for entry in having.inputs:
-        if entry.kind in _SECRET_KINDS and entry.name in referenced and (entry.kind, entry.name) not in known:
-            listed = wording.format(kind=entry.kind, name=entry.name)
-            yield StaleCause(f"the keys of Secret `{entry.name}` {listed}", entry.kind, entry.name)
+def _secret_causes(lock: Lock, other: Lock, change: str) -> Iterator[StaleCause]:
+    """Yield a cause for each Secret that both locks use but only `lock` has a manifest for."""
+    in_other = {(entry.kind, entry.name) for entry in other.inputs}
+    referenced = {entry.name for entry in lock.credentials} & {entry.name for entry in other.credentials}
+    for entry in lock.inputs:
+        if (
+            entry.kind in _SECRET_KINDS
+            and entry.name in referenced
+            and (entry.kind, entry.name) not in in_other
+        ):
+            message = f"the manifest of {entry.kind} `{entry.name}` was {change}"
+            yield StaleCause(message, entry.kind, entry.name)
 
 
 @dataclass(frozen=True, slots=True)
 class ContentMismatch:
-    """An artifact whose source is pinned already, with other content.
+    """An artifact whose contents changed although its pinned source did not.
 
-    The digests are those of `skill`, or of all that is selected where that is None.
+    The digests belong to `skill`, or to all selected files if `skill` is None.
     """
 
     artifact: LockedArtifact
@@ -176,7 +180,7 @@ class ContentMismatch:
 
 
 def changed_artifacts(old: Lock, new: Lock) -> Iterator[ContentMismatch]:
-    """Artifacts of which the old lock knows other content: of the whole selection, or of one skill of it."""
+    """Yield the first digest mismatch for each artifact that both locks pin."""
     before = {key: digest for artifact in old.artifacts for key, _, digest in _artifact_digests(artifact)}
     for artifact in new.artifacts:
         differing = (
@@ -190,7 +194,7 @@ def changed_artifacts(old: Lock, new: Lock) -> Iterator[ContentMismatch]:
 def _artifact_digests(
     artifact: LockedArtifact,
 ) -> Iterator[tuple[tuple[str, frozenset[str] | str], str | None, str]]:
-    """What each digest is of, wherever in the tree it was selected, then its skill and the digest itself."""
+    """Yield (comparison key, skill name, digest) for the whole selection and then for each skill."""
     source = compact_json(dict(artifact.source))
     yield (source, frozenset(skill.name for skill in artifact.skills)), None, artifact.tree_digest
     for skill in artifact.skills:
@@ -198,18 +202,18 @@ def _artifact_digests(
 
 
 def _renderer_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
-    """What another release of the program prepares otherwise."""
+    """Yield changes to adapters and capability records, which usually come from an upgrade."""
     adapters = {boundary.path: boundary.adapter for boundary in old.boundaries}
     for boundary in new.boundaries:
         previous = adapters.get(boundary.path, boundary.adapter)
         if previous != boundary.adapter:
             yield StaleCause(
                 f"the adapter `{boundary.adapter.name}` writes format {boundary.adapter.format},"
-                f" the lock has `{previous.name}` format {previous.format}"
+                f" but the lock has `{previous.name}` format {previous.format}"
             )
     old_record, record = old.capabilities, new.capabilities
     if old_record.record != record.record:
-        message = f"the capability record is `{record.record}`, the lock has `{old_record.record}`"
+        message = f"the capability record changed from `{old_record.record}` to `{record.record}`"
         yield StaleCause(message, "CapabilityRecord", record.record)
     elif old_record != record:
         message = f"the capability record `{record.record}` changed"
@@ -217,8 +221,8 @@ def _renderer_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
 
 
 def _bookkeeping_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
-    """What changes a lock while everything that it pins stays as it was."""
+    """Yield changes to the fields that the revision digest does not cover."""
     if old.retained != new.retained:
-        yield StaleCause("the retained revisions are not those that the committed lock calls for")
+        yield StaleCause("the list of retained revisions is out of date")
     if old.schema != new.schema:
-        yield StaleCause("the lock has another schema revision")
+        yield StaleCause("the lock uses a different schema revision")

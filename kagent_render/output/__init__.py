@@ -1,1 +1,1 @@
-"""The output folder: which files it should hold, how it differs, and how it is written."""
+"""Plan, compare and write the files in the output directory."""

@@ -1,8 +1,7 @@
-"""The ConfigMap that carries a pair whose manifests no GitOps tool can apply by themselves.
+"""Package a pair in a ConfigMap, for targets whose manifests are not Kubernetes objects.
 
-kustomize makes it of the committed files (`generator`); `document` is the same object for who prints it. Its
-name, labels and annotations follow from the pair alone, but for what keeps Flux from substituting: a new
-revision changes data, and a merge of two kustomizations has little to disagree about.
+The ConfigMap's name and labels depend only on the pair, so they are stable across revisions.
+See docs/design/decisions/package-each-pair-in-one-configmap.md.
 """
 
 from __future__ import annotations
@@ -23,16 +22,15 @@ if TYPE_CHECKING:
 
 
 MAX_CONFIG_MAP_BYTES: Final = 1_048_576
-"""Bytes that the values of a ConfigMap may have together (MaxSecretSize of Kubernetes; keys do not count)."""
+"""The Kubernetes limit on the total size of a ConfigMap's values. Keys do not count."""
 
 CONTENT_LABEL: Final = "render.kagent.dev/carries"
-"""The label by which every ConfigMap of ours is selected; its value is always `actortemplates`."""
+"""The label that selects all generated ConfigMaps. Its value is always `actortemplates`."""
 
 PAIR_ANNOTATION: Final = "render.kagent.dev/pair"
-"""The annotation that holds `namespace/harness/template`, which is too long for a label."""
+"""The annotation for `namespace/harness/template`, which does not fit in a label."""
 
-# Applied by the client, the object would be written a second time into an annotation, and all annotations
-# of an object may have 262,144 bytes.
+# Client-side apply copies the object into an annotation, and annotations are limited to 256 KiB.
 _ARGOCD_ANNOTATIONS: Final = {"argocd.argoproj.io/sync-options": "ServerSideApply=true"}
 _MAX_PREFIX_LENGTH: Final = 50
 _MAX_LABEL_LENGTH: Final = 63
@@ -41,24 +39,24 @@ _MAX_KEY_LENGTH: Final = 253
 
 @dataclass(frozen=True, slots=True)
 class PairConfigMap:
-    """The files that one ConfigMap carries, by their path below the pair's folder, sorted."""
+    """A pair's ConfigMap. `files` is keyed by path relative to the pair's directory."""
 
     pair: PairRef
     files: Mapping[str, bytes]
 
     @property
     def name(self) -> str:
-        """The name, which is the pair's as long as there is the pair."""
+        """The ConfigMap's name, which is stable across revisions."""
         return config_map_name(self.pair)
 
     @property
     def generator(self) -> dict[str, Any]:
-        """What a kustomization says to make the ConfigMap."""
+        """The `configMapGenerator` entry that produces this ConfigMap."""
         return build_generator(self.pair, self.files, substitution=self._allows_substitution)
 
     @property
     def document(self) -> dict[str, Any]:
-        """The object that kustomize makes of `generator` and the files."""
+        """The ConfigMap exactly as kustomize generates it."""
         metadata = {
             "name": self.name,
             "namespace": self.pair.namespace,
@@ -70,19 +68,20 @@ class PairConfigMap:
 
     @property
     def text(self) -> bytes:
-        """The object in canonical YAML."""
+        """The ConfigMap as canonical YAML."""
         return dump_yaml(self.document).encode()
 
     @property
     def _allows_substitution(self) -> bool:
-        """Whether Flux may look for variables: no file has what reads like one."""
+        """Whether Flux variable substitution can stay enabled, because no file contains `${`."""
         return not flux_annotations(content.decode() for content in self.files.values())
 
 
 def build_generator(pair: PairRef, paths: Iterable[str], *, substitution: bool) -> dict[str, Any]:
-    """The entry of `configMapGenerator` for a pair; `substitution` says whether Flux may do that in it.
+    """Build a pair's `configMapGenerator` entry.
 
-    The files come last, one a line, so that a union of two such texts is one again.
+    If `substitution` is false, an annotation disables Flux variable substitution. The files come last, one
+    per line, to keep Git merges simple.
     """
     options = {
         "disableNameSuffixHash": True,
@@ -98,9 +97,9 @@ def build_generator(pair: PairRef, paths: Iterable[str], *, substitution: bool) 
 
 
 def config_map_name(pair: PairRef) -> str:
-    """`<template>-<harness>` cut to 50 characters, and 12 hex digits of sha256 over the pair's names.
+    """Return `<template>-<harness>`, truncated to 50 characters, plus a hash of the pair's names.
 
-    The digits tell apart what reads the same, `a-b` with `c` and `a` with `b-c`; the revision is not in them.
+    The hash distinguishes pairs with the same prefix, such as (`a-b`, `c`) and (`a`, `b-c`).
     """
     prefix = f"{pair.template}-{pair.harness}"[:_MAX_PREFIX_LENGTH].rstrip("-.")
     return f"{prefix}-{_pair_hash(pair)}"
@@ -112,7 +111,7 @@ def _pair_hash(pair: PairRef) -> str:
 
 
 def _labels(pair: PairRef) -> dict[str, str]:
-    """Whose it is and what it carries, and the names of the pair that a label can hold."""
+    """Return the labels, omitting any name that is too long for a label value."""
     names = {"kagent.dev/agent-template": pair.template, "kagent.dev/harness": pair.harness}
     return {
         "app.kubernetes.io/managed-by": "kagent",
@@ -127,7 +126,7 @@ def _annotations(pair: PairRef, substitution: bool) -> dict[str, str]:
 
 
 def _data_key(path: str) -> str:
-    """The key that kustomize gives a file: its name."""
+    """Return the file's base name, which kustomize uses as its ConfigMap key."""
     return path.rpartition("/")[2]
 
 
@@ -138,10 +137,10 @@ def package_pair(
     retained: Mapping[str, bytes],
     other_target: Collection[str] = frozenset(),
 ) -> PairConfigMap:
-    """The ConfigMap of a pair: lock and manifests, and of those `retained` the first ones that fit, too.
+    """Package a pair's lock, its current manifests, and as many retained manifests as fit.
 
-    Each retained manifest that still fits is carried, in the order in which they are given. What a ConfigMap
-    cannot hold at all is left out as well, and `foreign` ones are.
+    Retained manifests are tried in the given order. Those listed in `other_target` or not valid UTF-8 are
+    skipped.
     """
     files = {LOCK: lock} if lock is not None else {}
     files |= {manifest_path(name): content for name, content in manifests.items()}
@@ -151,7 +150,7 @@ def package_pair(
 
 
 def packaged_size(lock: bytes | None, manifests: Mapping[str, bytes]) -> int:
-    """The bytes that a ConfigMap has to hold for the current revision; at most `MAX_DATA` fit."""
+    """Return the number of bytes that the current revision needs in a ConfigMap."""
     return len(lock or b"") + sum(map(len, manifests.values()))
 
 
@@ -164,7 +163,6 @@ def _select_fitting(retained: Mapping[str, bytes], free_bytes: int) -> Iterator[
 
 
 def _is_utf8(content: bytes) -> bool:
-    """Whether a file is UTF-8; one that is not was edited, and is told of elsewhere."""
     try:
         content.decode()
     except UnicodeDecodeError:

@@ -1,20 +1,13 @@
-"""The output folder as the rest of this room sees it, with a twin in memory.
+"""Read, write and lock an output directory on disk.
 
-A folder of ours on disk, reached through folder handles so that no link below the root is followed.
-
-An output folder on disk without what no commit will have: files that are neither staged nor planned.
-
-Keeps two runs of one output folder apart.
-
-The lock is the folder itself (`flock`): there is no lock file that Git could see, that a crash could leave
-behind, or that a temporary folder of one's own could hide from another run.
-
-Files that are written together below a folder that may hold others, which are left alone.
+The repository may be untrusted. Every path is opened relative to a directory descriptor with O_NOFOLLOW, so a
+symlink cannot redirect a write outside the output directory.
 """
 
 from __future__ import annotations
 
 import errno
+import fcntl
 import os
 import re
 import shutil
@@ -24,7 +17,7 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Final, Self
 
 from kagent_render.fs import OutputBlockedError, OutputEntry, OutputEntryKind, OutputError
-from kagent_render.output.layout import MAX_OUTPUT_DEPTH, temporary_path, temporary_target
+from kagent_render.output.layout import MAX_OUTPUT_DEPTH, parent_directories, temporary_path, temporary_target
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
@@ -37,25 +30,23 @@ _CREATE_FLAGS: Final = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os
 _READ_FLAGS: Final = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
 _FILE_MODE: Final = 0o644
 _EXECUTABLE_MODE: Final = 0o755
-_ASIDE: Final = ".kagent-render~"
 _UNSAFE_PATH: Final = re.compile(r"(?:\A|/)\.{0,2}(?:/|\Z)|\0")
 _NO_SPACE_ERRORS: Final = (errno.ENOSPC, errno.EDQUOT)
 _SYMLINK_ERRORS: Final = (errno.ELOOP, errno.ENOTDIR, errno.EMLINK)
 
 LOCK_TIMEOUT_SECONDS: Final = 60.0
-"""Seconds for which a run waits for another one."""
 
 _LOCK_POLL_SECONDS: Final = 0.05
-# Network file systems cannot lock a folder; files still change in one step each there.
+# Some network file systems cannot lock a directory. Continue without the lock, as writes are still atomic.
 _FLOCK_UNSUPPORTED: Final = (errno.EBADF, errno.EINVAL, errno.ENOLCK, errno.ENOTSUP, errno.ENOSYS)
 
 
 class InterruptedRunError(Exception):
-    """What MemoryOutput raises in the place of dying."""
+    """Raised by MemoryOutput to simulate a killed process."""
 
 
 class MemoryOutput:
-    """An output folder in memory that can be told to die before its n-th change, counted from 0."""
+    """An in-memory output directory. It simulates a crash before change number `dies_before`, from 0."""
 
     def __init__(self, files: Mapping[str, bytes] | None = None, dies_before: int | None = None) -> None:
         self.files = dict(files or {})
@@ -65,16 +56,14 @@ class MemoryOutput:
         self.dies_before = dies_before
 
     def entries(self) -> Iterator[OutputEntry]:
-        """Files, and whatever `others` holds."""
         yield from map(OutputEntry, self.files)
         yield from self.others
 
     def read(self, path: str, limit: int) -> bytes:
-        """The first `limit` bytes of a file."""
         return self.files[path][:limit]
 
     def create(self, path: str, data: bytes, *, executable: bool = False) -> None:
-        """Add a file; dying leaves half of it, as a real kill may."""
+        """Add a file. A simulated crash leaves it half written."""
         if path in self.files:
             raise OutputError(path, "exists already")
         self.files[path] = data[: len(data) // 2]
@@ -84,7 +73,6 @@ class MemoryOutput:
             self.executable.add(path)
 
     def replace(self, source: str, target: str) -> None:
-        """Move a file or a folder."""
         if source not in self.files and self._below(target):
             raise OutputError(target, "exists already")
         self._count()
@@ -96,18 +84,16 @@ class MemoryOutput:
                 self.executable.add(moved)
 
     def remove(self, path: str) -> None:
-        """Remove a file."""
         self._count()
         del self.files[path]
 
     def remove_directory(self, path: str) -> bool:
-        """Forget an empty folder."""
         self._count()
         self.others.discard(OutputEntry(path, OutputEntryKind.EMPTY_DIRECTORY))
         return not any(name.startswith(f"{path}/") for name in self.files)
 
     def remove_tree(self, path: str) -> None:
-        """Remove everything at a path; dying leaves part of it, as a real kill may."""
+        """Remove a tree one file at a time, so that a simulated crash leaves part of it."""
         for name in self._below(path):
             self._count()
             del self.files[name]
@@ -122,9 +108,9 @@ class MemoryOutput:
 
 
 class DiskOutput:
-    """The folder `output` below `root`, which may itself be reached through links; a context manager.
+    """The directory `output` inside `root`. Use it as a context manager.
 
-    Folders as deep as `deepest` are listed as they are, and not what is in them.
+    Symlinks are followed in `root` itself but never below it. Listings stop at `max_depth` path segments.
     """
 
     def __init__(self, root: Path, output: str, max_depth: int = MAX_OUTPUT_DEPTH) -> None:
@@ -132,7 +118,7 @@ class DiskOutput:
         self._max_depth = max_depth
         with self._translate_errors(output):
             self._root = os.open(root, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-        # Handles of the last path's folders, outermost first: neighbouring paths share most of them.
+        # Open descriptors for the directories of the last path, outermost first. The next path reuses them.
         self._chain: list[tuple[str, int]] = []
 
     def __enter__(self) -> Self:
@@ -145,13 +131,13 @@ class DiskOutput:
         os.close(self._root)
 
     def open_descriptor(self) -> int:
-        """A new handle of the output folder itself, which is made if it is missing; the caller closes it."""
+        """Open the output directory, creating it if needed. The caller must close the descriptor."""
         self._close_cached()
         with self._translate_errors(""):
             return os.open(".", _DIRECTORY_FLAGS, dir_fd=self._directory_fd("", create=True))
 
     def entries(self) -> list[OutputEntry]:
-        """Everything below the folder."""
+        """List the directory recursively. A missing directory has no entries."""
         results: list[OutputEntry] = []
         self._close_cached()
         with self._translate_errors(""):
@@ -163,13 +149,13 @@ class DiskOutput:
         return results
 
     def read(self, path: str, limit: int) -> bytes:
-        """The first `limit` bytes of a file."""
+        """Read up to `limit` bytes from a file."""
         directory, name = _split(path)
         with self._translate_errors(path):
             return _read_and_close(os.open(name, _READ_FLAGS, dir_fd=self._directory_fd(directory)), limit)
 
     def exists(self, path: str) -> bool:
-        """Whether anything is at a path."""
+        """Return whether a path exists, without following symlinks."""
         directory, name = _split(path)
         with self._translate_errors(path):
             try:
@@ -179,7 +165,7 @@ class DiskOutput:
         return True
 
     def create(self, path: str, data: bytes, *, executable: bool = False) -> None:
-        """Write a new file with the folders above it."""
+        """Create a new file and any missing parent directories."""
         directory, name = _split(path)
         mode = _EXECUTABLE_MODE if executable else _FILE_MODE
         with self._translate_errors(path):
@@ -191,24 +177,8 @@ class DiskOutput:
                 os.unlink(name, dir_fd=parent)
                 raise
 
-    def rewrite(self, path: str, before: bytes, after: bytes) -> bool:
-        """Give a file of the user's other bytes in one step, with the mode that it has.
-
-        False, and nothing is written, where it does not hold `before` any more.
-        """
-        directory, name = _split(path)
-        with self._translate_errors(path):
-            parent = self._directory_fd(directory)
-            file = os.open(name, _READ_FLAGS, dir_fd=parent)
-            mode = os.fstat(file).st_mode
-            if _read_and_close(file, len(before) + 1 if stat.S_ISREG(mode) else 0) != before:
-                return False
-            _write_aside(after, stat.S_IMODE(mode), parent)
-            os.replace(_ASIDE, name, src_dir_fd=parent, dst_dir_fd=parent)
-        return True
-
     def replace(self, source: str, target: str) -> None:
-        """Rename a file over another one of the same folder, or a folder to where nothing is."""
+        """Atomically rename a file or directory within its parent directory."""
         directory, name = _split(source)
         with self._translate_errors(target):
             parent = self._directory_fd(directory)
@@ -221,7 +191,7 @@ class DiskOutput:
             os.unlink(name, dir_fd=self._directory_fd(directory))
 
     def remove_directory(self, path: str) -> bool:
-        """Remove a folder if it is there and empty."""
+        """Remove a directory if it is empty, and return whether it is now absent."""
         parent, name = _split(path)
         with self._translate_errors(path):
             try:
@@ -235,14 +205,14 @@ class DiskOutput:
         return True
 
     def remove_tree(self, path: str) -> None:
-        """Remove whatever is at a path, with all that is below it."""
+        """Remove a path recursively."""
         directory, name = _split(path)
         self._close_cached()
         with self._translate_errors(path):
             _remove(name, self._directory_fd(directory))
 
     def _list(self, directory: int, path: str, results: list[OutputEntry]) -> None:
-        """Add the entries of an open folder, which is closed afterwards."""
+        """Append a directory's entries to `results`, then close its descriptor."""
         try:
             with os.scandir(directory) as scan:
                 entries = list(scan)
@@ -262,7 +232,7 @@ class DiskOutput:
             self._list(os.open(entry.name, _DIRECTORY_FLAGS, dir_fd=parent), path, results)
 
     def _directory_fd(self, path: str, *, create: bool = False) -> int:
-        """A handle of a folder below the output, valid until the next call."""
+        """Return a descriptor for a subdirectory. It is valid only until the next call."""
         segments = [*_segments(self.output), *_segments(path)]
         shared = 0
         while shared < min(len(segments), len(self._chain)) and self._chain[shared][0] == segments[shared]:
@@ -279,19 +249,19 @@ class DiskOutput:
 
     @contextmanager
     def _translate_errors(self, path: str) -> Iterator[None]:
-        """Turn what the system says about `path` into our one error."""
+        """Convert OSError to OutputError."""
         try:
             yield
         except OSError as error:
             shown = "/".join(filter(None, (self.output, path if path != self.output else "")))
             if error.errno in _SYMLINK_ERRORS:
-                problem, hint = "is a symbolic link or no folder", "replace it by a real folder"
+                problem, hint = "is a symbolic link or not a directory", "replace it with a real directory"
                 raise OutputBlockedError(shown, problem, hint) from None
             raise OutputError(shown, *_describe_os_error(error)) from None
 
 
 def _join(prefix: str, name: str) -> str:
-    """A path to show; a name that is not UTF-8 is no name of ours."""
+    """Join path segments for display, replacing bytes that are not valid UTF-8."""
     readable = os.fsencode(name).decode(errors="replace")
     return f"{prefix}/{readable}" if prefix else readable
 
@@ -319,7 +289,6 @@ def _open_directory(name: str, parent: int, *, create: bool) -> int:
 
 
 def _read_and_close(file: int, limit: int) -> bytes:
-    """Read the first `limit` bytes and close the file."""
     parts = []
     try:
         while limit > 0 and (part := os.read(file, limit)):
@@ -330,33 +299,19 @@ def _read_and_close(file: int, limit: int) -> bytes:
     return b"".join(parts)
 
 
-def _write_aside(data: bytes, mode: int, parent: int) -> None:
-    """Write what is to replace a file, to last, over what a run left that was killed."""
-    with suppress(FileNotFoundError):
-        os.unlink(_ASIDE, dir_fd=parent)
-    file = os.open(_ASIDE, _CREATE_FLAGS, mode, dir_fd=parent)
-    try:
-        _write_and_close(file, data, mode, lasting=True)
-    except BaseException:
-        os.unlink(_ASIDE, dir_fd=parent)
-        raise
-
-
-def _write_and_close(file: int, data: bytes, mode: int, *, lasting: bool = False) -> None:
-    """Write and close a new file; its mode is the same under every umask."""
+def _write_and_close(file: int, data: bytes, mode: int) -> None:
+    """Write and close a new file, setting its mode explicitly so that the umask has no effect."""
     try:
         os.fchmod(file, mode)
         rest = memoryview(data)
         while rest:
             rest = rest[os.write(file, rest) :]
-        if lasting:
-            os.fsync(file)
     finally:
         os.close(file)
 
 
 def _remove(name: str, parent: int) -> None:
-    """Remove what is at a name; `rmtree` itself would wait for a pipe and not accept a link."""
+    """Remove an entry of any type. `rmtree` alone would block on a FIFO and reject a symlink."""
     if not stat.S_ISDIR(os.lstat(name, dir_fd=parent).st_mode):
         os.unlink(name, dir_fd=parent)
         return
@@ -370,56 +325,52 @@ def _describe_os_error(error: OSError) -> tuple[str, str]:
     if error.errno in _NO_SPACE_ERRORS:
         return "cannot be written: the disk is full", "free some space and run again"
     if error.errno in (errno.EACCES, errno.EPERM, errno.EROFS):
-        return "cannot be reached: permission denied", "make the folder writable for this user"
-    reason = os.strerror(error.errno).lower() if error.errno else "input or output failed"
-    return f"cannot be reached: {reason}", "look at the path and run again"
+        return "cannot be accessed: permission denied", "make the directory writable for this user"
+    reason = os.strerror(error.errno).lower() if error.errno else "I/O error"
+    return f"cannot be accessed: {reason}", "check the path and try again"
 
 
 class TrackedOutput(DiskOutput):
-    """The folder `output` below `root` as far as its `staged` and `planned` paths go.
+    """A view of the output directory that hides untracked files, for `render --staged`.
 
-    An untracked file may be the output of manifests that are not staged either: it is not seen, so that it is
-    neither told nor removed. What stands in the way of a planned file is seen all the same, and so is what a
-    killed run left.
+    An untracked file may have been rendered from unstaged manifests, so it must not be reported or removed.
+    Temporary files and entries that block a planned path stay visible.
     """
 
     def __init__(self, root: Path, output: str, staged: Collection[str], planned: Collection[str]) -> None:
         super().__init__(root, output)
         self._known = frozenset((*staged, *planned))
         self._planned = frozenset(planned)
-        self._directories = frozenset(
-            directory for path in planned for directory in _parent_directories(path)
-        )
+        self._directories = frozenset(directory for path in planned for directory in parent_directories(path))
 
     def entries(self) -> list[OutputEntry]:
-        """Everything below the folder that is staged, planned or in the way."""
+        """List the entries that are staged, planned, blocking or temporary."""
         return [entry for entry in super().entries() if self._is_visible(entry)]
 
     def has_untracked(self) -> bool:
-        """Whether there is anything else below the folder."""
+        """Return whether this view hides any entries."""
         return not all(map(self._is_visible, super().entries()))
 
     def _is_visible(self, entry: OutputEntry) -> bool:
         if entry.kind is OutputEntryKind.EMPTY_DIRECTORY or entry.path in self._known:
             return True
         blocking = entry.path in self._directories or not self._planned.isdisjoint(
-            _parent_directories(entry.path)
+            parent_directories(entry.path)
         )
         return blocking or temporary_target(entry.path) is not None
-
-
-def _parent_directories(path: str) -> list[str]:
-    parts = path.split("/")
-    return ["/".join(parts[:length]) for length in range(1, len(parts))]
 
 
 @contextmanager
 def lock_output(
     output: DiskOutput, on_wait: Callable[[], None], timeout: float = LOCK_TIMEOUT_SECONDS
 ) -> Iterator[None]:
-    """Be the only run that writes the folder, which is made if it is missing.
+    """Hold an exclusive lock on the output directory, creating it if needed.
 
-    `on_wait` is called once if another run holds it. Raises OutputError after `longest` seconds.
+    This uses `flock` on the directory itself, so there is no lock file for Git to see or a crash to leave
+    behind. `on_wait` is called once if another process holds the lock.
+
+    Raises:
+        OutputError: The lock was not acquired within `timeout` seconds.
     """
     deadline = time.monotonic() + timeout
     descriptor = _try_acquire(output)
@@ -427,8 +378,8 @@ def lock_output(
         on_wait()
     while descriptor is None:
         if time.monotonic() >= deadline:
-            problem = f"is held by another kagent-render, which did not finish in {timeout:g} s"
-            raise OutputError(output.output, problem, "wait for the other run or end it")
+            problem = f"is locked by another kagent-render process, which did not finish in {timeout:g} s"
+            raise OutputError(output.output, problem, "wait for the other process or stop it")
         time.sleep(_LOCK_POLL_SECONDS)
         descriptor = _try_acquire(output)
     try:
@@ -438,7 +389,7 @@ def lock_output(
 
 
 def _try_acquire(output: DiskOutput) -> int | None:
-    """A handle that holds the lock; None while another run has it or has just replaced the folder."""
+    """Return a locked descriptor, or None if another process holds the lock or replaced the directory."""
     descriptor = output.open_descriptor()
     if _try_flock(descriptor):
         current = output.open_descriptor()
@@ -451,8 +402,6 @@ def _try_acquire(output: DiskOutput) -> int | None:
 
 
 def _try_flock(descriptor: int) -> bool:
-    import fcntl
-
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
@@ -460,18 +409,18 @@ def _try_flock(descriptor: int) -> bool:
     except OSError as error:
         if error.errno not in _FLOCK_UNSUPPORTED:
             raise OutputError(
-                "the output folder", f"cannot be locked: {os.strerror(error.errno or 0)}"
+                "the output directory", f"cannot be locked: {os.strerror(error.errno or 0)}"
             ) from None
     return True
 
 
 def stale_files(files: Mapping[str, bytes], directory: DiskOutput) -> list[str]:
-    """The paths of `files` that hold something else in `folder`, or are not there."""
+    """Return the paths in `files` that are missing from `directory` or have different contents."""
     return [path for path, data in files.items() if not _has_content(directory, path, data)]
 
 
 def write_files(files: Mapping[str, bytes], paths: Iterable[str], directory: DiskOutput) -> None:
-    """Replace those of `files` at `paths`, each in one step."""
+    """Atomically write the entries of `files` that `paths` selects, leaving other files alone."""
     for path in paths:
         temporary = temporary_path(path)
         if directory.exists(temporary):

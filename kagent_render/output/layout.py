@@ -1,6 +1,6 @@
-"""Where each file of the output folder stands, and to whom a path there belongs.
+"""Map pairs and PlatformAgents to paths in the output directory, and back.
 
-All paths are relative to the output folder and use `/`.
+All paths are relative to the output directory and use `/` as the separator.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ ATTRIBUTES: Final = ".gitattributes"
 KUSTOMIZATION: Final = "kustomization.yaml"
 LOCK: Final = "revision.lock.yaml"
 AGENT_PLUGINS: Final = "_agentplugins"
-"""The folder of a namespace with a Component for each PlatformAgent; no Harness can have its name."""
+"""The per-namespace directory for PlatformAgents. The underscore avoids a clash with any Harness name."""
 
 COMPONENT_FILES: Final = ("configmap.yaml", "gateway.yaml", "status.yaml")
-"""What a PlatformAgent's Component holds beside its lock and its kustomization."""
+"""A PlatformAgent's files, apart from its lock and kustomization."""
 
 MAX_OUTPUT_DEPTH: Final = 5
-"""The number of segments of the deepest path: a manifest's."""
+"""The number of segments in the deepest output path, which is an ActorTemplate manifest."""
 
 _NAMESPACE: Final = re.compile(r"[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?")
 _NAME: Final = re.compile(r"[a-z0-9](?:[-a-z0-9.]{0,251}[a-z0-9])?")
@@ -34,11 +34,11 @@ _MAX_PREFIX_LENGTH: Final = 50
 
 
 Owner = PairRef | PlatformAgentRef
-"""To whom a folder of the output belongs."""
+"""The pair or PlatformAgent that an output subdirectory belongs to."""
 
 
 class FileRole(Enum):
-    """What a file of the output folder is for."""
+    """The purpose of an output file."""
 
     MANIFEST = "manifest"
     LOCK = "lock"
@@ -48,14 +48,14 @@ class FileRole(Enum):
 
 @dataclass(frozen=True, slots=True)
 class PathInfo:
-    """The role of a path and whom it belongs to; None where it serves several."""
+    """The role and owner of an output path. `owner` is None for shared files."""
 
     role: FileRole
     owner: Owner | None = None
 
     @property
     def pair(self) -> PairRef | None:
-        """The pair that the path belongs to; None where it belongs to a PlatformAgent, or serves several."""
+        """The owner if it is a pair, otherwise None."""
         return self.owner if isinstance(self.owner, PairRef) else None
 
 
@@ -63,7 +63,7 @@ _SHARED: Final = {ATTRIBUTES: PathInfo(FileRole.ATTRIBUTES), KUSTOMIZATION: Path
 
 
 def has_valid_path(pair: PairRef) -> bool:
-    """Whether a pair has a folder: its names are Kubernetes' and none is that of a file beside it."""
+    """Return whether a pair's names can be used as directory names without clashing with a file."""
     return (
         _NAMESPACE.fullmatch(pair.namespace) is not None
         and all(_NAME.fullmatch(name) for name in (pair.harness, pair.template))
@@ -73,51 +73,57 @@ def has_valid_path(pair: PairRef) -> bool:
 
 @functools.lru_cache(maxsize=65_536)
 def pair_directory(pair: PairRef) -> str:
-    """The folder of a pair; raises ValueError where it is not representable."""
+    """Return a pair's directory, or raise ValueError if its names cannot form a path."""
     if not has_valid_path(pair):
-        raise ValueError(f"`{pair}` has no folder")
+        raise ValueError(f"`{pair}` cannot be used as a directory path")
     return f"{pair.namespace}/{pair.harness}/{pair.template}"
 
 
 def agent_directory(agent: PlatformAgentRef) -> str:
-    """The folder of a PlatformAgent; raises ValueError where its names cannot be paths."""
+    """Return a PlatformAgent's directory, or raise ValueError if its names cannot form a path."""
     if not _NAMESPACE.fullmatch(agent.namespace) or not _NAME.fullmatch(agent.name):
-        raise ValueError(f"`{agent}` has no folder")
+        raise ValueError(f"`{agent}` cannot be used as a directory path")
     return f"{agent.namespace}/{AGENT_PLUGINS}/{agent.name}"
 
 
 def owner_directory(owner: Owner) -> str:
-    """The folder of a pair or of a PlatformAgent."""
+    """Return the directory of a pair or PlatformAgent."""
     return pair_directory(owner) if isinstance(owner, PairRef) else agent_directory(owner)
 
 
 def lock_path(owner: Owner) -> str:
-    """The path of the lock of a pair or of a PlatformAgent."""
+    """Return the lock path of a pair or PlatformAgent."""
     return f"{owner_directory(owner)}/{LOCK}"
 
 
 def manifest_path(pair: PairRef, actor_template: str) -> str:
-    """The path of one ActorTemplate of a pair; raises ValueError at a name that is not an object's."""
+    """Return the path of an ActorTemplate manifest, or raise ValueError if the name is invalid."""
     if not _NAME.fullmatch(actor_template):
-        raise ValueError(f"`{actor_template}` is not the name of an object")
+        raise ValueError(f"`{actor_template}` is not a valid object name")
     return f"{pair_directory(pair)}/{target.manifest_path(actor_template)}"
 
 
+def parent_directories(path: str) -> list[str]:
+    """List a path's ancestors, outermost first."""
+    parts = path.split("/")
+    return ["/".join(parts[:length]) for length in range(1, len(parts))]
+
+
 def temporary_path(path: str) -> str:
-    """Where the file for `path` is written before it takes its place."""
+    """Return the temporary file that is written first and then renamed to `path`."""
     directory, separator, name = path.rpartition("/")
     return f"{directory}{separator}.{name}.kagent-render~"
 
 
 def temporary_target(path: str) -> str | None:
-    """The path that a temporary file was meant for; None where `path` is not one of ours."""
+    """Return the destination of a temporary file, or None if `path` is not a renderer temporary file."""
     match = _TEMPORARY.fullmatch(path)
     target = match[1] + match[2] if match else ""
     return target if classify_path(target) is not None else None
 
 
 def classify_path(path: str) -> PathInfo | None:
-    """What a path is for by its shape alone; None where this program writes no such path."""
+    """Return a path's role and owner, or None if the renderer never writes such a path."""
     parts = path.split("/")
     if len(parts) == 1:
         return _SHARED.get(path)
@@ -154,8 +160,8 @@ def _role_in_pair(pair: PairRef, path: str) -> FileRole | None:
 
 
 def _is_named_for(pair: PairRef, name: str) -> bool:
-    """Whether an ActorTemplate's name is one that the pair's boundaries get (DESIGN 12)."""
+    """Return whether an ActorTemplate name has this pair's prefix and a hash suffix."""
     prefix = f"{pair.template}-{pair.harness}"[:_MAX_PREFIX_LENGTH].rstrip("-.")
-    # Some generations have no dots in names.
+    # Some targets replace dots in names with hyphens.
     has_prefix = name.startswith((f"{prefix}-", f"{prefix}-".replace(".", "-")))
     return has_prefix and _HASH.fullmatch(name, len(name) - 13) is not None

@@ -1,7 +1,4 @@
-"""The objects that GitOps tools apply: a manifest as it is, or the ConfigMap that carries a pair.
-
-Every file that the output folder should hold, by what it is for.
-"""
+"""Compute the complete set of files that the output directory should contain."""
 
 from __future__ import annotations
 
@@ -35,18 +32,27 @@ CONFIG_MAP: Final = "ConfigMap"
 ACTOR_TEMPLATE: Final = "ActorTemplate"
 
 HEADER: Final = "# Written by kagent-render: edits are replaced.\n"
-"""The first line of each file that serves several pairs, by which it is known as ours."""
+"""The first line of generated shared files. It marks them as safe to delete when they become obsolete."""
 
 LOCK_MERGE_DRIVER: Final = "kagent-render"
-"""The name of Git's merge driver for locks; Git merges them as text where none is configured."""
+"""The name of the Git merge driver for locks. If it is not installed, Git merges locks as text."""
 
 PACKAGED_ATTRIBUTES: Final = f"*/*/*/{KUSTOMIZATION} merge\n"
-"""... and where ConfigMaps carry pairs: a file that stands twice in a union is one that kustomize refuses."""
+"""Disables union merges for packaged pairs, because kustomize rejects a file that is listed twice."""
+
+# Reviewers read the locks, so only manifests are marked as generated. Union merges keep the kustomization
+# entries that both branches added.
+ATTRIBUTES_TEXT: Final = f"""{HEADER}.gitattributes text eol=lf
+*.yaml text eol=lf
+**/actortemplates/*.yaml linguist-generated
+{KUSTOMIZATION} merge=union
+{LOCK} -linguist-generated merge={LOCK_MERGE_DRIVER}
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class AppliedObject:
-    """One object of a pair; `path` is the file below the output folder that makes kustomize yield it."""
+    """An object that a GitOps tool applies. `path` is the output file that defines it."""
 
     pair: PairRef
     name: str
@@ -55,33 +61,25 @@ class AppliedObject:
 
     @property
     def kind(self) -> str:
-        """The object's kind."""
+        """The object's Kubernetes kind."""
         return CONFIG_MAP if isinstance(self.content, PairConfigMap) else ACTOR_TEMPLATE
 
     @property
     def text(self) -> bytes:
-        """The object as YAML: a manifest byte for byte, a ConfigMap in canonical form."""
+        """The object as YAML."""
         return self.content.text if isinstance(self.content, PairConfigMap) else self.content
-
-
-# Locks are what a reviewer reads. A union of kustomizations keeps what both branches added.
-ATTRIBUTES_TEXT: Final = f"""{HEADER}.gitattributes text eol=lf
-*.yaml text eol=lf
-**/actortemplates/*.yaml linguist-generated
-{KUSTOMIZATION} merge=union
-{layout.LOCK} -linguist-generated merge={LOCK_MERGE_DRIVER}
-"""
-"""What Git is told of the output folder."""
 
 
 @dataclass(frozen=True, slots=True)
 class PairOutput:
-    """The files of a pair that prepared; manifests by ActorTemplate name.
+    """The rendered files of one pair.
 
-    `retained` are manifests of earlier revisions as they are, newest first; a pair that is gone may have them
-    without a lock. `carried` is set for a target whose manifests no GitOps tool can apply: a ConfigMap holds
-    lock and manifests instead. `foreign` are names among `retained` that another generation wrote: they stay,
-    and are in no kustomization.
+    Attributes:
+        lock: None for a deleted pair whose manifests are still in use.
+        manifests: Current manifests, keyed by ActorTemplate name.
+        retained: Manifests from earlier revisions, newest first.
+        packaged: Whether the files are delivered to the cluster in a ConfigMap.
+        other_target: Retained manifests that were rendered for a different target. They are not applied.
     """
 
     pair: PairRef
@@ -93,12 +91,12 @@ class PairOutput:
 
     @property
     def resource_names(self) -> list[str]:
-        """The names of the ActorTemplates that are objects of a kustomization, sorted."""
+        """The sorted names of the ActorTemplates that the kustomization lists as resources."""
         return [] if self.packaged else sorted({*self.manifests, *self.retained} - self.other_target)
 
     @property
     def config_map(self) -> PairConfigMap | None:
-        """The ConfigMap that carries the pair; None where none does, or there is nothing to carry."""
+        """The pair's ConfigMap, or None if the pair is not packaged or has no files to package."""
         if not self.packaged:
             return None
         config_map = package_pair(self.pair, self.lock, self.manifests, self.retained, self.other_target)
@@ -107,7 +105,7 @@ class PairOutput:
 
 @dataclass(frozen=True, slots=True)
 class AgentOutput:
-    """The files of a PlatformAgent's Component by name: lock, kustomization and `COMPONENT_FILES`."""
+    """The rendered files of one PlatformAgent, keyed by file name."""
 
     agent: PlatformAgentRef
     files: Mapping[str, bytes]
@@ -115,9 +113,11 @@ class AgentOutput:
 
 @dataclass(frozen=True, slots=True)
 class OutputPlan:
-    """Path to content of everything that should exist; `kept` pairs and agents keep what they have.
+    """The desired contents of the output directory, keyed by path and grouped in write order.
 
-    `applied` are the objects that `kubectl kustomize` would give, sorted by pair and name.
+    Attributes:
+        kept: Pairs and PlatformAgents whose existing files must be left unchanged.
+        applied: The objects that `kubectl kustomize` would print, sorted by pair and name.
     """
 
     manifests: Mapping[str, bytes]
@@ -141,12 +141,16 @@ def plan_output(
     *,
     packaged: bool = False,
 ) -> OutputPlan:
-    """The plan for the pairs and `agents` that prepared and those that stay as they are.
+    """Plan the output directory, adding kustomizations and `.gitattributes` to the rendered files.
 
-    `kept` are those that failed and were written before; pairs among them stay listed. Without any nothing
-    should exist. No kustomization lists an agent's Component: it is for who patches the operator's objects.
-    `carried` says of the target what a pair that was prepared says of itself.
-    Raises ValueError at a pair, agent or ActorTemplate whose name cannot be a path.
+    Args:
+        prepared: The pairs that compiled.
+        kept: Pairs and PlatformAgents that failed but have earlier output, which stays in place.
+        agents: The PlatformAgents that compiled. Users add these Components to their own kustomizations.
+        packaged: Whether the target uses ConfigMap packaging. This matters only if no pair compiled.
+
+    Raises:
+        ValueError: A name cannot be used in a path.
     """
     outputs = sorted(prepared, key=lambda output: output.pair)
     components = sorted(agents, key=lambda output: output.agent)
@@ -180,12 +184,11 @@ def plan_output(
 
 
 def attributes_text(*, packaged: bool) -> bytes:
-    """The attributes of an output folder; `carried` where ConfigMaps carry its pairs."""
+    """Return the contents of the output directory's `.gitattributes`."""
     return (ATTRIBUTES_TEXT + (PACKAGED_ATTRIBUTES if packaged else "")).encode()
 
 
 def _applied_objects(output: PairOutput) -> Iterator[AppliedObject]:
-    """What the kustomization of a pair yields."""
     pair, config_map = output.pair, output.config_map
     if config_map is not None:
         yield AppliedObject(pair, config_map.name, f"{pair_directory(pair)}/{KUSTOMIZATION}", config_map)
@@ -195,7 +198,6 @@ def _applied_objects(output: PairOutput) -> Iterator[AppliedObject]:
 
 
 def _component_files(agents: Iterable[AgentOutput], names: Iterable[str]) -> dict[str, bytes]:
-    """Those of the agents' files that have one of the `names`."""
     wanted = tuple(names)
     return {
         f"{agent_directory(output.agent)}/{name}": content
@@ -206,12 +208,12 @@ def _component_files(agents: Iterable[AgentOutput], names: Iterable[str]) -> dic
 
 
 def kustomization_text(resources: Iterable[str]) -> str:
-    """A kustomization that lists `resources`, one a line and sorted."""
+    """Return a kustomization that lists `resources` in sorted order."""
     return _kustomization({"resources": sorted(resources)})
 
 
 def generator_kustomization_text(generator: Mapping[str, Any]) -> str:
-    """A kustomization that makes the one ConfigMap which the `generator` describes."""
+    """Return a kustomization with a single `configMapGenerator` entry."""
     return _kustomization({"configMapGenerator": [generator]})
 
 
@@ -221,7 +223,7 @@ def _kustomization(parts: Mapping[str, Any]) -> str:
 
 
 def pair_kustomization(output: PairOutput) -> str:
-    """The kustomization of one pair: its manifests, or the ConfigMap that carries them."""
+    """Return a pair's kustomization, which either lists its manifests or generates its ConfigMap."""
     config_map = output.config_map
     return (
         generator_kustomization_text(config_map.generator)
@@ -231,7 +233,7 @@ def pair_kustomization(output: PairOutput) -> str:
 
 
 def _kustomizations(outputs: list[PairOutput], pairs: list[PairRef]) -> dict[str, bytes]:
-    """Of each prepared pair, of each namespace, and of the root."""
+    """Return the pair, namespace and top-level kustomizations, keyed by path."""
     texts = {}
     for output in outputs:
         texts[f"{pair_directory(output.pair)}/{KUSTOMIZATION}"] = pair_kustomization(output)

@@ -1,9 +1,8 @@
-"""How an output folder differs from its plan.
+"""Compare the output directory with a plan, and update it to match.
 
-Writes a plan so that a kill at any point leaves every lock with its manifests.
-
-Manifests come first, then locks, each in one step; then kustomizations from the deepest up, so that none
-ever names a folder that is not there; then what is no longer listed goes. The next run finds the rest.
+Files are replaced atomically and in dependency order: manifests, locks, then kustomizations from the deepest
+up. Deletions come last. If the process is killed, no lock refers to a missing manifest, and the next run
+finishes the work.
 """
 
 from __future__ import annotations
@@ -18,6 +17,7 @@ from kagent_render.output.layout import (
     FileRole,
     classify_path,
     owner_directory,
+    parent_directories,
     temporary_path,
     temporary_target,
 )
@@ -31,18 +31,21 @@ if TYPE_CHECKING:
     from kagent_render.output.plan import OutputPlan
 
 
-BLOCKING: Final = "stands where kagent-render writes a file or a folder"
+BLOCKING: Final = "blocks a path that kagent-render needs to write"
 
-# A folder is known as ours by its lock or its manifests, so these last ones go last.
+# Manifests are removed after locks, so that an interrupted run still recognizes the directory as managed.
 _REMOVAL_ORDER: Final = (FileRole.LOCK, FileRole.KUSTOMIZATION, FileRole.MANIFEST, FileRole.ATTRIBUTES)
 
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """Paths below the output folder, sorted; each in one place.
+    """The differences between an output directory and its plan, as sorted relative paths.
 
-    `orphaned` are files of ours that should be gone, `leftovers` what a killed run left, `foreign` what is
-    not ours and stays, `blocking` what stands where a planned file or its folder should be.
+    Attributes:
+        orphaned: Generated files that are no longer needed.
+        leftovers: Temporary files from an interrupted run.
+        unmanaged: Files that the renderer did not write. They are never deleted.
+        blocking: Entries that occupy the path of a planned file or one of its directories.
     """
 
     missing: tuple[str, ...] = ()
@@ -61,7 +64,7 @@ class Comparison:
 
 
 def compare_output(plan: OutputPlan, output: OutputReader) -> Comparison:
-    """Hold a folder against its plan; only planned files and shared files of ours are read."""
+    """Compare a directory with its plan, reading only planned files and the headers of shared files."""
     entries = sorted(output.entries(), key=lambda entry: entry.path)
     planned = plan.files
     existing = {entry.path for entry in entries if entry.kind is OutputEntryKind.FILE}
@@ -87,15 +90,15 @@ def compare_output(plan: OutputPlan, output: OutputReader) -> Comparison:
 def report_unmanaged(
     comparison: Comparison, output: str, severity: Severity = Severity.ERROR
 ) -> list[Diagnostic]:
-    """One OutputDrift for each thing in the output folder that is not ours; `output` is the folder's path.
+    """Return an OutputDrift diagnostic for each unmanaged or blocking path in the directory `output`.
 
-    What stands in the way is an error; the severity of what merely stands there is the caller's.
+    `severity` applies to unmanaged files. Blocking paths are always errors.
     """
     unmanaged = [
         _report_drift(
             f"{output}/{path}",
-            "is not written by kagent-render",
-            "move it out of the output folder",
+            "is not managed by kagent-render",
+            "move it out of the output directory",
             severity,
         )
         for path in comparison.unmanaged
@@ -105,9 +108,14 @@ def report_unmanaged(
 
 
 def _report_drift(path: str, problem: str, hint: str, severity: Severity = Severity.ERROR) -> Diagnostic:
-    info = SourcePosition(path, 1, 1)
+    position = SourcePosition(path, 1, 1)
     return Diagnostic(
-        Reason.OUTPUT_DRIFT, f"`{path}` {problem}", severity=severity, hint=hint, source=info, sensitive=True
+        Reason.OUTPUT_DRIFT,
+        f"`{path}` {problem}",
+        severity=severity,
+        hint=hint,
+        source=position,
+        sensitive=True,
     )
 
 
@@ -119,7 +127,7 @@ class _Unplanned:
 
 
 def _classify_unplanned(plan: OutputPlan, output: OutputReader, paths: list[str]) -> _Unplanned:
-    """Sort out files that no plan names; a file is ours by its shape and by what stands beside it."""
+    """Classify files that are not in the plan as orphaned, left over or unmanaged."""
     managed = _managed_owners(plan, paths)
     unplanned = _Unplanned([], [], [])
     for path in paths:
@@ -137,7 +145,7 @@ def _classify_unplanned(plan: OutputPlan, output: OutputReader, paths: list[str]
 
 
 def _managed_owners(plan: OutputPlan, paths: Iterable[str]) -> set[Owner]:
-    """Whose folders are ours: planned, or with a lock or a manifest that is named as ours are."""
+    """Return the owners whose directories are planned or already contain a lock or generated manifest."""
     infos = [classify_path(path) for path in (*plan.locks, *paths)]
     owning = (FileRole.LOCK, FileRole.MANIFEST)
     return {info.owner for info in infos if info and info.owner and info.role in owning}
@@ -148,9 +156,9 @@ def _has_content(output: OutputReader, path: str, content: bytes, *, prefix_only
 
 
 def _find_blocking(plan: OutputPlan, planned: dict[str, bytes], entries: list[OutputEntry]) -> Iterator[str]:
-    """A link or device at a planned path, anything at a folder of one, and what is below a planned path."""
+    """Yield entries that conflict with the plan, such as a symlink or file in place of a directory."""
     files = (*planned, *(f"{owner_directory(owner)}/*" for owner in plan.kept))
-    directories = {directory for path in files for directory in _parent_directories(path)}
+    directories = {directory for path in files for directory in parent_directories(path)}
     for entry in entries:
         if entry.kind is OutputEntryKind.FILE and entry.path in planned:
             continue
@@ -159,19 +167,14 @@ def _find_blocking(plan: OutputPlan, planned: dict[str, bytes], entries: list[Ou
         if (
             replaces_file
             or replaces_directory
-            or not planned.keys().isdisjoint(_parent_directories(entry.path))
+            or not planned.keys().isdisjoint(parent_directories(entry.path))
         ):
             yield entry.path
 
 
-def _parent_directories(path: str) -> list[str]:
-    parts = path.split("/")
-    return ["/".join(parts[:length]) for length in range(1, len(parts))]
-
-
 @dataclass(frozen=True, slots=True)
 class WriteResult:
-    """What a run changed, as sorted paths."""
+    """The sorted paths that a write created, changed and removed."""
 
     created: tuple[str, ...]
     changed: tuple[str, ...]
@@ -184,10 +187,11 @@ class WriteResult:
 
 
 def write_plan(plan: OutputPlan, output: OutputDirectory) -> WriteResult:
-    """Make the folder hold what the plan says; only files that differ are written.
+    """Update the directory to match the plan, writing only the files that differ.
 
-    Raises OutputBlockedError before anything is written where something stands in the way, and OutputError at
-    the first failure of the folder itself.
+    Raises:
+        OutputBlockedError: An existing entry blocks a planned path.
+        OutputError: A file operation failed.
     """
     comparison = compare_output(plan, output)
     if comparison.blocking:
@@ -224,10 +228,9 @@ def _removal_order(path: str) -> tuple[int, int, str]:
 
 
 def _remove_directories(removed: Iterable[str], empty: Iterable[str], output: OutputDirectory) -> None:
-    """Remove what became empty, deepest first; Git knows no empty folders, so none of them is anyone's."""
+    """Remove empty directories, deepest first. Git does not track them, so nothing is lost."""
     directories = {*empty}
     for path in (*removed, *empty):
-        parts = path.split("/")
-        directories.update("/".join(parts[:length]) for length in range(1, len(parts)))
+        directories.update(parent_directories(path))
     for directory in sorted(directories, key=_deepest_first):
         output.remove_directory(directory)

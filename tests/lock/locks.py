@@ -67,7 +67,7 @@ def full_lock() -> Lock:
                     {"oci": "r.example/plugin@sha256:" + "b" * 64, "path": "x"},
                     json_digest("tree"),
                     (LockedSkill("two", "", json_digest("2")), LockedSkill("one", "", json_digest("1"))),
-                    LockedPluginManifest("acme", "1.10"),
+                    manifest=LockedPluginManifest("acme", "1.10"),
                 ),
                 LockedArtifact(
                     {"git": {"url": "https://git.example/a.git", "commit": "c" * 40}}, json_digest("t"), ()

@@ -11,7 +11,7 @@ import yaml
 
 from kagent_render.formats.json import json_digest
 from kagent_render.lock.inputs import field_digests
-from kagent_render.lock.io import compute_revision, document_revision, dump_lock, seal_lock, to_document
+from kagent_render.lock.io import document_revision, dump_lock, seal_lock, to_document
 from kagent_render.lock.model import Lock, LockedCapabilities, LockedPrompt, LockSchema
 from tests.lock.locks import full_lock
 
@@ -147,12 +147,12 @@ OTHER_REVISION = {
 def test_what_does_not_change_how_a_pair_runs_keeps_its_revision(changes: dict[str, Any]) -> None:
     changed = dataclasses.replace(LOCK, **changes)
     assert dump_lock(changed) != dump_lock(LOCK)
-    assert compute_revision(changed) == LOCK.revision
+    assert seal_lock(changed).revision == LOCK.revision
 
 
 @pytest.mark.parametrize("changes", OTHER_REVISION.values(), ids=OTHER_REVISION)
 def test_whatever_a_pair_runs_with_changes_its_revision(changes: dict[str, Any]) -> None:
-    assert compute_revision(dataclasses.replace(LOCK, **changes)) != LOCK.revision
+    assert seal_lock(dataclasses.replace(LOCK, **changes)).revision != LOCK.revision
 
 
 def test_the_revision_of_a_document_is_that_of_its_lock() -> None:

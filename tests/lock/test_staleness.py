@@ -88,7 +88,12 @@ def boundaries(adapter: LockedAdapter) -> Change:
 
 
 SETTING = LockedInput(
-    "render.kagent.dev/v1alpha1", "RenderConfig", "kagent-render", json_digest("a"), ("",), "spec.tools.url"
+    "render.kagent.dev/v1alpha1",
+    "RenderConfig",
+    "kagent-render",
+    json_digest("a"),
+    ("",),
+    key="spec.tools.url",
 )
 START = another(SETTING)(full_lock())
 
@@ -161,7 +166,7 @@ CAUSES: dict[str, tuple[Change, list[tuple[str, str, tuple[str, ...]]]]] = {
     ),
     "the target": (replace(target="ateapi/v0.4"), [("RenderConfig", "kagent-render", ("spec", "target"))]),
     "an input that came with an edit": (
-        lambda lock: another(LockedInput("v1", "ConfigMap", "new", json_digest("n"), ("",), "k"))(
+        lambda lock: another(LockedInput("v1", "ConfigMap", "new", json_digest("n"), ("",), key="k"))(
             template("coder", {**TEMPLATE_SPEC, "systemPrompt": "Other."})(lock)
         ),
         [("AgentTemplate", "coder", ("spec", "systemPrompt"))],
