@@ -39,10 +39,8 @@ def main(arguments: list[str] | None = None) -> int:
 def _run_benchmarks(names: list[str], size: Size) -> int:
     exceeded = False
     with temporary_directory() as directory:
-        kind = "memory" if MEMORY in directory.parents else "the temporary directory"
-        print(
-            f"Python {platform.python_version()}, {os.cpu_count()} CPUs, files in {kind}, {size.rounds} rounds"
-        )
+        kind = "files in memory" if MEMORY in directory.parents else "files on disk"
+        print(f"Python {platform.python_version()}, {os.cpu_count()} CPUs, {kind}, {size.rounds} rounds")
         print(f"{'benchmark':54} {'ratio':>6} {'budget':>6}        (baseline)")
         for name in names:
             with tempfile.TemporaryDirectory(dir=directory) as workspace:
@@ -50,7 +48,8 @@ def _run_benchmarks(names: list[str], size: Size) -> int:
                     status = "ok" if result.ratio <= result.budget else "MISSED"
                     exceeded |= result.ratio > result.budget
                     print(
-                        f"{result.name:54} {result.ratio:6.2f} {result.budget:6.2f} {status:6} ({result.baseline})",
+                        f"{result.name:54} {result.ratio:6.2f} {result.budget:6.2f} "
+                        f"{status:6} ({result.baseline})",
                         flush=True,
                     )
     return int(exceeded)

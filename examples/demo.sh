@@ -1,56 +1,63 @@
 #!/usr/bin/env bash
-# Serves a copy of examples/substrate-v0.4 on this machine, and goes through the life of one instance.
-# Its argument is the folder of the programs; `make demo` gives .venv/bin. Nothing is left behind.
+# Render a copy of examples/incident, review a change to it, and run an instance on the local backend.
+# Usage: demo.sh BIN, where BIN is the directory that contains kagent-render and kagent-apply.
 set -euo pipefail
-bin=$(cd "${1:?the folder of kagent-apply}" && pwd)
-example=$(cd "$(dirname "$0")/substrate-v0.4" && pwd)
-folder=$(mktemp -d)
+PATH=$(cd "${1:?usage: demo.sh BIN}" && pwd):$PATH
+examples=$(cd "$(dirname "$0")" && pwd)
+workdir=$(mktemp -d)
 server=""
+export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1 XDG_CACHE_HOME="$workdir/cache"
 
-clean() {
+cleanup() {
   [ -z "$server" ] || { kill "$server" && wait "$server"; } 2>/dev/null || true
-  rm -rf "$folder"
+  rm -rf "$workdir"
 }
-trap clean EXIT
+trap cleanup EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
 
-say() { printf '\n# %s\n' "$*"; }
-ask() {
-  printf '$ kagent-apply %s\n' "$*"
-  "$bin/kagent-apply" "$@"
+heading() { printf '\n# %s\n' "$*"; }
+run() {
+  printf '$ %s\n' "$*"
+  "$@"
 }
-in_git() { env GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1 git -C "$folder/team" "$@"; }
 
-cp -R "$example" "$folder/team"
-in_git init --quiet
-in_git add .
-in_git -c user.name=demo -c user.email=demo@example.com commit --quiet --message "Three agents"
+cp -R "$examples/incident" "$workdir/team"
+cd "$workdir/team"
+rm -r rendered
 
-say "Serving what is committed; with --echo every agent repeats what it is told."
+heading "Compile three agents into locks and ActorTemplates."
+run kagent-render render
+git init --quiet
+git add .
+git -c user.name=demo -c user.email=demo@example.com commit --quiet --message "Add three agents"
+
+heading "Give the coordinator a new tool, render again and review the change."
+git apply "$examples/demo.patch"
+kagent-render render >/dev/null 2>&1
+run kagent-render diff
+
+heading "Serve the committed agents. --echo replaces each runtime image with a built-in stub."
 printf '$ kagent-apply serve --echo\n'
-: >"$folder/log" # there before the server writes it
-"$bin/kagent-apply" serve --echo --repo "$folder/team" --state "$folder/state" --drain 2 \
-  --listen 127.0.0.1:0 --log-format text 2>"$folder/log" &
+: >"$workdir/log" # create it before grep reads it
+kagent-apply serve --echo --state "$workdir/state" --drain 2 --listen 127.0.0.1:0 --log-format text 2>"$workdir/log" &
 server=$!
-until grep -q 'ready on ' "$folder/log"; do
-  kill -0 "$server" 2>/dev/null || { cat "$folder/log" >&2; exit 1; }
+until grep -q 'ready on ' "$workdir/log"; do
+  kill -0 "$server" 2>/dev/null || { cat "$workdir/log" >&2; exit 1; }
   sleep 0.1
 done
-KAGENT_APPLY_SERVER=$(sed -n 's/.*ready on //p' "$folder/log")
+KAGENT_APPLY_SERVER=$(sed -n 's/.*ready on //p' "$workdir/log")
 export KAGENT_APPLY_SERVER
 echo "ready on $KAGENT_APPLY_SERVER"
-ask revisions
+run kagent-apply revisions
 
-say "An instance. The same request again makes no second one."
+heading "Create an instance. Repeating the request returns the same instance."
 agent=(-n agent-team --harness python-runtime --template incident-coordinator)
-ask create "${agent[@]}" --request-id demo | tee "$folder/created"
-ask create "${agent[@]}" --request-id demo | sed -n 1,4p
-id=$(sed -n 's/^id  *//p' "$folder/created")
-ask list -n agent-team
+run kagent-apply create "${agent[@]}" --request-id demo | tee "$workdir/created"
+run kagent-apply create "${agent[@]}" --request-id demo | sed -n 1,4p
+id=$(sed -n 's/^id  *//p' "$workdir/created")
 
-say "Its life."
+heading "Suspend, resume and delete it."
 for operation in suspend resume delete; do
-  ask "$operation" -n agent-team "$id" | grep -e '^\$' -e '^state'
+  run kagent-apply "$operation" -n agent-team "$id" | grep -e '^\$' -e '^state'
 done
-ask list -n agent-team

@@ -1,4 +1,4 @@
-"""The demo runs to its end, shows the life of an instance, and leaves nothing behind however it ends."""
+"""The demo shows a review and an instance's lifecycle, and always cleans up."""
 
 from __future__ import annotations
 
@@ -13,22 +13,23 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import REPOSITORY
+from tests.support import REPOSITORY, find_program
 
 pytestmark = pytest.mark.process
 
-PATIENCE = 120
+TIMEOUT_SECONDS = 120
 PROGRAM = f'#!/bin/sh\nexec "{sys.executable}" -m kagent_apply.cli.main "$@"\n'
 
 
 @contextmanager
 def demo(directory: Path, script: str) -> Iterator[subprocess.Popen[str]]:
-    """The demo with a program, as the leader of a group of processes, as a shell starts it."""
+    """Start the demo in a new process group, with `script` in place of kagent-apply."""
     programs, left = directory / "programs", directory / "left"
     programs.mkdir()
     left.mkdir()
     (programs / "kagent-apply").write_text(script)
     (programs / "kagent-apply").chmod(0o755)
+    (programs / "kagent-render").symlink_to(find_program("kagent-render"))
     command = [str(REPOSITORY / "examples/demo.sh"), str(programs)]
     env = {"PATH": os.environ["PATH"], "PYTHONPATH": str(REPOSITORY), "TMPDIR": str(left)}
     with subprocess.Popen(
@@ -40,13 +41,13 @@ def demo(directory: Path, script: str) -> Iterator[subprocess.Popen[str]]:
             process.kill()
 
 
-def is_gone(running: subprocess.Popen[str], directory: Path) -> bool:
-    """Whether neither a file nor a process is left."""
+def cleaned_up(running: subprocess.Popen[str], directory: Path) -> bool:
+    """Return whether the demo left no files or processes behind."""
     return list((directory / "left").iterdir()) == [] and not is_alive(running.pid)
 
 
 def is_alive(group: int) -> bool:
-    """Whether any process of a group is left."""
+    """Return whether the process group still has members."""
     try:
         os.killpg(group, 0)
     except ProcessLookupError:
@@ -54,16 +55,17 @@ def is_alive(group: int) -> bool:
     return True
 
 
-def test_the_demo_shows_the_life_of_an_instance(tmp_path: Path) -> None:
+def test_demo_shows_a_review_and_a_lifecycle(tmp_path: Path) -> None:
     with demo(tmp_path, PROGRAM) as running:
-        shown, _ = running.communicate(timeout=PATIENCE)
-    assert running.returncode == 0, shown
-    ids = re.findall(r"^id +([0-9a-f-]{36})$", shown, re.MULTILINE)
+        output, _ = running.communicate(timeout=TIMEOUT_SECONDS)
+    assert running.returncode == 0, output
+    assert re.search("widens.*query_logs", output)
+    ids = re.findall(r"^id +([0-9a-f-]{36})$", output, re.MULTILINE)
     assert (len(ids), len(set(ids))) == (2, 1)
-    states = re.findall(r"^state +([A-Z]+)$", shown, re.MULTILINE)
+    states = re.findall(r"^state +([A-Z]+)$", output, re.MULTILINE)
     assert states == ["READY", "READY", "SUSPENDED", "READY", "DELETED"]
-    assert not re.search("error|No such file", shown)
-    assert is_gone(running, tmp_path)
+    assert not re.search("error|No such file", output)
+    assert cleaned_up(running, tmp_path)
 
 
 def test_ctrl_c_ends_the_demo_and_its_server(tmp_path: Path) -> None:
@@ -73,14 +75,14 @@ def test_ctrl_c_ends_the_demo_and_its_server(tmp_path: Path) -> None:
             if line.startswith("ready on "):
                 break
         os.killpg(running.pid, signal.SIGINT)
-        running.communicate(timeout=PATIENCE)
+        running.communicate(timeout=TIMEOUT_SECONDS)
     assert running.returncode == 130
-    assert is_gone(running, tmp_path)
+    assert cleaned_up(running, tmp_path)
 
 
-def test_a_server_that_does_not_start_is_told(tmp_path: Path) -> None:
+def test_server_startup_error_is_shown(tmp_path: Path) -> None:
     with demo(tmp_path, "#!/bin/sh\necho out of order >&2\nexit 2\n") as running:
-        shown, _ = running.communicate(timeout=PATIENCE)
+        output, _ = running.communicate(timeout=TIMEOUT_SECONDS)
     assert running.returncode == 1
-    assert shown.endswith("out of order\n")
-    assert is_gone(running, tmp_path)
+    assert output.endswith("out of order\n")
+    assert cleaned_up(running, tmp_path)

@@ -1,56 +1,60 @@
-"""Links between pages lead somewhere, and the pages that list others leave none out."""
+"""References to the documentation resolve, and generated pages are up to date.
 
-from __future__ import annotations
+`make docs` checks the links between pages.
+"""
 
 import re
-from pathlib import Path
 
+import click
 import pytest
 
-from kagent_apply.cli.main import COMMANDS as APPLY_COMMANDS
-from kagent_render.cli.main import COMMANDS
-from tests.docs.markdown import read_page, sections
+from scripts.cli_reference import PROGRAMS, generate_page, walk_commands
+from tests.docs.markdown import read_page
 from tests.support import REPOSITORY
-from tests.test_architecture import ROOMS
-
-_PAGES = ("README.md", "CHANGELOG.md", *(f"docs/{path.name}" for path in (REPOSITORY / "docs").glob("*.md")))
-_DECISIONS = sorted((REPOSITORY / "docs/decisions").glob("*.md"))
-_LINK = re.compile(r"\]\(([^)#:\s]*)(?:#([^)\s]+))?\)")
 
 
-def _anchors(text: str) -> set[str]:
-    """The anchors that GitHub gives to headings: no punctuation, spaces as dashes."""
-    headings = {title for level in range(1, 5) for title in sections(text, level)}
-    return {re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-") for title in headings}
+@pytest.mark.parametrize("name", ["README.md", "CONTRIBUTING.md", "SECURITY.md", "CHANGELOG.md"])
+def test_links_from_top_level_pages_resolve(name: str) -> None:
+    targets = re.findall(r"\]\(([^)#:]+)[)#]", read_page(name))
+    assert [target for target in targets if not (REPOSITORY / target).exists()] == []
 
 
-@pytest.mark.parametrize("name", [*_PAGES, *(f"docs/decisions/{path.name}" for path in _DECISIONS)])
-def test_no_link_is_broken(name: str) -> None:
-    for target, anchor in _LINK.findall(read_page(name)):
-        found = (REPOSITORY / Path(name).parent / target) if target else REPOSITORY / name
-        assert found.exists(), target
-        if anchor and found.suffix == ".md":
-            assert anchor in _anchors(found.read_text()), f"{target}#{anchor}"
+def test_pages_cited_in_the_source_exist() -> None:
+    cited = {
+        page
+        for path in REPOSITORY.glob("kagent_*/**/*.py")
+        for page in re.findall(r"(?<![\w/])docs/[\w/.-]+\.md", path.read_text())
+    }
+    assert cited
+    assert {page for page in cited if not (REPOSITORY / page).exists()} == set()
 
 
-def test_every_page_is_listed() -> None:
-    listed = {target for target, _ in _LINK.findall(read_page("docs/README.md"))}
-    assert {Path(name).name for name in _PAGES if name.startswith("docs/")} - listed == {"README.md"}
+def test_source_files_cited_in_the_docs_exist() -> None:
+    cited = {
+        name
+        for path in REPOSITORY.glob("docs/**/*.md")
+        for name in re.findall(r"`((?:kagent_\w+|tests)/[\w/.-]+)`", path.read_text())
+    }
+    assert cited
+    assert {name for name in cited if not (REPOSITORY / name).exists()} == set()
 
 
-def test_every_command_leads_to_a_page() -> None:
-    tables = sections(read_page("docs/README.md"), 2)["By command"].split("Of `kagent-apply`")
-    for table, known in zip(tables, (COMMANDS, APPLY_COMMANDS), strict=True):
-        rows = re.findall(r"^\| (`.*?) \|", table, re.MULTILINE)
-        assert sorted(re.findall(r"`([a-z-]+)`", " ".join(rows))) == sorted(known)
+def test_index_lists_every_page() -> None:
+    docs = REPOSITORY / "docs"
+    pages = {path.relative_to(docs).as_posix() for path in docs.glob("*/*.md")}
+    assert pages - set(re.findall(r"\]\((.+?)\)", read_page("docs/index.md"))) == set()
 
 
-def test_the_architecture_has_a_line_for_every_room() -> None:
-    tables = read_page("docs/architecture.md").split("## ")[0].split("| room of `kagent_apply/` |")
-    renders, applies = (re.findall(r"^\| `([a-z]+)` \|", table, re.MULTILINE) for table in tables)
-    assert sorted([*renders, *(f"apply.{room}" for room in applies)]) == sorted(ROOMS)
+@pytest.mark.parametrize("program", PROGRAMS)
+def test_cli_reference_is_up_to_date(program: str) -> None:
+    assert read_page(f"docs/reference/{program}.md") == generate_page(program), "run `make generate`"
 
 
-@pytest.mark.parametrize("path", _DECISIONS, ids=lambda path: path.stem)
-def test_a_decision_begins_with_its_number(path: Path) -> None:
-    assert path.read_text().startswith(f"# {int(path.stem[:3])}. ")
+@pytest.mark.parametrize("program", PROGRAMS)
+def test_every_option_has_help_text(program: str) -> None:
+    assert not [
+        f"{context.command_path} {option.opts}"
+        for context in walk_commands(PROGRAMS[program], program)
+        for option in context.command.params
+        if isinstance(option, click.Option) and not option.help
+    ]

@@ -19,7 +19,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// coreDefinitions adds ConfigMaps to what is known of the schemas of objects.
+// coreDefinitions adds ConfigMaps to the OpenAPI definitions.
 func coreDefinitions(others common.GetOpenAPIDefinitions) common.GetOpenAPIDefinitions {
 	return func(ref common.ReferenceCallback) map[string]common.OpenAPIDefinition {
 		definitions := others(ref)

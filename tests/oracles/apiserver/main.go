@@ -1,7 +1,7 @@
-// Apiserver is a Kubernetes API server for custom resources and ConfigMaps, and its etcd, in one process on the
-// loopback. It keeps its state in the folder that its argument names, writes `kubeconfig` there, says `ready` on standard
-// output, and ends when its standard input does. Only the token in that kubeconfig is let in, and whom flags let in that
-// follow the folder and a port: with these, a server that is started again is the same one.
+// Command apiserver runs etcd and a Kubernetes API server for custom resources and ConfigMaps on loopback.
+// Usage: apiserver DIRECTORY [PORT FLAG...]. It keeps its state and a kubeconfig in DIRECTORY, prints "ready"
+// and exits when stdin is closed. Pass a port and authentication flags to keep the same address and
+// credentials across restarts.
 package main
 
 import (
@@ -32,7 +32,7 @@ import (
 
 const patience = time.Minute
 
-// storage is an etcd of one member, on a port of the loopback that is free.
+// storage starts a single-member etcd on a free loopback port.
 func storage(folder string) (*embed.Etcd, error) {
 	if err := os.MkdirAll(folder, 0o700); err != nil {
 		return nil, err
@@ -58,7 +58,7 @@ func storage(folder string) (*embed.Etcd, error) {
 	}
 }
 
-// nowhere is a kubeconfig of an API server that does not exist: what delegates to one has to have one.
+// nowhere writes a placeholder kubeconfig, which the delegating options require.
 func nowhere(folder string) (string, error) {
 	path := filepath.Join(folder, "nowhere")
 	return path, clientcmd.WriteToFile(*kubeconfig(&rest.Config{Host: "http://127.0.0.1:1"}), path)
@@ -77,7 +77,7 @@ func kubeconfig(client *rest.Config) *api.Config {
 	return config
 }
 
-// configure makes the options of a server that has no other API server behind or before it.
+// configure builds the options of a standalone server.
 func configure(folder, etcd, port string, more []string) (*options.CustomResourceDefinitionsServerOptions, error) {
 	elsewhere, err := nowhere(folder)
 	if err != nil {
@@ -132,18 +132,18 @@ func build(made *options.CustomResourceDefinitionsServerOptions, etcd string) (*
 	if err := installCore(server.GenericAPIServer, etcd); err != nil {
 		return nil, err
 	}
-	tellGroups(server.GenericAPIServer)
+	serveGroups(server.GenericAPIServer)
 	return server.GenericAPIServer, nil
 }
 
-// tellGroups serves the list of API groups at /apis, which in a whole cluster the aggregator does.
-func tellGroups(server *genericserver.GenericAPIServer) {
+// serveGroups serves /apis, which the aggregator does in a full cluster.
+func serveGroups(server *genericserver.GenericAPIServer) {
 	groups := aggregated.WrapAggregatedDiscoveryToHandler(
 		server.DiscoveryGroupManager, server.AggregatedDiscoveryGroupManager, nil)
 	server.Handler.GoRestfulContainer.Add(groups.GenerateWebService("/apis", metav1.APIGroupList{}))
 }
 
-// wait returns when the server is up; its readiness would wait for a core API server too.
+// wait blocks until the server is up. The readiness endpoint would also wait for a core API server.
 func wait(client *rest.Config) error {
 	clients, err := kubernetes.NewForConfig(client)
 	if err != nil {

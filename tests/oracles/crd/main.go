@@ -1,5 +1,5 @@
-// Crd answers, line by line, what a Kubernetes API server would make of a custom resource: the fields that it
-// does not know, the errors of its validation, and the object with nulls dropped and defaults filled in.
+// Command crd validates one custom resource per input line, as a Kubernetes API server does. It prints the
+// unknown fields, the validation errors and the defaulted object.
 package main
 
 import (
@@ -42,7 +42,7 @@ type answer struct {
 	Problem   string         `json:"problem,omitempty"`
 }
 
-// server holds what an API server compiles once for one version of a resource.
+// server contains the compiled validators for one version of a resource.
 type server struct {
 	structural *schema.Structural
 	openapi    validation.SchemaValidator
@@ -101,7 +101,7 @@ func (s *server) admit(object map[string]any) answer {
 	return answer{Errors: faults, Unknown: append([]string{}, unknown...), Defaulted: object}
 }
 
-// blocking tells whether the API server would skip its CEL rules after these errors.
+// blocking reports whether the API server would skip its CEL rules after these errors.
 func blocking(errs field.ErrorList) bool {
 	for _, err := range errs {
 		switch err.Type {

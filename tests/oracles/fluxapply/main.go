@@ -1,5 +1,5 @@
-// Fluxapply applies the manifests of standard input to the API server of a kubeconfig as Flux's
-// kustomize-controller does, with Flux's own package, and says what became of each.
+// Command fluxapply applies manifests from stdin with Flux's server-side apply library and prints the result
+// for each object.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Command gotemplate answers, one JSON object per line, what Go's text/template writes for a prompt.
+// Command gotemplate renders prompts with Go's text/template, one JSON object per line.
 //
 // Without arguments it reads cases from standard input and writes a verdict for each. With the argument
 // "runes" it writes the code point ranges of Go's letters, digits and printable characters instead.
@@ -19,7 +19,7 @@ import (
 // outputLimit is where a render is cut off, in bytes; it is the limit of the engine under test.
 const outputLimit = 1 << 20
 
-// Ctx is the dot of a prompt.
+// Ctx is the template's data (dot).
 type Ctx struct {
 	AgentTemplateName      string
 	AgentTemplateNamespace string
@@ -27,7 +27,7 @@ type Ctx struct {
 	ToolNames              []string
 }
 
-// Case is one prompt with all that its render can see.
+// Case is a template and its inputs.
 type Case struct {
 	Template string            `json:"template"`
 	Context  Ctx               `json:"context"`
@@ -92,7 +92,7 @@ func answer() error {
 	return in.Err()
 }
 
-// ranges are the runs of code points that a predicate holds for, as [first, last] pairs.
+// ranges returns the code points that satisfy a predicate, as [first, last] pairs.
 func ranges(holds func(rune) bool) [][2]rune {
 	var found [][2]rune
 	for r := rune(0); r <= unicode.MaxRune; r++ {

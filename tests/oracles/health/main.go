@@ -1,5 +1,4 @@
-// Health answers, line by line, what a health check says of an object: a script of Argo CD in its Lua, or an
-// expression of Flux in its CEL.
+// Command health evaluates one health check per input line: an Argo CD Lua script or a Flux CEL expression.
 package main
 
 import (
@@ -49,8 +48,8 @@ func toLua(state *lua.LState, value any) lua.LValue {
 	return lua.LNil
 }
 
-// ask runs a script without libraries but the base and tables, as Argo CD does by default.
-func ask(script string, object map[string]any) answer {
+// runLua runs a script with only the base and table libraries, as Argo CD does by default.
+func runLua(script string, object map[string]any) answer {
 	state := lua.NewState(lua.Options{SkipOpenLibs: true})
 	defer state.Close()
 	for name, open := range map[string]lua.LGFunction{
@@ -72,7 +71,7 @@ func ask(script string, object map[string]any) answer {
 	return answer{Status: table.RawGetString("status").String(), Message: table.RawGetString("message").String()}
 }
 
-// evaluate parses and does not compile, since an object may have any fields, as Flux does.
+// evaluate runs a CEL expression without type checking, as Flux does.
 func evaluate(expression string, object map[string]any) answer {
 	env, err := cel.NewEnv(cel.HomogeneousAggregateLiterals(), cel.EagerlyValidateDeclarations(true),
 		cel.DefaultUTCTimeZone(true), cel.CrossTypeNumericComparisons(true), cel.OptionalTypes(),
@@ -109,7 +108,7 @@ func main() {
 			panic(err)
 		}
 		if asked.Lua != "" {
-			_ = answers.Encode(ask(asked.Lua, asked.Object))
+			_ = answers.Encode(runLua(asked.Lua, asked.Object))
 		} else {
 			_ = answers.Encode(evaluate(asked.CEL, asked.Object))
 		}

@@ -1,6 +1,6 @@
-// Command kubeyaml answers, for each question on standard input (an object with base64 `yaml`), what
-// sigs.k8s.io/yaml makes of the text as JSON, or its error. With `config` the text is unmarshalled into a
-// map instead, as a controller reads a field of YAML text, and `text` is that map marshalled again.
+// Command kubeyaml converts YAML to JSON with sigs.k8s.io/yaml. Each request on stdin has a base64 `yaml`
+// field. If `config` is set, the text is unmarshalled into a map instead, as a controller would do, and the
+// response's `text` is that map marshalled again.
 package main
 
 import (
@@ -55,7 +55,7 @@ func read(q question) answer {
 	return answer{JSON: text}
 }
 
-// roundTrip gives the values with an error where only marshalling them fails.
+// roundTrip unmarshals and marshals a config. If only marshalling fails, it still returns the values.
 func roundTrip(q question) answer {
 	var values map[string]any
 	if err := yaml.Unmarshal(q.YAML, &values); err != nil {

@@ -1,9 +1,9 @@
-// Command reports judges what CI systems are given. The first argument says what standard input is:
+// Command reports checks output meant for CI systems. It reads stdin and has two modes:
 //
-//	markdown          GitHub Flavored Markdown, for which the HTML is written that it makes
-//	workflow FOLDER   a GitHub Actions workflow of the repository in FOLDER, whose action it may use as `./`
+//	markdown             convert GitHub Flavored Markdown to HTML
+//	workflow DIRECTORY   lint a GitHub Actions workflow of the repository in DIRECTORY
 //
-// Faults are written to standard output, one a line.
+// Errors are written to stdout, one per line.
 package main
 
 import (
@@ -31,7 +31,7 @@ func main() {
 func judge(arguments []string, text []byte) error {
 	switch {
 	case len(arguments) == 1 && arguments[0] == "markdown":
-		// With raw HTML, as GitHub has it before it filters tags.
+		// Keep raw HTML, as GitHub does before it filters tags.
 		writer := goldmark.New(goldmark.WithExtensions(extension.GFM), goldmark.WithRendererOptions(html.WithUnsafe()))
 		return writer.Convert(text, os.Stdout)
 	case len(arguments) == 2 && arguments[0] == "workflow":

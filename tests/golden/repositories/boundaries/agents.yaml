@@ -1,4 +1,4 @@
-# Shared and Dedicated by turns: three boundaries of one pair, one template at two places.
+# Alternating Shared and Dedicated bindings: one pair with three boundaries and a template used twice.
 apiVersion: kagent.dev/v1alpha2
 kind: Harness
 metadata: {namespace: team, name: runtime}

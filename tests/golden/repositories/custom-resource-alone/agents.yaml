@@ -1,4 +1,4 @@
-# What the custom resource carries and Substrate's own API does not, one agent for each; and a volume, which neither has.
+# One agent per feature that only ate.dev/v1alpha1 supports, and a volume, which no target supports.
 apiVersion: kagent.dev/v1alpha2
 kind: Harness
 metadata: {namespace: team, name: runtime}

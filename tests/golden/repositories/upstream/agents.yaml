@@ -1,4 +1,4 @@
-# The dialect that upstream landed, with every shape of an MCP server.
+# v1alpha3 manifests with every kind of MCP server.
 apiVersion: kagent.dev/v1alpha3
 kind: Harness
 metadata: {namespace: team, name: go-runtime}
