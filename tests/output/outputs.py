@@ -13,6 +13,7 @@ from kagent_render.agentplugin.lock import pin_agent
 from kagent_render.diagnostics.model import PairRef, PlatformAgentRef
 from kagent_render.formats.json import json_digest
 from kagent_render.formats.yaml_writer import dump_yaml
+from kagent_render.fs import OutputEntry, OutputEntryKind, OutputError
 from kagent_render.lock.io import dump_lock, seal_lock
 from kagent_render.lock.retention import RetainedRevision
 from kagent_render.output.layout import KUSTOMIZATION, FileRole, classify_path
@@ -21,7 +22,7 @@ from tests.agentplugin.builders import agent_plugin, compiled_agent, platform_ag
 from tests.lock.locks import boundary, full_lock, template
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterator, Mapping
 
 
 @functools.cache
@@ -136,3 +137,69 @@ def _missing_manifests(files: Mapping[str, bytes], directory: str, lock: dict[st
     retained = [name for revision in lock["retained"] for name in revision["actorTemplates"]]
     gone = [name for name in retained if f"{directory}/actortemplates/{name}.yaml" not in files]
     return broken + [f"{directory} lacks the retained {name}" for name in gone]
+
+
+class InterruptedRunError(Exception):
+    """Raised by MemoryOutput to simulate a killed process."""
+
+
+class MemoryOutput:
+    """An in-memory output directory. It simulates a crash before change number `dies_before`, from 0."""
+
+    def __init__(self, files: Mapping[str, bytes] | None = None, dies_before: int | None = None) -> None:
+        self.files = dict(files or {})
+        self.executable: set[str] = set()
+        self.others: set[OutputEntry] = set()
+        self.changes = 0
+        self.dies_before = dies_before
+
+    def entries(self) -> Iterator[OutputEntry]:
+        yield from map(OutputEntry, self.files)
+        yield from self.others
+
+    def read(self, path: str, limit: int) -> bytes:
+        return self.files[path][:limit]
+
+    def create(self, path: str, data: bytes, *, executable: bool = False) -> None:
+        """Add a file. A simulated crash leaves it half written."""
+        if path in self.files:
+            raise OutputError(path, "exists already")
+        self.files[path] = data[: len(data) // 2]
+        self._count()
+        self.files[path] = data
+        if executable:
+            self.executable.add(path)
+
+    def replace(self, source: str, target: str) -> None:
+        if source not in self.files and self._below(target):
+            raise OutputError(target, "exists already")
+        self._count()
+        for path in self._below(source):
+            moved = target + path[len(source) :]
+            self.files[moved] = self.files.pop(path)
+            if path in self.executable:
+                self.executable.remove(path)
+                self.executable.add(moved)
+
+    def remove(self, path: str) -> None:
+        self._count()
+        del self.files[path]
+
+    def remove_directory(self, path: str) -> bool:
+        self._count()
+        self.others.discard(OutputEntry(path, OutputEntryKind.EMPTY_DIRECTORY))
+        return not any(name.startswith(f"{path}/") for name in self.files)
+
+    def remove_tree(self, path: str) -> None:
+        """Remove a tree one file at a time, so that a simulated crash leaves part of it."""
+        for name in self._below(path):
+            self._count()
+            del self.files[name]
+
+    def _below(self, path: str) -> list[str]:
+        return [name for name in self.files if name == path or name.startswith(f"{path}/")]
+
+    def _count(self) -> None:
+        if self.changes == self.dies_before:
+            raise InterruptedRunError
+        self.changes += 1

@@ -9,10 +9,9 @@ import pytest
 from kagent_render.diagnostics.model import PairRef, PlatformAgentRef
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.fs import OutputEntry, OutputEntryKind
-from kagent_render.output.disk import MemoryOutput
 from kagent_render.output.plan import HEADER, AgentOutput, plan_output
 from kagent_render.output.sync import compare_output, report_unmanaged
-from tests.output.outputs import AFTER, BEFORE, plan_of
+from tests.output.outputs import AFTER, BEFORE, MemoryOutput, plan_of
 
 EMPTY = plan_output([])
 ONE = plan_of(("a", "py", "one", "v1"))

@@ -10,11 +10,19 @@ from hypothesis import strategies as st
 
 from kagent_render.diagnostics.model import PairRef, PlatformAgentRef
 from kagent_render.fs import OutputBlockedError, OutputEntry, OutputEntryKind, OutputError
-from kagent_render.output.disk import InterruptedRunError, MemoryOutput
 from kagent_render.output.layout import COMPONENT_FILES, FileRole, classify_path
 from kagent_render.output.plan import OutputPlan, plan_output
 from kagent_render.output.sync import write_plan
-from tests.output.outputs import AFTER, BEFORE, agent_output, broken_promises, pair_output, plan_of
+from tests.output.outputs import (
+    AFTER,
+    BEFORE,
+    InterruptedRunError,
+    MemoryOutput,
+    agent_output,
+    broken_promises,
+    pair_output,
+    plan_of,
+)
 
 EMPTY = plan_output([])
 

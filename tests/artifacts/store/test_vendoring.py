@@ -30,7 +30,7 @@ from kagent_render.artifacts.vendor import (
     write_store,
 )
 from kagent_render.fs import MemoryFiles
-from kagent_render.output.disk import InterruptedRunError, MemoryOutput
+from tests.output.outputs import InterruptedRunError, MemoryOutput
 
 Wanted = dict[ArtifactSource, Package]
 
