@@ -1,4 +1,7 @@
-"""Reading a folder's files, wherever they are: the protocol, and readers made out of other readers."""
+"""Interfaces for reading project files and writing output, independent of where the files are stored.
+
+This module does no I/O. Readers for the working tree, the Git index and commits are in `source.readers`.
+"""
 
 from __future__ import annotations
 
@@ -14,17 +17,17 @@ if TYPE_CHECKING:
 
 
 MAX_READ_BYTES: Final = 32 * 1024 * 1024
-"""How many bytes of a file are read unless a caller says otherwise."""
+"""Default size limit for reading a file."""
 
 UNRESOLVED_CONFLICT: Final = "has an unresolved merge conflict"
-"""The problem of a path that Git has in several versions."""
+"""`ReadError.problem` for a file with a merge conflict in the Git index."""
 
 STANDARD_INPUT: Final = "<stdin>"
-"""The path of the one file that standard input is."""
+"""Placeholder path for manifests read from standard input."""
 
 
 class ReadError(Exception):
-    """A file or folder that cannot be read; the text says why, in a sentence that starts at the path."""
+    """A file or directory cannot be read. The message is the path followed by `problem`."""
 
     def __init__(self, path: str, problem: str) -> None:
         super().__init__(f"`{path}` {problem}")
@@ -34,45 +37,57 @@ class ReadError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """The files below a folder in byte order of their paths, and the folders that could not be read."""
+    """Sorted file paths, and an error for each directory that could not be listed."""
 
     paths: tuple[str, ...]
     unreadable: tuple[ReadError, ...] = ()
 
 
 class Reader(Protocol):
-    """The files of one root. Paths are relative and use `/`; links are never followed, nor listed."""
+    """Read-only access to a directory tree.
+
+    Paths are relative and use `/`. Symbolic links are never followed or listed.
+    """
 
     def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
-        """Every regular file below `folder`; hidden folders below it only on demand, `without` some folders.
+        """List the regular files under `directory`, recursively.
 
-        Names that are not UTF-8 are left out. A folder that does not exist has no files.
+        Hidden subdirectories are skipped unless `hidden` is set. Directories in `without` and names that are
+        not valid UTF-8 are always skipped. A missing directory yields an empty listing.
         """
         ...
 
     def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
-        """A file's bytes; raises ReadError, also for more than `limit` bytes."""
+        """Return the content of a file.
+
+        Raises:
+            ReadError: The file is missing, unreadable or larger than `limit` bytes.
+        """
         ...
 
     def exists(self, path: str) -> bool:
-        """Whether `path` is a regular file."""
+        """Return whether `path` is a regular file."""
         ...
 
     def mode(self, path: str) -> int | None:
-        """0o755 for an executable file, else 0o644; None where no such file is."""
+        """Return 0o755 for an executable file, 0o644 for any other file, or None if it is missing."""
         ...
 
 
 def split_path(path: str) -> tuple[str, ...]:
-    """A relative path's names; raises ReadError for a path that could lead out of the root."""
+    """Split a relative path into its components.
+
+    Raises:
+        ReadError: The path is not normalized or could escape the root.
+    """
     parts = tuple(path.split("/")) if path else ()
     if any(part in ("", ".", "..") or "\0" in part for part in parts):
-        raise ReadError(path, "is not a path below the root")
+        raise ReadError(path, "is not a valid path inside the root")
     return parts
 
 
 def is_listed(path: str, directory: str, *, hidden: bool, without: Collection[str]) -> bool:
-    """Whether a flat list of all files would show `path` for `Reader.files` with these arguments."""
+    """Return whether `Reader.files` should include `path` when called with these arguments."""
     if directory and not path.startswith(f"{directory}/"):
         return False
     directories = path[len(directory) :].lstrip("/").split("/")[:-1]
@@ -82,7 +97,7 @@ def is_listed(path: str, directory: str, *, hidden: bool, without: Collection[st
 
 
 def check_size(path: str, data: bytes, limit: int) -> bytes:
-    """`data`, unless it is longer than `limit` bytes: then ReadError."""
+    """Return `data`, or raise `ReadError` if it is larger than `limit` bytes."""
     if len(data) > limit:
         raise ReadError(path, f"is larger than {limit:,} bytes")
     return data
@@ -90,13 +105,13 @@ def check_size(path: str, data: bytes, limit: int) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class MemoryFiles:
-    """Files held in memory: the twin of the other readers, for tests and for generated input."""
+    """An in-memory `Reader`, for tests and generated input."""
 
     contents: Mapping[str, bytes]
     executable: frozenset[str] = field(default_factory=frozenset)
 
     def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
-        """Every file below `folder`."""
+        """List the files under `directory`."""
         split_path(directory)
         return Listing(
             tuple(
@@ -107,18 +122,18 @@ class MemoryFiles:
         )
 
     def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
-        """A file's bytes."""
+        """Return the content of a file."""
         split_path(path)
         if path not in self.contents:
             raise ReadError(path, "does not exist")
         return check_size(path, self.contents[path], limit)
 
     def exists(self, path: str) -> bool:
-        """Whether the file is there."""
+        """Return whether the file exists."""
         return path in self.contents
 
     def mode(self, path: str) -> int | None:
-        """The file's mode."""
+        """Return the file mode, or None if the file is missing."""
         if path not in self.contents:
             return None
         return 0o755 if path in self.executable else 0o644
@@ -126,41 +141,38 @@ class MemoryFiles:
 
 @dataclass(frozen=True, slots=True)
 class Subdirectory:
-    """Another reader's folder as a root of its own."""
+    """A `Reader` rooted at a subdirectory of another reader."""
 
     base: Reader
     directory: str
 
     def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
-        """Every file below `folder`."""
+        """List the files under `directory`."""
         start = self._path(directory)
         listing = self.base.files(start, hidden=hidden, without=[self._path(path) for path in without])
         return Listing(
-            tuple(self._own(listing.paths)),
+            tuple(map(self._relative, listing.paths)),
             tuple(ReadError(self._relative(error.path), error.problem) for error in listing.unreadable),
         )
 
     def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
-        """A file's bytes."""
+        """Return the content of a file."""
         try:
             return self.base.read(self._path(path), limit)
         except ReadError as error:
             raise ReadError(path, error.problem) from None
 
     def exists(self, path: str) -> bool:
-        """Whether the file is there."""
+        """Return whether the file exists."""
         return self.base.exists(self._path(path))
 
     def mode(self, path: str) -> int | None:
-        """The file's mode."""
+        """Return the file mode, or None if the file is missing."""
         return self.base.mode(self._path(path))
 
     def _path(self, path: str) -> str:
         split_path(path)
         return "/".join(part for part in (self.directory, path) if part)
-
-    def _own(self, paths: Iterable[str]) -> Iterable[str]:
-        return (self._relative(path) for path in paths)
 
     def _relative(self, path: str) -> str:
         return path.removeprefix(f"{self.directory}/") if self.directory else path
@@ -168,14 +180,17 @@ class Subdirectory:
 
 @dataclass(frozen=True, slots=True)
 class MovedDirectory:
-    """Another reader's files as if its folders `old` were called `new` already: the first that has a file."""
+    """A `Reader` that presents the directories in `old` as a single directory named `new`.
+
+    If several of them contain the same file, the first one wins.
+    """
 
     base: Reader
     old: tuple[str, ...]
     new: str
 
     def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
-        """Every file below `folder`; the moved folders' where that is asked for."""
+        """List the files under `directory`, merging the listings of the moved directories."""
         if not self._is_moved(directory):
             return self.base.files(directory, hidden=hidden, without=without)
         paths: set[str] = set()
@@ -188,19 +203,19 @@ class MovedDirectory:
         return Listing(tuple(sorted(paths)), tuple(unreadable))
 
     def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
-        """A file's bytes."""
+        """Return the content of a file."""
         return self.base.read(self._path(path), limit)
 
     def exists(self, path: str) -> bool:
-        """Whether the file is there."""
+        """Return whether the file exists."""
         return self.base.exists(self._path(path))
 
     def mode(self, path: str) -> int | None:
-        """The file's mode."""
+        """Return the file mode, or None if the file is missing."""
         return self.base.mode(self._path(path))
 
     def _path(self, path: str) -> str:
-        """Where a file is in the other reader."""
+        """Map a path to its location in the base reader."""
         if not self._is_moved(path):
             return path
         candidates = [self._old_path(old, path) for old in self.old]
@@ -215,84 +230,61 @@ class MovedDirectory:
 
 @dataclass(frozen=True, slots=True)
 class ExplicitFiles:
-    """Files held in memory as the root's only sources; everything else that is named comes from `base`."""
+    """A `Reader` whose root lists only the given in-memory files.
+
+    Files in `base` can still be read by path, and its subdirectories can still be listed.
+    """
 
     base: Reader
     contents: Mapping[str, bytes]
 
     def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
-        """The given files for the whole root; another folder's files as they are."""
+        """List the in-memory files for the root, or delegate to `base` for a subdirectory."""
         if directory:
             return self.base.files(directory, hidden=hidden, without=without)
         return Listing(tuple(sorted(self.contents)))
 
     def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
-        """A file's bytes."""
+        """Return the content of a file."""
         if path in self.contents:
             return check_size(path, self.contents[path], limit)
         return self.base.read(path, limit)
 
     def exists(self, path: str) -> bool:
-        """Whether the file is there."""
+        """Return whether the file exists."""
         return path in self.contents or self.base.exists(path)
 
     def mode(self, path: str) -> int | None:
-        """The file's mode."""
+        """Return the file mode, or None if the file is missing."""
         return 0o644 if path in self.contents else self.base.mode(path)
 
 
-@dataclass(frozen=True, slots=True)
-class EditedFiles:
-    """Another reader's files, some of them with other bytes."""
-
-    base: Reader
-    contents: Mapping[str, bytes]
-
-    def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
-        """The same files."""
-        return self.base.files(directory, hidden=hidden, without=without)
-
-    def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
-        """A file's bytes."""
-        if path in self.contents:
-            return check_size(path, self.contents[path], limit)
-        return self.base.read(path, limit)
-
-    def exists(self, path: str) -> bool:
-        """Whether the file is there."""
-        return self.base.exists(path)
-
-    def mode(self, path: str) -> int | None:
-        """The file's mode."""
-        return self.base.mode(path)
-
-
 class StandardInput(ExplicitFiles):
-    """Standard input's bytes as the root's one source."""
+    """A `Reader` whose only source file is the data read from standard input."""
 
     def __init__(self, base: Reader, data: bytes) -> None:
         super().__init__(base, {STANDARD_INPUT: data})
 
 
 class OutputEntryKind(Enum):
-    """What stands at a path."""
+    """The type of an entry in the output directory."""
 
     FILE = "file"
-    EMPTY_DIRECTORY = "empty folder"
+    EMPTY_DIRECTORY = "empty directory"
     OTHER = "other"
-    """A symbolic link, a device, or a folder deeper than any of ours."""
+    """A symbolic link, a device, or a directory nested deeper than any generated one."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class OutputEntry:
-    """One thing below the output folder; folders that hold something are not listed."""
+    """An entry in the output directory. Non-empty directories are not listed as entries."""
 
     path: str
     kind: OutputEntryKind = OutputEntryKind.FILE
 
 
 class OutputError(Exception):
-    """The output folder cannot be read or written; the files are whole, old or new."""
+    """The output directory cannot be read or written. No file is left partially written."""
 
     def __init__(self, path: str, problem: str, hint: str | None = None) -> None:
         super().__init__(f"`{path}` {problem}")
@@ -302,37 +294,37 @@ class OutputError(Exception):
 
 
 class OutputBlockedError(OutputError):
-    """A link or something foreign stands in the way of a file; nothing behind it was touched."""
+    """A symbolic link or unmanaged entry occupies a path that must be written."""
 
     @property
     def diagnostic(self) -> Diagnostic:
-        """The same as a fault of the repository."""
+        """The error as an `OutputDrift` diagnostic."""
         return Diagnostic(
             Reason.OUTPUT_DRIFT, str(self), hint=self.hint, source=SourcePosition(self.path, 1, 1)
         )
 
 
 class OutputReader(Protocol):
-    """An output folder to compare with: on disk, in the index or at a commit."""
+    """Read-only access to an output directory on disk, in the Git index or in a commit."""
 
     def entries(self) -> Iterable[OutputEntry]:
-        """Everything below the folder in any order."""
+        """List all entries recursively, in no particular order."""
         ...
 
     def read(self, path: str, limit: int) -> bytes:
-        """The first `limit` bytes of a file."""
+        """Return the first `limit` bytes of a file."""
         ...
 
 
 class OutputDirectory(OutputReader, Protocol):
-    """An output folder to write; every method raises OutputError."""
+    """A writable output directory. All methods raise `OutputError` on failure."""
 
     def create(self, path: str, data: bytes, *, executable: bool = False) -> None:
-        """Write a file that does not exist yet, with the folders above it; on failure it does not exist."""
+        """Create a new file and its parent directories. A failed write leaves no file behind."""
         ...
 
     def replace(self, source: str, target: str) -> None:
-        """Let a file take the place of another in the same folder, in one step; a folder that of nothing."""
+        """Atomically rename an entry within its directory. Only a file can overwrite `target`."""
         ...
 
     def remove(self, path: str) -> None:
@@ -340,9 +332,9 @@ class OutputDirectory(OutputReader, Protocol):
         ...
 
     def remove_directory(self, path: str) -> bool:
-        """Remove a folder if it is there and empty; whether it is gone."""
+        """Remove a directory if it is empty, and return whether it is now absent."""
         ...
 
     def remove_tree(self, path: str) -> None:
-        """Remove whatever is at a path, with all that is below it; links are not followed."""
+        """Remove a path recursively, without following symbolic links."""
         ...

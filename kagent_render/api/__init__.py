@@ -1,1 +1,5 @@
-"""The input kinds: one module per apiVersion, and the hub values that every other room uses."""
+"""Validate manifests and convert them to the version-independent types in `hub`.
+
+Start at `decoding`. The pydantic models of each kind also generate the JSON Schemas and CRDs, so their
+docstrings are user documentation.
+"""

@@ -1,7 +1,4 @@
-"""One environment variable of a container: core/v1 EnvVar, with what the validation of a pod asks of it.
-
-AgentPlugin as kube-agents' custom resource definition has it: `kubeagents.x-k8s.io/v1alpha1`.
-"""
+"""The AgentPlugin model (`kubeagents.x-k8s.io/v1alpha1`), including the core/v1 `EnvVar` type."""
 
 import re
 from collections.abc import Mapping
@@ -34,11 +31,11 @@ _QUANTITY: Final = (
 _ENV_NAME: Final = re.compile("[ -<>-~]+")
 
 ENV_SOURCES: Final = ("configMapKeyRef", "fieldRef", "fileKeyRef", "resourceFieldRef", "secretKeyRef")
-"""The sources of a variable's value, of which there is one."""
+"""The mutually exclusive fields of `valueFrom`."""
 VariableName = Annotated[
     str,
     StringCheck(
-        "the name of a variable must be printable ASCII characters other than `=`",
+        "a variable name must contain only printable ASCII characters other than `=`",
         is_valid=lambda name: _ENV_NAME.fullmatch(name) is not None,
         hint="use letters, digits and `_`",
         schema={"pattern": "^[ -<>-~]+$"},
@@ -47,8 +44,8 @@ VariableName = Annotated[
 
 _DEFAULT_PROFILE_HINT: Final = "remove `targetProfile` to install into the default profile"
 _INVALID_PROFILE: Final = CustomMessage(
-    "the profile must be named with lower-case letters, digits and `-`, beginning with a letter or digit",
-    hint="write the name of the Hermes profile, such as `platform`",
+    "a profile name must contain only lowercase letters, digits and `-`, and must not start with `-`",
+    hint="use the name of the Hermes profile, such as `platform`",
 )
 
 
@@ -63,17 +60,17 @@ Quantity = Annotated[
     Any,
     AfterValidator(_validate_quantity),
     IntOrString(_QUANTITY),
-    CustomMessage("the value must be a quantity", hint="write a number with an optional unit, such as `1Mi`"),
+    CustomMessage("the value must be a quantity", hint="use a number with an optional unit, such as `1Mi`"),
 ]
 
 
 class KeySelector(Reference):
-    """A key of a Secret or ConfigMap of the same namespace."""
+    """A key of a Secret or ConfigMap in the same namespace."""
 
     name: str = ""
     """The object's name."""
     key: str
-    """The key whose value is taken."""
+    """Key to select."""
     optional: bool | None = None
     """Whether the object or its key may be missing."""
 
@@ -84,7 +81,7 @@ class FieldSelector(StrictModel):
     """A field of the pod."""
 
     api_version: str | None = None
-    """The version that the path is of; `v1` unless told."""
+    """API version that `fieldPath` refers to. Defaults to `v1`."""
     field_path: str
     """The field, such as `metadata.name`."""
 
@@ -99,7 +96,7 @@ class FileKeySelector(StrictModel):
     path: str
     """The file's path in the volume."""
     volume_name: str
-    """The volume."""
+    """Name of the volume that contains the file."""
     optional: bool = False
     """Whether the file or its key may be missing."""
 
@@ -107,12 +104,12 @@ class FileKeySelector(StrictModel):
 
 
 class ResourceFieldSelector(StrictModel):
-    """A limit or request of a container."""
+    """A resource limit or request of a container."""
 
     container_name: str | None = None
-    """The container."""
+    """Name of the container."""
     divisor: Quantity | None = None
-    """The unit that the value is given in."""
+    """Unit of the exposed value, such as `1Mi`."""
     resource: str
     """The limit or request, such as `limits.cpu`."""
 
@@ -129,7 +126,7 @@ class EnvVarSource(StrictModel):
     file_key_ref: FileKeySelector | None = None
     """A key of an env file."""
     resource_field_ref: ResourceFieldSelector | None = None
-    """A limit or request of a container."""
+    """A resource limit or request of a container."""
     secret_key_ref: KeySelector | None = None
     """A key of a Secret."""
 
@@ -137,18 +134,18 @@ class EnvVarSource(StrictModel):
 
 
 class EnvVar(StrictModel):
-    """A literal or a source; an empty literal may stand beside a source."""
+    """An environment variable, in the same format as in a Pod."""
 
     name: VariableName
     """The variable's name."""
     value: str | None = None
-    """A literal; this, or `valueFrom`."""
+    """Literal value. Cannot be combined with `valueFrom`."""
     value_from: EnvVarSource | None = None
-    """Where the value comes from; this, or `value`."""
+    """Source of the value. Cannot be combined with a non-empty `value`."""
 
     rules = (
         CrossFieldRule(
-            "`valueFrom` must not be set where `value` is not empty",
+            "`valueFrom` must not be set when `value` is not empty",
             is_valid=lambda block: not (block.get("value") and block.get("valueFrom")),
             reads=("value", "valueFrom"),
             field=("valueFrom",),
@@ -167,7 +164,7 @@ TargetProfile = Annotated[
     _INVALID_PROFILE,
     EmptyAsAbsent("`targetProfile` must not be empty", hint=_DEFAULT_PROFILE_HINT),
     StringCheck(
-        "`targetProfile` must not be `default`, whose home is no profile's directory",
+        "`targetProfile` must not be `default`",
         is_valid=lambda name: name != "default",
         hint=_DEFAULT_PROFILE_HINT,
         cel="self != 'default'",
@@ -177,24 +174,24 @@ TargetProfile = Annotated[
 
 
 class AgentPluginSpec(StrictModel):
-    """An extension of one PlatformAgent."""
+    """A plugin that extends a PlatformAgent."""
 
     agent_ref: Annotated[str, ObjectName()]
-    """The name of the PlatformAgent that is extended."""
+    """Name of the PlatformAgent to extend."""
     image: Annotated[str, Field(max_length=MAX_URL_LENGTH), NoUserinfoInImage]
-    """The image that holds the plugin."""
+    """OCI image that contains the plugin."""
     image_pull_policy: Literal["Always", "Never", "IfNotPresent"] | None = None
-    """When the image is pulled; `IfNotPresent` unless told."""
+    """Image pull policy. Defaults to `IfNotPresent`."""
     target_profile: TargetProfile | None = None
-    """The Hermes profile that the plugin is installed into; the default profile where it is left out."""
+    """Hermes profile to install the plugin into. Omit it to use the default profile."""
     env: Environment | None = None
-    """Variables for the agent's container."""
+    """Environment variables to add to the agent's container."""
     config: Annotated[str, Sensitive(), Multiline()] | None = None
     """YAML text that is merged into the agent's configuration."""
 
 
-def hub_plugin(document: Document, spec: Mapping[str, Any], model: AgentPluginSpec) -> hub.AgentPlugin:
-    """The AgentPlugin of a valid manifest."""
+def convert_plugin(document: Document, spec: Mapping[str, Any], model: AgentPluginSpec) -> hub.AgentPlugin:
+    """Convert a validated AgentPlugin to its hub type."""
     sources = [entry.get("valueFrom") for entry in spec.get("env", ())]
     return hub.AgentPlugin(
         ref=document.ref,
@@ -220,6 +217,6 @@ def _read_generation(value: object) -> int | None:
 
 
 def _read_target_agents(status: object) -> tuple[str, ...]:
-    """The agents that a status names; a status is no input, so that one of another shape names none."""
+    """Read `status.targetAgents`, ignoring malformed values because status is not validated."""
     agents = status.get("targetAgents") if isinstance(status, dict) else None
     return tuple(name for name in agents if isinstance(name, str)) if isinstance(agents, list) else ()

@@ -1,7 +1,4 @@
-"""The parts of an AgentTemplate that both dialects share.
-
-Immutable artifact sources: OCI by digest, a full Git commit, one version of an S3 object.
-"""
+"""AgentTemplate fields that v1alpha2 and v1alpha3 share: prompts, sub-agents and artifact sources."""
 
 import dataclasses
 import re
@@ -45,36 +42,36 @@ HttpUrl = Annotated[
     Field(max_length=MAX_URL_LENGTH, pattern=r"^https?://[^[:space:]]+$"),
     dataclasses.replace(
         NoUserinfo,
-        hint="remove the part before `@`, and store the credentials where Git or the AWS tools find them",
+        hint="remove the part before `@`, and configure Git or AWS credentials instead",
     ),
     CustomMessage(
-        "the address must be an `http://` or `https://` URL without white space",
-        hint="write the whole URL, beginning with `https://`",
+        "the value must be an `http://` or `https://` URL without whitespace",
+        hint="use a full URL that starts with `https://`",
     ),
 ]
 Commit = Annotated[
     str,
     Field(pattern=r"^([0-9a-fA-F]{40}|[0-9a-fA-F]{64})$"),
     CustomMessage(
-        "the Git source must name a full commit",
+        "the Git source must be pinned to a full commit hash",
         hint="set `commit` to the full 40 or 64 hex digits; branches, tags and short hashes can move",
         reason=Reason.SOURCE_NOT_IMMUTABLE,
     ),
 ]
 _UNVERSIONED: Final = CustomMessage(
-    "the S3 source must name one version of its object",
-    hint="set `versionId` to the object's version in a bucket with versioning",
+    "the S3 source must be pinned to an object version",
+    hint="enable versioning on the bucket and set `versionId`",
     reason=Reason.SOURCE_NOT_IMMUTABLE,
 )
-INVALID_BUCKET_MESSAGE: Final = "the bucket must be named by its name, and not by an ARN or a URL"
-INVALID_REGION_MESSAGE: Final = "the region must be the name of a region"
+INVALID_BUCKET_MESSAGE: Final = "`bucket` must be a bucket name, not an ARN or URL"
+INVALID_REGION_MESSAGE: Final = "`region` is not a valid region name"
 Directory = Annotated[
     str,
     Field(max_length=1024),
     StringCheck(
         "`path` must be relative and must not contain `..` segments",
         is_valid=lambda path: not path.startswith("/") and ".." not in path.split("/"),
-        hint="write the directory's path from the artifact's root",
+        hint="use a path relative to the root of the artifact",
         cel="!self.startsWith('/') && !self.split('/').exists(p, p == '..')",
         schema={"not": {"pattern": r"^/|(^|/)\.\.(/|$)"}},
     ),
@@ -82,47 +79,47 @@ Directory = Annotated[
 
 
 class PromptSource(Reference):
-    """A ConfigMap that a prompt template can include, under an alias or its name."""
+    """A ConfigMap whose keys a prompt template can include."""
 
     name: Name
     """The ConfigMap's name."""
     alias: Name | None = None
-    """What `include` calls it; its own name unless told."""
+    """Name to use in `include`. Defaults to the ConfigMap name."""
 
 
 class PromptTemplate(StrictModel):
-    """Makes the system prompt a Go template."""
+    """Settings for rendering the system prompt as a Go template."""
 
     data_sources: Annotated[list[PromptSource], Field(max_length=20), ListMap("name")] | None = None
-    """The ConfigMaps that `include "name/key"` finds."""
+    """ConfigMaps available to `include "name/key"`."""
 
 
 class AgentTool(StrictModel):
-    """Another AgentTemplate as a tool."""
+    """A sub-agent that the parent can call as a tool."""
 
     name: Name
-    """What the parent calls it: a letter, then letters, digits, `-` and `_`."""
+    """Tool name. Must start with a letter and contain only letters, digits, `-` and `_`."""
     description: Name
-    """Tells the parent when to hand over work."""
+    """Description that helps the parent decide when to call this agent."""
     template_ref: LocalReference
-    """The AgentTemplate."""
+    """AgentTemplate that defines the sub-agent."""
     isolation: Literal["Shared", "Dedicated"] = "Shared"
-    """`Shared` runs in the parent's runtime, `Dedicated` in one of its own."""
+    """`Shared` runs the agent in its parent's runtime. `Dedicated` runs it in a separate runtime."""
 
 
 def convert_agent_tool(tool: AgentTool) -> hub.AgentBinding:
-    """The binding to another template."""
+    """Convert a sub-agent entry to its hub type."""
     isolation = hub.Isolation(tool.isolation)
     return hub.AgentBinding(tool.name, tool.description, tool.template_ref.name, isolation)
 
 
 def convert_prompt(text: str | None, key: ConfigMapKey | None) -> str | hub.ConfigMapKeyRef:
-    """The prompt's text, which may be empty, or where it is."""
+    """Return the ConfigMap reference if there is one, or else the inline prompt."""
     return text or "" if key is None else hub.ConfigMapKeyRef(key.name, key.key)
 
 
 def convert_prompt_sources(template: PromptTemplate | None) -> tuple[hub.PromptSource, ...] | None:
-    """The ConfigMaps that a prompt includes; None where the prompt is no template."""
+    """Convert the prompt's data sources. Return None if the prompt is not a template."""
     if template is None:
         return None
     return tuple(hub.PromptSource(source.name, source.alias) for source in template.data_sources or ())
@@ -146,7 +143,7 @@ BucketName = Annotated[
     StringCheck(
         INVALID_BUCKET_MESSAGE,
         is_valid=lambda name: re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]{0,254}", name) is not None,
-        hint="set `bucket` to the name alone, and `endpoint` or `region` to where it is",
+        hint="put only the name in `bucket`, and the location in `endpoint` or `region`",
         schema={"pattern": "^[A-Za-z0-9][A-Za-z0-9._-]{0,254}$"},
     ),
 ]
@@ -155,23 +152,23 @@ Region = Annotated[
     StringCheck(
         INVALID_REGION_MESSAGE,
         is_valid=lambda region: re.fullmatch(r"[a-z0-9-]{0,63}", region) is not None,
-        hint="write it as `eu-west-1`; another server is named by `endpoint`",
+        hint="use a name such as `eu-west-1`; set `endpoint` for a custom server",
         schema={"pattern": "^[a-z0-9-]{0,63}$"},
     ),
 ]
 
 
 class GitArtifact(StrictModel):
-    """Content at a full Git commit."""
+    """A Git repository at a specific commit."""
 
     url: HttpUrl
-    """The repository, `https://…`."""
+    """HTTP or HTTPS URL of the repository."""
     commit: Commit
-    """All 40 or 64 hex digits: a branch, a tag or a short hash can move."""
+    """Full commit hash of 40 or 64 hex digits. Branches and tags are not allowed."""
 
 
 class S3Object(StrictModel):
-    """One version of one S3 object; the service is found by its region where no endpoint is given."""
+    """A specific version of an S3 object."""
 
     bucket: BucketName
     """The bucket's name."""
@@ -180,56 +177,56 @@ class S3Object(StrictModel):
     version_id: VersionId
     """The version of the object."""
     endpoint: HttpUrl | None = None
-    """The server, `https://…`; AWS in `region` where it is left out."""
+    """URL of the S3 service. Defaults to the project's `artifacts.s3.endpoint`, then to AWS."""
     region: Region | None = None
     """The region, such as `eu-central-1`."""
 
 
 class S3ObjectWithEndpoint(S3Object):
-    """One version of one S3 object at a named endpoint."""
+    """A specific version of an S3 object, with a required endpoint."""
 
     endpoint: HttpUrl
-    """The server, `https://…`."""
+    """URL of the S3 service."""
 
 
 class Bucket(StrictModel):
-    """An object store; S3 is the only one."""
+    """An archive in object storage. Only S3 is supported."""
 
     s3: S3Object
-    """The object and its version."""
+    """Location of the archive in S3."""
 
 
 class BucketWithEndpoint(Bucket):
-    """An object store with an endpoint; S3 is the only one."""
+    """An archive in object storage, with a required endpoint. Only S3 is supported."""
 
     s3: S3ObjectWithEndpoint
-    """The object, its version and the server."""
+    """Location of the archive in S3."""
 
 
 class ArtifactSource(StrictModel):
-    """One immutable artifact and a directory inside it, in `v1alpha2`."""
+    """An immutable artifact in `v1alpha2`. Set exactly one of `oci`, `git` and `bucket`."""
 
     oci: OciReference | None = None
-    """An OCI artifact by digest: `REFERENCE@sha256:…`."""
+    """OCI reference pinned by digest: `REFERENCE@sha256:…`."""
     git: GitArtifact | None = None
-    """A repository at a commit."""
+    """A Git repository at a specific commit."""
     bucket: Bucket | None = None
-    """An object in a bucket."""
+    """An archive in object storage."""
     path: Directory | None = None
-    """The folder inside it, relative and without `..`."""
+    """Directory within the artifact. Must be relative and must not contain `..`."""
 
     rules = (exactly_one("oci", "git", "bucket"),)
 
 
 class ArtifactSourceWithEndpoint(ArtifactSource):
-    """One immutable artifact and a directory inside it, in `v1alpha3`: S3 needs an endpoint."""
+    """An immutable artifact in `v1alpha3`, which requires an endpoint for S3."""
 
     bucket: BucketWithEndpoint | None = None
-    """An object in a bucket."""
+    """An archive in object storage."""
 
 
 def convert_source(source: ArtifactSource) -> hub.ArtifactSource:
-    """The source with its path in one spelling; `source` has passed its rules."""
+    """Convert a validated source to its hub type and normalize its path."""
     path = "/".join(segment for segment in (source.path or "").split("/") if segment not in ("", "."))
     return hub.ArtifactSource(_convert_origin(source), path)
 

@@ -1,8 +1,7 @@
-"""What the edge models are made of: strict blocks, and the constraints that pydantic has no word for.
+"""Base classes, validation rules and field types shared by the manifest models.
 
-The constraints on addresses that manifests hold.
-
-The TLS settings that model endpoints and MCP servers share.
+The small dataclasses are markers for `typing.Annotated`. They are read by the validator and by the schema
+generators, so each constraint is declared only once.
 """
 
 from __future__ import annotations
@@ -21,10 +20,7 @@ from kagent_render.api import hub
 from kagent_render.api.syntax import USERINFO_PATTERN, has_userinfo
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import format_choices
-
-MAX_SAFE_INTEGER: Final = 2**53
-"""The largest integer that RFC 8785 hashes exactly."""
-
+from kagent_render.formats.json import MAX_SAFE_INTEGER
 
 Name = Annotated[str, Field(min_length=1)]
 
@@ -34,16 +30,20 @@ _PINNED: Final = "^[^@]*@sha256:[0-9A-Fa-f]*$"
 _NO_USERINFO_CEL: Final = f"!self.matches(r'{USERINFO_PATTERN}')"
 
 MAX_URL_LENGTH: Final = 2048
-"""How long an address may be, in characters, so that an API server can tell what the rule costs."""
+"""URL length limit. The API server needs one to estimate the cost of CEL rules."""
 
 
 @dataclass(frozen=True, slots=True)
 class CrossFieldRule:
-    """A rule across the fields of one block; `holds` reads the block after defaulting.
+    """A validation rule that involves several fields of an object.
 
-    `field` leads from the block to the place at fault. The rule is silent while one of the fields that it
-    `reads` is at fault itself. Where the block holds none of the rule's `alternatives`, an unknown key is
-    taken for a misspelt one. `cel` says the same to an API server, the keywords of `schema` to an editor.
+    Attributes:
+        is_valid: Predicate on the raw object, after defaults are applied.
+        reads: The rule is skipped if any of these fields already has an error.
+        field: Path at which to report a violation, relative to the object.
+        alternatives: If none of these fields is set, an unknown field is assumed to be a typo of one.
+        cel: Equivalent CEL expression, for CRDs.
+        schema: Equivalent JSON Schema keywords, for editors.
     """
 
     message: str
@@ -58,9 +58,10 @@ class CrossFieldRule:
 
 @dataclass(frozen=True, slots=True)
 class StringCheck:
-    """A rule for one string, with a message of its own.
+    """A validation rule for a single string.
 
-    The keywords of `schema` say the same to an editor, and to an API server where `cel` does not.
+    `cel` is the equivalent expression for CRDs. `schema` has the equivalent JSON Schema keywords for editors,
+    which CRDs also use if there is no `cel`.
     """
 
     message: str
@@ -74,7 +75,7 @@ class StringCheck:
 
 @dataclass(frozen=True, slots=True)
 class CustomMessage:
-    """What is said, and under which reason, where a field is missing or breaks its own pattern."""
+    """Replaces the generic message for a field that violates its pattern or range."""
 
     message: str
     hint: str
@@ -83,48 +84,48 @@ class CustomMessage:
 
 @dataclass(frozen=True, slots=True)
 class ListMap:
-    """A list whose items are told apart by `key` (`x-kubernetes-list-type: map`)."""
+    """Marks a list whose items have a unique `key` field (`x-kubernetes-list-type: map`)."""
 
     key: str
 
 
 @dataclass(frozen=True, slots=True)
 class ListSet:
-    """A list that holds no value twice (`x-kubernetes-list-type: set`)."""
+    """Marks a list of unique values (`x-kubernetes-list-type: set`)."""
 
 
 @dataclass(frozen=True, slots=True)
 class ListAtomic:
-    """A list that has one owner as a whole (`x-kubernetes-list-type: atomic`)."""
+    """Marks a list that server-side apply replaces as a whole (`x-kubernetes-list-type: atomic`)."""
 
 
 @dataclass(frozen=True, slots=True)
 class IntOrString:
-    """A value that is an integer, or a string of a `pattern` (`x-kubernetes-int-or-string`)."""
+    """Marks a value that is an integer or a string matching `pattern` (`x-kubernetes-int-or-string`)."""
 
     pattern: str
 
 
 @dataclass(frozen=True, slots=True)
 class Format:
-    """How a string or an integer is to be read, by the name that OpenAPI has for it."""
+    """Sets the OpenAPI `format` of a field."""
 
     name: str
 
 
 @dataclass(frozen=True, slots=True)
 class Sensitive:
-    """A field at or below which a literal may be a credential, so that no source line is quoted."""
+    """Marks a field that may contain credentials, so that diagnostics do not quote it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Multiline:
-    """A string of many lines, whose writer may have left out the `|` that makes it one."""
+    """Marks a multi-line string, so that a type error suggests adding the missing `|`."""
 
 
 @dataclass(frozen=True, slots=True)
 class EmptyAsAbsent:
-    """A string that must not be empty to an API server, and is absent to what reads it: told, not broken."""
+    """Marks a field whose empty string is reported as an error and then treated as unset."""
 
     message: str
     hint: str
@@ -132,15 +133,14 @@ class EmptyAsAbsent:
 
 @dataclass(frozen=True, slots=True)
 class ObjectName:
-    """A string that names another object, where a manifest may try to name its namespace too."""
+    """Marks a string that names another object, so that cross-namespace references can be detected."""
 
 
 class StrictModel(BaseModel):
-    """One object of a manifest: nothing is coerced and no unknown field is accepted.
+    """Base class for manifest objects. It rejects unknown fields and does not coerce types.
 
-    Optional fields without a default are written `T | None`, None meaning absent: explicit nulls are
-    pruned before validation, as an API server does. A text below a field is its help. The fields of an
-    `atomic` block have one owner (`x-kubernetes-map-type: atomic`).
+    Declare optional fields as `T | None`. Explicit nulls are removed before validation, as in Kubernetes.
+    Field docstrings become schema descriptions. `atomic` sets `x-kubernetes-map-type: atomic`.
     """
 
     model_config = ConfigDict(
@@ -151,13 +151,13 @@ class StrictModel(BaseModel):
 
 
 class OpenModel(StrictModel):
-    """One object of which some fields are known here: those are judged, the others are kept as they are."""
+    """Base class for objects that validate known fields and allow unknown ones."""
 
     model_config = ConfigDict(extra="ignore")
 
 
 class Reference(StrictModel):
-    """A block that names another object of the same namespace."""
+    """Base class for references to an object in the same namespace."""
 
 
 Integer = Annotated[int, Field(ge=-MAX_SAFE_INTEGER, le=MAX_SAFE_INTEGER)]
@@ -165,29 +165,29 @@ Positive = Annotated[int, Field(ge=1, le=MAX_SAFE_INTEGER)]
 
 
 class LocalReference(Reference):
-    """An object of the same namespace, by name."""
+    """A reference to an object in the same namespace."""
 
     name: Name
     """The object's name."""
 
 
 class ConfigMapKey(Reference):
-    """A key of a ConfigMap of the same namespace."""
+    """A key of a ConfigMap in the same namespace."""
 
     name: Name
     """The ConfigMap's name."""
     key: Name
-    """The key whose text is taken."""
+    """Key to select."""
 
 
 def exactly_one(*names: str) -> CrossFieldRule:
-    """The rule that one and only one of the fields `names` is present."""
+    """Build a rule that requires exactly one of the given fields."""
     choices = format_choices(names)
     return CrossFieldRule(
         message=f"exactly one of {choices} must be specified",
         is_valid=lambda block: sum(name in block for name in names) == 1,
         reads=(),
-        hint=f"keep one of {choices}",
+        hint=f"keep only one of {choices}",
         alternatives=names,
         cel=" + ".join(f"(has(self.{name}) ? 1 : 0)" for name in names) + " == 1",
         schema={"oneOf": [{"required": [name]} for name in names]},
@@ -195,7 +195,7 @@ def exactly_one(*names: str) -> CrossFieldRule:
 
 
 def at_most_one(first: str, second: str) -> CrossFieldRule:
-    """The rule that the fields `first` and `second` exclude each other."""
+    """Build a rule that makes two fields mutually exclusive."""
     return CrossFieldRule(
         message=f"`{first}` and `{second}` are mutually exclusive",
         is_valid=lambda block: not (first in block and second in block),
@@ -211,15 +211,15 @@ def _image_has_no_userinfo(reference: str) -> bool:
 
 
 NoUserinfo: Final = StringCheck(
-    message="the address must not contain user information",
+    message="the URL must not contain a username or password",
     is_valid=lambda address: not has_userinfo(address),
-    hint="remove the part before `@` and refer to a credential instead",
+    hint="remove the part before `@` and reference a Secret instead",
     sensitive=True,
     cel=_NO_USERINFO_CEL,
     schema={"not": {"pattern": USERINFO_PATTERN}},
 )
 NoUserinfoInImage: Final = StringCheck(
-    message="the image reference must not contain user information",
+    message="the image reference must not contain a username or password",
     is_valid=_image_has_no_userinfo,
     hint="remove the part before `@` and configure registry credentials instead",
     sensitive=True,
@@ -227,26 +227,26 @@ NoUserinfoInImage: Final = StringCheck(
     schema={"anyOf": [{"pattern": _PINNED}, {"not": {"pattern": USERINFO_PATTERN}}]},
 )
 NoUserinfoInPinnedImage: Final = dataclasses.replace(NoUserinfoInImage, cel=None, schema={})
-"""The same beside the pattern of an image by digest, which lets no other `@` pass."""
+"""Variant without schema keywords, for fields whose digest pattern already forbids a second `@`."""
 
 Url = Annotated[str, NoUserinfo]
 
 
 class TlsConfig(StrictModel):
-    """How a server's certificate is verified; empty strings count as unset."""
+    """Settings for verifying a server certificate. Empty strings are treated as unset."""
 
     disable_verify: bool = False
-    """Trusts any certificate."""
+    """Whether to skip certificate verification."""
     ca_cert_secret_ref: Annotated[str, ObjectName()] | None = None
-    """The Secret that holds the authority's certificate."""
+    """Name of the Secret that contains the CA certificate."""
     ca_cert_secret_key: str | None = None
-    """The key of that certificate."""
+    """Key of the CA certificate in the Secret."""
     disable_system_cas: Annotated[bool, Field(alias="disableSystemCAs")] = False
-    """Trusts that authority alone."""
+    """Whether to ignore the system CAs and trust only the given CA."""
 
     rules = (
         CrossFieldRule(
-            "`caCertSecretKey` needs `caCertSecretRef`",
+            "`caCertSecretKey` requires `caCertSecretRef`",
             is_valid=lambda block: not block.get("caCertSecretKey") or bool(block.get("caCertSecretRef")),
             reads=("caCertSecretKey", "caCertSecretRef"),
             field=("caCertSecretRef",),
@@ -255,7 +255,7 @@ class TlsConfig(StrictModel):
             " && (!has(self.caCertSecretRef) || size(self.caCertSecretRef) == 0))",
         ),
         CrossFieldRule(
-            "`caCertSecretRef` needs `caCertSecretKey`",
+            "`caCertSecretRef` requires `caCertSecretKey`",
             is_valid=lambda block: not block.get("caCertSecretRef") or bool(block.get("caCertSecretKey")),
             reads=("caCertSecretKey", "caCertSecretRef"),
             field=("caCertSecretKey",),
@@ -264,7 +264,7 @@ class TlsConfig(StrictModel):
             " && (!has(self.caCertSecretKey) || size(self.caCertSecretKey) == 0))",
         ),
         CrossFieldRule(
-            "`disableSystemCAs` without another trust would refuse every server",
+            "`disableSystemCAs` requires a custom CA or `disableVerify`",
             is_valid=lambda block: (
                 not block["disableSystemCAs"] or block["disableVerify"] or bool(block.get("caCertSecretRef"))
             ),
@@ -279,7 +279,7 @@ class TlsConfig(StrictModel):
 
 
 def convert_tls(tls: TlsConfig | None) -> hub.Tls | None:
-    """The TLS settings, the CA's Secret in one reference."""
+    """Convert TLS settings to their hub type."""
     if tls is None:
         return None
     name, key = tls.ca_cert_secret_ref, tls.ca_cert_secret_key

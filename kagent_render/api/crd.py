@@ -1,12 +1,7 @@
-"""What controllers report of Harnesses, AgentTemplates and AgentPlugins; nothing here reads it.
+"""Generate the CustomResourceDefinitions for Harness, AgentTemplate and AgentPlugin.
 
-CustomResourceDefinitions of the kinds that are ours to define, from their models.
-
-A resource without a conversion webhook has one schema: an API server changes nothing but `apiVersion` between
-two versions, and drops what the stored one does not know. So one version is served and stored, and any other
-is listed with its schema and not served.
-
-The structural schema of an edge model: what an API server enforces (apiextensions.k8s.io/v1).
+Each CRD serves one version; see `docs/design/decisions/crds-serve-one-version.md`. The status models mirror
+upstream so that controllers can write status. The renderer uses them only to build schemas.
 """
 
 from __future__ import annotations
@@ -46,50 +41,50 @@ _AGE: Final = {"jsonPath": ".metadata.creationTimestamp", "name": "Age", "type":
 
 PLUGIN_NAME: Final = "^[a-z][a-z0-9]*$"
 MAX_PLUGIN_NAME_LENGTH: Final = 56
-"""What the operator can make a folder, a module and a volume of."""
+"""The operator derives a directory, a Python module and a volume name from the plugin name."""
 
 PROTECTION_ANNOTATIONS: Final[Mapping[str, str]] = {
-    # Who deletes the definition of a resource deletes its objects.
+    # Deleting a CRD deletes all of its objects.
     "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
     "kustomize.toolkit.fluxcd.io/prune": "disabled",
-    # Flux makes what is missing, and leaves alone what someone else made.
+    # Flux creates a missing CRD but does not overwrite an existing one.
     "kustomize.toolkit.fluxcd.io/ssa": "IfNotPresent",
 }
-"""Annotations that keep GitOps tools from removing a definition, and Flux from replacing one."""
+"""Annotations that stop GitOps tools from deleting a CRD, and stop Flux from replacing one."""
 
 
 class StatusCondition(StrictModel):
-    """One aspect of the object's state (meta.k8s.io/v1 Condition)."""
+    """A standard Kubernetes status condition."""
 
     type: Annotated[str, Field(max_length=316, pattern=_TYPE)]
-    """The aspect."""
+    """Type of the condition."""
     status: Literal["True", "False", "Unknown"]
-    """Whether it holds."""
+    """Status of the condition."""
     reason: Annotated[str, Field(min_length=1, max_length=1024, pattern=_REASON)]
-    """Why, in one word."""
+    """Machine-readable reason for the last transition."""
     message: Annotated[str, Field(max_length=32768)]
-    """Why, in a sentence."""
+    """Human-readable details about the last transition."""
     last_transition_time: Time
-    """Since when."""
+    """Time at which the status last changed."""
     observed_generation: Annotated[int, Field(ge=0), Format("int64")] | None = None
-    """The generation that it was found for."""
+    """The `metadata.generation` that the condition is based on."""
 
 
 class Capabilities(StrictModel):
-    """What the runtime can do, from a controller's catalog."""
+    """Features that the runtime supports."""
 
     version: Name
-    """The version of the record."""
+    """Version of the capability record."""
     native_agent_tools: bool
-    """Whether agents run in their parent's runtime."""
+    """Whether Shared sub-agents are supported."""
     max_native_agent_depth: Annotated[int, Field(ge=0), Format("int32")]
-    """How deep such agents nest."""
+    """Maximum nesting depth of Shared sub-agents."""
     dedicated_agent_tools: bool
-    """Whether agents of runtimes of their own can be called."""
+    """Whether Dedicated sub-agents are supported."""
     mcp_injection: bool
-    """Whether MCP servers reach the agent."""
+    """Whether agents can use MCP servers."""
     streaming: bool
-    """Whether answers stream."""
+    """Whether responses can be streamed."""
     interruption: bool
     """Whether a run can be interrupted."""
     input_required: bool
@@ -97,70 +92,70 @@ class Capabilities(StrictModel):
     approvals: bool
     """Whether a run can ask for approval."""
     input_modalities: Modalities | None = None
-    """The media types that it takes."""
+    """Supported input media types."""
     output_modalities: Modalities | None = None
-    """The media types that it gives."""
+    """Supported output media types."""
     resume: bool
-    """Whether a suspended agent resumes."""
+    """Whether a suspended agent can be resumed."""
     checkpoint: bool
     """Whether a run can be saved and forked."""
 
 
 class HarnessStatus(StrictModel):
-    """What a controller found out about a Harness."""
+    """Observed state of a Harness."""
 
     observed_generation: Generation | None = None
-    """The generation that was looked at last."""
+    """Most recent generation observed by the controller."""
     capabilities: Capabilities | None = None
-    """What the runtime can do."""
+    """Features that the runtime supports."""
     conditions: Annotated[list[StatusCondition], Field(max_length=8), ListMap("type")] | None = None
-    """The health of the runtime and of what it needs."""
+    """Health of the runtime and its dependencies."""
 
 
 class AgentTemplateHarness(StrictModel):
-    """A pair: the template in one of the Harnesses that admit it."""
+    """State of the template on one Harness."""
 
     harness: Name
-    """The Harness."""
+    """Name of the Harness."""
     desired_revision: Name
-    """The revision of the template as it is now."""
+    """Revision that corresponds to the current spec."""
     latest_successful_revision: Name | None = None
-    """The revision that serves."""
+    """Most recent revision that was prepared successfully."""
     conditions: Annotated[list[StatusCondition], Field(max_length=4), ListMap("type")] | None = None
-    """How far its preparation came."""
+    """Progress of preparing the desired revision."""
 
 
 class AgentTemplateStatus(StrictModel):
-    """What a controller made of an AgentTemplate."""
+    """Observed state of an AgentTemplate."""
 
     observed_generation: Generation | None = None
-    """The generation that was looked at last."""
+    """Most recent generation observed by the controller."""
     harnesses: Annotated[list[AgentTemplateHarness], ListMap("harness")] | None = None
-    """The template's pairs."""
+    """State of the template on each Harness that admits it."""
 
 
 class AgentPluginStatus(StrictModel):
-    """What the operator made of an AgentPlugin."""
+    """Observed state of an AgentPlugin."""
 
     observed_generation: Generation | None = None
-    """The generation that was looked at last."""
+    """Most recent generation observed by the controller."""
     phase: str | None = None
-    """The state in one word."""
+    """Summary of the plugin's state, such as `Ready` or `Degraded`."""
     target_agents: list[str] | None = None
-    """The PlatformAgents that have the plugin."""
+    """PlatformAgents that the plugin is installed in."""
     last_updated: Time | None = None
-    """When the operator looked last."""
+    """Time of the last status update."""
     conditions: Annotated[list[StatusCondition], ListMap("type")] | None = None
-    """The state by aspects."""
+    """Detailed status conditions."""
 
 
 _PLUGIN_NAME_RULES: Final = (
     {
-        "message": "the name of an AgentPlugin must be lower-case letters and digits after a letter",
+        "message": "an AgentPlugin name must start with a letter and use only lowercase letters and digits",
         "rule": f"self.metadata.name.matches('{PLUGIN_NAME}')",
     },
     {
-        "message": f"the name of an AgentPlugin must have at most {MAX_PLUGIN_NAME_LENGTH} characters",
+        "message": f"an AgentPlugin name must have at most {MAX_PLUGIN_NAME_LENGTH} characters",
         "rule": f"self.metadata.name.size() <= {MAX_PLUGIN_NAME_LENGTH}",
     },
 )
@@ -168,7 +163,7 @@ _PLUGIN_NAME_RULES: Final = (
 
 @dataclass(frozen=True, slots=True)
 class CrdInfo:
-    """What a CustomResourceDefinition says beside the schema of `spec`."""
+    """The parts of a CRD that cannot be derived from the model of `spec`."""
 
     group: str
     plural: str
@@ -185,7 +180,7 @@ CRDS: Final[Mapping[str, CrdInfo]] = {
     "AgentPlugin": CrdInfo(
         KUBEAGENTS_GROUP,
         "agentplugins",
-        "An extension of one PlatformAgent, delivered as an image.",
+        "A plugin for a PlatformAgent, packaged as an OCI image.",
         AgentPluginStatus,
         short_names=("ap",),
         columns=(
@@ -199,30 +194,30 @@ CRDS: Final[Mapping[str, CrdInfo]] = {
     "AgentTemplate": CrdInfo(
         "kagent.dev",
         "agenttemplates",
-        "What an agent is: its model, its prompt and its tools.",
+        "An agent's model, prompt and tools.",
         AgentTemplateStatus,
         categories=("kagent",),
     ),
     "Harness": CrdInfo(
         "kagent.dev",
         "harnesses",
-        "What runs agents: a runtime with its image and its infrastructure policy.",
+        "A runtime for agents, with its image and infrastructure settings.",
         HarnessStatus,
         categories=("kagent",),
         columns=(_READY, _AGE),
     ),
 }
-"""The kinds that have a definition here, by name."""
+"""The CRDs that can be generated, by kind."""
 
 
 def list_crd_versions(kind: str) -> list[str]:
-    """The versions of a kind, the newest first."""
+    """List the versions of a kind, newest first."""
     group = CRDS[kind].group
     return sorted((found.rpartition("/")[2] for found in list_api_versions(group, kind)), reverse=True)
 
 
 def build_crd(kind: str, served: str | None = None) -> Schema:
-    """The CustomResourceDefinition of `kind` that serves and stores `served`, else the newest version."""
+    """Build a CRD that serves and stores the version `served`, or the newest version by default."""
     definition, known = CRDS[kind], list_crd_versions(kind)
     chosen = served if served in known else known[0]
     return {
@@ -269,7 +264,7 @@ def _build_object_schema(kind: str, definition: CrdInfo, version: str) -> Schema
         "description": definition.description,
         "type": "object",
         "properties": {
-            "apiVersion": {"description": "The version that the object is written in.", "type": "string"},
+            "apiVersion": {"description": "The API version of the object.", "type": "string"},
             "kind": {"description": "The kind of the object.", "type": "string"},
             "metadata": {"type": "object"},
             "spec": build_structural_schema(spec),
@@ -284,7 +279,7 @@ def _build_object_schema(kind: str, definition: CrdInfo, version: str) -> Schema
 
 
 def build_structural_schema(model: type[StrictModel]) -> Schema:
-    """The schema of a block, its rules in CEL; a rule that has no CEL and no keywords is left out."""
+    """Build the Kubernetes structural schema of a model, with its rules expressed in CEL."""
     return _to_structural(build_model_schema(model))
 
 
@@ -300,7 +295,7 @@ def _to_structural(schema: Schema) -> Schema:
 
 
 def _to_cel_validation(rule: CrossFieldRule | StringCheck) -> Schema:
-    """The rule as an API server has it; it reports what is wrong at the field that we report it at."""
+    """Convert a rule to an entry of `x-kubernetes-validations`."""
     validation: Schema = {"message": rule.message, "rule": rule.cel}
     if isinstance(rule, CrossFieldRule) and rule.field:
         return {"fieldPath": "".join(f".{step}" for step in rule.field), **validation}

@@ -1,4 +1,4 @@
-"""Literals that look like credentials, and where manifests can hold them."""
+"""Detect and redact credentials that are written directly in manifests."""
 
 from __future__ import annotations
 
@@ -60,9 +60,9 @@ _URL_FIELDS: Final = ("baseUrl", "azureEndpoint", "host", "endpoint", "authUrl")
 
 
 def looks_like_credential(name: str, value: str) -> bool:
-    """Whether the literal `value` of the variable or header `name` is probably a credential.
+    """Return whether the value of a variable or header is probably a credential.
 
-    Known shapes count anywhere; randomness counts where the name speaks of a key, token, password or secret.
+    Known token formats always match. A random-looking value matches only if `name` suggests a secret.
     """
     value = value[:_MAX_SCAN_LENGTH]
     if _KNOWN_FORMATS.search(value):
@@ -71,14 +71,14 @@ def looks_like_credential(name: str, value: str) -> bool:
 
 
 def redact_credentials(text: str, replacement: str) -> str:
-    """Text in which all that has a known shape of a credential is replaced; a private key, up to its end."""
+    """Replace tokens in known formats and private key blocks with `replacement`."""
     return _FULL_TOKEN.sub(replacement, _PRIVATE_KEY_BLOCK.sub(replacement, text))
 
 
 def may_be_credential(name: str, value: str) -> bool:
-    """Whether a literal should not be shown: its name may speak of one, or its value is like one.
+    """Return whether a value should be hidden in output.
 
-    This hides more than `looks_like_credential` warns of: a password of a few letters is one all the same.
+    This is broader than `looks_like_credential`: a suspicious name or a random-looking value is enough.
     """
     value = value[:_MAX_SCAN_LENGTH]
     query = parse_qsl(value.partition("?")[2].partition("#")[0])
@@ -90,7 +90,7 @@ def may_be_credential(name: str, value: str) -> bool:
 
 
 def check_credential_literals(document: Document, spec: Mapping[str, Any]) -> Iterator[Diagnostic]:
-    """A warning for every literal of `spec` that looks like a credential; `spec` may be invalid."""
+    """Warn about each value in `spec` that looks like a credential. `spec` does not have to be valid."""
     for field, name, value in _find_literals(document.ref.kind, spec):
         if isinstance(name, str) and isinstance(value, str) and looks_like_credential(name, value):
             yield _build_warning(document, field, document.ref.kind)
@@ -100,7 +100,7 @@ def check_credential_literals(document: Document, spec: Mapping[str, Any]) -> It
 
 
 def contains_credential(name: str, value: object, depth: int = 8) -> bool:
-    """Whether a literal at or below `value` looks like a credential."""
+    """Search a value recursively for credentials. Anything nested beyond `depth` counts as one."""
     if isinstance(value, str):
         return looks_like_credential(name, value)
     if depth == 0:
@@ -130,14 +130,13 @@ def _find_literals(kind: str, spec: Mapping[str, Any]) -> Iterator[tuple[FieldPa
 
 
 def _find_query_parameters(field: FieldPath, address: object) -> Iterator[tuple[FieldPath, object, object]]:
-    """The parameters of an address: a runtime is given them with it."""
     query = address.partition("?")[2].partition("#")[0] if isinstance(address, str) else ""
     for name, value in parse_qsl(query[:_MAX_SCAN_LENGTH]):
         yield field, name, value
 
 
 def _find_credential_line(field: FieldPath, text: object) -> Iterator[tuple[FieldPath, object, object]]:
-    """The first line of a text that has a credential's shape; no name there says more than its shape."""
+    """Yield the first line of a string that contains a token in a known format."""
     lines = text.splitlines() if isinstance(text, str) else ()
     for line in itertools.islice((line for line in lines if looks_like_credential("", line)), 1):
         yield field, "", line
@@ -156,11 +155,11 @@ def _as_mapping(value: object) -> Mapping[str, Any]:
 
 
 _HINTS: Final = {
-    "Harness": "keep the value in a Secret and refer to it with `credentialRef`",
-    "RemoteMCPServer": "keep the value in a Secret and refer to it with `valueFrom`",
-    "ModelConfig": "keep the value in a Secret and refer to it with `apiKeySecret` and `apiKeySecretKey`",
-    "AgentPlugin": "keep the value in a Secret and refer to it with `valueFrom.secretKeyRef` in `env`",
-    "PlatformAgent": "keep the value in a Secret and refer to it with `valueFrom.secretKeyRef`",
+    "Harness": "move the value to a Secret and reference it with `credentialRef`",
+    "RemoteMCPServer": "move the value to a Secret and reference it with `valueFrom`",
+    "ModelConfig": "move the value to a Secret and reference it with `apiKeySecret` and `apiKeySecretKey`",
+    "AgentPlugin": "move the value to a Secret and reference it with `valueFrom.secretKeyRef` in `env`",
+    "PlatformAgent": "move the value to a Secret and reference it with `valueFrom.secretKeyRef`",
 }
 
 
@@ -168,7 +167,7 @@ def _build_warning(document: Document, field: FieldPath, kind: str) -> Diagnosti
     return document.diagnostic(
         Reason.CREDENTIAL_LITERAL,
         field,
-        "the literal looks like a credential",
+        "the value looks like a credential",
         hint=_HINTS[kind],
         severity=Severity.WARNING,
         sensitive=True,
@@ -176,7 +175,7 @@ def _build_warning(document: Document, field: FieldPath, kind: str) -> Diagnosti
 
 
 def _is_random(value: str) -> bool:
-    """Whether `value` is no path, address, placeholder or series of words, and has the entropy of a key."""
+    """Return whether a value has high entropy and is not a path, URL, placeholder or list of words."""
     if (
         len(value) < _MIN_RANDOM_LENGTH
         or any(character.isspace() for character in value)
@@ -189,6 +188,6 @@ def _is_random(value: str) -> bool:
 
 
 def _entropy(value: str) -> float:
-    """The Shannon entropy of `value` in bits per character."""
+    """Return the Shannon entropy in bits per character."""
     counts = Counter(value)
     return -sum(count / len(value) * math.log2(count / len(value)) for count in counts.values())

@@ -1,12 +1,7 @@
-"""The kinds and versions that are read, and where each is described; models load when one is met.
+"""Validate parsed manifests and collect them into an `Inventory`.
 
-From documents to hub values: the kind picks a dialect, the dialect tells what is wrong.
-
-What every manifest needs before its spec is read: a name, a namespace and well-formed labels.
-
-ConfigMaps, and the key names of Secrets and of the resources that make Secrets.
-
-These kinds are not ours, so that a fault in one is told only where something refers to it.
+The pydantic model of each kind is imported on first use, to keep fully cached runs fast. ConfigMaps and
+Secrets may belong to unrelated applications, so their errors are deferred until something references them.
 """
 
 from __future__ import annotations
@@ -29,6 +24,7 @@ from kagent_render.api.hub import (
 )
 from kagent_render.api.syntax import is_dns_label, is_dns_subdomain, is_label_key, is_label_value
 from kagent_render.diagnostics.model import ObjectRef
+from kagent_render.api.validation import validate_document
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import unknown_field_hint
 from kagent_render.source.objects import suggest_kind
@@ -41,7 +37,7 @@ if TYPE_CHECKING:
     from kagent_render.formats.document import Document
 
 
-_PACKAGE: Final = "kagent_render.api"
+
 
 
 ObjectKey = tuple[str, str, str]
@@ -59,10 +55,12 @@ METADATA_FIELDS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class KindVersion:
-    """One version of one kind: the module, its model of `spec`, and its function to the hub.
+    """How to decode one version of a kind.
 
-    `judges_name` is False where an object of any name is decoded, for a later stage to judge it;
-    `reads_annotations` says that annotations count, so that each has to be a string.
+    Attributes:
+        module: The module that defines the model of `spec` and the conversion function.
+        validates_name: False if a later stage validates `metadata.name`.
+        reads_annotations: Whether annotations affect the output and must be validated.
     """
 
     module: str
@@ -74,55 +72,54 @@ class KindVersion:
     @property
     def model(self) -> type[StrictModel]:
         """The model of `spec`."""
-        model: type[StrictModel] = getattr(importlib.import_module(self.module), self.model_name)
+        model: type[StrictModel] = getattr(importlib.import_module(f"{__package__}.{self.module}"), self.model_name)
         return model
 
     def convert(self, document: Document, spec: Mapping[str, Any], validated: StrictModel) -> Resource:
-        """The hub value of a valid object."""
+        """Convert a validated object to its hub type."""
         convert: Callable[[Document, Mapping[str, Any], StrictModel], Resource]
-        convert = getattr(importlib.import_module(self.module), self.convert_name)
+        convert = getattr(importlib.import_module(f"{__package__}.{self.module}"), self.convert_name)
         return convert(document, spec, validated)
 
 
 KIND_VERSIONS: Final[Mapping[tuple[str, str], KindVersion]] = {
-    ("kagent.dev/v1alpha2", "Harness"): KindVersion(f"{_PACKAGE}.v1alpha2", "HarnessSpec", "hub_harness"),
-    ("kagent.dev/v1alpha3", "Harness"): KindVersion(f"{_PACKAGE}.v1alpha3", "HarnessSpec", "hub_harness"),
+    ("kagent.dev/v1alpha2", "Harness"): KindVersion("v1alpha2", "HarnessSpec", "convert_harness"),
+    ("kagent.dev/v1alpha3", "Harness"): KindVersion("v1alpha3", "HarnessSpec", "convert_harness"),
     ("kagent.dev/v1alpha2", "AgentTemplate"): KindVersion(
-        f"{_PACKAGE}.v1alpha2", "AgentTemplateSpec", "hub_template"
+        "v1alpha2", "AgentTemplateSpec", "convert_template"
     ),
     ("kagent.dev/v1alpha3", "AgentTemplate"): KindVersion(
-        f"{_PACKAGE}.v1alpha3", "AgentTemplateSpec", "hub_template"
+        "v1alpha3", "AgentTemplateSpec", "convert_template"
     ),
     ("kagent.dev/v1alpha2", "ModelConfig"): KindVersion(
-        f"{_PACKAGE}.modelconfig", "ModelConfigSpecV1alpha2", "hub_model"
+        "modelconfig", "ModelConfigSpecV1alpha2", "convert_model"
     ),
     ("kagent.dev/v1alpha3", "ModelConfig"): KindVersion(
-        f"{_PACKAGE}.modelconfig", "ModelConfigSpec", "hub_model"
+        "modelconfig", "ModelConfigSpec", "convert_model"
     ),
     ("kagent.dev/v1alpha2", "RemoteMCPServer"): KindVersion(
-        f"{_PACKAGE}.remotemcpserver", "RemoteMCPServerSpec", "hub_server"
+        "mcpserver", "RemoteMCPServerSpec", "convert_remote_server"
     ),
     ("kagent.dev/v1alpha3", "RemoteMCPServer"): KindVersion(
-        f"{_PACKAGE}.remotemcpserver", "RemoteMCPServerSpec", "hub_server"
+        "mcpserver", "RemoteMCPServerSpec", "convert_remote_server"
     ),
-    ("kagent.dev/v1alpha1", "MCPServer"): KindVersion(f"{_PACKAGE}.mcpserver", "McpServerSpec", "hub_server"),
+    ("kagent.dev/v1alpha1", "MCPServer"): KindVersion("mcpserver", "McpServerSpec", "convert_server"),
     ("kubeagents.x-k8s.io/v1alpha1", "AgentPlugin"): KindVersion(
-        f"{_PACKAGE}.agentplugin", "AgentPluginSpec", "hub_plugin", validates_name=False
+        "agentplugin", "AgentPluginSpec", "convert_plugin", validates_name=False
     ),
     ("kubeagents.x-k8s.io/v1alpha1", "PlatformAgent"): KindVersion(
-        f"{_PACKAGE}.platformagent", "PlatformAgentSpec", "hub_agent", reads_annotations=True
+        "platformagent", "PlatformAgentSpec", "convert_agent", reads_annotations=True
     ),
 }
-"""Every dialect by API version and kind."""
+"""Supported kinds, keyed by `(apiVersion, kind)`."""
 
 
 def list_api_versions(group: str, kind: str) -> list[str]:
-    """The supported API versions of `kind` in `group`; empty for a kind that is not ours."""
+    """List the supported API versions of a kind. The list is empty for an unknown kind."""
     return [version for version, name in KIND_VERSIONS if name == kind and version.startswith(f"{group}/")]
 
 
 def _decode_config_map(document: Document) -> ConfigMap | list[Diagnostic]:
-    """The ConfigMap of `document`, or what is wrong with it."""
     data, binary = _read_data_field(document, "data"), _read_data_field(document, "binaryData")
     errors = _check_string_values(document, ("data",), data) + _check_string_values(
         document, ("binaryData",), binary
@@ -133,7 +130,7 @@ def _decode_config_map(document: Document) -> ConfigMap | list[Diagnostic]:
 
 
 def _decode_secret(document: Document) -> Secret | list[Diagnostic]:
-    """The Secret of `document` by its key names, or what is wrong with it; values are never looked at."""
+    """Read the key names of a Secret, without using its values."""
     data, text = _read_data_field(document, "data"), _read_data_field(document, "stringData")
     errors = _check_mapping(document, ("data",), data) + _check_mapping(document, ("stringData",), text)
     if data is None or text is None:
@@ -142,9 +139,9 @@ def _decode_secret(document: Document) -> Secret | list[Diagnostic]:
 
 
 def _decode_external_secret(document: Document) -> Secret | list[Diagnostic]:
-    """The Secret that an ExternalSecret makes; nothing where its keys are known to the provider alone.
+    """Derive the Secret that an ExternalSecret creates, unless only the provider knows its keys.
 
-    The keys of `target.template.data` replace the fetched ones unless its `mergePolicy` is `Merge`.
+    The keys in `target.template.data` replace the fetched keys unless `mergePolicy` is `Merge`.
     """
     spec = _get_mapping(document.value, "spec")
     target = _get_mapping(spec, "target")
@@ -162,7 +159,7 @@ def _decode_external_secret(document: Document) -> Secret | list[Diagnostic]:
 
 
 def _decode_sealed_secret(document: Document) -> Secret:
-    """The Secret that a SealedSecret makes, under the name and namespace of its template."""
+    """Derive the Secret that a SealedSecret creates."""
     spec = _get_mapping(document.value, "spec")
     template = _get_mapping(spec, "template")
     metadata = _get_mapping(template, "metadata")
@@ -172,7 +169,7 @@ def _decode_sealed_secret(document: Document) -> Secret:
 
 
 def _read_data_field(document: Document, key: str) -> dict[str, Any] | None:
-    """The object at `key`, empty where absent; None where something else stands there."""
+    """Return the mapping at `key`, `{}` if it is missing, or None if it has the wrong type."""
     value = document.value.get(key)
     if value is None:
         return {}
@@ -186,7 +183,7 @@ def _check_string_values(
         return _check_mapping(document, field, value)
     message = "a ConfigMap's values must be strings"
     return [
-        document.diagnostic(Reason.INVALID_SPEC, (*field, key), message, hint="write the value in quotes")
+        document.diagnostic(Reason.INVALID_SPEC, (*field, key), message, hint="put the value in quotes")
         for key, item in value.items()
         if not isinstance(item, str)
     ]
@@ -198,7 +195,7 @@ def _check_mapping(document: Document, field: FieldPath, value: object) -> list[
     message = f"`{field[-1]}` must be an object"
     return [
         document.diagnostic(
-            Reason.INVALID_SPEC, field, message, hint="write one line per key", sensitive=True
+            Reason.INVALID_SPEC, field, message, hint="use `key: value` entries", sensitive=True
         )
     ]
 
@@ -233,9 +230,11 @@ _SUPPORTING_DECODERS: Final[
 
 @dataclass(frozen=True, slots=True)
 class DecodedDocument:
-    """What one document gives: a value, nothing for a foreign kind, or faults.
+    """The result of decoding one manifest.
 
-    `foreign` faults are told only where something refers to the object.
+    Attributes:
+        resource: None if the manifest is invalid or its kind is not decoded here.
+        deferred: Whether to report the diagnostics only if another object references this one.
     """
 
     document: Document
@@ -245,7 +244,7 @@ class DecodedDocument:
 
 
 def decode_document(document: Document) -> DecodedDocument:
-    """What one document gives."""
+    """Validate a manifest and convert it to its hub type."""
     ref = document.ref
     read = _SUPPORTING_DECODERS.get((ref.group, ref.kind))
     if read is not None:
@@ -261,19 +260,17 @@ def decode_document(document: Document) -> DecodedDocument:
 
 
 def restore_decoded(document: Document, resource: Resource | None) -> DecodedDocument:
-    """What a document gives that is known to be valid and to give `resource`."""
+    """Rebuild the decoding result of a valid manifest from its cached resource."""
     return DecodedDocument(document, resource, deferred=isinstance(resource, ConfigMap | Secret))
 
 
 def decode_documents(
     documents: Sequence[Document], decode_one: Callable[[Document], DecodedDocument] = decode_document
 ) -> tuple[Inventory, list[Diagnostic]]:
-    """Every object of the kinds that are read, and what is wrong with the documents.
+    """Decode manifests into an inventory, and return it with the diagnostics.
 
-    `decode_one` may know what `decode_document` would give.
-
-    An object that is broken or written twice is only in `Inventory.broken`; the faults of ConfigMaps and
-    Secrets are in `Inventory.unreported`, for whoever meets a reference to one.
+    Invalid and duplicate objects appear only in `Inventory.broken`. Errors in ConfigMaps and Secrets go to
+    `Inventory.deferred_errors`. Pass `decode_one` to use cached results.
     """
     builder = _InventoryBuilder()
     for document in documents:
@@ -285,16 +282,13 @@ def _decode_supporting(
     document: Document, read: Callable[[Document], ConfigMap | Secret | list[Diagnostic]]
 ) -> DecodedDocument:
     if not document.ref.namespace or not document.ref.name:
-        return DecodedDocument(document, None)  # nothing can refer to it
+        return DecodedDocument(document, None)  # it cannot be referenced
     result = read(document)
     if isinstance(result, list):
         return DecodedDocument(document, None, result, deferred=True)
     return DecodedDocument(document, result, deferred=True)
 
 
-def _decode_primary(document: Document, kind_version: KindVersion) -> DecodedDocument:
-    from kagent_render.api.validation import (
-        validate_document,  # pydantic loads with the first object of these kinds
     )
 
     errors = list(
@@ -309,12 +303,12 @@ def _decode_primary(document: Document, kind_version: KindVersion) -> DecodedDoc
 
 
 def _check_misspelled_kind(document: Document) -> list[Diagnostic]:
-    """The fault of a kind that is nearly one of ours; any other kind is another program's."""
+    """Report a likely typo in `kind`. Other unknown kinds are ignored."""
     suggestion = suggest_kind(document.ref.group, document.ref.kind)
     if suggestion is None:
         return []
     message = f"unknown kind `{document.ref.kind}` in the group `{document.ref.group}`"
-    return [document.diagnostic(Reason.UNKNOWN_FIELD, ("kind",), message, hint=f"write `{suggestion}`")]
+    return [document.diagnostic(Reason.UNKNOWN_FIELD, ("kind",), message, hint=f"did you mean `{suggestion}`?")]
 
 
 def _unsupported_version_error(document: Document, supported: list[str]) -> Diagnostic:
@@ -323,13 +317,13 @@ def _unsupported_version_error(document: Document, supported: list[str]) -> Diag
         Reason.UNSUPPORTED_VERSION,
         ("apiVersion",),
         f"this version of `{document.ref.kind}` is not supported",
-        hint=f"write the object as {choices}",
+        hint=f"set `apiVersion` to {choices}",
     )
 
 
 @dataclass(slots=True)
 class _InventoryBuilder:
-    """Decoded documents by identity, while they are gathered."""
+    """Collects decoded manifests and detects duplicates."""
 
     values: dict[ObjectKey, DecodedDocument] = field(default_factory=dict)
     diagnostics: list[Diagnostic] = field(default_factory=list)
@@ -375,13 +369,12 @@ class _InventoryBuilder:
 
 
 def _object_key(decoded: DecodedDocument) -> ObjectKey:
-    """The kind, namespace and name; a Secret's are those of the resource that makes it."""
     ref = decoded.document.ref
     return ref.kind, ref.namespace or "", ref.name or ""
 
 
 def _merge_secrets(secrets: list[Secret]) -> dict[tuple[str, str], Secret]:
-    """Secrets by the name that they end up with; several sources of one Secret add their keys."""
+    """Index Secrets by namespace and name, merging the keys if several manifests create the same one."""
     merged: dict[tuple[str, str], Secret] = {}
     for item in secrets:
         key = (item.namespace, item.name)
@@ -402,16 +395,16 @@ def _duplicate_error(document: Document, first: Document) -> Diagnostic:
         Reason.DUPLICATE_OBJECT,
         name,
         f"{ref.kind} `{ref.namespace}/{ref.name}` is defined twice: at {there} and at {here}",
-        hint="remove or rename one of the two",
+        hint="remove or rename one of them",
     )
 
 
 def _check_envelope(
     document: Document, *, any_name: bool = False, annotations: bool = False
 ) -> Iterator[Diagnostic]:
-    """What is wrong outside `spec` and `status`.
+    """Validate `metadata` and reject unknown top-level fields.
 
-    With `any_name` every string but the empty one is a name; `annotations` are looked at on demand.
+    `any_name` accepts any non-empty name. `annotations` enables validation of annotations.
     """
     yield from _check_metadata(document, any_name=any_name, annotations=annotations)
     for key in document.value:
@@ -445,9 +438,9 @@ def _check_name(
     if value is None or value == "":
         message, hint = f"`metadata.{key}` is required", f"set `metadata.{key}`"
     elif not isinstance(value, str):
-        message, hint = f"`metadata.{key}` must be a string", "write the value in quotes"
+        message, hint = f"`metadata.{key}` must be a string", "put the value in quotes"
     elif not valid(value):
-        message = f"`metadata.{key}` is no valid Kubernetes name"
+        message = f"`metadata.{key}` is not a valid Kubernetes name"
         hint = "use lower-case letters, digits and `-`, and begin and end with a letter or digit"
     else:
         return
@@ -459,16 +452,16 @@ def _check_labels(document: Document, labels: object) -> Iterator[Diagnostic]:
     if labels is None:
         return
     if not isinstance(labels, dict):
-        message, hint = "`metadata.labels` must be an object", "write one `key: value` line per label"
+        message, hint = "`metadata.labels` must be an object", "use `key: value` entries"
         yield document.diagnostic(Reason.INVALID_SPEC, field, message, hint=hint)
         return
     for key, value in labels.items():
         if not isinstance(value, str):
-            message, hint = "a label's value must be a string", "write the value in quotes"
+            message, hint = "a label's value must be a string", "put the value in quotes"
         elif not is_label_key(key):
-            message, hint = "the label's key is no valid Kubernetes label key", "shorten or respell the key"
+            message, hint = "invalid label key", "use at most 63 letters, digits, `-`, `_` and `.` after an optional DNS prefix"
         elif not is_label_value(value):
-            message = "the label's value is no valid Kubernetes label value"
+            message = "invalid label value"
             hint = "use at most 63 letters, digits, `-`, `_` and `.`"
         else:
             continue
@@ -480,10 +473,10 @@ def _check_annotations(document: Document, annotations: object) -> Iterator[Diag
     if annotations is None:
         return
     if not isinstance(annotations, dict):
-        message, hint = "`metadata.annotations` must be an object", "write one `key: value` line for each"
+        message, hint = "`metadata.annotations` must be an object", "use `key: value` entries"
         yield document.diagnostic(Reason.INVALID_SPEC, field, message, hint=hint)
         return
     for key, value in annotations.items():
         if not isinstance(value, str):
-            message, hint = "an annotation's value must be a string", "write the value in quotes"
+            message, hint = "an annotation's value must be a string", "put the value in quotes"
             yield document.diagnostic(Reason.INVALID_SPEC, (*field, key), message, hint=hint)

@@ -1,7 +1,4 @@
-"""Label selectors, as their schema has them and as a controller can evaluate them.
-
-The parts of a Harness that both dialects share.
-"""
+"""Harness fields that v1alpha2 and v1alpha3 share, including label selectors."""
 
 from typing import Annotated, Final
 
@@ -37,7 +34,7 @@ LabelKey = Annotated[
     StringCheck(
         "a label key must be a name of at most 63 characters after an optional DNS prefix",
         is_valid=is_label_key,
-        hint="shorten or respell the key",
+        hint="use a key such as `example.com/runtime`",
         schema={"maxLength": MAX_LABEL_KEY_LENGTH, "pattern": LABEL_KEY},
     ),
 ]
@@ -46,7 +43,7 @@ LabelValue = Annotated[
     StringCheck(
         "a label value must have at most 63 letters, digits, `-`, `_` and `.`",
         is_valid=is_label_value,
-        hint="write a value that a label can have, beginning and ending with a letter or digit",
+        hint="use a valid label value that starts and ends with a letter or digit",
         schema={"maxLength": 63, "pattern": LABEL_VALUE},
     ),
 ]
@@ -57,7 +54,7 @@ PinnedImage = Annotated[
     NoUserinfoInPinnedImage,
     CustomMessage(
         "the image must be pinned by digest",
-        hint="pin by digest: append `@sha256:` and the 64 hex digits of the image's digest",
+        hint="append `@sha256:` and the 64 hex digits of the image's digest",
     ),
 ]
 Location = Annotated[
@@ -65,11 +62,11 @@ Location = Annotated[
     Field(max_length=MAX_URL_LENGTH, pattern=r"^[^[:space:]]+$"),
     NoUserinfo,
     CustomMessage(
-        "the snapshot location must be one word without white space",
-        hint="write the location as a URL, such as `s3://bucket/folder`",
+        "the snapshot location must not be empty or contain whitespace",
+        hint="use a URL such as `s3://bucket/path`",
     ),
 ]
-# A reference whose name an API server defaults to the empty one, which a rule then refuses.
+# Kubernetes defaults a missing reference name to "", so the schema has to require a non-empty one.
 _NAME_REQUIRED: Final = {"required": ["name"], "properties": {"name": {"minLength": 1}}}
 
 Operator = Annotated[
@@ -77,41 +74,41 @@ Operator = Annotated[
     StringCheck(
         "`operator` must be `In`, `NotIn`, `Exists` or `DoesNotExist`",
         is_valid=lambda text: text in _OPERATORS,
-        hint="write one of the four operators, as spelt here",
+        hint="use one of these operators; they are case-sensitive",
         schema={"enum": [*_OPERATORS]},
     ),
 ]
 
 
 class LabelSelectorRequirement(StrictModel):
-    """One expression of a selector, as the schema has it."""
+    """A label selector expression."""
 
     key: str
     """The label's key."""
     operator: str
     """`In`, `NotIn`, `Exists` or `DoesNotExist`."""
     values: list[str] | None = None
-    """The values of `In` and `NotIn`."""
+    """Values for the `In` and `NotIn` operators."""
 
 
 class LabelSelector(StrictModel):
-    """A selector that nothing here evaluates."""
+    """A label selector that the renderer accepts but does not evaluate."""
 
     match_labels: dict[str, str] | None = None
-    """Labels that must all be there with these values."""
+    """Labels that must all match."""
     match_expressions: list[LabelSelectorRequirement] | None = None
-    """Expressions that must all hold."""
+    """Expressions that must all match."""
 
 
 class AdmissionRequirement(StrictModel):
-    """One expression of a selector that can be evaluated (`metav1.LabelSelectorAsSelector`)."""
+    """A label selector expression, validated as in `metav1.LabelSelectorAsSelector`."""
 
     key: LabelKey
     """The label's key."""
     operator: Operator
     """How the label relates to `values`."""
     values: Annotated[list[LabelValue], ListAtomic()] | None = None
-    """What `In` and `NotIn` compare with; the other operators take none."""
+    """Values for `In` and `NotIn`. Must be empty for the other operators."""
 
     rules = (
         CrossFieldRule(
@@ -145,25 +142,25 @@ class AdmissionRequirement(StrictModel):
 
 
 class AdmissionSelector(StrictModel):
-    """The labels that a Harness asks of the AgentTemplates that it admits."""
+    """A label selector for AgentTemplates."""
 
     match_labels: dict[LabelKey, LabelValue] | None = None
-    """Labels that must all be there with these values."""
+    """Labels that must all match."""
     match_expressions: Annotated[list[AdmissionRequirement], ListAtomic()] | None = None
-    """Expressions that must all hold."""
+    """Expressions that must all match."""
 
     atomic = True
 
 
 class Admission(StrictModel):
-    """Which AgentTemplates a Harness admits; an empty selector admits all."""
+    """The AgentTemplates that may run on a Harness."""
 
     selector: AdmissionSelector
-    """Selects AgentTemplates of the namespace by their labels; `{}` selects all."""
+    """Label selector for AgentTemplates in the same namespace. `{}` selects all of them."""
 
 
 def convert_selector(selector: AdmissionSelector) -> hub.LabelSelector:
-    """The selector as requirements, labels first, which are ANDed."""
+    """Convert `matchLabels` and `matchExpressions` to a single list of requirements."""
     labels = [
         hub.LabelRequirement(key, "In", (value,)) for key, value in (selector.match_labels or {}).items()
     ]
@@ -175,38 +172,38 @@ def convert_selector(selector: AdmissionSelector) -> hub.LabelSelector:
 
 
 class Runtime(StrictModel):
-    """The presence of a typed runtime variant, which has no settings."""
+    """An empty object that selects a runtime."""
 
 
 class Workload(StrictModel):
-    """The image of the runtime."""
+    """Container settings of the runtime."""
 
     image: PinnedImage
-    """The image of the runtime, by digest: `REFERENCE@sha256:…`."""
+    """Runtime image, pinned by digest: `REFERENCE@sha256:…`."""
 
 
 class SecretKey(Reference):
-    """A key of a Secret of the same namespace."""
+    """A key of a Secret in the same namespace."""
 
     name: str = ""
     """The Secret's name."""
     key: str
-    """The key whose value is read in the cluster."""
+    """Key to select."""
     optional: bool | None = None
-    """Whether the key may be missing; false unless told."""
+    """Whether the key may be missing. Defaults to false."""
 
     atomic = True
 
 
 class HarnessEnvVar(StrictModel):
-    """One environment variable: a literal or a credential reference."""
+    """An environment variable with a literal value or a Secret reference."""
 
     name: Name
     """The variable's name."""
     value: str | None = None
-    """A literal, which may be empty; this, or `credentialRef`."""
+    """Literal value. Cannot be combined with `credentialRef`."""
     credential_ref: SecretKey | None = None
-    """A key of a Secret; this, or `value`."""
+    """Secret key that contains the value. Cannot be combined with `value`."""
 
     rules = (
         exactly_one("value", "credentialRef"),
@@ -223,7 +220,7 @@ class HarnessEnvVar(StrictModel):
 
 
 class WorkerPoolReference(Reference):
-    """A WorkerPool of the same namespace."""
+    """A reference to a WorkerPool in the same namespace."""
 
     name: str = ""
     """The WorkerPool's name."""
@@ -232,19 +229,19 @@ class WorkerPoolReference(Reference):
 
 
 class SnapshotPolicy(StrictModel):
-    """Where the runtime's snapshots are kept."""
+    """Storage settings for actor snapshots."""
 
     location: Location
-    """Where snapshots go, such as `s3://bucket/folder`."""
+    """Storage URL for snapshots, such as `s3://bucket/path`."""
 
 
 class Substrate(StrictModel):
-    """The infrastructure policy of a Harness."""
+    """Substrate settings of a Harness."""
 
     worker_pool_ref: WorkerPoolReference
     """The WorkerPool that runs the agents."""
     snapshot_policy: SnapshotPolicy
-    """Where their snapshots are kept."""
+    """Storage settings for actor snapshots."""
 
     rules = (
         CrossFieldRule(
@@ -263,7 +260,7 @@ Environment = Annotated[list[HarnessEnvVar], Field(max_length=100), ListMap("nam
 
 
 def convert_env(env: list[HarnessEnvVar] | None) -> tuple[hub.EnvEntry, ...]:
-    """The environment entries in the manifest's order."""
+    """Convert environment variables to their hub type, preserving order."""
     return tuple(
         hub.EnvEntry(entry.name, entry.value, _convert_credential(entry.credential_ref))
         for entry in env or ()
@@ -271,7 +268,7 @@ def convert_env(env: list[HarnessEnvVar] | None) -> tuple[hub.EnvEntry, ...]:
 
 
 def convert_admission(admission: Admission | None) -> hub.LabelSelector | None:
-    """The admission selector; None admits no template."""
+    """Convert `allowedAgentTemplates` to a selector. None means that no template is admitted."""
     return None if admission is None else convert_selector(admission.selector)
 
 

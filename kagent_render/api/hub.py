@@ -1,16 +1,7 @@
-"""What every hub value shares: the object that it was read from.
+"""Immutable, version-independent types for validated manifests.
 
-The hub values of the kube-agents kinds: AgentPlugin, and PlatformAgent as far as plugins touch it.
-
-Both are of the group `kubeagents.x-k8s.io`. Nothing here is defaulted beyond what is said: an operator reads
-absent fields as the docstrings tell.
-
-The model providers and the block of a ModelConfig that each of them has.
-
-The hub: what every dialect of the input kinds is decoded to, frozen and free of versions.
-
-`spec` is the manifest's spec with the API server's defaults applied and nulls pruned; its digest stands for
-the object's generation. `document` gives the source position of any field.
+Every API version is converted to these types, following the hub-and-spoke model of Kubernetes API conversion.
+The rest of the renderer therefore does not depend on manifest versions.
 """
 
 from __future__ import annotations
@@ -29,11 +20,13 @@ if TYPE_CHECKING:
 
 
 KUBEAGENTS_GROUP: Final = "kubeagents.x-k8s.io"
-"""The API group of both kinds."""
+"""The API group of AgentPlugin and PlatformAgent."""
 
+IMAGE_VOLUMES_ANNOTATION: Final = f"{KUBEAGENTS_GROUP}/enable-image-volumes"
+"""PlatformAgent annotation that turns image volumes on or off, regardless of the cluster version."""
 
 DEFAULT_HOME: Final = "/opt/data"
-"""The agent's home directory where a manifest names none."""
+"""Default home directory of a PlatformAgent."""
 
 PROVIDER_BLOCKS: Final = {
     "OpenAI": "openAI",
@@ -47,12 +40,17 @@ PROVIDER_BLOCKS: Final = {
     "SAPAICore": "sapAICore",
     "Foundry": "foundry",
 }
-"""Each provider's block in `spec` (facts 2.1)."""
+"""The ModelConfig field that contains each provider's settings."""
 
 
 @dataclass(frozen=True, slots=True)
 class ManifestObject:
-    """The identity, defaulted spec and source of one object."""
+    """Base class for decoded objects.
+
+    Attributes:
+        spec: The raw spec with defaults applied and nulls removed. Locks record its digest.
+        document: The source manifest, for positioning diagnostics.
+    """
 
     ref: ObjectRef
     spec: Mapping[str, Any]
@@ -69,13 +67,9 @@ class ManifestObject:
         return self.ref.name or ""
 
 
-IMAGE_VOLUMES_ANNOTATION: Final = f"{KUBEAGENTS_GROUP}/enable-image-volumes"
-"""The annotation of a PlatformAgent that decides on image volumes in both directions."""
-
-
 @dataclass(frozen=True, slots=True)
 class PluginEnvVar:
-    """One entry of a plugin's `env`: core/v1 EnvVar; `source` is its `valueFrom`, as an API server has it."""
+    """An environment variable of an AgentPlugin. `source` is its raw `valueFrom`."""
 
     name: str
     value: str | None = None
@@ -84,11 +78,14 @@ class PluginEnvVar:
 
 @dataclass(frozen=True, slots=True)
 class AgentPlugin(ManifestObject):
-    """An extension of one PlatformAgent, delivered as an image.
+    """A plugin for a PlatformAgent, packaged as an OCI image.
 
-    `agent` is `spec.agentRef`. `profile` is `spec.targetProfile`, empty for the default profile.
-    `pull_policy` is None where it is left out. `config` is YAML text. `generation` and `target_agents` are
-    what the manifest itself says under `metadata` and `status`, as one that was read from a cluster does.
+    Attributes:
+        agent: `spec.agentRef`.
+        profile: `spec.targetProfile`, or empty for the default profile.
+        config: Unparsed YAML from `spec.config`.
+        generation: `metadata.generation`, if the manifest was exported from a cluster.
+        target_agents: `status.targetAgents`, if the manifest was exported from a cluster.
     """
 
     agent: str
@@ -101,7 +98,7 @@ class AgentPlugin(ManifestObject):
     target_agents: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
-        """Keep literals of variables and of the config out of what diagnostics show."""
+        """Hide environment values and the config from diagnostics."""
         env = [
             ("spec", "env", index, "value") for index, entry in enumerate(self.env) if entry.value is not None
         ]
@@ -111,7 +108,7 @@ class AgentPlugin(ManifestObject):
 
 @dataclass(frozen=True, slots=True)
 class ProfileLimits:
-    """The limits of one profile's agent, None where unset."""
+    """Retry and turn limits of a Hermes profile."""
 
     api_max_retries: int | None = None
     max_turns: int | None = None
@@ -119,7 +116,7 @@ class ProfileLimits:
 
 @dataclass(frozen=True, slots=True)
 class GoogleChat:
-    """`spec.integration.googleChat`."""
+    """The Google Chat settings of a PlatformAgent."""
 
     enabled: bool = False
     project: str = ""
@@ -130,7 +127,7 @@ class GoogleChat:
 
 @dataclass(frozen=True, slots=True)
 class Slack:
-    """`spec.integration.slack`."""
+    """The Slack settings of a PlatformAgent."""
 
     enabled: bool = False
     allowed_users: tuple[str, ...] = ()
@@ -138,12 +135,14 @@ class Slack:
 
 @dataclass(frozen=True, slots=True)
 class PlatformAgent(ManifestObject):
-    """An agent of the kube-agents operator.
+    """The fields of a kube-agents PlatformAgent that affect its plugins.
 
-    `tuning` has limits under `default`, `platform` and `cluster`. `variables` are the names of the literals
-    in `deployment.env`, of which the operator passes on a few. `volumes` and `mounts` are the names and
-    paths that the agent's own `deployment` adds beside the operator's: storages, extra volumes, sidecar
-    volumes. `pod_annotations` are `deployment.podAnnotations`, which win over the operator's.
+    Attributes:
+        tuning: Limits keyed by `default`, `platform` or `cluster`.
+        variables: Names of the variables in `deployment.env` that have literal values.
+        volumes: Names of the volumes that `deployment` adds to the pod.
+        mounts: Paths at which `deployment` mounts volumes.
+        pod_annotations: Annotations that override those set by the operator.
     """
 
     annotations: Mapping[str, str] = field(default_factory=dict)
@@ -161,7 +160,7 @@ class PlatformAgent(ManifestObject):
     pod_annotations: Mapping[str, str] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        """Keep literals of variables out of what diagnostics show."""
+        """Hide environment values from diagnostics."""
         env = (self.spec.get("deployment") or {}).get("env") or ()
         env_path = ("spec", "deployment", "env")
         literals = [(*env_path, index, "value") for index, entry in enumerate(env) if "value" in entry]
@@ -169,7 +168,7 @@ class PlatformAgent(ManifestObject):
 
 
 class Variant(StrEnum):
-    """The typed runtime variants of a Harness."""
+    """The runtime that a Harness selects."""
 
     PYTHON = "python"
     KAGENT = "kagent"
@@ -178,7 +177,7 @@ class Variant(StrEnum):
 
 
 class Isolation(StrEnum):
-    """Whether a bound template shares its parent's runtime boundary."""
+    """Whether a sub-agent runs in its parent's runtime or in a separate one."""
 
     SHARED = "Shared"
     DEDICATED = "Dedicated"
@@ -193,7 +192,7 @@ class LabelRequirement:
     values: tuple[str, ...] = ()
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        """Whether `labels` satisfy this requirement, as Kubernetes evaluates it."""
+        """Return whether `labels` satisfy the requirement."""
         if self.operator == "Exists":
             return self.key in labels
         if self.operator == "DoesNotExist":
@@ -204,18 +203,18 @@ class LabelRequirement:
 
 @dataclass(frozen=True, slots=True)
 class LabelSelector:
-    """A Kubernetes label selector; without requirements it admits everything."""
+    """A Kubernetes label selector. An empty selector matches everything."""
 
     requirements: tuple[LabelRequirement, ...] = ()
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        """Whether every requirement admits `labels`."""
+        """Return whether `labels` satisfy all requirements."""
         return all(requirement.matches(labels) for requirement in self.requirements)
 
 
 @dataclass(frozen=True, slots=True)
 class SecretKeyRef:
-    """A key of a same-namespace Secret; the value behind it is never read."""
+    """A reference to a Secret key in the same namespace. The renderer never reads the value."""
 
     name: str
     key: str
@@ -224,7 +223,7 @@ class SecretKeyRef:
 
 @dataclass(frozen=True, slots=True)
 class EnvEntry:
-    """One Harness environment entry: a literal or a credential reference, never both."""
+    """A Harness environment variable, with either a literal value or a Secret reference."""
 
     name: str
     value: str | None = None
@@ -233,10 +232,10 @@ class EnvEntry:
 
 @dataclass(frozen=True, slots=True)
 class Harness(ManifestObject):
-    """A reusable runtime with its infrastructure policy.
+    """A runtime for agents, with its infrastructure settings.
 
-    `admission` None admits no template. `image`, `worker_pool` and `snapshot_location` are None where the
-    manifest leaves them to RenderConfig (v1alpha2 only).
+    In v1alpha2, `image`, `worker_pool` and `snapshot_location` can be None to use the project defaults. If
+    `admission` is None, the Harness admits no templates.
     """
 
     variant: Variant
@@ -256,7 +255,7 @@ class OciSource:
 
 @dataclass(frozen=True, slots=True, order=True)
 class GitSource:
-    """A full Git commit of an http(s) repository; `commit` is 40 or 64 lower-case hex digits."""
+    """A commit in an HTTP(S) Git repository. `commit` is the full lowercase hash."""
 
     url: str
     commit: str
@@ -264,7 +263,7 @@ class GitSource:
 
 @dataclass(frozen=True, slots=True, order=True)
 class S3Source:
-    """One version of one S3 object; endpoint and region None where the manifest leaves them out."""
+    """A specific version of an S3 object."""
 
     bucket: str
     key: str
@@ -278,7 +277,7 @@ Origin = OciSource | GitSource | S3Source
 
 @dataclass(frozen=True, slots=True)
 class ArtifactSource:
-    """One immutable artifact and the directory inside it; `path` is empty for its root."""
+    """A directory within an immutable artifact. An empty `path` means the artifact's root."""
 
     origin: Origin
     path: str = ""
@@ -286,7 +285,7 @@ class ArtifactSource:
 
 @dataclass(frozen=True, slots=True)
 class McpBinding:
-    """Explicitly selected tools of one same-namespace MCP server."""
+    """The tools that an agent may use from one MCP server."""
 
     server_kind: str
     server_name: str
@@ -295,7 +294,7 @@ class McpBinding:
 
 @dataclass(frozen=True, slots=True)
 class AgentBinding:
-    """Another same-namespace AgentTemplate as a logical tool."""
+    """A sub-agent that its parent can call as a tool."""
 
     name: str
     description: str
@@ -308,7 +307,7 @@ ToolBinding = McpBinding | AgentBinding
 
 @dataclass(frozen=True, slots=True)
 class ConfigMapKeyRef:
-    """A key of a same-namespace ConfigMap."""
+    """A reference to a ConfigMap key in the same namespace."""
 
     name: str
     key: str
@@ -316,14 +315,14 @@ class ConfigMapKeyRef:
 
 @dataclass(frozen=True, slots=True)
 class PromptSource:
-    """A ConfigMap that `include` can read, under its alias or its name."""
+    """A ConfigMap whose keys a prompt template can include."""
 
     config_map: str
     alias: str | None = None
 
     @property
     def identifier(self) -> str:
-        """The name that `include` uses: an alias replaces the ConfigMap's name."""
+        """The name to use in `include`: the alias, or else the ConfigMap name."""
         return self.alias or self.config_map
 
 
@@ -345,10 +344,11 @@ class PluginBundle:
 
 @dataclass(frozen=True, slots=True)
 class AgentTemplate(ManifestObject):
-    """One agent's behaviour and tools.
+    """An agent's model, prompt, tools and skills.
 
-    `prompt_sources` None means that the prompt is not a template at all; `harnesses` None means that the
-    dialect has no include list (v1alpha3), so that the Harness's selector alone decides.
+    Attributes:
+        prompt_sources: None if the prompt is plain text rather than a Go template.
+        harnesses: The included Harnesses. None in v1alpha3, where only selectors decide.
     """
 
     labels: Mapping[str, str]
@@ -364,7 +364,7 @@ class AgentTemplate(ManifestObject):
 
 @dataclass(frozen=True, slots=True)
 class ModelConfig(ManifestObject):
-    """A model and its provider; the provider's block stays in `spec`."""
+    """A model and its provider. Provider-specific settings are in `spec`."""
 
     provider: str
     model: str
@@ -396,9 +396,9 @@ class Tls:
 
 @dataclass(frozen=True, slots=True)
 class McpServer(ManifestObject):
-    """A RemoteMCPServer or a converted MCPServer; time-outs in seconds, None where unset.
+    """Connection settings from a RemoteMCPServer or MCPServer.
 
-    `terminate_on_close` is None for a protocol that has no such setting.
+    Timeouts are in seconds. `terminate_on_close` is None for SSE.
     """
 
     url: str
@@ -412,7 +412,7 @@ class McpServer(ManifestObject):
 
 @dataclass(frozen=True, slots=True)
 class ConfigMap(ManifestObject):
-    """A ConfigMap's text; `binary` names the keys that hold bytes and are no text."""
+    """A ConfigMap. `binary` lists the keys of `binaryData`."""
 
     data: Mapping[str, str]
     binary: frozenset[str]
@@ -420,7 +420,7 @@ class ConfigMap(ManifestObject):
 
 @dataclass(frozen=True, slots=True)
 class Secret(ManifestObject):
-    """The name and key names of a Secret, SealedSecret or ExternalSecret; never a value."""
+    """The key names of a Secret, SealedSecret or ExternalSecret. Values are never stored."""
 
     keys: frozenset[str]
 
@@ -432,12 +432,14 @@ Resource = (
 
 @dataclass(frozen=True, slots=True)
 class Inventory:
-    """Every decoded object of a repository, by (namespace, name).
+    """All decoded objects of a project, keyed by `(namespace, name)`.
 
-    `broken` holds the identities (kind, namespace, name) of documents that exist but could not be decoded,
-    so that what needs them is blocked rather than told that they are missing. MCP servers are keyed by
-    (kind, namespace, name). `unreported` holds, by the same identity, what is wrong with ConfigMaps and
-    Secrets: told only by who meets a reference to one.
+    The following mappings and sets use `(kind, namespace, name)` instead.
+
+    Attributes:
+        mcp_servers: RemoteMCPServers and MCPServers.
+        broken: Invalid objects. A reference to one is blocked rather than reported as missing.
+        deferred_errors: Errors in ConfigMaps and Secrets, to report if the object is referenced.
     """
 
     harnesses: Mapping[tuple[str, str], Harness]

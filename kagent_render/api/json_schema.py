@@ -1,9 +1,7 @@
-"""JSON Schemas of whole manifests (draft 7), for editors and for tools that check files before a commit.
+"""Generate JSON Schemas of manifests for editors and linters.
 
-What a schema cannot say is left to `check`: two entries of one name, a field that another one needs, what a
-reference leads to. It asks for no more than `check` does, but that a field without a value has to go.
-
-The JSON Schemas of every kind that is read, one for each version of it.
+The schemas accept everything that `check` accepts, except fields with a null value. They cannot express every
+rule, such as unique names or valid references.
 """
 
 from __future__ import annotations
@@ -26,32 +24,31 @@ if TYPE_CHECKING:
 
 
 DRAFT: Final = "http://json-schema.org/draft-07/schema#"
-"""The dialect: the newest that every editor's YAML support reads."""
+"""Draft 7 is the newest version that YAML editors widely support."""
 
 _SPACE: Final = re.compile(r"\[:space:\]")
 
 
 _LABELS: Final[Schema] = {
-    "description": "What selectors go by.",
+    "description": "Labels that selectors can match.",
     "type": "object",
     "propertyNames": {"maxLength": MAX_LABEL_KEY_LENGTH, "pattern": LABEL_KEY},
     "additionalProperties": {"type": "string", "maxLength": 63, "pattern": LABEL_VALUE},
 }
 
-FREE_METADATA: Final[Schema] = {"description": "Not read.", "type": "object"}
-"""The metadata of a document that is no object of a cluster."""
+FREE_METADATA: Final[Schema] = {"description": "Not validated.", "type": "object"}
+"""Schema for the metadata of a RenderConfig, which is not validated."""
 
 COMBINED_SCHEMA_FILE: Final = "all.json"
-"""The file of the schema that chooses by apiVersion and kind."""
+"""Name of the schema file that covers all kinds."""
 
 
 def build_editor_schema(model: type[StrictModel]) -> Schema:
-    """The schema of a block as an editor reads it."""
+    """Build the JSON Schema of a model."""
     return _convert_for_editors(build_model_schema(model))
 
 
 def _build_manifest_schema(api_version: str, kind: str, spec: Schema, metadata: Schema) -> Schema:
-    """The schema of a whole manifest; `metadata` is required where it asks for fields."""
     required = ["apiVersion", "kind", *(["metadata"] if "required" in metadata else []), "spec"]
     return {
         "description": spec["description"],
@@ -61,7 +58,7 @@ def _build_manifest_schema(api_version: str, kind: str, spec: Schema, metadata: 
             "kind": {"const": kind},
             "metadata": metadata,
             "spec": spec,
-            **({} if metadata is FREE_METADATA else {"status": {"description": "Not read."}}),
+            **({} if metadata is FREE_METADATA else {"status": {"description": "Not validated."}}),
         },
         "required": required,
         "additionalProperties": False,
@@ -69,9 +66,9 @@ def _build_manifest_schema(api_version: str, kind: str, spec: Schema, metadata: 
 
 
 def _build_union_schema(schemas: Mapping[tuple[str, str], Schema], title: str) -> Schema:
-    """One schema for files that hold objects of any of these versions and kinds, and any others.
+    """Combine schemas into one that dispatches on `apiVersion` and `kind`.
 
-    A version of one of the kinds that is not there is wrong; any other kind is right.
+    It rejects unknown versions of a known kind and accepts all unknown kinds.
     """
     names = {(version, kind): _definition_name(version, kind) for version, kind in schemas}
     branches = [
@@ -90,7 +87,6 @@ def _build_union_schema(schemas: Mapping[tuple[str, str], Schema], title: str) -
 
 
 def _add_title(schema: Schema, title: str) -> Schema:
-    """A schema that stands in a file of its own."""
     return {"$schema": DRAFT, "title": title, **schema}
 
 
@@ -108,7 +104,7 @@ def _restrict_versions(keys: Iterable[tuple[str, str]]) -> list[Schema]:
 
 
 def _escape_group(group: str) -> str:
-    """The pattern of an API group; `re.escape` would escape hyphens, which ECMA-262 calls an error."""
+    """Escape an API group for a regex. `re.escape` also escapes hyphens, which ECMA-262 forbids."""
     return group.replace(".", r"\.")
 
 
@@ -125,7 +121,7 @@ def _convert_for_editors(schema: Schema) -> Schema:
     rules: list[CrossFieldRule | StringCheck] = found.pop("rules", [])
     kept = {key: value for key, value in found.items() if not key.startswith("x-kubernetes-")}
     if "`" in kept.get("description", ""):
-        kept["markdownDescription"] = kept["description"]  # editors escape Markdown in the other one
+        kept["markdownDescription"] = kept["description"]  # `description` is shown as plain text
     if kept.get("type") == "object" and PRESERVE_UNKNOWN_FIELDS not in found:
         kept.setdefault("additionalProperties", False)
     if found.get("x-kubernetes-list-type") == "set":
@@ -138,7 +134,7 @@ def _convert_for_editors(schema: Schema) -> Schema:
 
 
 def _merge_keywords(schema: Schema, keyword_sets: list[dict[str, Any]]) -> Schema:
-    """The schema with what its rules say, side by side where two use one keyword."""
+    """Add the keywords of each rule to a schema, using `allOf` if keywords collide."""
     conflicting = [keywords for keywords in keyword_sets if not schema.keys().isdisjoint(keywords)]
     for keywords in keyword_sets:
         if keywords in conflicting:
@@ -159,26 +155,26 @@ _KNOWN_METADATA: Final[Schema] = {
         "pattern": DNS_SUBDOMAIN,
     },
     "namespace": {
-        "description": "The object's namespace, which is where all that it refers to is, too.",
+        "description": "The object's namespace. Referenced objects must be in the same namespace.",
         "type": "string",
         "pattern": DNS_LABEL,
     },
     "labels": _LABELS,
     "annotations": {
-        "description": "Notes for programs.",
+        "description": "Arbitrary metadata for other tools.",
         "type": "object",
         "additionalProperties": {"type": "string"},
     },
 }
 
 METADATA: Final[Schema] = {
-    "description": "What the object is called, and where it is.",
+    "description": "Standard Kubernetes object metadata.",
     "type": "object",
     "properties": {**{field: {} for field in METADATA_FIELDS}, **_KNOWN_METADATA},
     "required": ["name", "namespace"],
     "additionalProperties": False,
 }
-"""The metadata of an object in a namespace (meta.k8s.io/v1 ObjectMeta)."""
+"""Schema for the metadata of a namespaced object."""
 
 _IN_USE_METADATA: Final[Schema] = {**METADATA, "required": ["namespace"]}
 _PLUGIN_METADATA: Final[Schema] = {
@@ -196,7 +192,7 @@ _PLUGIN_METADATA: Final[Schema] = {
 
 @dataclass(frozen=True, slots=True)
 class KindSchema:
-    """The schema of one version of a kind, and the file that it is written to."""
+    """The JSON Schema of one version of a kind."""
 
     api_version: str
     kind: str
@@ -204,20 +200,20 @@ class KindSchema:
 
     @property
     def path(self) -> str:
-        """The file below the folder of schemas, as kubeconform and editors' catalogues name it."""
+        """The relative file path, following the naming convention of kubeconform."""
         group, _, version = self.api_version.partition("/")
         return f"{group}/{self.kind.lower()}_{version}.json"
 
 
 def list_schemas(kind: str | None = None) -> list[KindSchema]:
-    """The schemas of all kinds, or of one, in order."""
+    """List the schemas of one kind or all kinds, sorted by kind and version."""
     schemas = [*_build_resource_schemas(), *_build_renderer_schemas()]
     chosen = [entry for entry in schemas if kind in (None, entry.kind)]
     return sorted(chosen, key=lambda entry: (entry.kind, entry.api_version))
 
 
 def build_schema(kind: str | None = None) -> Schema:
-    """One schema of a kind, or of all: where there are several versions, one that chooses."""
+    """Build a single schema that covers every version of one kind, or of all kinds."""
     schemas = list_schemas(kind)
     if len(schemas) == 1:
         return _add_title(schemas[0].schema, schemas[0].kind)
@@ -227,7 +223,7 @@ def build_schema(kind: str | None = None) -> Schema:
 
 
 def build_schema_files() -> Mapping[str, Schema]:
-    """Every schema file by its path."""
+    """Build all schema files, keyed by relative path."""
     single = {entry.path: _add_title(entry.schema, entry.kind) for entry in list_schemas()}
     return {**single, COMBINED_SCHEMA_FILE: build_schema()}
 

@@ -1,6 +1,6 @@
-"""MCPServer of kmcp (`kagent.dev/v1alpha1`): what becomes a Service that agents can reach.
+"""Models for RemoteMCPServer and for kmcp's MCPServer.
 
-How its Deployment is built does not matter to agents, so that those fields are known by name alone.
+Most MCPServer deployment settings do not affect agents, so they are accepted without validation.
 """
 
 from collections.abc import Mapping
@@ -24,19 +24,19 @@ Port = Annotated[
 
 
 class McpServerDeployment(StrictModel):
-    """The Deployment behind the server."""
+    """Settings of the Deployment that runs the server."""
 
     image: str | None = None
     """The server's image."""
     image_pull_policy: Any = None
     port: Port = 3000
-    """The port that it listens on."""
+    """Port that the server listens on."""
     cmd: str | None = None
-    """Its command."""
+    """Command that starts the server."""
     args: list[str] | None = None
     """The command's arguments."""
     env: Annotated[dict[str, str], Sensitive()] | None = None
-    """Variables of its container."""
+    """Environment variables of the server's container."""
     secret_refs: Any = None
     config_map_refs: Any = None
     volume_mounts: Any = None
@@ -61,20 +61,20 @@ class McpServerSpec(StrictModel):
     """An MCP server that runs in the cluster."""
 
     deployment: McpServerDeployment
-    """How the server is run."""
+    """Settings of the Deployment that runs the server."""
     transport_type: Literal["stdio", "http"] | None = None
-    """How it speaks."""
+    """MCP transport that the server implements."""
     stdio_transport: Any = None
     http_transport: Any = None
     authn: Any = None
     authz: Any = None
     route_filter: Any = None
     timeout: Duration = "30s"
-    """How long a request may take, such as `30s`."""
+    """Request timeout, such as `30s`."""
 
 
-def hub_server(document: Document, spec: Mapping[str, Any], model: McpServerSpec) -> hub.McpServer:
-    """The MCP server as agents reach it: streamable HTTP at `/mcp` of its Service (R2.2)."""
+def convert_server(document: Document, spec: Mapping[str, Any], model: McpServerSpec) -> hub.McpServer:
+    """Convert an MCPServer to its hub type. kmcp serves streamable HTTP at `/mcp` on a Service."""
     ref = document.ref
     return hub.McpServer(
         ref=ref,

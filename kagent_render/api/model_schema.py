@@ -1,9 +1,7 @@
-"""The schema of an edge model in the words that Kubernetes and JSON Schema share, with the rules beside it.
+"""Convert manifest models to an intermediate schema, from which CRDs and JSON Schemas are derived.
 
-`rules` holds the Rules and Checks themselves, and `propertyNames` what the keys of a map must be. What makes
-a structural schema of this, or one for editors, says them in its own way.
-
-The help of fields: the text below a field in the source of its model.
+The result uses OpenAPI keywords, plus a `rules` key with the `CrossFieldRule` and `StringCheck` objects.
+`crd` and `json_schema` each translate those rules to their own format.
 """
 
 from __future__ import annotations
@@ -36,7 +34,7 @@ if TYPE_CHECKING:
 Schema = dict[str, Any]
 
 PRESERVE_UNKNOWN_FIELDS: Final = "x-kubernetes-preserve-unknown-fields"
-"""The keyword of a value, or of a part of one, whose structure is not known."""
+"""Keyword that allows fields which the schema does not describe."""
 
 _TYPES: Final = {str: "string", int: "integer", bool: "boolean"}
 _SIZES: Final = {
@@ -49,7 +47,7 @@ _SUBSCHEMA_KEYWORDS: Final = ("items", "additionalProperties", "propertyNames")
 
 
 def build_model_schema(model: type[StrictModel]) -> Schema:
-    """The schema of a block with its fields, defaults and rules."""
+    """Build the intermediate schema of a model, including defaults and rules."""
     texts = _describe_fields(model)
     fields = {info.alias or name: (info, texts.get(name)) for name, info in model.model_fields.items()}
     required = sorted(alias for alias, (info, _) in fields.items() if info.is_required())
@@ -66,7 +64,7 @@ def build_model_schema(model: type[StrictModel]) -> Schema:
 
 
 def map_subschemas(schema: Schema, transform: Callable[[Schema], Schema]) -> Schema:
-    """A copy of `schema` with each schema directly below it changed."""
+    """Return a copy of `schema` with `transform` applied to each direct subschema."""
     changed = {
         key: transform(value) if key in _SUBSCHEMA_KEYWORDS else value for key, value in schema.items()
     }
@@ -98,7 +96,7 @@ def _value_schema(kind: Any, markers: list[Any]) -> Schema:
 
 
 def _flatten_markers(markers: list[Any]) -> Iterator[Any]:
-    """The notes, those that `Field` holds beside the others."""
+    """Expand each pydantic `Field` into the constraints that it contains."""
     for marker in markers:
         yield from marker.metadata if isinstance(marker, FieldInfo) else (marker,)
 
@@ -154,19 +152,18 @@ def _list_type(markers: list[Any]) -> Schema:
 
 
 def _constraint_keywords(kind: str, marker: Any) -> Schema:
-    """The keywords of one constraint, of pydantic's own or of annotated_types."""
+    """Convert a pydantic length, range or pattern constraint to schema keywords."""
     names = {**_SIZES.get(kind, {}), **_LIMITS}
     found = {keyword: getattr(marker, name, None) for name, keyword in names.items()}
     return {keyword: value for keyword, value in found.items() if value is not None}
 
 
 def _describe_model(model: type[StrictModel]) -> str:
-    """What a block is: the docstring of its model, on one line."""
     return " ".join((inspect.getdoc(model) or "").split())
 
 
 def _describe_fields(model: type[StrictModel]) -> Mapping[str, str]:
-    """The help of a model's fields by their names in Python, those of its bases included."""
+    """Return field docstrings by Python field name, including inherited fields."""
     found: dict[str, str] = {}
     for base in reversed(model.__mro__):
         if base.__module__.startswith(f"{__package__}."):
@@ -176,11 +173,11 @@ def _describe_fields(model: type[StrictModel]) -> Mapping[str, str]:
 
 @functools.cache
 def _read_module_docstrings(name: str) -> Mapping[str, Mapping[str, str]]:
-    # Python drops these texts, so that they cost a run nothing; the package's own source still has them.
+    # Python does not keep attribute docstrings at run time, so read them from the source.
     try:
         source = inspect.getsource(importlib.import_module(name))
     except OSError:
-        source = ""  # installed without sources: the same schema without help
+        source = ""  # installed without sources: omit field descriptions
     classes = (node for node in ast.parse(source).body if isinstance(node, ast.ClassDef))
     return {node.name: dict(_read_field_docstrings(node)) for node in classes}
 

@@ -1,10 +1,4 @@
-"""The rules across a ModelConfig's fields.
-
-Where each is reported: alternatives at the block that holds them, a block or value that another field
-forbids at itself, what another field needs at the missing field.
-
-ModelConfig with its ten providers, in `kagent.dev/v1alpha2` and `kagent.dev/v1alpha3`.
-"""
+"""The ModelConfig model and the settings of each provider, for v1alpha2 and v1alpha3."""
 
 from __future__ import annotations
 
@@ -37,7 +31,7 @@ FOUNDRY_RULES: Final = (
         "exactly one of `endpoint` or `endpointFrom` must be specified",
         is_valid=lambda values: bool(values.get("endpoint")) != ("endpointFrom" in values),
         reads=("endpoint", "endpointFrom"),
-        hint="keep one of `endpoint` or `endpointFrom`",
+        hint="keep only one of `endpoint` or `endpointFrom`",
         alternatives=("endpoint", "endpointFrom"),
         cel="(has(self.endpoint) && size(self.endpoint) > 0) != has(self.endpointFrom)",
         schema={
@@ -48,12 +42,11 @@ FOUNDRY_RULES: Final = (
         },
     ),
 )
-"""The rules of `ModelConfig.spec.foundry`."""
 
 
 def _build_provider_rule(provider: str, block: str) -> CrossFieldRule:
     return CrossFieldRule(
-        f"`{block}` may be set for the provider `{provider}` only",
+        f"`{block}` can only be set if `provider` is `{provider}`",
         is_valid=lambda values: block not in values or values["provider"] == provider,
         reads=("provider",),
         field=(block,),
@@ -63,7 +56,7 @@ def _build_provider_rule(provider: str, block: str) -> CrossFieldRule:
             "if": {"required": [block]},
             "then": {
                 "properties": {"provider": {"const": provider}},
-                # An object that names no provider is OpenAI's.
+                # `provider` defaults to OpenAI.
                 "required": [] if provider == "OpenAI" else ["provider"],
             },
         },
@@ -82,7 +75,7 @@ def _uses_passthrough(values: Mapping[str, Any]) -> bool:
 MODEL_CONFIG_RULES: Final = (
     *(_build_provider_rule(provider, block) for provider, block in PROVIDER_BLOCKS.items()),
     CrossFieldRule(
-        "`apiKeySecretKey` needs `apiKeySecret`",
+        "`apiKeySecretKey` requires `apiKeySecret`",
         is_valid=lambda values: "apiKeySecretKey" not in values or "apiKeySecret" in values,
         reads=("apiKeySecret", "apiKeySecretKey"),
         field=("apiKeySecret",),
@@ -91,13 +84,13 @@ MODEL_CONFIG_RULES: Final = (
         schema={"dependencies": {"apiKeySecretKey": ["apiKeySecret"]}},
     ),
     CrossFieldRule(
-        "`apiKeySecret` needs `apiKeySecretKey` for this provider",
+        "`apiKeySecret` requires `apiKeySecretKey` for this provider",
         is_valid=lambda values: (
             "apiKeySecret" not in values or "apiKeySecretKey" in values or values["provider"] in _KEYLESS
         ),
         reads=("provider", "apiKeySecret", "apiKeySecretKey"),
         field=("apiKeySecretKey",),
-        hint="set `apiKeySecretKey` to the key of the API key",
+        hint="set `apiKeySecretKey` to the Secret key that contains the API key",
         cel="!(has(self.apiKeySecret) && !has(self.apiKeySecretKey)"
         " && self.provider != 'Bedrock' && self.provider != 'SAPAICore')",
         schema={
@@ -131,7 +124,7 @@ MODEL_CONFIG_RULES: Final = (
         " && self.provider in ['Gemini', 'GeminiVertexAI', 'AnthropicVertexAI'])",
     ),
     CrossFieldRule(
-        "`openAI.tokenExchange` needs `apiKeySecret`",
+        "`openAI.tokenExchange` requires `apiKeySecret`",
         is_valid=lambda values: (
             not _uses_token_exchange(values) or _uses_passthrough(values) or bool(values.get("apiKeySecret"))
         ),
@@ -150,27 +143,26 @@ MODEL_CONFIG_RULES: Final = (
         " && has(self.apiKeyPassthrough) && self.apiKeyPassthrough)",
     ),
 )
-"""The rules of `ModelConfig.spec`."""
 
 
 class GdchServiceAccount(StrictModel):
-    """The service account that a token is exchanged for."""
+    """Token exchange settings for a Google Distributed Cloud Hosted service account."""
 
     audience: str
     """The audience of the token."""
 
 
 class TokenExchange(StrictModel):
-    """How a credential becomes a token."""
+    """Settings for exchanging a credential for an access token."""
 
     type: Literal["GDCHServiceAccount"]
     """The kind of credential."""
     gdch_service_account: GdchServiceAccount | None = None
-    """The service account of type `GDCHServiceAccount`."""
+    """Required if `type` is `GDCHServiceAccount`."""
 
     rules = (
         CrossFieldRule(
-            "token exchange of type `GDCHServiceAccount` needs `gdchServiceAccount`",
+            "token exchange of type `GDCHServiceAccount` requires `gdchServiceAccount`",
             is_valid=lambda block: block["type"] != "GDCHServiceAccount" or "gdchServiceAccount" in block,
             reads=("type",),
             field=("gdchServiceAccount",),
@@ -182,203 +174,203 @@ class TokenExchange(StrictModel):
 
 
 class OpenAISettings(StrictModel):
-    """What both versions set for OpenAI and for what speaks its protocol."""
+    """Settings for OpenAI-compatible APIs that both ModelConfig versions share."""
 
     base_url: Url | None = None
-    """The API's address; OpenAI's own where it is left out."""
+    """Base URL of the API. Defaults to OpenAI's public endpoint."""
     organization: str | None = None
-    """The organization that pays."""
+    """OpenAI organization ID."""
     temperature: str | None = None
-    """The sampling temperature, in quotes."""
+    """The sampling temperature, as a quoted number."""
     max_tokens: Positive | None = None
-    """The most tokens of an answer; this, or `maxCompletionTokens`."""
+    """Maximum output tokens. Cannot be combined with `maxCompletionTokens`."""
     max_completion_tokens: Positive | None = None
-    """The most tokens of an answer, thoughts included; this, or `maxTokens`."""
+    """Maximum output tokens, including reasoning. Cannot be combined with `maxTokens`."""
     top_p: str | None = None
-    """Nucleus sampling, in quotes."""
+    """Nucleus sampling probability, as a quoted number."""
     frequency_penalty: str | None = None
-    """The penalty for frequent tokens, in quotes."""
+    """Frequency penalty, as a quoted number."""
     presence_penalty: str | None = None
-    """The penalty for tokens that occurred, in quotes."""
+    """Presence penalty, as a quoted number."""
     seed: Integer | None = None
     """A seed for sampling."""
     n: Integer | None = None
-    """How many answers are made."""
+    """Number of responses to generate."""
     timeout: Integer | None = None
-    """The time-out in seconds."""
+    """Request timeout in seconds."""
     api_format: Literal["chatCompletions", "responses"] = "chatCompletions"
-    """Which of OpenAI's APIs is spoken."""
+    """OpenAI API to use: Chat Completions or Responses."""
     token_exchange: TokenExchange | None = None
-    """How the credential becomes a token."""
+    """Settings for exchanging the credential for an access token."""
 
     rules = (at_most_one("maxTokens", "maxCompletionTokens"),)
 
 
 class OpenAI(OpenAISettings):
-    """Settings of OpenAI in `v1alpha3`."""
+    """Settings for OpenAI in `v1alpha3`."""
 
     reasoning_effort: Literal["none", "minimal", "low", "medium", "high", "xhigh"] | None = None
-    """How much the model reasons."""
+    """Reasoning effort, for models that support it."""
 
 
 class OpenAIV1alpha2(OpenAISettings):
-    """Settings of OpenAI in `v1alpha2`."""
+    """Settings for OpenAI in `v1alpha2`."""
 
     reasoning_effort: Literal["none", "minimal", "low", "medium", "high", "xhigh", "max"] | None = None
-    """How much the model reasons."""
+    """Reasoning effort, for models that support it."""
 
 
 class Anthropic(StrictModel):
-    """Settings of Anthropic."""
+    """Settings for Anthropic."""
 
     base_url: Url | None = None
-    """The API's address; Anthropic's own where it is left out."""
+    """Base URL of the API. Defaults to Anthropic's public endpoint."""
     max_tokens: Integer | None = None
-    """The most tokens of an answer."""
+    """Maximum number of output tokens."""
     temperature: str | None = None
-    """The sampling temperature, in quotes."""
+    """The sampling temperature, as a quoted number."""
     top_p: str | None = None
-    """Nucleus sampling, in quotes."""
+    """Nucleus sampling probability, as a quoted number."""
     top_k: Integer | None = None
-    """How many tokens are sampled from."""
+    """Number of most likely tokens to sample from."""
 
 
 class AzureOpenAI(StrictModel):
-    """Settings of Azure OpenAI."""
+    """Settings for Azure OpenAI."""
 
     azure_endpoint: Url
-    """The resource's address."""
+    """Endpoint URL of the Azure OpenAI resource."""
     api_version: str
     """The API's version."""
     azure_deployment: str | None = None
     """The deployment's name."""
     azure_ad_token: Annotated[str, Sensitive()] | None = None
-    """A token as literal text, which no repository should hold."""
+    """Plain-text Azure AD token. The renderer rejects it; use `apiKeySecret` instead."""
     temperature: str | None = None
-    """The sampling temperature, in quotes."""
+    """The sampling temperature, as a quoted number."""
     max_tokens: Integer | None = None
-    """The most tokens of an answer."""
+    """Maximum number of output tokens."""
     top_p: str | None = None
-    """Nucleus sampling, in quotes."""
+    """Nucleus sampling probability, as a quoted number."""
 
 
 class Ollama(StrictModel):
-    """Settings of Ollama."""
+    """Settings for Ollama."""
 
     host: Url | None = None
-    """The server's address."""
+    """Address of the Ollama server."""
     options: dict[str, str] | None = None
-    """Options of the model, as text."""
+    """Model options. Values must be strings."""
 
 
 class Gemini(StrictModel):
-    """Settings of the Gemini API."""
+    """Settings for the Gemini API."""
 
     max_output_tokens: Positive | None = None
-    """The most tokens of an answer."""
+    """Maximum number of output tokens."""
 
 
 class GeminiVertexAI(StrictModel):
-    """Settings of Gemini on Vertex AI; the numbers are never read, so that any text passes."""
+    """Settings for Gemini on Vertex AI."""
 
     project_id: Annotated[str, Field(alias="projectID")]
     """The Google Cloud project."""
     location: str
     """The location, such as `europe-west1`."""
     temperature: str | None = None
-    """The sampling temperature, in quotes."""
+    """The sampling temperature, as a quoted number."""
     top_p: str | None = None
-    """Nucleus sampling, in quotes."""
+    """Nucleus sampling probability, as a quoted number."""
     top_k: str | None = None
-    """How many tokens are sampled from, in quotes."""
+    """Number of most likely tokens to sample from, as a quoted number."""
     stop_sequences: list[str] | None = None
-    """Texts that end an answer."""
+    """Sequences that stop generation."""
     max_output_tokens: Positive | None = None
-    """The most tokens of an answer."""
+    """Maximum number of output tokens."""
     candidate_count: Integer | None = None
-    """How many answers are made."""
+    """Number of responses to generate."""
     response_mime_type: str | None = None
-    """The media type of an answer."""
+    """MIME type of the response."""
 
 
 class AnthropicVertexAI(StrictModel):
-    """Settings of Anthropic on Vertex AI; the numbers are never read, so that any text passes."""
+    """Settings for Anthropic on Vertex AI."""
 
     project_id: Annotated[str, Field(alias="projectID")]
     """The Google Cloud project."""
     location: str
     """The location, such as `europe-west1`."""
     temperature: str | None = None
-    """The sampling temperature, in quotes."""
+    """The sampling temperature, as a quoted number."""
     top_p: str | None = None
-    """Nucleus sampling, in quotes."""
+    """Nucleus sampling probability, as a quoted number."""
     top_k: str | None = None
-    """How many tokens are sampled from, in quotes."""
+    """Number of most likely tokens to sample from, as a quoted number."""
     stop_sequences: list[str] | None = None
-    """Texts that end an answer."""
+    """Sequences that stop generation."""
     max_tokens: Integer | None = None
-    """The most tokens of an answer."""
+    """Maximum number of output tokens."""
 
 
 class Guardrail(StrictModel):
-    """A guardrail of Bedrock."""
+    """An Amazon Bedrock guardrail."""
 
     identifier: Annotated[str, Field(min_length=1, max_length=2048)]
     """The guardrail's identifier."""
     version: Annotated[str, Field(min_length=1, max_length=8)]
-    """Its version."""
+    """The guardrail's version."""
     trace: Literal["disabled", "enabled", "enabled_full"] = "disabled"
-    """Whether its decisions are traced."""
+    """Level of guardrail tracing."""
 
 
 class Bedrock(StrictModel):
-    """Settings of Bedrock."""
+    """Settings for Bedrock."""
 
     region: str
     """The AWS region."""
     additional_model_request_fields: Any = None
-    """Fields of the request that Bedrock hands to the model."""
+    """Model-specific request fields that Bedrock passes through."""
     prompt_caching: bool = False
     """Whether prompts are cached."""
     cache_ttl: Annotated[Literal["5m", "1h"], Field(alias="cacheTTL")] = "5m"
     """How long prompts are cached."""
     guardrail: Guardrail | None = None
-    """A guardrail for requests and answers."""
+    """Guardrail to apply to requests and responses."""
     read_timeout: Positive | None = None
-    """How long an answer may take, in seconds."""
+    """Read timeout in seconds."""
     connect_timeout: Positive | None = None
-    """How long connecting may take, in seconds."""
+    """Connection timeout in seconds."""
 
 
 class SapAICore(StrictModel):
-    """Settings of SAP AI Core."""
+    """Settings for SAP AI Core."""
 
     base_url: Url
-    """The API's address."""
+    """Base URL of the API."""
     resource_group: str = "default"
     """The resource group."""
     auth_url: Url | None = None
-    """Where tokens come from."""
+    """URL of the OAuth token endpoint."""
 
 
 class EndpointKey(Reference):
-    """A key of a ConfigMap of the same namespace that holds the endpoint."""
+    """A key of a ConfigMap in the same namespace."""
 
     name: str = ""
     """The ConfigMap's name."""
     key: str
-    """The key that holds the endpoint."""
+    """Key that contains the endpoint URL."""
     optional: bool | None = None
     """Whether the key may be missing."""
 
 
 class Foundry(StrictModel):
-    """Settings of Azure AI Foundry."""
+    """Settings for Azure AI Foundry."""
 
     endpoint: Url | None = None
-    """The resource's address; this, or `endpointFrom`."""
+    """Endpoint URL. Cannot be combined with `endpointFrom`."""
     endpoint_from: EndpointKey | None = None
-    """A ConfigMap's key that holds the address; this, or `endpoint`."""
+    """ConfigMap key that contains the endpoint URL. Cannot be combined with `endpoint`."""
     deployment: str
     """The deployment's name."""
     api_version: str = "2024-10-21"
@@ -388,10 +380,10 @@ class Foundry(StrictModel):
 
 
 class ModelSettings(StrictModel):
-    """What both versions set for a model and its provider."""
+    """ModelConfig fields that v1alpha2 and v1alpha3 share."""
 
     model: str
-    """The model's name, as the provider has it."""
+    """The provider's name for the model."""
     provider: Literal[
         "Anthropic",
         "OpenAI",
@@ -404,35 +396,35 @@ class ModelSettings(StrictModel):
         "SAPAICore",
         "Foundry",
     ] = "OpenAI"
-    """Who serves the model."""
+    """Provider that serves the model."""
     api_key_secret: Annotated[str, ObjectName()] | None = None
-    """The Secret that holds the API key."""
+    """Name of the Secret that contains the API key."""
     api_key_secret_key: str | None = None
-    """The key of that Secret."""
+    """Key within `apiKeySecret` that contains the API key."""
     api_key_passthrough: bool | None = None
-    """Whether the caller's own key is handed on."""
+    """Whether to forward the caller's API key to the provider."""
     default_headers: Annotated[dict[str, str], Sensitive()] | None = None
-    """Headers of every request."""
+    """HTTP headers to send with every request."""
     tls: TlsConfig | None = None
     """How the provider's certificate is verified."""
     anthropic: Anthropic | None = None
-    """Settings of the provider `Anthropic`."""
+    """Settings for the provider `Anthropic`."""
     azure_open_ai: Annotated[AzureOpenAI | None, Field(alias="azureOpenAI")] = None
-    """Settings of the provider `AzureOpenAI`."""
+    """Settings for the provider `AzureOpenAI`."""
     ollama: Ollama | None = None
-    """Settings of the provider `Ollama`."""
+    """Settings for the provider `Ollama`."""
     gemini: Gemini | None = None
-    """Settings of the provider `Gemini`."""
+    """Settings for the provider `Gemini`."""
     gemini_vertex_ai: Annotated[GeminiVertexAI | None, Field(alias="geminiVertexAI")] = None
-    """Settings of the provider `GeminiVertexAI`."""
+    """Settings for the provider `GeminiVertexAI`."""
     anthropic_vertex_ai: Annotated[AnthropicVertexAI | None, Field(alias="anthropicVertexAI")] = None
-    """Settings of the provider `AnthropicVertexAI`."""
+    """Settings for the provider `AnthropicVertexAI`."""
     bedrock: Bedrock | None = None
-    """Settings of the provider `Bedrock`."""
+    """Settings for the provider `Bedrock`."""
     sap_ai_core: Annotated[SapAICore | None, Field(alias="sapAICore")] = None
-    """Settings of the provider `SAPAICore`."""
+    """Settings for the provider `SAPAICore`."""
     foundry: Foundry | None = None
-    """Settings of the provider `Foundry`."""
+    """Settings for the provider `Foundry`."""
 
     rules = MODEL_CONFIG_RULES
 
@@ -441,16 +433,16 @@ class ModelConfigSpec(ModelSettings):
     """A model and its provider in `v1alpha3`."""
 
     open_ai: Annotated[OpenAI | None, Field(alias="openAI")] = None
-    """Settings of the provider `OpenAI`."""
+    """Settings for the provider `OpenAI`."""
 
 
 class ModelConfigSpecV1alpha2(ModelSettings):
     """A model and its provider in `v1alpha2`."""
 
     open_ai: Annotated[OpenAIV1alpha2 | None, Field(alias="openAI")] = None
-    """Settings of the provider `OpenAI`."""
+    """Settings for the provider `OpenAI`."""
 
 
-def hub_model(document: Document, spec: Mapping[str, Any], model: ModelSettings) -> hub.ModelConfig:
-    """The ModelConfig of a valid manifest."""
+def convert_model(document: Document, spec: Mapping[str, Any], model: ModelSettings) -> hub.ModelConfig:
+    """Convert a validated ModelConfig to its hub type."""
     return hub.ModelConfig(document.ref, spec, document, provider=model.provider, model=model.model)

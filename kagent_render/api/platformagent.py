@@ -1,6 +1,6 @@
-"""The pod of a PlatformAgent, as far as plugins share it.
+"""The PlatformAgent model (`kubeagents.x-k8s.io/v1alpha1`).
 
-PlatformAgent as far as plugins touch it, `kubeagents.x-k8s.io/v1alpha1`; any other field may stand.
+Only the fields that affect plugins are validated. Unknown fields are allowed.
 """
 
 from collections.abc import Mapping
@@ -26,7 +26,7 @@ Mode = Annotated[
     StringCheck(
         "`mode` must be `default` or `debug`",
         is_valid=lambda mode: mode.lower() in ("default", "debug"),
-        hint="write `default` or `debug`",
+        hint="use `default` or `debug`",
     ),
 ]
 
@@ -35,33 +35,33 @@ _PUBSUB_FIELDS: Final = ("projectId", "topicName", "subscriptionName")
 
 
 class DeploymentEnvVar(OpenModel):
-    """One environment variable of the agent's own."""
+    """An environment variable of the agent's container."""
 
     name: str
     """The variable's name."""
     value: str | None = None
-    """A literal."""
+    """Literal value."""
     value_from: dict[str, Any] | None = None
     """Where the value comes from."""
 
 
 class Storage(OpenModel):
-    """A claim that is made and mounted for the agent."""
+    """A PersistentVolumeClaim that the operator creates and mounts."""
 
     name: str
     """The claim's name."""
     storage_class_name: str | None = None
-    """Its storage class."""
+    """Storage class of the claim."""
     access_modes: list[str] | None = None
-    """How it is shared."""
+    """Access modes of the claim."""
     storage_size: str | None = None
-    """Its size."""
+    """Requested size, such as `5Gi`."""
     mount_path: str | None = None
-    """Where it is mounted."""
+    """Mount path in the agent's container."""
     sub_path: str | None = None
-    """Which folder of it."""
+    """Directory within the volume to mount."""
     read_only: bool | None = None
-    """Whether it is mounted read-only."""
+    """Whether to mount the volume read-only."""
 
 
 class Volume(OpenModel):
@@ -77,70 +77,67 @@ class VolumeMount(OpenModel):
     name: str
     """The volume's name."""
     mount_path: str
-    """Where it is mounted."""
+    """Mount path in the agent's container."""
 
 
 class Availability(OpenModel):
-    """How many pods there are, and where."""
+    """Replica settings."""
 
     replicas: Annotated[Integer, Field(ge=0)] | None = None
     """The number of pods."""
 
 
 class Deployment(OpenModel):
-    """The agent's pod."""
+    """Settings of the agent's Deployment."""
 
     env: Annotated[list[DeploymentEnvVar], ListMap("name"), Sensitive()] | None = None
-    """Variables of the agent's container."""
+    """Environment variables of the agent's container."""
     storages: list[Storage] | None = None
-    """Claims that are made and mounted."""
+    """PersistentVolumeClaims to create and mount."""
     extra_volumes: list[Volume] | None = None
-    """More volumes of the pod."""
+    """Additional pod volumes."""
     extra_volume_mounts: list[VolumeMount] | None = None
-    """Where they are mounted."""
+    """Additional volume mounts for the agent's container."""
     sidecar_volumes: list[Volume] | None = None
-    """Volumes of sidecars."""
+    """Volumes for sidecar containers."""
     pod_annotations: dict[str, str] | None = None
     """Annotations of the pod."""
     availability: Availability | None = None
-    """How many pods there are."""
+    """Replica settings."""
 
 
 def _count_replicas(deployment: Deployment) -> int:
-    """The number of pods: one unless the deployment says another."""
     availability = deployment.availability or Availability()
     return 1 if availability.replicas is None else availability.replicas
 
 
 def _list_literal_env_names(deployment: Deployment) -> tuple[str, ...]:
-    """The names of those variables that the deployment gives a literal value."""
     return tuple(entry.name for entry in deployment.env or () if entry.value_from is None)
 
 
 def _list_volume_names(deployment: Deployment) -> tuple[str, ...]:
-    """The volumes that the deployment adds to the operator's, in the pod's order."""
+    """List the user-defined volumes in the order that the operator adds them to the pod."""
     volumes = [*(deployment.sidecar_volumes or ()), *(deployment.extra_volumes or ())]
     claims = (f"{storage.name}-vol" for storage in deployment.storages or ())
     return (*claims, *(volume.name for volume in volumes))
 
 
 def _list_mount_paths(deployment: Deployment) -> tuple[str, ...]:
-    """Where the deployment mounts volumes in the agent's container, in the container's order."""
     mounts = [*(deployment.storages or ()), *(deployment.extra_volume_mounts or ())]
     return tuple(mount.mount_path for mount in mounts if mount.mount_path)
 
 
 class AgentLimits(OpenModel):
-    """The limits of one persona's runs."""
+    """Retry and turn limits of a profile."""
 
     api_max_retries: Positive | None = None
-    """How often a call of the model is tried again."""
+    """Maximum retries of a model request."""
     max_turns: Positive | None = None
-    """The most turns of a run."""
+    """Maximum turns per run."""
 
 
 class Tuning(OpenModel):
-    """Limits by persona, and of the whole board."""
+    """Per-profile limits and task concurrency."""
 
     default: AgentLimits | None = None
     """Limits of the default profile."""
@@ -149,32 +146,32 @@ class Tuning(OpenModel):
     cluster: AgentLimits | None = None
     """Limits of the cluster profiles."""
     max_in_progress: Positive | None = None
-    """How many tasks of the board run at once."""
+    """Maximum number of tasks in progress at once."""
 
 
 class Hermes(OpenModel):
-    """The agent framework."""
+    """Settings for the Hermes agent framework."""
 
     agent_home: str | None = None
-    """The agent's home folder."""
+    """The agent's home directory."""
 
 
 class Memory(OpenModel):
-    """The agent's memory."""
+    """Settings for the agent's long-term memory."""
 
     provider: str | None = None
-    """What keeps the memory."""
+    """Name of the memory provider."""
 
 
 class Experimental(OpenModel):
-    """Switches without a promise."""
+    """Experimental features, which may change without notice."""
 
     platform_front_door: bool | None = None
-    """Whether the platform profile answers first."""
+    """Whether to route all chats to the `platform` profile."""
 
 
 class AgentHarness(OpenModel):
-    """Where the agent runs, and its framework."""
+    """Cluster and framework settings of the agent."""
 
     cluster_name: str
     """The cluster's name."""
@@ -183,36 +180,36 @@ class AgentHarness(OpenModel):
     project_id: str
     """The Google Cloud project."""
     hermes: Hermes | None = None
-    """Settings of Hermes."""
+    """Settings for the Hermes agent framework."""
     tuning: Tuning | None = None
-    """Limits of runs."""
+    """Per-profile limits and task concurrency."""
     memory: Memory | None = None
-    """Settings of the memory."""
+    """Settings for the agent's long-term memory."""
     experimental: Experimental | None = None
-    """Switches without a promise."""
+    """Experimental features, which may change without notice."""
 
 
 class GoogleChatSpec(OpenModel):
     """The Google Chat integration."""
 
     enabled: bool | None = None
-    """Whether the agent is in Google Chat."""
+    """Whether to enable Google Chat."""
     project_id: str | None = None
-    """The project of the topic."""
+    """Google Cloud project of the Pub/Sub topic."""
     topic_name: str | None = None
     """The Pub/Sub topic."""
     subscription_name: str | None = None
     """The Pub/Sub subscription."""
     allowed_users: Annotated[list[str], ListSet()] | None = None
-    """Who may talk to the agent."""
+    """Users who may message the agent."""
     home_channel: str | None = None
-    """Where it reports."""
+    """Channel that the agent posts reports to."""
     mode: Mode | None = None
-    """`default` or `debug`."""
+    """Output mode: `default` or `debug`."""
 
     rules = (
         CrossFieldRule(
-            "Google Chat needs `projectId`, `topicName` and `subscriptionName` where it is enabled",
+            "Google Chat needs `projectId`, `topicName` and `subscriptionName` when it is enabled",
             is_valid=lambda block: not block.get("enabled") or all(name in block for name in _PUBSUB_FIELDS),
             reads=("enabled", *_PUBSUB_FIELDS),
             hint="set the three fields, or remove `enabled`",
@@ -228,7 +225,7 @@ class SecretKey(OpenModel):
     name: str | None = None
     """The Secret's name."""
     key: str
-    """The key."""
+    """Key to select."""
     optional: bool | None = None
     """Whether the key may be missing."""
 
@@ -237,21 +234,21 @@ class SlackSpec(OpenModel):
     """The Slack integration."""
 
     enabled: bool | None = None
-    """Whether the agent is in Slack."""
+    """Whether to enable Slack."""
     bot_token_secret_ref: SecretKey | None = None
-    """The bot's token."""
+    """Secret key that contains the bot token."""
     app_token_secret_ref: SecretKey | None = None
-    """The app's token."""
+    """Secret key that contains the app token."""
     allowed_users: list[str] | None = None
-    """Who may talk to the agent."""
+    """Users who may message the agent."""
     home_channel: str | None = None
-    """Where it reports."""
+    """Channel that the agent posts reports to."""
     home_channel_name: str | None = None
-    """That channel's name."""
+    """Display name of the home channel."""
 
 
 class Integration(OpenModel):
-    """The connections to chat platforms."""
+    """Chat integrations."""
 
     google_chat: GoogleChatSpec | None = None
     """Settings of Google Chat."""
@@ -260,18 +257,18 @@ class Integration(OpenModel):
 
 
 class PlatformAgentSpec(OpenModel):
-    """An agent of the kube-agents operator."""
+    """An agent managed by the kube-agents operator."""
 
     harness: AgentHarness
-    """Where the agent runs."""
+    """Cluster and framework settings of the agent."""
     integration: Integration | None = None
-    """Where it can be reached."""
+    """Chat integrations."""
     deployment: Deployment | None = None
-    """Its pod."""
+    """Settings of the agent's Deployment."""
 
 
-def hub_agent(document: Document, spec: Mapping[str, Any], model: PlatformAgentSpec) -> hub.PlatformAgent:
-    """The PlatformAgent of a valid manifest."""
+def convert_agent(document: Document, spec: Mapping[str, Any], model: PlatformAgentSpec) -> hub.PlatformAgent:
+    """Convert a validated PlatformAgent to its hub type."""
     harness, deployment = model.harness, model.deployment or Deployment()
     hermes, memory = harness.hermes or Hermes(), harness.memory or Memory()
     tuning, experimental = harness.tuning or Tuning(), harness.experimental or Experimental()
@@ -296,11 +293,10 @@ def hub_agent(document: Document, spec: Mapping[str, Any], model: PlatformAgentS
 
 
 def _convert_limits(tuning: Tuning) -> dict[str, hub.ProfileLimits]:
-    """The limits of those personas that the manifest speaks of."""
-    personas = {"default": tuning.default, "platform": tuning.platform, "cluster": tuning.cluster}
+    profiles = {"default": tuning.default, "platform": tuning.platform, "cluster": tuning.cluster}
     return {
-        persona: hub.ProfileLimits(limits.api_max_retries, limits.max_turns)
-        for persona, limits in personas.items()
+        profile: hub.ProfileLimits(limits.api_max_retries, limits.max_turns)
+        for profile, limits in profiles.items()
         if limits is not None
     }
 

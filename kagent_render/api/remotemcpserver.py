@@ -1,5 +1,3 @@
-"""RemoteMCPServer, alike in `kagent.dev/v1alpha2` and `kagent.dev/v1alpha3`."""
-
 from collections.abc import Mapping
 from typing import Annotated, Any, Literal
 
@@ -21,27 +19,27 @@ from kagent_render.api.harness import LabelSelector
 from kagent_render.api.syntax import is_duration, parse_duration
 from kagent_render.formats.document import Document
 
-# The schema takes any string here; the API's own type is a duration, which nothing else decodes to.
+# The upstream CRD accepts any string, but the controller parses it as a Go duration.
 Duration = Annotated[
     str,
     StringCheck(
-        "the value must be a duration that is not negative",
+        "the value must be a non-negative duration",
         is_duration,
-        hint="write a number and a unit, as in `30s` or `1m30s`",
+        hint="use a number and a unit, such as `30s` or `1m30s`",
         cel="duration(self) >= duration('0s')",
     ),
 ]
 
 
 class HeaderValueSource(Reference):
-    """A key of a ConfigMap or Secret of the same namespace."""
+    """A key of a ConfigMap or Secret in the same namespace."""
 
     type: Literal["ConfigMap", "Secret"]
     """The kind of the object."""
     name: Annotated[str, Field(max_length=253)]
     """The object's name."""
     key: Annotated[str, Field(max_length=253)]
-    """The key whose value is taken."""
+    """Key to select."""
 
 
 class HeaderSource(StrictModel):
@@ -50,24 +48,24 @@ class HeaderSource(StrictModel):
     name: str
     """The header's name."""
     value: str | None = None
-    """A literal; this, or `valueFrom`."""
+    """Literal value. Cannot be combined with `valueFrom`."""
     value_from: HeaderValueSource | None = None
-    """Where the value comes from; this, or `value`."""
+    """Source of the value. Cannot be combined with `value`."""
 
     rules = (exactly_one("value", "valueFrom"),)
 
 
 class AllowedNamespaces(StrictModel):
-    """Which other namespaces may use the server; agents here use their own namespace's alone."""
+    """Namespaces that may use the server. The renderer supports only same-namespace references."""
 
     allowed_from: Annotated[Literal["All", "Same", "Selector"], Field(alias="from")] = "Same"
-    """Which namespaces."""
+    """Whether to allow all namespaces, the same namespace, or those matching `selector`."""
     selector: LabelSelector | None = None
-    """Selects namespaces where `from` is `Selector`."""
+    """Namespace selector. Required if `from` is `Selector`."""
 
     rules = (
         CrossFieldRule(
-            "`from: Selector` needs `selector`",
+            "`from: Selector` requires `selector`",
             is_valid=lambda block: block["from"] != "Selector" or "selector" in block,
             reads=("from",),
             field=("selector",),
@@ -92,30 +90,30 @@ def _crosses_namespaces(block: Mapping[str, Any]) -> bool:
 
 
 class RemoteMCPServerSpec(StrictModel):
-    """An MCP server at an address."""
+    """An MCP server that is reachable at a URL."""
 
     description: str
-    """What the server is for."""
+    """Description of the server."""
     url: Annotated[str, Field(min_length=1), NoUserinfo]
-    """Its address."""
+    """URL of the MCP endpoint."""
     protocol: Literal["SSE", "STREAMABLE_HTTP"] = "STREAMABLE_HTTP"
-    """How it speaks MCP."""
+    """MCP transport to use."""
     headers_from: Annotated[list[HeaderSource], Sensitive()] | None = None
-    """Headers of every request."""
+    """HTTP headers to send with every request."""
     timeout: Duration = "30s"
-    """How long a request may take, such as `30s`."""
+    """Request timeout, such as `30s`."""
     sse_read_timeout: Duration | None = None
-    """How long a stream may be silent."""
+    """Maximum time to wait for the next server-sent event."""
     terminate_on_close: bool = True
-    """Whether a session is ended on the server, too."""
+    """Whether to terminate the session on the server when the client closes."""
     allowed_namespaces: AllowedNamespaces | None = None
-    """Which other namespaces may use it."""
+    """Namespaces that may use the server."""
     tls: TlsConfig | None = None
-    """How its certificate is verified."""
+    """Settings for verifying the server certificate."""
 
     rules = (
         CrossFieldRule(
-            "`tls` contradicts an `http://` address",
+            "`tls` cannot be used with an `http://` URL",
             is_valid=lambda block: "tls" not in block or not block["url"].startswith("http://"),
             reads=("url",),
             field=("tls",),
@@ -124,7 +122,7 @@ class RemoteMCPServerSpec(StrictModel):
             schema={"not": {"required": ["tls"], "properties": {"url": {"pattern": "^http://"}}}},
         ),
         CrossFieldRule(
-            "a server with a pinned CA must not be open to other namespaces",
+            "a server with a custom CA cannot be shared with other namespaces",
             is_valid=lambda block: not (_pins_ca(block) and _crosses_namespaces(block)),
             reads=("allowedNamespaces", "tls"),
             field=("allowedNamespaces", "from"),
@@ -136,8 +134,10 @@ class RemoteMCPServerSpec(StrictModel):
     )
 
 
-def hub_server(document: Document, spec: Mapping[str, Any], model: RemoteMCPServerSpec) -> hub.McpServer:
-    """The MCP server of a valid manifest."""
+def convert_remote_server(
+    document: Document, spec: Mapping[str, Any], model: RemoteMCPServerSpec
+) -> hub.McpServer:
+    """Convert a validated RemoteMCPServer to its hub type."""
     protocol = hub.McpProtocol(model.protocol)
     return hub.McpServer(
         ref=document.ref,

@@ -1,4 +1,4 @@
-"""Hub values as plain data and back, so that a valid object need not be validated again."""
+"""Serialize hub objects for the render cache, so that unchanged manifests skip validation."""
 
 from __future__ import annotations
 
@@ -56,22 +56,26 @@ _DOCUMENT_FIELDS: Final = ("ref", "document")
 
 
 def serialize_resource(resource: hub.Resource) -> list[Any]:
-    """A resource without its document as JSON knows values; raises TypeError for a Secret."""
+    """Convert a resource to JSON-compatible data, without its source document.
+
+    Raises:
+        TypeError: The resource is a Secret, or its identity differs from its document's.
+    """
     kind = type(resource)
     if kind not in _RESOURCES or resource.ref != resource.document.ref:
-        raise TypeError(f"a {kind.__name__} of another name than its document's has no plain form")
+        raise TypeError(f"cannot serialize this {kind.__name__}")
     names = (name for name in _FIELDS[kind] if name not in _DOCUMENT_FIELDS)
     return [kind.__name__, *(_serialize(getattr(resource, name)) for name in names)]
 
 
 def deserialize_resource(value: list[Any], document: Document) -> hub.Resource:
-    """The resource of `document` that `plain_form` was given."""
+    """Rebuild a resource from the result of `serialize_resource`."""
     name, spec, *fields = value
     return _RESOURCES_BY_NAME[name](document.ref, spec, document, *map(_deserialize, fields))
 
 
 def _serialize(value: Any) -> Any:
-    """A list leads with what it stands for; a mapping is plain already unless it has parts for values."""
+    """Encode non-JSON types as lists whose first item is the type name."""
     kind = type(value)
     if kind is dict and any(type(item) in _FIELDS for item in value.values()):
         return ["dict", *map(_serialize, value.items())]

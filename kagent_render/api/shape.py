@@ -1,6 +1,6 @@
-"""The structure of an edge model as plain values, so that manifests can be walked without pydantic.
+"""Describe the structure of manifest models, and apply their defaults to raw data.
 
-What an API server does to an object before it validates it: drop nulls, then fill in defaults.
+Shapes make it possible to walk a manifest even if pydantic rejects it.
 """
 
 from __future__ import annotations
@@ -33,9 +33,15 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class FieldShape:
-    """What may stand at one place: a block, a list of `items`, a map of `values`, or a plain value.
+    """The structure and markers of a field.
 
-    A `plain` value has no structure that is known here; at a `bare` place pydantic alone can judge.
+    Attributes:
+        model: The model, if the field is an object.
+        items: The item shape, if the field is a list.
+        values: The value shape, if the field is a map.
+        free_form: Whether the field accepts any value.
+        is_leaf: Whether the field has no known nested structure.
+        pydantic_only: Whether the field and its children need no checks beyond pydantic's.
     """
 
     model: type[StrictModel] | None = None
@@ -57,9 +63,11 @@ class FieldShape:
 
 @dataclass(frozen=True, slots=True)
 class ModelShape:
-    """The fields of a block by their names in a manifest, those that are not bare, and the defaults.
+    """The fields and defaults of a model, keyed by their names in a manifest.
 
-    `rest` is what may stand at any other field; None where there must be none.
+    Attributes:
+        checked_fields: The fields that need checks beyond pydantic's.
+        extra: The shape of unknown fields, or None if they are forbidden.
     """
 
     fields: Mapping[str, FieldShape]
@@ -69,12 +77,12 @@ class ModelShape:
 
 
 _UNKNOWN: Final = FieldShape(free_form=True, sensitive=True, pydantic_only=False)
-"""A value of any kind, which may hold a credential as well."""
+"""Unknown fields can contain anything, including credentials."""
 
 
 @functools.cache
 def get_shape(model: type[StrictModel]) -> ModelShape:
-    """The shape of `model`."""
+    """Return the shape of a model."""
     fields = {}
     defaults = {}
     for name, info in model.model_fields.items():
@@ -87,7 +95,7 @@ def get_shape(model: type[StrictModel]) -> ModelShape:
 
 
 def find_field_shape(model: type[StrictModel], path: FieldPath) -> FieldShape | None:
-    """The place that `path` leads to from a `model`; None where the model knows no such place."""
+    """Return the shape of the field at `path`, or None if the model does not define it."""
     node: FieldShape | None = FieldShape(model=model)
     for step in path:
         if node is None:
@@ -132,7 +140,7 @@ def _is_pydantic_only(node: FieldShape) -> bool:
 
 
 def unwrap_annotation(annotation: Any) -> tuple[Any, list[Any]]:
-    """The type inside `Annotated` and `| None`, with every note met on the way."""
+    """Strip `Annotated` and `| None` from a type, and return it with the collected markers."""
     markers: list[Any] = []
     while True:
         origin = get_origin(annotation)
@@ -146,10 +154,10 @@ def unwrap_annotation(annotation: Any) -> tuple[Any, list[Any]]:
 
 
 def apply_defaults(model: type[StrictModel], value: Any) -> Any:
-    """A copy of `value` as an API server with the schema of `model` would store it.
+    """Return a copy of `value` with nulls removed and defaults filled in, as an API server would.
 
-    Explicit nulls of known fields count as absent; those in lists, unknown fields and free-form values
-    stay. Values of a wrong type are left as they are, for validation to find.
+    Nulls in lists, unknown fields and free-form values are kept. Values of the wrong type are left for
+    validation to report.
     """
     if not isinstance(value, dict):
         return value

@@ -1,4 +1,4 @@
-"""How an artifact source is written: its identity in locks and indexes, and its form in messages."""
+"""Serialize artifact sources for locks and indexes, and format them for messages."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _PINNED: Final = re.compile(r"@sha256:[0-9a-f]{64}\Z")
 
 
 def source_identity(source: ArtifactSource) -> SourceIdentity:
-    """The source as a lock writes it: one of `oci`, `git` and `s3`, then `path` unless it is empty."""
+    """Serialize a source as a mapping with one of `oci`, `git` or `s3`, and an optional `path`."""
     identity = _origin_identity(source.origin)
     if source.path:
         identity["path"] = source.path
@@ -29,7 +29,11 @@ def source_identity(source: ArtifactSource) -> SourceIdentity:
 
 
 def parse_identity(identity: object) -> ArtifactSource:
-    """The source that an identity writes; raises ValueError where it writes none."""
+    """Parse the result of `source_identity`.
+
+    Raises:
+        ValueError: The identity is malformed or not in canonical form.
+    """
     match identity:
         case {"oci": str(reference), **rest}:
             origin: Origin = OciSource(reference)
@@ -44,15 +48,15 @@ def parse_identity(identity: object) -> ArtifactSource:
                 _get_optional_string(more, "region"),
             )
         case _:
-            raise ValueError("an identity names an origin")
+            raise ValueError("the source must have a valid `oci`, `git` or `s3` field")
     source = ArtifactSource(origin, _get_optional_string(rest, "path") or "")
     if source_identity(source) != identity:
-        raise ValueError("an identity has one spelling")
+        raise ValueError("the source is not in canonical form")
     return source
 
 
 def parse_safe_identity(identity: SourceIdentity) -> ArtifactSource | None:
-    """The source that an identity writes; None where no manifest could name it, so that it is not shown."""
+    """Parse an identity for display. Return None if it is invalid or its URL contains credentials."""
     try:
         source = parse_identity(identity)
     except ValueError:
@@ -61,23 +65,23 @@ def parse_safe_identity(identity: SourceIdentity) -> ArtifactSource | None:
 
 
 def source_key(source: ArtifactSource) -> str:
-    """The identity key of a source."""
+    """Return a string for comparing and sorting sources."""
     return identity_key(source_identity(source))
 
 
 def identity_key(identity: SourceIdentity) -> str:
-    """A text that is equal for equal identities, whatever the order of their keys; lists sort by it."""
+    """Return a string for comparing and sorting identities, independent of key order."""
     return json.dumps(identity, sort_keys=True, ensure_ascii=False, separators=(",", ":"))
 
 
 def format_source(source: ArtifactSource) -> str:
-    """The source in a sentence, without user information or query of any URL."""
+    """Format a source for a message, omitting credentials and query strings from URLs."""
     suffix = f", path `{sanitize_text(source.path)}`" if source.path else ""
     return format_origin(source.origin) + suffix
 
 
 def format_origin(origin: Origin) -> str:
-    """The origin in a sentence, without user information or query of any URL."""
+    """Format an origin for a message, omitting credentials and query strings from URLs."""
     if isinstance(origin, OciSource):
         return f"`{sanitize_text(origin.reference.rpartition('://')[2])}`"
     if isinstance(origin, GitSource):
@@ -88,12 +92,11 @@ def format_origin(origin: Origin) -> str:
 
 
 def abbreviate_hashes(text: str) -> str:
-    """A sentence with the first 12 digits of each digest, commit and other long hexadecimal number."""
+    """Shorten every digest and commit hash in the text to 12 digits."""
     return _LONG_HEX.sub(r"\1", text)
 
 
 def _address(origin: Origin) -> str:
-    """Where an origin is found; no manifest may name one with user information."""
     if isinstance(origin, OciSource):
         return _PINNED.sub("", origin.reference)
     return origin.url if isinstance(origin, GitSource) else origin.endpoint or ""
@@ -120,4 +123,4 @@ def _get_optional_string(fields: Mapping[object, object], name: str) -> str | No
     value = fields.get(name)
     if value is None or isinstance(value, str):
         return value
-    raise ValueError(f"`{name}` is a text")
+    raise ValueError(f"`{name}` must be a string")

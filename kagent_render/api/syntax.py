@@ -1,8 +1,6 @@
-"""The syntax of Kubernetes names and labels.
+"""Syntax checks for Kubernetes names and labels, credentials in URLs, and Go durations.
 
-Whether an address carries user information.
-
-Durations as Go writes them (`1m30s`).
+The public patterns are used in schemas, so they must be valid in both RE2 and ECMAScript.
 """
 
 from __future__ import annotations
@@ -15,7 +13,7 @@ _DNS_SUBDOMAIN: Final = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-
 _PART: Final = r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?"
 
 MAX_LABEL_KEY_LENGTH: Final = 253 + 1 + 63
-"""The most characters of a label's key: a DNS subdomain, a slash and a name."""
+"""A label key consists of a DNS subdomain, a slash and a name."""
 
 _SCHEME: Final = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*:(?=[/\\])")
 _AUTHORITY_END: Final = re.compile(r"[/\\?#]")
@@ -44,39 +42,38 @@ DNS_LABEL: Final = f"^{_LABEL.replace('?:', '')}$"
 DNS_SUBDOMAIN: Final = f"^{_DNS_SUBDOMAIN.pattern}$"
 LABEL_KEY: Final = f"^({_DNS_SUBDOMAIN.pattern}/)?{_PART}$"
 LABEL_VALUE: Final = f"^({_PART})?$"
-"""The same as RE2 and ECMAScript patterns; of the parts of a label's key only the name is bounded here."""
 
 
 def is_dns_label(text: str) -> bool:
-    """Whether `text` can name a namespace (RFC 1123 label)."""
+    """Return whether `text` is an RFC 1123 label, as required for namespaces."""
     return _DNS_LABEL.fullmatch(text) is not None
 
 
 def is_dns_subdomain(text: str) -> bool:
-    """Whether `text` can name an object (RFC 1123 subdomain of at most 253 characters)."""
+    """Return whether `text` is an RFC 1123 subdomain, as required for most object names."""
     return len(text) <= 253 and _DNS_SUBDOMAIN.fullmatch(text) is not None
 
 
 def is_label_key(text: str) -> bool:
-    """Whether `text` can be the key of a label: a name of at most 63 characters, a DNS prefix before `/`."""
+    """Return whether `text` is a valid Kubernetes label key."""
     prefix, slash, name = text.rpartition("/")
     return (not slash or is_dns_subdomain(prefix)) and _NAME_PART.fullmatch(name) is not None
 
 
 def is_label_value(text: str) -> bool:
-    """Whether `text` can be the value of a label."""
+    """Return whether `text` is a valid Kubernetes label value."""
     return not text or _NAME_PART.fullmatch(text) is not None
 
 
 USERINFO_PATTERN: Final = rf"^\s*([A-Za-z][A-Za-z0-9+.-]*:[/\\])?[/\\]*({_HOST}|{_BAD_PORT})"
-"""An RE2 and ECMAScript pattern of such addresses; it leaves out malformed IPv6 hosts in brackets."""
+"""Schema equivalent of `has_userinfo`, except for malformed IPv6 hosts."""
 
 
 def has_userinfo(address: str) -> bool:
-    """Whether `address` names a user or a password before its host, even where it is badly written.
+    """Return whether a URL contains a username or password, even if the URL is malformed.
 
-    A scheme is optional, back slashes count as slashes, and a colon that begins no port before a later `@`
-    is taken for a password that was not escaped.
+    The scheme is optional, and backslashes count as slashes. An invalid port followed later by `@` is treated
+    as an unescaped password.
     """
     scheme = _SCHEME.match(address.lstrip())
     rest = address.lstrip()[scheme.end() if scheme else 0 :].lstrip("/\\")
@@ -87,9 +84,10 @@ def has_userinfo(address: str) -> bool:
 
 
 def parse_duration(text: str) -> float:
-    """The duration `text` in seconds, read as Go's `time.ParseDuration` does; ValueError if it is none.
+    """Parse a duration such as `1m30s` into seconds, following Go's `time.ParseDuration`.
 
-    A negative duration is no time-out, so that it raises ValueError too.
+    Raises:
+        ValueError: The duration is malformed, negative or too large.
     """
     nanoseconds = _parse_nanoseconds(text.removeprefix("+"))
     whole, rest = divmod(nanoseconds, _DURATION_UNITS["s"])
@@ -97,7 +95,7 @@ def parse_duration(text: str) -> float:
 
 
 def is_duration(text: str) -> bool:
-    """Whether `text` is a duration that is not negative."""
+    """Return whether `text` is a valid non-negative Go duration."""
     try:
         parse_duration(text)
     except ValueError:
@@ -109,12 +107,12 @@ def _parse_nanoseconds(text: str) -> int:
     if text == "0":
         return 0
     if not text or len(text) > _MAX_DURATION_LENGTH:
-        raise ValueError("no duration")
+        raise ValueError("invalid duration")
     total = offset = 0
     while offset < len(text):
         term = _DURATION_TERM.match(text, offset)
         if term is None or not (term[1] or term[2]):
-            raise ValueError("no duration")
+            raise ValueError("invalid duration")
         total += _term_to_nanoseconds(term[1], term[2] or "", _DURATION_UNITS[term[3]])
         offset = term.end()
     if total > _MAX_NANOSECONDS:
@@ -123,6 +121,6 @@ def _parse_nanoseconds(text: str) -> int:
 
 
 def _term_to_nanoseconds(whole: str, fraction: str, unit: int) -> int:
-    # Go multiplies a fraction in floating point and cuts the rest off.
+    # Go scales the fraction in floating point and truncates the result.
     part = int(int(fraction) * (unit / 10 ** len(fraction))) if fraction else 0
     return int(whole or "0") * unit + part

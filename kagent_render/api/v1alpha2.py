@@ -1,4 +1,4 @@
-"""Harness and AgentTemplate as the proposal shapes them: `kagent.dev/v1alpha2`."""
+"""Harness and AgentTemplate models for `kagent.dev/v1alpha2`, the version in the original proposal."""
 
 from collections.abc import Mapping
 from typing import Annotated, Any, Literal
@@ -43,7 +43,7 @@ HarnessName = Annotated[
     str,
     Field(min_length=1),
     StringCheck(
-        "a template includes each Harness by its name; wildcards are not supported",
+        "Harness names cannot contain wildcards",
         is_valid=lambda name: not set(name) & set("*?["),
         hint="list the Harnesses by name",
         schema={"pattern": "^[^*?[]*$"},
@@ -52,14 +52,14 @@ HarnessName = Annotated[
 
 
 class WorkloadOverride(StrictModel):
-    """The image of the runtime; without one, RenderConfig gives it."""
+    """Container settings of the runtime."""
 
     image: PinnedImage | None = None
-    """The image of the runtime, by digest; `images` of RenderConfig where it is left out."""
+    """Runtime image, pinned by digest. Defaults to the entry in `images` in `kagent-render.yaml`."""
 
 
 class HarnessSpec(StrictModel):
-    """A runtime with its infrastructure policy; what it leaves out comes from RenderConfig."""
+    """A runtime for agents. Omitted settings default to those in `kagent-render.yaml`."""
 
     python: Runtime | None = None
     """Runs agents in the Python runtime."""
@@ -68,19 +68,19 @@ class HarnessSpec(StrictModel):
     codex: Runtime | None = None
     """Runs agents in Codex."""
     workload: WorkloadOverride | None = None
-    """The image that runs."""
+    """Container settings of the runtime."""
     env: Environment | None = None
-    """Variables of the runtime's container."""
+    """Environment variables of the runtime's container."""
     substrate: Substrate | None = None
-    """Where agents run; `substrate` of RenderConfig where it is left out."""
+    """Worker pool and snapshot settings. Defaults to `substrate` in `kagent-render.yaml`."""
     allowed_agent_templates: Admission | None = None
-    """Which AgentTemplates are admitted; none where it is left out."""
+    """AgentTemplates that may run on this Harness. If omitted, none may."""
 
     rules = (exactly_one("python", "claude", "codex"),)
 
 
 class McpServerReference(Reference):
-    """An MCP server of the same namespace."""
+    """An MCP server in the same namespace."""
 
     kind: Literal["RemoteMCPServer", "MCPServer"]
     """The server's kind."""
@@ -92,18 +92,18 @@ class McpTool(StrictModel):
     """Selected tools of one MCP server."""
 
     server: McpServerReference
-    """The server."""
+    """MCP server that provides the tools."""
     tools: ToolNames
-    """The names of its tools that the agent gets."""
+    """Names of the tools that the agent may use."""
 
 
 class ToolBinding(StrictModel):
     """One tool source: an MCP server or another AgentTemplate."""
 
     mcp: McpTool | None = None
-    """Tools of an MCP server; this, or `agent`."""
+    """Tools of an MCP server. Cannot be combined with `agent`."""
     agent: AgentTool | None = None
-    """Another agent; this, or `mcp`."""
+    """A sub-agent. Cannot be combined with `mcp`."""
 
     rules = (exactly_one("mcp", "agent"),)
 
@@ -114,59 +114,59 @@ class Skill(StrictModel):
     name: Name
     """The skill's name."""
     source: ArtifactSource
-    """Where it comes from."""
+    """Artifact that contains the skill."""
 
 
 class PluginBundle(StrictModel):
-    """Agent Skills selected from one Agent Plugins package; the selection is explicit."""
+    """Skills selected from an Agent Plugins package."""
 
     source: ArtifactSource
-    """Where the package comes from."""
+    """Artifact that contains the package."""
     skills: SkillNames
-    """The names of its skills that the agent gets."""
+    """Names of the skills to enable."""
 
 
 class HarnessReference(Reference):
-    """A Harness of the same namespace."""
+    """A Harness in the same namespace."""
 
     name: HarnessName
     """The Harness's name."""
 
 
 class HarnessAttachments(StrictModel):
-    """The Harnesses that a template asks for."""
+    """The Harnesses that a template runs on."""
 
     include: Annotated[list[HarnessReference], ListMap("name")] | None = None
-    """The Harnesses that may run the agent; each must admit it, too."""
+    """Harnesses to run the agent on. Each one must also admit this template."""
 
 
 class AgentTemplateSpec(StrictModel):
-    """One agent's behaviour, its tools and the Harnesses that it asks for."""
+    """An agent's model, prompt and tools, and the Harnesses that it runs on."""
 
     description: str | None = None
-    """What the agent does, for its card."""
+    """Description shown on the agent card."""
     model_ref: Annotated[LocalReference, Field(alias="modelConfig")]
-    """The ModelConfig."""
+    """ModelConfig that the agent uses."""
     system_prompt: str | None = None
-    """The prompt; this, or `systemPromptFrom`."""
+    """Inline system prompt. Cannot be combined with `systemPromptFrom`."""
     system_prompt_from: ConfigMapKey | None = None
-    """A ConfigMap's key that holds the prompt; this, or `systemPrompt`."""
+    """ConfigMap key that contains the system prompt. Cannot be combined with `systemPrompt`."""
     prompt_template: PromptTemplate | None = None
-    """Makes the prompt a Go template."""
+    """If set, the system prompt is rendered as a Go template."""
     tools: Annotated[list[ToolBinding], Field(max_length=50)] | None = None
-    """What the agent can call."""
+    """MCP tools and sub-agents that the agent can call."""
     skills: Annotated[list[Skill], Field(max_length=50), ListMap("name")] | None = None
     """Standalone Agent Skills."""
     plugins: Annotated[list[PluginBundle], Field(max_length=20)] | None = None
-    """Skills out of Agent Plugins packages."""
+    """Skills from Agent Plugins packages."""
     harnesses: HarnessAttachments | None = None
-    """Where the agent may run."""
+    """Harnesses to run the agent on."""
 
     rules = (at_most_one("systemPrompt", "systemPromptFrom"),)
 
 
-def hub_harness(document: Document, spec: Mapping[str, Any], model: HarnessSpec) -> hub.Harness:
-    """The Harness of a valid manifest."""
+def convert_harness(document: Document, spec: Mapping[str, Any], model: HarnessSpec) -> hub.Harness:
+    """Convert a validated Harness to its hub type."""
     substrate = model.substrate
     return hub.Harness(
         ref=document.ref,
@@ -181,8 +181,8 @@ def hub_harness(document: Document, spec: Mapping[str, Any], model: HarnessSpec)
     )
 
 
-def hub_template(document: Document, spec: Mapping[str, Any], model: AgentTemplateSpec) -> hub.AgentTemplate:
-    """The AgentTemplate of a valid manifest."""
+def convert_template(document: Document, spec: Mapping[str, Any], model: AgentTemplateSpec) -> hub.AgentTemplate:
+    """Convert a validated AgentTemplate to its hub type."""
     included = (model.harnesses.include if model.harnesses else None) or ()
     return hub.AgentTemplate(
         ref=document.ref,
@@ -206,5 +206,5 @@ def hub_template(document: Document, spec: Mapping[str, Any], model: AgentTempla
 def _convert_tool(tool: ToolBinding) -> hub.ToolBinding:
     if tool.agent is not None:
         return convert_agent_tool(tool.agent)
-    assert tool.mcp is not None  # the rule of ToolBinding
+    assert tool.mcp is not None  # guaranteed by ToolBinding.rules
     return hub.McpBinding(tool.mcp.server.kind, tool.mcp.server.name, tuple(tool.mcp.tools))

@@ -1,4 +1,4 @@
-"""Harness and AgentTemplate as upstream landed them: `kagent.dev/v1alpha3`."""
+"""Harness and AgentTemplate models for `kagent.dev/v1alpha3`, matching the upstream CRDs."""
 
 from collections.abc import Mapping
 from typing import Annotated, Any, Literal
@@ -40,7 +40,7 @@ from kagent_render.formats.document import Document
 
 
 class HarnessSpec(StrictModel):
-    """A runtime with its infrastructure policy."""
+    """A runtime for agents, with its image and infrastructure settings."""
 
     kagent: Runtime | None = None
     """Runs agents in kagent's own runtime."""
@@ -49,19 +49,19 @@ class HarnessSpec(StrictModel):
     claude: Runtime | None = None
     """Runs agents in Claude Code."""
     workload: Workload
-    """The image that runs."""
+    """Container settings of the runtime."""
     env: Environment | None = None
-    """Variables of the runtime's container."""
+    """Environment variables of the runtime's container."""
     substrate: Substrate
-    """Where agents run."""
+    """Worker pool and snapshot settings."""
     allowed_agent_templates: Admission | None = None
-    """Which AgentTemplates are admitted; none where it is left out."""
+    """AgentTemplates that may run on this Harness. If omitted, none may."""
 
     rules = (exactly_one("kagent", "codex", "claude"),)
 
 
 class McpServerReference(Reference):
-    """A RemoteMCPServer of the same namespace."""
+    """A RemoteMCPServer in the same namespace."""
 
     kind: Literal["RemoteMCPServer"]
     """The server's kind."""
@@ -73,18 +73,18 @@ class McpTool(StrictModel):
     """Selected tools of one MCP server."""
 
     server: McpServerReference
-    """The server."""
+    """MCP server that provides the tools."""
     tools: ToolNames
-    """The names of its tools that the agent gets."""
+    """Names of the tools that the agent may use."""
 
 
 class ToolBinding(StrictModel):
     """One tool source: an MCP server or another AgentTemplate."""
 
     mcp: McpTool | None = None
-    """Tools of an MCP server; this, or `agent`."""
+    """Tools of an MCP server. Cannot be combined with `agent`."""
     agent: AgentTool | None = None
-    """Another agent; this, or `mcp`."""
+    """A sub-agent. Cannot be combined with `mcp`."""
 
     rules = (exactly_one("mcp", "agent"),)
 
@@ -95,43 +95,43 @@ class Skill(StrictModel):
     name: Name
     """The skill's name."""
     source: ArtifactSourceWithEndpoint
-    """Where it comes from."""
+    """Artifact that contains the skill."""
 
 
 class PluginBundle(StrictModel):
-    """Agent Skills selected from one Agent Plugins package; without a selection it enables none."""
+    """Skills selected from an Agent Plugins package."""
 
     source: ArtifactSourceWithEndpoint
-    """Where the package comes from."""
+    """Artifact that contains the package."""
     skills: SkillNames | None = None
-    """The names of its skills that the agent gets; none where it is left out."""
+    """Names of the skills to enable. None are enabled by default."""
 
 
 class AgentTemplateSpec(StrictModel):
-    """One agent's behaviour and tools."""
+    """An agent's model, prompt and tools."""
 
     description: str | None = None
-    """What the agent does, for its card."""
+    """Description shown on the agent card."""
     model_ref: Annotated[LocalReference, Field(alias="modelConfig")]
-    """The ModelConfig."""
+    """ModelConfig that the agent uses."""
     system_prompt: str | None = None
-    """The prompt; this, or `systemPromptFrom`."""
+    """Inline system prompt. Cannot be combined with `systemPromptFrom`."""
     system_prompt_from: ConfigMapKey | None = None
-    """A ConfigMap's key that holds the prompt; this, or `systemPrompt`."""
+    """ConfigMap key that contains the system prompt. Cannot be combined with `systemPrompt`."""
     prompt_template: PromptTemplate | None = None
-    """Makes the prompt a Go template."""
+    """If set, the system prompt is rendered as a Go template."""
     tools: Annotated[list[ToolBinding], Field(max_length=50)] | None = None
-    """What the agent can call."""
+    """MCP tools and sub-agents that the agent can call."""
     skills: Annotated[list[Skill], Field(max_length=50), ListMap("name")] | None = None
     """Standalone Agent Skills."""
     plugins: Annotated[list[PluginBundle], Field(max_length=20)] | None = None
-    """Skills out of Agent Plugins packages."""
+    """Skills from Agent Plugins packages."""
 
     rules = (at_most_one("systemPrompt", "systemPromptFrom"),)
 
 
-def hub_harness(document: Document, spec: Mapping[str, Any], model: HarnessSpec) -> hub.Harness:
-    """The Harness of a valid manifest."""
+def convert_harness(document: Document, spec: Mapping[str, Any], model: HarnessSpec) -> hub.Harness:
+    """Convert a validated Harness to its hub type."""
     return hub.Harness(
         ref=document.ref,
         spec=spec,
@@ -145,8 +145,8 @@ def hub_harness(document: Document, spec: Mapping[str, Any], model: HarnessSpec)
     )
 
 
-def hub_template(document: Document, spec: Mapping[str, Any], model: AgentTemplateSpec) -> hub.AgentTemplate:
-    """The AgentTemplate of a valid manifest; the dialect has no list of Harnesses."""
+def convert_template(document: Document, spec: Mapping[str, Any], model: AgentTemplateSpec) -> hub.AgentTemplate:
+    """Convert a validated AgentTemplate to its hub type."""
     return hub.AgentTemplate(
         ref=document.ref,
         spec=spec,
@@ -169,5 +169,5 @@ def hub_template(document: Document, spec: Mapping[str, Any], model: AgentTempla
 def _convert_tool(tool: ToolBinding) -> hub.ToolBinding:
     if tool.agent is not None:
         return convert_agent_tool(tool.agent)
-    assert tool.mcp is not None  # the rule of ToolBinding
+    assert tool.mcp is not None  # guaranteed by ToolBinding.rules
     return hub.McpBinding(tool.mcp.server.kind, tool.mcp.server.name, tuple(tool.mcp.tools))

@@ -1,10 +1,8 @@
-"""One object of our own kinds: its defaulted spec, its typed form, and diagnostics with their places.
+"""Validate a spec against its model and turn the problems into diagnostics.
 
-What an API server refuses and what reads the object takes for absent: told, and the object decoded.
-
-Finds everything that is wrong with one spec: fields, bounds, rules across fields, duplicates.
-
-What is wrong with a field, in our own words and without the value that was found there.
+Pydantic checks types and simple constraints. A second pass over the raw data applies the rules and markers
+from `base`, so that one run reports all problems. Messages never include the invalid value, because it may be
+a credential.
 """
 
 from __future__ import annotations
@@ -16,11 +14,12 @@ from typing import TYPE_CHECKING, Any, Final
 
 from pydantic import ValidationError
 
-from kagent_render.api.base import MAX_SAFE_INTEGER, ListMap, Reference
+from kagent_render.api.base import ListMap, Reference
 from kagent_render.api.credentials import check_credential_literals, contains_credential
 from kagent_render.api.shape import FieldShape, apply_defaults, find_field_shape, get_shape
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import format_choices, suggest_field, unknown_field_hint
+from kagent_render.formats.json import MAX_SAFE_INTEGER
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Set
@@ -35,16 +34,16 @@ if TYPE_CHECKING:
 SPEC: Final = ("spec",)
 
 MAX_PROBLEMS: Final = 100
-"""The most findings that one object gives."""
+"""Maximum number of problems that each validation pass reports for one object."""
 
 
 _EXPECTED_TYPES: Final = {
-    "string_type": ("a string", "write one string"),
-    "int_type": ("an integer", "write a whole number without quotes"),
-    "bool_type": ("a boolean", "write `true` or `false` without quotes"),
+    "string_type": ("a string", "use a single string"),
+    "int_type": ("an integer", "use a whole number without quotes"),
+    "bool_type": ("a boolean", "use `true` or `false` without quotes"),
     "list_type": ("a list", "begin each entry with `-`"),
-    "dict_type": ("an object", "write one `name: value` line per entry"),
-    "model_type": ("an object", "write one `name: value` line per field"),
+    "dict_type": ("an object", "use `key: value` entries"),
+    "model_type": ("an object", "use `key: value` entries"),
 }
 _TYPE_NAMES: Final = {
     type(None): "null",
@@ -66,7 +65,7 @@ _CUSTOMIZABLE_ERRORS: Final = frozenset(
 def validate_document(
     document: Document, model: type[StrictModel]
 ) -> tuple[Mapping[str, Any], StrictModel | None, list[Diagnostic]]:
-    """The spec after pruning and defaulting, its typed form unless it is invalid, and what is to be told."""
+    """Return a manifest's spec with defaults applied, its model (None if invalid) and diagnostics."""
     raw_spec = document.value.get("spec")
     if not isinstance(raw_spec, dict):
         return {}, None, [_missing_spec_error(document, raw_spec)]
@@ -81,17 +80,10 @@ def validate_document(
     )
 
 
-def find_sensitive_fields(document: Document, model: type[StrictModel]) -> Iterator[FieldPath]:
-    """The fields of an object that hold literals which nothing may show."""
-    raw_spec = document.value.get("spec")
-    for field in _find_sensitive_strings(FieldShape(model=model), raw_spec, ()):
-        yield SPEC + field
-
-
 def _missing_spec_error(document: Document, raw_spec: object) -> Diagnostic:
     message = "`spec` is required" if raw_spec is None else "`spec` must be an object"
     return document.diagnostic(
-        Reason.INVALID_SPEC, SPEC, message, hint="write the object's settings under `spec`"
+        Reason.INVALID_SPEC, SPEC, message, hint="put the object's settings under `spec`"
     )
 
 
@@ -113,7 +105,7 @@ def _to_diagnostic(
 def _mark_sensitive_lines(
     document: Document, model: type[StrictModel], spec: Any, diagnostics: list[Diagnostic]
 ) -> list[Diagnostic]:
-    """The diagnostics, sensitive wherever their source line also holds a literal that may be a credential."""
+    """Mark diagnostics as sensitive if their source line also contains a sensitive field."""
     sensitive_lines = {
         document.position(SPEC + field).line
         for field in _find_sensitive_strings(FieldShape(model=model), spec, ())
@@ -130,7 +122,7 @@ def _mark_sensitive_lines(
 def _find_sensitive_strings(
     node: FieldShape, value: Any, path: FieldPath, *, sensitive: bool = False
 ) -> Iterator[FieldPath]:
-    """The places of strings at or below the sensitive fields of `value`."""
+    """Yield the path of every string inside a field marked `Sensitive`."""
     sensitive = sensitive or node.sensitive
     if isinstance(value, str):
         if sensitive:
@@ -161,7 +153,7 @@ def _value_at(value: Any, path: FieldPath) -> Any:
 def _drop_empty_strings(
     model: type[StrictModel], spec: Mapping[str, Any]
 ) -> tuple[Mapping[str, Any], list[FieldProblem]]:
-    """The `spec` without the empty strings that count as absent, and what is to be told of each."""
+    """Remove and report empty fields that are marked `EmptyAsAbsent`."""
     problems = [
         FieldProblem((*SPEC, key), Reason.INVALID_SPEC, node.empty.message, node.empty.hint)
         for key, node in get_shape(model).fields.items()
@@ -173,7 +165,7 @@ def _drop_empty_strings(
 
 @dataclass(frozen=True, slots=True)
 class _RuleViolation:
-    """A rule that the block at `path` breaks; `empty` when it holds none of the rule's alternatives."""
+    """A violated rule. `empty` means that the object sets none of the rule's alternatives."""
 
     path: FieldPath
     rule: CrossFieldRule
@@ -181,10 +173,9 @@ class _RuleViolation:
 
 
 def validate_spec(model: type[StrictModel], spec: Any) -> tuple[StrictModel | None, list[FieldProblem]]:
-    """The typed form of a defaulted `spec`, None where something is wrong, and what is wrong.
+    """Validate a spec that has defaults applied, and return its model (None if invalid) and problems.
 
-    One fault gives one finding: what a check or rule says better is not said twice. A rule is silent where a
-    field that it reads is `faulty`: the place of an error or on the way to one.
+    Cross-field rules are skipped if they read a field that already has an error.
     """
     try:
         validated, details = model.model_validate(spec), []
@@ -201,9 +192,10 @@ def validate_spec(model: type[StrictModel], spec: Any) -> tuple[StrictModel | No
 def _merge_problems(
     errors: list[FieldProblem], checked: list[FieldProblem | _RuleViolation]
 ) -> list[FieldProblem]:
-    """Both sorts of findings, less what would tell one fault twice.
+    """Combine the results of both passes so that each mistake is reported once.
 
-    An unknown field of a block without any alternative is taken for one, and told by the rule.
+    If an object sets none of a rule's alternatives, an unknown field in it is assumed to be a typo and is
+    mentioned in the rule's hint instead.
     """
     reported = {item.field for item in checked if isinstance(item, FieldProblem)}
     empty = {item.path for item in checked if isinstance(item, _RuleViolation) and item.empty}
@@ -297,15 +289,13 @@ def _find_duplicates(key: str | None, items: list[Any], path: FieldPath) -> Iter
             continue
         if name in seen:
             field = (*path, index) if key is None else (*path, index, key)
-            hint = "remove the repeated entry" if key is None else f"give each entry a `{key}` of its own"
-            yield FieldProblem(
-                field, Reason.INVALID_SPEC, f"`{path[-1]}` must not hold one entry twice", hint
-            )
+            hint = "remove the repeated entry" if key is None else f"give each entry a unique `{key}`"
+            yield FieldProblem(field, Reason.INVALID_SPEC, f"`{path[-1]}` has a duplicate entry", hint)
         seen.add(name)
 
 
 def _find_unsafe_integers(value: Any, path: FieldPath) -> Iterator[FieldProblem]:
-    """Integers in a free-form value that cannot be hashed exactly."""
+    """Report integers in a free-form value that are too large for canonical JSON."""
     pending: list[tuple[FieldPath, Any]] = [(path, value)]
     while pending:
         item_path, item = pending.pop()
@@ -314,13 +304,13 @@ def _find_unsafe_integers(value: Any, path: FieldPath) -> Iterator[FieldProblem]
         elif isinstance(item, list):
             pending.extend(((*item_path, index), child) for index, child in enumerate(item))
         elif isinstance(item, int) and not -MAX_SAFE_INTEGER <= item <= MAX_SAFE_INTEGER:
-            message = "an integer beyond 2^53 cannot be kept exactly"
-            yield FieldProblem(item_path, Reason.INVALID_SPEC, message, "write the number as a string")
+            message = "integers beyond 2^53 cannot be represented exactly"
+            yield FieldProblem(item_path, Reason.INVALID_SPEC, message, "put the number in quotes")
 
 
 @dataclass(frozen=True, slots=True)
 class FieldProblem:
-    """One fault of one object, before it is given its place in a file."""
+    """A validation error that does not have a source position yet."""
 
     field: FieldPath
     reason: Reason
@@ -332,7 +322,10 @@ class FieldProblem:
 def translate_errors(
     model: type[StrictModel], errors: list[ErrorDetails], root: FieldPath
 ) -> list[FieldProblem]:
-    """The first findings of a failed validation of `model`, whose own place is `root`."""
+    """Convert pydantic errors to problems, prefixing their paths with `root`.
+
+    A missing field is not reported if an unknown field looks like a typo of it.
+    """
     unknown = [error["loc"] for error in errors if error["type"] == "extra_forbidden"]
     misspelt = {_guess_intended_path(model, path) for path in unknown[:MAX_PROBLEMS]}
     relevant = (error for error in errors if error["type"] != "missing" or error["loc"] not in misspelt)
@@ -340,13 +333,12 @@ def translate_errors(
 
 
 def _guess_intended_path(model: type[StrictModel], path: FieldPath) -> FieldPath:
-    """The known field that the unknown one at `path` stands for; the unknown one if it is like none."""
+    """Return the path that an unknown field is probably a typo of, or the path unchanged."""
     key = str(path[-1])
     return (*path[:-1], suggest_field(key, _list_sibling_fields(model, path)) or key)
 
 
 def _list_sibling_fields(model: type[StrictModel], path: FieldPath) -> Collection[str]:
-    """The fields that the block around `path` knows."""
     parent = find_field_shape(model, path[:-1])
     return get_shape(parent.model).fields if parent is not None and parent.model is not None else ()
 
@@ -375,7 +367,7 @@ def _translate_error(model: type[StrictModel], error: ErrorDetails, root: FieldP
 
 
 def _uses_custom_message(error: str, custom: CustomMessage) -> bool:
-    """Whether `refusal` says it best; of a missing field only what is worse than its absence."""
+    """Return whether `custom` applies. For a missing field, it applies only if it has a specific reason."""
     return error in _CUSTOMIZABLE_ERRORS or (error == "missing" and custom.reason is not Reason.INVALID_SPEC)
 
 
@@ -390,7 +382,7 @@ def _describe_unknown_field(
 
 
 def _describe_cross_namespace(field: FieldPath) -> FieldProblem:
-    message = "a reference must stay in the object's own namespace"
+    message = "references to other namespaces are not supported"
     return FieldProblem(field, Reason.CROSS_NAMESPACE_REFERENCE, message, "remove `namespace`")
 
 
@@ -398,11 +390,11 @@ def _describe_wrong_type(field: FieldPath, error: ErrorDetails, node: FieldShape
     expected, hint = _EXPECTED_TYPES[error["type"]]
     actual = error["input"]
     if expected == "a string" and isinstance(actual, bool | int | float):
-        hint = "write the value in quotes"
+        hint = "put the value in quotes"
     elif node is not None and node.multiline:
-        hint = f"write `{field[-1]}: |` and indent the lines below it"
+        hint = f"use `{field[-1]}: |` and indent the lines below it"
     elif node is not None and node.model is not None and issubclass(node.model, Reference):
-        hint = "write an object with `name`"
+        hint = "use an object with a `name` field"
     message = (
         f"{_format_subject(field)} must be {expected}, not {_TYPE_NAMES.get(type(actual), 'another value')}"
     )
@@ -412,13 +404,13 @@ def _describe_wrong_type(field: FieldPath, error: ErrorDetails, node: FieldShape
 def _describe_constraint(field: FieldPath, error: ErrorDetails, node: FieldShape | None) -> FieldProblem:
     context: dict[str, Any] = error.get("ctx", {})
     subject = _format_subject(field)
-    message, hint = f"{subject} is not valid", f"write a value that {subject} can have"
+    message, hint = f"{subject} is not valid", f"check the format of {subject}"
     match error["type"]:
         case "missing":
             message, hint = f"{subject} is required", f"set {subject}"
         case "literal_error":
             choices = format_choices(node.choices) if node is not None else "a known value"
-            message, hint = f"{subject} must be {choices}", f"write {choices}"
+            message, hint = f"{subject} must be {choices}", f"use {choices}"
         case "string_too_short":
             message, hint = f"{subject} must not be empty", f"set {subject}"
         case "string_too_long":
@@ -430,9 +422,9 @@ def _describe_constraint(field: FieldPath, error: ErrorDetails, node: FieldShape
             message = f"{subject} must have at most {context['max_length']} entries"
             hint = "remove entries"
         case "greater_than_equal":
-            message, hint = f"{subject} must be at least {context['ge']}", "write a larger number"
+            message, hint = f"{subject} must be at least {context['ge']}", "use a larger number"
         case "less_than_equal":
-            message, hint = f"{subject} must be at most {context['le']}", "write a smaller number"
+            message, hint = f"{subject} must be at most {context['le']}", "use a smaller number"
     return FieldProblem(field, Reason.INVALID_SPEC, message, hint)
 
 

@@ -1,1 +1,1 @@
-"""What a user can cause, as values: diagnostics, their reasons, and how they are written."""
+"""Errors and warnings about manifests, and their formatting for terminals and CI systems."""

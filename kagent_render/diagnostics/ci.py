@@ -1,13 +1,4 @@
-"""A diagnostic at a place in the repository: what the reports of CI systems are written from.
-
-Diagnostics as workflow commands of GitHub Actions, which show them beside the lines of a pull request.
-
-Diagnostics as GitLab's Code Quality report, which a merge request shows as what it adds and mends.
-
-What each reason code means and how it is mended, in the words of `docs/reasons.md`.
-
-Diagnostics as SARIF 2.1.0, for code scanning and for editors.
-"""
+"""Format diagnostics as GitHub Actions annotations, GitLab Code Quality reports and SARIF."""
 
 from __future__ import annotations
 
@@ -30,12 +21,12 @@ if TYPE_CHECKING:
 
 
 MAX_MESSAGE_LENGTH: Final = 2_000
-"""Characters of a message or a hint that a report shows; a manifest may make one as long as it likes."""
+"""Maximum characters of a message or hint in a report. Messages can quote arbitrarily long input."""
 
 _RANKS: Final = (Severity.ERROR, Severity.WARNING, Severity.INFO)
 
 MAX_GITHUB_ANNOTATIONS: Final = 10
-"""Annotations of each level that GitHub shows for one step; it drops the others without a word."""
+"""GitHub shows this many annotations per level and step, and silently drops the rest."""
 
 _GITHUB_COMMANDS: Final = {Severity.ERROR: "error", Severity.WARNING: "warning", Severity.INFO: "notice"}
 _MAX_TITLE_LENGTH: Final = 200
@@ -43,22 +34,22 @@ _MAX_TITLE_LENGTH: Final = 200
 _GITLAB_SEVERITIES: Final = {Severity.ERROR: "critical", Severity.WARNING: "minor", Severity.INFO: "info"}
 
 EXPLANATIONS_FILE: Final = "explanations.json"
-"""Written from the page by `python -m tests.docs.explanations`; a test keeps the two in step."""
+"""Generated from `docs/reference/reasons.md` by `python -m tests.docs.reason_examples`."""
 
 MAX_SARIF_RESULTS: Final = 25_000
-"""Results of one run that GitHub accepts; a file with more of them is refused as a whole."""
+"""GitHub rejects a SARIF run with more results than this."""
 
 _SARIF_SCHEMA: Final = "https://json.schemastore.org/sarif-2.1.0.json"
 _SARIF_BASE: Final = "%SRCROOT%"
 _SARIF_LEVELS: Final = {Severity.ERROR: "error", Severity.WARNING: "warning", Severity.INFO: "note"}
 
-# A name of our own: GitHub computes `primaryLocationLineHash` itself and warns of every other value of it.
+# Use a custom key: GitHub computes `primaryLocationLineHash` itself and warns if the value differs.
 _FINGERPRINT: Final = "kagentRender/v1"
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """One diagnostic and the file that it is shown at; `path` starts at the top of the repository."""
+    """A diagnostic with a location relative to the top of the Git repository."""
 
     diagnostic: Diagnostic
     path: str
@@ -67,37 +58,38 @@ class Finding:
 
     @property
     def message(self) -> str:
-        """What is wrong, in one line of bounded length."""
+        """The sanitized and truncated message."""
         return truncate(printable(self.diagnostic.message))
 
     @property
     def hint(self) -> str | None:
-        """What to do, likewise; None where nothing is known."""
+        """The sanitized and truncated hint, if there is one."""
         hint = self.diagnostic.hint
         return truncate(printable(hint)) if hint else None
 
     @property
     def text(self) -> str:
-        """Both in one line."""
+        """The message and hint on one line."""
         return f"{self.message}; hint: {self.hint}" if self.hint else self.message
 
 
 def truncate(text: str, max_length: int = MAX_MESSAGE_LENGTH) -> str:
-    """Text up to a number of characters, with an ellipsis where it was longer."""
+    """Shorten text to `max_length` characters, ending with an ellipsis if it was cut."""
     return text if len(text) <= max_length else f"{text[: max_length - 1]}…"
 
 
 def sort_by_severity(findings: Iterable[Finding]) -> list[Finding]:
-    """Errors, then warnings, then notes, each in the order of their places."""
+    """Sort findings by severity, errors first, and then by location."""
     return sorted(
         findings, key=lambda finding: (_RANKS.index(finding.diagnostic.severity), *_position_key(finding))
     )
 
 
 def compute_fingerprints(findings: Sequence[Finding]) -> list[str]:
-    """What each finding is known by from run to run: neither by its line nor by its words, which may count.
+    """Return a unique ID for each finding that stays the same between runs.
 
-    Two findings never have the same one: of those that are alike, the second is known as the second.
+    Line numbers and messages are not hashed, because unrelated edits can change them. Findings that are
+    otherwise identical are distinguished by their order.
     """
     seen: Counter[str] = Counter()
     fingerprints = []
@@ -121,7 +113,7 @@ def _position_key(finding: Finding) -> tuple[str, int, int, str, str]:
 
 
 def format_github(findings: Iterable[Finding]) -> str:
-    """A command in each line, the most severe first; a last line counts what GitHub would not show."""
+    """Format findings as workflow commands, followed by a count of any that exceed GitHub's limit."""
     shown: list[str] = []
     omitted: list[Finding] = []
     written: Counter[Severity] = Counter()
@@ -134,12 +126,12 @@ def format_github(findings: Iterable[Finding]) -> str:
         shown.append(_format_workflow_command(finding))
     if omitted:
         counted = format_counts(finding.diagnostic for finding in omitted)
-        shown.append(f"{counted} left out: GitHub shows {MAX_GITHUB_ANNOTATIONS} of each level for a step")
+        shown.append(f"{counted} omitted: GitHub shows only {MAX_GITHUB_ANNOTATIONS} annotations per level")
     return "".join(f"{line}\n" for line in shown)
 
 
 def escape_workflow_commands(text: str) -> str:
-    """One line of text in which a runner finds no command: it looks for the older form anywhere in a line."""
+    """Sanitize a log line so that GitHub Actions cannot interpret it as a workflow command."""
     return printable(text).replace("##[", "##\N{REPLACEMENT CHARACTER}[").replace("::", ":\u200b:")
 
 
@@ -171,7 +163,7 @@ def _escape_property(text: str) -> str:
 
 
 def format_gitlab(findings: Iterable[Finding]) -> str:
-    """A JSON list with one entry for each finding."""
+    """Format findings as a GitLab Code Quality report."""
     ordered = sort_by_severity(findings)
     entries = [
         _gitlab_entry(finding, fingerprint)
@@ -191,7 +183,7 @@ def _gitlab_entry(finding: Finding, fingerprint: str) -> dict[str, Any]:
 
 
 def _gitlab_severity(finding: Finding) -> str:
-    """A configuration at fault keeps everything else from being looked at."""
+    """Map the severity. Invalid configuration is a blocker because it prevents all other checks."""
     diagnostic = finding.diagnostic
     blocking = diagnostic.is_error and diagnostic.reason is Reason.CONFIG_INVALID
     return "blocker" if blocking else _GITLAB_SEVERITIES[diagnostic.severity]
@@ -199,7 +191,7 @@ def _gitlab_severity(finding: Finding) -> str:
 
 @dataclass(frozen=True, slots=True)
 class ReasonExplanation:
-    """One entry of the page without its example, in plain text."""
+    """Documentation of a reason code, included in SARIF reports."""
 
     summary: str
     description: str
@@ -207,7 +199,7 @@ class ReasonExplanation:
 
 
 def load_explanations() -> dict[Reason, ReasonExplanation]:
-    """The explanation of every reason."""
+    """Load the bundled documentation of all reason codes."""
     text = files(__package__).joinpath(EXPLANATIONS_FILE).read_text(encoding="utf-8")
     return {Reason(code): ReasonExplanation(**entry) for code, entry in json.loads(text).items()}
 
@@ -218,7 +210,10 @@ def format_sarif(
     version: str,
     docs_url: str | None = None,
 ) -> str:
-    """One run as JSON; `pages` is the address that the pages of the documentation stand below, if known."""
+    """Format findings as a SARIF 2.1.0 log.
+
+    If `docs_url` is set to the URL of the `docs` directory, each rule links to its documentation.
+    """
     ordered = sort_by_severity(findings)
     shown = ordered[:MAX_SARIF_RESULTS]
     reasons = sorted({finding.diagnostic.reason for finding in shown})
@@ -251,18 +246,18 @@ def _sarif_rule(reason: Reason, explanation: ReasonExplanation, docs_url: str | 
         "help": {"text": explanation.fix, "markdown": explanation.fix},
     }
     if docs_url is not None:
-        rule["helpUri"] = f"{docs_url}/reasons.md#{reason.lower()}"
+        rule["helpUri"] = f"{docs_url}/reference/reasons.md#{reason.lower()}"
     return rule
 
 
 def _sarif_invocation(findings: Sequence[Finding]) -> dict[str, Any]:
-    """Whether the work could be done, and how many results are not told."""
+    """Report whether the run succeeded and how many results were omitted."""
     errors = (finding.diagnostic for finding in findings if finding.diagnostic.is_error)
     invocation: dict[str, Any] = {
         "executionSuccessful": all(error.reason is not Reason.CONFIG_INVALID for error in errors)
     }
     if len(findings) > MAX_SARIF_RESULTS:
-        text = f"{len(findings) - MAX_SARIF_RESULTS:,} more results were left out, the least severe ones"
+        text = f"{len(findings) - MAX_SARIF_RESULTS:,} of the least severe results were omitted"
         notification = {"level": "warning", "message": {"text": text}}
         invocation["toolExecutionNotifications"] = [notification]
     return invocation
@@ -297,7 +292,7 @@ def _sarif_location(finding: Finding) -> dict[str, Any]:
 
 
 def _logical_locations(finding: Finding) -> Iterable[dict[str, str]]:
-    """The object, and the field in it."""
+    """Yield the Kubernetes object and the field that a finding refers to."""
     ref, field = finding.diagnostic.object, finding.diagnostic.field
     parts = (ref.api_version, ref.kind, ref.namespace, ref.name) if ref is not None else ()
     full = printable("/".join(part for part in parts if part))
@@ -309,5 +304,5 @@ def _logical_locations(finding: Finding) -> Iterable[dict[str, str]]:
 
 
 def _escape_sarif_links(text: str) -> str:
-    """Text without what SARIF §3.11.6 would read as a link."""
+    """Prevent text from being parsed as an embedded link (SARIF 2.1.0, section 3.11.6)."""
     return text.replace("](", "] (")

@@ -1,4 +1,7 @@
-"""Diagnostics as Markdown for a comment or a step summary, of bounded size and inert whatever they quote."""
+"""Format diagnostics as Markdown for pull request comments and job summaries.
+
+Messages can quote untrusted manifests, so all text is escaped to prevent links, mentions and HTML.
+"""
 
 from __future__ import annotations
 
@@ -7,29 +10,30 @@ from typing import TYPE_CHECKING, Final
 
 from kagent_render.diagnostics.ci import Finding, sort_by_severity, truncate
 from kagent_render.diagnostics.text import format_counts, printable
+from kagent_render.diagnostics.wording import plural
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
 
 MAX_COMMENT_BYTES: Final = 65_536
-"""The size of GitHub's longest comment; it is of characters, and we count bytes, which are no fewer."""
+"""GitHub's comment size limit. GitHub counts characters, so counting bytes is conservative."""
 
 MAX_STEP_SUMMARY_BYTES: Final = 1024 * 1024
-"""The size of GitHub's longest step summary, in bytes."""
+"""GitHub's size limit for a step summary."""
 
 MIN_REPORT_BYTES: Final = 2_048
-"""Less holds no row that is worth reading."""
+"""The smallest size limit that leaves space for a useful report."""
 
 _TITLE: Final = "### kagent-render"
 _TABLE_HEADER: Final = ("", "| file | reason | finding |", "|---|---|---|")
 _FOOTER_BYTES: Final = 200
-"""Bytes for the lines that tell what was left out."""
+"""Space reserved for the lines that count omitted findings."""
 
 _MAX_SUMMARY_LENGTH: Final = 300
 _FENCES: Final = re.compile("`+")
 
-# No mention, reference, address, emoji or HTML can be made of such words; all others are shown as code.
+# Words that cannot form a mention, link, emoji or HTML tag. All other words are formatted as code.
 _PLAIN: Final = re.compile(
     r"""["'(]*(?:[^\W\d_]+(?:['’-][^\W\d_]+)*|\d{1,6}|[-–—…✓✗])?[)"',.;:?]*""",
 )
@@ -38,9 +42,9 @@ _PLAIN: Final = re.compile(
 def format_markdown_report(
     findings: Iterable[Finding], summaries: Sequence[str], size: int = MAX_COMMENT_BYTES
 ) -> str:
-    """The summaries and a table of the findings by file, in at most `size` bytes of UTF-8.
+    """Format project summaries and a table of findings in at most `size` bytes of UTF-8.
 
-    Where the space does not suffice, the most severe come first, and a line says how many were left out.
+    If the findings do not all fit, the least severe ones are omitted and counted in a footer.
     """
     lines = [f"- {escape_prose(truncate(text, _MAX_SUMMARY_LENGTH))}" for text in summaries]
     remaining = size - _count_bytes([_TITLE, ""]) - _FOOTER_BYTES
@@ -56,7 +60,7 @@ def format_markdown_report(
 
 
 def escape_prose(text: str) -> str:
-    """Text with its literals between backticks as code, and as code everything that is no plain word."""
+    """Escape a message by formatting backticked text and any word with special characters as code."""
     parts = printable(text).split("`")
     pieces = []
     for index, part in enumerate(parts):
@@ -69,7 +73,7 @@ def escape_prose(text: str) -> str:
 
 
 def code_span(text: str) -> str:
-    """Text as a code span, in which nothing is interpreted; a bar would still end a table's cell."""
+    """Wrap text in a code span. Pipes are replaced because they would end a table cell."""
     content = " ".join(printable(text).replace("|", "│").split())
     if not content:
         return ""
@@ -80,7 +84,7 @@ def code_span(text: str) -> str:
 
 
 def _escape_words(text: str) -> str:
-    """Words with the space around them; those that are not plain as code."""
+    """Format unsafe words as code, preserving leading and trailing space."""
     words = " ".join(word if _PLAIN.fullmatch(word) else code_span(word) for word in text.split())
     before, after = text[:1].isspace(), text[-1:].isspace()
     return f"{' ' if before else ''}{words}{' ' if after and words else ''}"
@@ -98,16 +102,16 @@ def _format_omitted_findings(findings: Sequence[Finding]) -> list[str]:
         return []
     return [
         "",
-        f"{format_counts(finding.diagnostic for finding in findings)} left out, because the space is used up",
+        f"{format_counts(finding.diagnostic for finding in findings)} omitted to fit the size limit",
     ]
 
 
 def _format_omitted_roots(count: int) -> list[str]:
-    return ["", f"the summaries of {count} more roots left out"] if count else []
+    return ["", f"{plural(count, 'project summary', 'project summaries')} omitted"] if count else []
 
 
 def _count_fitting_lines(lines: Sequence[str], remaining: int) -> int:
-    """How many of the first lines have a place in so many bytes."""
+    """Count how many of the leading lines fit in `remaining` bytes."""
     count = 0
     for line in lines:
         remaining -= _count_bytes([line])

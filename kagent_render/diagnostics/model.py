@@ -1,7 +1,4 @@
-"""The one value for everything a user can cause.
-
-Diagnostics for programs: one shape for JSON output, whatever the command.
-"""
+"""The `Diagnostic` type, with deduplication and JSON serialization."""
 
 from __future__ import annotations
 
@@ -17,7 +14,7 @@ if TYPE_CHECKING:
 
 
 FieldPath = tuple[str | int, ...]
-"""A field as steps from the document's root: `("spec", "tools", 1, "agent")`."""
+"""Keys and indexes that lead to a field, such as `("spec", "tools", 1, "agent")`."""
 
 
 _ARTIFACT_REASONS: Final = frozenset({Reason.PLUGIN_MANIFEST_IGNORED, Reason.SKILL_INVALID})
@@ -27,7 +24,7 @@ _RUNTIME_REASONS: Final = frozenset(
 
 
 class Severity(StrEnum):
-    """How much a diagnostic matters; only errors make a command exit 1."""
+    """The severity of a diagnostic. Only errors make a command fail."""
 
     ERROR = "error"
     WARNING = "warning"
@@ -36,7 +33,7 @@ class Severity(StrEnum):
 
 @dataclass(frozen=True, slots=True, order=True)
 class ObjectRef:
-    """The identity of a Kubernetes object as its manifest writes it."""
+    """The API version, kind, namespace and name of a Kubernetes object."""
 
     api_version: str
     kind: str
@@ -54,7 +51,7 @@ class ObjectRef:
 
 @dataclass(frozen=True, slots=True, order=True)
 class PairRef:
-    """One Harness and one root AgentTemplate that accept each other."""
+    """The names that identify a pair: a Harness and a root AgentTemplate in one namespace."""
 
     namespace: str
     harness: str
@@ -66,7 +63,7 @@ class PairRef:
 
 @dataclass(frozen=True, slots=True, order=True)
 class PlatformAgentRef:
-    """One PlatformAgent, with the plugins that name it."""
+    """The namespace and name of a PlatformAgent."""
 
     namespace: str
     name: str
@@ -77,7 +74,7 @@ class PlatformAgentRef:
 
 @dataclass(frozen=True, slots=True, order=True)
 class SourcePosition:
-    """A place in a source file; line and column count from 1."""
+    """A position in a source file. Line and column are 1-based."""
 
     path: str
     line: int
@@ -89,11 +86,15 @@ class SourcePosition:
 
 @dataclass(frozen=True, slots=True)
 class Diagnostic:
-    """One fault: what is wrong, where, why it matters, and what to do.
+    """An error, warning or note about the user's input.
 
-    `message` is one sentence without a full stop, literals in backticks; `hint` is an action. Neither
-    carries a credential or the content of a file outside the repository. `sensitive` keeps writers from
-    quoting the source line.
+    Messages and hints must never contain credentials or content from files outside the repository.
+
+    Attributes:
+        message: What is wrong, as one sentence without a final period. Literals go in backticks.
+        hint: How to fix the problem.
+        pair: The pair that was being compiled, if any.
+        sensitive: Whether to hide the source line because it may contain a credential.
     """
 
     reason: Reason
@@ -108,21 +109,21 @@ class Diagnostic:
 
     @property
     def condition(self) -> Condition | None:
-        """The condition that this reason belongs to; None where the document itself is at fault."""
+        """The pair condition that the reason belongs to, if any."""
         return self.reason.condition
 
     @property
     def is_error(self) -> bool:
-        """Whether this keeps something from being prepared."""
+        """Whether the severity is `ERROR`."""
         return self.severity is Severity.ERROR
 
     def with_pair(self, pair: PairRef) -> Diagnostic:
-        """The same fault as met while preparing `pair`."""
+        """Attribute the diagnostic to `pair`, unless it already has a pair."""
         return self if self.pair is not None else dataclasses.replace(self, pair=pair)
 
 
 def format_field(path: FieldPath) -> str:
-    """Write a field path as Kubernetes does: `spec.tools[1].agent.templateRef.name`."""
+    """Format a field path in Kubernetes style, such as `spec.tools[1].agent.name`."""
     text = ""
     for step in path:
         if isinstance(step, int) or "." in step or "/" in step or not step:
@@ -133,10 +134,10 @@ def format_field(path: FieldPath) -> str:
 
 
 def deduplicate(diagnostics: Iterable[Diagnostic]) -> list[Diagnostic]:
-    """One diagnostic per reason, object and field, in source order; the first met wins.
+    """Keep the first diagnostic for each reason, object and field, and sort by position.
 
-    What a runtime lacks is one for each Harness, unless the words are the same. What is no error and was
-    found in an artifact is said once, at the first place that uses the artifact.
+    Runtime limitations are kept once per Harness if their messages differ. Warnings and notes about an
+    artifact's content are kept only for the first reference to that artifact.
     """
     kept: dict[tuple[object, ...], Diagnostic] = {}
     for diagnostic in diagnostics:
@@ -150,13 +151,13 @@ def deduplicate(diagnostics: Iterable[Diagnostic]) -> list[Diagnostic]:
 
 
 def _harness_key(diagnostic: Diagnostic) -> str | None:
-    """The Harness whose runtime lacks what a template asks for; None for what holds for every runtime."""
+    """Return the Harness name if the diagnostic depends on the runtime."""
     pair = diagnostic.pair if diagnostic.reason in _RUNTIME_REASONS else None
     return pair.harness if pair is not None else None
 
 
 def _display_key(diagnostic: Diagnostic) -> object:
-    """What makes two diagnostics the same to a reader."""
+    """Return a key that is equal for diagnostics that a user would see as repetitions."""
     if diagnostic.reason in _ARTIFACT_REASONS and not diagnostic.is_error:
         return diagnostic.reason, diagnostic.message
     if diagnostic.reason in _RUNTIME_REASONS:
@@ -165,7 +166,7 @@ def _display_key(diagnostic: Diagnostic) -> object:
 
 
 def escalate_warnings(diagnostics: Iterable[Diagnostic], *, strict: bool) -> list[Diagnostic]:
-    """Warnings as errors where that is asked for."""
+    """Turn warnings into errors if `strict` is set."""
     if not strict:
         return list(diagnostics)
     return [
@@ -181,7 +182,7 @@ def _source_order(diagnostic: Diagnostic) -> tuple[object, ...]:
 
 
 def serialize_diagnostic(diagnostic: Diagnostic) -> dict[str, Any]:
-    """The JSON shape of DESIGN 14: every key always present, null when unknown."""
+    """Convert a diagnostic for JSON output. Every key is present, with null for missing values."""
     return {
         "reason": diagnostic.reason.value,
         "condition": diagnostic.condition.value if diagnostic.condition else None,
@@ -196,7 +197,7 @@ def serialize_diagnostic(diagnostic: Diagnostic) -> dict[str, Any]:
 
 
 def serialize_object_ref(ref: ObjectRef | None) -> dict[str, Any] | None:
-    """An object's identity; null where there is none."""
+    """Convert an object reference for JSON output."""
     if ref is None:
         return None
     return {

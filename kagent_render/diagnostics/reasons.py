@@ -1,4 +1,4 @@
-"""The reason codes: an interface, so none ever changes its meaning."""
+"""Reason codes and pair conditions. These are a public interface, so their meanings must not change."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Final
 
 
 class Condition(StrEnum):
-    """The conditions of a pair, in the order in which preparation reaches them."""
+    """The status conditions of a pair, in evaluation order."""
 
     ACCEPTED = "Accepted"
     RESOLVED_REFS = "ResolvedRefs"
@@ -16,19 +16,19 @@ class Condition(StrEnum):
 
 
 class Reason(StrEnum):
-    """A stable code for one kind of fault; `docs/reasons.md` has an entry for each."""
+    """A stable code for a type of problem. See `docs/reference/reasons.md`."""
 
     condition: Condition | None
-    """The condition that the fault makes False; None where the document itself is at fault."""
+    """The condition that an error with this reason sets to False, if any."""
 
     def __new__(cls, value: str, condition: Condition | None = None) -> Reason:
-        """Make a member out of its code and its condition."""
+        """Create a member from its code and condition."""
         member = str.__new__(cls, value)
         member._value_ = value
         member.condition = condition
         return member
 
-    # The document itself (no condition)
+    # Invalid input (no condition)
     YAML_INVALID = "YAMLInvalid"
     INVALID_SPEC = "InvalidSpec"
     UNKNOWN_FIELD = "UnknownField"
@@ -41,7 +41,7 @@ class Reason(StrEnum):
     SOURCE_UNREADABLE = "SourceUnreadable"
     CREDENTIAL_LITERAL = "CredentialLiteral"
     CAPABILITY_RECORD_UNUSED = "CapabilityRecordUnused"
-    # A plugin of a PlatformAgent: its agent is written all the same (no condition)
+    # AgentPlugins (no condition; the PlatformAgent is still rendered)
     AGENT_NOT_FOUND = "AgentNotFound"
     INVALID_PLUGIN_NAME = "InvalidPluginName"
     DUPLICATE_PLUGIN_NAME = "DuplicatePluginName"
@@ -115,7 +115,7 @@ class Reason(StrEnum):
     OUTPUT_DRIFT = "OutputDrift", Condition.PREPARED
     ARTIFACT_NOT_VENDORED = "ArtifactNotVendored", Condition.PREPARED
     STORE_DRIFT = "StoreDrift", Condition.PREPARED
-    # A stage that an earlier failure kept from being reached
+    # A condition that was not evaluated because of an earlier failure
     BLOCKED = "Blocked"
 
 

@@ -1,7 +1,4 @@
-"""Colour for terminals: the same text with it and without it.
-
-Diagnostics for people: what, where with the source line and a caret, and what to do.
-"""
+"""Format diagnostics for a terminal, with source excerpts and optional colour."""
 
 from __future__ import annotations
 
@@ -11,6 +8,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from kagent_render.diagnostics.model import Diagnostic, Severity
+from kagent_render.diagnostics.wording import plural
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -31,12 +29,12 @@ _INVISIBLE: Final = re.compile(
     "[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0d\uffa0\U000e0100-\U000e01ef]"
     "|(?<![#*0-9\xa9\xae\u203c-\u3299\U0001f000-\U0001faff])[\ufe0e\ufe0f]"
 )
-"""Fillers and selectors of variants that Python calls printable; one after an emoji says how to draw it."""
+"""Invisible characters that `str.isprintable` accepts. A variation selector after an emoji is allowed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Style:
-    """Wraps text in escape sequences when `colour` is set, and gives it back as it is otherwise."""
+    """ANSI text styles. If `colour` is False, all methods return the text unchanged."""
 
     colour: bool = False
 
@@ -44,31 +42,31 @@ class Style:
         return f"\033[{code}m{text}\033[0m" if self.colour else text
 
     def severity(self, severity: Severity, text: str) -> str:
-        """A severity's own colour."""
+        """Colour text according to a severity."""
         return self._wrap(_COLOURS[severity], text)
 
     def bold(self, text: str) -> str:
-        """What matters most on a line."""
+        """Make text bold."""
         return self._wrap("1", text)
 
     def dim(self, text: str) -> str:
-        """What may be skipped."""
+        """Dim secondary text."""
         return self._wrap("2", text)
 
     def frame(self, text: str) -> str:
-        """Lines, arrows and numbers around a source line."""
+        """Colour the gutter and arrows of a source excerpt."""
         return self._wrap("34", text)
 
     def hint(self, text: str) -> str:
-        """The word that begins an action."""
+        """Colour the label of a hint."""
         return self._wrap("1;36", text)
 
     def good(self, text: str) -> str:
-        """Something that is as it should be."""
+        """Colour text green to indicate success."""
         return self._wrap("32", text)
 
     def bad(self, text: str) -> str:
-        """Something that is not."""
+        """Colour text red to indicate failure."""
         return self._wrap("31", text)
 
 
@@ -78,7 +76,10 @@ def format_diagnostics(
     source_line: Callable[[str, int], str | None],
     display_path: Callable[[str], str],
 ) -> str:
-    """Warnings first, all of one reason together, then every error by itself with its source line."""
+    """Format warnings and notes grouped by reason, followed by each error with its source line.
+
+    `source_line` returns the text at a path and line number. `display_path` converts a path for display.
+    """
     others: dict[tuple[Severity, Reason], list[Diagnostic]] = {}
     for diagnostic in diagnostics:
         if not diagnostic.is_error:
@@ -90,25 +91,21 @@ def format_diagnostics(
 
 
 def escape_log_commands(text: str) -> str:
-    """Text in which a runner of jobs finds no command: it looks for this form anywhere in a line of a log."""
+    """Escape `##[`, which CI runners interpret as a command anywhere in a log line."""
     return text.replace("##[", "##\\[")
 
 
 def format_counts(diagnostics: Iterable[Diagnostic], *, notes_hidden: bool = False) -> str:
-    """`2 errors, 1 warning, 1 note`; notes that are hidden say which flag shows them."""
+    """Summarize diagnostics as `2 errors, 1 warning`, and mention `-v` if notes are hidden."""
     counts = {Severity.ERROR: 0, Severity.WARNING: 0, Severity.INFO: 0}
     for diagnostic in diagnostics:
         counts[diagnostic.severity] += 1
-    parts = [
-        f"{count} {_NOUNS[severity]}{'s' if count != 1 else ''}"
-        for severity, count in counts.items()
-        if count
-    ]
+    parts = [plural(count, _NOUNS[severity]) for severity, count in counts.items() if count]
     return ", ".join(parts) + (" with -v" if notes_hidden and counts[Severity.INFO] else "")
 
 
 def _format_group(group: list[Diagnostic], style: Style, display_path: Callable[[str], str]) -> Iterator[str]:
-    """Each message once with its first places, and each hint once behind the last that has it."""
+    """Format diagnostics that share a reason, printing each distinct message and hint once."""
     messages: dict[str, list[Diagnostic]] = {}
     for diagnostic in group:
         messages.setdefault(diagnostic.message, []).append(diagnostic)
@@ -118,7 +115,7 @@ def _format_group(group: list[Diagnostic], style: Style, display_path: Callable[
         for diagnostic in same[:_MAX_LOCATIONS]:
             yield f"  {style.frame('-->')} {_format_location(diagnostic, display_path)}"
         if len(same) > _MAX_LOCATIONS:
-            yield f"  {style.frame('=')} and at {len(same) - _MAX_LOCATIONS} more places"
+            yield f"  {style.frame('=')} and {plural(len(same) - _MAX_LOCATIONS, 'more location')}"
         for hint in (hint for hint, last_message in last.items() if last_message == message):
             yield f"  {style.hint('hint')}: {printable(hint)}"
 
@@ -156,7 +153,7 @@ def _format_location(diagnostic: Diagnostic, display_path: Callable[[str], str])
 def _format_excerpt(
     diagnostic: Diagnostic, style: Style, source_line: Callable[[str, int], str | None]
 ) -> Iterator[str]:
-    """The source line with a caret below the field; nothing where the line may hold a credential."""
+    """Underline the field in its source line, unless the line may contain a credential."""
     source = diagnostic.source
     if source is None or diagnostic.sensitive:
         return
@@ -176,7 +173,7 @@ def _format_excerpt(
 
 
 def _display_width(text: str) -> int:
-    """How many columns a text takes on a terminal."""
+    """Return the number of terminal columns that the text occupies."""
     return sum(_character_width(character) for character in text.replace("\t", _TAB))
 
 
@@ -187,9 +184,9 @@ def _character_width(character: str) -> int:
 
 
 def printable(text: str) -> str:
-    """Text without control or format characters: a manifest cannot move a terminal's cursor.
+    """Replace control and invisible characters with U+FFFD.
 
-    Nor are there letters that nobody sees, of which whole sentences can be made.
+    This prevents a manifest from injecting terminal escape sequences or hiding text from a reviewer.
     """
     if text.isascii() and text.isprintable():
         return text

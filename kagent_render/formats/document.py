@@ -1,4 +1,4 @@
-"""One YAML document with its file and the line and column of every field."""
+"""Parsed manifests that can report the source position of any field."""
 
 from __future__ import annotations
 
@@ -22,25 +22,24 @@ if TYPE_CHECKING:
 
 
 class Locator(Protocol):
-    """Finds a field of one YAML document: line and column from 1, of the nearest present ancestor."""
+    """Maps the fields of a YAML document to 1-based line and column numbers."""
 
     def locate(self, field: FieldPath) -> tuple[int, int]:
-        """The place of a mapping entry's key, or of a list item's first character."""
+        """Return the position of a key or list item, or of its nearest ancestor if it is missing."""
         ...
 
     def locate_literal(self, field: FieldPath) -> tuple[int, int] | None:
-        """The first line of a literal block's text, and the indentation of its lines.
-
-        None where `field` holds no literal block.
-        """
+        """Return the first line number and indentation of a `|` block, or None for any other value."""
         ...
 
 
 @dataclass(frozen=True, eq=False)
 class Document:
-    """One object of a source file; `value` is plain data as Kubernetes' reader gives it.
+    """A Kubernetes object parsed from a source file.
 
-    `prefix` leads to the object inside its YAML document: empty, or `("items", n)` out of a List.
+    Attributes:
+        value: The object as JSON-compatible data.
+        prefix: The object's path within its YAML document, such as `("items", 0)` in a List.
     """
 
     path: str
@@ -50,7 +49,7 @@ class Document:
 
     @cached_property
     def ref(self) -> ObjectRef:
-        """The identity that the manifest claims; parts that are absent or not text are None or empty."""
+        """The object's identity. Missing or non-string parts are None or empty."""
         metadata = self.value.get("metadata")
         metadata = metadata if isinstance(metadata, dict) else {}
         return ObjectRef(
@@ -61,14 +60,14 @@ class Document:
         )
 
     def position(self, field: FieldPath) -> SourcePosition:
-        """Where `field` is written; the nearest present ancestor when it is absent."""
+        """Return the position of `field`, or of its nearest ancestor if it is missing."""
         line, column = self.locator.locate(self.prefix + field)
         return SourcePosition(self.path, line, column)
 
     def text_position(self, field: FieldPath, line: int, column: int) -> SourcePosition:
-        """Where a place in the text of `field` is written; `line` and `column` of the text count from 1.
+        """Convert a 1-based position within a string field to a position in the file.
 
-        The place of `field` where the lines of its text are not lines of the file.
+        This is exact only for `|` blocks. For other strings, the position of the field is returned.
         """
         literal = self.locator.locate_literal(self.prefix + field)
         if literal is None:
@@ -85,7 +84,7 @@ class Document:
         severity: Severity = Severity.ERROR,
         sensitive: bool = False,
     ) -> Diagnostic:
-        """A diagnostic about `field` of this document."""
+        """Create a diagnostic that points to `field`."""
         return Diagnostic(
             reason,
             message,
@@ -100,7 +99,7 @@ class Document:
 
 @dataclass(frozen=True, eq=False)
 class SensitiveDocument(Document):
-    """A document with literals that may be credentials: no diagnostic of it shows a line with one of them."""
+    """A document whose fields in `literals` may contain credentials."""
 
     literals: tuple[FieldPath, ...] = ()
 
@@ -118,13 +117,13 @@ class SensitiveDocument(Document):
         severity: Severity = Severity.ERROR,
         sensitive: bool = False,
     ) -> Diagnostic:
-        """A diagnostic about `field` of this document."""
+        """Create a diagnostic, hiding its source line if a sensitive field is on the same line."""
         hidden = sensitive or self.position(field).line in self._sensitive_lines
         return super().diagnostic(reason, field, message, hint=hint, severity=severity, sensitive=hidden)
 
 
 def mark_sensitive(document: Document, literals: Iterable[FieldPath]) -> SensitiveDocument:
-    """The same document with `literals` guarded, as far as they are present; a guarded one as it is."""
+    """Mark fields that diagnostics must not quote. A document that is already marked is left unchanged."""
     if isinstance(document, SensitiveDocument):
         return document
     return SensitiveDocument(

@@ -1,10 +1,8 @@
-"""JSON with one spelling: RFC 8785 for digests, compact text for runtime configurations.
+"""Deterministic JSON encoding, digests and strict JSON parsing.
 
-Both are written by the C encoder, which differs from RFC 8785 in three places only: floats, integers that no
-double holds, and the order of keys beyond the Basic Multilingual Plane. Where its text could hold one of
-these, the slower writer of this module decides.
-
-JSON that means one thing only: UTF-8, no duplicate members, no constants beyond the standard.
+Digests use the canonical form defined by RFC 8785. The standard library's C encoder matches that form except
+for floats, very large integers and the order of keys outside the Basic Multilingual Plane. If its output
+might contain one of these, the value is encoded again by a slower Python implementation.
 """
 
 from __future__ import annotations
@@ -22,11 +20,11 @@ if TYPE_CHECKING:
 
 
 MAX_SAFE_INTEGER: Final = 2**53
-"""The largest magnitude up to which every integer is exact in a double."""
+"""A 64-bit float represents every integer up to this magnitude exactly."""
 
 _SORTED: Final = json.JSONEncoder(ensure_ascii=False, sort_keys=True, separators=(",", ":"))
 _UNSORTED: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
-# A float or a long integer where a value can stand, or text that looks like one: that only costs time.
+# Matches floats and long integers. A false match inside a string only costs time.
 _SLOW_PATH_NUMBER: Final = re.compile(
     r"""[0-9NI] (?: (?<=":.) | (?<=":-.) | (?<=[,\[].) | (?<=[,\[]-.) )
         (?: [0-9]{15} | [0-9]* (?: \.[0-9] | e[-+] ) | aN | nfinity )""",
@@ -34,13 +32,13 @@ _SLOW_PATH_NUMBER: Final = re.compile(
 )
 _NON_BMP: Final = re.compile("[\U00010000-\U0010ffff]")
 _INVALID_IN_YAML: Final = re.compile("[\x7f-\x9f\ufffe\uffff]")
-_LONE_SURROGATE: Final = re.compile("[\ud800-\udfff]")
+_UNPAIRED_SURROGATE: Final = re.compile("[\ud800-\udfff]")
 
 _MAX_DEPTH: Final = 100
 
 
 class CanonicalFormError(ValueError):
-    """A value that has no canonical form; `path` leads to it."""
+    """The value at `path` cannot be written in canonical form."""
 
     def __init__(self, path: FieldPath, problem: str) -> None:
         super().__init__(f"`{format_field(path)}` {problem}" if path else f"the value {problem}")
@@ -49,28 +47,33 @@ class CanonicalFormError(ValueError):
 
 
 def json_digest(value: Any) -> str:
-    """`sha256:` and the hex digest over the RFC 8785 form of plain data."""
+    """Return the `sha256:<hex>` digest of a value's canonical JSON."""
     return "sha256:" + hashlib.sha256(canonical_json(value)).hexdigest()
 
 
 def text_digest(text: str) -> str:
-    """`sha256:` and the hex digest over the text's UTF-8 bytes."""
+    """Return the `sha256:<hex>` digest of UTF-8 text."""
     return "sha256:" + hashlib.sha256(text.encode()).hexdigest()
 
 
 def canonical_json(value: Any) -> bytes:
-    """The RFC 8785 form of plain data with text keys.
+    """Encode a value as canonical JSON (RFC 8785).
 
-    Raises CanonicalFormError at NaN, infinity, an integer beyond 2^53, a lone surrogate, nesting that is too
-    deep and what is no plain data.
+    Raises:
+        CanonicalFormError: The value contains NaN, infinity, an integer beyond 2^53, an unpaired surrogate or
+            a non-JSON type, or is nested too deeply.
     """
     return _encode(value, _SORTED).encode()
 
 
 def compact_json(value: Any) -> str:
-    """Compact JSON in the mapping's own key order; what JSON requires is escaped, and what YAML refuses.
+    """Encode a value as JSON without whitespace, for embedding in YAML.
 
-    Numbers are written as RFC 8785 does, but integers of any size are exact. Raises CanonicalFormError.
+    Unlike `canonical_json`, this preserves key order, allows integers of any size and escapes characters that
+    YAML forbids.
+
+    Raises:
+        CanonicalFormError: The value cannot be represented in JSON.
     """
     text = _encode(value, _UNSORTED)
     if _INVALID_IN_YAML.search(text):
@@ -79,7 +82,7 @@ def compact_json(value: Any) -> str:
 
 
 def format_number(value: float) -> str:
-    """A finite double as ECMAScript writes it (RFC 8785 §3.2.2.3)."""
+    """Format a finite float as ECMAScript does (RFC 8785, section 3.2.2.3)."""
     if value == 0:
         return "0"
     mantissa, _, exponent = repr(abs(value)).partition("e")
@@ -90,7 +93,7 @@ def format_number(value: float) -> str:
 
 
 def _insert_decimal_point(digits: str, point: int) -> str:
-    """Write 0.`digits` times ten to the power of `point`."""
+    """Format the number `0.<digits> * 10**point`."""
     if len(digits) <= point <= 21:
         return digits + "0" * (point - len(digits))
     if 0 < point <= 21:
@@ -110,7 +113,9 @@ def _encode(value: Any, encoder: json.JSONEncoder) -> str:
         return _encode_in_python(value, encoder)
     if text.isascii():
         return _encode_in_python(value, encoder) if _SLOW_PATH_NUMBER.search(text) else text
-    needs_slow_path = _SLOW_PATH_NUMBER.search(text) or _NON_BMP.search(text) or _LONE_SURROGATE.search(text)
+    needs_slow_path = (
+        _SLOW_PATH_NUMBER.search(text) or _NON_BMP.search(text) or _UNPAIRED_SURROGATE.search(text)
+    )
     return _encode_in_python(value, encoder) if needs_slow_path else text
 
 
@@ -119,7 +124,7 @@ def _encode_in_python(value: Any, encoder: json.JSONEncoder) -> str:
     try:
         _write(value, (), out, encoder.sort_keys)
     except RecursionError:
-        raise CanonicalFormError((), "is nested too deeply or holds itself") from None
+        raise CanonicalFormError((), "is nested too deeply or has a circular reference") from None
     return "".join(out)
 
 
@@ -140,9 +145,9 @@ def _write(value: Any, path: FieldPath, out: list[str], canonical: bool) -> None
 def _write_mapping(value: dict[Any, Any], path: FieldPath, out: list[str], canonical: bool) -> None:
     for key in value:
         if not isinstance(key, str):
-            raise CanonicalFormError(path, "has a key that is not text")
-        if _LONE_SURROGATE.search(key):
-            raise CanonicalFormError(path, "has a key with half a surrogate pair")
+            raise CanonicalFormError(path, "has a key that is not a string")
+        if _UNPAIRED_SURROGATE.search(key):
+            raise CanonicalFormError(path, "has a key with an unpaired surrogate")
     opening = "{"
     for key in sorted(value, key=_utf16_units) if canonical else value:
         out.append(f"{opening}{encode_basestring(key)}:")
@@ -157,8 +162,8 @@ def _utf16_units(key: str) -> bytes:
 
 def _format_scalar(value: Any, path: FieldPath, canonical: bool) -> str:
     if isinstance(value, str):
-        if _LONE_SURROGATE.search(value):
-            raise CanonicalFormError(path, "holds half a surrogate pair")
+        if _UNPAIRED_SURROGATE.search(value):
+            raise CanonicalFormError(path, "contains an unpaired surrogate")
         return encode_basestring(value)
     if value is None or isinstance(value, bool):
         return {None: "null", True: "true", False: "false"}[value]
@@ -170,31 +175,36 @@ def _format_scalar(value: Any, path: FieldPath, canonical: bool) -> str:
         if value != value or value in (float("inf"), float("-inf")):
             raise CanonicalFormError(path, "is not a finite number")
         return format_number(value)
-    raise CanonicalFormError(path, f"is no plain data but `{type(value).__name__}`")
+    raise CanonicalFormError(path, f"has the unsupported type `{type(value).__name__}`")
 
 
-class InvalidJsonError(Exception):  # noqa: N818  (names what is wrong, as every failure here does)
-    """Text that is not of this kind; the message completes `FILE ...`."""
+class InvalidJsonError(Exception):
+    """The input is not strict JSON. The message is worded to follow a file name."""
 
 
 def read_json(data: bytes) -> Any:
-    """The value of `data`, whose size the caller has bounded; raises JsonInvalid."""
+    """Parse untrusted JSON. The caller must limit the size of `data`.
+
+    Raises:
+        InvalidJsonError: The input is malformed, is not UTF-8, is nested too deeply, or contains duplicate
+            keys, NaN or infinity.
+    """
     try:
         value = json.loads(
             data.decode(), object_pairs_hook=_reject_duplicate_keys, parse_constant=_reject_constant
         )
-        json.dumps(value, ensure_ascii=False).encode()  # refuses lone surrogates
+        json.dumps(value, ensure_ascii=False).encode()  # rejects unpaired surrogates
     except (ValueError, RecursionError):
-        raise InvalidJsonError("is not JSON in UTF-8") from None
+        raise InvalidJsonError("is not valid UTF-8 JSON") from None
     if _is_deeper(value, _MAX_DEPTH):
-        raise InvalidJsonError(f"is nested more than {_MAX_DEPTH} deep")
+        raise InvalidJsonError(f"is nested more than {_MAX_DEPTH} levels deep")
     return value
 
 
 def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     fields = dict(pairs)
     if len(fields) != len(pairs):
-        raise InvalidJsonError("has the same member twice in one object")
+        raise InvalidJsonError("has a duplicate key")
     return fields
 
 

@@ -1,11 +1,7 @@
-"""The event source under the YAML reader: libyaml, through PyYAML's C extension.
+"""Build Python values from libyaml events, following the rules of Kubernetes' YAML library.
 
-Composes YAML events to plain data as Kubernetes' reader does, without recursion and within bounds.
-
-The rules are those of sigs.k8s.io/yaml over yaml.v2. Strict refuses a key that is set twice, also by a
-merge; lenient lets the last one win.
-
-Refuses text that libyaml reads and Kubernetes' older scanner (yaml.v2) refuses or reads differently.
+Kubernetes uses `sigs.k8s.io/yaml`, which is based on Go's `yaml.v2`. Size and nesting limits protect against
+malicious input. Error messages can end up in rendered output; see `YAMLInvalidError`.
 """
 
 from __future__ import annotations
@@ -42,21 +38,21 @@ if TYPE_CHECKING:
 
 
 MAX_NESTING: Final = 100
-"""Collections inside one another, aliases followed."""
+"""Maximum nesting depth after expanding aliases."""
 
 MAX_NODES: Final = 1_000_000
-"""Keys, values and collections of one file, aliases expanded."""
+"""Maximum number of keys, values and collections in a file after expanding aliases."""
 
 
 MAX_DOCUMENTS: Final = 100_000
-"""Documents of one file."""
+"""Maximum number of documents in a file."""
 
 
 _MERGE: Final = object()
-"""Stands for the key `<<` until its value is known."""
+"""Sentinel for a pending `<<` merge key."""
 
 
-_DUPLICATE_HINT: Final = "keep one of the two"
+_DUPLICATE_HINT: Final = "remove the duplicate key"
 _LONE_TAG: Final = re.compile(r"!(?:<!>)?(?:[\s,\]}]|$)")
 _COMMENT: Final = re.compile(r"(?<!\S)#[^\r\n]*")
 
@@ -65,18 +61,31 @@ _INNER_BOM: Final = re.compile(r"(?:^|(?<=[\n\r\x85\u2028\u2029]))\ufeff")
 _SLASH_ESCAPE: Final = re.compile(r"(?<!\\)(?:\\\\)*\\/")
 
 
+class CompositionError(ValueError):
+    """The YAML parses but violates a Kubernetes rule or a limit at character offset `index`."""
+
+    def __init__(self, message: str, index: int, hint: str | None = None) -> None:
+        super().__init__(message)
+        self.index = index
+        self.hint = hint
+
+
 def open_events(data: bytes) -> Callable[[], Any]:
-    """A function that gives the stream's next event; raises RuntimeError without the C extension."""
+    """Start libyaml's parser and return a function that reads its next event.
+
+    Raises:
+        RuntimeError: PyYAML was installed without its C extension.
+    """
     try:
         from yaml._yaml import CParser
     except ImportError as error:
-        raise RuntimeError("PyYAML lacks its C extension, without which no YAML is read") from error
+        raise RuntimeError("PyYAML must be installed with its C extension (libyaml)") from error
     return CParser(data).get_event
 
 
 @dataclass(frozen=True, slots=True)
 class ComposedDocument:
-    """One YAML document's data and extent: characters of the stream, from the end of the document before."""
+    """A document's value and its range of character offsets in the stream."""
 
     value: Any
     start: int
@@ -84,7 +93,10 @@ class ComposedDocument:
 
 
 class Composer:
-    """Turns the events of one stream into documents; `text` is the same stream as characters."""
+    """Builds documents from the parser events of `text`.
+
+    In strict mode, duplicate keys are an error, including keys set by a merge. Otherwise the last one wins.
+    """
 
     def __init__(self, get_event: Callable[[], Any], text: str, *, strict: bool) -> None:
         self._get_event = get_event
@@ -97,7 +109,7 @@ class Composer:
         self._extents: dict[int, tuple[Any, int, int]] = {}
 
     def documents(self) -> Iterator[ComposedDocument]:
-        """Every document in turn; raises CompositionError, or the parser's own error."""
+        """Yield each document. Invalid input raises `CompositionError` or a PyYAML error."""
         start = count = 0
         while not isinstance(event := self._get_event(), StreamEndEvent):
             if isinstance(event, StreamStartEvent):
@@ -119,7 +131,7 @@ class Composer:
             start = end
 
     def _compose(self) -> Any:
-        """The next node with all that is in it: the hot loop, so its state is local."""
+        """Build the next node and its children. This is the hot loop, so state is kept in locals."""
         get_event = self._get_event
         strict = self._strict
         stack: list[tuple[Any, bool, Any]] = []
@@ -208,7 +220,7 @@ class Composer:
             raise CompositionError(str(error), event_offset(event)) from None
 
     def _count_alias_nodes(self, event: Any, size: int) -> None:
-        """Count what an alias stands for; the ratios are yaml.v2's."""
+        """Count the nodes of an expanded alias and enforce yaml.v2's limit on aliasing."""
         self._nodes += size
         self._aliased_nodes += size
         if self._nodes > MAX_NODES:
@@ -219,7 +231,7 @@ class Composer:
             raise CompositionError("almost all of the document comes from aliases", event_offset(event))
 
     def _measure(self, value: Any) -> tuple[int, int]:
-        """How many nodes `value` has and how deep its collections go; each collection is measured once."""
+        """Return the node count and depth of a value, caching the result for collections."""
         if not isinstance(value, dict | list):
             return 1, 0
         known = self._extents.get(id(value))
@@ -227,7 +239,7 @@ class Composer:
             children = value.values() if isinstance(value, dict) else value
             extents = [self._measure(child) for child in children]
             size = 1 + sum(size for size, _ in extents) + (len(value) if isinstance(value, dict) else 0)
-            # Holding the value keeps its id from being used again.
+            # Keep a reference to the value so that its id() is not reused.
             known = self._extents[id(value)] = (
                 value,
                 size,
@@ -261,12 +273,16 @@ class Composer:
 
 
 def text_with_lone_tags(text: str) -> str:
-    """`text` where it may hold the tag `!`, which events do not tell; else nothing, to save looking."""
+    """Return `text` if it may contain the bare tag `!`, or an empty string otherwise.
+
+    Parser events do not report this tag, so `scalar_value` has to search the source for it. An empty string
+    lets it skip the search.
+    """
     return text if "!" in text and _LONE_TAG.search(text) else ""
 
 
 def scalar_value(event: Any, tagged_text: str) -> Scalar:
-    """The value of a scalar event; raises ScalarError. `tagged_text` comes from `text_with_lone_tags`."""
+    """Resolve a scalar event, or raise `ScalarError`. `tagged_text` comes from `text_with_lone_tags`."""
     text: str = event.value
     if event.tag is not None:
         return resolve_tagged(event.tag, text)
@@ -276,14 +292,14 @@ def scalar_value(event: Any, tagged_text: str) -> Scalar:
 
 
 def is_merge_key(event: Any) -> bool:
-    """Whether a key's event is the merge key `<<`, rather than the quoted string or an alias."""
+    """Return whether an event is the `<<` merge key, as opposed to a quoted `"<<"`."""
     if not isinstance(event, ScalarEvent) or event.value != "<<":
         return False
     return event.implicit[0] or event.tag == MERGE_TAG
 
 
 def event_offset(event: Any) -> int:
-    """The character at which an event starts, from the start of the stream."""
+    """Return the character offset at which an event starts."""
     index: int = event.start_mark.index
     return index
 
@@ -298,11 +314,11 @@ def _node_limit_error(event: Any) -> CompositionError:
 
 
 def reject_incompatible_syntax(get_event: Callable[[], Any], text: str) -> Callable[[], Any]:
-    """The same events, with a CompositionError in place of one that Kubernetes would not see."""
+    """Wrap an event source to raise `CompositionError` for syntax that yaml.v2 treats differently."""
     inner_bom = _INNER_BOM.search(text) if "\ufeff" in text else None
     if inner_bom:
         message = "a byte order mark starts a line inside the file"
-        raise CompositionError(message, inner_bom.start(), "remove it")
+        raise CompositionError(message, inner_bom.start(), "remove the byte order mark")
     if not _may_be_incompatible(text):
         return get_event
     flow_depth = 0
@@ -322,7 +338,7 @@ def reject_incompatible_syntax(get_event: Callable[[], Any], text: str) -> Calla
 
 
 def _may_be_incompatible(text: str) -> bool:
-    """Whether a closer look is needed; most text is cleared by a few searches at memory speed."""
+    """Run a fast substring check that lets most files skip the per-event checks."""
     if "\\/" in text:
         return True
     return ("[" in text or "{" in text) and any(suspect in text for suspect in _RISKY_SEQUENCES)
@@ -332,19 +348,21 @@ def _check_scalar(event: Any, text: str, *, in_flow: bool) -> None:
     start, end = event.start_mark.index, event.end_mark.index
     if event.style == '"':
         if _SLASH_ESCAPE.search(text, start, end):
-            raise CompositionError("Kubernetes does not read the escape `\\/`", start, "write `/`")
+            raise CompositionError(
+                "Kubernetes does not read the escape `\\/`", start, "use `/` without a backslash"
+            )
     elif in_flow and not event.style:
         _check_flow(event.value, text, start, end)
 
 
 def _check_flow(value: str, text: str, start: int, end: int) -> None:
-    """A plain scalar inside `[]` or `{}`."""
+    """Check an unquoted scalar inside `[]` or `{}`."""
     if "?" in value or value.startswith(":"):
         message = "Kubernetes does not read an unquoted `?` or leading `:` inside `[]` or `{}`"
         raise CompositionError(message, start, "quote the text")
     if end > start and not value and text.startswith(",", end) and not text[end - 1].isspace():
         raise CompositionError(
-            "Kubernetes reads the `,` as a part of the tag", end, "write a space before the `,`"
+            "Kubernetes reads the `,` as a part of the tag", end, "add a space before the `,`"
         )
 
 

@@ -1,16 +1,7 @@
-"""The faults that reading YAML ends with, before and after their place is known.
+"""Read YAML the way Kubernetes does, and track the source position of every field.
 
-Reads YAML as Kubernetes does: bytes to plain data, with the line and column of every field.
-
-Drops what a Secret holds: only its identity and the names of its keys stay.
-
-Our own words for what the YAML parser cannot read; its messages and the text are never repeated.
-
-Where the lines of a literal block stand in its file, each of which is a line of its text.
-
-Follows the events of a YAML document for where its nodes are, as the composer does for their values.
-
-Where the fields of a YAML document are written, found out only when someone asks.
+Positions are normally computed on demand by parsing the document again. If a file contains a Secret, they are
+computed immediately so that the source text can be discarded along with the Secret's values.
 """
 
 from __future__ import annotations
@@ -46,7 +37,7 @@ if TYPE_CHECKING:
 
 
 MAX_BYTES: Final = 32 * 1024 * 1024
-"""The largest file that is read."""
+"""Maximum size of a YAML file."""
 
 _MAX_TAG_DIRECTIVES: Final = 100
 _BYTE_ORDER_MARK: Final = b"\xef\xbb\xbf"
@@ -54,11 +45,12 @@ _BYTE_ORDER_MARK: Final = b"\xef\xbb\xbf"
 _SECRET_TYPE_FIELDS = ("apiVersion", "kind")
 _SECRET_DATA_FIELDS = ("data", "stringData")
 
+# Each entry is (substring of libyaml's error, message, hint). The first match wins.
 _PROBLEMS: Final = (
     ("block sequence entries", "a list item is not allowed here", "start the list on a line of its own"),
-    ("mapping values", "a second `:` is not allowed here", "quote text that holds `: `"),
+    ("mapping values", "a second `:` is not allowed here", "quote strings that contain `: `"),
     ("mapping keys", "a mapping key is not allowed here", "start the mapping on a line of its own"),
-    ("unexpected ':'", "a `:` inside `[]` or `{}` has no space after it", "write a space, or quote the text"),
+    ("unexpected ':'", "a `:` inside `[]` or `{}` has no space after it", "add a space, or quote the text"),
     ("could not find expected ':'", "a key lacks its `:`", "check the indentation, or quote the text"),
     (
         "cannot start any token",
@@ -99,7 +91,7 @@ _PROBLEMS: Final = (
     ("document start", "text follows the end of the document", "separate documents with `---`"),
     ("incompatible", "the document asks for another YAML version than 1.1", "remove the `%YAML` directive"),
     ("directive", "a `%` directive is malformed", "quote text that starts with `%`"),
-    ("node content", "a value or a closing bracket is missing", "write it, or quote the text"),
+    ("node content", "a value or a closing bracket is missing", "add the missing part, or quote the text"),
     ("depth", "collections are nested too deep", None),
     (
         "control characters",
@@ -119,22 +111,23 @@ _FIRST_INDENTED: Final = re.compile(r"(?: *+(?:\r\n?|\n))*+( *+)")
 _OTHER_BREAK: Final = re.compile("[\x85\u2028\u2029]")
 
 PositionNode = tuple[int, "dict[str, tuple[int, PositionNode]] | list[PositionNode] | LiteralBlock | None"]
-"""Where a node starts, as characters into the document, and what is in it: entries with keys' starts.
-
-Of a literal block it is the place of its lines.
-"""
+"""A node's character offset and its children. Mapping entries also record the offset of their key."""
 
 
 _MERGE = object()
 
 LineColumn = tuple[int, int]
-"""Line and column, from 1."""
+"""A 1-based line and column."""
 
 _BREAK = re.compile(r"\r\n?|\n")
 
 
 class YAMLInvalidError(ValueError):
-    """Bytes that Kubernetes' reader would refuse, or that are beyond our bounds; line and column from 1."""
+    """The input is not valid Kubernetes YAML or exceeds a limit. Line and column are 1-based.
+
+    The message is copied into the status of an AgentPlugin with invalid `spec.config`. Rewording a message
+    therefore changes rendered output. Hints are only shown in diagnostics.
+    """
 
     def __init__(self, message: str, line: int, column: int, hint: str | None = None) -> None:
         super().__init__(message)
@@ -146,29 +139,34 @@ class YAMLInvalidError(ValueError):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class YAMLDocument:
-    """One document of a stream as plain data; a Secret's values are None."""
+    """A parsed YAML document. The values of any Secret are replaced with None."""
 
     value: Any
     locator: Locator
 
 
 def read_yaml(data: bytes, *, strict: bool = True) -> list[YAMLDocument]:
-    """Every document of a stream, in order; raises YAMLInvalidError.
+    """Parse all documents in a YAML stream.
 
-    Strict refuses keys that are set twice, as the API server's strict decoding does; otherwise the last wins.
+    If `strict` is set, duplicate keys are an error. Otherwise the last value wins.
+
+    Raises:
+        YAMLInvalidError: The stream is invalid or exceeds a limit.
     """
     source = SourceText(_decode(data))
     composed = list(_compose(data, source, strict=strict))
-    # The text that lazy positions need may not outlive this call where it holds a Secret.
+    # Lazy positions keep the source text in memory, which would retain Secret values.
     locate = _locate_now if any(contains_secret(document.value) for document in composed) else _locate_later
     return [locate(document, source) for document in composed]
 
 
 def read_first_value(data: bytes) -> Any:
-    """The value of a stream's first document, None without one; raises YAMLInvalidError.
+    """Parse only the first document, allowing duplicate keys, as yaml.v2's `Unmarshal` does.
 
-    Lenient, and the rest of the stream is not looked at, as yaml.v2's `Unmarshal` does for readers of a
-    single value.
+    An empty stream returns None.
+
+    Raises:
+        YAMLInvalidError: The document is invalid or exceeds a limit.
     """
     first = next(_compose(data, SourceText(_decode(data)), strict=False), None)
     return first.value if first is not None else None
@@ -189,7 +187,7 @@ def _decode(data: bytes) -> str:
     if len(data) > MAX_BYTES:
         raise YAMLInvalidError(f"the file is larger than {MAX_BYTES // 1024 // 1024} MiB", 1, 1)
     if data.count(b"%TAG") > _MAX_TAG_DIRECTIVES:
-        # libyaml compares every tag directive with all before it.
+        # libyaml takes quadratic time in the number of tag directives.
         raise YAMLInvalidError(f"the file has more than {_MAX_TAG_DIRECTIVES} `%TAG` directives", 1, 1)
     try:
         return data.removeprefix(_BYTE_ORDER_MARK).decode()
@@ -209,7 +207,7 @@ def _locate_now(document: ComposedDocument, source: SourceText) -> YAMLDocument:
 
 
 def _error_offset(error: YAMLError, data: bytes) -> int:
-    """The character at which the parser stopped, or where what it cannot read begins."""
+    """Return the character offset to report for a parser error."""
     if isinstance(error, ReaderError):
         before = data[: error.position].removeprefix(_BYTE_ORDER_MARK)
         return len(before.decode(errors="ignore"))
@@ -222,7 +220,7 @@ def _error_offset(error: YAMLError, data: bytes) -> int:
 
 
 def contains_secret(value: Any) -> bool:
-    """Whether a document is a Secret, or a list with one in it."""
+    """Return whether a document is a Secret or a List that contains one."""
     if not isinstance(value, dict):
         return False
     items = value.get("items")
@@ -232,7 +230,7 @@ def contains_secret(value: Any) -> bool:
 
 
 def strip_secret_values(value: Any) -> Any:
-    """The document less every Secret's values, annotations and whatever else it holds."""
+    """Reduce each Secret in a document to its identity and key names."""
     if not contains_secret(value):
         return value
     if value.get("kind") != "Secret":
@@ -249,7 +247,7 @@ def strip_secret_values(value: Any) -> Any:
 
 
 def _translate_problem(problem: str | None) -> tuple[str, str | None]:
-    """Message and hint for a problem that libyaml names."""
+    """Map a libyaml error to a message and hint that do not quote the input."""
     for words, message, hint in _PROBLEMS:
         if problem and words in problem:
             return message, hint
@@ -257,22 +255,23 @@ def _translate_problem(problem: str | None) -> tuple[str, str | None]:
 
 
 def _is_reported_late(problem: str | None) -> bool:
-    """Whether libyaml sees a problem only behind what is at fault, which begins at the context."""
+    """Return whether libyaml detects this problem only after it has read past the cause."""
     return problem is not None and any(words in problem for words in _REPORTED_LATE)
 
 
 @dataclass(frozen=True, slots=True)
 class LiteralBlock:
-    """The character at which a block's first line starts, and the columns of indentation that all have."""
+    """The character offset and indentation of the content of a `|` block."""
 
     index: int
     indentation: int
 
 
 def find_literal(event: Any, text: str) -> LiteralBlock | None:
-    """The lines of a scalar event's literal block in the document `text`; None for any other scalar.
+    """Locate the content of a `|` block in `text`.
 
-    None also without text, and where a line ends in what ends one for YAML 1.1 alone, unlike for editors.
+    Return None for other scalars, empty blocks, and blocks with Unicode line breaks, which editors count
+    differently from YAML 1.1.
     """
     if event.style != "|" or not event.value.strip():
         return None
@@ -284,13 +283,13 @@ def find_literal(event: Any, text: str) -> LiteralBlock | None:
 
 
 def _indentation(text: str, index: int) -> int:
-    """The spaces before the first line from `index` that has more than spaces."""
+    """Count the leading spaces of the first non-blank line at or after `index`."""
     found = _FIRST_INDENTED.match(text, index)
     return len(found[1]) if found else 0
 
 
 def trace_document(text: str) -> PositionNode:
-    """The places of a document that has been composed without fault before."""
+    """Build the position tree of a document that is already known to be valid."""
     get_event = open_events(text.encode())
     while not isinstance(get_event(), DocumentStartEvent):
         pass
@@ -304,7 +303,7 @@ class _Tracer:
         self._anchors: dict[str, tuple[PositionNode, Scalar]] = {}
 
     def follow(self, get_event: Callable[[], Any]) -> PositionNode:
-        """The next node with all that is in it; like the composer's, a loop with local state."""
+        """Build the position tree of the next node. This mirrors `Composer._compose`."""
         stack: list[tuple[PositionNode, Any, int]] = []
         node: PositionNode = (0, [])
         container: Any = node[1]
@@ -366,7 +365,7 @@ class _Tracer:
 
 
 def _merge_positions(merged: PositionNode, entries: dict[str, tuple[int, PositionNode]]) -> None:
-    """Entries keep the places of the mapping that they come from."""
+    """Apply a `<<` merge. Merged entries keep their original positions."""
     sources = list(merged[1]) if isinstance(merged[1], list) else [merged]
     for _, children in reversed(sources):
         if isinstance(children, dict):
@@ -375,30 +374,30 @@ def _merge_positions(merged: PositionNode, entries: dict[str, tuple[int, Positio
 
 @dataclass(frozen=True, slots=True, eq=False)
 class LineIndex:
-    """Which line each character of a file is on, as editors count lines; holds none of the characters."""
+    """The offset at which each line of a file starts."""
 
     starts: list[int]
 
     def position(self, index: int) -> LineColumn:
-        """Line and column of the character at `index`."""
+        """Convert a character offset to a line and column."""
         line = bisect.bisect_right(self.starts, index)
         return line, index - self.starts[line - 1] + 1
 
 
 @dataclass(eq=False)
 class SourceText:
-    """The characters of one file, and their lines."""
+    """The decoded text of a file."""
 
     text: str
 
     @cached_property
     def lines(self) -> LineIndex:
-        """The file's lines, found when first asked for."""
+        """The line index, built on first use."""
         return LineIndex([0, *(match.end() for match in _BREAK.finditer(self.text))])
 
 
 class LazyLocator:
-    """Locates fields by reading the document's text a second time, at the first question."""
+    """A `Locator` that parses the document again on first use."""
 
     __slots__ = ("_end", "_root", "_source", "_start")
 
@@ -409,11 +408,11 @@ class LazyLocator:
         self._root: PositionNode | None = None
 
     def locate(self, field: FieldPath) -> LineColumn:
-        """The place of a mapping entry's key, or of a list item's first character."""
+        """Return the line and column of a field."""
         return self._resolve().locate(field)
 
     def locate_literal(self, field: FieldPath) -> tuple[int, int] | None:
-        """The first line of a literal block's text, and the indentation of its lines."""
+        """Return the first line number and indentation of a `|` block."""
         return self._resolve().locate_literal(field)
 
     def _resolve(self) -> EagerLocator:
@@ -424,18 +423,18 @@ class LazyLocator:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class EagerLocator:
-    """Locates fields by places that were found before, so that no text is kept."""
+    """A `Locator` that uses precomputed positions and does not keep the source text."""
 
     root: PositionNode
     start: int
     lines: LineIndex
 
     def locate(self, field: FieldPath) -> LineColumn:
-        """The place of a mapping entry's key, or of a list item's first character."""
+        """Return the line and column of a field."""
         return self.lines.position(self.start + _find_offset(self.root, field))
 
     def locate_literal(self, field: FieldPath) -> tuple[int, int] | None:
-        """The first line of a literal block's text, and the indentation of its lines."""
+        """Return the first line number and indentation of a `|` block."""
         literal = _literal_at(self.root, field)
         if literal is None:
             return None
@@ -443,13 +442,12 @@ class EagerLocator:
 
 
 def _build_eager_locator(source: SourceText, start: int, end: int, value: Any) -> EagerLocator:
-    """The places of the fields that `value` has, in the document between `start` and `end`."""
     root = trace_document(source.text[start:end])
     return EagerLocator(_prune_positions(root, value), start, source.lines)
 
 
 def _find_offset(node: PositionNode, field: FieldPath) -> int:
-    """The index of the nearest present ancestor of `field`, the field included."""
+    """Return the offset of `field`, or of its nearest ancestor if it is missing."""
     index, children = node
     for step in field:
         if isinstance(children, dict) and isinstance(step, str) and step in children:
@@ -462,7 +460,6 @@ def _find_offset(node: PositionNode, field: FieldPath) -> int:
 
 
 def _literal_at(node: PositionNode, field: FieldPath) -> LiteralBlock | None:
-    """The literal block that `field` itself holds."""
     for step in field:
         children = node[1]
         if isinstance(children, dict) and isinstance(step, str) and step in children:
@@ -475,7 +472,7 @@ def _literal_at(node: PositionNode, field: FieldPath) -> LiteralBlock | None:
 
 
 def _prune_positions(node: PositionNode, value: Any) -> PositionNode:
-    """The same node without the fields that `value` lacks, so that not even their names are kept."""
+    """Drop the positions of fields that were stripped from `value`, so that their names are not kept."""
     index, children = node
     if isinstance(children, dict) and isinstance(value, dict):
         entries = {

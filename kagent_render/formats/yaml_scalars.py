@@ -1,4 +1,4 @@
-"""What a YAML 1.1 scalar means to Kubernetes: the rules of sigs.k8s.io/yaml over yaml.v2, then JSON's."""
+"""Resolve YAML 1.1 scalars and convert them to JSON values, exactly as `sigs.k8s.io/yaml` does."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Final
 Scalar = str | int | float | bool | None
 
 NUMBER_STARTS: Final = frozenset("+-.0123456789")
-"""A plain scalar that starts with none of these, and is not among `WORDS`, is a string."""
+"""Characters that can start a number. Other unquoted scalars are strings unless they are in `KEYWORDS`."""
 
 _TAG_PREFIX: Final = "tag:yaml.org,2002:"
 
@@ -25,7 +25,7 @@ KEYWORDS: Final[dict[str, Scalar]] = {
     **dict.fromkeys((".inf", ".Inf", ".INF", "+.inf", "+.Inf", "+.INF"), math.inf),
     **dict.fromkeys(("-.inf", "-.Inf", "-.INF"), -math.inf),
 }
-"""Plain scalars with a meaning of their own."""
+"""Unquoted scalars that denote booleans, null, infinity or NaN."""
 
 _INTEGER: Final = re.compile(
     r"(?P<sign>[-+]?)(?:0[xX](?P<hex>[0-9a-fA-F]+)|0[bB](?P<binary>[01]+)|0[oO]?(?P<octal>[0-7]+)"
@@ -44,11 +44,11 @@ _TIMESTAMP: Final = re.compile(
 
 
 class ScalarError(ValueError):
-    """A scalar that Kubernetes' reader refuses; the text says why, without the scalar."""
+    """Kubernetes would reject the scalar. The message does not include its value."""
 
 
 def resolve_plain(text: str) -> Scalar:
-    """The value of an untagged plain scalar; a float stays one (see `json_value`)."""
+    """Resolve an unquoted, untagged scalar to a string, number, boolean or None."""
     if text in KEYWORDS:
         return KEYWORDS[text]
     if text[0] == ".":
@@ -57,9 +57,10 @@ def resolve_plain(text: str) -> Scalar:
 
 
 def resolve_tagged(tag: str, text: str) -> Scalar:
-    """The value of a scalar with an explicit tag, whatever its style; a tag of no meaning makes a string.
+    """Resolve a scalar with an explicit tag. Unknown tags produce a string.
 
-    Raises ScalarError where the text is not of the tag's type.
+    Raises:
+        ScalarError: The text is not valid for the tag's type.
     """
     name = tag.removeprefix(_TAG_PREFIX) if tag.startswith(_TAG_PREFIX) else ""
     if name == "binary":
@@ -80,7 +81,7 @@ _TYPES: Final = {"bool": bool, "int": int, "float": float, "null": type(None), "
 
 
 def to_json_value(value: Scalar) -> Scalar:
-    """A scalar as JSON holds it: an integral float is an integer; raises ScalarError for .inf and .nan."""
+    """Convert whole floats to integers, and raise `ScalarError` for infinity and NaN."""
     if type(value) is not float:
         return value
     if not math.isfinite(value):
@@ -91,7 +92,7 @@ def to_json_value(value: Scalar) -> Scalar:
 
 
 def to_json_key(value: Scalar) -> str:
-    """A mapping key as JSON holds it; raises ScalarError for null and for integers beyond int64."""
+    """Convert a mapping key to a string. Null and integers outside int64 raise `ScalarError`."""
     if isinstance(value, str):
         return value
     if isinstance(value, bool):
@@ -104,7 +105,7 @@ def to_json_key(value: Scalar) -> str:
 
 
 def is_timestamp(text: str) -> bool:
-    """Whether yaml.v2 takes `text` for a timestamp; its value stays the text either way."""
+    """Return whether yaml.v2 accepts `text` as a timestamp."""
     match = _TIMESTAMP.fullmatch(text)
     if match is None:
         return False
@@ -132,7 +133,7 @@ def _parse_number(text: str) -> Scalar:
 def _parse_integer(plain: str) -> int | None:
     match = _INTEGER.fullmatch(plain)
     if match is None:
-        # yaml.v2 hands what follows `0b` to a parser that takes a sign of its own.
+        # yaml.v2 accepts a sign after the `0b` prefix.
         match = _SIGNED_BINARY.fullmatch(plain)
         return _parse_int64(match["sign"], match["digits"], 2) if match else None
     kind = match.lastgroup
@@ -141,7 +142,7 @@ def _parse_integer(plain: str) -> int | None:
 
 
 def _parse_int64(sign: str, digits: str, base: int) -> int | None:
-    """The integer where int64, or without a sign uint64, holds it; digits are counted before converting."""
+    """Parse an int64, or a uint64 if there is no sign. Return None on overflow."""
     significant = digits.lstrip("0")
     if len(significant) > 64:
         return None
@@ -151,7 +152,7 @@ def _parse_int64(sign: str, digits: str, base: int) -> int | None:
 
 
 def _parse_float(text: str) -> float | str:
-    """The float nearest to `text`; beyond float64 it stays text, as yaml.v2 leaves it."""
+    """Parse a float. On overflow, return the text unchanged, as yaml.v2 does."""
     value = float(text)
     return value if math.isfinite(value) else text
 
@@ -161,19 +162,19 @@ def _decode_binary(text: str) -> str:
     if not _BASE64.fullmatch(packed):
         raise ScalarError("the `!!binary` value is not base64")
     decoded = base64.b64decode(packed).decode("utf-8", "surrogateescape")
-    # Go's JSON writer replaces every single byte that is not UTF-8; Python's "replace" would join some.
+    # Go replaces each invalid byte separately. Python's "replace" handler would merge some of them.
     return re.sub("[\udc80-\udcff]", "\ufffd", decoded)
 
 
 def _shortest_integer(value: float) -> int:
-    """The integer that the shortest decimal of a large float spells, as JSON would show it."""
+    """Convert a large float to an integer through its shortest decimal representation."""
     from decimal import Decimal
 
     return int(Decimal(repr(value)))
 
 
 def _format_float_key(value: float) -> str:
-    """A float as yaml.v2's companion writes it in a key: shortest float32, `%g` with six digits."""
+    """Format a float key as `sigs.k8s.io/yaml` does: as a float32, with Go's `%g` verb."""
     if math.isnan(value):
         return ".nan"
     try:

@@ -1,9 +1,8 @@
-r"""YAML with one spelling, which YAML 1.1 and 1.2 readers understand alike.
+"""Write deterministic YAML that means the same to YAML 1.1 and 1.2 parsers.
 
-Keys keep their order. Indentation is two spaces and dashes stand at their key's column. A string is plain
-where no reader takes it for anything else; text of several lines is a literal block. Of the others, one that
-holds `"` or `\` and nothing that needs an escape is single-quoted, so that JSON stays readable; the rest is
-double-quoted with JSON's escapes. Nothing is folded, and there are no comments, anchors or tags.
+Keys keep their order, indentation is two spaces, and lines are never folded. Strings are unquoted if that is
+unambiguous, and multi-line strings use `|` blocks. Strings with quotes or backslashes are single-quoted when
+possible, which keeps embedded JSON readable. All other strings are double-quoted.
 """
 
 from __future__ import annotations
@@ -17,16 +16,15 @@ from typing import Any, Final
 from kagent_render.formats.json import MAX_SAFE_INTEGER, CanonicalFormError
 
 MAX_SIMPLE_KEY_LENGTH: Final = 128
-"""The longest written key, in characters, that needs no `?`; libyaml's writer draws the line there too."""
+"""Longer keys use the explicit `? key` syntax, as in libyaml's emitter."""
 
 _MAX_CACHED_LENGTH: Final = 128
-# What readers refuse, fold or hide: controls, the line breaks of YAML 1.1, byte order marks, the two
-# non-characters outside YAML's character set, and the directional controls that make a reviewer see other
-# text than a reader. Tab and line feed have rules of their own.
+# Characters that must be escaped: control characters, YAML 1.1 line breaks, byte order marks, noncharacters,
+# and bidirectional controls that could mislead a reviewer. Tab and newline are handled separately.
 _UNSAFE: Final = "\0-\x08\x0b-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069\ufeff\ufffe\uffff"
 _SURROGATES: Final = "\ud800-\udfff"
 _TO_ESCAPE: Final = re.compile(f"[{_UNSAFE}]")
-_LONE_SURROGATE: Final = re.compile(f"[{_SURROGATES}]")
+_UNPAIRED_SURROGATE: Final = re.compile(f"[{_SURROGATES}]")
 _PLAIN: Final = re.compile(
     rf"""
     (?! (?: ~ | null | true | false | yes | no | on | off | y | n | = | <<
@@ -47,23 +45,24 @@ _LITERAL: Final = re.compile(rf"[^\s{_UNSAFE}{_SURROGATES}] [^{_UNSAFE}{_SURROGA
 
 
 def dump_yaml(value: Any) -> str:
-    """The canonical YAML document of plain data with text keys; it ends with a line feed.
+    """Encode JSON-compatible data as a canonical YAML document that ends with a newline.
 
-    Raises CanonicalFormError at NaN, infinity, an integer beyond 64 bits, a whole double beyond 2^53, a lone
-    surrogate, nesting that is too deep and what is no plain data.
+    Raises:
+        CanonicalFormError: The value contains NaN, infinity, an integer beyond 64 bits, a whole float beyond
+            2^53, an unpaired surrogate or a non-JSON type, or is nested too deeply.
     """
     out: list[str] = []
     try:
         _write(value, "", "", True, out)
     except RecursionError:
-        raise CanonicalFormError((), "is nested too deeply or holds itself") from None
+        raise CanonicalFormError((), "is nested too deeply or has a circular reference") from None
     return "".join(out)
 
 
 def _write(value: Any, head: str, inner: str, inline: bool, out: list[str]) -> None:
-    """Write `value` behind `head`, the line so far.
+    """Append `value` to `out`, continuing the partial line `head`.
 
-    `inner` indents a mapping's entries below; `inline` lets the first entry follow `head` on its line.
+    `inner` is the indentation of nested entries. If `inline` is set, the first entry stays on the same line.
     """
     if isinstance(value, str):
         _write_string(value, head, inner, out)
@@ -87,7 +86,7 @@ def _write_mapping(value: dict[Any, Any], lead: str, indent: str, out: list[str]
         text = _format_key(key)
         if len(text) > MAX_SIMPLE_KEY_LENGTH:
             text = f"? {text}\n{indent}"
-        # Most values are short texts, so these skip the general way.
+        # Fast path for short strings, the most common values.
         if type(item) is str and len(item) <= _MAX_CACHED_LENGTH and "\n" not in item:
             out.append(f"{lead}{text}: {_format_short_string(item)}\n")
         else:
@@ -126,15 +125,15 @@ def _format_inline_string(text: str) -> str:
     quoted = encode_basestring(text)
     if text.isascii() and "\x7f" not in text:
         return quoted
-    if _LONE_SURROGATE.search(text):
-        raise CanonicalFormError((), "holds half a surrogate pair")
+    if _UNPAIRED_SURROGATE.search(text):
+        raise CanonicalFormError((), "contains an unpaired surrogate")
     return _TO_ESCAPE.sub(lambda found: f"\\u{ord(found[0]):04x}", quoted)
 
 
 @functools.lru_cache(maxsize=4096)
 def _format_key(key: object) -> str:
     if not isinstance(key, str):
-        raise CanonicalFormError((), "has a key that is not text")
+        raise CanonicalFormError((), "has a key that is not a string")
     return _format_inline_string(key)
 
 
@@ -142,7 +141,7 @@ _format_short_string = functools.lru_cache(maxsize=4096)(_format_inline_string)
 
 
 def _format_non_string(value: Any) -> str:
-    """An empty collection, null, boolean or number."""
+    """Format an empty collection, null, boolean or number."""
     if value is None or isinstance(value, bool):
         return {None: "null", True: "true", False: "false"}[value]
     if isinstance(value, int):
@@ -153,11 +152,11 @@ def _format_non_string(value: Any) -> str:
         return _format_float(value)
     if isinstance(value, dict | list | tuple):
         return "{}" if isinstance(value, dict) else "[]"
-    raise CanonicalFormError((), f"is no plain data but `{type(value).__name__}`")
+    raise CanonicalFormError((), f"has the unsupported type `{type(value).__name__}`")
 
 
 def _format_float(value: float) -> str:
-    """A double in a form that YAML 1.1 takes for one; a whole one is an integer, as it is for Kubernetes."""
+    """Format a float in YAML 1.1 syntax. Whole numbers become integers, as they do in Kubernetes."""
     if not math.isfinite(value):
         raise CanonicalFormError((), "is not a finite number")
     if not value.is_integer():

@@ -1,1 +1,1 @@
-"""Which Harness and AgentTemplate form a pair, and the tree and runtime boundaries of each pair."""
+"""Match Harnesses with AgentTemplates, expand agent trees, and split the trees into runtimes."""

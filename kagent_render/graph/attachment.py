@@ -1,8 +1,7 @@
-"""What attachment, tree and boundaries say about each candidate pair.
+"""Find the pairs of Harness and root AgentTemplate, and validate the agent tree of each pair.
 
-Which pairs of Harness and root AgentTemplate the manifests ask for.
-
-The condition Accepted: both sides of a pair agree, for every template of the tree.
+A v1alpha2 pair needs both sides to agree: the template includes the Harness, and the Harness selector matches
+the template. In v1alpha3 the selector alone decides.
 """
 
 from __future__ import annotations
@@ -28,19 +27,20 @@ if TYPE_CHECKING:
 
 
 MAX_PAIR_DIAGNOSTICS: Final = 1_000
-"""Faults kept for one pair: a few templates that all bind each other have thousands, in every pair anew."""
+"""Limit on diagnostics per pair. A few templates that all bind each other can produce thousands."""
 
 _MAX_LISTED_VALUES = 3
-"""Values of one requirement that a message spells out."""
+"""Maximum number of allowed label values to list in a message."""
 
 
 @dataclass(frozen=True, slots=True)
 class PairGraph:
-    """One candidate with all that its graph shows.
+    """A candidate pair with its agent tree, runtime boundaries and diagnostics.
 
-    `tree` is what could be unfolded, so that later stages can collect their faults too; None when the root's
-    document is invalid. `blocked` tells that the pair needs an invalid document. `diagnostics` are in source
-    order, each with its pair.
+    Attributes:
+        tree: The tree, which may be partial so that later stages can report their errors too. None if the
+            root template is invalid.
+        blocked: Whether the pair depends on an invalid manifest.
     """
 
     candidate: Candidate
@@ -51,8 +51,8 @@ class PairGraph:
 
     @property
     def is_valid(self) -> bool:
-        """Whether the tree is whole and without errors, so that the pair can be compiled."""
-        return not self.blocked and not any(found.is_error for found in self.diagnostics)
+        """Whether the tree is complete and has no errors."""
+        return not self.blocked and not any(item.is_error for item in self.diagnostics)
 
 
 def resolve_pairs(
@@ -60,7 +60,7 @@ def resolve_pairs(
     broken: Iterable[BrokenTemplate] = (),
     broken_harnesses: Iterable[BrokenHarness] = (),
 ) -> list[PairGraph]:
-    """Resolve every candidate pair of an inventory, by (namespace, harness, template)."""
+    """Resolve all candidate pairs, sorted by namespace, Harness and template."""
     namespaces = split_namespaces(inventory)
     return [
         resolve_pair(candidate, namespaces.get(candidate.pair.namespace, Namespace()))
@@ -69,33 +69,38 @@ def resolve_pairs(
 
 
 def resolve_pair(candidate: Candidate, namespace: Namespace) -> PairGraph:
-    """Unfold a candidate's tree and collect every fault of its graph, not only the first."""
+    """Expand a candidate's agent tree and collect its structural errors."""
     if candidate.template is None:
         return PairGraph(candidate, None, (), (), blocked=True)
     expansion = build_tree(candidate.template, namespace)
-    parts = split_boundaries(expansion.tree)
-    found = chain(
+    boundaries = split_boundaries(expansion.tree)
+    diagnostics = chain(
         check_acceptance(candidate, expansion.tree, namespace),
         expansion.diagnostics,
         check_shared_depth(expansion.tree),
-        (error for boundary in parts for error in check_binding_names(boundary)),
+        (error for boundary in boundaries for error in check_binding_names(boundary)),
     )
     return PairGraph(
         candidate,
         expansion.tree,
-        parts,
-        tuple(error.with_pair(candidate.pair) for error in deduplicate(islice(found, MAX_PAIR_DIAGNOSTICS))),
+        boundaries,
+        tuple(
+            error.with_pair(candidate.pair)
+            for error in deduplicate(islice(diagnostics, MAX_PAIR_DIAGNOSTICS))
+        ),
         candidate.blocked or expansion.blocked,
     )
 
 
 @dataclass(frozen=True, slots=True)
 class Candidate:
-    """A pair that is asked for, whether or not it can be accepted.
+    """A pair that the manifests declare, before it is validated.
 
-    `template` is None when its document could not be decoded, `harness` also when there is none. `include`
-    is the pair's entry in `spec.harnesses.include`; None in a dialect without that list. `blocked` tells
-    that one of the two documents is invalid.
+    Attributes:
+        template: None if the template is invalid.
+        harness: None if the Harness is missing or invalid.
+        include: The pair's index in `spec.harnesses.include`, or None in v1alpha3.
+        blocked: Whether either manifest is invalid.
     """
 
     pair: PairRef
@@ -107,9 +112,9 @@ class Candidate:
 
 @dataclass(frozen=True, slots=True)
 class BrokenTemplate:
-    """What could still be read of an AgentTemplate that could not be decoded.
+    """The fields of an invalid AgentTemplate that are needed to find its pairs.
 
-    `includes` None means that the dialect has no include list, so that selectors decide over `labels`.
+    `includes` is None in v1alpha3, where pairs depend only on `labels`.
     """
 
     namespace: str
@@ -120,7 +125,7 @@ class BrokenTemplate:
 
 @dataclass(frozen=True, slots=True)
 class BrokenHarness:
-    """What could still be read of a Harness that could not be decoded; `admission` None admits nothing."""
+    """The name and selector of an invalid Harness. If `admission` is None, it admits no templates."""
 
     namespace: str
     name: str
@@ -132,10 +137,10 @@ def find_candidates(
     broken: Iterable[BrokenTemplate] = (),
     broken_harnesses: Iterable[BrokenHarness] = (),
 ) -> list[Candidate]:
-    """Every pair that is asked for, by (namespace, harness, template), with those of broken objects blocked.
+    """List the declared pairs in sorted order, including those blocked by an invalid manifest.
 
-    A template with an include list asks once per entry, any other is asked for by each Harness of its
-    namespace whose selector admits it (DESIGN 6).
+    A template with an include list has one candidate per entry. Any other template has one for each Harness
+    in its namespace whose selector matches.
     """
     invalid_templates: defaultdict[str, list[BrokenTemplate]] = defaultdict(list)
     for template in broken:
@@ -144,14 +149,14 @@ def find_candidates(
     for harness in broken_harnesses:
         invalid_harnesses[harness.namespace].append(harness)
     namespaces = split_namespaces(inventory)
-    found: dict[PairRef, Candidate] = {}
+    candidates: dict[PairRef, Candidate] = {}
     for name in {*namespaces, *invalid_templates}:
         namespace = namespaces.get(name, Namespace())
         for candidate in _find_in_namespace(
             name, namespace, invalid_templates[name], invalid_harnesses[name]
         ):
-            found.setdefault(candidate.pair, candidate)
-    return [found[pair] for pair in sorted(found)]
+            candidates.setdefault(candidate.pair, candidate)
+    return [candidates[pair] for pair in sorted(candidates)]
 
 
 def _find_in_namespace(
@@ -168,9 +173,11 @@ def _find_in_namespace(
                 include,
                 blocked=invalid or harness in namespace.broken_harnesses,
             )
-    for unreadable in broken:
-        for include, harness in _select_harnesses(unreadable.includes, unreadable.labels, admission):
-            pair = PairRef(name, harness, unreadable.name)
+    for invalid_template in broken:
+        for include, harness in _select_harnesses(
+            invalid_template.includes, invalid_template.labels, admission
+        ):
+            pair = PairRef(name, harness, invalid_template.name)
             yield Candidate(pair, None, namespace.harnesses.get(harness), include, blocked=True)
 
 
@@ -183,9 +190,9 @@ def _select_harnesses(
 
 
 class _SelectorIndex:
-    """The Harnesses of one namespace, filed by one label that each of them demands.
+    """An index of Harnesses by one label that their selector requires.
 
-    A selector nearly always demands a label, so a template meets only the few Harnesses that may admit it.
+    This avoids evaluating every selector against every template.
     """
 
     def __init__(self, harnesses: Iterable[Harness | BrokenHarness]) -> None:
@@ -195,7 +202,7 @@ class _SelectorIndex:
                 self._by_label[label].append(harness)
 
     def find_matching(self, labels: Mapping[str, str]) -> Iterator[Harness | BrokenHarness]:
-        """Each Harness whose selector admits `labels`, once."""
+        """Yield each Harness whose selector matches `labels`."""
         for label in (None, *labels.items()):
             for harness in self._by_label.get(label, ()):
                 if harness.admission is not None and harness.admission.matches(labels):
@@ -212,7 +219,7 @@ def _index_keys(harness: Harness | BrokenHarness) -> set[tuple[str, str] | None]
 
 
 def check_acceptance(candidate: Candidate, tree: AgentTree, namespace: Namespace) -> Iterator[Diagnostic]:
-    """Why the Harness and the templates of `tree` do not accept each other (DESIGN 6)."""
+    """Check that the Harness exists, and that it and every template in the tree accept each other."""
     name = candidate.pair.harness
     if candidate.harness is None and name not in namespace.broken_harnesses:
         yield _harness_not_found(candidate, tree.root.template, namespace)
@@ -238,7 +245,7 @@ def _harness_not_found(candidate: Candidate, template: AgentTemplate, namespace:
         ("spec", "harnesses", "include", candidate.include or 0, "name"),
         f"AgentTemplate `{template.name}` includes Harness `{pair.harness}`, which does not exist in "
         f"namespace `{pair.namespace}`",
-        hint=f"change it to `{suggestion}`" if suggestion else create,
+        hint=f"did you mean `{suggestion}`?" if suggestion else create,
     )
 
 
@@ -246,7 +253,7 @@ def _not_included(node: AgentNode, harness: str) -> Diagnostic:
     return node.template.document.diagnostic(
         Reason.NOT_INCLUDED,
         ("spec", "harnesses", "include"),
-        f"{_describe_node(node)} does not include Harness `{harness}`, on which its tree runs",
+        f"{_describe_node(node)} does not include Harness `{harness}`, which its root agent uses",
         hint=f"add `{harness}` to `spec.harnesses.include` of AgentTemplate `{node.template.name}`",
     )
 
@@ -282,7 +289,6 @@ def _describe_node(node: AgentNode) -> str:
 
 
 def _describe_mismatch(rule: LabelRequirement, labels: Mapping[str, str]) -> str:
-    """Say which label is wrong, what it should be, and what it is."""
     actual = f"is `{labels[rule.key]}`" if rule.key in labels else "is missing"
     match rule.operator:
         case "Exists":

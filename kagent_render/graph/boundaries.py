@@ -1,6 +1,7 @@
-"""Runtime boundaries: which nodes of a tree run in one runtime.
+"""Split an agent tree into runtime boundaries and validate the bindings in each one.
 
-Names of agent bindings, which become names of tools and sub-agents in every runtime.
+A boundary is a group of agents that run in the same runtime: the root or a Dedicated agent, together with its
+Shared sub-agents.
 """
 
 from __future__ import annotations
@@ -23,15 +24,17 @@ if TYPE_CHECKING:
 
 _MAX_NAME_LENGTH: Final = 64
 _RESERVED_NAME: Final = "user"
-"""The name that conversations give to the caller."""
+"""Runtimes use this name for the caller in a conversation."""
 
 
 @dataclass(frozen=True, slots=True)
 class Boundary:
-    """One runtime: its head, which is the root or a Dedicated node, with the head's Shared children.
+    """The agents that share one runtime.
 
-    `shared` and `dedicated`, the nodes that head of a boundary of their own are bound in this one, are in
-    tree order.
+    Attributes:
+        head: The root agent or a Dedicated agent.
+        shared: The sub-agents that run in this runtime, in tree order.
+        dedicated: The sub-agents called from here that have separate runtimes, in tree order.
     """
 
     head: AgentNode
@@ -45,17 +48,17 @@ class Boundary:
 
     @property
     def nodes(self) -> tuple[AgentNode, ...]:
-        """Every node that runs here, the head first."""
+        """All agents in this runtime, starting with the head."""
         return (self.head, *self.shared)
 
 
 def split_boundaries(tree: AgentTree) -> tuple[Boundary, ...]:
-    """The boundaries of a tree in tree order, the root's first; every node is in exactly one."""
+    """Partition a tree into boundaries, starting with the root's."""
     return tuple(_build_boundary(node) for node in tree.nodes if node.isolation is Isolation.DEDICATED)
 
 
 def check_shared_depth(tree: AgentTree) -> Iterator[Diagnostic]:
-    """Shared bindings of a template that was itself reached through Shared (one level, DESIGN 6)."""
+    """Report Shared agents that have Shared sub-agents. Only one level is supported."""
     shared: dict[str, AgentNode] = {}
     for node in tree.nodes:
         if node.isolation is Isolation.SHARED:
@@ -76,7 +79,7 @@ def _build_boundary(head: AgentNode) -> Boundary:
 
 
 def _walk_boundary(node: AgentNode) -> Iterator[AgentNode]:
-    """The nodes bound below `node` up to and with those that start another boundary."""
+    """Yield the descendants of `node`, without descending into Dedicated ones."""
     for child in node.children:
         yield child
         if child.isolation is Isolation.SHARED:
@@ -87,8 +90,8 @@ def _shared_depth_error(node: AgentNode, tool: int, name: str) -> Diagnostic:
     return node.template.document.diagnostic(
         Reason.SHARED_DEPTH_EXCEEDED,
         ("spec", "tools", tool, "agent"),
-        f"binding `{name}` is Shared in AgentTemplate `{node.template.name}`, which binding `{node.path}` "
-        "reaches as Shared too",
+        f"Shared binding `{name}` of AgentTemplate `{node.template.name}` "
+        f"cannot be nested inside Shared binding `{node.path}`",
         hint=f"set `isolation: Dedicated` on binding `{name}` or on binding `{node.path}`",
     )
 
@@ -97,15 +100,14 @@ _NAME_PATTERN: Final = re.compile(rf"[A-Za-z][A-Za-z0-9_-]{{0,{_MAX_NAME_LENGTH 
 
 
 def fold_name(name: str) -> str:
-    """What a binding name is compared by: lower case, with `-` as `_`."""
+    """Normalize a binding name for comparison: lowercase it and replace `-` with `_`."""
     return name.lower().replace("-", "_")
 
 
 def check_binding_names(boundary: Boundary) -> Iterator[Diagnostic]:
-    """Binding names that no runtime takes, and those that a boundary has twice (DESIGN 6).
+    """Report invalid and duplicate binding names in a boundary.
 
-    A boundary's names are those of all bindings, Shared and Dedicated, that its nodes hold. A fault is told
-    once, however often its template is met.
+    Runtimes use binding names as tool names, so Shared and Dedicated bindings must not collide.
     """
     for template in {node.template.name: node.template for node in boundary.nodes}.values():
         for tool, binding in agent_bindings(template):
@@ -128,9 +130,12 @@ def _check_unique(boundary: Boundary) -> Iterator[Diagnostic]:
 
 
 def _find_name_problem(name: str) -> tuple[str, str] | None:
-    """What is wrong with a name, and what to do; None when nothing is."""
+    """Return a message and hint if the name is invalid."""
     if len(name) > _MAX_NAME_LENGTH:
-        return f"a binding name has {len(name)} characters", f"shorten it to at most {_MAX_NAME_LENGTH}"
+        return (
+            f"the binding name is too long ({len(name)} characters)",
+            f"use at most {_MAX_NAME_LENGTH} characters",
+        )
     if not _NAME_PATTERN.fullmatch(name):
         return (
             f"binding name `{name}` does not match `{_NAME_PATTERN.pattern}`",
@@ -153,12 +158,12 @@ def _duplicate_name_error(
     template, other = node.template, first[0].child_path(first[2])
     hint = f"rename binding `{binding.name}` of AgentTemplate `{template.name}`"
     if (first[0].template.name, first[1]) == (template.name, tool):
-        # One binding met twice, because its template is: another name would only repeat as well.
+        # The same template is bound twice, so renaming its binding would not help.
         hint = f"set `isolation: Dedicated` on binding `{node.path}`"
     return template.document.diagnostic(
         Reason.DUPLICATE_BINDING_NAME,
         ("spec", "tools", tool, "agent", "name"),
-        f"binding `{node.child_path(binding)}` has the name of binding `{other}` in one runtime boundary, where "
-        "case is ignored and `-` is `_`",
+        f"binding `{node.child_path(binding)}` conflicts with `{other}` in the same runtime "
+        "(names ignore case and treat `-` as `_`)",
         hint=hint,
     )

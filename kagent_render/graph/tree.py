@@ -1,7 +1,4 @@
-"""The objects of one namespace that attachment and composition look at: no reference ever leaves it.
-
-The tree of a root AgentTemplate: its agent bindings unfolded, so that every binding is a node.
-"""
+"""Expand a root AgentTemplate into a tree with one node per agent binding."""
 
 from __future__ import annotations
 
@@ -23,14 +20,14 @@ if TYPE_CHECKING:
 _T = TypeVar("_T")
 
 MAX_NODES: Final = 64
-"""Nodes of the largest tree (DESIGN 6)."""
+"""Maximum number of agents in a tree, including the root."""
 
 
 @dataclass(frozen=True, slots=True)
 class Namespace:
-    """The Harnesses and AgentTemplates of one namespace by name, with their names in order.
+    """The Harnesses and AgentTemplates of one namespace, by name.
 
-    `broken_harnesses` and `broken_templates` name documents that exist but could not be decoded.
+    The `*_names` fields are sorted. The `broken_*` fields name objects that exist but are invalid.
     """
 
     harnesses: Mapping[str, Harness] = field(default_factory=dict)
@@ -42,7 +39,7 @@ class Namespace:
 
 
 def split_namespaces(inventory: Inventory) -> dict[str, Namespace]:
-    """Divide an inventory into its namespaces, both in name order, in one pass over its objects."""
+    """Group an inventory's Harnesses and AgentTemplates by namespace, sorted by name."""
     harnesses = _by_namespace(inventory.harnesses)
     templates = _by_namespace(inventory.templates)
     broken_harnesses = _broken_by_namespace(inventory, "Harness")
@@ -77,11 +74,14 @@ def _broken_by_namespace(inventory: Inventory, kind: str) -> dict[str, set[str]]
 
 @dataclass(frozen=True, slots=True)
 class AgentNode:
-    """One template at one place of the tree.
+    """An agent in the tree. A template that is bound twice has two nodes.
 
-    `path` and `parent` are binding paths, `boundary` that of the node whose runtime runs this one. `binding`
-    and `tool`, its index in the parent's `spec.tools`, are None at the root, and so is `parent`. `children`
-    are in document order.
+    Attributes:
+        path: The binding names from the root to this node, joined by `/`. Empty for the root.
+        binding: The binding that created this node. None for the root.
+        tool: The binding's index in the parent's `spec.tools`.
+        parent: The path of the parent node.
+        boundary: The path of the node whose runtime runs this agent.
     """
 
     template: AgentTemplate
@@ -94,27 +94,27 @@ class AgentNode:
 
     @property
     def isolation(self) -> Isolation:
-        """The binding's isolation; Dedicated for the root, which has a runtime of its own as well."""
+        """The binding's isolation. The root counts as Dedicated."""
         return self.binding.isolation if self.binding else Isolation.DEDICATED
 
     @property
     def name(self) -> str:
-        """The name of the agent at this place: the binding's, or the root template's."""
+        """The binding name, or the template name for the root."""
         return self.binding.name if self.binding else self.template.name
 
     def child_path(self, binding: AgentBinding) -> str:
-        """The binding path of a binding that this node's template holds."""
+        """Return the path of the child that `binding` creates."""
         return f"{self.path}/{binding.name}" if self.binding else binding.name
 
     @property
     def description(self) -> str:
-        """The description for cards and configurations: the binding's, or the root template's."""
+        """The binding's description, or the template's description for the root."""
         return self.binding.description if self.binding else self.template.description
 
 
 @dataclass(frozen=True, slots=True)
 class AgentTree:
-    """A root with every node below it, in document order with parents first."""
+    """The root agent, and a list of all nodes in depth-first order."""
 
     root: AgentNode
     nodes: tuple[AgentNode, ...]
@@ -122,7 +122,7 @@ class AgentTree:
 
 @dataclass(frozen=True, slots=True)
 class TreeExpansion:
-    """What could be unfolded, what could not, and whether an invalid document stands in the way."""
+    """A possibly partial tree and its errors. `blocked` is set if it references an invalid template."""
 
     tree: AgentTree
     diagnostics: tuple[Diagnostic, ...]
@@ -130,15 +130,15 @@ class TreeExpansion:
 
 
 def agent_bindings(template: AgentTemplate) -> Iterator[tuple[int, AgentBinding]]:
-    """The agent bindings of a template, each with its index in `spec.tools`."""
+    """Yield each agent binding of a template with its index in `spec.tools`."""
     return ((i, tool) for i, tool in enumerate(template.tools) if isinstance(tool, AgentBinding))
 
 
 def build_tree(root: AgentTemplate, namespace: Namespace) -> TreeExpansion:
-    """Unfold `root` to at most 64 nodes, whatever the graph behind it.
+    """Expand the bindings of `root` recursively, stopping at `MAX_NODES` nodes.
 
-    A binding that names a missing or broken template or closes a cycle has no node; at the first node too
-    many the walk ends. A fault is told once, however often its template is met.
+    Bindings that form a cycle or reference a missing or invalid template get no node. Each error is reported
+    once, even if its template appears several times.
     """
     builder = _TreeBuilder(root, namespace)
     root_node = builder.expand(AgentNode(root), ())
@@ -155,7 +155,7 @@ def build_tree(root: AgentTemplate, namespace: Namespace) -> TreeExpansion:
 
 
 class _TreeBuilder:
-    """One walk, depth first in document order; `faults` is by the template and tool that hold them."""
+    """State of a depth-first expansion. `errors` is keyed by template name and tool index."""
 
     def __init__(self, root: AgentTemplate, namespace: Namespace) -> None:
         self.errors: dict[tuple[str, int], Diagnostic] = {}
@@ -165,7 +165,7 @@ class _TreeBuilder:
         self._full = False
 
     def expand(self, node: AgentNode, ancestors: tuple[str, ...]) -> AgentNode:
-        """Give `node` its children; each level adds a node, so the limit bounds the recursion too."""
+        """Return `node` with its descendants. The node limit also limits the recursion depth."""
         lineage = (*ancestors, node.template.name)
         children = []
         for tool, binding in agent_bindings(node.template):
@@ -207,7 +207,7 @@ def _walk(node: AgentNode) -> Iterator[AgentNode]:
 
 
 def _list_bindings(tree: AgentTree) -> Iterator[tuple[AgentTemplate, int, AgentBinding]]:
-    """Every agent binding of every template in the tree, once."""
+    """Yield the agent bindings of each distinct template in the tree."""
     for template in {node.template.name: node.template for node in tree.nodes}.values():
         for tool, binding in agent_bindings(template):
             yield template, tool, binding
@@ -227,9 +227,9 @@ def _not_found_error(
     return parent.document.diagnostic(
         Reason.TEMPLATE_NOT_FOUND,
         ("spec", "tools", tool, "agent", "templateRef", "name"),
-        f"binding `{binding.name}` names AgentTemplate `{binding.template}`, which does not exist in "
+        f"binding `{binding.name}` references AgentTemplate `{binding.template}`, which does not exist in "
         f"namespace `{parent.namespace}`",
-        hint=f"change it to `{suggestion}`" if suggestion else create,
+        hint=f"did you mean `{suggestion}`?" if suggestion else create,
     )
 
 

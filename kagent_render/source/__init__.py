@@ -1,1 +1,1 @@
-"""Where manifests come from: work tree, index, Git revision or stdin, as documents with positions."""
+"""Find and read a project's manifests in the working tree, the Git index or a commit."""

@@ -1,6 +1,6 @@
-"""RenderConfig: the values of `kagent-render.yaml`, with the defaults written out.
+"""Project settings, and the search for project roots.
 
-Finds the roots that a path on the command line means.
+A root is a directory that contains `kagent-render.yaml`. `api.renderconfig` validates that file.
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ if TYPE_CHECKING:
 
 
 CONFIG_FILE: Final = "kagent-render.yaml"
-"""The file that marks a root."""
+"""Name of the file that marks a project root."""
 
 CONFIG_API_VERSION: Final = "render.kagent.dev/v1alpha1"
 CONFIG_KIND: Final = "RenderConfig"
 
-TARGETS: Final = ("ate.dev/v1alpha1", "ateapi/v0.4", "ateapi/v0.4.0-alpha1")
-"""The Substrate generations, and their releases that differ, that a target may name."""
+TARGETS: Final = ("ate.dev/v1alpha1", "ateapi/v0.4")
+"""Valid values of `spec.target`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +38,7 @@ class ControllerConfig:
 
 @dataclass(frozen=True, slots=True)
 class SubstrateConfig:
-    """What Harnesses leave to the root; none has a default."""
+    """Project-wide Substrate settings. A Harness can override the worker pool and snapshot location."""
 
     worker_pool: str | None = None
     snapshot_location: str | None = None
@@ -47,7 +47,7 @@ class SubstrateConfig:
 
 @dataclass(frozen=True, slots=True)
 class S3Config:
-    """Where S3 objects are when their source names no endpoint or region."""
+    """Defaults for S3 sources that omit the endpoint or region."""
 
     endpoint: str | None = None
     region: str | None = None
@@ -55,7 +55,7 @@ class S3Config:
 
 @dataclass(frozen=True, slots=True)
 class OciConfig:
-    """Which platform of an image is taken, registries that others stand in for, and those without TLS."""
+    """The image platform to select, registry mirrors, and registries to access without TLS."""
 
     platform: str = "linux/amd64"
     mirrors: Mapping[str, str] = field(default_factory=dict)
@@ -64,7 +64,7 @@ class OciConfig:
 
 @dataclass(frozen=True, slots=True)
 class RetentionConfig:
-    """How many prepared revisions stay, the current one counted, and whether pruning spares them."""
+    """How many revisions to keep, including the current one, and whether to protect them from pruning."""
 
     revisions: int = 3
     protect: bool = True
@@ -72,7 +72,7 @@ class RetentionConfig:
 
 @dataclass(frozen=True, slots=True)
 class RenderConfig:
-    """One root's configuration; None where a field without a default is absent."""
+    """A project's validated settings, with defaults applied. See `docs/reference/configuration.md`."""
 
     document: Document
     target: str | None = None
@@ -90,9 +90,9 @@ class RenderConfig:
 
 
 def find_roots(reader: Reader, directory: str = "") -> tuple[str, ...]:
-    """The nearest root at or above `folder`, else every root below it; folders relative to the reader's own.
+    """Return the nearest root at or above `directory`, or else all roots below it.
 
-    The reader starts at the top of the Git repository, or at the file system's root where there is none.
+    Paths are relative to `reader`, which should start at the top of the Git repository or file system.
     """
     for candidate in _walk_up(directory):
         if reader.exists(config_path(candidate)):
@@ -101,33 +101,34 @@ def find_roots(reader: Reader, directory: str = "") -> tuple[str, ...]:
 
 
 def roots_among(paths: Iterable[str]) -> list[str]:
-    """The folders that hold a `kagent-render.yaml`, in the order of `paths`."""
+    """Return the directory of each `kagent-render.yaml` in `paths`."""
     return [
         directory for directory, _, name in (path.rpartition("/") for path in paths) if name == CONFIG_FILE
     ]
 
 
 def is_in_nested_root(reader: Reader, path: str) -> bool:
-    """Whether a file of the root at which the reader starts is that of another root below it."""
+    """Return whether a file belongs to a project nested inside the reader's root."""
     directories = _walk_up(path.rpartition("/")[0])
     return any(reader.exists(config_path(directory)) for directory in directories if directory)
 
 
 def config_path(root: str) -> str:
-    """The path of a root's configuration."""
+    """Return the path of a root's `kagent-render.yaml`."""
     return f"{root}/{CONFIG_FILE}" if root else CONFIG_FILE
 
 
 def output_path(root: str, output: str) -> str:
-    """The output folder of a root as a path of the repository."""
+    """Return the path of a root's output directory."""
     return f"{root}/{output}" if root else output
 
 
 def rank_previous_outputs(root: str, abandoned: Iterable[tuple[str, str]]) -> tuple[str, ...]:
-    """Output folders that may be an earlier one of `root`, likeliest first.
+    """Return the directories that may have been the output of `root` before a move, most likely first.
 
-    `gone` are roots with output folders that are no longer theirs. The root's own come before all; of others,
-    those whose paths end alike, since a folder that moves most often keeps its name.
+    `abandoned` lists `(root, output)` pairs that are no longer in use. If any belong to this root, only those
+    are returned. Otherwise they are ranked by common path suffix, because a moved directory usually keeps its
+    name.
     """
     known = sorted(abandoned)
     own = [output_path(*each) for each in known if each[0] == root]
@@ -136,7 +137,7 @@ def rank_previous_outputs(root: str, abandoned: Iterable[tuple[str, str]]) -> tu
 
 
 def _common_suffix_length(one: Sequence[str], other: Sequence[str]) -> int:
-    """How many names at the end two paths share."""
+    """Count the trailing components that two paths share."""
     pairs = zip(reversed(one), reversed(other), strict=False)
     return sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], pairs))
 

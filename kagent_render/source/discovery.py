@@ -1,7 +1,4 @@
-"""Finds the input documents of a root: which files are sources, and which objects in them are ours.
-
-Which files kustomize uses as patches, so that they are not taken for whole objects.
-"""
+"""Select a project's source files and parse the manifests in them."""
 
 from __future__ import annotations
 
@@ -27,15 +24,15 @@ if TYPE_CHECKING:
     from kagent_render.formats.document import Document
 
     CacheLookup = Callable[[Mapping[str, bytes]], Mapping[str, Sequence[Document]]]
-    """Gives the objects of those files that are known, by path."""
+    """Takes file contents by path, and returns the documents of those files that are cached."""
 
 IN_USE_DIRECTORY: Final = ".kagent/in-use"
-"""Where `kagent-apply` notes which ActorTemplates instances still need."""
+"""Directory in which `kagent-apply` lists the ActorTemplates that instances still need."""
 
 _MAX_SCAN_BYTES: Final = 256 * 1024 * 1024
-"""Bytes up to which a file is searched for our groups; the YAML reader's own bound is lower."""
+"""Size limit for scanning a file for API group names. The limit for parsing is lower."""
 
-_PRIMARY_GROUPS: Final = (b"kagent.dev", b"kubeagents.x-k8s.io")  # the first is within `render.kagent.dev`
+_PRIMARY_GROUPS: Final = (b"kagent.dev", b"kubeagents.x-k8s.io")  # also matches `render.kagent.dev`
 _SUPPORTING_WORDS: Final = (b"ConfigMap", b"Secret", b"List")
 _BATCH_FILES: Final = 500
 _BATCH_BYTES: Final = 4 * 1024 * 1024
@@ -45,7 +42,7 @@ _KUSTOMIZATION_NAMES: Final = frozenset(("kustomization.yaml", "kustomization.ym
 
 @dataclass(frozen=True, slots=True)
 class Sources:
-    """The input of one root in source order, and what could not be read as input."""
+    """A project's manifests in file order, and diagnostics for files that could not be read."""
 
     documents: tuple[Document, ...]
     diagnostics: tuple[Diagnostic, ...]
@@ -54,7 +51,7 @@ class Sources:
 def discover_sources(
     reader: Reader, config: RenderConfig, lookup_cached: CacheLookup = lambda _: {}
 ) -> Sources:
-    """Every input document of the root that `reader` starts at; files that `recall` knows are not parsed."""
+    """Read all manifests of a project. Files that `lookup_cached` finds are not parsed again."""
     listing = list_source_files(reader, config)
     documents: list[Document] = []
     diagnostics = [_describe_unreadable(error, Severity.WARNING) for error in listing.unreadable]
@@ -76,7 +73,7 @@ def discover_sources(
 
 
 def contains_primary_object(path: str, data: bytes) -> bool:
-    """Whether a file has an object of our groups, or names one of them and does not parse."""
+    """Return whether a file has a kagent or kube-agents object, or is invalid YAML that might have one."""
     if not _mentions_primary_group(data):
         return False
     try:
@@ -88,7 +85,7 @@ def contains_primary_object(path: str, data: bytes) -> bool:
 
 
 def list_source_files(reader: Reader, config: RenderConfig) -> Listing:
-    """The files that are sources, in byte order of their paths, and what the search could not read."""
+    """List a project's source files, excluding output, nested projects and kustomize patches."""
     listing = reader.files(without=(config.output,))
     nested = tuple(f"{root}/" for root in roots_among(listing.paths) if root)
     in_root = [path for path in listing.paths if not path.startswith(nested)]
@@ -111,7 +108,7 @@ def list_source_files(reader: Reader, config: RenderConfig) -> Listing:
 
 
 def _read_batches(reader: Reader, paths: Iterable[str]) -> Iterator[list[tuple[str, bytes | ReadError]]]:
-    """The files' bytes, several at once but never many, each with its path."""
+    """Read files in batches of limited size, so that cache lookups can be batched too."""
     batch: list[tuple[str, bytes | ReadError]] = []
     size = 0
     for path in paths:
@@ -151,19 +148,19 @@ def _describe_unreadable(error: ReadError, severity: Severity) -> Diagnostic:
         Reason.SOURCE_UNREADABLE,
         str(error),
         severity=severity,
-        hint="correct that, or exclude it in `spec.sources`",
+        hint="make the path readable, or exclude it in `spec.sources`",
         source=SourcePosition(error.path, 1, 1),
     )
 
 
 def _describe_invalid_yaml(path: str, error: YAMLInvalidError, *, primary: bool, data: bytes) -> Diagnostic:
-    """An error where the file is ours; a warning where only another program may understand it."""
+    """Report invalid YAML as an error if the file mentions a primary API group, or else as a warning."""
     position = SourcePosition(path, error.line, error.column)
     sensitive = b"Secret" in data
     if b"{{" in data:
         chart = path.partition("/templates/")[0]
         pattern = f"!{chart}/**" if chart != path else f"!{path}"
-        hint: str | None = f'it looks like a Helm template: add `- "{pattern}"` to `spec.sources`'
+        hint: str | None = f'this looks like a Helm template: add `- "{pattern}"` to `spec.sources`'
     else:
         hint = error.hint
     if primary:
@@ -176,21 +173,21 @@ def _describe_invalid_yaml(path: str, error: YAMLInvalidError, *, primary: bool,
         )
     return Diagnostic(
         Reason.SOURCE_SKIPPED,
-        f"the file is not read, because it is not YAML: {error.message}",
+        f"skipped a file that is not valid YAML: {error.message}",
         severity=Severity.WARNING,
-        hint=hint or "exclude it in `spec.sources`, or correct it where agents need what it holds",
+        hint=hint or "exclude the file in `spec.sources`, or fix it if an agent needs it",
         source=position,
         sensitive=sensitive,
     )
 
 
 def is_kustomization(path: str) -> bool:
-    """Whether kustomize reads this file as a kustomization."""
+    """Return whether the file name is one that kustomize recognizes."""
     return path.rpartition("/")[2] in _KUSTOMIZATION_NAMES
 
 
 def find_patch_files(reader: Reader, paths: Iterable[str]) -> frozenset[str]:
-    """The files that the kustomizations among `paths` list as patches; one that cannot be read lists none."""
+    """Find the patch files listed by kustomizations, so that they are not read as complete objects."""
     return frozenset(
         patch for path in paths if is_kustomization(path) for patch in _read_patch_paths(reader, path)
     )
@@ -214,7 +211,7 @@ def _list_patch_names(kustomization: dict[str, Any]) -> Iterator[str]:
         for patch in _as_list(kustomization.get(field)):
             if isinstance(patch, dict) and isinstance(patch.get("path"), str):
                 yield patch["path"]
-    # A strategic merge patch that is written inline names no file, and matches none.
+    # Inline patches are yielded too, but never match a file name.
     yield from (
         patch for patch in _as_list(kustomization.get("patchesStrategicMerge")) if isinstance(patch, str)
     )

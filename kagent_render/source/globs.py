@@ -1,4 +1,4 @@
-"""Path patterns as RenderConfig writes them: `*` and `?` inside a name, `**` across folders."""
+"""Glob patterns for `kagent-render.yaml`: `*` and `?` match within a name, `**` across directories."""
 
 from __future__ import annotations
 
@@ -12,41 +12,41 @@ if TYPE_CHECKING:
 
 
 DEFAULT_SOURCES = ("**/*.yaml", "**/*.yml")
-"""What is a source where RenderConfig names nothing else."""
+"""Default value of `spec.sources`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Glob:
-    """One pattern, a step per path segment; None stands for `**`, any number of folders."""
+    """A compiled pattern with one regular expression per path segment. None represents `**`."""
 
     steps: tuple[re.Pattern[str] | None, ...]
 
     def matches(self, path: str) -> bool:
-        """Whether the whole of `path` matches; linear for each `**`, never exponential."""
+        """Return whether the entire path matches."""
         return _match(self.steps, path.split("/"))
 
     def covers(self, path: str) -> bool:
-        """Whether `path`, or a folder that it is in, matches."""
+        """Return whether the path or one of its parent directories matches."""
         parts = path.split("/")
         return any(_match(self.steps, parts[:length]) for length in range(len(parts), 0, -1))
 
 
 @dataclass(frozen=True, slots=True)
 class PathFilter:
-    """Patterns and `!patterns` together; the order does not matter, and an exclusion always wins."""
+    """A set of include and exclude patterns. Exclusions win regardless of order."""
 
     included: tuple[Glob, ...]
     excluded: tuple[Glob, ...]
 
     def matches(self, path: str) -> bool:
-        """Whether some pattern matches `path` and no exclusion covers it."""
+        """Return whether the path is included and not excluded."""
         if not any(glob.matches(path) for glob in self.included):
             return False
         return not any(glob.covers(path) for glob in self.excluded)
 
 
 def compile_filter(patterns: Iterable[str]) -> PathFilter:
-    """A filter out of RenderConfig's patterns; exclusions alone take away from the default sources."""
+    """Compile patterns and `!exclusions`. If there are only exclusions, they apply to the defaults."""
     patterns = list(patterns)
     included = [pattern for pattern in patterns if not pattern.startswith("!")]
     excluded = [pattern.removeprefix("!") for pattern in patterns if pattern.startswith("!")]
@@ -57,9 +57,9 @@ def compile_filter(patterns: Iterable[str]) -> PathFilter:
 
 
 def compile_glob(pattern: str) -> Glob:
-    """A pattern relative to the root; steps that are empty or `.` mean nothing."""
+    """Compile a pattern relative to the root, ignoring empty and `.` segments."""
     steps = _split_pattern(pattern)
-    # `**/**` says no more than `**`.
+    # Collapse `**/**` to `**`.
     steps = [
         step for index, step in enumerate(steps) if step != "**" or index == 0 or steps[index - 1] != "**"
     ]
@@ -67,7 +67,7 @@ def compile_glob(pattern: str) -> Glob:
 
 
 def literal_prefix(pattern: str) -> str:
-    """The folder that everything is in which a pattern can match: its first steps without a wildcard."""
+    """Return the leading directories of a pattern, up to the first wildcard."""
     directories = _split_pattern(pattern.removeprefix("!"))[:-1]
     plain = next(
         (index for index, step in enumerate(directories) if set(step) & set("*?[")), len(directories)
@@ -80,7 +80,7 @@ def _split_pattern(pattern: str) -> list[str]:
 
 
 def _match(steps: Sequence[re.Pattern[str] | None], parts: Sequence[str]) -> bool:
-    """Greedy matching that goes back to the latest `**` only: an earlier one need never give way."""
+    """Match path segments. Backtracking only to the most recent `**` avoids exponential time."""
     step = part = 0
     retry: tuple[int, int] | None = None
     while part < len(parts):

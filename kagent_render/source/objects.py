@@ -1,16 +1,13 @@
-"""Which objects of a YAML stream are input.
-
-A file whose objects are known without reading them, until somebody asks where a field is written.
-"""
+"""Extract the objects that the renderer uses from YAML files."""
 
 from __future__ import annotations
 
-import difflib
 import hashlib
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
+from kagent_render.diagnostics.wording import suggest
 from kagent_render.formats.document import Document
 from kagent_render.formats.yaml_reader import read_yaml
 from kagent_render.fs import ReadError
@@ -35,7 +32,7 @@ PRIMARY_KINDS: Final = frozenset(
         ("render.kagent.dev", "InUse"),
     )
 )
-"""Group and kind of what is ours to judge."""
+"""The group and kind of objects that are always validated."""
 
 SUPPORTING_KINDS: Final = frozenset(
     (
@@ -45,7 +42,7 @@ SUPPORTING_KINDS: Final = frozenset(
         ("bitnami.com", "SealedSecret"),
     )
 )
-"""Group and kind of what our own objects refer to; other programs' input may look like it."""
+"""The group and kind of objects whose errors are reported only if a primary object references them."""
 _MAX_KIND_LENGTH: Final = 63
 _KIND_SIMILARITY: Final = 0.85
 _LIST_GROUPS: Final = frozenset(("", "kagent.dev", "kubeagents.x-k8s.io"))
@@ -54,12 +51,16 @@ _PRIMARY_GROUPS: Final = frozenset(group for group, _ in PRIMARY_KINDS)
 
 
 def read_objects(path: str, data: bytes) -> list[Document]:
-    """The objects of all documents of a file, in order; raises YAMLInvalidError."""
-    return [found for document in read_yaml(data) for found in extract_objects(path, document)]
+    """Parse a file and return its relevant objects in order.
+
+    Raises:
+        YAMLInvalidError: The file is not valid YAML.
+    """
+    return [manifest for document in read_yaml(data) for manifest in extract_objects(path, document)]
 
 
 def extract_objects(path: str, document: YAMLDocument) -> Iterator[Document]:
-    """The objects of one YAML document, Lists unwrapped, that are of a kind we read."""
+    """Yield the primary and supporting objects in a YAML document, unwrapping Lists."""
     return _unwrap(path, document.value, document.locator, ())
 
 
@@ -79,11 +80,11 @@ def _unwrap(path: str, value: object, locator: Locator, prefix: FieldPath) -> It
 
 
 def suggest_kind(group: str, kind: str) -> str | None:
-    """The kind of ours that a misspelt `kind` was meant to be; other kinds of our groups are not ours."""
+    """Return the primary kind that `kind` appears to be a misspelling of, if any."""
     if len(kind) > _MAX_KIND_LENGTH or (group, kind) in PRIMARY_KINDS:
         return None
-    known = sorted(own for own_group, own in PRIMARY_KINDS if own_group == group)
-    return next(iter(difflib.get_close_matches(kind, known, n=1, cutoff=_KIND_SIMILARITY)), None)
+    known = sorted(name for primary_group, name in PRIMARY_KINDS if primary_group == group)
+    return suggest(kind, known, cutoff=_KIND_SIMILARITY)
 
 
 def _is_input(group: str, kind: str) -> bool:
@@ -93,7 +94,7 @@ def _is_input(group: str, kind: str) -> bool:
 
 
 class CachedFile:
-    """One file of known bytes, by their SHA-256."""
+    """A file whose objects came from the cache. It is parsed only if a source position is needed."""
 
     def __init__(self, reader: Reader, path: str, digest: str) -> None:
         self._reader = reader
@@ -102,7 +103,7 @@ class CachedFile:
 
     @cached_property
     def documents(self) -> list[Document]:
-        """The file's objects, read now; none where the file is no longer what it was."""
+        """The parsed objects, or an empty list if the file no longer has the expected SHA-256 digest."""
         try:
             data = self._reader.read(self._path)
         except ReadError:
@@ -112,17 +113,17 @@ class CachedFile:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class CachedLocator:
-    """Locates the fields of the object `number` of a known file; the file's start where that has changed."""
+    """A `Locator` for the object at index `number` in a cached file."""
 
     file: CachedFile
     number: int
 
     def locate(self, field: FieldPath) -> tuple[int, int]:
-        """The place of a mapping entry's key, or of a list item's first character."""
+        """Return the line and column of a field, or (1, 1) if the file has changed."""
         documents = self.file.documents
         return documents[self.number].locator.locate(field) if documents else (1, 1)
 
     def locate_literal(self, field: FieldPath) -> tuple[int, int] | None:
-        """The first line of a literal block's text, and the indentation of its lines."""
+        """Return the first line number and indentation of a `|` block."""
         documents = self.file.documents
         return documents[self.number].locator.locate_literal(field) if documents else None

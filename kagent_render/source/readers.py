@@ -1,8 +1,6 @@
-"""Reads files from a folder on disk without following links.
+"""`Reader` implementations for a directory on disk, the Git index and a Git commit.
 
-Reads files from the Git index: what the next commit would hold.
-
-Reads files from a Git revision: objects only, never the work tree.
+dulwich is imported on demand, because reading the working tree does not need it.
 """
 
 from __future__ import annotations
@@ -36,27 +34,27 @@ if TYPE_CHECKING:
     from dulwich.repo import Repo
 
 
-# A pipe that lies about being a file must not block; on Windows neither flag exists.
+# O_NONBLOCK prevents a hang if the path is a named pipe. Not every platform has all of these flags.
 _OPEN_FLAGS: Final = (
     os.O_RDONLY | getattr(os, "O_NOFOLLOW", 0) | getattr(os, "O_NONBLOCK", 0) | getattr(os, "O_BINARY", 0)
 )
 
 INDEX_UNREADABLE: Final = "the Git index cannot be read"
-"""What is wrong with one that is damaged, or of a sort that dulwich does not know."""
+"""Error message for an index that is corrupt or in a format that dulwich does not support."""
 
 _Entry = tuple[int, "ObjectID"]
 _UNSAFE: Final = frozenset(("", ".", ".."))
 
 
 class WorkTree:
-    """The files below a folder on disk; the folder itself may be reached through a link."""
+    """Reads files from disk. The root may be a symbolic link, but links inside it are ignored."""
 
     def __init__(self, root: Path) -> None:
         self._root = os.fspath(root)
         self._directories = {""}
 
     def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
-        """Every regular file below `folder`."""
+        """List the regular files under `directory`."""
         paths: list[str] = []
         unreadable: list[ReadError] = []
         pending = [directory] if self._is_directory(split_path(directory)) else []
@@ -74,7 +72,7 @@ class WorkTree:
         return Listing(tuple(sorted(paths)), tuple(sorted(unreadable, key=lambda error: error.path)))
 
     def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
-        """A file's bytes."""
+        """Return the content of a file."""
         parts = split_path(path)
         if not parts or not self._is_directory(parts[:-1]):
             raise ReadError(path, "does not exist")
@@ -84,11 +82,11 @@ class WorkTree:
             raise ReadError(path, f"cannot be read: {_describe_os_error(error)}") from None
 
     def exists(self, path: str) -> bool:
-        """Whether `path` is a regular file."""
+        """Return whether `path` is a regular file."""
         return self.mode(path) is not None
 
     def mode(self, path: str) -> int | None:
-        """The file's mode."""
+        """Return the file mode, or None if the file is missing."""
         parts = split_path(path)
         if not parts or not self._is_directory(parts[:-1]):
             return None
@@ -104,7 +102,7 @@ class WorkTree:
         return f"{self._root}/{path}" if path else self._root
 
     def _is_directory(self, parts: tuple[str, ...]) -> bool:
-        """Whether every step is a folder rather than a link to one."""
+        """Return whether every path component is a directory and not a symbolic link."""
         for length in range(1, len(parts) + 1):
             path = "/".join(parts[:length])
             if path in self._directories:
@@ -141,7 +139,7 @@ class WorkTree:
                 raise ReadError(path, f"is larger than {limit:,} bytes")
             data = file.read(status.st_size + 1)
             if len(data) != status.st_size:
-                raise ReadError(path, "changed while it was read")
+                raise ReadError(path, "changed while it was being read")
             return data
 
 
@@ -156,13 +154,16 @@ def _is_utf8(name: str) -> bool:
 
 
 def _describe_os_error(error: OSError) -> str:
-    return (error.strerror or "it vanished").lower()
+    return (error.strerror or "unknown error").lower()
 
 
 class GitIndex:
-    """The staged files of one work tree. Raises RepositoryError when opened in vain.
+    """Reads staged files from the Git index.
 
-    `index` is another file than the repository's own: Git names one to the hooks of a partial commit.
+    `index` overrides the index file. Git passes a temporary index to hooks during a partial commit.
+
+    Raises:
+        RepositoryError: The repository or index cannot be read.
     """
 
     def __init__(self, repository: Path, index: Path | None = None) -> None:
@@ -170,7 +171,7 @@ class GitIndex:
         self._entries, self._conflicts = _read_entries(self._repository, index)
 
     def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
-        """Every regular file below `folder`, and those with a merge conflict, which cannot be read."""
+        """List the regular files under `directory`, including files with merge conflicts."""
         split_path(directory)
         paths = sorted([*self._entries, *self._conflicts])
         return Listing(
@@ -178,7 +179,7 @@ class GitIndex:
         )
 
     def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
-        """A file's bytes."""
+        """Return the content of a file."""
         split_path(path)
         if path in self._conflicts:
             raise ReadError(path, UNRESOLVED_CONFLICT)
@@ -189,18 +190,18 @@ class GitIndex:
         return check_size(path, data, limit)
 
     def exists(self, path: str) -> bool:
-        """Whether `path` is a regular file in the index."""
+        """Return whether `path` is a regular file in the index."""
         return path in self._entries
 
     def mode(self, path: str) -> int | None:
-        """The file's mode."""
+        """Return the file mode, or None if the file is missing."""
         if path not in self._entries:
             return None
         return 0o755 if self._entries[path][0] & stat.S_IXUSR else 0o644
 
 
 def _read_entries(repository: Repo, index: Path | None) -> tuple[dict[str, _Entry], frozenset[str]]:
-    """Mode and blob of every regular file, links and submodules left out; and the paths in conflict."""
+    """Return the mode and blob ID of each regular file, and the paths that have conflicts."""
     from dulwich.index import EXTENDED_FLAG_INTEND_TO_ADD, ConflictedIndexEntry
 
     entries: dict[str, _Entry] = {}
@@ -224,7 +225,7 @@ def _open_index(
     if repository.bare:
         raise RepositoryError("a bare Git repository has no index")
     try:
-        # Not `Repo.open_index`: that consults the user's configuration.
+        # Avoid `Repo.open_index`, which reads the user's Git configuration.
         path = repository.index_path() if index is None else str(index)
         return list(Index(path, object_format=repository.object_format).items())
     except Exception as error:
@@ -240,7 +241,11 @@ def _is_safe(path: str) -> bool:
 
 
 class GitRevision:
-    """The files of one commit; `commit` is its full id. Raises RepositoryError when opened in vain."""
+    """Reads files from a commit. The `commit` attribute is its full hash.
+
+    Raises:
+        RepositoryError: The repository cannot be opened or the revision does not exist.
+    """
 
     def __init__(self, repository: Path, revision: str) -> None:
         self._repository = open_repository(repository)
@@ -252,7 +257,7 @@ class GitRevision:
             self._trees[""] = _read_tree(self._repository, commit.tree)
 
     def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
-        """Every regular file below `folder`."""
+        """List the regular files under `directory`."""
         split_path(directory)
         paths: list[str] = []
         unreadable: list[ReadError] = []
@@ -277,7 +282,7 @@ class GitRevision:
         return Listing(tuple(sorted(paths)), tuple(sorted(unreadable, key=lambda error: error.path)))
 
     def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
-        """A file's bytes."""
+        """Return the content of a file."""
         entry = self._entry(path)
         if entry is None or not stat.S_ISREG(entry[0]):
             raise ReadError(path, "does not exist")
@@ -286,18 +291,18 @@ class GitRevision:
         return check_size(path, data, limit)
 
     def exists(self, path: str) -> bool:
-        """Whether `path` is a regular file."""
+        """Return whether `path` is a regular file."""
         return self.mode(path) is not None
 
     def mode(self, path: str) -> int | None:
-        """The file's mode."""
+        """Return the file mode, or None if the file is missing."""
         entry = self._entry(path)
         if entry is None or not stat.S_ISREG(entry[0]):
             return None
         return 0o755 if entry[0] & stat.S_IXUSR else 0o644
 
     def tree(self, directory: str) -> str | None:
-        """The id of a folder's tree: two with one id hold the same files; None where no folder is."""
+        """Return the Git tree ID of a directory, or None if it does not exist."""
         if not directory:
             return self._root
         entry = self._entry(directory)
@@ -321,7 +326,7 @@ class GitRevision:
 
 
 def _read_tree(repository: Repo, identifier: ObjectID) -> dict[str, _Entry]:
-    """A tree's entries; names that are not UTF-8, or that Git itself would refuse, are left out."""
+    """Read a tree's entries, skipping unsafe and non-UTF-8 names."""
     from dulwich.objects import Tree
 
     tree = repository.object_store[identifier]
