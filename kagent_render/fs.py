@@ -9,8 +9,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import TYPE_CHECKING, Final, Protocol
 
-from kagent_render.diagnostics.model import Diagnostic, SourcePosition
-from kagent_render.diagnostics.reasons import Reason
+from kagent_render.errors import RenderError
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping
@@ -26,7 +25,7 @@ STANDARD_INPUT: Final = "<stdin>"
 """Placeholder path for manifests read from standard input."""
 
 
-class ReadError(Exception):
+class ReadError(RenderError):
     """A file or directory cannot be read. The message is the path followed by `problem`."""
 
     def __init__(self, path: str, problem: str) -> None:
@@ -283,25 +282,17 @@ class OutputEntry:
     kind: OutputEntryKind = OutputEntryKind.FILE
 
 
-class OutputError(Exception):
+class OutputError(RenderError):
     """The output directory cannot be read or written. No file is left partially written."""
 
     def __init__(self, path: str, problem: str, hint: str | None = None) -> None:
-        super().__init__(f"`{path}` {problem}")
+        super().__init__(f"`{path}` {problem}", hint)
         self.path = path
         self.problem = problem
-        self.hint = hint
 
 
 class OutputBlockedError(OutputError):
     """A symbolic link or unmanaged entry occupies a path that must be written."""
-
-    @property
-    def diagnostic(self) -> Diagnostic:
-        """The error as an `OutputDrift` diagnostic."""
-        return Diagnostic(
-            Reason.OUTPUT_DRIFT, str(self), hint=self.hint, source=SourcePosition(self.path, 1, 1)
-        )
 
 
 class OutputReader(Protocol):

@@ -14,13 +14,13 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 from kagent_apply.model.instance import AgentName
+from kagent_render.api.renderconfig import is_valid_output
 from kagent_render.diagnostics.model import PairRef
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.git.errors import ObjectError
 from kagent_render.git.objects import _DIRECTORY, TreeEntry, read_tree
 from kagent_render.net import sanitize_text
 from kagent_render.output.layout import AGENT_PLUGINS, KUSTOMIZATION, LOCK, has_valid_path
-from kagent_render.source import config_rules
 from kagent_render.source.config import CONFIG_API_VERSION, CONFIG_FILE, CONFIG_KIND, output_path
 
 if TYPE_CHECKING:
@@ -41,9 +41,6 @@ MAX_PAIRS: Final = 50_000
 _DEFAULT_OUTPUT: Final = "rendered"
 _MAX_NAME_LENGTH: Final = 1024
 _KUSTOMIZATION_KINDS: Final = ("Kustomization", None)
-
-
-_NO_TEXT: Final = "the output folder must be text"
 
 
 class GenerationalCache(Generic[Key, Value]):
@@ -279,8 +276,8 @@ def _parse_output_directory(path: str, data: bytes) -> str:
     output = spec.get("output") if isinstance(spec, dict) else None
     if output is None:
         return _DEFAULT_OUTPUT
-    if not isinstance(output, str) or (complaint := config_rules.output_directory(output)):
-        raise ValueError(f"`{path}`: {complaint[0] if isinstance(output, str) and complaint else _NO_TEXT}")
+    if not isinstance(output, str) or not is_valid_output(output):
+        raise ValueError(f"`{path}`: `spec.output` must be a subdirectory of the project root")
     return output.removeprefix("./").rstrip("/")
 
 

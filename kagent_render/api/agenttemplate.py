@@ -78,53 +78,6 @@ Directory = Annotated[
 ]
 
 
-class PromptSource(Reference):
-    """A ConfigMap whose keys a prompt template can include."""
-
-    name: Name
-    """The ConfigMap's name."""
-    alias: Name | None = None
-    """Name to use in `include`. Defaults to the ConfigMap name."""
-
-
-class PromptTemplate(StrictModel):
-    """Settings for rendering the system prompt as a Go template."""
-
-    data_sources: Annotated[list[PromptSource], Field(max_length=20), ListMap("name")] | None = None
-    """ConfigMaps available to `include "name/key"`."""
-
-
-class AgentTool(StrictModel):
-    """A sub-agent that the parent can call as a tool."""
-
-    name: Name
-    """Tool name. Must start with a letter and contain only letters, digits, `-` and `_`."""
-    description: Name
-    """Description that helps the parent decide when to call this agent."""
-    template_ref: LocalReference
-    """AgentTemplate that defines the sub-agent."""
-    isolation: Literal["Shared", "Dedicated"] = "Shared"
-    """`Shared` runs the agent in its parent's runtime. `Dedicated` runs it in a separate runtime."""
-
-
-def convert_agent_tool(tool: AgentTool) -> hub.AgentBinding:
-    """Convert a sub-agent entry to its hub type."""
-    isolation = hub.Isolation(tool.isolation)
-    return hub.AgentBinding(tool.name, tool.description, tool.template_ref.name, isolation)
-
-
-def convert_prompt(text: str | None, key: ConfigMapKey | None) -> str | hub.ConfigMapKeyRef:
-    """Return the ConfigMap reference if there is one, or else the inline prompt."""
-    return text or "" if key is None else hub.ConfigMapKeyRef(key.name, key.key)
-
-
-def convert_prompt_sources(template: PromptTemplate | None) -> tuple[hub.PromptSource, ...] | None:
-    """Convert the prompt's data sources. Return None if the prompt is not a template."""
-    if template is None:
-        return None
-    return tuple(hub.PromptSource(source.name, source.alias) for source in template.data_sources or ())
-
-
 VersionId = Annotated[
     str,
     Field(min_length=1),
@@ -238,3 +191,50 @@ def _convert_origin(source: ArtifactSource) -> hub.Origin:
         s3 = source.bucket.s3
         return hub.S3Source(s3.bucket, s3.key, s3.version_id, s3.endpoint, s3.region or None)
     return hub.OciSource(source.oci or "")
+
+
+class PromptSource(Reference):
+    """A ConfigMap whose keys a prompt template can include."""
+
+    name: Name
+    """The ConfigMap's name."""
+    alias: Name | None = None
+    """Name to use in `include`. Defaults to the ConfigMap name."""
+
+
+class PromptTemplate(StrictModel):
+    """Settings for rendering the system prompt as a Go template."""
+
+    data_sources: Annotated[list[PromptSource], Field(max_length=20), ListMap("name")] | None = None
+    """ConfigMaps available to `include "name/key"`."""
+
+
+class AgentTool(StrictModel):
+    """A sub-agent that the parent can call as a tool."""
+
+    name: Name
+    """Tool name. Must start with a letter and contain only letters, digits, `-` and `_`."""
+    description: Name
+    """Description that helps the parent decide when to call this agent."""
+    template_ref: LocalReference
+    """AgentTemplate that defines the sub-agent."""
+    isolation: Literal["Shared", "Dedicated"] = "Shared"
+    """`Shared` runs the agent in its parent's runtime. `Dedicated` runs it in a separate runtime."""
+
+
+def convert_agent_tool(tool: AgentTool) -> hub.AgentBinding:
+    """Convert a sub-agent entry to its hub type."""
+    isolation = hub.Isolation(tool.isolation)
+    return hub.AgentBinding(tool.name, tool.description, tool.template_ref.name, isolation)
+
+
+def convert_prompt(text: str | None, key: ConfigMapKey | None) -> str | hub.ConfigMapKeyRef:
+    """Return the ConfigMap reference if there is one, or else the inline prompt."""
+    return text or "" if key is None else hub.ConfigMapKeyRef(key.name, key.key)
+
+
+def convert_prompt_sources(template: PromptTemplate | None) -> tuple[hub.PromptSource, ...] | None:
+    """Convert the prompt's data sources. Return None if the prompt is not a template."""
+    if template is None:
+        return None
+    return tuple(hub.PromptSource(source.name, source.alias) for source in template.data_sources or ())

@@ -48,7 +48,7 @@ _SENSITIVE_NAME: Final = re.compile(
     r"KEY|TOKEN|PASS|PWD|SECRET|CRED|AUTH|COOKIE|SESSION|PRIVATE|SIGNATURE|SALT|DSN|CONN|WEBHOOK|BEARER",
     re.IGNORECASE,
 )
-_GENERIC_SECRET_NAME: Final = "KEY"
+_SUSPICIOUS_NAME: Final = "KEY"
 _SCHEME: Final = re.compile(r"(?:Bearer|Basic|Token|ApiKey)\s+", re.IGNORECASE)
 _REFERENCE_PREFIX: Final = re.compile(r"[./~$<{%]|\$|[a-z][a-z0-9+.-]*://|arn:|ssh-|\*", re.IGNORECASE)
 _WORD: Final = re.compile(r"[A-Za-z]+|[0-9]{1,8}|[A-Za-z0-9]{1,3}")
@@ -84,7 +84,7 @@ def may_be_credential(name: str, value: str) -> bool:
     query = parse_qsl(value.partition("?")[2].partition("#")[0])
     return (
         _SENSITIVE_NAME.search(name) is not None
-        or looks_like_credential(_GENERIC_SECRET_NAME, value)
+        or looks_like_credential(_SUSPICIOUS_NAME, value)
         or any(_SENSITIVE_NAME.search(parameter) for parameter, _ in query)
     )
 

@@ -23,8 +23,8 @@ from kagent_render.api.hub import (
     Secret,
 )
 from kagent_render.api.syntax import is_dns_label, is_dns_subdomain, is_label_key, is_label_value
-from kagent_render.diagnostics.model import ObjectRef
 from kagent_render.api.validation import validate_document
+from kagent_render.diagnostics.model import ObjectRef
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import unknown_field_hint
 from kagent_render.source.objects import suggest_kind
@@ -35,9 +35,6 @@ if TYPE_CHECKING:
     from kagent_render.api.base import StrictModel
     from kagent_render.diagnostics.model import Diagnostic, FieldPath
     from kagent_render.formats.document import Document
-
-
-
 
 
 ObjectKey = tuple[str, str, str]
@@ -72,7 +69,9 @@ class KindVersion:
     @property
     def model(self) -> type[StrictModel]:
         """The model of `spec`."""
-        model: type[StrictModel] = getattr(importlib.import_module(f"{__package__}.{self.module}"), self.model_name)
+        model: type[StrictModel] = getattr(
+            importlib.import_module(f"{__package__}.{self.module}"), self.model_name
+        )
         return model
 
     def convert(self, document: Document, spec: Mapping[str, Any], validated: StrictModel) -> Resource:
@@ -94,9 +93,7 @@ KIND_VERSIONS: Final[Mapping[tuple[str, str], KindVersion]] = {
     ("kagent.dev/v1alpha2", "ModelConfig"): KindVersion(
         "modelconfig", "ModelConfigSpecV1alpha2", "convert_model"
     ),
-    ("kagent.dev/v1alpha3", "ModelConfig"): KindVersion(
-        "modelconfig", "ModelConfigSpec", "convert_model"
-    ),
+    ("kagent.dev/v1alpha3", "ModelConfig"): KindVersion("modelconfig", "ModelConfigSpec", "convert_model"),
     ("kagent.dev/v1alpha2", "RemoteMCPServer"): KindVersion(
         "mcpserver", "RemoteMCPServerSpec", "convert_remote_server"
     ),
@@ -117,115 +114,6 @@ KIND_VERSIONS: Final[Mapping[tuple[str, str], KindVersion]] = {
 def list_api_versions(group: str, kind: str) -> list[str]:
     """List the supported API versions of a kind. The list is empty for an unknown kind."""
     return [version for version, name in KIND_VERSIONS if name == kind and version.startswith(f"{group}/")]
-
-
-def _decode_config_map(document: Document) -> ConfigMap | list[Diagnostic]:
-    data, binary = _read_data_field(document, "data"), _read_data_field(document, "binaryData")
-    errors = _check_string_values(document, ("data",), data) + _check_string_values(
-        document, ("binaryData",), binary
-    )
-    if errors or data is None or binary is None:
-        return errors
-    return ConfigMap(document.ref, {"data": data}, document, data=data, binary=frozenset(binary))
-
-
-def _decode_secret(document: Document) -> Secret | list[Diagnostic]:
-    """Read the key names of a Secret, without using its values."""
-    data, text = _read_data_field(document, "data"), _read_data_field(document, "stringData")
-    errors = _check_mapping(document, ("data",), data) + _check_mapping(document, ("stringData",), text)
-    if data is None or text is None:
-        return errors
-    return _build_secret(document, document.ref, {*data, *text})
-
-
-def _decode_external_secret(document: Document) -> Secret | list[Diagnostic]:
-    """Derive the Secret that an ExternalSecret creates, unless only the provider knows its keys.
-
-    The keys in `target.template.data` replace the fetched keys unless `mergePolicy` is `Merge`.
-    """
-    spec = _get_mapping(document.value, "spec")
-    target = _get_mapping(spec, "target")
-    template = _get_mapping(target, "template")
-    if spec.get("dataFrom") or template.get("templateFrom"):
-        return []
-    fetched = {
-        item["secretKey"]
-        for item in spec.get("data") or ()
-        if isinstance(item, dict) and isinstance(item.get("secretKey"), str)
-    }
-    templated = set(_get_mapping(template, "data"))
-    keys = templated if templated and template.get("mergePolicy") != "Merge" else fetched | templated
-    return _build_secret(document, _override_ref(document.ref, target.get("name"), None), keys)
-
-
-def _decode_sealed_secret(document: Document) -> Secret:
-    """Derive the Secret that a SealedSecret creates."""
-    spec = _get_mapping(document.value, "spec")
-    template = _get_mapping(spec, "template")
-    metadata = _get_mapping(template, "metadata")
-    keys = {*_get_mapping(spec, "encryptedData"), *_get_mapping(template, "data")}
-    ref = _override_ref(document.ref, metadata.get("name"), metadata.get("namespace"))
-    return _build_secret(document, ref, keys)
-
-
-def _read_data_field(document: Document, key: str) -> dict[str, Any] | None:
-    """Return the mapping at `key`, `{}` if it is missing, or None if it has the wrong type."""
-    value = document.value.get(key)
-    if value is None:
-        return {}
-    return value if isinstance(value, dict) else None
-
-
-def _check_string_values(
-    document: Document, field: FieldPath, value: Mapping[str, Any] | None
-) -> list[Diagnostic]:
-    if value is None:
-        return _check_mapping(document, field, value)
-    message = "a ConfigMap's values must be strings"
-    return [
-        document.diagnostic(Reason.INVALID_SPEC, (*field, key), message, hint="put the value in quotes")
-        for key, item in value.items()
-        if not isinstance(item, str)
-    ]
-
-
-def _check_mapping(document: Document, field: FieldPath, value: object) -> list[Diagnostic]:
-    if value is not None:
-        return []
-    message = f"`{field[-1]}` must be an object"
-    return [
-        document.diagnostic(
-            Reason.INVALID_SPEC, field, message, hint="use `key: value` entries", sensitive=True
-        )
-    ]
-
-
-def _build_secret(document: Document, ref: ObjectRef, keys: set[str]) -> Secret:
-    return Secret(ref, {"keys": sorted(keys)}, document, keys=frozenset(keys))
-
-
-def _get_mapping(value: Mapping[str, Any], key: str) -> Mapping[str, Any]:
-    child = value.get(key)
-    return child if isinstance(child, dict) else {}
-
-
-def _override_ref(ref: ObjectRef, name: Any, namespace: Any) -> ObjectRef:
-    return ObjectRef(
-        ref.api_version,
-        ref.kind,
-        namespace if isinstance(namespace, str) and namespace else ref.namespace,
-        name if isinstance(name, str) and name else ref.name,
-    )
-
-
-_SUPPORTING_DECODERS: Final[
-    dict[tuple[str, str], Callable[[Document], ConfigMap | Secret | list[Diagnostic]]]
-] = {
-    ("", "ConfigMap"): _decode_config_map,
-    ("", "Secret"): _decode_secret,
-    ("external-secrets.io", "ExternalSecret"): _decode_external_secret,
-    ("bitnami.com", "SealedSecret"): _decode_sealed_secret,
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -289,8 +177,7 @@ def _decode_supporting(
     return DecodedDocument(document, result, deferred=True)
 
 
-    )
-
+def _decode_primary(document: Document, kind_version: KindVersion) -> DecodedDocument:
     errors = list(
         _check_envelope(
             document, any_name=not kind_version.validates_name, annotations=kind_version.reads_annotations
@@ -308,7 +195,9 @@ def _check_misspelled_kind(document: Document) -> list[Diagnostic]:
     if suggestion is None:
         return []
     message = f"unknown kind `{document.ref.kind}` in the group `{document.ref.group}`"
-    return [document.diagnostic(Reason.UNKNOWN_FIELD, ("kind",), message, hint=f"did you mean `{suggestion}`?")]
+    return [
+        document.diagnostic(Reason.UNKNOWN_FIELD, ("kind",), message, hint=f"did you mean `{suggestion}`?")
+    ]
 
 
 def _unsupported_version_error(document: Document, supported: list[str]) -> Diagnostic:
@@ -459,7 +348,10 @@ def _check_labels(document: Document, labels: object) -> Iterator[Diagnostic]:
         if not isinstance(value, str):
             message, hint = "a label's value must be a string", "put the value in quotes"
         elif not is_label_key(key):
-            message, hint = "invalid label key", "use at most 63 letters, digits, `-`, `_` and `.` after an optional DNS prefix"
+            message, hint = (
+                "invalid label key",
+                "use at most 63 letters, digits, `-`, `_` and `.` after an optional DNS prefix",
+            )
         elif not is_label_value(value):
             message = "invalid label value"
             hint = "use at most 63 letters, digits, `-`, `_` and `.`"
@@ -480,3 +372,112 @@ def _check_annotations(document: Document, annotations: object) -> Iterator[Diag
         if not isinstance(value, str):
             message, hint = "an annotation's value must be a string", "put the value in quotes"
             yield document.diagnostic(Reason.INVALID_SPEC, (*field, key), message, hint=hint)
+
+
+def _decode_config_map(document: Document) -> ConfigMap | list[Diagnostic]:
+    data, binary = _read_data_field(document, "data"), _read_data_field(document, "binaryData")
+    errors = _check_string_values(document, ("data",), data) + _check_string_values(
+        document, ("binaryData",), binary
+    )
+    if errors or data is None or binary is None:
+        return errors
+    return ConfigMap(document.ref, {"data": data}, document, data=data, binary=frozenset(binary))
+
+
+def _decode_secret(document: Document) -> Secret | list[Diagnostic]:
+    """Read the key names of a Secret, without using its values."""
+    data, text = _read_data_field(document, "data"), _read_data_field(document, "stringData")
+    errors = _check_mapping(document, ("data",), data) + _check_mapping(document, ("stringData",), text)
+    if data is None or text is None:
+        return errors
+    return _build_secret(document, document.ref, {*data, *text})
+
+
+def _decode_external_secret(document: Document) -> Secret | list[Diagnostic]:
+    """Derive the Secret that an ExternalSecret creates, unless only the provider knows its keys.
+
+    The keys in `target.template.data` replace the fetched keys unless `mergePolicy` is `Merge`.
+    """
+    spec = _get_mapping(document.value, "spec")
+    target = _get_mapping(spec, "target")
+    template = _get_mapping(target, "template")
+    if spec.get("dataFrom") or template.get("templateFrom"):
+        return []
+    fetched = {
+        item["secretKey"]
+        for item in spec.get("data") or ()
+        if isinstance(item, dict) and isinstance(item.get("secretKey"), str)
+    }
+    templated = set(_get_mapping(template, "data"))
+    keys = templated if templated and template.get("mergePolicy") != "Merge" else fetched | templated
+    return _build_secret(document, _override_ref(document.ref, target.get("name"), None), keys)
+
+
+def _decode_sealed_secret(document: Document) -> Secret:
+    """Derive the Secret that a SealedSecret creates."""
+    spec = _get_mapping(document.value, "spec")
+    template = _get_mapping(spec, "template")
+    metadata = _get_mapping(template, "metadata")
+    keys = {*_get_mapping(spec, "encryptedData"), *_get_mapping(template, "data")}
+    ref = _override_ref(document.ref, metadata.get("name"), metadata.get("namespace"))
+    return _build_secret(document, ref, keys)
+
+
+def _read_data_field(document: Document, key: str) -> dict[str, Any] | None:
+    """Return the mapping at `key`, `{}` if it is missing, or None if it has the wrong type."""
+    value = document.value.get(key)
+    if value is None:
+        return {}
+    return value if isinstance(value, dict) else None
+
+
+def _check_string_values(
+    document: Document, field: FieldPath, value: Mapping[str, Any] | None
+) -> list[Diagnostic]:
+    if value is None:
+        return _check_mapping(document, field, value)
+    message = "a ConfigMap's values must be strings"
+    return [
+        document.diagnostic(Reason.INVALID_SPEC, (*field, key), message, hint="put the value in quotes")
+        for key, item in value.items()
+        if not isinstance(item, str)
+    ]
+
+
+def _check_mapping(document: Document, field: FieldPath, value: object) -> list[Diagnostic]:
+    if value is not None:
+        return []
+    message = f"`{field[-1]}` must be an object"
+    return [
+        document.diagnostic(
+            Reason.INVALID_SPEC, field, message, hint="use `key: value` entries", sensitive=True
+        )
+    ]
+
+
+def _build_secret(document: Document, ref: ObjectRef, keys: set[str]) -> Secret:
+    return Secret(ref, {"keys": sorted(keys)}, document, keys=frozenset(keys))
+
+
+def _get_mapping(value: Mapping[str, Any], key: str) -> Mapping[str, Any]:
+    child = value.get(key)
+    return child if isinstance(child, dict) else {}
+
+
+def _override_ref(ref: ObjectRef, name: Any, namespace: Any) -> ObjectRef:
+    return ObjectRef(
+        ref.api_version,
+        ref.kind,
+        namespace if isinstance(namespace, str) and namespace else ref.namespace,
+        name if isinstance(name, str) and name else ref.name,
+    )
+
+
+_SUPPORTING_DECODERS: Final[
+    dict[tuple[str, str], Callable[[Document], ConfigMap | Secret | list[Diagnostic]]]
+] = {
+    ("", "ConfigMap"): _decode_config_map,
+    ("", "Secret"): _decode_secret,
+    ("external-secrets.io", "ExternalSecret"): _decode_external_secret,
+    ("bitnami.com", "SealedSecret"): _decode_sealed_secret,
+}

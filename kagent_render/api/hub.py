@@ -67,106 +67,6 @@ class ManifestObject:
         return self.ref.name or ""
 
 
-@dataclass(frozen=True, slots=True)
-class PluginEnvVar:
-    """An environment variable of an AgentPlugin. `source` is its raw `valueFrom`."""
-
-    name: str
-    value: str | None = None
-    source: Mapping[str, Any] | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class AgentPlugin(ManifestObject):
-    """A plugin for a PlatformAgent, packaged as an OCI image.
-
-    Attributes:
-        agent: `spec.agentRef`.
-        profile: `spec.targetProfile`, or empty for the default profile.
-        config: Unparsed YAML from `spec.config`.
-        generation: `metadata.generation`, if the manifest was exported from a cluster.
-        target_agents: `status.targetAgents`, if the manifest was exported from a cluster.
-    """
-
-    agent: str
-    image: str
-    pull_policy: str | None = None
-    profile: str = ""
-    config: str = ""
-    env: tuple[PluginEnvVar, ...] = ()
-    generation: int | None = None
-    target_agents: tuple[str, ...] = ()
-
-    def __post_init__(self) -> None:
-        """Hide environment values and the config from diagnostics."""
-        env = [
-            ("spec", "env", index, "value") for index, entry in enumerate(self.env) if entry.value is not None
-        ]
-        config = [("spec", "config")] if self.config else []
-        object.__setattr__(self, "document", mark_sensitive(self.document, [*env, *config]))
-
-
-@dataclass(frozen=True, slots=True)
-class ProfileLimits:
-    """Retry and turn limits of a Hermes profile."""
-
-    api_max_retries: int | None = None
-    max_turns: int | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class GoogleChat:
-    """The Google Chat settings of a PlatformAgent."""
-
-    enabled: bool = False
-    project: str = ""
-    subscription: str = ""
-    allowed_users: tuple[str, ...] = ()
-    mode: str = ""
-
-
-@dataclass(frozen=True, slots=True)
-class Slack:
-    """The Slack settings of a PlatformAgent."""
-
-    enabled: bool = False
-    allowed_users: tuple[str, ...] = ()
-
-
-@dataclass(frozen=True, slots=True)
-class PlatformAgent(ManifestObject):
-    """The fields of a kube-agents PlatformAgent that affect its plugins.
-
-    Attributes:
-        tuning: Limits keyed by `default`, `platform` or `cluster`.
-        variables: Names of the variables in `deployment.env` that have literal values.
-        volumes: Names of the volumes that `deployment` adds to the pod.
-        mounts: Paths at which `deployment` mounts volumes.
-        pod_annotations: Annotations that override those set by the operator.
-    """
-
-    annotations: Mapping[str, str] = field(default_factory=dict)
-    home: str = DEFAULT_HOME
-    tuning: Mapping[str, ProfileLimits] = field(default_factory=dict)
-    max_in_progress: int | None = None
-    memory_provider: str = ""
-    front_door: bool = False
-    google_chat: GoogleChat | None = None
-    slack: Slack | None = None
-    replicas: int = 1
-    variables: tuple[str, ...] = ()
-    volumes: tuple[str, ...] = ()
-    mounts: tuple[str, ...] = ()
-    pod_annotations: Mapping[str, str] = field(default_factory=dict)
-
-    def __post_init__(self) -> None:
-        """Hide environment values from diagnostics."""
-        env = (self.spec.get("deployment") or {}).get("env") or ()
-        env_path = ("spec", "deployment", "env")
-        literals = [(*env_path, index, "value") for index, entry in enumerate(env) if "value" in entry]
-        object.__setattr__(self, "document", mark_sensitive(self.document, literals))
-
-
 class Variant(StrEnum):
     """The runtime that a Harness selects."""
 
@@ -423,6 +323,106 @@ class Secret(ManifestObject):
     """The key names of a Secret, SealedSecret or ExternalSecret. Values are never stored."""
 
     keys: frozenset[str]
+
+
+@dataclass(frozen=True, slots=True)
+class PluginEnvVar:
+    """An environment variable of an AgentPlugin. `source` is its raw `valueFrom`."""
+
+    name: str
+    value: str | None = None
+    source: Mapping[str, Any] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class AgentPlugin(ManifestObject):
+    """A plugin for a PlatformAgent, packaged as an OCI image.
+
+    Attributes:
+        agent: `spec.agentRef`.
+        profile: `spec.targetProfile`, or empty for the default profile.
+        config: Unparsed YAML from `spec.config`.
+        generation: `metadata.generation`, if the manifest was exported from a cluster.
+        target_agents: `status.targetAgents`, if the manifest was exported from a cluster.
+    """
+
+    agent: str
+    image: str
+    pull_policy: str | None = None
+    profile: str = ""
+    config: str = ""
+    env: tuple[PluginEnvVar, ...] = ()
+    generation: int | None = None
+    target_agents: tuple[str, ...] = ()
+
+    def __post_init__(self) -> None:
+        """Hide environment values and the config from diagnostics."""
+        env = [
+            ("spec", "env", index, "value") for index, entry in enumerate(self.env) if entry.value is not None
+        ]
+        config = [("spec", "config")] if self.config else []
+        object.__setattr__(self, "document", mark_sensitive(self.document, [*env, *config]))
+
+
+@dataclass(frozen=True, slots=True)
+class ProfileLimits:
+    """Retry and turn limits of a Hermes profile."""
+
+    api_max_retries: int | None = None
+    max_turns: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class GoogleChat:
+    """The Google Chat settings of a PlatformAgent."""
+
+    enabled: bool = False
+    project: str = ""
+    subscription: str = ""
+    allowed_users: tuple[str, ...] = ()
+    mode: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Slack:
+    """The Slack settings of a PlatformAgent."""
+
+    enabled: bool = False
+    allowed_users: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class PlatformAgent(ManifestObject):
+    """The fields of a kube-agents PlatformAgent that affect its plugins.
+
+    Attributes:
+        tuning: Limits keyed by `default`, `platform` or `cluster`.
+        variables: Names of the variables in `deployment.env` that have literal values.
+        volumes: Names of the volumes that `deployment` adds to the pod.
+        mounts: Paths at which `deployment` mounts volumes.
+        pod_annotations: Annotations that override those set by the operator.
+    """
+
+    annotations: Mapping[str, str] = field(default_factory=dict)
+    home: str = DEFAULT_HOME
+    tuning: Mapping[str, ProfileLimits] = field(default_factory=dict)
+    max_in_progress: int | None = None
+    memory_provider: str = ""
+    front_door: bool = False
+    google_chat: GoogleChat | None = None
+    slack: Slack | None = None
+    replicas: int = 1
+    variables: tuple[str, ...] = ()
+    volumes: tuple[str, ...] = ()
+    mounts: tuple[str, ...] = ()
+    pod_annotations: Mapping[str, str] = field(default_factory=dict)
+
+    def __post_init__(self) -> None:
+        """Hide environment values from diagnostics."""
+        env = (self.spec.get("deployment") or {}).get("env") or ()
+        env_path = ("spec", "deployment", "env")
+        literals = [(*env_path, index, "value") for index, entry in enumerate(env) if "value" in entry]
+        object.__setattr__(self, "document", mark_sensitive(self.document, literals))
 
 
 Resource = (

@@ -43,109 +43,6 @@ COMBINED_SCHEMA_FILE: Final = "all.json"
 """Name of the schema file that covers all kinds."""
 
 
-def build_editor_schema(model: type[StrictModel]) -> Schema:
-    """Build the JSON Schema of a model."""
-    return _convert_for_editors(build_model_schema(model))
-
-
-def _build_manifest_schema(api_version: str, kind: str, spec: Schema, metadata: Schema) -> Schema:
-    required = ["apiVersion", "kind", *(["metadata"] if "required" in metadata else []), "spec"]
-    return {
-        "description": spec["description"],
-        "type": "object",
-        "properties": {
-            "apiVersion": {"const": api_version},
-            "kind": {"const": kind},
-            "metadata": metadata,
-            "spec": spec,
-            **({} if metadata is FREE_METADATA else {"status": {"description": "Not validated."}}),
-        },
-        "required": required,
-        "additionalProperties": False,
-    }
-
-
-def _build_union_schema(schemas: Mapping[tuple[str, str], Schema], title: str) -> Schema:
-    """Combine schemas into one that dispatches on `apiVersion` and `kind`.
-
-    It rejects unknown versions of a known kind and accepts all unknown kinds.
-    """
-    names = {(version, kind): _definition_name(version, kind) for version, kind in schemas}
-    branches = [
-        _if_then(
-            {"apiVersion": {"const": version}, "kind": {"const": kind}}, {"$ref": f"#/definitions/{name}"}
-        )
-        for (version, kind), name in names.items()
-    ]
-    list_branch = _if_then({"kind": {"const": "List"}}, {"properties": {"items": {"items": {"$ref": "#"}}}})
-    return {
-        "$schema": DRAFT,
-        "title": title,
-        "allOf": [*branches, *_restrict_versions(schemas), list_branch],
-        "definitions": {name: schemas[key] for key, name in names.items()},
-    }
-
-
-def _add_title(schema: Schema, title: str) -> Schema:
-    return {"$schema": DRAFT, "title": title, **schema}
-
-
-def _restrict_versions(keys: Iterable[tuple[str, str]]) -> list[Schema]:
-    known: dict[tuple[str, str], list[str]] = {}
-    for version, kind in keys:
-        known.setdefault((version.partition("/")[0], kind), []).append(version)
-    return [
-        _if_then(
-            {"apiVersion": {"pattern": f"^{_escape_group(group)}/"}, "kind": {"const": kind}},
-            {"properties": {"apiVersion": {"enum": versions}}},
-        )
-        for (group, kind), versions in known.items()
-    ]
-
-
-def _escape_group(group: str) -> str:
-    """Escape an API group for a regex. `re.escape` also escapes hyphens, which ECMA-262 forbids."""
-    return group.replace(".", r"\.")
-
-
-def _if_then(properties: Schema, then: Schema) -> Schema:
-    return {"if": {"type": "object", "properties": properties, "required": [*properties]}, "then": then}
-
-
-def _definition_name(api_version: str, kind: str) -> str:
-    return f"{kind}.{api_version.replace('/', '.')}"
-
-
-def _convert_for_editors(schema: Schema) -> Schema:
-    found = map_subschemas(schema, _convert_for_editors)
-    rules: list[CrossFieldRule | StringCheck] = found.pop("rules", [])
-    kept = {key: value for key, value in found.items() if not key.startswith("x-kubernetes-")}
-    if "`" in kept.get("description", ""):
-        kept["markdownDescription"] = kept["description"]  # `description` is shown as plain text
-    if kept.get("type") == "object" and PRESERVE_UNKNOWN_FIELDS not in found:
-        kept.setdefault("additionalProperties", False)
-    if found.get("x-kubernetes-list-type") == "set":
-        kept["uniqueItems"] = True
-    if "x-kubernetes-int-or-string" in found:
-        kept["type"] = [alternative["type"] for alternative in kept.pop("anyOf")]
-    if "pattern" in kept:
-        kept["pattern"] = _SPACE.sub(r"\\s", kept["pattern"].replace("[^[:space:]", r"[^\s"))
-    return _merge_keywords(kept, [dict(rule.schema) for rule in rules if rule.schema])
-
-
-def _merge_keywords(schema: Schema, keyword_sets: list[dict[str, Any]]) -> Schema:
-    """Add the keywords of each rule to a schema, using `allOf` if keywords collide."""
-    conflicting = [keywords for keywords in keyword_sets if not schema.keys().isdisjoint(keywords)]
-    for keywords in keyword_sets:
-        if keywords in conflicting:
-            continue
-        if schema.keys().isdisjoint(keywords):
-            schema = {**schema, **keywords}
-        else:
-            conflicting.append(keywords)
-    return {**schema, "allOf": conflicting} if conflicting else schema
-
-
 _KNOWN_METADATA: Final[Schema] = {
     "name": {
         "description": "The object's name.",
@@ -247,3 +144,106 @@ def _build_renderer_schemas() -> Iterator[KindSchema]:
         spec = build_editor_schema(model)
         schema = _build_manifest_schema(CONFIG_API_VERSION, kind, spec, metadata)
         yield KindSchema(CONFIG_API_VERSION, kind, schema)
+
+
+def build_editor_schema(model: type[StrictModel]) -> Schema:
+    """Build the JSON Schema of a model."""
+    return _convert_for_editors(build_model_schema(model))
+
+
+def _build_manifest_schema(api_version: str, kind: str, spec: Schema, metadata: Schema) -> Schema:
+    required = ["apiVersion", "kind", *(["metadata"] if "required" in metadata else []), "spec"]
+    return {
+        "description": spec["description"],
+        "type": "object",
+        "properties": {
+            "apiVersion": {"const": api_version},
+            "kind": {"const": kind},
+            "metadata": metadata,
+            "spec": spec,
+            **({} if metadata is FREE_METADATA else {"status": {"description": "Not validated."}}),
+        },
+        "required": required,
+        "additionalProperties": False,
+    }
+
+
+def _build_union_schema(schemas: Mapping[tuple[str, str], Schema], title: str) -> Schema:
+    """Combine schemas into one that dispatches on `apiVersion` and `kind`.
+
+    It rejects unknown versions of a known kind and accepts all unknown kinds.
+    """
+    names = {(version, kind): _definition_name(version, kind) for version, kind in schemas}
+    branches = [
+        _if_then(
+            {"apiVersion": {"const": version}, "kind": {"const": kind}}, {"$ref": f"#/definitions/{name}"}
+        )
+        for (version, kind), name in names.items()
+    ]
+    list_branch = _if_then({"kind": {"const": "List"}}, {"properties": {"items": {"items": {"$ref": "#"}}}})
+    return {
+        "$schema": DRAFT,
+        "title": title,
+        "allOf": [*branches, *_restrict_versions(schemas), list_branch],
+        "definitions": {name: schemas[key] for key, name in names.items()},
+    }
+
+
+def _add_title(schema: Schema, title: str) -> Schema:
+    return {"$schema": DRAFT, "title": title, **schema}
+
+
+def _restrict_versions(keys: Iterable[tuple[str, str]]) -> list[Schema]:
+    known: dict[tuple[str, str], list[str]] = {}
+    for version, kind in keys:
+        known.setdefault((version.partition("/")[0], kind), []).append(version)
+    return [
+        _if_then(
+            {"apiVersion": {"pattern": f"^{_escape_group(group)}/"}, "kind": {"const": kind}},
+            {"properties": {"apiVersion": {"enum": versions}}},
+        )
+        for (group, kind), versions in known.items()
+    ]
+
+
+def _escape_group(group: str) -> str:
+    """Escape an API group for a regex. `re.escape` also escapes hyphens, which ECMA-262 forbids."""
+    return group.replace(".", r"\.")
+
+
+def _if_then(properties: Schema, then: Schema) -> Schema:
+    return {"if": {"type": "object", "properties": properties, "required": [*properties]}, "then": then}
+
+
+def _definition_name(api_version: str, kind: str) -> str:
+    return f"{kind}.{api_version.replace('/', '.')}"
+
+
+def _convert_for_editors(schema: Schema) -> Schema:
+    found = map_subschemas(schema, _convert_for_editors)
+    rules: list[CrossFieldRule | StringCheck] = found.pop("rules", [])
+    kept = {key: value for key, value in found.items() if not key.startswith("x-kubernetes-")}
+    if "`" in kept.get("description", ""):
+        kept["markdownDescription"] = kept["description"]  # `description` is shown as plain text
+    if kept.get("type") == "object" and PRESERVE_UNKNOWN_FIELDS not in found:
+        kept.setdefault("additionalProperties", False)
+    if found.get("x-kubernetes-list-type") == "set":
+        kept["uniqueItems"] = True
+    if "x-kubernetes-int-or-string" in found:
+        kept["type"] = [alternative["type"] for alternative in kept.pop("anyOf")]
+    if "pattern" in kept:
+        kept["pattern"] = _SPACE.sub(r"\\s", kept["pattern"].replace("[^[:space:]", r"[^\s"))
+    return _merge_keywords(kept, [dict(rule.schema) for rule in rules if rule.schema])
+
+
+def _merge_keywords(schema: Schema, keyword_sets: list[dict[str, Any]]) -> Schema:
+    """Add the keywords of each rule to a schema, using `allOf` if keywords collide."""
+    conflicting = [keywords for keywords in keyword_sets if not schema.keys().isdisjoint(keywords)]
+    for keywords in keyword_sets:
+        if keywords in conflicting:
+            continue
+        if schema.keys().isdisjoint(keywords):
+            schema = {**schema, **keywords}
+        else:
+            conflicting.append(keywords)
+    return {**schema, "allOf": conflicting} if conflicting else schema

@@ -106,27 +106,6 @@ class Deployment(OpenModel):
     """Replica settings."""
 
 
-def _count_replicas(deployment: Deployment) -> int:
-    availability = deployment.availability or Availability()
-    return 1 if availability.replicas is None else availability.replicas
-
-
-def _list_literal_env_names(deployment: Deployment) -> tuple[str, ...]:
-    return tuple(entry.name for entry in deployment.env or () if entry.value_from is None)
-
-
-def _list_volume_names(deployment: Deployment) -> tuple[str, ...]:
-    """List the user-defined volumes in the order that the operator adds them to the pod."""
-    volumes = [*(deployment.sidecar_volumes or ()), *(deployment.extra_volumes or ())]
-    claims = (f"{storage.name}-vol" for storage in deployment.storages or ())
-    return (*claims, *(volume.name for volume in volumes))
-
-
-def _list_mount_paths(deployment: Deployment) -> tuple[str, ...]:
-    mounts = [*(deployment.storages or ()), *(deployment.extra_volume_mounts or ())]
-    return tuple(mount.mount_path for mount in mounts if mount.mount_path)
-
-
 class AgentLimits(OpenModel):
     """Retry and turn limits of a profile."""
 
@@ -319,3 +298,24 @@ def _convert_slack(integration: Integration | None) -> hub.Slack | None:
         return None
     slack = integration.slack
     return hub.Slack(bool(slack.enabled), tuple(slack.allowed_users or ()))
+
+
+def _count_replicas(deployment: Deployment) -> int:
+    availability = deployment.availability or Availability()
+    return 1 if availability.replicas is None else availability.replicas
+
+
+def _list_literal_env_names(deployment: Deployment) -> tuple[str, ...]:
+    return tuple(entry.name for entry in deployment.env or () if entry.value_from is None)
+
+
+def _list_volume_names(deployment: Deployment) -> tuple[str, ...]:
+    """List the user-defined volumes in the order that the operator adds them to the pod."""
+    volumes = [*(deployment.sidecar_volumes or ()), *(deployment.extra_volumes or ())]
+    claims = (f"{storage.name}-vol" for storage in deployment.storages or ())
+    return (*claims, *(volume.name for volume in volumes))
+
+
+def _list_mount_paths(deployment: Deployment) -> tuple[str, ...]:
+    mounts = [*(deployment.storages or ()), *(deployment.extra_volume_mounts or ())]
+    return tuple(mount.mount_path for mount in mounts if mount.mount_path)

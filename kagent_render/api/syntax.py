@@ -22,6 +22,10 @@ _PORT: Final = re.compile(r"(\[[^]]*\]|[^:]*)(:[0-9]*)?")
 _HOST: Final = r"[^/\\?#]*@"
 _BAD_PORT: Final = r"([^:\[/\\?#][^:/\\?#]*)?:[0-9]*[^0-9/\\?#][\s\S]*@"
 
+
+USERINFO_PATTERN: Final = rf"^\s*([A-Za-z][A-Za-z0-9+.-]*:[/\\])?[/\\]*({_HOST}|{_BAD_PORT})"
+"""Schema equivalent of `has_userinfo`, except for malformed IPv6 hosts."""
+
 _DURATION_UNITS: Final = {
     "ns": 1,
     "us": 1_000,
@@ -63,10 +67,6 @@ def is_label_key(text: str) -> bool:
 def is_label_value(text: str) -> bool:
     """Return whether `text` is a valid Kubernetes label value."""
     return not text or _NAME_PART.fullmatch(text) is not None
-
-
-USERINFO_PATTERN: Final = rf"^\s*([A-Za-z][A-Za-z0-9+.-]*:[/\\])?[/\\]*({_HOST}|{_BAD_PORT})"
-"""Schema equivalent of `has_userinfo`, except for malformed IPv6 hosts."""
 
 
 def has_userinfo(address: str) -> bool:

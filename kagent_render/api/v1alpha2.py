@@ -181,7 +181,9 @@ def convert_harness(document: Document, spec: Mapping[str, Any], model: HarnessS
     )
 
 
-def convert_template(document: Document, spec: Mapping[str, Any], model: AgentTemplateSpec) -> hub.AgentTemplate:
+def convert_template(
+    document: Document, spec: Mapping[str, Any], model: AgentTemplateSpec
+) -> hub.AgentTemplate:
     """Convert a validated AgentTemplate to its hub type."""
     included = (model.harnesses.include if model.harnesses else None) or ()
     return hub.AgentTemplate(

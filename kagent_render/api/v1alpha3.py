@@ -145,7 +145,9 @@ def convert_harness(document: Document, spec: Mapping[str, Any], model: HarnessS
     )
 
 
-def convert_template(document: Document, spec: Mapping[str, Any], model: AgentTemplateSpec) -> hub.AgentTemplate:
+def convert_template(
+    document: Document, spec: Mapping[str, Any], model: AgentTemplateSpec
+) -> hub.AgentTemplate:
     """Convert a validated AgentTemplate to its hub type."""
     return hub.AgentTemplate(
         ref=document.ref,

@@ -62,6 +62,17 @@ _CUSTOMIZABLE_ERRORS: Final = frozenset(
 )
 
 
+@dataclass(frozen=True, slots=True)
+class FieldProblem:
+    """A validation error that does not have a source position yet."""
+
+    field: FieldPath
+    reason: Reason
+    message: str
+    hint: str
+    sensitive: bool = False
+
+
 def validate_document(
     document: Document, model: type[StrictModel]
 ) -> tuple[Mapping[str, Any], StrictModel | None, list[Diagnostic]]:
@@ -306,17 +317,6 @@ def _find_unsafe_integers(value: Any, path: FieldPath) -> Iterator[FieldProblem]
         elif isinstance(item, int) and not -MAX_SAFE_INTEGER <= item <= MAX_SAFE_INTEGER:
             message = "integers beyond 2^53 cannot be represented exactly"
             yield FieldProblem(item_path, Reason.INVALID_SPEC, message, "put the number in quotes")
-
-
-@dataclass(frozen=True, slots=True)
-class FieldProblem:
-    """A validation error that does not have a source position yet."""
-
-    field: FieldPath
-    reason: Reason
-    message: str
-    hint: str
-    sensitive: bool = False
 
 
 def translate_errors(

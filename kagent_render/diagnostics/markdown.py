@@ -94,7 +94,8 @@ def _format_row(finding: Finding) -> str:
     diagnostic = finding.diagnostic
     location = code_span(f"{truncate(finding.path, _MAX_SUMMARY_LENGTH)}:{finding.line}")
     hint = f"<br>hint: {escape_prose(finding.hint)}" if finding.hint else ""
-    return f"| {location} | {diagnostic.severity} {code_span(diagnostic.reason)} | {escape_prose(finding.message)}{hint} |"
+    omitted = plural(count, "project summary", "project summaries")
+    return ["", f"{omitted} omitted"] if count else []
 
 
 def _format_omitted_findings(findings: Sequence[Finding]) -> list[str]:
@@ -102,7 +103,7 @@ def _format_omitted_findings(findings: Sequence[Finding]) -> list[str]:
         return []
     return [
         "",
-        f"{format_counts(finding.diagnostic for finding in findings)} omitted to fit the size limit",
+        format_counts(finding.diagnostic for finding in findings) + " omitted to fit the size limit",
     ]
 
 

@@ -14,6 +14,7 @@ from json.encoder import encode_basestring
 from typing import TYPE_CHECKING, Any, Final
 
 from kagent_render.diagnostics.model import format_field
+from kagent_render.errors import RenderError
 
 if TYPE_CHECKING:
     from kagent_render.diagnostics.model import FieldPath
@@ -37,7 +38,7 @@ _UNPAIRED_SURROGATE: Final = re.compile("[\ud800-\udfff]")
 _MAX_DEPTH: Final = 100
 
 
-class CanonicalFormError(ValueError):
+class CanonicalFormError(RenderError, ValueError):
     """The value at `path` cannot be written in canonical form."""
 
     def __init__(self, path: FieldPath, problem: str) -> None:
@@ -178,7 +179,7 @@ def _format_scalar(value: Any, path: FieldPath, canonical: bool) -> str:
     raise CanonicalFormError(path, f"has the unsupported type `{type(value).__name__}`")
 
 
-class InvalidJsonError(Exception):
+class InvalidJsonError(RenderError):
     """The input is not strict JSON. The message is worded to follow a file name."""
 
 

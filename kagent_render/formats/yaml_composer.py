@@ -21,6 +21,7 @@ from yaml.events import (
     StreamStartEvent,
 )
 
+from kagent_render.errors import RenderError
 from kagent_render.formats.yaml_scalars import (
     KEYWORDS,
     MERGE_TAG,
@@ -61,13 +62,12 @@ _INNER_BOM: Final = re.compile(r"(?:^|(?<=[\n\r\x85\u2028\u2029]))\ufeff")
 _SLASH_ESCAPE: Final = re.compile(r"(?<!\\)(?:\\\\)*\\/")
 
 
-class CompositionError(ValueError):
+class CompositionError(RenderError, ValueError):
     """The YAML parses but violates a Kubernetes rule or a limit at character offset `index`."""
 
     def __init__(self, message: str, index: int, hint: str | None = None) -> None:
-        super().__init__(message)
+        super().__init__(message, hint)
         self.index = index
-        self.hint = hint
 
 
 def open_events(data: bytes) -> Callable[[], Any]:
@@ -364,12 +364,3 @@ def _check_flow(value: str, text: str, start: int, end: int) -> None:
         raise CompositionError(
             "Kubernetes reads the `,` as a part of the tag", end, "add a space before the `,`"
         )
-
-
-class CompositionError(ValueError):
-    """YAML that is well-formed but not acceptable; `index` is the character where that shows."""
-
-    def __init__(self, message: str, index: int, hint: str | None = None) -> None:
-        super().__init__(message)
-        self.index = index
-        self.hint = hint

@@ -16,6 +16,7 @@ from yaml.error import MarkedYAMLError, YAMLError
 from yaml.events import AliasEvent, DocumentStartEvent, MappingStartEvent, ScalarEvent, SequenceStartEvent
 from yaml.reader import ReaderError
 
+from kagent_render.errors import RenderError
 from kagent_render.formats.yaml_composer import (
     ComposedDocument,
     Composer,
@@ -122,7 +123,7 @@ LineColumn = tuple[int, int]
 _BREAK = re.compile(r"\r\n?|\n")
 
 
-class YAMLInvalidError(ValueError):
+class YAMLInvalidError(RenderError, ValueError):
     """The input is not valid Kubernetes YAML or exceeds a limit. Line and column are 1-based.
 
     The message is copied into the status of an AgentPlugin with invalid `spec.config`. Rewording a message
@@ -130,11 +131,9 @@ class YAMLInvalidError(ValueError):
     """
 
     def __init__(self, message: str, line: int, column: int, hint: str | None = None) -> None:
-        super().__init__(message)
-        self.message = message
+        super().__init__(message, hint)
         self.line = line
         self.column = column
-        self.hint = hint
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -8,6 +8,8 @@ import re
 import struct
 from typing import Final
 
+from kagent_render.errors import RenderError
+
 Scalar = str | int | float | bool | None
 
 NUMBER_STARTS: Final = frozenset("+-.0123456789")
@@ -43,7 +45,7 @@ _TIMESTAMP: Final = re.compile(
 )
 
 
-class ScalarError(ValueError):
+class ScalarError(RenderError, ValueError):
     """Kubernetes would reject the scalar. The message does not include its value."""
 
 

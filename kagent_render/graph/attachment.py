@@ -34,6 +34,46 @@ _MAX_LISTED_VALUES = 3
 
 
 @dataclass(frozen=True, slots=True)
+class Candidate:
+    """A pair that the manifests declare, before it is validated.
+
+    Attributes:
+        template: None if the template is invalid.
+        harness: None if the Harness is missing or invalid.
+        include: The pair's index in `spec.harnesses.include`, or None in v1alpha3.
+        blocked: Whether either manifest is invalid.
+    """
+
+    pair: PairRef
+    template: AgentTemplate | None
+    harness: Harness | None
+    include: int | None = None
+    blocked: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class BrokenTemplate:
+    """The fields of an invalid AgentTemplate that are needed to find its pairs.
+
+    `includes` is None in v1alpha3, where pairs depend only on `labels`.
+    """
+
+    namespace: str
+    name: str
+    includes: tuple[str, ...] | None
+    labels: Mapping[str, str]
+
+
+@dataclass(frozen=True, slots=True)
+class BrokenHarness:
+    """The name and selector of an invalid Harness. If `admission` is None, it admits no templates."""
+
+    namespace: str
+    name: str
+    admission: LabelSelector | None
+
+
+@dataclass(frozen=True, slots=True)
 class PairGraph:
     """A candidate pair with its agent tree, runtime boundaries and diagnostics.
 
@@ -90,46 +130,6 @@ def resolve_pair(candidate: Candidate, namespace: Namespace) -> PairGraph:
         ),
         candidate.blocked or expansion.blocked,
     )
-
-
-@dataclass(frozen=True, slots=True)
-class Candidate:
-    """A pair that the manifests declare, before it is validated.
-
-    Attributes:
-        template: None if the template is invalid.
-        harness: None if the Harness is missing or invalid.
-        include: The pair's index in `spec.harnesses.include`, or None in v1alpha3.
-        blocked: Whether either manifest is invalid.
-    """
-
-    pair: PairRef
-    template: AgentTemplate | None
-    harness: Harness | None
-    include: int | None = None
-    blocked: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class BrokenTemplate:
-    """The fields of an invalid AgentTemplate that are needed to find its pairs.
-
-    `includes` is None in v1alpha3, where pairs depend only on `labels`.
-    """
-
-    namespace: str
-    name: str
-    includes: tuple[str, ...] | None
-    labels: Mapping[str, str]
-
-
-@dataclass(frozen=True, slots=True)
-class BrokenHarness:
-    """The name and selector of an invalid Harness. If `admission` is None, it admits no templates."""
-
-    namespace: str
-    name: str
-    admission: LabelSelector | None
 
 
 def find_candidates(

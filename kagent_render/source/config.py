@@ -23,6 +23,8 @@ CONFIG_FILE: Final = "kagent-render.yaml"
 
 CONFIG_API_VERSION: Final = "render.kagent.dev/v1alpha1"
 CONFIG_KIND: Final = "RenderConfig"
+DEFAULT_OUTPUT: Final = "rendered"
+DEFAULT_TOOLS_URL: Final = "https://kagent-apply.kagent:8085"
 
 TARGETS: Final = ("ate.dev/v1alpha1", "ateapi/v0.4")
 """Valid values of `spec.target`."""
@@ -77,9 +79,9 @@ class RenderConfig:
     document: Document
     target: str | None = None
     sources: tuple[str, ...] = DEFAULT_SOURCES
-    output: str = "rendered"
+    output: str = DEFAULT_OUTPUT
     controller: ControllerConfig = ControllerConfig()
-    tools_url: str = "https://kagent-apply.kagent:8085"
+    tools_url: str = DEFAULT_TOOLS_URL
     substrate: SubstrateConfig = SubstrateConfig()
     images: Mapping[str, str] = field(default_factory=dict)
     s3: S3Config = S3Config()

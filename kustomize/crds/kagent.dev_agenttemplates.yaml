@@ -24,11 +24,11 @@ spec:
     name: v1alpha3
     schema:
       openAPIV3Schema:
-        description: "What an agent is: its model, its prompt and its tools."
+        description: An agent's model, prompt and tools.
         type: object
         properties:
           apiVersion:
-            description: The version that the object is written in.
+            description: The API version of the object.
             type: string
           kind:
             description: The kind of the object.
@@ -36,14 +36,14 @@ spec:
           metadata:
             type: object
           spec:
-            description: One agent's behaviour and tools.
+            description: An agent's model, prompt and tools.
             type: object
             properties:
               description:
-                description: What the agent does, for its card.
+                description: Description shown on the agent card.
                 type: string
               modelConfig:
-                description: The ModelConfig.
+                description: ModelConfig that the agent uses.
                 type: object
                 properties:
                   name:
@@ -53,14 +53,14 @@ spec:
                 required:
                 - name
               plugins:
-                description: Skills out of Agent Plugins packages.
+                description: Skills from Agent Plugins packages.
                 type: array
                 items:
-                  description: Agent Skills selected from one Agent Plugins package; without a selection it enables none.
+                  description: Skills selected from an Agent Plugins package.
                   type: object
                   properties:
                     skills:
-                      description: The names of its skills that the agent gets; none where it is left out.
+                      description: Names of the skills to enable. None are enabled by default.
                       type: array
                       items:
                         type: string
@@ -68,15 +68,15 @@ spec:
                       x-kubernetes-list-type: set
                       maxItems: 50
                     source:
-                      description: Where the package comes from.
+                      description: Artifact that contains the package.
                       type: object
                       properties:
                         bucket:
-                          description: An object in a bucket.
+                          description: An archive in object storage.
                           type: object
                           properties:
                             s3:
-                              description: The object, its version and the server.
+                              description: Location of the archive in S3.
                               type: object
                               properties:
                                 bucket:
@@ -85,12 +85,12 @@ spec:
                                   minLength: 1
                                   pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,254}$
                                 endpoint:
-                                  description: The server, `https://…`.
+                                  description: URL of the S3 service.
                                   type: string
                                   maxLength: 2048
                                   pattern: ^https?://[^[:space:]]+$
                                   x-kubernetes-validations:
-                                  - message: the address must not contain user information
+                                  - message: the URL must not contain a username or password
                                     rule: '!self.matches(r''^\s*([A-Za-z][A-Za-z0-9+.-]*:[/\\])?[/\\]*([^/\\?#]*@|([^:\[/\\?#][^:/\\?#]*)?:[0-9]*[^0-9/\\?#][\s\S]*@)'')'
                                 key:
                                   description: The object's key.
@@ -105,7 +105,7 @@ spec:
                                   type: string
                                   minLength: 1
                                   x-kubernetes-validations:
-                                  - message: the S3 source must name one version of its object
+                                  - message: the S3 source must be pinned to an object version
                                     rule: self != 'null'
                               required:
                               - bucket
@@ -115,30 +115,30 @@ spec:
                           required:
                           - s3
                         git:
-                          description: A repository at a commit.
+                          description: A Git repository at a specific commit.
                           type: object
                           properties:
                             commit:
-                              description: "All 40 or 64 hex digits: a branch, a tag or a short hash can move."
+                              description: Full commit hash of 40 or 64 hex digits. Branches and tags are not allowed.
                               type: string
                               pattern: ^([0-9a-fA-F]{40}|[0-9a-fA-F]{64})$
                             url:
-                              description: The repository, `https://…`.
+                              description: HTTP or HTTPS URL of the repository.
                               type: string
                               maxLength: 2048
                               pattern: ^https?://[^[:space:]]+$
                               x-kubernetes-validations:
-                              - message: the address must not contain user information
+                              - message: the URL must not contain a username or password
                                 rule: '!self.matches(r''^\s*([A-Za-z][A-Za-z0-9+.-]*:[/\\])?[/\\]*([^/\\?#]*@|([^:\[/\\?#][^:/\\?#]*)?:[0-9]*[^0-9/\\?#][\s\S]*@)'')'
                           required:
                           - commit
                           - url
                         oci:
-                          description: "An OCI artifact by digest: `REFERENCE@sha256:…`."
+                          description: "OCI reference pinned by digest: `REFERENCE@sha256:…`."
                           type: string
                           pattern: ^[^[:space:]@]+@sha256:[0-9a-f]{64}$
                         path:
-                          description: The folder inside it, relative and without `..`.
+                          description: Directory within the artifact. Must be relative and must not contain `..`.
                           type: string
                           maxLength: 1024
                           x-kubernetes-validations:
@@ -151,18 +151,18 @@ spec:
                   - source
                 maxItems: 20
               promptTemplate:
-                description: Makes the prompt a Go template.
+                description: If set, the system prompt is rendered as a Go template.
                 type: object
                 properties:
                   dataSources:
-                    description: The ConfigMaps that `include "name/key"` finds.
+                    description: ConfigMaps available to `include "name/key"`.
                     type: array
                     items:
-                      description: A ConfigMap that a prompt template can include, under an alias or its name.
+                      description: A ConfigMap whose keys a prompt template can include.
                       type: object
                       properties:
                         alias:
-                          description: What `include` calls it; its own name unless told.
+                          description: Name to use in `include`. Defaults to the ConfigMap name.
                           type: string
                           minLength: 1
                         name:
@@ -187,15 +187,15 @@ spec:
                       type: string
                       minLength: 1
                     source:
-                      description: Where it comes from.
+                      description: Artifact that contains the skill.
                       type: object
                       properties:
                         bucket:
-                          description: An object in a bucket.
+                          description: An archive in object storage.
                           type: object
                           properties:
                             s3:
-                              description: The object, its version and the server.
+                              description: Location of the archive in S3.
                               type: object
                               properties:
                                 bucket:
@@ -204,12 +204,12 @@ spec:
                                   minLength: 1
                                   pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,254}$
                                 endpoint:
-                                  description: The server, `https://…`.
+                                  description: URL of the S3 service.
                                   type: string
                                   maxLength: 2048
                                   pattern: ^https?://[^[:space:]]+$
                                   x-kubernetes-validations:
-                                  - message: the address must not contain user information
+                                  - message: the URL must not contain a username or password
                                     rule: '!self.matches(r''^\s*([A-Za-z][A-Za-z0-9+.-]*:[/\\])?[/\\]*([^/\\?#]*@|([^:\[/\\?#][^:/\\?#]*)?:[0-9]*[^0-9/\\?#][\s\S]*@)'')'
                                 key:
                                   description: The object's key.
@@ -224,7 +224,7 @@ spec:
                                   type: string
                                   minLength: 1
                                   x-kubernetes-validations:
-                                  - message: the S3 source must name one version of its object
+                                  - message: the S3 source must be pinned to an object version
                                     rule: self != 'null'
                               required:
                               - bucket
@@ -234,30 +234,30 @@ spec:
                           required:
                           - s3
                         git:
-                          description: A repository at a commit.
+                          description: A Git repository at a specific commit.
                           type: object
                           properties:
                             commit:
-                              description: "All 40 or 64 hex digits: a branch, a tag or a short hash can move."
+                              description: Full commit hash of 40 or 64 hex digits. Branches and tags are not allowed.
                               type: string
                               pattern: ^([0-9a-fA-F]{40}|[0-9a-fA-F]{64})$
                             url:
-                              description: The repository, `https://…`.
+                              description: HTTP or HTTPS URL of the repository.
                               type: string
                               maxLength: 2048
                               pattern: ^https?://[^[:space:]]+$
                               x-kubernetes-validations:
-                              - message: the address must not contain user information
+                              - message: the URL must not contain a username or password
                                 rule: '!self.matches(r''^\s*([A-Za-z][A-Za-z0-9+.-]*:[/\\])?[/\\]*([^/\\?#]*@|([^:\[/\\?#][^:/\\?#]*)?:[0-9]*[^0-9/\\?#][\s\S]*@)'')'
                           required:
                           - commit
                           - url
                         oci:
-                          description: "An OCI artifact by digest: `REFERENCE@sha256:…`."
+                          description: "OCI reference pinned by digest: `REFERENCE@sha256:…`."
                           type: string
                           pattern: ^[^[:space:]@]+@sha256:[0-9a-f]{64}$
                         path:
-                          description: The folder inside it, relative and without `..`.
+                          description: Directory within the artifact. Must be relative and must not contain `..`.
                           type: string
                           maxLength: 1024
                           x-kubernetes-validations:
@@ -274,14 +274,14 @@ spec:
                 x-kubernetes-list-type: map
                 maxItems: 50
               systemPrompt:
-                description: The prompt; this, or `systemPromptFrom`.
+                description: Inline system prompt. Cannot be combined with `systemPromptFrom`.
                 type: string
               systemPromptFrom:
-                description: A ConfigMap's key that holds the prompt; this, or `systemPrompt`.
+                description: ConfigMap key that contains the system prompt. Cannot be combined with `systemPrompt`.
                 type: object
                 properties:
                   key:
-                    description: The key whose text is taken.
+                    description: Key to select.
                     type: string
                     minLength: 1
                   name:
@@ -292,33 +292,33 @@ spec:
                 - key
                 - name
               tools:
-                description: What the agent can call.
+                description: MCP tools and sub-agents that the agent can call.
                 type: array
                 items:
                   description: "One tool source: an MCP server or another AgentTemplate."
                   type: object
                   properties:
                     agent:
-                      description: Another agent; this, or `mcp`.
+                      description: A sub-agent. Cannot be combined with `mcp`.
                       type: object
                       properties:
                         description:
-                          description: Tells the parent when to hand over work.
+                          description: Description that helps the parent decide when to call this agent.
                           type: string
                           minLength: 1
                         isolation:
-                          description: "`Shared` runs in the parent's runtime, `Dedicated` in one of its own."
+                          description: "`Shared` runs the agent in its parent's runtime. `Dedicated` runs it in a separate runtime."
                           type: string
                           enum:
                           - Shared
                           - Dedicated
                           default: Shared
                         name:
-                          description: "What the parent calls it: a letter, then letters, digits, `-` and `_`."
+                          description: Tool name. Must start with a letter and contain only letters, digits, `-` and `_`.
                           type: string
                           minLength: 1
                         templateRef:
-                          description: The AgentTemplate.
+                          description: AgentTemplate that defines the sub-agent.
                           type: object
                           properties:
                             name:
@@ -332,11 +332,11 @@ spec:
                       - name
                       - templateRef
                     mcp:
-                      description: Tools of an MCP server; this, or `agent`.
+                      description: Tools of an MCP server. Cannot be combined with `agent`.
                       type: object
                       properties:
                         server:
-                          description: The server.
+                          description: MCP server that provides the tools.
                           type: object
                           properties:
                             kind:
@@ -352,7 +352,7 @@ spec:
                           - kind
                           - name
                         tools:
-                          description: The names of its tools that the agent gets.
+                          description: Names of the tools that the agent may use.
                           type: array
                           items:
                             type: string
@@ -373,51 +373,51 @@ spec:
             - message: "`systemPrompt` and `systemPromptFrom` are mutually exclusive"
               rule: "!(has(self.systemPrompt) && has(self.systemPromptFrom))"
           status:
-            description: What a controller made of an AgentTemplate.
+            description: Observed state of an AgentTemplate.
             type: object
             properties:
               harnesses:
-                description: The template's pairs.
+                description: State of the template on each Harness that admits it.
                 type: array
                 items:
-                  description: "A pair: the template in one of the Harnesses that admit it."
+                  description: State of the template on one Harness.
                   type: object
                   properties:
                     conditions:
-                      description: How far its preparation came.
+                      description: Progress of preparing the desired revision.
                       type: array
                       items:
-                        description: One aspect of the object's state (meta.k8s.io/v1 Condition).
+                        description: A standard Kubernetes status condition.
                         type: object
                         properties:
                           lastTransitionTime:
-                            description: Since when.
+                            description: Time at which the status last changed.
                             type: string
                             format: date-time
                           message:
-                            description: Why, in a sentence.
+                            description: Human-readable details about the last transition.
                             type: string
                             maxLength: 32768
                           observedGeneration:
-                            description: The generation that it was found for.
+                            description: The `metadata.generation` that the condition is based on.
                             type: integer
                             format: int64
                             minimum: 0
                           reason:
-                            description: Why, in one word.
+                            description: Machine-readable reason for the last transition.
                             type: string
                             minLength: 1
                             maxLength: 1024
                             pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                           status:
-                            description: Whether it holds.
+                            description: Status of the condition.
                             type: string
                             enum:
                             - "True"
                             - "False"
                             - Unknown
                           type:
-                            description: The aspect.
+                            description: Type of the condition.
                             type: string
                             maxLength: 316
                             pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -432,15 +432,15 @@ spec:
                       x-kubernetes-list-type: map
                       maxItems: 4
                     desiredRevision:
-                      description: The revision of the template as it is now.
+                      description: Revision that corresponds to the current spec.
                       type: string
                       minLength: 1
                     harness:
-                      description: The Harness.
+                      description: Name of the Harness.
                       type: string
                       minLength: 1
                     latestSuccessfulRevision:
-                      description: The revision that serves.
+                      description: Most recent revision that was prepared successfully.
                       type: string
                       minLength: 1
                   required:
@@ -450,7 +450,7 @@ spec:
                 - harness
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: The generation that was looked at last.
+                description: Most recent generation observed by the controller.
                 type: integer
                 format: int64
         required:
@@ -466,11 +466,11 @@ spec:
     name: v1alpha2
     schema:
       openAPIV3Schema:
-        description: "What an agent is: its model, its prompt and its tools."
+        description: An agent's model, prompt and tools.
         type: object
         properties:
           apiVersion:
-            description: The version that the object is written in.
+            description: The API version of the object.
             type: string
           kind:
             description: The kind of the object.
@@ -478,21 +478,21 @@ spec:
           metadata:
             type: object
           spec:
-            description: One agent's behaviour, its tools and the Harnesses that it asks for.
+            description: An agent's model, prompt and tools, and the Harnesses that it runs on.
             type: object
             properties:
               description:
-                description: What the agent does, for its card.
+                description: Description shown on the agent card.
                 type: string
               harnesses:
-                description: Where the agent may run.
+                description: Harnesses to run the agent on.
                 type: object
                 properties:
                   include:
-                    description: The Harnesses that may run the agent; each must admit it, too.
+                    description: Harnesses to run the agent on. Each one must also admit this template.
                     type: array
                     items:
-                      description: A Harness of the same namespace.
+                      description: A Harness in the same namespace.
                       type: object
                       properties:
                         name:
@@ -506,7 +506,7 @@ spec:
                     - name
                     x-kubernetes-list-type: map
               modelConfig:
-                description: The ModelConfig.
+                description: ModelConfig that the agent uses.
                 type: object
                 properties:
                   name:
@@ -516,14 +516,14 @@ spec:
                 required:
                 - name
               plugins:
-                description: Skills out of Agent Plugins packages.
+                description: Skills from Agent Plugins packages.
                 type: array
                 items:
-                  description: Agent Skills selected from one Agent Plugins package; the selection is explicit.
+                  description: Skills selected from an Agent Plugins package.
                   type: object
                   properties:
                     skills:
-                      description: The names of its skills that the agent gets.
+                      description: Names of the skills to enable.
                       type: array
                       items:
                         type: string
@@ -531,15 +531,15 @@ spec:
                       x-kubernetes-list-type: set
                       maxItems: 50
                     source:
-                      description: Where the package comes from.
+                      description: Artifact that contains the package.
                       type: object
                       properties:
                         bucket:
-                          description: An object in a bucket.
+                          description: An archive in object storage.
                           type: object
                           properties:
                             s3:
-                              description: The object and its version.
+                              description: Location of the archive in S3.
                               type: object
                               properties:
                                 bucket:
@@ -548,12 +548,12 @@ spec:
                                   minLength: 1
                                   pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,254}$
                                 endpoint:
-                                  description: The server, `https://…`; AWS in `region` where it is left out.
+                                  description: URL of the S3 service. Defaults to the project's `artifacts.s3.endpoint`, then to AWS.
                                   type: string
                                   maxLength: 2048
                                   pattern: ^https?://[^[:space:]]+$
                                   x-kubernetes-validations:
-                                  - message: the address must not contain user information
+                                  - message: the URL must not contain a username or password
                                     rule: '!self.matches(r''^\s*([A-Za-z][A-Za-z0-9+.-]*:[/\\])?[/\\]*([^/\\?#]*@|([^:\[/\\?#][^:/\\?#]*)?:[0-9]*[^0-9/\\?#][\s\S]*@)'')'
                                 key:
                                   description: The object's key.
@@ -568,7 +568,7 @@ spec:
                                   type: string
                                   minLength: 1
                                   x-kubernetes-validations:
-                                  - message: the S3 source must name one version of its object
+                                  - message: the S3 source must be pinned to an object version
                                     rule: self != 'null'
                               required:
                               - bucket
@@ -577,30 +577,30 @@ spec:
                           required:
                           - s3
                         git:
-                          description: A repository at a commit.
+                          description: A Git repository at a specific commit.
                           type: object
                           properties:
                             commit:
-                              description: "All 40 or 64 hex digits: a branch, a tag or a short hash can move."
+                              description: Full commit hash of 40 or 64 hex digits. Branches and tags are not allowed.
                               type: string
                               pattern: ^([0-9a-fA-F]{40}|[0-9a-fA-F]{64})$
                             url:
-                              description: The repository, `https://…`.
+                              description: HTTP or HTTPS URL of the repository.
                               type: string
                               maxLength: 2048
                               pattern: ^https?://[^[:space:]]+$
                               x-kubernetes-validations:
-                              - message: the address must not contain user information
+                              - message: the URL must not contain a username or password
                                 rule: '!self.matches(r''^\s*([A-Za-z][A-Za-z0-9+.-]*:[/\\])?[/\\]*([^/\\?#]*@|([^:\[/\\?#][^:/\\?#]*)?:[0-9]*[^0-9/\\?#][\s\S]*@)'')'
                           required:
                           - commit
                           - url
                         oci:
-                          description: "An OCI artifact by digest: `REFERENCE@sha256:…`."
+                          description: "OCI reference pinned by digest: `REFERENCE@sha256:…`."
                           type: string
                           pattern: ^[^[:space:]@]+@sha256:[0-9a-f]{64}$
                         path:
-                          description: The folder inside it, relative and without `..`.
+                          description: Directory within the artifact. Must be relative and must not contain `..`.
                           type: string
                           maxLength: 1024
                           x-kubernetes-validations:
@@ -614,18 +614,18 @@ spec:
                   - source
                 maxItems: 20
               promptTemplate:
-                description: Makes the prompt a Go template.
+                description: If set, the system prompt is rendered as a Go template.
                 type: object
                 properties:
                   dataSources:
-                    description: The ConfigMaps that `include "name/key"` finds.
+                    description: ConfigMaps available to `include "name/key"`.
                     type: array
                     items:
-                      description: A ConfigMap that a prompt template can include, under an alias or its name.
+                      description: A ConfigMap whose keys a prompt template can include.
                       type: object
                       properties:
                         alias:
-                          description: What `include` calls it; its own name unless told.
+                          description: Name to use in `include`. Defaults to the ConfigMap name.
                           type: string
                           minLength: 1
                         name:
@@ -650,15 +650,15 @@ spec:
                       type: string
                       minLength: 1
                     source:
-                      description: Where it comes from.
+                      description: Artifact that contains the skill.
                       type: object
                       properties:
                         bucket:
-                          description: An object in a bucket.
+                          description: An archive in object storage.
                           type: object
                           properties:
                             s3:
-                              description: The object and its version.
+                              description: Location of the archive in S3.
                               type: object
                               properties:
                                 bucket:
@@ -667,12 +667,12 @@ spec:
                                   minLength: 1
                                   pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,254}$
                                 endpoint:
-                                  description: The server, `https://…`; AWS in `region` where it is left out.
+                                  description: URL of the S3 service. Defaults to the project's `artifacts.s3.endpoint`, then to AWS.
                                   type: string
                                   maxLength: 2048
                                   pattern: ^https?://[^[:space:]]+$
                                   x-kubernetes-validations:
-                                  - message: the address must not contain user information
+                                  - message: the URL must not contain a username or password
                                     rule: '!self.matches(r''^\s*([A-Za-z][A-Za-z0-9+.-]*:[/\\])?[/\\]*([^/\\?#]*@|([^:\[/\\?#][^:/\\?#]*)?:[0-9]*[^0-9/\\?#][\s\S]*@)'')'
                                 key:
                                   description: The object's key.
@@ -687,7 +687,7 @@ spec:
                                   type: string
                                   minLength: 1
                                   x-kubernetes-validations:
-                                  - message: the S3 source must name one version of its object
+                                  - message: the S3 source must be pinned to an object version
                                     rule: self != 'null'
                               required:
                               - bucket
@@ -696,30 +696,30 @@ spec:
                           required:
                           - s3
                         git:
-                          description: A repository at a commit.
+                          description: A Git repository at a specific commit.
                           type: object
                           properties:
                             commit:
-                              description: "All 40 or 64 hex digits: a branch, a tag or a short hash can move."
+                              description: Full commit hash of 40 or 64 hex digits. Branches and tags are not allowed.
                               type: string
                               pattern: ^([0-9a-fA-F]{40}|[0-9a-fA-F]{64})$
                             url:
-                              description: The repository, `https://…`.
+                              description: HTTP or HTTPS URL of the repository.
                               type: string
                               maxLength: 2048
                               pattern: ^https?://[^[:space:]]+$
                               x-kubernetes-validations:
-                              - message: the address must not contain user information
+                              - message: the URL must not contain a username or password
                                 rule: '!self.matches(r''^\s*([A-Za-z][A-Za-z0-9+.-]*:[/\\])?[/\\]*([^/\\?#]*@|([^:\[/\\?#][^:/\\?#]*)?:[0-9]*[^0-9/\\?#][\s\S]*@)'')'
                           required:
                           - commit
                           - url
                         oci:
-                          description: "An OCI artifact by digest: `REFERENCE@sha256:…`."
+                          description: "OCI reference pinned by digest: `REFERENCE@sha256:…`."
                           type: string
                           pattern: ^[^[:space:]@]+@sha256:[0-9a-f]{64}$
                         path:
-                          description: The folder inside it, relative and without `..`.
+                          description: Directory within the artifact. Must be relative and must not contain `..`.
                           type: string
                           maxLength: 1024
                           x-kubernetes-validations:
@@ -736,14 +736,14 @@ spec:
                 x-kubernetes-list-type: map
                 maxItems: 50
               systemPrompt:
-                description: The prompt; this, or `systemPromptFrom`.
+                description: Inline system prompt. Cannot be combined with `systemPromptFrom`.
                 type: string
               systemPromptFrom:
-                description: A ConfigMap's key that holds the prompt; this, or `systemPrompt`.
+                description: ConfigMap key that contains the system prompt. Cannot be combined with `systemPrompt`.
                 type: object
                 properties:
                   key:
-                    description: The key whose text is taken.
+                    description: Key to select.
                     type: string
                     minLength: 1
                   name:
@@ -754,33 +754,33 @@ spec:
                 - key
                 - name
               tools:
-                description: What the agent can call.
+                description: MCP tools and sub-agents that the agent can call.
                 type: array
                 items:
                   description: "One tool source: an MCP server or another AgentTemplate."
                   type: object
                   properties:
                     agent:
-                      description: Another agent; this, or `mcp`.
+                      description: A sub-agent. Cannot be combined with `mcp`.
                       type: object
                       properties:
                         description:
-                          description: Tells the parent when to hand over work.
+                          description: Description that helps the parent decide when to call this agent.
                           type: string
                           minLength: 1
                         isolation:
-                          description: "`Shared` runs in the parent's runtime, `Dedicated` in one of its own."
+                          description: "`Shared` runs the agent in its parent's runtime. `Dedicated` runs it in a separate runtime."
                           type: string
                           enum:
                           - Shared
                           - Dedicated
                           default: Shared
                         name:
-                          description: "What the parent calls it: a letter, then letters, digits, `-` and `_`."
+                          description: Tool name. Must start with a letter and contain only letters, digits, `-` and `_`.
                           type: string
                           minLength: 1
                         templateRef:
-                          description: The AgentTemplate.
+                          description: AgentTemplate that defines the sub-agent.
                           type: object
                           properties:
                             name:
@@ -794,11 +794,11 @@ spec:
                       - name
                       - templateRef
                     mcp:
-                      description: Tools of an MCP server; this, or `agent`.
+                      description: Tools of an MCP server. Cannot be combined with `agent`.
                       type: object
                       properties:
                         server:
-                          description: The server.
+                          description: MCP server that provides the tools.
                           type: object
                           properties:
                             kind:
@@ -815,7 +815,7 @@ spec:
                           - kind
                           - name
                         tools:
-                          description: The names of its tools that the agent gets.
+                          description: Names of the tools that the agent may use.
                           type: array
                           items:
                             type: string
@@ -836,51 +836,51 @@ spec:
             - message: "`systemPrompt` and `systemPromptFrom` are mutually exclusive"
               rule: "!(has(self.systemPrompt) && has(self.systemPromptFrom))"
           status:
-            description: What a controller made of an AgentTemplate.
+            description: Observed state of an AgentTemplate.
             type: object
             properties:
               harnesses:
-                description: The template's pairs.
+                description: State of the template on each Harness that admits it.
                 type: array
                 items:
-                  description: "A pair: the template in one of the Harnesses that admit it."
+                  description: State of the template on one Harness.
                   type: object
                   properties:
                     conditions:
-                      description: How far its preparation came.
+                      description: Progress of preparing the desired revision.
                       type: array
                       items:
-                        description: One aspect of the object's state (meta.k8s.io/v1 Condition).
+                        description: A standard Kubernetes status condition.
                         type: object
                         properties:
                           lastTransitionTime:
-                            description: Since when.
+                            description: Time at which the status last changed.
                             type: string
                             format: date-time
                           message:
-                            description: Why, in a sentence.
+                            description: Human-readable details about the last transition.
                             type: string
                             maxLength: 32768
                           observedGeneration:
-                            description: The generation that it was found for.
+                            description: The `metadata.generation` that the condition is based on.
                             type: integer
                             format: int64
                             minimum: 0
                           reason:
-                            description: Why, in one word.
+                            description: Machine-readable reason for the last transition.
                             type: string
                             minLength: 1
                             maxLength: 1024
                             pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                           status:
-                            description: Whether it holds.
+                            description: Status of the condition.
                             type: string
                             enum:
                             - "True"
                             - "False"
                             - Unknown
                           type:
-                            description: The aspect.
+                            description: Type of the condition.
                             type: string
                             maxLength: 316
                             pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -895,15 +895,15 @@ spec:
                       x-kubernetes-list-type: map
                       maxItems: 4
                     desiredRevision:
-                      description: The revision of the template as it is now.
+                      description: Revision that corresponds to the current spec.
                       type: string
                       minLength: 1
                     harness:
-                      description: The Harness.
+                      description: Name of the Harness.
                       type: string
                       minLength: 1
                     latestSuccessfulRevision:
-                      description: The revision that serves.
+                      description: Most recent revision that was prepared successfully.
                       type: string
                       minLength: 1
                   required:
@@ -913,7 +913,7 @@ spec:
                 - harness
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: The generation that was looked at last.
+                description: Most recent generation observed by the controller.
                 type: integer
                 format: int64
         required:

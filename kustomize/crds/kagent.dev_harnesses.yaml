@@ -27,11 +27,11 @@ spec:
     name: v1alpha3
     schema:
       openAPIV3Schema:
-        description: "What runs agents: a runtime with its image and its infrastructure policy."
+        description: A runtime for agents, with its image and infrastructure settings.
         type: object
         properties:
           apiVersion:
-            description: The version that the object is written in.
+            description: The API version of the object.
             type: string
           kind:
             description: The kind of the object.
@@ -39,22 +39,22 @@ spec:
           metadata:
             type: object
           spec:
-            description: A runtime with its infrastructure policy.
+            description: A runtime for agents, with its image and infrastructure settings.
             type: object
             properties:
               allowedAgentTemplates:
-                description: Which AgentTemplates are admitted; none where it is left out.
+                description: AgentTemplates that may run on this Harness. If omitted, none may.
                 type: object
                 properties:
                   selector:
-                    description: Selects AgentTemplates of the namespace by their labels; `{}` selects all.
+                    description: Label selector for AgentTemplates in the same namespace. `{}` selects all of them.
                     type: object
                     properties:
                       matchExpressions:
-                        description: Expressions that must all hold.
+                        description: Expressions that must all match.
                         type: array
                         items:
-                          description: One expression of a selector that can be evaluated (`metav1.LabelSelectorAsSelector`).
+                          description: A label selector expression, validated as in `metav1.LabelSelectorAsSelector`.
                           type: object
                           properties:
                             key:
@@ -71,7 +71,7 @@ spec:
                               - Exists
                               - DoesNotExist
                             values:
-                              description: What `In` and `NotIn` compare with; the other operators take none.
+                              description: Values for `In` and `NotIn`. Must be empty for the other operators.
                               type: array
                               items:
                                 type: string
@@ -90,7 +90,7 @@ spec:
                             rule: "!(self.operator in ['Exists', 'DoesNotExist']) || !has(self.values) || size(self.values) == 0"
                         x-kubernetes-list-type: atomic
                       matchLabels:
-                        description: Labels that must all be there with these values.
+                        description: Labels that must all match.
                         type: object
                         additionalProperties:
                           type: string
@@ -106,25 +106,25 @@ spec:
                 description: Runs agents in Codex.
                 type: object
               env:
-                description: Variables of the runtime's container.
+                description: Environment variables of the runtime's container.
                 type: array
                 items:
-                  description: "One environment variable: a literal or a credential reference."
+                  description: An environment variable with a literal value or a Secret reference.
                   type: object
                   properties:
                     credentialRef:
-                      description: A key of a Secret; this, or `value`.
+                      description: Secret key that contains the value. Cannot be combined with `value`.
                       type: object
                       properties:
                         key:
-                          description: The key whose value is read in the cluster.
+                          description: Key to select.
                           type: string
                         name:
                           description: The Secret's name.
                           type: string
                           default: ""
                         optional:
-                          description: Whether the key may be missing; false unless told.
+                          description: Whether the key may be missing. Defaults to false.
                           type: boolean
                       required:
                       - key
@@ -134,7 +134,7 @@ spec:
                       type: string
                       minLength: 1
                     value:
-                      description: A literal, which may be empty; this, or `credentialRef`.
+                      description: Literal value. Cannot be combined with `credentialRef`.
                       type: string
                   required:
                   - name
@@ -152,20 +152,20 @@ spec:
                 description: Runs agents in kagent's own runtime.
                 type: object
               substrate:
-                description: Where agents run.
+                description: Worker pool and snapshot settings.
                 type: object
                 properties:
                   snapshotPolicy:
-                    description: Where their snapshots are kept.
+                    description: Storage settings for actor snapshots.
                     type: object
                     properties:
                       location:
-                        description: Where snapshots go, such as `s3://bucket/folder`.
+                        description: Storage URL for snapshots, such as `s3://bucket/path`.
                         type: string
                         maxLength: 2048
                         pattern: ^[^[:space:]]+$
                         x-kubernetes-validations:
-                        - message: the address must not contain user information
+                        - message: the URL must not contain a username or password
                           rule: '!self.matches(r''^\s*([A-Za-z][A-Za-z0-9+.-]*:[/\\])?[/\\]*([^/\\?#]*@|([^:\[/\\?#][^:/\\?#]*)?:[0-9]*[^0-9/\\?#][\s\S]*@)'')'
                     required:
                     - location
@@ -186,11 +186,11 @@ spec:
                   message: the name of the worker pool must not be empty
                   rule: self.workerPoolRef.name.size() > 0
               workload:
-                description: The image that runs.
+                description: Container settings of the runtime.
                 type: object
                 properties:
                   image:
-                    description: "The image of the runtime, by digest: `REFERENCE@sha256:…`."
+                    description: "Runtime image, pinned by digest: `REFERENCE@sha256:…`."
                     type: string
                     pattern: ^[^[:space:]@]+@sha256:[a-f0-9]{64}$
                 required:
@@ -202,11 +202,11 @@ spec:
             - message: exactly one of `kagent`, `codex` or `claude` must be specified
               rule: "(has(self.kagent) ? 1 : 0) + (has(self.codex) ? 1 : 0) + (has(self.claude) ? 1 : 0) == 1"
           status:
-            description: What a controller found out about a Harness.
+            description: Observed state of a Harness.
             type: object
             properties:
               capabilities:
-                description: What the runtime can do.
+                description: Features that the runtime supports.
                 type: object
                 properties:
                   approvals:
@@ -216,10 +216,10 @@ spec:
                     description: Whether a run can be saved and forked.
                     type: boolean
                   dedicatedAgentTools:
-                    description: Whether agents of runtimes of their own can be called.
+                    description: Whether Dedicated sub-agents are supported.
                     type: boolean
                   inputModalities:
-                    description: The media types that it takes.
+                    description: Supported input media types.
                     type: array
                     items:
                       type: string
@@ -232,31 +232,31 @@ spec:
                     description: Whether a run can be interrupted.
                     type: boolean
                   maxNativeAgentDepth:
-                    description: How deep such agents nest.
+                    description: Maximum nesting depth of Shared sub-agents.
                     type: integer
                     format: int32
                     minimum: 0
                   mcpInjection:
-                    description: Whether MCP servers reach the agent.
+                    description: Whether agents can use MCP servers.
                     type: boolean
                   nativeAgentTools:
-                    description: Whether agents run in their parent's runtime.
+                    description: Whether Shared sub-agents are supported.
                     type: boolean
                   outputModalities:
-                    description: The media types that it gives.
+                    description: Supported output media types.
                     type: array
                     items:
                       type: string
                     x-kubernetes-list-type: set
                     maxItems: 16
                   resume:
-                    description: Whether a suspended agent resumes.
+                    description: Whether a suspended agent can be resumed.
                     type: boolean
                   streaming:
-                    description: Whether answers stream.
+                    description: Whether responses can be streamed.
                     type: boolean
                   version:
-                    description: The version of the record.
+                    description: Version of the capability record.
                     type: string
                     minLength: 1
                 required:
@@ -272,40 +272,40 @@ spec:
                 - streaming
                 - version
               conditions:
-                description: The health of the runtime and of what it needs.
+                description: Health of the runtime and its dependencies.
                 type: array
                 items:
-                  description: One aspect of the object's state (meta.k8s.io/v1 Condition).
+                  description: A standard Kubernetes status condition.
                   type: object
                   properties:
                     lastTransitionTime:
-                      description: Since when.
+                      description: Time at which the status last changed.
                       type: string
                       format: date-time
                     message:
-                      description: Why, in a sentence.
+                      description: Human-readable details about the last transition.
                       type: string
                       maxLength: 32768
                     observedGeneration:
-                      description: The generation that it was found for.
+                      description: The `metadata.generation` that the condition is based on.
                       type: integer
                       format: int64
                       minimum: 0
                     reason:
-                      description: Why, in one word.
+                      description: Machine-readable reason for the last transition.
                       type: string
                       minLength: 1
                       maxLength: 1024
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                     status:
-                      description: Whether it holds.
+                      description: Status of the condition.
                       type: string
                       enum:
                       - "True"
                       - "False"
                       - Unknown
                     type:
-                      description: The aspect.
+                      description: Type of the condition.
                       type: string
                       maxLength: 316
                       pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -320,7 +320,7 @@ spec:
                 x-kubernetes-list-type: map
                 maxItems: 8
               observedGeneration:
-                description: The generation that was looked at last.
+                description: Most recent generation observed by the controller.
                 type: integer
                 format: int64
         required:
@@ -339,11 +339,11 @@ spec:
     name: v1alpha2
     schema:
       openAPIV3Schema:
-        description: "What runs agents: a runtime with its image and its infrastructure policy."
+        description: A runtime for agents, with its image and infrastructure settings.
         type: object
         properties:
           apiVersion:
-            description: The version that the object is written in.
+            description: The API version of the object.
             type: string
           kind:
             description: The kind of the object.
@@ -351,22 +351,22 @@ spec:
           metadata:
             type: object
           spec:
-            description: A runtime with its infrastructure policy; what it leaves out comes from RenderConfig.
+            description: A runtime for agents. Omitted settings default to those in `kagent-render.yaml`.
             type: object
             properties:
               allowedAgentTemplates:
-                description: Which AgentTemplates are admitted; none where it is left out.
+                description: AgentTemplates that may run on this Harness. If omitted, none may.
                 type: object
                 properties:
                   selector:
-                    description: Selects AgentTemplates of the namespace by their labels; `{}` selects all.
+                    description: Label selector for AgentTemplates in the same namespace. `{}` selects all of them.
                     type: object
                     properties:
                       matchExpressions:
-                        description: Expressions that must all hold.
+                        description: Expressions that must all match.
                         type: array
                         items:
-                          description: One expression of a selector that can be evaluated (`metav1.LabelSelectorAsSelector`).
+                          description: A label selector expression, validated as in `metav1.LabelSelectorAsSelector`.
                           type: object
                           properties:
                             key:
@@ -383,7 +383,7 @@ spec:
                               - Exists
                               - DoesNotExist
                             values:
-                              description: What `In` and `NotIn` compare with; the other operators take none.
+                              description: Values for `In` and `NotIn`. Must be empty for the other operators.
                               type: array
                               items:
                                 type: string
@@ -402,7 +402,7 @@ spec:
                             rule: "!(self.operator in ['Exists', 'DoesNotExist']) || !has(self.values) || size(self.values) == 0"
                         x-kubernetes-list-type: atomic
                       matchLabels:
-                        description: Labels that must all be there with these values.
+                        description: Labels that must all match.
                         type: object
                         additionalProperties:
                           type: string
@@ -418,25 +418,25 @@ spec:
                 description: Runs agents in Codex.
                 type: object
               env:
-                description: Variables of the runtime's container.
+                description: Environment variables of the runtime's container.
                 type: array
                 items:
-                  description: "One environment variable: a literal or a credential reference."
+                  description: An environment variable with a literal value or a Secret reference.
                   type: object
                   properties:
                     credentialRef:
-                      description: A key of a Secret; this, or `value`.
+                      description: Secret key that contains the value. Cannot be combined with `value`.
                       type: object
                       properties:
                         key:
-                          description: The key whose value is read in the cluster.
+                          description: Key to select.
                           type: string
                         name:
                           description: The Secret's name.
                           type: string
                           default: ""
                         optional:
-                          description: Whether the key may be missing; false unless told.
+                          description: Whether the key may be missing. Defaults to false.
                           type: boolean
                       required:
                       - key
@@ -446,7 +446,7 @@ spec:
                       type: string
                       minLength: 1
                     value:
-                      description: A literal, which may be empty; this, or `credentialRef`.
+                      description: Literal value. Cannot be combined with `credentialRef`.
                       type: string
                   required:
                   - name
@@ -464,20 +464,20 @@ spec:
                 description: Runs agents in the Python runtime.
                 type: object
               substrate:
-                description: Where agents run; `substrate` of RenderConfig where it is left out.
+                description: Worker pool and snapshot settings. Defaults to `substrate` in `kagent-render.yaml`.
                 type: object
                 properties:
                   snapshotPolicy:
-                    description: Where their snapshots are kept.
+                    description: Storage settings for actor snapshots.
                     type: object
                     properties:
                       location:
-                        description: Where snapshots go, such as `s3://bucket/folder`.
+                        description: Storage URL for snapshots, such as `s3://bucket/path`.
                         type: string
                         maxLength: 2048
                         pattern: ^[^[:space:]]+$
                         x-kubernetes-validations:
-                        - message: the address must not contain user information
+                        - message: the URL must not contain a username or password
                           rule: '!self.matches(r''^\s*([A-Za-z][A-Za-z0-9+.-]*:[/\\])?[/\\]*([^/\\?#]*@|([^:\[/\\?#][^:/\\?#]*)?:[0-9]*[^0-9/\\?#][\s\S]*@)'')'
                     required:
                     - location
@@ -498,22 +498,22 @@ spec:
                   message: the name of the worker pool must not be empty
                   rule: self.workerPoolRef.name.size() > 0
               workload:
-                description: The image that runs.
+                description: Container settings of the runtime.
                 type: object
                 properties:
                   image:
-                    description: The image of the runtime, by digest; `images` of RenderConfig where it is left out.
+                    description: Runtime image, pinned by digest. Defaults to the entry in `images` in `kagent-render.yaml`.
                     type: string
                     pattern: ^[^[:space:]@]+@sha256:[a-f0-9]{64}$
             x-kubernetes-validations:
             - message: exactly one of `python`, `claude` or `codex` must be specified
               rule: "(has(self.python) ? 1 : 0) + (has(self.claude) ? 1 : 0) + (has(self.codex) ? 1 : 0) == 1"
           status:
-            description: What a controller found out about a Harness.
+            description: Observed state of a Harness.
             type: object
             properties:
               capabilities:
-                description: What the runtime can do.
+                description: Features that the runtime supports.
                 type: object
                 properties:
                   approvals:
@@ -523,10 +523,10 @@ spec:
                     description: Whether a run can be saved and forked.
                     type: boolean
                   dedicatedAgentTools:
-                    description: Whether agents of runtimes of their own can be called.
+                    description: Whether Dedicated sub-agents are supported.
                     type: boolean
                   inputModalities:
-                    description: The media types that it takes.
+                    description: Supported input media types.
                     type: array
                     items:
                       type: string
@@ -539,31 +539,31 @@ spec:
                     description: Whether a run can be interrupted.
                     type: boolean
                   maxNativeAgentDepth:
-                    description: How deep such agents nest.
+                    description: Maximum nesting depth of Shared sub-agents.
                     type: integer
                     format: int32
                     minimum: 0
                   mcpInjection:
-                    description: Whether MCP servers reach the agent.
+                    description: Whether agents can use MCP servers.
                     type: boolean
                   nativeAgentTools:
-                    description: Whether agents run in their parent's runtime.
+                    description: Whether Shared sub-agents are supported.
                     type: boolean
                   outputModalities:
-                    description: The media types that it gives.
+                    description: Supported output media types.
                     type: array
                     items:
                       type: string
                     x-kubernetes-list-type: set
                     maxItems: 16
                   resume:
-                    description: Whether a suspended agent resumes.
+                    description: Whether a suspended agent can be resumed.
                     type: boolean
                   streaming:
-                    description: Whether answers stream.
+                    description: Whether responses can be streamed.
                     type: boolean
                   version:
-                    description: The version of the record.
+                    description: Version of the capability record.
                     type: string
                     minLength: 1
                 required:
@@ -579,40 +579,40 @@ spec:
                 - streaming
                 - version
               conditions:
-                description: The health of the runtime and of what it needs.
+                description: Health of the runtime and its dependencies.
                 type: array
                 items:
-                  description: One aspect of the object's state (meta.k8s.io/v1 Condition).
+                  description: A standard Kubernetes status condition.
                   type: object
                   properties:
                     lastTransitionTime:
-                      description: Since when.
+                      description: Time at which the status last changed.
                       type: string
                       format: date-time
                     message:
-                      description: Why, in a sentence.
+                      description: Human-readable details about the last transition.
                       type: string
                       maxLength: 32768
                     observedGeneration:
-                      description: The generation that it was found for.
+                      description: The `metadata.generation` that the condition is based on.
                       type: integer
                       format: int64
                       minimum: 0
                     reason:
-                      description: Why, in one word.
+                      description: Machine-readable reason for the last transition.
                       type: string
                       minLength: 1
                       maxLength: 1024
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                     status:
-                      description: Whether it holds.
+                      description: Status of the condition.
                       type: string
                       enum:
                       - "True"
                       - "False"
                       - Unknown
                     type:
-                      description: The aspect.
+                      description: Type of the condition.
                       type: string
                       maxLength: 316
                       pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -627,7 +627,7 @@ spec:
                 x-kubernetes-list-type: map
                 maxItems: 8
               observedGeneration:
-                description: The generation that was looked at last.
+                description: Most recent generation observed by the controller.
                 type: integer
                 format: int64
         required:

@@ -30,11 +30,11 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: An extension of one PlatformAgent, delivered as an image.
+        description: A plugin for a PlatformAgent, packaged as an OCI image.
         type: object
         properties:
           apiVersion:
-            description: The version that the object is written in.
+            description: The API version of the object.
             type: string
           kind:
             description: The kind of the object.
@@ -42,20 +42,20 @@ spec:
           metadata:
             type: object
           spec:
-            description: An extension of one PlatformAgent.
+            description: A plugin that extends a PlatformAgent.
             type: object
             properties:
               agentRef:
-                description: The name of the PlatformAgent that is extended.
+                description: Name of the PlatformAgent to extend.
                 type: string
               config:
                 description: YAML text that is merged into the agent's configuration.
                 type: string
               env:
-                description: Variables for the agent's container.
+                description: Environment variables to add to the agent's container.
                 type: array
                 items:
-                  description: A literal or a source; an empty literal may stand beside a source.
+                  description: An environment variable, in the same format as in a Pod.
                   type: object
                   properties:
                     name:
@@ -63,10 +63,10 @@ spec:
                       type: string
                       pattern: ^[ -<>-~]+$
                     value:
-                      description: A literal; this, or `valueFrom`.
+                      description: Literal value. Cannot be combined with `valueFrom`.
                       type: string
                     valueFrom:
-                      description: Where the value comes from; this, or `value`.
+                      description: Source of the value. Cannot be combined with a non-empty `value`.
                       type: object
                       properties:
                         configMapKeyRef:
@@ -74,7 +74,7 @@ spec:
                           type: object
                           properties:
                             key:
-                              description: The key whose value is taken.
+                              description: Key to select.
                               type: string
                             name:
                               description: The object's name.
@@ -91,7 +91,7 @@ spec:
                           type: object
                           properties:
                             apiVersion:
-                              description: The version that the path is of; `v1` unless told.
+                              description: API version that `fieldPath` refers to. Defaults to `v1`.
                               type: string
                             fieldPath:
                               description: The field, such as `metadata.name`.
@@ -114,7 +114,7 @@ spec:
                               description: The file's path in the volume.
                               type: string
                             volumeName:
-                              description: The volume.
+                              description: Name of the volume that contains the file.
                               type: string
                           required:
                           - key
@@ -122,14 +122,14 @@ spec:
                           - volumeName
                           x-kubernetes-map-type: atomic
                         resourceFieldRef:
-                          description: A limit or request of a container.
+                          description: A resource limit or request of a container.
                           type: object
                           properties:
                             containerName:
-                              description: The container.
+                              description: Name of the container.
                               type: string
                             divisor:
-                              description: The unit that the value is given in.
+                              description: Unit of the exposed value, such as `1Mi`.
                               anyOf:
                               - type: integer
                               - type: string
@@ -146,7 +146,7 @@ spec:
                           type: object
                           properties:
                             key:
-                              description: The key whose value is taken.
+                              description: Key to select.
                               type: string
                             name:
                               description: The object's name.
@@ -165,73 +165,73 @@ spec:
                   - name
                   x-kubernetes-validations:
                   - fieldPath: .valueFrom
-                    message: "`valueFrom` must not be set where `value` is not empty"
+                    message: "`valueFrom` must not be set when `value` is not empty"
                     rule: "!has(self.valueFrom) || !has(self.value) || self.value == ''"
                 maxItems: 1000
               image:
-                description: The image that holds the plugin.
+                description: OCI image that contains the plugin.
                 type: string
                 maxLength: 2048
                 x-kubernetes-validations:
-                - message: the image reference must not contain user information
+                - message: the image reference must not contain a username or password
                   rule: self.matches('^[^@]*@sha256:[0-9A-Fa-f]*$') || !self.matches(r'^\s*([A-Za-z][A-Za-z0-9+.-]*:[/\\])?[/\\]*([^/\\?#]*@|([^:\[/\\?#][^:/\\?#]*)?:[0-9]*[^0-9/\\?#][\s\S]*@)')
               imagePullPolicy:
-                description: When the image is pulled; `IfNotPresent` unless told.
+                description: Image pull policy. Defaults to `IfNotPresent`.
                 type: string
                 enum:
                 - Always
                 - Never
                 - IfNotPresent
               targetProfile:
-                description: The Hermes profile that the plugin is installed into; the default profile where it is left out.
+                description: Hermes profile to install the plugin into. Omit it to use the default profile.
                 type: string
                 maxLength: 63
                 pattern: ^[a-z0-9][a-z0-9-]*$
                 x-kubernetes-validations:
-                - message: "`targetProfile` must not be `default`, whose home is no profile's directory"
+                - message: "`targetProfile` must not be `default`"
                   rule: self != 'default'
             required:
             - agentRef
             - image
           status:
-            description: What the operator made of an AgentPlugin.
+            description: Observed state of an AgentPlugin.
             type: object
             properties:
               conditions:
-                description: The state by aspects.
+                description: Detailed status conditions.
                 type: array
                 items:
-                  description: One aspect of the object's state (meta.k8s.io/v1 Condition).
+                  description: A standard Kubernetes status condition.
                   type: object
                   properties:
                     lastTransitionTime:
-                      description: Since when.
+                      description: Time at which the status last changed.
                       type: string
                       format: date-time
                     message:
-                      description: Why, in a sentence.
+                      description: Human-readable details about the last transition.
                       type: string
                       maxLength: 32768
                     observedGeneration:
-                      description: The generation that it was found for.
+                      description: The `metadata.generation` that the condition is based on.
                       type: integer
                       format: int64
                       minimum: 0
                     reason:
-                      description: Why, in one word.
+                      description: Machine-readable reason for the last transition.
                       type: string
                       minLength: 1
                       maxLength: 1024
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                     status:
-                      description: Whether it holds.
+                      description: Status of the condition.
                       type: string
                       enum:
                       - "True"
                       - "False"
                       - Unknown
                     type:
-                      description: The aspect.
+                      description: Type of the condition.
                       type: string
                       maxLength: 316
                       pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -245,25 +245,25 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               lastUpdated:
-                description: When the operator looked last.
+                description: Time of the last status update.
                 type: string
                 format: date-time
               observedGeneration:
-                description: The generation that was looked at last.
+                description: Most recent generation observed by the controller.
                 type: integer
                 format: int64
               phase:
-                description: The state in one word.
+                description: Summary of the plugin's state, such as `Ready` or `Degraded`.
                 type: string
               targetAgents:
-                description: The PlatformAgents that have the plugin.
+                description: PlatformAgents that the plugin is installed in.
                 type: array
                 items:
                   type: string
         x-kubernetes-validations:
-        - message: the name of an AgentPlugin must be lower-case letters and digits after a letter
+        - message: an AgentPlugin name must start with a letter and use only lowercase letters and digits
           rule: self.metadata.name.matches('^[a-z][a-z0-9]*$')
-        - message: the name of an AgentPlugin must have at most 56 characters
+        - message: an AgentPlugin name must have at most 56 characters
           rule: self.metadata.name.size() <= 56
     served: true
     storage: true

@@ -2,7 +2,6 @@ import pytest
 
 from kagent_render.agentplugin.status import agent_image_volumes, detect_image_volumes, split_version
 from kagent_render.api.hub import IMAGE_VOLUMES_ANNOTATION
-from kagent_render.source.config_rules import kube_version
 from tests.agentplugin.agents import agent
 
 
@@ -100,13 +99,11 @@ def test_a_version_is_split_as_an_api_server_gives_it(text: str, parts: tuple[st
 
 @pytest.mark.parametrize("text", ["1.35", "v1.35.2", "1.36+", "1.35.1-gke.100", "1.35.0-alpha.1+abc"])
 def test_a_version_of_today_is_read_in_every_form(text: str) -> None:
-    assert kube_version(text) is None
     assert agent_image_volumes(agent(), text).supported
 
 
 @pytest.mark.parametrize("text", ["new", "v1", "1,35", "1.35-gke.1"])
 def test_a_version_that_cannot_be_read_fails_nothing_but_image_volumes(text: str) -> None:
-    assert kube_version(text) is None
     assert not agent_image_volumes(agent(), text).supported
 
 

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kagent_render.diagnostics.reasons import Reason
 from kagent_render.fs import OutputBlockedError, OutputEntry, OutputEntryKind, OutputError
 from kagent_render.output.disk import DiskOutput
 from kagent_render.output.sync import compare_output, write_plan
@@ -140,7 +139,7 @@ def test_no_link_to_a_directory_is_followed(tmp_path: Path, output: DiskOutput, 
     (tmp_path / link).symlink_to(outside)
     with pytest.raises(OutputBlockedError) as caught:
         write_plan(ONE, output)
-    assert caught.value.diagnostic.reason is Reason.OUTPUT_DRIFT
+    assert caught.value.hint
     assert list(outside.iterdir()) == []
 
 

@@ -16,9 +16,8 @@ from hypothesis import strategies as st
 from kagent_render.api.base import TlsConfig
 from kagent_render.api.decoding import decode_documents
 from kagent_render.api.hub import PROVIDER_BLOCKS
-from kagent_render.api.mcpserver import McpServerSpec
+from kagent_render.api.mcpserver import McpServerSpec, RemoteMCPServerSpec
 from kagent_render.api.modelconfig import ModelConfigSpecV1alpha2
-from kagent_render.api.remotemcpserver import RemoteMCPServerSpec
 from tests.compile.boundaries import compiled, resolve, template
 from tests.manifests import documents
 
