@@ -94,8 +94,8 @@ def _format_row(finding: Finding) -> str:
     diagnostic = finding.diagnostic
     location = code_span(f"{truncate(finding.path, _MAX_SUMMARY_LENGTH)}:{finding.line}")
     hint = f"<br>hint: {escape_prose(finding.hint)}" if finding.hint else ""
-    omitted = plural(count, "project summary", "project summaries")
-    return ["", f"{omitted} omitted"] if count else []
+    message = escape_prose(finding.message)
+    return f"| {location} | {diagnostic.severity} {code_span(diagnostic.reason)} | {message}{hint} |"
 
 
 def _format_omitted_findings(findings: Sequence[Finding]) -> list[str]:
