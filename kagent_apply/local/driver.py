@@ -1,6 +1,7 @@
 """Open the local backend and adapt it to the `ActorDriver` protocol."""
 
 from __future__ import annotations
+import yaml
 
 import logging
 import os

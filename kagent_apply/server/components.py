@@ -17,8 +17,6 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-import click
-
 from kagent_apply.auth.access import AccessSettings, open_access_control
 from kagent_apply.auth.audit import AuditRecord, request_digest
 from kagent_apply.auth.authn import CertificateField
@@ -43,6 +41,7 @@ from kagent_apply.telemetry.events import Telemetry, open_telemetry
 from kagent_apply.telemetry.instrumentation import InstrumentedTransport, instrument_store, trace_methods
 from kagent_apply.telemetry.probes import ProbeServer, ReadinessCheck, ReadinessChecker, probe_pages
 from kagent_apply.telemetry.tracing import outgoing_headers
+from kagent_render.console import print_error
 from kagent_render.errors import RenderError
 
 if TYPE_CHECKING:
@@ -254,7 +253,7 @@ def _telling_faults() -> Iterator[None]:
         cause = (error.strerror or "it failed").lower()
         place = f"`{error.filename}`" if error.filename else "a file"
         raise RenderError(f"{place} cannot be used: {cause}", "see to its path, mode and owner") from None
-    except click.ClickException:
+    except RenderError:
         raise
     except InvalidFileError as error:
         *others, last = (
@@ -262,7 +261,7 @@ def _telling_faults() -> Iterator[None]:
             for fault in error.problems
         )
         for other in others:
-            other.show()
+            print_error(other.message, other.hint)
         raise last from None
     except Exception as error:
         # Each room's own errors have one sentence for the operator; what has none is a bug.
@@ -286,9 +285,9 @@ def open_access(settings: Settings, warn: Callable[[str], None]) -> AccessContro
         AccessSettings(
             token_file=_path(settings.tokens),
             issuers=(issuer,) if settings.oidc_issuer else (),
-            certificates=tuple(CertificateField(name) for name in settings.certificates),
+            certificates=tuple(CertificateField(name) for name in settings.client_cert_identity),
             policy_file=_path(settings.policy),
-            limits=LimitSettings(_rate(settings), settings.calls_per_caller),
+            limits=LimitSettings(_rate(settings), settings.max_rpcs_per_caller),
             audit_file=_path(settings.audit),
         ),
         warn,
@@ -296,9 +295,9 @@ def open_access(settings: Settings, warn: Callable[[str], None]) -> AccessContro
 
 
 def _rate(settings: Settings) -> Rate | None:
-    if settings.rate is None:
+    if settings.rate_limit is None:
         return None
-    return Rate(settings.rate, max(1, int(settings.rate * _BURST_SECONDS)))
+    return Rate(settings.rate_limit, max(1, int(settings.rate_limit * _BURST_SECONDS)))
 
 
 def _path(path: Path | None) -> str:

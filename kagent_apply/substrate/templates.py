@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+import dataclasses
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from google.protobuf.unknown_fields import UnknownFieldSet
@@ -23,7 +24,7 @@ from kagent_apply.substrate.driver import ActorName
 from kagent_apply.substrate.transport import StatusError
 from kagent_render.diagnostics.model import format_field
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
-from kagent_render.target.ateapi_rules import ALPHA, RELEASED
+from kagent_render.target.ateapi_rules import RELEASED
 from kagent_render.target.ateapi_validation import read_rules, read_template
 from kagent_render.target.messages import ateapi_pb2
 
@@ -38,8 +39,7 @@ if TYPE_CHECKING:
     from kagent_render.diagnostics.model import FieldPath
 
 
-RELEASES: Final = {"ateapi/v0.4": RELEASED, "ateapi/v0.4.0-alpha1": ALPHA}
-"""The Substrate release for each supported target."""
+TARGET: Final = "ateapi/v0.4"
 
 _RENDER_HINT: Final = "render the agent again and commit the output"
 
@@ -82,13 +82,12 @@ def committed_template(revision: PreparedRevision, member: PreparedMember) -> at
     Raises:
         DriverRejectedError: The manifest is invalid or was rendered for another target.
     """
-    release = RELEASES.get(revision.target)
-    if release is None:
+    if revision.target != TARGET:
         raise DriverRejectedError(
             f"a revision for `{revision.target}` cannot run on Substrate v0.4.0",
             "render it for `ateapi/v0.4`, or connect to a Substrate server that matches its target",
         )
-    template = read_template(committed_document(member), release)
+    template = read_template(committed_document(member))
     if isinstance(template, list):
         _reject_template(
             member, f"`{template[0].path}`: {template[0].message}" if template else "unknown format"
@@ -246,7 +245,7 @@ class TemplateMatcher:
     """Compares live ActorTemplates with a committed one and caches the last match."""
 
     committed: ateapi_pb2.ActorTemplate
-    _last_match: bytes = field(default=b"", init=False)  # Any match is valid, so no lock is needed.
+    _last_match: bytes = dataclasses.field(default=b"", init=False)  # Any match is valid, so no lock is needed.
 
     def difference(self, live: ateapi_pb2.ActorTemplate) -> str | None:
         """Return the path of the first field that differs, or None if the templates match."""

@@ -1,4 +1,4 @@
-"""A template's skills and plugins: what was selected of each artifact, pinned by content."""
+"""Select a template's skills from their artifacts and pin them by content digest."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from kagent_render.api.hub import ArtifactSource
+from kagent_render.api.source_identity import format_source, source_identity
+from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.package import LockedContent, Package, PinnedSelection
 from kagent_render.compile.bundle import ResolvedSkill
 from kagent_render.compile.env import Provenance
@@ -14,28 +16,33 @@ from kagent_render.diagnostics.model import Severity
 from kagent_render.diagnostics.reasons import Reason
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-
-if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
     from kagent_render.api.hub import AgentTemplate
-    from kagent_render.artifacts.errors import ArtifactError
     from kagent_render.artifacts.skills.skill import ContentFinding
     from kagent_render.diagnostics.model import Diagnostic, FieldPath
 
     Packages = Mapping[ArtifactSource, Package | LockedContent | ArtifactError]
 
-
 _SEVERITY_ORDER: Final = (Severity.ERROR, Severity.WARNING, Severity.INFO)
 
 
 @dataclass(frozen=True, slots=True)
-class PinnedArtifact:
-    """One artifact as the lock records it; `identity` is its source in the lock's own shape.
+class PinnedSkill:
+    """A skill's name and the tree digest of its directory."""
 
-    `place` says where its content was read; the lock does not record that.
+    name: str
+    digest: str
+
+
+@dataclass(frozen=True, slots=True)
+class PinnedArtifact:
+    """An artifact and the digests of its content.
+
+    Attributes:
+        identity: The source, in the format used by the lock.
+        manifest: The plugin's name and version, or None for a standalone skill.
+        location: Where the content was read from. This is not recorded in the lock.
     """
 
     identity: Mapping[str, object]
@@ -47,14 +54,14 @@ class PinnedArtifact:
 
 @dataclass(frozen=True, slots=True)
 class PinnedContent:
-    """The skills of one template, in its order, and the artifacts that hold them."""
+    """A template's skills in declaration order, and the artifacts that contain them."""
 
     skills: tuple[ResolvedSkill, ...]
     artifacts: tuple[PinnedArtifact, ...]
 
 
 def artifact_fields(template: AgentTemplate) -> Iterator[tuple[FieldPath, ArtifactSource]]:
-    """Every field of a template that names a source, in its order."""
+    """Yield the field path and source of each skill and plugin in a template."""
     for index, skill in enumerate(template.skills):
         yield ("spec", "skills", index, "source"), skill.source
     for index, plugin in enumerate(template.plugins):
@@ -62,7 +69,7 @@ def artifact_fields(template: AgentTemplate) -> Iterator[tuple[FieldPath, Artifa
 
 
 def pin_artifacts(template: AgentTemplate, packages: Packages) -> tuple[PinnedContent, list[Diagnostic]]:
-    """Select and digest what a template names, with every fault at the field that names it."""
+    """Validate a template's selected skills and compute their digests."""
     pinner = _ArtifactPinner(template, packages)
     pinner.diagnostics += check_skill_names(template)
     for index, skill in enumerate(template.skills):
@@ -73,7 +80,7 @@ def pin_artifacts(template: AgentTemplate, packages: Packages) -> tuple[PinnedCo
 
 
 def check_skill_names(template: AgentTemplate) -> Iterator[Diagnostic]:
-    """Names that a template selects twice, told before any artifact is read."""
+    """Report skill names that a template selects more than once."""
     selected: list[tuple[str, FieldPath]] = [
         *((skill.name, ("spec", "skills", index, "name")) for index, skill in enumerate(template.skills)),
         *(
@@ -96,7 +103,7 @@ def check_skill_names(template: AgentTemplate) -> Iterator[Diagnostic]:
 
 
 class _ArtifactPinner:
-    """One template's artifacts as they are read; `faults` collects what is wrong with all of them."""
+    """Collects the pinned skills, artifacts and diagnostics of one template."""
 
     def __init__(self, template: AgentTemplate, packages: Packages) -> None:
         self.skills: list[ResolvedSkill] = []
@@ -106,7 +113,6 @@ class _ArtifactPinner:
         self._packages = packages
 
     def add_skill(self, index: int, name: str, source: ArtifactSource) -> None:
-        """Pin a standalone skill."""
         field: FieldPath = ("spec", "skills", index)
         outcome = self._lookup(source, (*field, "source"), (name,), plugin=False)
         if isinstance(outcome, Package):
@@ -116,7 +122,7 @@ class _ArtifactPinner:
             self._pin(source, outcome)
 
     def add_plugin(self, index: int, source: ArtifactSource, selected: tuple[str, ...]) -> None:
-        """Pin a plugin's selected skills; each becomes a skill by itself (DESIGN 9)."""
+        """Pin each selected skill of a plugin as if it were standalone."""
         field: FieldPath = ("spec", "plugins", index)
         outcome = self._lookup(source, (*field, "source"), selected, plugin=True)
         if isinstance(outcome, Package):
@@ -158,7 +164,7 @@ class _ArtifactPinner:
     def _lookup(
         self, source: ArtifactSource, field: FieldPath, names: tuple[str, ...], *, plugin: bool
     ) -> Package | PinnedSelection | None:
-        """The artifact, or what a lock pins of it; None, with a fault at `field`, where there is neither."""
+        """Return the artifact or its locked digests. Report an error if neither is available."""
         outcome = self._packages[source]
         if isinstance(outcome, Package):
             return outcome
@@ -170,15 +176,13 @@ class _ArtifactPinner:
         self._add_diagnostic(
             Reason.ARTIFACT_NOT_READ,
             field,
-            "the content is not at hand offline, so that its digests are those of the lock",
-            "run `kagent-render verify` where there is a network to read it again",
+            "the artifact is not available offline; using the digests from the lock",
+            "run `kagent-render verify` with network access to check them",
             Severity.INFO,
         )
         return locked
 
     def _pin(self, source: ArtifactSource, selection: PinnedSelection) -> None:
-        from kagent_render.api.source_identity import source_identity
-
         skills = tuple(PinnedSkill(name, digest) for name, digest in selection.skills.items())
         identity = source_identity(source)
         self.artifacts.append(
@@ -204,7 +208,7 @@ class _ArtifactPinner:
         field: FieldPath,
         selection: FieldPath,
     ) -> None:
-        """Tell findings at their fields; those of one reason and field are one, as grave as the gravest."""
+        """Emit one diagnostic per reason and field, using the highest severity in each group."""
         groups: dict[tuple[Reason, FieldPath], list[ContentFinding]] = {}
         for finding in findings:
             path = field if finding.skill_index is None else (*selection, finding.skill_index)
@@ -214,7 +218,7 @@ class _ArtifactPinner:
             message = "; ".join(finding.message for finding in group)
             hint = worst.hint or next((finding.hint for finding in group if finding.hint), None)
             if not worst.is_error:
-                message = f"{_text(source)}: {message}"
+                message = f"{format_source(source)}: {message}"
             self._add_diagnostic(reason, path, message, hint, worst.severity)
 
     def _select(self, name: str, source: ArtifactSource, digest: str, field: FieldPath) -> None:
@@ -224,9 +228,7 @@ class _ArtifactPinner:
 def _unavailable_error(
     source: ArtifactSource, outcome: LockedContent | ArtifactError, names: tuple[str, ...], *, plugin: bool
 ) -> ArtifactError:
-    """Why there is no content; locks that disagree on it are the graver fault than that it is not at hand."""
-    from kagent_render.artifacts.errors import ArtifactError
-
+    """Explain why content is unavailable. A conflict between locks takes precedence."""
     if not isinstance(outcome, LockedContent):
         return outcome
     contradiction = outcome.find_conflict(names, plugin=plugin)
@@ -235,22 +237,8 @@ def _unavailable_error(
     expected, found = contradiction
     return ArtifactError(
         Reason.ARTIFACT_DIGEST_MISMATCH,
-        f"locks of this root pin two contents of {_text(source)}, which is not at hand offline:"
-        f" expected `{expected}` by one, got `{found}` from another",
-        hint="either a lock was edited, or prepared from a source that was tampered with: restore the locks"
-        " from Git, or run `kagent-render verify` where there is a network to see which is right",
+        f"locks disagree about the digest of {format_source(source)}, which is not available offline: one has"
+        f" `{expected}`, another has `{found}`",
+        hint="a lock or the source may have been tampered with; restore the locks from Git, or run"
+        " `kagent-render verify` with network access",
     )
-
-
-def _text(source: ArtifactSource) -> str:
-    from kagent_render.api.source_identity import format_source
-
-    return format_source(source)
-
-
-@dataclass(frozen=True, slots=True)
-class PinnedSkill:
-    """A skill's name and the tree digest of its directory."""
-
-    name: str
-    digest: str

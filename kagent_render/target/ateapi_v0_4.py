@@ -1,9 +1,4 @@
-"""Target `ateapi/v0.4`: Substrate's own API as v0.4.0 has it (facts 10.2, 4.2, 4.1).
-
-It has neither `onPause` nor `onResume`, and joins several trust bundles in one file.
-
-The ActorTemplate of Substrate's own API in protojson form, whatever its release (facts 10.2, 4.2).
-"""
+"""Build ActorTemplates for the target `ateapi/v0.4`, as protojson for the gRPC API of Substrate v0.4.0."""
 
 from __future__ import annotations
 
@@ -17,14 +12,14 @@ from kagent_render.api.syntax import has_userinfo, is_dns_label, is_label_value
 from kagent_render.compile.env import EnvVar
 from kagent_render.formats.json import canonical_json
 from kagent_render.formats.yaml_writer import dump_yaml
-from kagent_render.target import base
-from kagent_render.target.ateapi_rules import RELEASED, is_pinned_image
+from kagent_render.target.ateapi_rules import is_pinned_image
 from kagent_render.target.base import (
     ActorTemplate,
     BuiltManifest,
     EnvLimits,
     Setting,
     actor_template_name,
+    check_env_limits,
     identity_hash,
 )
 
@@ -34,31 +29,12 @@ if TYPE_CHECKING:
     from kagent_render.api.hub import AgentTemplate, Harness
     from kagent_render.compile.policy import Policy
     from kagent_render.diagnostics.model import Diagnostic
-    from kagent_render.target.ateapi_rules import Release
 
-
-__all__ = [
-    "CONTAINER",
-    "FIXED",
-    "INJECTS_CREDENTIALS",
-    "IS_RESOURCE",
-    "RESERVED",
-    "SETTINGS",
-    "TARGET",
-    "build_manifest",
-    "check_environment",
-    "check_names",
-    "identity_fields",
-    "is_intact",
-    "toggle_protection",
-    "setting_problem",
-    "variables",
-]
 
 TARGET = "ateapi/v0.4"
 
 TRUST_MOUNT = "/run/kagent/egress"
-"""The folder with the certificates that a runtime trusts."""
+"""The directory that contains the runtime's CA bundle."""
 
 TRUST_FILE = "trust-bundle.pem"
 _TRUST_VARIABLES = (
@@ -70,19 +46,24 @@ _TRUST_VARIABLES = (
     "GIT_SSL_CAINFO",
 )
 _API_VARIABLES = ("KAGENT_API_URL", "KAGENT_GATEWAY_URL", "KAGENT_PORT")
-_TRUSTED = "decides which certificates the runtime trusts, which have to be those of the egress gateway"
+_TRUSTED = "is reserved because the runtime must trust the egress gateway's certificate"
 
 IS_RESOURCE = False
 INJECTS_CREDENTIALS = True
 
 PLACEHOLDER = "kagent-credential-injected"
-"""What a container has where a credential belongs; the egress gateway puts the credential there."""
+"""The value that a container receives instead of a credential."""
 
 MAX_VALUE = 32_768
 MAX_NAME = 256
-"""Characters of a variable's value and of its name."""
+"""The maximum lengths of a variable's value and name, in characters."""
 
 CONTAINER = "containers[0]"
+SETTINGS: Mapping[Setting, str] = {
+    Setting.IMAGE: f"{CONTAINER}.image",
+    Setting.WORKER_POOL: "workerSelector.matchLabels",
+    Setting.SNAPSHOT_LOCATION: "snapshotConfig.storageLocation",
+}
 
 _SNAPSHOTS = "snapshotConfig."
 _MAX_SETTING_LENGTHS = {Setting.SNAPSHOT_LOCATION: 1024, Setting.IMAGE: 512}
@@ -91,7 +72,7 @@ _LOCATION = re.compile(r"[a-z][a-z0-9+.-]*://[!-.0-~][!-~]*")
 
 RESERVED: Mapping[str, str] = {
     **dict.fromkeys(_API_VARIABLES, "is set for every runtime and cannot be set by a Harness"),
-    # Substrate #2044: it would replace the image's own certificates, so that it is not set either.
+    # SSL_CERT_DIR stays unset, because it would hide the image's certificates (Substrate #2044).
     **dict.fromkeys((*_TRUST_VARIABLES, "SSL_CERT_DIR"), _TRUSTED),
 }
 
@@ -140,7 +121,7 @@ FIXED: Mapping[str, Any] = {
 
 
 def variables(policy: Policy) -> tuple[EnvVar, ...]:
-    """The addresses by the names of newer runtimes, and what makes each client trust the egress gateway."""
+    """Return the controller addresses and the variables that make TLS clients trust the egress gateway."""
     addresses = (policy.controller_url, policy.controller_url, "80")
     return (
         *(EnvVar(name, value) for name, value in zip(_API_VARIABLES, addresses, strict=True)),
@@ -148,64 +129,51 @@ def variables(policy: Policy) -> tuple[EnvVar, ...]:
     )
 
 
-def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:  # noqa: ARG001 - nothing prunes it
-    """The resource in the names of v0.4.0."""
-    return build_resource(actor, FIXED, RELEASED)
+def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:  # noqa: ARG001 - Target protocol
+    """Build the resource. It has no annotations, so a leading comment records the binding path."""
+    spec = _spec(actor)
+    encoded = canonical_json(spec)
+    name = actor_template_name(actor, encoded).replace(".", "-")  # must be a DNS label
+    value = _resource(name, actor.namespace, spec)
+    _assert_valid(value)
+    digest = f"sha256:{hashlib.sha256(encoded).hexdigest()}"
+    return BuiltManifest(name, digest, value, _heading(actor.path))
 
 
 def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) -> Iterator[Diagnostic]:
-    """What does not fit the generation, at the field that brought it; `documents` are the last of `env`."""
-    return base.check_env_limits(limits_of(TARGET), env, documents)
+    """Report variables that exceed the target's limits. `env` must end with `documents`."""
+    return check_env_limits(EnvLimits(TARGET, _characters, MAX_VALUE, "characters", MAX_NAME), env, documents)
 
 
 def setting_problem(setting: Setting, text: str) -> str | None:
-    """Why a manifest cannot hold what somebody chose; None where it can."""
-    return resource_setting_problem(TARGET, setting, text)
-
-
-SETTINGS: Mapping[Setting, str] = {
-    Setting.IMAGE: f"{CONTAINER}.image",
-    Setting.WORKER_POOL: "workerSelector.matchLabels",
-    Setting.SNAPSHOT_LOCATION: "snapshotConfig.storageLocation",
-}
-
-
-def limits_of(target: str) -> EnvLimits:
-    """What every release of the API allows, told by the name of its target."""
-    return EnvLimits(target, _characters, MAX_VALUE, "characters", MAX_NAME)
+    """Explain why a setting's value is invalid for this target, or return None."""
+    what, max_length = f"the {setting}", _MAX_SETTING_LENGTHS.get(setting)
+    if max_length is not None and len(text) > max_length:
+        return f"{what} has {len(text)} characters, but `{TARGET}` allows {max_length}"
+    if setting is Setting.IMAGE and not is_pinned_image(text):
+        return f"`{TARGET}` requires {what} name to contain only letters, digits and `-._:/`"
+    if setting is Setting.SNAPSHOT_LOCATION and not _is_location(text):
+        return f"`{TARGET}` requires {what} to be a URI without credentials, such as `gs://bucket/agents`"
+    if setting is Setting.WORKER_POOL and not is_label_value(text):
+        return f"`{TARGET}` requires {what} to be a valid label value"
+    return None
 
 
 def _characters(variable: EnvVar) -> int:
     return len(variable.value) if isinstance(variable.value, str) else 0
 
 
-def build_resource(actor: ActorTemplate, fixed: Mapping[str, Any], release: Release) -> BuiltManifest:
-    """The resource as one release has it; `fixed` are the values that nobody chooses, by field.
+def _assert_valid(value: dict[str, Any]) -> None:
+    """Assert that the manifest is a valid message. A failure is a bug in the renderer.
 
-    It has no labels, so that a comment says which Dedicated boundary it is.
-    """
-    spec = _spec(actor, fixed)
-    encoded = canonical_json(spec)
-    name = actor_template_name(actor, encoded).replace(".", "-")  # a resource is named as a label of DNS is
-    value = _resource(name, actor.namespace, spec)
-    _assert_valid(value, release)
-    digest = f"sha256:{hashlib.sha256(encoded).hexdigest()}"
-    return BuiltManifest(name, digest, value, _heading(actor.path))
-
-
-def _assert_valid(value: dict[str, Any], release: Release) -> None:
-    """That the manifest is the message that it stands for: what is wrong with it here is a fault of ours.
-
-    The values of variables are texts that were looked at one by one. Without them, and without their names,
-    the resources of a Harness are alike, and one of them is read.
+    Variable values have already been checked. Omitting them and the resource name lets most manifests of a
+    Harness share one cached result.
     """
     metadata = {**value["metadata"], "name": "name"}
     containers = [{**container, "env": _names(container["env"])} for container in value["containers"]]
-    violations = _validation_errors(
-        canonical_json({**value, "metadata": metadata, "containers": containers}), release
-    )
+    violations = _validation_errors(canonical_json({**value, "metadata": metadata, "containers": containers}))
     if violations or not is_dns_label(value["metadata"]["name"]):
-        raise AssertionError("; ".join(violations) or "`metadata.name`: it is no label of DNS")
+        raise AssertionError("; ".join(violations) or "`metadata.name`: not a DNS label")
 
 
 def _names(env: list[dict[str, str]]) -> list[dict[str, str]]:
@@ -213,10 +181,10 @@ def _names(env: list[dict[str, str]]) -> list[dict[str, str]]:
 
 
 @functools.lru_cache(maxsize=256)
-def _validation_errors(encoded: bytes, release: Release) -> tuple[str, ...]:
-    from kagent_render.target.ateapi_validation import read_template
+def _validation_errors(encoded: bytes) -> tuple[str, ...]:
+    from kagent_render.target.ateapi_validation import read_template  # protobuf is slow to import
 
-    read = read_template(json.loads(encoded), release)
+    read = read_template(json.loads(encoded))
     return (
         tuple(f"`{violation.path}`: {violation.message}" for violation in read)
         if isinstance(read, list)
@@ -232,40 +200,40 @@ def _heading(path: str) -> str:
     return f"{_HEADING}{path}\n" if path else ""
 
 
-def _spec(actor: ActorTemplate, fixed: Mapping[str, Any]) -> dict[str, Any]:
-    scopes = {field: value for field, value in fixed.items() if field.startswith(_SNAPSHOTS)}
+def _spec(actor: ActorTemplate) -> dict[str, Any]:
+    scopes = {field: value for field, value in FIXED.items() if field.startswith(_SNAPSHOTS)}
     snapshots = {field.removeprefix(_SNAPSHOTS): value for field, value in scopes.items()}
     return {
         "workerSelector": {"matchLabels": {"kagent.dev/worker-pool": actor.worker_pool}},
         "containers": [
             {
-                "name": fixed[f"{CONTAINER}.name"],
+                "name": FIXED[f"{CONTAINER}.name"],
                 "image": actor.image,
                 "env": [_env_entry(variable) for variable in actor.env],
-                "wakeupProbe": fixed[f"{CONTAINER}.wakeupProbe"],
-                "volumeMounts": fixed[f"{CONTAINER}.volumeMounts"],
+                "wakeupProbe": FIXED[f"{CONTAINER}.wakeupProbe"],
+                "volumeMounts": FIXED[f"{CONTAINER}.volumeMounts"],
             }
         ],
-        "volumes": fixed["volumes"],
+        "volumes": FIXED["volumes"],
         "snapshotConfig": {**snapshots, "storageLocation": actor.snapshot_location},
-        "sandboxConfig": fixed["sandboxConfig"],
+        "sandboxConfig": FIXED["sandboxConfig"],
     }
 
 
 def _env_entry(variable: EnvVar) -> dict[str, str]:
-    """A variable; protojson leaves out what is empty."""
+    """Build an `env` entry, omitting an empty value as protojson does."""
     value = variable.value if isinstance(variable.value, str) else PLACEHOLDER
     return {"name": variable.name, **({"value": value} if value else {})}
 
 
 def identity_fields(value: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """Name and atespace."""
+    """Yield the path and value of the name and atespace."""
     for name in ("name", "atespace"):
         yield f"metadata.{name}", value["metadata"][name]
 
 
 def is_intact(content: bytes, value: Any, name: str, namespace: str, harness: str, template: str) -> bool:
-    """Whether a manifest is one that was built for a pair: its name is made of its content and its path."""
+    """Return whether a manifest matches the hash in its name and belongs to this pair."""
     try:
         path = _parse_binding_path(content.decode())
         spec = {field: part for field, part in value.items() if field != "metadata"}
@@ -282,28 +250,12 @@ def _parse_binding_path(text: str) -> str:
 
 
 def toggle_protection(value: dict[str, Any]) -> None:
-    """Nothing: a manifest says nothing of pruning."""
+    """Return None, because these manifests have no prune protection."""
 
 
-def check_names(template: AgentTemplate, harness: Harness) -> Iterator[Diagnostic]:  # noqa: ARG001 - no labels
-    """Nothing: no label of a manifest carries a name."""
+def check_names(template: AgentTemplate, harness: Harness) -> Iterator[Diagnostic]:  # noqa: ARG001 - Target protocol
+    """Report nothing, because this target does not use names as label values."""
     return iter(())
-
-
-def resource_setting_problem(target: str, setting: Setting, text: str) -> str | None:
-    """Why no release's manifest can hold what somebody chose, told by the name of the target."""
-    what, max_length = f"the {setting}", _MAX_SETTING_LENGTHS.get(setting)
-    if max_length is not None and len(text) > max_length:
-        return f"{what} has {len(text)} characters, and `{target}` allows {max_length}"
-    if setting is Setting.IMAGE and not is_pinned_image(text):
-        return (
-            f"`{target}` takes {what} as a registry's reference, which has letters, digits and `-._:/` alone"
-        )
-    if setting is Setting.SNAPSHOT_LOCATION and not _is_location(text):
-        return f"`{target}` takes {what} as a URI without user information, such as `gs://bucket/agents`"
-    if setting is Setting.WORKER_POOL and not is_label_value(text):
-        return f"`{target}` looks for {what} by a label, which cannot have this value"
-    return None
 
 
 def _is_location(text: str) -> bool:
