@@ -1,1 +1,1 @@
-"""The optional watch over a Kubernetes cluster: live objects, status and deletion."""
+"""The optional Kubernetes controller. Start reading at `run.py`; see docs/design/controller.md."""

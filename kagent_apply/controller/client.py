@@ -1,9 +1,4 @@
-"""The kinds of a cluster that are watched, and where an API server has them.
-
-What an API server is asked, and how it fails: the port between the cluster part and Kubernetes.
-
-Talks to an API server that a kubeconfig or the pod's service account names.
-"""
+"""A minimal Kubernetes API client, and the resource types that the controller watches."""
 
 from __future__ import annotations
 
@@ -16,6 +11,8 @@ from urllib.parse import quote, urlencode
 import urllib3
 from kubernetes import client, config
 
+from kagent_apply.errors import ApplyError
+
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
     from pathlib import Path
@@ -24,17 +21,16 @@ if TYPE_CHECKING:
 _CONNECT_TIMEOUT_SECONDS: Final = 10.0
 _READ_TIMEOUT_SECONDS: Final = 30.0
 _MAX_RESPONSE_BYTES: Final = 256 * 1024 * 1024
-"""Bytes of a reply: a page of objects, none of which etcd would keep if it were far beyond a MiB."""
+"""Enough for one page of a list, given that etcd limits objects to about 1 MiB each."""
 
 _MAX_EVENT_BYTES: Final = 16 * 1024 * 1024
-"""Bytes of one change that a watch tells."""
 
 _CHUNK_BYTES: Final = 64 * 1024
 
 
 @dataclass(frozen=True, slots=True)
 class ApiResource:
-    """A kind whose objects have namespaces; `versions` are asked for in their order, until one is served."""
+    """A namespaced resource type. `versions` lists the supported API versions, preferred first."""
 
     group: str
     plural: str
@@ -45,12 +41,12 @@ class ApiResource:
         return f"{self.plural}.{self.group}"
 
     def collection_path(self, version: str, namespace: str) -> str:
-        """The path of all objects of a namespace, or of all namespaces where it is empty."""
+        """Return the URL path for listing objects. An empty namespace means all namespaces."""
         scope = f"/namespaces/{quote(namespace, safe='')}" if namespace else ""
         return f"/apis/{self.group}/{version}{scope}/{self.plural}"
 
     def object_path(self, version: str, namespace: str, name: str) -> str:
-        """The path of one object."""
+        """Return the URL path of one object."""
         return f"{self.collection_path(version, namespace)}/{quote(name, safe='')}"
 
 
@@ -62,16 +58,15 @@ AGENT_TEMPLATES: Final = ApiResource(
 )
 
 WATCHED_RESOURCES: Final = (ACTOR_TEMPLATES, WORKER_POOLS, HARNESSES, AGENT_TEMPLATES)
-"""All that is watched."""
 
 
-class KubernetesError(Exception):
-    """No answer from the API server, or none that can be read; the message is fit for logs."""
+class KubernetesError(ApplyError):
+    """The API server is unreachable or sent an invalid response. The message is safe to log."""
 
 
 @dataclass(frozen=True, slots=True)
 class ApiResponse:
-    """A status and what came with it: an object, or the Status that refuses it."""
+    """An HTTP status code and the decoded JSON body."""
 
     status: int
     value: Mapping[str, Any] = field(default_factory=dict)
@@ -83,19 +78,22 @@ class ApiResponse:
 
 
 class WatchStream(Protocol):
-    """A watch under way."""
+    """An open watch connection."""
 
     def lines(self) -> Iterator[bytes]:
-        """Every line as it comes, until the server ends it; raises ApiError."""
+        """Yield one JSON event per line until the watch ends. Raises KubernetesError on failure."""
         ...
 
     def close(self) -> None:
-        """End it, from any thread: whoever reads lines gets no more."""
+        """Close the connection and unblock `lines`. Safe to call from any thread."""
         ...
 
 
 class KubernetesApi(Protocol):
-    """Requests to one API server; every method raises ApiError, and may be called from any thread."""
+    """A thread-safe connection to an API server.
+
+    HTTP errors are returned as responses. Transport failures raise KubernetesError.
+    """
 
     def request(
         self,
@@ -105,34 +103,32 @@ class KubernetesApi(Protocol):
         body: Mapping[str, Any] | None = None,
         content_type: str = "application/json",
     ) -> ApiResponse:
-        """Send a request, and read what comes back."""
+        """Send a request and return the response."""
         ...
 
     def stream(self, path: str, query: Mapping[str, str], seconds: float) -> WatchStream | ApiResponse:
-        """Begin a watch that is quiet for `seconds` at most; a Reply where it is refused."""
+        """Open a watch with a read timeout of `seconds`, or return the server's error response."""
         ...
 
     def close(self) -> None:
-        """Let go of connections."""
+        """Close all connections."""
         ...
 
 
-class KubeconfigError(Exception):
-    """There is no cluster to talk to: one sentence, and what to do."""
-
-    def __init__(self, message: str, hint: str) -> None:
-        super().__init__(message)
-        self.message = message
-        self.hint = hint
+class KubeconfigError(ApplyError):
+    """The cluster address and credentials could not be loaded."""
 
 
 def connect(kubeconfig: Path | None, context: str | None = None) -> KubernetesClient:
-    """The API server of a kubeconfig, or without one that of the pod; raises ConnectionFailedError.
+    """Create a client from a kubeconfig or, if that is None, from the Pod's service account.
 
-    Nothing is written to the kubeconfig, and nothing is asked of the server yet.
+    This does not contact the server or modify the kubeconfig.
+
+    Raises:
+        KubeconfigError: The configuration is missing or invalid.
     """
     settings = client.Configuration()
-    settings.retries = False  # whoever asks knows what may be asked again
+    settings.retries = False  # only the caller knows which requests are safe to retry
     try:
         if kubeconfig is None:
             config.load_incluster_config(client_configuration=settings)  # type: ignore[no-untyped-call]
@@ -142,7 +138,7 @@ def connect(kubeconfig: Path | None, context: str | None = None) -> KubernetesCl
             )
     except config.ConfigException:
         raise _config_error(kubeconfig) from None
-    except Exception as error:  # the loader lets through whatever a strange file raises
+    except Exception as error:  # a malformed file can make the loader raise any exception
         raise _config_error(kubeconfig) from error
     return KubernetesClient(settings)
 
@@ -150,16 +146,16 @@ def connect(kubeconfig: Path | None, context: str | None = None) -> KubernetesCl
 def _config_error(kubeconfig: Path | None) -> KubeconfigError:
     if kubeconfig is None:
         return KubeconfigError(
-            "there is no service account of a pod", "name a kubeconfig, or run in a cluster"
+            "no in-cluster service account found", "pass `--kubeconfig`, or run the server in a Pod"
         )
     return KubeconfigError(
-        f"the kubeconfig `{kubeconfig}` cannot be used",
-        "try it with `kubectl --kubeconfig`, and name a context that it has",
+        f"cannot load kubeconfig `{kubeconfig}`",
+        "check the file and the context name with `kubectl --kubeconfig`",
     )
 
 
 class KubernetesClient:
-    """An API server over HTTP; tokens are read again as they are rotated."""
+    """The HTTP implementation of `KubernetesApi`. It picks up rotated tokens automatically."""
 
     def __init__(self, settings: client.Configuration) -> None:
         self._settings = settings
@@ -174,7 +170,7 @@ class KubernetesClient:
         body: Mapping[str, Any] | None = None,
         content_type: str = "application/json",
     ) -> ApiResponse:
-        """Send a request, and read what comes back."""
+        """Send a request and return the response."""
         data = None if body is None else json.dumps(body).encode()
         response = self._send(method, path, query, data, content_type, _READ_TIMEOUT_SECONDS)
         try:
@@ -183,7 +179,7 @@ class KubernetesClient:
             response.close()
 
     def stream(self, path: str, query: Mapping[str, str], seconds: float) -> WatchStream | ApiResponse:
-        """Begin a watch that is quiet for `seconds` at most; a Reply where it is refused."""
+        """Open a watch with a read timeout of `seconds`, or return the server's error response."""
         response = self._send("GET", path, query, None, "application/json", seconds)
         if response.status == 200:
             return _HttpWatchStream(response)
@@ -193,7 +189,7 @@ class KubernetesClient:
             response.close()
 
     def close(self) -> None:
-        """Let go of connections."""
+        """Close all connections."""
         self._pool.clear()
         self._client.close()  # type: ignore[no-untyped-call]
 
@@ -221,12 +217,12 @@ class KubernetesClient:
                 preload_content=False,
                 redirect=False,
             )
-        except Exception as error:  # a hook that renews a token may raise anything
+        except Exception as error:  # a token refresh hook can raise any exception
             raise _transport_error(error) from None
 
 
 class _HttpWatchStream:
-    """The lines of a response as they come."""
+    """Splits a streaming HTTP response into lines."""
 
     def __init__(self, response: urllib3.BaseHTTPResponse) -> None:
         self._response = response
@@ -238,7 +234,7 @@ class _HttpWatchStream:
                 *whole, pending = (pending + chunk).split(b"\n")
                 yield from (line for line in whole if line)
                 if len(pending) > _MAX_EVENT_BYTES:
-                    raise KubernetesError(f"a change is longer than {_MAX_EVENT_BYTES} bytes")
+                    raise KubernetesError(f"watch event exceeds {_MAX_EVENT_BYTES} bytes")
         except (urllib3.exceptions.HTTPError, OSError, ValueError, AttributeError) as error:
             raise _transport_error(error) from None
         finally:
@@ -246,7 +242,7 @@ class _HttpWatchStream:
 
     def close(self) -> None:
         with suppress(ValueError, OSError, RuntimeError, AttributeError):
-            self._response.shutdown()  # wakes who reads, for whom closing would wait
+            self._response.shutdown()  # unblock the reader first, or close() would wait for it
         with suppress(OSError, ValueError, RuntimeError, AttributeError):
             self._response.close()
 
@@ -257,18 +253,18 @@ def _read_response(response: urllib3.BaseHTTPResponse) -> ApiResponse:
     except (urllib3.exceptions.HTTPError, OSError, ValueError) as error:
         raise _transport_error(error) from None
     if len(data) > _MAX_RESPONSE_BYTES:
-        raise KubernetesError(f"a reply is longer than {_MAX_RESPONSE_BYTES} bytes")
+        raise KubernetesError(f"API server response exceeds {_MAX_RESPONSE_BYTES} bytes")
     try:
         value = json.loads(data)
     except (ValueError, RecursionError):
         value = None
     if not isinstance(value, dict):
         if response.status < 300:
-            raise KubernetesError("a reply is no JSON object")
+            raise KubernetesError("API server response is not a JSON object")
         value = {}
     return ApiResponse(response.status, value)
 
 
 def _transport_error(error: Exception) -> KubernetesError:
-    """What went wrong by the name of its kind: its text may hold an address with a credential."""
-    return KubernetesError(f"the API server does not answer: `{type(error).__name__}`")
+    """Report only the exception type, because the message may contain a URL with credentials."""
+    return KubernetesError(f"cannot reach the API server: `{type(error).__name__}`")

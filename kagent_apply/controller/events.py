@@ -1,4 +1,4 @@
-"""What the cluster part tells of itself, for logs and metrics."""
+"""Events that the controller emits for logs and metrics."""
 
 from __future__ import annotations
 
@@ -8,33 +8,33 @@ from enum import StrEnum
 
 
 class EventKind(StrEnum):
-    """What happened."""
+    """The type of an event. The values are used as metric labels."""
 
     SYNCED = "synced"
-    """A resource was listed, and is watched."""
+    """An informer listed a resource and started watching it."""
     ABSENT = "absent"
-    """The cluster has no such resource."""
+    """The resource's CRD is not installed."""
     WATCH_FAILED = "watch-failed"
-    """A resource cannot be watched for now; what was seen last still counts."""
+    """A watch failed. The cache keeps its last known objects."""
     STATUS_WRITTEN = "status-written"
     STATUS_LEFT = "status-left"
-    """A part of a status belongs to another field manager, and was left alone."""
+    """A status field was skipped because another field manager owns it."""
     STATUS_REFUSED = "status-refused"
-    """The API server did not take a status."""
+    """The API server rejected a status update."""
     TEMPLATE_DELETED = "template-deleted"
     TEMPLATE_KEPT = "template-kept"
-    """An ActorTemplate was about to be deleted, and something changed."""
+    """A deletion was cancelled because the ActorTemplate changed or came into use."""
     DELETION_HELD = "deletion-held"
-    """Nothing is deleted, because not everything is known that may name an ActorTemplate."""
+    """Garbage collection paused because the list of references may be incomplete."""
     LEADING = "leading"
     FOLLOWING = "following"
     FAILED = "failed"
-    """A round did not come to its end."""
+    """A reconciliation pass or a deletion failed."""
 
 
 @dataclass(frozen=True, slots=True)
 class ControllerEvent:
-    """One thing that happened to one object, or to a resource as a whole; `message` is one sentence."""
+    """An event, with the resource type and object that it concerns, if any."""
 
     kind: EventKind
     message: str
@@ -44,4 +44,4 @@ class ControllerEvent:
 
 
 EventHandler = Callable[[ControllerEvent], None]
-"""Hears every event; it is called from several threads, and must not raise."""
+"""A callback for events. It must be thread-safe and must not raise."""

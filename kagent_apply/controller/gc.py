@@ -1,8 +1,7 @@
-"""Which ActorTemplates nothing needs any more: values in, names out.
+"""Garbage collection of unused ActorTemplates.
 
-What is deleted has to be ours, of an agent that is ours, named by nothing, and that for a while.
-
-Deletes the ActorTemplates that neither the ref nor an instance names, when all of both is known.
+An ActorTemplate is deleted only if it was rendered for one of this repository's agents and has had no
+references for the whole grace period. Collection pauses whenever the references cannot all be read.
 """
 
 from __future__ import annotations
@@ -38,7 +37,7 @@ _HASH_CHARS: Final = 12
 _HEXADECIMAL: Final = frozenset("0123456789abcdef")
 
 NamesByNamespace = dict[str, frozenset[str]]
-"""Names of ActorTemplates by namespace."""
+"""ActorTemplate names, keyed by namespace."""
 
 
 _Key = TypeVar("_Key", bound="Hashable")
@@ -49,7 +48,7 @@ _NOT_FOUND: Final = 404
 
 
 def merge_names(*sources: Mapping[str, Iterable[str]]) -> NamesByNamespace:
-    """What any of several sources names."""
+    """Return the union of the names in `sources`, per namespace."""
     merged: defaultdict[str, set[str]] = defaultdict(set)
     for source in sources:
         for namespace, names in source.items():
@@ -58,7 +57,7 @@ def merge_names(*sources: Mapping[str, Iterable[str]]) -> NamesByNamespace:
 
 
 def revision_template_names(revisions: Iterable[PreparedRevision]) -> NamesByNamespace:
-    """The ActorTemplates of some revisions."""
+    """Return the names of the ActorTemplates that `revisions` use."""
     return merge_names(
         *(
             {revision.agent.namespace: [member.actor_template for member in revision.members]}
@@ -73,9 +72,9 @@ def find_obsolete_objects(
     agents: Collection[AgentName],
     exclusive_namespaces: Collection[str],
 ) -> list[LiveTemplate]:
-    """The custom resources that the renderer wrote for one of the `agents` and nothing names.
+    """Return the unreferenced ActorTemplate objects that were rendered for one of `agents`.
 
-    In a namespace that is `owned`, every agent is ours, also one that was never seen here.
+    In an exclusive namespace, objects that were rendered for unknown agents are included too.
     """
     return [
         template
@@ -93,7 +92,10 @@ def find_obsolete_objects(
 def find_obsolete_names(
     namespace: str, names: Iterable[str], referenced: NamesByNamespace, agents: Iterable[AgentName]
 ) -> list[str]:
-    """Of Substrate's own ActorTemplates, which have no labels, those named for one of `agents`."""
+    """Return the unreferenced names that belong to one of `agents`.
+
+    ActorTemplates stored in Substrate have no labels, so only the name identifies the agent.
+    """
     local_agents = [agent for agent in agents if agent.namespace == namespace]
     return [
         name
@@ -104,11 +106,11 @@ def find_obsolete_names(
 
 
 def _belongs_to(agent: AgentName, name: str) -> bool:
-    """Whether a name is one that the boundaries of an agent get (DESIGN 12)."""
+    """Check whether `name` has the agent's name prefix and a hash suffix."""
     prefix = base_name(agent.agent_template, agent.harness, "")[:_NAME_PREFIX_CHARS].rstrip("-.")
-    begins = name.startswith((f"{prefix}-", f"{prefix}-".replace(".", "-")))
+    has_prefix = name.startswith((f"{prefix}-", f"{prefix}-".replace(".", "-")))
     return (
-        begins
+        has_prefix
         and name[-_HASH_CHARS - 1 : -_HASH_CHARS] == "-"
         and _HEXADECIMAL.issuperset(name[-_HASH_CHARS:])
     )
@@ -116,44 +118,50 @@ def _belongs_to(agent: AgentName, name: str) -> bool:
 
 @dataclass(slots=True)
 class GracePeriod:
-    """Remembers since when each thing has been obsolete without a break; `seconds` have to pass."""
+    """Tracks how long each item has been continuously obsolete."""
 
     seconds: float
     _since: dict[Hashable, float] = field(default_factory=dict)
 
     def expired(self, obsolete: Iterable[_Key], now: float) -> list[_Key]:
-        """Those that have been for long enough, longest first; what is not among them begins anew."""
+        """Return the items that have been obsolete for at least `seconds`, oldest first.
+
+        The timer of any item that is missing from `obsolete` is reset.
+        """
         keys = list(dict.fromkeys(obsolete))
         self._since = {key: self._since.get(key, now) for key in keys}
         due = [key for key in keys if now - self._since[key] >= self.seconds]
         return sorted(due, key=lambda key: self._since[key])
 
     def restart(self) -> None:
-        """Forget all, since for a while nobody could tell."""
+        """Reset all timers."""
         self._since = {}
 
 
 class _IncompleteViewError(Exception):
-    """Not everything is known that may name an ActorTemplate; the text says what is not."""
+    """The list of ActorTemplates, or of references to them, may be incomplete."""
 
 
 class SubstrateTemplates(Protocol):
-    """Substrate's own ActorTemplates, where they are no custom resources; both raise ComputeError."""
+    """Access to ActorTemplates that are stored in Substrate. Both methods raise DriverError."""
 
     def templates(self, namespace: str, timeout: float) -> Sequence[str]:
-        """The names of all ActorTemplates of an atespace."""
+        """List the names of the ActorTemplates in an atespace."""
         ...
 
     def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
-        """Delete one; gone is fine."""
+        """Delete an ActorTemplate if it exists."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class GcOptions:
-    """How ActorTemplates are deleted: after `grace` seconds, at most so many in one round.
+    """Garbage collection settings.
 
-    In the namespaces that are `owned`, no other repository has agents.
+    Attributes:
+        grace: Seconds for which an ActorTemplate must be unreferenced before it is deleted.
+        max_deletions: Maximum number of deletions per pass.
+        exclusive_namespaces: Namespaces to which no other repository deploys agents.
     """
 
     grace: float = 600.0
@@ -162,12 +170,12 @@ class GcOptions:
 
 
 class GarbageCollector:
-    """Goes over the live ActorTemplates, and remembers which agents were ours since it began."""
+    """Deletes unused ActorTemplates of every agent that it has seen in the repository since startup."""
 
     def __init__(
         self,
         api: KubernetesApi,
-        view: ClusterCache,
+        cache: ClusterCache,
         revisions: Revisions,
         store: Store,
         on_event: EventHandler,
@@ -175,41 +183,41 @@ class GarbageCollector:
         templates: SubstrateTemplates | None = None,
     ) -> None:
         self._api = api
-        self._view = view
+        self._cache = cache
         self._revisions = revisions
         self._store = store
-        self._tell = on_event
-        self._deletion = options
+        self._on_event = on_event
+        self._options = options
         self._templates = templates
-        self._objects = GracePeriod(options.grace)
-        self._names = GracePeriod(options.grace)
+        self._cluster_grace = GracePeriod(options.grace)
+        self._substrate_grace = GracePeriod(options.grace)
         self._agents: set[AgentName] = set()
-        self._held = ""
+        self._pause_reason = ""
 
     def collect(self, committed: CommitStatus, now: float, may_write: Callable[[], bool]) -> None:
-        """Delete what has been obsolete for long enough; raises ApiError, and deletes no more."""
+        """Run one collection pass. Raises KubernetesError if the API server is unreachable."""
         try:
             referenced = self._referenced_names(committed)
             deleted = self._collect_from_cluster(referenced, now, may_write)
-            self._collect_from_substrate(referenced, now, self._deletion.max_deletions - deleted, may_write)
-            self._held = ""
+            self._collect_from_substrate(referenced, now, self._options.max_deletions - deleted, may_write)
+            self._pause_reason = ""
         except _IncompleteViewError as error:
             self.pause(str(error))
         except StoreError as error:
-            self.pause(f"the store cannot say what instances need: {error}")
+            self.pause(f"cannot read the ActorTemplates in use from the store: {error}")
         except DriverError as error:
             self.pause(error.message)
 
     def pause(self, reason: str) -> None:
-        """Delete nothing, because something is not known; every grace begins anew."""
-        self._objects.restart()
-        self._names.restart()
-        if reason != self._held:
-            self._held = reason
-            self._tell(ControllerEvent(EventKind.DELETION_HELD, f"nothing is deleted: {reason}"))
+        """Restart all grace periods, and report `reason` unless it was just reported."""
+        self._cluster_grace.restart()
+        self._substrate_grace.restart()
+        if reason != self._pause_reason:
+            self._pause_reason = reason
+            self._on_event(ControllerEvent(EventKind.DELETION_HELD, f"garbage collection paused: {reason}"))
 
     def _referenced_names(self, committed: CommitStatus) -> NamesByNamespace:
-        """All that the ref, its revisions and instances name."""
+        """Return the ActorTemplates that the commit, serving revisions or instances refer to."""
         if problem := committed.problem or self._revisions.problem():
             raise _IncompleteViewError(problem)
         serving: list[PreparedRevision] = []
@@ -219,7 +227,7 @@ class GarbageCollector:
             if isinstance(revision, NotServed):
                 if pair.serving:
                     name = f"{pair.agent.namespace}/{pair.agent.agent_template}"
-                    raise _IncompleteViewError(f"what `{name}` serves is changing")
+                    raise _IncompleteViewError(f"the serving revision of `{name}` is changing")
                 continue
             serving.append(revision)
         self._agents |= committed.rendered_agents | {pair.agent for pair in committed.pairs}
@@ -230,19 +238,19 @@ class GarbageCollector:
     def _collect_from_cluster(
         self, referenced: NamesByNamespace, now: float, may_write: Callable[[], bool]
     ) -> int:
-        states = [found for scope, found in self._view.states().items() if scope.resource == ACTOR_TEMPLATES]
-        if all(found.sync is SyncState.ABSENT for found in states):
+        states = [state for scope, state in self._cache.states().items() if scope.resource == ACTOR_TEMPLATES]
+        if all(state.sync is SyncState.ABSENT for state in states):
             return 0
-        if not self._view.is_complete(ACTOR_TEMPLATES):
-            raise _IncompleteViewError("not every ActorTemplate of the cluster is known")
-        live = self._view.actor_templates()
-        found = find_obsolete_objects(live, referenced, self._agents, self._deletion.exclusive_namespaces)
-        by_uid = {template.identity.uid: template for template in found}
-        due = self._objects.expired(by_uid, now)[: self._deletion.max_deletions]
+        if not self._cache.is_complete(ACTOR_TEMPLATES):
+            raise _IncompleteViewError("the ActorTemplate cache is not in sync with the cluster")
+        live = self._cache.actor_templates()
+        obsolete = find_obsolete_objects(live, referenced, self._agents, self._options.exclusive_namespaces)
+        by_uid = {template.identity.uid: template for template in obsolete}
+        due = self._cluster_grace.expired(by_uid, now)[: self._options.max_deletions]
         return sum(self._delete_from_cluster(by_uid[uid]) for uid in due if may_write())
 
     def _delete_from_cluster(self, template: LiveTemplate) -> bool:
-        """Delete one as it was seen: another of its name, or a later state of it, stays."""
+        """Delete the object unless it was modified or replaced, and return whether it was deleted."""
         identity = template.identity
         if self._is_needed(identity.namespace, identity.name):
             return False
@@ -255,11 +263,18 @@ class GarbageCollector:
             {"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": precondition},
         )
         if not response.failed:
-            self._emit(EventKind.TEMPLATE_DELETED, identity.namespace, identity.name, "nothing names it")
+            self._emit(
+                EventKind.TEMPLATE_DELETED, identity.namespace, identity.name, "deleted unused ActorTemplate"
+            )
         elif response.status == _CONFLICT:
-            self._emit(EventKind.TEMPLATE_KEPT, identity.namespace, identity.name, "it changed meanwhile")
+            self._emit(
+                EventKind.TEMPLATE_KEPT,
+                identity.namespace,
+                identity.name,
+                "not deleted: the object was modified",
+            )
         elif response.status != _NOT_FOUND:
-            message = f"the API server answered a deletion with status {response.status}"
+            message = f"deletion failed with HTTP {response.status}"
             self._emit(EventKind.FAILED, identity.namespace, identity.name, message)
         return not response.failed
 
@@ -278,7 +293,7 @@ class GarbageCollector:
                 self._agents,
             )
         ]
-        for namespace, name in self._names.expired(obsolete, now)[:limit]:
+        for namespace, name in self._substrate_grace.expired(obsolete, now)[:limit]:
             if may_write():
                 self._delete_from_substrate(namespace, name)
 
@@ -286,14 +301,14 @@ class GarbageCollector:
         assert self._templates is not None
         if not self._is_needed(namespace, name):
             self._templates.delete_template(namespace, name, _SUBSTRATE_TIMEOUT_SECONDS)
-            self._emit(EventKind.TEMPLATE_DELETED, namespace, name, "nothing names it")
+            self._emit(EventKind.TEMPLATE_DELETED, namespace, name, "deleted unused ActorTemplate")
 
     def _is_needed(self, namespace: str, name: str) -> bool:
-        """Whether an instance needs it, which is asked last: one may have come since the round began."""
+        """Check the store again, in case an instance was created during this pass."""
         needed = name in self._store.actor_templates().get(namespace, ())
         if needed:
-            self._emit(EventKind.TEMPLATE_KEPT, namespace, name, "an instance needs it")
+            self._emit(EventKind.TEMPLATE_KEPT, namespace, name, "not deleted: an instance uses it")
         return needed
 
     def _emit(self, kind: EventKind, namespace: str, name: str, message: str) -> None:
-        self._tell(ControllerEvent(kind, message, str(ACTOR_TEMPLATES), namespace, name))
+        self._on_event(ControllerEvent(kind, message, str(ACTOR_TEMPLATES), namespace, name))

@@ -1,4 +1,4 @@
-"""One of several replicas writes: the one that holds a Lease (coordination.k8s.io/v1)."""
+"""Leader election with a Kubernetes Lease, so that only one replica writes to the cluster."""
 
 from __future__ import annotations
 
@@ -19,43 +19,43 @@ if TYPE_CHECKING:
 _API: Final = "/apis/coordination.k8s.io/v1"
 _NOT_FOUND: Final = 404
 _WRITE_WINDOW_FRACTION: Final = 2.0 / 3.0
-"""The part of a Lease's seconds in which its holder writes; the rest is for a slow write to arrive."""
+"""The leader writes during this fraction of the lease, which leaves time for slow requests to finish."""
 
 
 class LeaderElector(Protocol):
-    """Says whether this replica writes."""
+    """Decides whether this replica may write to the cluster."""
 
     def acquire(self) -> bool:
-        """Get to lead, or go on leading; raises ApiError."""
+        """Try to become or remain the leader, and return whether that succeeded. Raises KubernetesError."""
         ...
 
     def is_leader(self) -> bool:
-        """Whether this replica still leads; asked before every write."""
+        """Check whether this replica is still the leader. Call this before every write."""
         ...
 
     def release(self) -> None:
-        """Let another lead at once; raises ApiError."""
+        """Step down so that another replica can take over immediately. Raises KubernetesError."""
         ...
 
 
 class SingleReplica:
-    """There is no other replica."""
+    """An elector for deployments with one replica, which is always the leader."""
 
     def acquire(self) -> bool:
-        """Always."""
+        """Return True."""
         return True
 
     def is_leader(self) -> bool:
-        """Always."""
+        """Return True."""
         return True
 
     def release(self) -> None:
-        """Nothing to let go of."""
+        """Do nothing."""
 
 
 @dataclass(frozen=True, slots=True)
 class LeaseConfig:
-    """Which Lease the replicas of one service share, who this one is, and for how many seconds it is held."""
+    """The Lease to use, this replica's holder identity, and the lease duration."""
 
     namespace: str
     name: str
@@ -64,10 +64,10 @@ class LeaseConfig:
 
 
 class LeaseElector:
-    """Leads while it renews a Lease in time.
+    """An elector that holds leadership by renewing a Lease.
 
-    When another's Lease has run out is judged by how long it was seen unchanged, by the own clock: the times
-    in it are by other clocks.
+    Clocks may differ between replicas, so the timestamps in the Lease are not trusted. Another replica's
+    Lease counts as expired once it has been unchanged for its full duration on the local clock.
     """
 
     def __init__(
@@ -79,32 +79,34 @@ class LeaseElector:
     ) -> None:
         self._api = api
         self._lease = lease
-        self._tell = on_event
+        self._on_event = on_event
         self._clock = clock
-        self._until = 0.0
-        self._seen: tuple[object, float] = (None, 0.0)
-        self._leads = False
+        self._write_deadline = 0.0
+        self._last_observed: tuple[object, float] = (None, 0.0)
+        self._was_leader = False
 
     def acquire(self) -> bool:
-        """Create the Lease, renew it, or take it over when it has run out."""
+        """Create, renew or take over the Lease, and return whether this replica is the leader."""
         started = self._clock()
-        if started < self._until - self._lease.seconds * _WRITE_WINDOW_FRACTION / 2:
-            return True  # renewed only lately
+        if started < self._write_deadline - self._lease.seconds * _WRITE_WINDOW_FRACTION / 2:
+            return True  # renewal is not due yet
         held = self._try_acquire()
-        self._until = started + self._lease.seconds * _WRITE_WINDOW_FRACTION if held else 0.0
-        if held is not self._leads:
-            self._leads = held
+        self._write_deadline = started + self._lease.seconds * _WRITE_WINDOW_FRACTION if held else 0.0
+        if held is not self._was_leader:
+            self._was_leader = held
             kind = EventKind.LEADING if held else EventKind.FOLLOWING
-            self._tell(ControllerEvent(kind, f"`{self._lease.holder}` {'leads' if held else 'follows'}"))
+            self._on_event(
+                ControllerEvent(kind, f"`{self._lease.holder}` {'acquired' if held else 'lost'} leadership")
+            )
         return held
 
     def is_leader(self) -> bool:
-        """Whether the Lease was renewed lately enough."""
-        return self._clock() < self._until
+        """Check whether the last renewal is recent enough to allow writes."""
+        return self._clock() < self._write_deadline
 
     def release(self) -> None:
-        """Give the Lease up, if it is ours."""
-        self._until, self._leads = 0.0, False
+        """Release the Lease if this replica holds it."""
+        self._write_deadline, self._was_leader = 0.0, False
         response = self._api.request("GET", self._path, {})
         if not response.failed and _spec(response.value).get("holderIdentity") == self._lease.holder:
             self._put(response.value, "")
@@ -126,19 +128,19 @@ class LeaseElector:
         return self._is_free(response.value) and self._put(response.value, self._lease.holder)
 
     def _is_free(self, lease: Mapping[str, Any]) -> bool:
-        """Whether it is ours, nobody's, or another's that was not renewed for as long as it is good for."""
+        """Check whether the Lease is unheld, expired or already held by this replica."""
         spec, now = _spec(lease), self._clock()
         state = _metadata(lease).get("resourceVersion"), spec.get("holderIdentity"), spec.get("renewTime")
-        if state != self._seen[0]:
-            self._seen = state, now
+        if state != self._last_observed[0]:
+            self._last_observed = state, now
         if spec.get("holderIdentity") in (None, "", self._lease.holder):
             return True
         seconds = spec.get("leaseDurationSeconds")
         duration = seconds if isinstance(seconds, int) and seconds > 0 else self._lease.seconds
-        return now - self._seen[1] > duration
+        return now - self._last_observed[1] > duration
 
     def _put(self, lease: Mapping[str, Any], holder: str) -> bool:
-        """Write it over what was read; who wrote since keeps it."""
+        """Update the Lease. The resource version makes this fail if another replica wrote first."""
         body = self._build_lease(_metadata(lease), _spec(lease), holder)
         return not self._api.request("PUT", self._path, {}, body).failed
 
@@ -147,7 +149,7 @@ class LeaseElector:
     ) -> dict[str, Any]:
         holder = self._lease.holder if holder is None else holder
         now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
-        same = spec.get("holderIdentity") == holder
+        is_renewal = spec.get("holderIdentity") == holder
         transitions = spec.get("leaseTransitions")
         return {
             "apiVersion": "coordination.k8s.io/v1",
@@ -156,9 +158,10 @@ class LeaseElector:
             "spec": {
                 "holderIdentity": holder,
                 "leaseDurationSeconds": self._lease.seconds,
-                "acquireTime": spec.get("acquireTime", now) if same else now,
+                "acquireTime": spec.get("acquireTime", now) if is_renewal else now,
                 "renewTime": now,
-                "leaseTransitions": (transitions if isinstance(transitions, int) else 0) + (0 if same else 1),
+                "leaseTransitions": (transitions if isinstance(transitions, int) else 0)
+                + (0 if is_renewal else 1),
             },
         }
 

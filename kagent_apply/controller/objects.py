@@ -1,12 +1,7 @@
-"""A status as pieces, each of which has one owner: a field, a condition by its type, a pair by its Harness.
+"""Parse cluster objects into the few fields that the controller needs, tolerating malformed input.
 
-Server-side apply tells owners apart just so: lists of conditions and of Harnesses are maps by these keys.
-
-Which field manager owns which piece of a status (metadata.managedFields of server-side apply).
-
-Objects as a cluster has them, read into the little that is needed; they may have any shape.
-
-Digests of live specs, as locks have them of committed ones (DESIGN 13).
+A status is split into the units that server-side apply assigns to field managers: top-level fields, and
+items of keyed lists such as `conditions`.
 """
 
 from __future__ import annotations
@@ -31,25 +26,24 @@ if TYPE_CHECKING:
 
 
 StatusPath = tuple[str, ...]
-"""A field by its name, or an item of a list by the list's name and the item's key."""
+"""Either `(field,)` or `(list name, item key)`."""
 
 _STATUS_LISTS: Final[Mapping[str, Mapping[str, str]]] = {
     "Harness": {"conditions": "type"},
     "AgentTemplate": {"harnesses": "harness"},
 }
-"""By kind, the lists of its status and the keys of their items (facts 1.1, 1.2)."""
+"""The keyed lists in each kind's status, with the key field that the CRD declares."""
 
 _STATUS_FIELDS: Final[Mapping[str, tuple[str, ...]]] = {
     "Harness": ("observedGeneration", "capabilities"),
     "AgentTemplate": ("observedGeneration",),
 }
-"""By kind, the other fields of its status."""
+"""The status fields of each kind that are not lists."""
 
 FIELD_MANAGER: Final = "kagent-apply"
-"""The field manager of all that is written here."""
 
 WHOLE_STATUS: Final[StatusPath] = ()
-"""The path of a status that somebody owns as a whole."""
+"""The path recorded for a manager that owns the entire status."""
 
 MANAGED_BY: Final = "app.kubernetes.io/managed-by"
 HARNESS: Final = "kagent.dev/harness"
@@ -63,11 +57,10 @@ _PRUNE_PROTECTION: Final = {
 _MAX_STRING_CHARS: Final = 1024
 
 StatusFields = dict[StatusPath, Any]
-"""What is at each path."""
 
 
 def split_status(kind: str, status: object) -> StatusFields:
-    """The pieces of a live status; what has another shape is left out."""
+    """Split a status into separately owned fields, skipping malformed entries."""
     if not isinstance(status, dict):
         return {}
     fields: StatusFields = {(name,): status[name] for name in _STATUS_FIELDS[kind] if name in status}
@@ -80,7 +73,7 @@ def split_status(kind: str, status: object) -> StatusFields:
 
 
 def join_status(fields: StatusFields) -> dict[str, Any]:
-    """The status that consists of pieces, its lists in the order of their keys."""
+    """Build a status from its fields, with list items sorted by key."""
     status: dict[str, Any] = {path[0]: value for path, value in fields.items() if len(path) == 1}
     for path in sorted(path for path in fields if len(path) > 1):
         status.setdefault(path[0], []).append(fields[path])
@@ -89,18 +82,18 @@ def join_status(fields: StatusFields) -> dict[str, Any]:
 
 @dataclass(frozen=True, slots=True)
 class FieldOwners:
-    """The paths that are ours, and those of others with one of their names."""
+    """The status paths that this controller owns, and the manager of each path that others own."""
 
     own: frozenset[StatusPath] = frozenset()
     others: Mapping[StatusPath, str] = field(default_factory=dict)
 
     def other_manager(self, path: StatusPath) -> str | None:
-        """Who else owns a path; None where nobody does."""
+        """Return the name of another manager that owns `path`, or None."""
         return self.others.get(WHOLE_STATUS, self.others.get(path))
 
 
 def parse_managed_fields(kind: str, managed: object) -> FieldOwners:
-    """The owners that an object's `managedFields` name; entries of another shape name none."""
+    """Read status ownership from `metadata.managedFields`, skipping malformed entries."""
     own: set[StatusPath] = set()
     others: dict[StatusPath, str] = {}
     for entry in managed if isinstance(managed, list) else ():
@@ -132,7 +125,7 @@ def _managed_paths(kind: str, fields: Any) -> Iterator[StatusPath]:
 
 
 def _parse_item_key(item: str, key: str) -> str | None:
-    """The value of a list item's key, which is written as `k:{"type":"Ready"}`."""
+    """Extract the key from a FieldsV1 list item such as `k:{"type":"Ready"}`."""
     if not item.startswith("k:"):
         return None
     try:
@@ -144,7 +137,7 @@ def _parse_item_key(item: str, key: str) -> str | None:
 
 
 class Readiness(StrEnum):
-    """How far Substrate is with an ActorTemplate (facts 10.1)."""
+    """Substrate's progress in preparing an ActorTemplate."""
 
     PENDING = "pending"
     READY = "ready"
@@ -153,7 +146,7 @@ class Readiness(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ObjectIdentity:
-    """Which object it is, and which state of it: `generation` counts changes of its spec."""
+    """The metadata that identifies one version of a cluster object."""
 
     api_version: str
     namespace: str
@@ -166,10 +159,13 @@ class ObjectIdentity:
 
 @dataclass(frozen=True, slots=True)
 class LiveTemplate:
-    """An ActorTemplate; `spec_digest` is what a lock would say of its spec, empty where none can.
+    """An ActorTemplate in the cluster.
 
-    `harness` and `agent_template` are its labels. `is_ours`: the renderer wrote it, since its name is made of
-    its content, and it is labelled and protected from pruning as the renderer does.
+    Attributes:
+        spec_digest: The digest to compare with a lock, or "" if it cannot be computed.
+        harness: The value of the Harness label.
+        agent_template: The value of the AgentTemplate label.
+        is_managed: Whether the name hash, labels and prune protection show that the renderer created it.
     """
 
     identity: ObjectIdentity
@@ -182,10 +178,7 @@ class LiveTemplate:
 
 @dataclass(frozen=True, slots=True)
 class LiveObject:
-    """A Harness or an AgentTemplate; `spec_digest` is of its defaulted spec, empty where it is not valid.
-
-    `status` has the pieces of its status that may be ours to write, `owners` say whose they are.
-    """
+    """A Harness or AgentTemplate in the cluster. `spec_digest` is empty if the spec is invalid."""
 
     identity: ObjectIdentity
     spec_digest: str
@@ -195,7 +188,7 @@ class LiveObject:
 
 @dataclass(frozen=True, slots=True)
 class LivePool:
-    """A WorkerPool, and the name by which actors select it; empty where it has none."""
+    """A WorkerPool in the cluster. `selected_by` is its `kagent.dev/worker-pool` label, if any."""
 
     identity: ObjectIdentity
     selected_by: str = field(default="")
@@ -205,7 +198,7 @@ LiveResource = LiveTemplate | LiveObject | LivePool
 
 
 def parse_resource(resource: ApiResource, value: object) -> LiveResource | None:
-    """What is needed of an object; None where it has no identity."""
+    """Parse an object, or return None if it lacks a valid namespace, name or UID."""
     if not isinstance(value, dict) or (identity := _parse_identity(value)) is None:
         return None
     match resource.kind:
@@ -223,7 +216,7 @@ def parse_resource(resource: ApiResource, value: object) -> LiveResource | None:
 
 
 def parse_readiness(status: object) -> Readiness:
-    """What the phase says, or where there is none the condition `Ready`."""
+    """Read readiness from `status.phase`, falling back to the `Ready` condition."""
     fields = as_mapping(status)
     match fields.get("phase"):
         case "Ready":
@@ -279,6 +272,7 @@ def _labels(value: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def as_mapping(value: object) -> Mapping[str, Any]:
+    """Return `value` if it is a dict, and an empty dict otherwise."""
     return value if isinstance(value, dict) else {}
 
 
@@ -287,7 +281,7 @@ def _as_string(value: object) -> str:
 
 
 def actor_template_digest(spec: object) -> str:
-    """The digest of an ActorTemplate's spec; empty where it has no canonical form."""
+    """Return the digest of an ActorTemplate spec, or "" if it cannot be encoded as canonical JSON."""
     try:
         return json_digest(spec)
     except (CanonicalFormError, RecursionError):
@@ -302,7 +296,7 @@ def has_content_hash_name(
     annotations: Mapping[str, Any],
     spec: object,
 ) -> bool:
-    """Whether the hash in an ActorTemplate's name is of its own identity and spec (DESIGN 12)."""
+    """Check that an ActorTemplate's name ends with the hash that the renderer would compute for it."""
     path = annotations.get(BINDING_PATH, "")
     if not (harness and template and isinstance(path, str)):
         return False
@@ -314,10 +308,7 @@ def has_content_hash_name(
 
 
 def object_digest(value: Mapping[str, Any]) -> str:
-    """The digest of a Harness's or an AgentTemplate's spec with defaults; empty where it is not valid.
-
-    What a server adds to the metadata is none of the spec, and a status neither.
-    """
+    """Return the digest of a Harness or AgentTemplate spec with defaults applied, or "" if it is invalid."""
     metadata = value.get("metadata")
     if not isinstance(metadata, dict):
         return ""
@@ -335,7 +326,7 @@ def object_digest(value: Mapping[str, Any]) -> str:
 
 
 class _NoPositions:
-    """A live object is in no file."""
+    """Dummy source positions for an object that did not come from a file."""
 
     def locate(self, field: FieldPath) -> tuple[int, int]:  # noqa: ARG002
         return 1, 1

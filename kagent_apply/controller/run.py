@@ -1,9 +1,4 @@
-"""The cluster part as a whole: watchers that fill the view, and a thread that writes when it leads.
-
-Compute of whose revisions those serve whose ActorTemplates the cluster has, and has ready.
-
-The cluster that the settings name: how it is reached, what waits for it, and what is done there.
-"""
+"""The controller's reconciliation loop, its readiness check, and its setup from the server settings."""
 
 from __future__ import annotations
 
@@ -59,15 +54,19 @@ if TYPE_CHECKING:
 _SERVICE_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 _DEFAULT_LEASE_NAME: Final = "kagent-apply"
 _RESYNC_SECONDS: Final = 10.0
-"""Seconds between rounds where nothing changes; a shorter grace has shorter ones."""
+"""The longest interval between reconciliation passes."""
 
 
 @dataclass(frozen=True, slots=True)
 class ControllerOptions:
-    """What the part does: where it watches, how often it looks, and what it writes.
+    """Controller settings.
 
-    Without `everywhere`, the namespaces of the pairs are watched, and those in `Deletion.owned`. `interval`
-    are seconds between rounds where nothing changes, `pause` those between any two.
+    Attributes:
+        all_namespaces: Watch the whole cluster instead of the pairs' namespaces and the exclusive ones.
+        write_status: Write the status of Harnesses and AgentTemplates.
+        gc: Garbage collection settings, or None to disable it.
+        interval: Seconds between passes when nothing changes.
+        pause: Minimum number of seconds between passes.
     """
 
     all_namespaces: bool = False
@@ -79,17 +78,20 @@ class ControllerOptions:
 
     @property
     def writes(self) -> bool:
-        """Whether anything is written; without that, no commit has to be read."""
+        """Whether status updates or garbage collection are enabled."""
         return self.write_status or self.gc is not None
 
 
 class Controller:
-    """Runs from `start` to `close`; whatever fails is told, and tried again in the next round."""
+    """Runs the informers and, while it is the leader, writes status and collects garbage.
+
+    A failed pass is reported as an event and retried.
+    """
 
     def __init__(
         self,
         api: KubernetesApi,
-        view: ClusterCache,
+        cache: ClusterCache,
         revisions: Revisions,
         store: Store,
         read_committed: CommitStatusReader,
@@ -100,199 +102,205 @@ class Controller:
         templates: SubstrateTemplates | None = None,
     ) -> None:
         self._api = api
-        self._view = view
+        self._cache = cache
         self._revisions = revisions
         self._read_committed = read_committed
-        self._tell = on_event
-        self._conduct = options
-        self._leadership = elector or SingleReplica()
-        self._publisher = StatusWriter(api, view, on_event)
+        self._on_event = on_event
+        self._options = options
+        self._elector = elector or SingleReplica()
+        self._status_writer = StatusWriter(api, cache, on_event)
         gc_options = options.gc or GcOptions()
-        self._collector = GarbageCollector(api, view, revisions, store, on_event, gc_options, templates)
-        self._watchers: dict[Scope, Informer] = {}
+        self._collector = GarbageCollector(api, cache, revisions, store, on_event, gc_options, templates)
+        self._informers: dict[Scope, Informer] = {}
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, name="cluster", daemon=True)
         self._problem = ""
 
     def start(self) -> None:
-        """Begin to watch and to write."""
+        """Start the informers and the reconciliation thread."""
         self._start_informers()
         self._thread.start()
 
     def close(self, seconds: float) -> bool:
-        """End every thread and give up leading; False where that takes longer, and goes on by itself."""
+        """Stop all threads and release leadership.
+
+        Return False if this takes longer than `seconds`. Shutdown then continues in the background.
+        """
         self._stopping.set()
-        self._view.wake()
-        # A server that takes requests and never answers holds each thread for as long as a request lasts.
-        ending = threading.Thread(target=self._shut_down, name="cluster end", daemon=True)
-        ending.start()
-        ending.join(seconds)
-        return not ending.is_alive()
+        self._cache.wake()
+        # An unresponsive API server can block shutdown until its requests time out, so use a thread.
+        shutdown = threading.Thread(target=self._shut_down, name="cluster end", daemon=True)
+        shutdown.start()
+        shutdown.join(seconds)
+        return not shutdown.is_alive()
 
     def wake(self) -> None:
-        """Have the next round come at once, for what the view cannot know of: another commit."""
-        self._view.wake()
+        """Trigger a pass now, for example after a new commit."""
+        self._cache.wake()
 
     def _shut_down(self) -> None:
         if self._thread.is_alive():
-            self._thread.join()  # the last that might begin another watch
-        informers = list(self._watchers.values())
+            self._thread.join()  # wait for it first, because it can start more informers
+        informers = list(self._informers.values())
         for informer in informers:
             informer.stop()
         for informer in informers:
             informer.join()
         with suppress(KubernetesError):
-            self._leadership.release()
+            self._elector.release()
 
     def _run(self) -> None:
         seen = -1
         while not self._stopping.is_set():
-            seen = self._view.wait(seen, self._conduct.interval)
+            seen = self._cache.wait(seen, self._options.interval)
             if not self._stopping.is_set():
                 self._reconcile()
-            self._stopping.wait(self._conduct.pause)
+            self._stopping.wait(self._options.pause)
 
     def _reconcile(self) -> None:
         try:
             self._start_informers()
-            if self._leadership.acquire():
+            if self._elector.acquire():
                 self._write()
             self._problem = ""
         except (KubernetesError, CommitUnreadableError) as error:
             self._report_failure(str(error))
-        except Exception as error:  # a round that fails must not be the last one
-            self._report_failure(f"a round ended with `{type(error).__name__}`")
+        except Exception as error:  # keep the loop alive after an unexpected error
+            self._report_failure(f"reconciliation failed with `{type(error).__name__}`")
 
     def _write(self) -> None:
-        if not self._conduct.writes:
+        if not self._options.writes:
             return
         committed = self._read_committed()
-        if self._conduct.write_status:
+        if self._options.write_status:
             self._publish(committed)
-        if self._conduct.gc is not None:
+        if self._options.gc is not None:
             self._collector.collect(committed, time.monotonic(), self._may_write)
 
     def _publish(self, committed: CommitStatus) -> None:
         statuses = {pair.agent: pair for pair in self._revisions.pairs()}
         now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-        self._publisher.publish(committed, statuses, now, self._may_write)
+        self._status_writer.publish(committed, statuses, now, self._may_write)
 
     def _may_write(self) -> bool:
-        return not self._stopping.is_set() and self._leadership.is_leader()
+        return not self._stopping.is_set() and self._elector.is_leader()
 
     def _report_failure(self, problem: str) -> None:
-        if self._conduct.gc is not None:
+        if self._options.gc is not None:
             self._collector.pause(problem)
         if problem != self._problem:
             self._problem = problem
-            self._tell(ControllerEvent(EventKind.FAILED, problem))
+            self._on_event(ControllerEvent(EventKind.FAILED, problem))
 
     def _start_informers(self) -> None:
-        """Watch what is not watched yet; a namespace that was, stays, for what has to be deleted there."""
+        """Start informers for new namespaces. Old ones keep running so that garbage is still collected."""
         for namespace in self._namespaces():
             for resource in WATCHED_RESOURCES:
                 scope = Scope(resource, namespace)
-                if scope not in self._watchers and not self._stopping.is_set():
+                if scope not in self._informers and not self._stopping.is_set():
                     informer = Informer(
-                        self._api, scope, self._view, self._tell, self._conduct.watch_intervals
+                        self._api, scope, self._cache, self._on_event, self._options.watch_intervals
                     )
-                    self._watchers[scope] = informer
+                    self._informers[scope] = informer
                     informer.start()
 
     def _namespaces(self) -> set[str]:
-        if self._conduct.all_namespaces:
+        if self._options.all_namespaces:
             return {ALL_NAMESPACES}
-        exclusive = self._conduct.gc.exclusive_namespaces if self._conduct.gc else frozenset()
+        exclusive = self._options.gc.exclusive_namespaces if self._options.gc else frozenset()
         return {pair.agent.namespace for pair in self._revisions.pairs()} | exclusive
 
 
 class ClusterAwareDriver:
-    """A Compute that waits for what others apply: the custom resources of `ate.dev/v1alpha1`.
+    """Wraps a driver so that a revision is ready only when its ActorTemplates are ready in the cluster.
 
-    Of any other target it asks nothing, and everything else is the other Compute's.
+    This applies only to `ate.dev/v1alpha1`, whose ActorTemplates are applied by a GitOps tool.
     """
 
-    def __init__(self, driver: ActorDriver, view: ClusterCache) -> None:
-        self._compute = driver
-        self._view = view
+    def __init__(self, driver: ActorDriver, cache: ClusterCache) -> None:
+        self._driver = driver
+        self._cache = cache
 
     def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
-        """False while a live ActorTemplate is missing or not Ready; refused where it never will be."""
-        if revision.target == TARGET and not is_revision_ready(revision, self._view):
+        """Return whether the revision is ready. Raises DriverRejectedError if it cannot become ready."""
+        if revision.target == TARGET and not is_revision_ready(revision, self._cache):
             return False
-        return self._compute.prepare(revision, timeout)
+        return self._driver.prepare(revision, timeout)
 
     def check(self, revision: PreparedRevision) -> None:
-        """What the other Compute says at once of a revision that it will never run, if it can tell."""
-        check = getattr(self._compute, "check", None)
+        """Run the wrapped driver's compatibility check, if it has one."""
+        check = getattr(self._driver, "check", None)
         if check is not None:
             check(revision)
 
     def actor(self, name: ActorName, timeout: float) -> Actor | None:
-        """An actor as it is now."""
-        return self._compute.actor(name, timeout)
+        """Return the current state of an actor, or None if it does not exist."""
+        return self._driver.actor(name, timeout)
 
     def create(self, name: ActorName, member: PreparedMember, timeout: float) -> Actor:
-        """Make an actor that does not run yet."""
-        return self._compute.create(name, member, timeout)
+        """Create an actor without starting it."""
+        return self._driver.create(name, member, timeout)
 
     def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
-        """An actor that has its egress policy."""
-        return self._compute.restrict(actor, member, timeout)
+        """Apply an actor's egress policy."""
+        return self._driver.restrict(actor, member, timeout)
 
     def resume(self, actor: Actor, timeout: float) -> Actor:
-        """Have an actor run."""
-        return self._compute.resume(actor, timeout)
+        """Start or resume an actor."""
+        return self._driver.resume(actor, timeout)
 
     def suspend(self, actor: Actor, timeout: float) -> Actor:
-        """Have an actor suspended."""
-        return self._compute.suspend(actor, timeout)
+        """Suspend an actor."""
+        return self._driver.suspend(actor, timeout)
 
     def delete(self, actor: Actor, timeout: float, *, any_state: bool = False) -> None:
         """Delete an actor."""
-        self._compute.delete(actor, timeout, any_state=any_state)
+        self._driver.delete(actor, timeout, any_state=any_state)
 
     def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
-        """Delete an ActorTemplate of Substrate's own."""
-        self._compute.delete_template(namespace, actor_template, timeout)
+        """Delete an ActorTemplate that is stored in Substrate."""
+        self._driver.delete_template(namespace, actor_template, timeout)
 
     def ping(self, timeout: float) -> None:
-        """See whether Substrate answers."""
-        self._compute.ping(timeout)
+        """Check that Substrate is reachable."""
+        self._driver.ping(timeout)
 
     def close(self) -> None:
-        """Let go of connections and processes."""
-        self._compute.close()
+        """Close the wrapped driver."""
+        self._driver.close()
 
 
-def is_revision_ready(revision: PreparedRevision, view: ClusterCache) -> bool:
-    """Whether every ActorTemplate of a revision is there as committed, and Ready.
+def is_revision_ready(revision: PreparedRevision, cache: ClusterCache) -> bool:
+    """Check that every ActorTemplate of a revision exists, matches the lock and is ready.
 
-    Raises ComputeRefusedError where one differs or has failed: a spec cannot be changed (facts 10.1), and
-    nothing leads out of the phase `Failed`.
+    Raises:
+        DriverRejectedError: An ActorTemplate has a different spec or has failed. Waiting would not help,
+            because specs are immutable and `Failed` is a terminal phase.
     """
-    # All are looked at, so that what is refused does not depend on what is ready already.
-    ready = [_is_member_ready(revision.agent.namespace, member, view) for member in revision.members]
+    # Do not short-circuit: a pending member must not hide a failed one.
+    ready = [_is_member_ready(revision.agent.namespace, member, cache) for member in revision.members]
     return all(ready)
 
 
-def _is_member_ready(namespace: str, member: PreparedMember, view: ClusterCache) -> bool:
-    live = view.actor_template(namespace, member.actor_template)
+def _is_member_ready(namespace: str, member: PreparedMember, cache: ClusterCache) -> bool:
+    live = cache.actor_template(namespace, member.actor_template)
     if live is None or live.identity.deleting:
         return False
-    label = f"the ActorTemplate `{namespace}/{member.actor_template}` in the cluster"
+    label = f"ActorTemplate `{namespace}/{member.actor_template}` in the cluster"
     if live.spec_digest != member.spec_digest:
         raise DriverRejectedError(
-            f"{label} is not the one that is committed", "delete it, and apply the ref again"
+            f"{label} differs from the committed one", "delete it and apply the rendered output again"
         )
     if live.readiness is Readiness.FAILED:
-        raise DriverRejectedError(f"{label} has failed", "see its status, delete it, and apply the ref again")
+        raise DriverRejectedError(
+            f"{label} has failed", "check its status, then delete it and apply the rendered output again"
+        )
     return live.readiness is Readiness.READY
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterAccess:
-    """How a cluster is reached: by a kubeconfig, or without one by the service account of a Pod."""
+    """The kubeconfig to use, or None together with the Pod's namespace for in-cluster credentials."""
 
     kubeconfig: Path | None
     namespace: str = ""
@@ -300,7 +308,7 @@ class ClusterAccess:
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """A cluster as this process sees it, and the Lease whose holder writes there."""
+    """A cluster connection and its cache, with methods that connect them to the rest of the server."""
 
     api: KubernetesApi
     cache: ClusterCache
@@ -308,27 +316,27 @@ class Cluster:
     lease: LeaseConfig | None
 
     def wrap_drivers(self, drivers: DriverLookup) -> DriverLookup:
-        """Computes that have a revision ready once the cluster has its ActorTemplates ready."""
+        """Return drivers that also wait for ActorTemplates to be ready in the cluster."""
         return lambda target: ClusterAwareDriver(drivers(target), self.cache)
 
     def wrap_revision_handler(
         self, handler: Callable[[RevisionEvent], None]
     ) -> Callable[[RevisionEvent], None]:
-        """Hear of revisions before somebody else does: another commit is another status."""
+        """Wrap a handler so that new commits and promoted revisions also wake the controller."""
 
-        def hear(event: RevisionEvent) -> None:
+        def handle(event: RevisionEvent) -> None:
             if isinstance(event, CommitRead | RevisionPromoted):
                 self.cache.wake()
             handler(event)
 
-        return hear
+        return handle
 
     def create_notifier(self, index: RevisionIndex) -> TemplateNotifier:
-        """Has revisions tried again as soon as the cluster has something new for them."""
+        """Create a notifier that retries pending revisions when an ActorTemplate changes."""
         return TemplateNotifier(self.cache, index.retry)
 
     def problem(self) -> str:
-        """What cannot be watched just now; empty where all that there is is watched."""
+        """Describe up to three current watch failures, or return "" if there are none."""
         problems = {
             f"`{scope.resource}`: {state.problem}": None
             for scope, state in self.cache.states().items()
@@ -339,7 +347,7 @@ class Cluster:
     def create_controller(
         self, settings: Settings, directory: Path, index: RevisionIndex, store: Store, driver: ActorDriver
     ) -> Controller:
-        """What watches and writes, once it is started."""
+        """Create the controller without starting it."""
         templates = driver if isinstance(driver, V04Driver) and not settings.embedded else None
         return Controller(
             self.api,
@@ -355,7 +363,7 @@ class Cluster:
 
 
 def open_cluster(settings: Settings, environment: Mapping[str, str], on_event: EventHandler) -> Cluster:
-    """A cluster of which nothing is asked yet; raises ConnectionFailedError."""
+    """Load the cluster credentials without contacting the server. Raises KubeconfigError."""
     access = resolve_access(settings, environment, _SERVICE_ACCOUNT, Path.home())
     api = connect(access.kubeconfig, settings.kube_context or None)
     return Cluster(api, ClusterCache(), on_event, resolve_lease(settings, access.namespace))
@@ -364,7 +372,7 @@ def open_cluster(settings: Settings, environment: Mapping[str, str], on_event: E
 def resolve_access(
     settings: Settings, environment: Mapping[str, str], account: Path, home: Path
 ) -> ClusterAccess:
-    """What was asked for, else the service account of a Pod, else the user's kubeconfig."""
+    """Choose credentials: `--kubeconfig`, then the Pod's service account, then the user's kubeconfig."""
     if settings.kubeconfig is not None:
         return ClusterAccess(settings.kubeconfig)
     is_pod = bool(environment.get("KUBERNETES_SERVICE_HOST")) and (account / "token").is_file()
@@ -374,7 +382,7 @@ def resolve_access(
 
 
 def resolve_lease(settings: Settings, pod_namespace: str) -> LeaseConfig | None:
-    """The Lease that was asked for, else that of a Pod's namespace; its holder is this very process."""
+    """Return the configured Lease, the default Lease inside a Pod, or None if no election is needed."""
     reference = settings.cluster_lease or (f"{pod_namespace}/{_DEFAULT_LEASE_NAME}" if pod_namespace else "")
     if not reference or settings.cluster_writes == "nothing":
         return None
@@ -383,7 +391,7 @@ def resolve_lease(settings: Settings, pod_namespace: str) -> LeaseConfig | None:
 
 
 def controller_options(settings: Settings) -> ControllerOptions:
-    """What is watched and written by the settings."""
+    """Build the controller options from the server settings."""
     gc_options = GcOptions(settings.cluster_grace, exclusive_namespaces=frozenset(settings.cluster_own))
     return ControllerOptions(
         all_namespaces=settings.cluster_everywhere,

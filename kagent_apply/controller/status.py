@@ -1,6 +1,6 @@
-"""What is written of a status, and what of it is somebody else's: values in, values out.
+"""Compute the status of Harnesses and AgentTemplates, and write it with server-side apply.
 
-Writes the status of Harnesses and AgentTemplates by server-side apply, and never by force.
+Writes are never forced, so fields that another manager owns are left unchanged.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _UPSTREAM_VERSION: Final = "v1alpha3"
 _PREPARED: Final = "Prepared"
 _TIME: Final = "lastTransitionTime"
 
-_APPLY_CONTENT_TYPE: Final = "application/apply-patch+yaml"  # JSON is YAML
+_APPLY_CONTENT_TYPE: Final = "application/apply-patch+yaml"  # JSON is valid YAML
 _CONFLICT: Final = 409
 _MANAGER_CONFLICT: Final = "FieldManagerConflict"
 _NOT_FOUND: Final = 404
@@ -42,9 +42,12 @@ _RETRYABLE_STATUSES: Final = frozenset({429, *range(500, 600)})
 
 @dataclass(frozen=True, slots=True)
 class StatusPatch:
-    """The pieces to apply, and those that stay as others have them, by path with the other's name.
+    """A planned status update.
 
-    `is_due`: what is there differs from the pieces, or holds one of ours that is not wanted any more.
+    Attributes:
+        fields: The fields to apply.
+        skipped: The fields that other managers own, with each manager's name.
+        is_needed: Whether applying `fields` would change or remove anything.
     """
 
     fields: StatusFields
@@ -55,7 +58,7 @@ class StatusPatch:
 def harness_status(
     live: LiveObject, committed: CommittedHarness, has_pool: bool | None, now: str
 ) -> StatusFields:
-    """The status of a Harness whose live spec is the committed one."""
+    """Return the desired status of a Harness whose live spec matches the commit."""
     ready = _harness_ready_condition(committed, has_pool)
     present = live.status.get(("conditions", ready.type))
     return {
@@ -68,7 +71,7 @@ def harness_status(
 def template_status(
     live: LiveObject, pairs: Sequence[tuple[CommittedPair, PairStatus | None]], now: str
 ) -> StatusFields:
-    """The status of an AgentTemplate whose live spec is the committed one, with all its pairs."""
+    """Return the desired status of an AgentTemplate whose live spec matches the commit."""
     fields: StatusFields = {("observedGeneration",): live.identity.generation}
     for pair, status in pairs:
         fields["harnesses", pair.agent.harness] = _pair_entry(live, pair, status, now)
@@ -76,7 +79,7 @@ def template_status(
 
 
 def plan_status_patch(live: LiveObject, desired: StatusFields) -> StatusPatch:
-    """What of the wanted pieces to apply, and whether there is anything to do."""
+    """Plan an update to the desired fields that no other manager owns."""
     skipped = {path: other for path in desired if (other := live.owners.other_manager(path)) is not None}
     fields = {path: value for path, value in desired.items() if path not in skipped}
     differs = any(not _is_equivalent(value, live.status.get(path)) for path, value in fields.items())
@@ -84,7 +87,7 @@ def plan_status_patch(live: LiveObject, desired: StatusFields) -> StatusPatch:
 
 
 def strip_timestamps(value: Any) -> Any:
-    """The same without times, to see whether there is anything new to say."""
+    """Return a copy of `value` without `lastTransitionTime` fields."""
     if isinstance(value, dict):
         return {key: strip_timestamps(item) for key, item in value.items() if key != _TIME}
     return [strip_timestamps(item) for item in value] if isinstance(value, list) else value
@@ -96,10 +99,10 @@ def _harness_ready_condition(committed: CommittedHarness, has_pool: bool | None)
         return StatusCondition("Ready", "False", *committed.error)
     if has_pool is None:
         return StatusCondition(
-            "Ready", "Unknown", "WorkerPoolUnknown", f"nobody can tell whether {pool} is there"
+            "Ready", "Unknown", "WorkerPoolUnknown", f"cannot determine whether {pool} exists"
         )
     if not has_pool:
-        return StatusCondition("Ready", "False", "WorkerPoolNotFound", f"{pool} is not there")
+        return StatusCondition("Ready", "False", "WorkerPoolNotFound", f"{pool} not found")
     return StatusCondition("Ready", "True", "Ready")
 
 
@@ -123,7 +126,7 @@ def _pair_entry(
 
 
 def _placeholder_revision(live: LiveObject, pair: CommittedPair) -> str:
-    """What stands for a revision that could not be made, since the field may not be empty (facts 1.3)."""
+    """Return a stable `desiredRevision` for a pair that failed to compile. The CRD requires a value."""
     return json_digest(
         {
             "uid": live.identity.uid,
@@ -137,7 +140,7 @@ def _placeholder_revision(live: LiveObject, pair: CommittedPair) -> str:
 def _pair_conditions(
     live: LiveObject, pair: CommittedPair, status: PairStatus | None
 ) -> Iterable[StatusCondition]:
-    """The conditions of a pair; upstream's version has `Ready` in the place of `Prepared` (facts 1.3)."""
+    """Return a pair's conditions. In v1alpha3, `Ready` replaces `Prepared`."""
     if not live.identity.api_version.endswith(f"/{_UPSTREAM_VERSION}"):
         return pair.conditions
     return [
@@ -149,21 +152,21 @@ def _pair_conditions(
 def _pair_ready_condition(
     pair: CommittedPair, prepared: StatusCondition, status: PairStatus | None
 ) -> StatusCondition:
-    """What is prepared is ready once it serves."""
+    """Build the `Ready` condition, which is true once the prepared revision is serving."""
     if prepared.status != "True":
         return StatusCondition("Ready", prepared.status, prepared.reason, prepared.message)
     if status is not None and status.serving == pair.revision:
         return StatusCondition("Ready", "True", "Ready")
     problem = status.problem if status is not None else ""
     return StatusCondition(
-        "Ready", "False", "ActorTemplatePending", problem or "the revision does not serve yet"
+        "Ready", "False", "ActorTemplatePending", problem or "the revision is not serving yet"
     )
 
 
 def _format_condition(
     condition: StatusCondition, live: LiveObject, present: Sequence[Any], now: str
 ) -> dict[str, Any]:
-    """A condition, which has its time from the one of its type that is there with the same status."""
+    """Serialize a condition, keeping the existing transition time if its status has not changed."""
     before = next(
         (item for item in present if isinstance(item, dict) and item.get("type") == condition.type), {}
     )
@@ -179,7 +182,7 @@ def _format_condition(
 
 
 def _is_equivalent(desired: Any, present: Any) -> bool:
-    """Whether two values are equal; a server may keep conditions in another order."""
+    """Compare two status values, ignoring the order of conditions."""
     return bool(_sort_conditions(desired) == _sort_conditions(present))
 
 
@@ -192,14 +195,14 @@ def _sort_conditions(value: Any) -> Any:
 
 
 class StatusWriter:
-    """Keeps the status of what is committed as the commit says; remembers what was told and refused."""
+    """Keeps live statuses in sync with the commit, without repeating writes that were rejected."""
 
-    def __init__(self, api: KubernetesApi, view: ClusterCache, on_event: EventHandler) -> None:
+    def __init__(self, api: KubernetesApi, cache: ClusterCache, on_event: EventHandler) -> None:
         self._api = api
-        self._view = view
-        self._tell = on_event
+        self._cache = cache
+        self._on_event = on_event
         self._written: dict[str, tuple[str, Any]] = {}
-        self._left: dict[str, Mapping[Any, str]] = {}
+        self._skipped: dict[str, Mapping[Any, str]] = {}
 
     def publish(
         self,
@@ -208,10 +211,12 @@ class StatusWriter:
         now: str,
         may_write: Callable[[], bool],
     ) -> None:
-        """Write every status that differs, while `may_write`; raises ApiError where there is no answer.
+        """Update every status that is out of date, stopping if `may_write` returns False.
 
-        An object whose live spec is not the committed one keeps the status that it has, which says by its
-        `observedGeneration` that it is of an earlier one.
+        An object whose live spec differs from the commit keeps its old status and `observedGeneration`.
+
+        Raises:
+            KubernetesError: The API server is unreachable.
         """
         alive: set[str] = set()
         for resource, live, desired in self._desired_statuses(committed, statuses, now):
@@ -227,28 +232,28 @@ class StatusWriter:
     def _desired_statuses(
         self, committed: CommitStatus, statuses: Mapping[AgentName, PairStatus], now: str
     ) -> Iterator[tuple[ApiResource, LiveObject, StatusFields]]:
-        """Every live object that there is something to say of, with its whole status."""
+        """Yield each object whose status this controller manages, with its desired status."""
         harnesses = {(harness.namespace, harness.name): harness for harness in committed.harnesses}
         pairs = defaultdict(list)
         for pair in committed.pairs:
             key = pair.agent.namespace, pair.agent.agent_template
             pairs[key].append((pair, statuses.get(pair.agent)))
         for resource in (HARNESSES, AGENT_TEMPLATES):
-            for live in self._view.objects(resource):
+            for live in self._cache.objects(resource):
                 key = live.identity.namespace, live.identity.name
                 match _compare_with_commit(resource, live, committed):
                     case "same" if resource is AGENT_TEMPLATES:
                         yield resource, live, template_status(live, pairs[key], now)
                     case "same" if key in harnesses:
-                        pool = self._view.has_worker_pool(key[0], harnesses[key].worker_pool)
+                        pool = self._cache.has_worker_pool(key[0], harnesses[key].worker_pool)
                         yield resource, live, harness_status(live, harnesses[key], pool, now)
                     case "gone":
                         yield resource, live, {}
 
     def _is_new(self, live: LiveObject, patch: StatusPatch) -> bool:
-        """Whether this was not written, or refused, for this very state of the object."""
-        known = self._written.get(live.identity.uid)
-        return known is None or known != (live.identity.resource_version, _patch_content(patch))
+        """Check that this patch has not already been sent for this resource version."""
+        previous = self._written.get(live.identity.uid)
+        return previous is None or previous != (live.identity.resource_version, _patch_content(patch))
 
     def _write(self, resource: ApiResource, live: LiveObject, patch: StatusPatch) -> None:
         response = self._apply(resource, live, patch.fields)
@@ -260,15 +265,15 @@ class StatusWriter:
         version = (after or live).identity.resource_version
         self._written[live.identity.uid] = version, _patch_content(patch)
         if after is not None:
-            self._view.put(self._scope(resource, live), after)
-            self._emit(EventKind.STATUS_WRITTEN, resource, live, "the status was written")
+            self._cache.put(self._scope(resource, live), after)
+            self._emit(EventKind.STATUS_WRITTEN, resource, live, "updated status")
         elif response.status == _CONFLICT:
             self._refresh_after_conflict(resource, live, patch)
         elif response.status != _NOT_FOUND:
             self._emit(EventKind.STATUS_REFUSED, resource, live, _rejection_message(response))
 
     def _refresh_after_conflict(self, resource: ApiResource, live: LiveObject, patch: StatusPatch) -> None:
-        """After a conflict: whose the pieces are says the object as it is now, in the next round."""
+        """Fetch the object again, so that the next pass sees the current field owners."""
         identity = live.identity
         version = identity.api_version.rpartition("/")[2]
         response = self._api.request(
@@ -276,11 +281,13 @@ class StatusWriter:
         )
         current = parse_resource(resource, response.value)
         if current is not None:
-            self._view.put(self._scope(resource, live), current)
+            self._cache.put(self._scope(resource, live), current)
         if not isinstance(current, LiveObject) or not any(
             current.owners.other_manager(path) for path in patch.fields
         ):
-            self._emit(EventKind.STATUS_LEFT, resource, live, "a part of the status is another's")
+            self._emit(
+                EventKind.STATUS_LEFT, resource, live, "status update conflicts with another field manager"
+            )
 
     def _apply(self, resource: ApiResource, live: LiveObject, fields: StatusFields) -> ApiResponse:
         identity = live.identity
@@ -289,44 +296,50 @@ class StatusWriter:
         body: dict[str, Any] = {
             "apiVersion": identity.api_version,
             "kind": resource.kind,
-            # By its version alone, since a UID is not looked at here: another object that took the name
-            # meanwhile must not be told what is said of this one.
+            # The status endpoint ignores the UID. The resource version prevents a write to a new object that
+            # has the same name.
             "metadata": {
                 "namespace": identity.namespace,
                 "name": identity.name,
                 "resourceVersion": identity.resource_version,
             },
         }
-        if fields:  # an empty status is refused, and one that is left out takes ours back
+        if fields:  # the server rejects an empty status; omitting it removes our fields
             body["status"] = join_status(fields)
         query = {"fieldManager": FIELD_MANAGER, "fieldValidation": "Strict"}
         return self._api.request("PATCH", path, query, body, _APPLY_CONTENT_TYPE)
 
     def _scope(self, resource: ApiResource, live: LiveObject) -> Scope:
-        own = Scope(resource, live.identity.namespace)
-        return own if own in self._view.states() else Scope(resource, ALL_NAMESPACES)
+        namespaced = Scope(resource, live.identity.namespace)
+        return namespaced if namespaced in self._cache.states() else Scope(resource, ALL_NAMESPACES)
 
     def _report_skipped(self, resource: ApiResource, live: LiveObject, patch: StatusPatch) -> None:
-        if self._left.get(live.identity.uid, {}) == patch.skipped:
+        if self._skipped.get(live.identity.uid, {}) == patch.skipped:
             return
-        self._left[live.identity.uid] = patch.skipped
+        self._skipped[live.identity.uid] = patch.skipped
         if patch.skipped:
             others = ", ".join(f"`{other}`" for other in sorted(set(patch.skipped.values())))
             paths = ", ".join(f"`{'/'.join(path)}`" for path in sorted(patch.skipped))
-            self._emit(EventKind.STATUS_LEFT, resource, live, f"{paths} of the status belong to {others}")
+            self._emit(
+                EventKind.STATUS_LEFT, resource, live, f"skipped status fields {paths}: owned by {others}"
+            )
 
     def _forget(self, alive: set[str]) -> None:
-        for known in (self._written, self._left):
-            for uid in known.keys() - alive:
-                del known[uid]
+        for by_uid in (self._written, self._skipped):
+            for uid in by_uid.keys() - alive:
+                del by_uid[uid]
 
     def _emit(self, kind: EventKind, resource: ApiResource, live: LiveObject, message: str) -> None:
         identity = live.identity
-        self._tell(ControllerEvent(kind, message, str(resource), identity.namespace, identity.name))
+        self._on_event(ControllerEvent(kind, message, str(resource), identity.namespace, identity.name))
 
 
 def _compare_with_commit(resource: ApiResource, live: LiveObject, committed: CommitStatus) -> str:
-    """`same` where the live spec is the committed one, `gone` where we said something of what is no more."""
+    """Classify a live object.
+
+    Return "same" if its spec matches the commit, "gone" if it was removed from Git but still has status
+    fields that this controller wrote, and "" if it should be left alone.
+    """
     if live.identity.deleting:
         return ""
     digest = committed.spec_digests.get((resource.kind, live.identity.namespace, live.identity.name))
@@ -336,7 +349,7 @@ def _compare_with_commit(resource: ApiResource, live: LiveObject, committed: Com
 
 
 def _is_version_conflict(response: ApiResponse) -> bool:
-    """Whether the object changed since it was seen; it will be seen anew, and then said anew."""
+    """Check whether a write failed because the object changed, and not because of field ownership."""
     details = response.value.get("details")
     causes = details.get("causes") if isinstance(details, dict) else None
     return response.status == _CONFLICT and not (
@@ -350,4 +363,4 @@ def _patch_content(patch: StatusPatch) -> Any:
 
 
 def _rejection_message(response: ApiResponse) -> str:
-    return f"the API server answered a status with status {response.status}"
+    return f"status update failed with HTTP {response.status}"
