@@ -1,16 +1,6 @@
-"""One fact about an agent, and what of it may be shown.
+"""Reduce locks, compiled agents and the RenderConfig to flat lists of comparable facts.
 
-The facts that a pair's lock tells by itself: no tool lists and no model names are among them.
-
-The facts of a compiled pair that its lock has only as digests: models, servers, tools, settings.
-
-Which row of the table a parameter belongs to, by the path of its field.
-
-The facts of a PlatformAgent and its plugins; no literal of theirs is ever shown.
-
-The facts of a root's RenderConfig; most are told again by the pairs that they reach.
-
-The facts of a root's target: what all its ActorTemplates have in common, told once and part by part.
+Facts that come from a lock are extracted separately, so that they are available when compilation fails.
 """
 
 from __future__ import annotations
@@ -55,24 +45,22 @@ if TYPE_CHECKING:
 
 
 REDACTED: Final = "(not shown)"
-"""What stands for a value that may be a credential."""
 
 _BOOLEANS: Final = ("true", "false")
 _MAX_DEPTH: Final = 32
-_TOO_DEEP: Final = "(nested too deeply to be told)"
+_TOO_DEEP: Final = "(nested too deeply to display)"
 _PLAIN_KEY: Final = re.compile(r"[^.\[\]\"\\]+")
 _NEEDS_QUOTES: Final = re.compile(
     r"[-+]?(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|[-+]?inf|nan|null|true|false|\{\}|\[\]|\(nested.*|\".*",
     re.IGNORECASE | re.DOTALL,
 )
-"""Texts that read as a value of another type, and those that are written as such texts are."""
+"""Matches strings that could be mistaken for another type or for a quoted string."""
 
 _ADK_VARIANTS: Final = (Variant.PYTHON, Variant.KAGENT)
-_ADK_LABEL: Final = "python, or kagent"
-"""The runtime that v1alpha2 and v1alpha3 call differently, so that only another one is a change."""
+_ADK_LABEL: Final = "python/kagent"
+"""The runtime named `python` in v1alpha2 is `kagent` in v1alpha3. Switching names is not a change."""
 
 _ROOT_LABEL = "the root"
-"""What the root of a tree is called where its binding path would be empty."""
 
 _MODEL_FIELDS_WITH_TOPIC: Final = frozenset(
     {"provider", "model", "tls.disableVerify", "apiKeySecret", "apiKeySecretKey"}
@@ -80,12 +68,11 @@ _MODEL_FIELDS_WITH_TOPIC: Final = frozenset(
 _SERVER_FIELDS_WITH_TOPIC: Final = frozenset(
     {"url", "protocol", "headersFrom", "timeout", "sseReadTimeout", "tls", "terminateOnClose"}
 )
-"""Fields of MCP servers that have facts of their own."""
 
 _URL_FIELDS: Final = frozenset({"baseUrl", "azureEndpoint", "host", "endpoint", "authUrl"})
 
 LIMIT_PARAMETERS: Final = frozenset({"maxTokens", "maxCompletionTokens", "maxOutputTokens", "n", "timeout"})
-"""Numbers of a model of which more is more."""
+"""Model parameters for which a higher value allows more usage."""
 
 TUNING_PARAMETERS: Final = frozenset(
     {
@@ -93,10 +80,10 @@ TUNING_PARAMETERS: Final = frozenset(
         *("frequencyPenalty", "presencePenalty"),
     }
 )
-"""What changes answers and neither reach nor amount."""
+"""Model parameters that affect responses but not access or limits."""
 
 _PROVIDER_FIELD: Final = re.compile(r"(?!defaultHeaders\.)\w+\.(\w+)")
-"""A field of a provider's block; the names of headers are anyone's to choose."""
+"""Matches `<provider>.<field>`. Headers are excluded because a header could be named like a parameter."""
 
 _AGENT_LIMIT_FIELD: Final = re.compile(
     r"harness\.tuning\.(?:(?:default|platform|cluster)\.(?:apiMaxRetries|maxTurns)|maxInProgress)"
@@ -115,17 +102,20 @@ FIXED_FIELD_GROUPS: Final[Mapping[str, str]] = {
     "volumes": "volumes",
     "wakeupProbe": "readiness",
 }
-"""What a fixed field of an ActorTemplate is about, by its last name: each generation has its own."""
+"""Groups a target's fixed fields by purpose, so that equivalent fields of two targets are compared."""
 
 
 @dataclass(frozen=True, slots=True)
 class Fact:
-    """What one side says of one thing.
+    """One comparable property of an agent.
 
-    `place` is a binding path, or the name of a plugin; `name` tells facts of one topic and place apart.
-    `value` is shown, `seal` is only compared: a digest of what must not be shown. `inside` names what the
-    fact goes away with, such as a server or a boundary; the place itself unless told. `detail` is shown with
-    it, and not compared.
+    Attributes:
+        path: The binding path of the agent, or the name of the plugin.
+        name: Distinguishes facts that have the same topic and path.
+        value: Compared and displayed.
+        fingerprint: Compared but never displayed. Detects changes to redacted values.
+        parent: The server, boundary, skill or plugin that the fact belongs to, if any.
+        detail: Displayed but not compared.
     """
 
     topic: Topic
@@ -138,35 +128,35 @@ class Fact:
 
     @property
     def key(self) -> tuple[str, str, str]:
-        """What makes two facts of two sides one thing: identity alone, never likeness."""
+        """The identity used to match this fact with its counterpart on the other side."""
         return self.topic.name, self.path, self.name
 
     @property
     def scope(self) -> str:
-        """What the fact goes away with."""
+        """The parent of this fact, or its agent if it has no parent."""
         return self.parent or f"agent {self.path}"
 
 
 def _hash_text(text: str) -> str:
-    """What stands for a text in a comparison."""
     return hashlib.sha256(text.encode(errors="surrogatepass")).hexdigest()
 
 
 def literal_fact(topic: Topic, path: str, name: str, value: str, parent: str = "") -> Fact:
-    """The fact of a literal, which is shown unless its name or its value says that it may be a credential."""
+    """Create a fact whose value is redacted if its name or value suggests a credential."""
     shown = REDACTED if value not in _BOOLEANS and may_be_credential(name, value) else value
     return Fact(topic, path, name, shown, _hash_text(value), parent)
 
 
 def redacted_fact(topic: Topic, path: str, name: str, value: str, parent: str = "") -> Fact:
-    """The fact of a literal that is never shown."""
+    """Create a fact whose value is always redacted."""
     return Fact(topic, path, name, REDACTED, _hash_text(value), parent)
 
 
 def flatten(value: Any, path: str = "", depth: int = _MAX_DEPTH) -> Iterator[tuple[str, str]]:
-    """Every scalar of nested data as text, by its path; what is empty or too deep is one leaf.
+    """Yield the path and text of every scalar in nested data.
 
-    No two data give the same: a key with a dot is quoted, and so is a text that reads as something else.
+    An empty or too deeply nested collection counts as one scalar. Ambiguous keys and strings are quoted, so
+    that different data always produces different results.
     """
     if isinstance(value, Mapping) and value and depth:
         for name in sorted(value):
@@ -179,7 +169,7 @@ def flatten(value: Any, path: str = "", depth: int = _MAX_DEPTH) -> Iterator[tup
 
 
 def _hash_nested(value: Any) -> str:
-    """What stands for nested data of any depth."""
+    """Hash nested data without recursion."""
     hasher, pending = hashlib.sha256(), [value]
     while pending:
         item = pending.pop()
@@ -211,7 +201,7 @@ def _format_scalar(value: Any) -> str:
 
 
 def lock_facts(lock: Lock) -> Iterator[Fact]:
-    """Every fact of a lock."""
+    """Yield the facts in a pair's lock. A lock has no tool lists or model names."""
     yield Fact(topics.TARGET, "", "", lock.target)
     variant = lock.harness.variant
     yield Fact(topics.VARIANT, "", "", _ADK_LABEL if variant in _ADK_VARIANTS else variant)
@@ -285,20 +275,17 @@ def _egress_facts(egress: LockedEgress) -> Iterator[Fact]:
     parent = _boundary_scope(egress.boundary)
     for origin in egress.origins:
         yield Fact(topics.HOST, egress.boundary, origin, parent=parent)
-    enforcement, hosts = (
-        (EGRESS_ENFORCED if egress.rules is not None else "recorded only"),
-        ", ".join(egress.origins),
-    )
+    enforcement = EGRESS_ENFORCED if egress.rules is not None else "not enforced"
+    hosts = ", ".join(egress.origins)
     yield Fact(topics.EGRESS, egress.boundary, "", enforcement, parent=parent, detail=hosts)
 
 
 def _boundary_scope(path: str) -> str:
-    """What facts of a runtime boundary go away with."""
     return f"boundary {path}"
 
 
 def pair_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
-    """Every fact of a compiled pair that its lock does not tell."""
+    """Yield the facts about a compiled pair that its lock records only as digests."""
     harness, target = compiled.harness, get_target(compiled.target)
     yield Fact(topics.SUBSTRATE, "", "worker pool", effective_worker_pool(harness, policy))
     yield Fact(topics.SUBSTRATE, "", "snapshot location", effective_snapshot_location(harness, policy))
@@ -315,7 +302,7 @@ def pair_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
 
 
 def _env_facts(boundary: CompiledBoundary, builtin_names: frozenset[str]) -> Iterator[Fact]:
-    """Literals that a manifest brings; what every runtime is `given` is told by other facts."""
+    """Yield literal environment variables, except built-in ones, which other facts cover."""
     path = boundary.bundle.path
     for variable in boundary.env:
         if isinstance(variable.value, str) and variable.name not in RESERVED_NAMES | builtin_names:
@@ -386,12 +373,12 @@ def _header_fact(path: str, name: str, value: str | SecretKeyRef | ConfigMapKeyR
 
 
 def _url_fact(topic: Topic, path: str, name: str, url: str, parent: str = "") -> Fact:
-    """The fact of an address: its query may hold a credential, and is compared only."""
+    """Create a fact for a URL. The query may contain a credential, so it is compared but not shown."""
     return Fact(topic, path, name, redact_url(url) if url else "", url, parent)
 
 
 def model_topic(path: str) -> Topic:
-    """The topic of a field of a ModelConfig; what has no rule is a setting, which widens."""
+    """Return the topic for a ModelConfig field."""
     match = _PROVIDER_FIELD.fullmatch(path)
     name = match[1] if match else ""
     if name in LIMIT_PARAMETERS:
@@ -400,12 +387,12 @@ def model_topic(path: str) -> Topic:
 
 
 def agent_topic(path: str) -> Topic:
-    """The topic of a field of a PlatformAgent, likewise."""
+    """Return the topic for a PlatformAgent field."""
     return topics.LIMIT if _AGENT_LIMIT_FIELD.fullmatch(path) else topics.SETTING
 
 
 def agent_lock_facts(lock: AgentLock) -> Iterator[Fact]:
-    """Every fact that a PlatformAgent's lock tells by itself."""
+    """Yield the facts in a PlatformAgent's lock."""
     yield Fact(topics.VERSION, "", "operator", lock.upstream)
     yield Fact(topics.VERSION, "", "PlatformAgent", lock.agent.api_version)
     volumes = lock.image_volumes
@@ -432,7 +419,7 @@ def _locked_plugin_facts(plugin: LockedPlugin) -> Iterator[Fact]:
 
 
 def agent_facts(compiled: CompiledAgent) -> Iterator[Fact]:
-    """Every fact of a compiled PlatformAgent that its lock has only as a digest."""
+    """Yield the facts about a compiled PlatformAgent that its lock records only as digests."""
     yield from _platform_agent_spec_facts(compiled.agent)
     for plugin in compiled.selected:
         yield from _plugin_env_facts(plugin)
@@ -446,7 +433,7 @@ def agent_facts(compiled: CompiledAgent) -> Iterator[Fact]:
 
 
 def _platform_agent_spec_facts(agent: PlatformAgent) -> Iterator[Fact]:
-    """The agent's own fields; a literal of its environment has its name in another field."""
+    """Yield the spec's fields. Environment entries are redacted because any of them could be a secret."""
     for field, value in flatten(agent.spec):
         is_variable = field.startswith("deployment.env[")
         yield (redacted_fact if is_variable else literal_fact)(agent_topic(field), "", field, value)
@@ -477,25 +464,24 @@ def _plugin_metadata_facts(plugin: AgentPlugin) -> Iterator[Fact]:
 
 
 def _plugin_scope(plugin: str) -> str:
-    """What facts of a plugin go away with."""
     return f"plugin {plugin}"
 
 
 def config_facts(config: RenderConfig) -> Iterator[Fact]:
-    """Every fact of a configuration."""
+    """Yield the facts in a RenderConfig."""
     yield Fact(topics.OUTPUT, "", "output", config.output)
     yield Fact(topics.LIMIT, "", "retention.revisions", str(config.retention.revisions))
     yield Fact(topics.PROTECTION, "", "retention.protect", "true" if config.retention.protect else "false")
     spec = config.document.value.get("spec")
     for field, value in flatten(spec if isinstance(spec, dict) else {}):
-        if field == "target":  # one of a few names, which is no credential however it looks
+        if field == "target":  # target names can resemble credentials but are safe to show
             yield Fact(topics.CONFIGURATION, "", field, value)
         elif field != "output" and not field.startswith("retention."):
             yield literal_fact(topics.CONFIGURATION, "", field, value)
 
 
 def target_facts(policy: Policy) -> Iterator[Fact]:
-    """What the target writes into every ActorTemplate, and who acts on it."""
+    """Yield the properties that the target gives every ActorTemplate. These are reported once per root."""
     target = get_target(policy.target)
     for name, value in _describe_target(target):
         yield _target_fact(name, value)
@@ -512,7 +498,6 @@ def target_facts(policy: Policy) -> Iterator[Fact]:
 
 
 def _target_fact(name: str, value: str) -> Fact:
-    """One part; a target that comes or goes with its root is no change of one."""
     return Fact(topics.SHAPE, "", name, value, parent="target")
 
 
@@ -521,17 +506,15 @@ def _describe_target(target: Target) -> Iterable[tuple[str, str]]:
     return (
         (
             "manifests",
-            "objects, which GitOps tools apply"
-            if target.IS_RESOURCE
-            else "of Substrate's own API, carried by ConfigMaps",
+            "Kubernetes objects" if target.IS_RESOURCE else "Substrate API objects in ConfigMaps",
         ),
-        ("credentials", "put in by the egress gateway" if gateway else "in the environment"),
-        ("hosts", "no others can be reached" if gateway else "recorded, and not enforced"),
+        ("credentials", "injected by the egress gateway" if gateway else "in the environment"),
+        ("hosts", "restricted to the listed hosts" if gateway else "listed but not enforced"),
     )
 
 
 def _format_builtin_env(target: Target, policy: Policy) -> str:
-    """What every runtime is given besides; the controller's address has a row of its own."""
+    """Describe the variables that the target adds. The controller URL is reported as a separate fact."""
     names: defaultdict[str, list[str]] = defaultdict(list)
     for variable in target.variables(policy):
         value = "the controller" if variable.value == policy.controller_url else str(variable.value)

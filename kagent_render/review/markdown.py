@@ -1,8 +1,6 @@
-"""A review as a comment on a pull request: the verdict, a table, then details, within a number of characters.
+"""Format a review as a pull request comment in GitHub Flavored Markdown.
 
-What does not fit is left out, the least important first, and the last line says how much that is.
-
-Text of strangers in GitHub Flavored Markdown: nothing in it is markup, a mention, a link or a fence.
+Text from manifests is untrusted. It always appears as code, so it cannot add markup, links or mentions.
 """
 
 from __future__ import annotations
@@ -16,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 from kagent_render.review.changes import ChangeKind
 from kagent_render.review.model import BASE, HEAD, SubjectType, format_verdict
 from kagent_render.review.text import (
+    EFFECT_ORDER,
     SIGNS,
     display_name,
     display_values,
@@ -39,24 +38,23 @@ _DETAILS_END: Final = "\n</details>\n"
 _MAX_PATCH_LINES: Final = 200
 _MAX_MESSAGES: Final = 5
 _FOOTER_CHARS: Final = 300
-"""Characters that are kept for the line that says what was left out."""
+"""Space reserved for the line that lists omitted content."""
 
-_ROW, _CAVEAT, _CHANGE, _PATCH = "row", "doubt", "change", "text"
+_ROW, _CAVEAT, _CHANGE, _PATCH = "row", "caveat", "change", "patch"
 _EFFECTS: Final = {
     Effect.WIDENS: "\N{WARNING SIGN}\N{VARIATION SELECTOR-16} **widens**",
     Effect.NARROWS: "narrows",
     Effect.NEUTRAL: "neutral",
 }
-_WEIGHT: Final = {Effect.WIDENS: 0, Effect.NARROWS: 1, Effect.NEUTRAL: 2}
 
 _BACKTICKS = re.compile(r"`+")
-_PLURALS: Final = {_ROW: "rows of the table", _CAVEAT: "doubts", _CHANGE: "changes", _PATCH: "texts"}
+_PLURALS: Final = {_ROW: "table rows", _CAVEAT: "caveats", _CHANGE: "changes", _PATCH: "text diffs"}
 _STAGES: Final = {_ROW: 0, _CAVEAT: 1, _CHANGE: 2, _PATCH: 3}
 
 
 @dataclass(frozen=True, slots=True)
 class _Block:
-    """Something that is kept or left out as a whole; of a lower `rank` it is kept before the others."""
+    """A part of the comment that is included or omitted as a whole. Lower ranks are included first."""
 
     kind: str
     subject: int
@@ -65,7 +63,7 @@ class _Block:
 
 
 def format_markdown(review: Review, limit: int) -> str:
-    """The comment, of at most `limit` characters; the verdict is always there."""
+    """Return a comment of at most `limit` characters, omitting the least important details if necessary."""
     head = f"{_format_verdict(review)}\n"
     if not review.subjects:
         return head
@@ -97,7 +95,7 @@ def _format_verdict(review: Review) -> str:
 
 
 def _select_blocks(blocks: Sequence[_Block], review: Review, budget: int) -> list[_Block]:
-    """The pieces that fit, by their rank, in the order in which they stand."""
+    """Choose the most important blocks that fit in `budget`, and return them in document order."""
     chosen: set[int] = set()
     opened: set[int] = set()
     for position in sorted(range(len(blocks)), key=lambda at: (blocks[at].rank, at)):
@@ -120,33 +118,33 @@ def _format_omissions(counts: Mapping[str, int], blocks: Sequence[_Block], limit
     parts = [
         f"{counts[kind]:,} of {totals[kind]:,} {name}" for kind, name in _PLURALS.items() if counts[kind]
     ]
-    return f"**Left out to stay within {limit:,} characters: {', '.join(parts)}**\n"
+    return f"**Omitted to stay within {limit:,} characters: {', '.join(parts)}**\n"
 
 
 def _build_blocks(review: Review) -> Iterator[_Block]:
     sides = {BASE: str(review.base), HEAD: str(review.head)}
     for index, subject in enumerate(review.subjects):
-        weight = _WEIGHT[subject.effect]
+        weight = EFFECT_ORDER[subject.effect]
         yield _Block(_ROW, index, _format_row(subject), (_STAGES[_ROW], weight))
         for caveat in subject.caveats:
             yield _Block(_CAVEAT, index, _format_caveat(caveat, sides), (_STAGES[_CAVEAT], weight))
         for change in subject.changes:
-            rank = _WEIGHT[change.effect]
+            rank = EFFECT_ORDER[change.effect]
             yield _Block(_CHANGE, index, _format_change(change), (_STAGES[_CHANGE], rank))
         for change in subject.changes:
             for patch in change.patches:
-                rank = _WEIGHT[change.effect]
+                rank = EFFECT_ORDER[change.effect]
                 yield _Block(_PATCH, index, _format_patch(change, patch), (_STAGES[_PATCH], rank))
 
 
 def _format_row(subject: Subject) -> str:
-    sign = {ChangeKind.ADDED: "new: ", ChangeKind.REMOVED: "gone: "}.get(
+    sign = {ChangeKind.ADDED: "new: ", ChangeKind.REMOVED: "removed: "}.get(
         subject.kind or ChangeKind.CHANGED, ""
     )
     unsure = ", uncertain" if subject.is_uncertain else ""
-    what = f"{summarize_changes(subject)}{unsure}"
+    summary = f"{summarize_changes(subject)}{unsure}"
     name = code_span(_subject_title(subject))
-    return f"| {sign}{escape_cell(name)} | {escape_cell(what)} | {_EFFECTS[subject.effect]} |\n"
+    return f"| {sign}{escape_cell(name)} | {escape_cell(summary)} | {_EFFECTS[subject.effect]} |\n"
 
 
 def _subject_title(subject: Subject) -> str:
@@ -171,40 +169,38 @@ def _format_change(change: Change) -> str:
     before, after = display_values(change)
     location = f" at {code_span(change.path)}" if change.path else ""
     name = f" {code_span(display_name(change))}" if change.name else ""
-    told = ""
+    values = ""
     if not change.patches and (before or after):
         old, new = (code_span(value) if value else "*(none)*" for value in (before, after))
-        told = (
+        values = (
             f": {old} {format_arrow(before, after)} {new}"
             if change.kind is ChangeKind.CHANGED
             else f": {code_span(before or after or '')}"
         )
     notes = [code_span(change.detail)] if change.detail else []
     notes += [change.note] if change.note else []
-    notes += ["in the committed lock alone"] if change.lock_only else []
+    notes += ["only in the committed lock"] if change.lock_only else []
     note = f" ({'; '.join(notes)})" if notes else ""
-    return f"- {_EFFECTS[change.effect]} `{SIGNS[change.kind]}` {change.topic.title}{name}{location}{told}{note}\n"
+    label = f"{_EFFECTS[change.effect]} `{SIGNS[change.kind]}` {change.topic.title}"
+    return f"- {label}{name}{location}{values}{note}\n"
 
 
 def _format_patch(change: Change, patch: Patch) -> str:
-    of = " ".join(code_span(part) for part in (change.path, display_name(change)) if part)
+    owner = " ".join(code_span(part) for part in (change.path, display_name(change)) if part)
     title = f" {code_span(patch_title(patch))}" if patch_title(patch) else ""
-    head = " ".join(part for part in (f"{change.topic.title}{title}", f"of {of}" if of else "") if part)
+    head = " ".join(part for part in (f"{change.topic.title}{title}", f"of {owner}" if owner else "") if part)
     lines, more = patch_lines(patch, _MAX_PATCH_LINES)
-    cut = f"\n{more:,} more lines are left out\n" if more else ""
-    return f"\n{head}\n\n{code_block(lines, 'diff')}\n{cut}" if lines else f"\n{head}\n"
+    omitted = f"\n{more:,} more lines omitted\n" if more else ""
+    return f"\n{head}\n\n{code_block(lines, 'diff')}\n{omitted}" if lines else f"\n{head}\n"
 
 
 def utf16_length(text: str) -> int:
-    """Characters as GitHub counts them, and those beyond the basic plane twice, as JavaScript does.
-
-    Every way of counting stays below that, four bytes a character included.
-    """
+    """Count UTF-16 code units, which is never less than the length that GitHub measures."""
     return len(text.encode("utf-16-le", errors="replace")) // 2
 
 
 def code_span(text: str) -> str:
-    """A code span: Markdown, HTML, mentions and references mean nothing in it."""
+    """Wrap untrusted text in a code span that it cannot break out of."""
     line = one_line(text)
     if not line.strip():
         return "*(empty)*"
@@ -214,17 +210,17 @@ def code_span(text: str) -> str:
 
 
 def escape_cell(text: str) -> str:
-    """Markdown in a cell of a table: nothing escapes a bar for every reader, a backslash before it least."""
+    """Replace pipes with a look-alike, because Markdown parsers disagree about escaping them in tables."""
     return text.replace("|", "│")
 
 
 def html_code(text: str) -> str:
-    """A piece of code where GitHub reads HTML."""
+    """Wrap untrusted text in an HTML `code` element."""
     return f"<code>{html.escape(one_line(text))}</code>"
 
 
 def code_block(lines: Iterable[str], language: str) -> str:
-    """A fenced block, its fence longer than any run of backticks in it."""
+    """Return a code block whose fence is longer than any run of backticks in its content."""
     shown = [*lines]
     fence = "`" * max(3, 1 + max(map(_longest_backtick_run, shown), default=0))
     return "\n".join([f"{fence}{language}", *shown, fence])

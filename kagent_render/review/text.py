@@ -1,7 +1,4 @@
-"""How a review says things, the same in text, Markdown and HTML; whatever is printed fits on one line.
-
-A review on a terminal.
-"""
+"""Terminal output for a review, and the display helpers that the Markdown and HTML formats share."""
 
 from __future__ import annotations
 
@@ -28,31 +25,29 @@ SIGNS: Final[Mapping[ChangeKind | None, str]] = {
     ChangeKind.CHANGED: "~",
     None: " ",
 }
-"""What marks each kind of change."""
 
 _RTL_CLASSES: Final = frozenset({"R", "AL", "AN"})
 _LTR_MARK: Final = "\N{LEFT-TO-RIGHT MARK}"
 _WRAP_CHARS: Final = 1_000
-"""Characters of a line of a patch; a longer one is told in several."""
 
 
 _MAX_SUMMARY_TOPICS: Final = 5
 EFFECT_ORDER: Final = {Effect.WIDENS: 0, Effect.NARROWS: 1, Effect.NEUTRAL: 2}
 
-_RENDER_HINT: Final = "run `kagent-render render` first, so that what is compared is what will run"
+_RENDER_HINT: Final = "the output is out of date; run `kagent-render render` first"
 _MAX_MESSAGES: Final = 5
 _MAX_PATCH_LINES: Final = 200
 _EFFECT_WIDTH: Final = len(Effect.NARROWS.value)
 
 
 def one_line(text: str, max_chars: int = MAX_VALUE_CHARS) -> str:
-    """A text on one line, without control characters, and cut where it is long."""
+    """Make untrusted text safe to display: join its lines, escape control characters and truncate it."""
     line = _escape_ci_commands(printable(" ".join(text.split("\n")).replace("\t", "    ")))
     return line if len(line) <= max_chars else f"{line[: max_chars - 1]}…"
 
 
 def _escape_ci_commands(line: str) -> str:
-    """A line that no runner of jobs takes for a command: what it prints may stand in a log."""
+    """Prevent a CI runner from interpreting the line as a workflow command."""
     body = line.lstrip()
     if body.startswith("::"):
         line = f"{line[: len(line) - len(body)]}\\{body}"
@@ -60,27 +55,26 @@ def _escape_ci_commands(line: str) -> str:
 
 
 def patch_lines(patch: Patch, max_lines: int) -> tuple[list[str], int]:
-    """The lines of a patch that are shown, and how many more there are; none of them is cut."""
+    """Return up to `max_lines` escaped lines and the number omitted. Long lines are wrapped."""
     lines = [piece for line in patch.lines for piece in _wrap_line(line)]
     return [_escape_patch_line(line) for line in lines[:max_lines]], max(len(lines) - max_lines, 0)
 
 
 def _wrap_line(line: str) -> Iterator[str]:
-    """A line with its sign, in pieces; each but the first begins with an ellipsis."""
+    """Split a long diff line. Each continuation repeats the sign and starts with an ellipsis."""
     sign, text = line[:1], line[1:]
     for start in range(0, len(text) or 1, _WRAP_CHARS):
         yield f"{sign}{'…' if start else ''}{text[start : start + _WRAP_CHARS]}"
 
 
 def _escape_patch_line(text: str) -> str:
-    """One line of a patch, its tabs and control characters written out."""
     return text[:1] + one_line(text[1:], 5 * _WRAP_CHARS)
 
 
 def display_values(change: Change) -> tuple[str | None, str | None]:
-    """Value before and after, each cut to one line; None where there is nothing to show.
+    """Return the old and new value for display, with None for an empty value.
 
-    Digests and commits are shortened, unless two would then look the same.
+    Hashes are abbreviated unless that would make the two values look identical.
     """
     before, after = (one_line(value) if value else None for value in (change.before, change.after))
     old, new = (abbreviate_hashes(value) if value else None for value in (before, after))
@@ -88,20 +82,20 @@ def display_values(change: Change) -> tuple[str | None, str | None]:
 
 
 def format_arrow(*values: str | None) -> str:
-    """What leads from a value to the next: between letters that run leftward, it would lead back."""
+    """Return an arrow that still points from old to new when the values contain right-to-left text."""
     has_rtl = any(bidirectional(letter) in _RTL_CLASSES for value in values for letter in value or "")
     return f"{_LTR_MARK}→{_LTR_MARK}" if has_rtl else "→"
 
 
 def display_name(change: Change) -> str:
-    """What a change is of, its digests shortened."""
+    """Return the escaped name of a change, with hashes abbreviated."""
     return abbreviate_hashes(one_line(change.name))
 
 
 def summarize_changes(subject: Subject) -> str:
-    """The topics of a subject's changes, counted, those of the worst effect first."""
+    """List the topics that changed, most important first, such as `tool ×2, prompt`."""
     if subject.kind is ChangeKind.ADDED:
-        return f"new {subject.type}" if subject.type is not SubjectType.ROOT else "new root"
+        return f"new {subject.type}"
     if subject.kind is ChangeKind.REMOVED:
         return "removed"
     ordered = sorted(
@@ -110,27 +104,27 @@ def summarize_changes(subject: Subject) -> str:
     counts = Counter(change.topic.title for change in ordered)
     shown = [f"{title} ×{number}" if number > 1 else title for title, number in counts.items()]
     more = f", and {len(shown) - _MAX_SUMMARY_TOPICS} more" if len(shown) > _MAX_SUMMARY_TOPICS else ""
-    return ", ".join(shown[:_MAX_SUMMARY_TOPICS]) + more if shown else "nothing in the manifests"
+    return ", ".join(shown[:_MAX_SUMMARY_TOPICS]) + more if shown else "no manifest changes"
 
 
 def describe_caveat(caveat: Caveat, sides: Mapping[str, str]) -> str:
-    """A doubt as a sentence; `sides` says how each side is called."""
+    """Format a caveat. `sides` maps `BASE` and `HEAD` to their display names."""
     return f"in {sides[caveat.side]}, {caveat.text}"
 
 
 def patch_title(patch: Patch) -> str:
-    """The head of a file's patch."""
+    """Return the heading for a patch, or "" if it needs none."""
     parts = (f"{patch.path} {patch.kind}" if patch.path else "", patch.note)
     return "; ".join(part for part in parts if part)
 
 
 def count_effects(subject: Subject) -> Mapping[Effect, int]:
-    """How many changes have each effect."""
+    """Count a subject's changes by effect."""
     return {effect: sum(change.effect is effect for change in subject.changes) for effect in Effect}
 
 
 def format_text(review: Review, style: Style) -> Iterator[str]:
-    """Every line of it: the verdict, then each subject with its tree and its changes."""
+    """Yield the lines of terminal output: the verdict, then each subject's tree and changes."""
     base, head = (style.bold(one_line(str(side))) for side in (review.base, review.head))
     yield f"{base} {style.dim('→')} {head}"
     paint = style.bad if review.widens else style.good
@@ -166,7 +160,6 @@ def _format_caveat(caveat: Caveat, sides: Mapping[str, str], style: Style) -> It
 
 
 def _format_tree(nodes: Sequence[DiffNode], style: Style) -> Iterator[str]:
-    """The tree with a mark before each line, notes one below the other."""
     lines = [(node, f"{_tree_prefix(nodes, index)}{one_line(node.name)}") for index, node in enumerate(nodes)]
     width = max((len(line) for _, line in lines), default=0)
     for node, line in lines:
@@ -176,7 +169,7 @@ def _format_tree(nodes: Sequence[DiffNode], style: Style) -> Iterator[str]:
 
 
 def _tree_prefix(nodes: Sequence[DiffNode], index: int) -> str:
-    """The lines that lead to a branch: one for each level that goes on below it."""
+    """Return the box-drawing characters that precede a node's name."""
     depth = nodes[index].depth
     continues = []
     for level in range(1, depth + 1):
@@ -208,7 +201,7 @@ def _format_values(change: Change, style: Style) -> str:
         text = ""
     notes = [one_line(change.detail)] if change.detail else []
     notes += [change.note] if change.note else []
-    notes += ["in the committed lock alone"] if change.lock_only else []
+    notes += ["only in the committed lock"] if change.lock_only else []
     return " ".join(part for part in (text, style.dim(f"({'; '.join(notes)})") if notes else "") if part)
 
 
@@ -220,7 +213,7 @@ def _format_patch(patch: Patch, style: Style) -> Iterator[str]:
     for line in lines:
         yield f"      {_color_diff_line(line, style)}"
     if more:
-        yield f"      {style.dim(f'{more} more lines are left out; `-o json` has them')}"
+        yield f"      {style.dim(f'{more} more lines omitted; use `-o json` to see them')}"
 
 
 def _color_diff_line(line: str, style: Style) -> str:

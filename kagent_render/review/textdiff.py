@@ -1,13 +1,14 @@
-"""The difference of two texts, line by line, in time that no text can make long.
+"""Unified diffs with bounded run time and redacted credentials.
 
-Lines by which two long texts are held against each other.
+`difflib` is quadratic, so long texts are first split at lines that are unique in both. A segment that would
+exceed the comparison budget is reported as replaced.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from difflib import SequenceMatcher
 from typing import Final
 
@@ -15,19 +16,17 @@ from kagent_render.api.credentials import looks_like_credential
 
 _CONTEXT_LINES: Final = 3
 _BASE_COMPARISON_BUDGET: Final = 1_000_000
-"""Lines of one side times lines of the other that are compared, in texts that are not very long."""
+"""The minimum budget. Comparing a segment costs its old line count times its new line count."""
 _COMPARISON_BUDGET_PER_LINE: Final = 100
-"""The same for each line of longer ones; beyond it, all are replaced."""
 _AUTOJUNK_LINES: Final = 200
-"""Lines from which on `SequenceMatcher` takes no notice of those that are there often."""
+"""From this length, `SequenceMatcher` ignores frequent lines."""
 
 Opcode = tuple[str, int, int, int, int]
 
 Anchor = tuple[int, int]
-"""One line's place in either text."""
+"""The indexes of a line in the old and new text."""
 
 REDACTED_LINE: Final = "(this line looks like a credential and is not shown)"
-"""What stands for a line of a text that has the shape of a credential."""
 
 
 _KEY_BEGINS: Final = "-----BEGIN"
@@ -35,27 +34,19 @@ _KEY_ENDS: Final = "-----END"
 _KEY: Final = "PRIVATE KEY"
 
 
-def unified_diff(
-    before: str,
-    after: str,
-    hide: Callable[[list[str], list[str]], tuple[list[str], list[str]]] = lambda old, new: (old, new),
-) -> tuple[str, ...]:
-    """Hunks as `diff -u` writes them, without a head; lines that look like credentials are masked.
+def unified_diff(before: str, after: str) -> tuple[str, ...]:
+    """Return hunks in `diff -u` format, without file headers and with credentials redacted.
 
-    `hide` gives what is shown of the lines of both sides.
-
-    Where one text alone ends in a line feed it has an empty last line, so that no end of line gets lost.
+    If only one text ends with a newline, the difference appears as an empty last line.
     """
     old, new = before.split("\n") if before else [], after.split("\n") if after else []
     if before.endswith("\n") and after.endswith("\n"):
         del old[-1], new[-1]
-    shown_old, shown_new = hide(old, new)
-    return tuple(_format_hunks(old, new, redact_lines(shown_old), redact_lines(shown_new)))
+    return tuple(_format_hunks(old, new))
 
 
-def _format_hunks(
-    old: list[str], new: list[str], shown_old: list[str], shown_new: list[str]
-) -> Iterator[str]:
+def _format_hunks(old: list[str], new: list[str]) -> Iterator[str]:
+    shown_old, shown_new = redact_lines(old), redact_lines(new)
     for group in _group_opcodes(_compute_opcodes(old, new)):
         (_, old_start, _, new_start, _), (_, _, old_end, _, new_end) = group[0], group[-1]
         yield f"@@ -{_format_range(old_start, old_end)} +{_format_range(new_start, new_end)} @@"
@@ -68,7 +59,7 @@ def _format_hunks(
 
 
 def _compute_opcodes(old: Sequence[str], new: Sequence[str]) -> list[Opcode]:
-    """What is equal at both ends is found first: most edits leave little between."""
+    """Compute `difflib` opcodes, skipping the common prefix and suffix for speed."""
     head = _common_prefix_length(old, new)
     tail = _common_prefix_length(old[head:][::-1], new[head:][::-1])
     old_end, new_end = len(old) - tail, len(new) - tail
@@ -83,7 +74,6 @@ def _compute_opcodes(old: Sequence[str], new: Sequence[str]) -> list[Opcode]:
 
 
 def _diff_between_anchors(old: Sequence[str], new: Sequence[str]) -> Iterator[Opcode]:
-    """Texts that are not short are compared between the lines that are once in both."""
     budget = max(_BASE_COMPARISON_BUDGET, (len(old) + len(new)) * _COMPARISON_BUDGET_PER_LINE)
     shared = find_anchors(old, new) if len(new) >= _AUTOJUNK_LINES else []
     a = c = 0
@@ -100,7 +90,6 @@ def _diff_between_anchors(old: Sequence[str], new: Sequence[str]) -> Iterator[Op
 
 
 def _merge_equal_runs(opcodes: Iterable[Opcode]) -> list[Opcode]:
-    """Neighbours that are equal as one."""
     joined: list[Opcode] = []
     for opcode in opcodes:
         if joined and opcode[0] == "equal" == joined[-1][0]:
@@ -117,7 +106,7 @@ def _common_prefix_length(old: Sequence[str], new: Sequence[str]) -> int:
 
 
 def _group_opcodes(opcodes: list[Opcode]) -> Iterator[list[Opcode]]:
-    """Neighbouring changes with the lines around them."""
+    """Group nearby changes into hunks, with context lines."""
     group: list[Opcode] = []
     for index, (kind, a, b, c, d) in enumerate(opcodes):
         if kind != "equal":
@@ -136,14 +125,13 @@ def _group_opcodes(opcodes: list[Opcode]) -> Iterator[list[Opcode]]:
 
 
 def _format_range(start: int, end: int) -> str:
-    """A range of lines as `diff -u` counts them."""
     length = end - start
     begin = start + 1 if length else start
     return str(begin) if length == 1 else f"{begin},{length}"
 
 
 def find_anchors(old: Sequence[str], new: Sequence[str]) -> list[Anchor]:
-    """As many lines as patience sorting finds that are once in either text, and in the same order."""
+    """Return the longest common subsequence of the lines that occur exactly once in each text."""
     old_counts, new_counts = Counter(old), Counter(new)
     new_indexes = {line: index for index, line in enumerate(new) if new_counts[line] == 1}
     lowest: list[int] = []
@@ -168,10 +156,10 @@ def _backtrack(last: Anchor | None, previous: dict[Anchor, Anchor | None]) -> li
 
 
 def redact_lines(lines: Sequence[str]) -> list[str]:
-    """Lines of a text, those in the shape of a credential replaced; private keys over all their lines."""
-    shown, parent = [], False
+    """Replace lines that look like credentials, including every line of a PEM private key."""
+    shown, in_private_key = [], False
     for line in lines:
-        parent = parent or (_KEY_BEGINS in line and _KEY in line)
-        shown.append(REDACTED_LINE if parent or looks_like_credential("", line) else line)
-        parent = parent and _KEY_ENDS not in line
+        in_private_key = in_private_key or (_KEY_BEGINS in line and _KEY in line)
+        shown.append(REDACTED_LINE if in_private_key or looks_like_credential("", line) else line)
+        in_private_key = in_private_key and _KEY_ENDS not in line
     return shown

@@ -1,6 +1,6 @@
-"""What a change does to what an agent may do or reach.
+"""The rules that classify a change as widening, narrowing or neutral.
 
-The table of rules: what is compared, in the order of its weight, and what each change of it does.
+The table in docs/guides/review.md is generated from the topics in this module.
 """
 
 from __future__ import annotations
@@ -11,27 +11,18 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
+# Fact values that the classifiers below compare against.
 DEDICATED: Final = "Dedicated"
-"""How the isolation of an agent with a runtime of its own is written."""
-
 MOUNTED: Final = "mounted"
-"""How image volumes that the cluster mounts are written."""
-
-PLACEHOLDER_SUFFIX: Final = ", behind a placeholder"
-"""What is added to a credential that a runtime has no value of: the egress gateway puts it in."""
-
-EGRESS_ENFORCED: Final = "held to by a policy"
-"""How egress that something enforces is written."""
-
 READY: Final = "Ready"
-"""How the status of a plugin that works is written."""
-
 PROTECTED: Final = "true"
-"""How a retention that GitOps tools must not prune is written."""
+EGRESS_ENFORCED: Final = "enforced"
+PLACEHOLDER_SUFFIX: Final = ", injected by the gateway"
+"""Marks a credential for which the runtime gets only a placeholder."""
 
 
 class Effect(StrEnum):
-    """The three effects; what cannot be judged widens."""
+    """How a change affects an agent's access. An unknown effect counts as widening."""
 
     WIDENS = "widens"
     NARROWS = "narrows"
@@ -40,7 +31,7 @@ class Effect(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Classifier:
-    """One cell of the table of rules: in words, and as a function of the values before and after."""
+    """A function from the old and new value to an effect, with a description for the documentation."""
 
     text: str
     classify: Callable[[str, str], Effect]
@@ -51,24 +42,24 @@ def _always(effect: Effect) -> Classifier:
 
 
 def _on_transition_to(value: str, effect: Effect, text: str) -> Classifier:
-    """One effect when a value becomes `value`, the other when it was; two other values cannot be judged."""
+    """Classify a change to `value` as `effect`, a change from it as the opposite, and others as widening."""
     other = Effect.NARROWS if effect is Effect.WIDENS else Effect.WIDENS
 
-    def judge(before: str, after: str) -> Effect:
+    def classify(before: str, after: str) -> Effect:
         if after == value:
             return effect
         return other if before == value else Effect.WIDENS
 
-    return Classifier(text, judge)
+    return Classifier(text, classify)
 
 
 def _classify_credential(before: str, after: str) -> Effect:
-    """The same credential may leave the environment; any other change of one gives an agent another one."""
+    """Narrow only if the same credential moves from the environment to the egress gateway."""
     return Effect.NARROWS if after == f"{before}{PLACEHOLDER_SUFFIX}" else Effect.WIDENS
 
 
 def _classify_limit(before: str, after: str) -> Effect:
-    """Many programs take nought, and less, for no limit."""
+    """Narrow only if the new limit is lower and positive, because zero or less often means unlimited."""
     old, new = _parse_number(before), _parse_number(after)
     return Effect.NARROWS if old is not None and new is not None and 0 < new < old else Effect.WIDENS
 
@@ -82,26 +73,24 @@ WIDENS: Final = _always(Effect.WIDENS)
 NARROWS: Final = _always(Effect.NARROWS)
 NEUTRAL: Final = _always(Effect.NEUTRAL)
 
-LIMIT_CHANGE: Final = Classifier("widens, or narrows when lowered and above 0", _classify_limit)
+LIMIT_CHANGE: Final = Classifier("narrows if lowered to a positive value, otherwise widens", _classify_limit)
 CREDENTIAL_CHANGE: Final = Classifier(
-    "widens, or narrows when it leaves the environment", _classify_credential
+    "narrows if moved to the gateway, otherwise widens", _classify_credential
 )
 EGRESS_CHANGE: Final = _on_transition_to(
-    EGRESS_ENFORCED, Effect.NARROWS, "widens, or narrows when a policy holds to it"
+    EGRESS_ENFORCED, Effect.NARROWS, "narrows if now enforced, otherwise widens"
 )
 ISOLATION_CHANGE: Final = _on_transition_to(
-    DEDICATED, Effect.NARROWS, "widens, or narrows when it becomes Dedicated"
+    DEDICATED, Effect.NARROWS, "narrows if now Dedicated, otherwise widens"
 )
-MOUNT_CHANGE: Final = _on_transition_to(MOUNTED, Effect.WIDENS, "widens when mounted, or narrows")
-STATUS_CHANGE: Final = _on_transition_to(
-    READY, Effect.WIDENS, "widens, or narrows when it is Ready no longer"
-)
-PROTECTION_CHANGE: Final = _on_transition_to(PROTECTED, Effect.WIDENS, "widens when turned on, or narrows")
+MOUNT_CHANGE: Final = _on_transition_to(MOUNTED, Effect.WIDENS, "widens if enabled, otherwise narrows")
+STATUS_CHANGE: Final = _on_transition_to(READY, Effect.WIDENS, "narrows if no longer Ready, otherwise widens")
+PROTECTION_CHANGE: Final = _on_transition_to(PROTECTED, Effect.WIDENS, "widens if enabled, otherwise narrows")
 
 
 @dataclass(frozen=True, slots=True)
 class EffectRule:
-    """What it does when something is added, removed or changed."""
+    """The effects of adding, removing and changing a fact."""
 
     added: Classifier
     removed: Classifier
@@ -109,21 +98,24 @@ class EffectRule:
 
 
 GRANT: Final = EffectRule(WIDENS, NARROWS, WIDENS)
-"""The rule of what an agent has or has not."""
+"""For something that gives an agent access, such as a tool or a host."""
 
 ALWAYS_WIDENS: Final = EffectRule(WIDENS, WIDENS, WIDENS)
-"""The rule of what may as well restrain an agent as let it loose."""
+"""For settings that could either restrict or extend access."""
 
 ALWAYS_NEUTRAL: Final = EffectRule(NEUTRAL, NEUTRAL, NEUTRAL)
-"""The rule of what changes neither what an agent may do nor what it may reach."""
+"""For settings that do not affect access."""
 
 
 @dataclass(frozen=True, slots=True)
 class Topic:
-    """One row of the table; `name` is for programs, `title` for people, and `about` explains it.
+    """A category of facts, with the rule that classifies changes to them.
 
-    Where `is_text`, the difference of two values is told line by line, and always of the prompt. One that
-    `follows` tells nothing where what it goes away with came or went.
+    Attributes:
+        name: The identifier in JSON output.
+        title: The label in other output formats.
+        is_text: Show long values as a line diff.
+        implied_by_scope: Omit the change if the fact's whole scope was added or removed.
     """
 
     name: str
@@ -134,114 +126,105 @@ class Topic:
     implied_by_scope: bool = False
 
 
-AGENT: Final = Topic("agent", "sub-agent", "an agent that is bound", GRANT)
+AGENT: Final = Topic("agent", "sub-agent", "an agent bound as a tool", GRANT)
 ISOLATION: Final = Topic(
     "isolation",
     "isolation",
-    "whose runtime a bound agent shares",
+    "which runtime a sub-agent runs in",
     EffectRule(NEUTRAL, NEUTRAL, ISOLATION_CHANGE),
     implied_by_scope=True,
 )
-PLUGIN: Final = Topic("plugin", "plugin", "a plugin of a platform agent", GRANT)
-IMAGE: Final = Topic("image", "image", "the image of a runtime, the digest of a plugin's image", GRANT)
+PLUGIN: Final = Topic("plugin", "plugin", "an AgentPlugin", GRANT)
+IMAGE: Final = Topic("image", "image", "a runtime image or plugin image digest", GRANT)
 VARIANT: Final = Topic("variant", "variant", "the runtime variant of the Harness", GRANT)
 CREDENTIAL: Final = Topic(
     "credential",
     "credential",
-    "a variable that comes out of a Secret",
+    "a variable read from a Secret",
     EffectRule(WIDENS, NARROWS, CREDENTIAL_CHANGE),
 )
-BINDING: Final = Topic(
-    "binding", "credential binding", "a header of a host where the egress gateway puts a credential", GRANT
-)
+BINDING: Final = Topic("binding", "credential binding", "a header that the egress gateway injects", GRANT)
 HOST: Final = Topic("host", "host", "an origin that a runtime may reach", GRANT)
 EGRESS: Final = Topic(
     "egress",
     "egress",
-    "whether a runtime is held to its hosts",
+    "whether the host list is enforced",
     EffectRule(NEUTRAL, NEUTRAL, EGRESS_CHANGE),
     implied_by_scope=True,
 )
-ENDPOINT: Final = Topic("endpoint", "endpoint", "the address of a model", GRANT)
-SERVER: Final = Topic("server", "MCP server", "an MCP server: its address and transport", GRANT)
-TOOL: Final = Topic("tool", "tool", "a selected tool of an MCP server", GRANT)
-HEADER: Final = Topic("header", "header", "a request header to an MCP server", ALWAYS_WIDENS)
-TLS: Final = Topic("tls", "TLS unchecked", "certificates that nobody checks", GRANT)
-SKILL: Final = Topic("skill", "skill", "a skill by its content", GRANT)
+ENDPOINT: Final = Topic("endpoint", "endpoint", "a model's URL", GRANT)
+SERVER: Final = Topic("server", "MCP server", "an MCP server's URL and transport", GRANT)
+TOOL: Final = Topic("tool", "tool", "an enabled MCP tool", GRANT)
+HEADER: Final = Topic("header", "header", "a header sent to an MCP server", ALWAYS_WIDENS)
+TLS: Final = Topic("tls", "TLS unchecked", "disabled certificate verification", GRANT)
+SKILL: Final = Topic("skill", "skill", "a skill's content", GRANT)
 LIMIT: Final = Topic(
     "limit",
     "limit",
-    "a number of tokens, turns, seconds or revisions",
+    "a token, turn, time or revision limit",
     EffectRule(WIDENS, WIDENS, LIMIT_CHANGE),
 )
-VARIABLE: Final = Topic("variable", "variable", "a literal of the environment", ALWAYS_WIDENS)
-SETTING: Final = Topic("setting", "setting", "a setting without a row of its own", ALWAYS_WIDENS)
-PROFILE: Final = Topic("profile", "profile", "the profile that a plugin is for", ALWAYS_WIDENS)
-CONFIG_KEY: Final = Topic("configKey", "config key", "a key of a plugin's config", ALWAYS_WIDENS)
+VARIABLE: Final = Topic("variable", "variable", "a literal environment variable", ALWAYS_WIDENS)
+SETTING: Final = Topic("setting", "setting", "any setting with no specific rule", ALWAYS_WIDENS)
+PROFILE: Final = Topic("profile", "profile", "a plugin's target profile", ALWAYS_WIDENS)
+CONFIG_KEY: Final = Topic("configKey", "config key", "a plugin configuration value", ALWAYS_WIDENS)
 VOLUME: Final = Topic("volume", "mount path", "where a plugin's image is mounted", GRANT)
 IMAGE_VOLUMES: Final = Topic(
     "imageVolumes",
     "image volumes",
-    "whether the cluster mounts images of plugins",
+    "whether the cluster mounts plugin images",
     EffectRule(NEUTRAL, NEUTRAL, MOUNT_CHANGE),
 )
 STATUS: Final = Topic(
-    "status", "status", "phase and reason of a plugin's status", EffectRule(NEUTRAL, NEUTRAL, STATUS_CHANGE)
+    "status", "status", "a plugin's phase and reason", EffectRule(NEUTRAL, NEUTRAL, STATUS_CHANGE)
 )
 SUBSTRATE: Final = Topic("substrate", "substrate", "worker pool, snapshot location, pause image", GRANT)
-ADDRESS: Final = Topic("address", "address", "the controller, and the tools of Dedicated agents", GRANT)
-TARGET: Final = Topic("target", "target", "the target of RenderConfig", GRANT)
+ADDRESS: Final = Topic("address", "address", "the controller URL or tools URL", GRANT)
+TARGET: Final = Topic("target", "target", "the render target", GRANT)
 RECORD: Final = Topic("record", "record", "the capability record of the runtime", GRANT)
-OUTPUT: Final = Topic("output", "output", "the output folder of RenderConfig", ALWAYS_WIDENS)
+OUTPUT: Final = Topic("output", "output", "the output directory", ALWAYS_WIDENS)
 EARLIER: Final = Topic(
     "earlier", "earlier ActorTemplate", "a retained ActorTemplate that the base does not have", GRANT
 )
-OTHER: Final = Topic("other", "other", "an edit or a file that differs, and no row tells why", ALWAYS_WIDENS)
+OTHER: Final = Topic("other", "other", "a difference that no rule covers", ALWAYS_WIDENS)
 PROTECTION: Final = Topic(
     "protection",
     "protection",
-    "whether pruning spares earlier revisions",
+    "prune protection",
     EffectRule(WIDENS, NARROWS, PROTECTION_CHANGE),
 )
-PROMPT: Final = Topic(
-    "prompt", "prompt", "the system prompt as the model gets it", ALWAYS_NEUTRAL, is_text=True
-)
+PROMPT: Final = Topic("prompt", "prompt", "the expanded system prompt", ALWAYS_NEUTRAL, is_text=True)
 MODEL: Final = Topic("model", "model", "provider and name of the model", ALWAYS_NEUTRAL)
-TUNING: Final = Topic("tuning", "tuning", "sampling and effort of a model", ALWAYS_NEUTRAL)
+TUNING: Final = Topic("tuning", "tuning", "sampling and reasoning parameters", ALWAYS_NEUTRAL)
 DESCRIPTION: Final = Topic(
-    "description", "description", "of a template or a binding", ALWAYS_NEUTRAL, is_text=True
+    "description", "description", "a template or binding description", ALWAYS_NEUTRAL, is_text=True
 )
-SOURCE: Final = Topic("source", "source", "where a skill comes from, its content apart", ALWAYS_NEUTRAL)
-PACKAGE: Final = Topic("package", "package", "the plugin around skills, or in an image", ALWAYS_NEUTRAL)
-REFERENCE: Final = Topic(
-    "reference", "reference", "name and pull policy of an image, its digest apart", ALWAYS_NEUTRAL
-)
+SOURCE: Final = Topic("source", "source", "where a skill is downloaded from", ALWAYS_NEUTRAL)
+PACKAGE: Final = Topic("package", "package", "plugin package metadata", ALWAYS_NEUTRAL)
+REFERENCE: Final = Topic("reference", "reference", "an image's name and pull policy", ALWAYS_NEUTRAL)
 REQUIREMENT: Final = Topic(
     "requirement", "requirement", "a capability that agents need", ALWAYS_NEUTRAL, implied_by_scope=True
 )
-LABEL: Final = Topic("label", "label", "a label of a template", ALWAYS_NEUTRAL)
+LABEL: Final = Topic("label", "label", "an AgentTemplate label", ALWAYS_NEUTRAL)
 VERSION: Final = Topic(
     "version",
     "version",
-    "of a manifest, an adapter's format, the operator",
+    "an API, adapter or operator version",
     ALWAYS_NEUTRAL,
     implied_by_scope=True,
 )
-CONFIGURATION: Final = Topic(
-    "configuration", "configuration", "RenderConfig else: agents tell what it does to them", ALWAYS_NEUTRAL
-)
+CONFIGURATION: Final = Topic("configuration", "configuration", "other RenderConfig fields", ALWAYS_NEUTRAL)
 SHAPE: Final = Topic(
     "shape",
     "shape",
-    "of every ActorTemplate: where a target has what, and what is fixed",
+    "ActorTemplate fields set by the target",
     ALWAYS_NEUTRAL,
     implied_by_scope=True,
 )
-EDIT: Final = Topic("edit", "edit", "of a field that other rows tell, with no effect on any", ALWAYS_NEUTRAL)
-RETAINED: Final = Topic("retained", "retained", "an earlier revision that stays", ALWAYS_NEUTRAL)
+EDIT: Final = Topic("edit", "edit", "an edit with no effect, such as reordering", ALWAYS_NEUTRAL)
+RETAINED: Final = Topic("retained", "retained", "a retained revision", ALWAYS_NEUTRAL)
 
 TOPICS: Final = tuple(topic for topic in tuple(globals().values()) if isinstance(topic, Topic))
-"""Every row, the weightiest first."""
+"""All topics, most important first."""
 
 RANK: Final = {topic.name: rank for rank, topic in enumerate(TOPICS)}
-"""The place of each topic in the table."""
