@@ -1,4 +1,4 @@
-"""One authored repository gives the recorded output for each target: `make golden` records it again."""
+"""Compare each target's output with its golden directory. `make golden` updates them."""
 
 from __future__ import annotations
 
@@ -8,28 +8,36 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.golden.both_targets import AUTHORED, GOLDEN, author, differing, directory, pairs, record
+from tests.golden.both_targets import (
+    GOLDEN,
+    SOURCES,
+    copy_for_target,
+    describe_differences,
+    directory,
+    pairs,
+    record,
+)
 from tests.golden.test_golden import NEW, OLD
 from tests.running import run, tree
 from tests.support import find_program
 
 
 @pytest.mark.parametrize("target", [OLD, NEW])
-@pytest.mark.parametrize("name", AUTHORED)
+@pytest.mark.parametrize("name", SOURCES)
 def test_a_repository_renders_to_the_golden_directory_of_each_target(
     name: str, target: str, tmp_path: Path, request: pytest.FixtureRequest
 ) -> None:
-    root = author(name, tmp_path / name, target)
-    done = run("render", "--offline", cwd=root)
-    assert done.status == 0, done.err
+    root = copy_for_target(name, tmp_path / name, target)
+    result = run("render", "--offline", cwd=root)
+    assert result.status == 0, result.err
     output = tree(root / "rendered")
     if request.config.getoption("update_snapshots"):
         record(name, target, output)
-    assert not (found := "\n\n".join(differing(name, target, output))), found
+    assert not (found := "\n\n".join(describe_differences(name, target, output))), found
 
 
 @pytest.mark.parametrize("target", [OLD, NEW])
-@pytest.mark.parametrize("name", AUTHORED)
+@pytest.mark.parametrize("name", SOURCES)
 def test_kustomize_yields_the_actor_templates_or_a_config_map_for_each_pair(name: str, target: str) -> None:
     output = directory(name, target)
     command = [find_program("kubectl"), "kustomize", str(output)]
@@ -43,10 +51,10 @@ def test_kustomize_yields_the_actor_templates_or_a_config_map_for_each_pair(name
     assert sorted(found["revision.lock.yaml"] for found in data) == sorted(
         (output / pair / "revision.lock.yaml").read_text() for pair in pairs(output)
     )
-    carried = [name for found in data for name in found if name != "revision.lock.yaml"]
-    assert sorted(carried) == sorted(f"{name}.yaml" for name in files)
+    packaged = [name for found in data for name in found if name != "revision.lock.yaml"]
+    assert sorted(packaged) == sorted(f"{name}.yaml" for name in files)
 
 
 def test_every_golden_directory_belongs_to_a_repository() -> None:
-    known = {directory(name, target) for name in AUTHORED for target in (OLD, NEW)}
+    known = {directory(name, target) for name in SOURCES for target in (OLD, NEW)}
     assert set(GOLDEN.glob("*/*")) == known
