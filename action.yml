@@ -1,39 +1,39 @@
 name: kagent-render
-description: Checks that agents are rendered, and shows reviewers what a pull request changes about them
+description: Check that rendered agents are up to date, and show how a pull request changes them
 branding:
   icon: check-square
   color: blue
 inputs:
   path:
-    description: A folder; the root at or above it is looked at, else every root below it
+    description: Directory in which to look for project roots
     default: "."
   strict:
-    description: Whether warnings count as errors
+    description: Treat warnings as errors
     default: "false"
   diff:
-    description: Whether to show what a pull request changes, in the job's summary
+    description: Add a review of the agent changes to the job summary
     default: "true"
   base:
-    description: The revision to compare with; without it, the branch that the pull request is for
+    description: Revision to compare with. Defaults to the target branch of the pull request
     default: ""
   fail-on:
-    description: What a pull request must not do; `widening` is what `kagent-render diff --fail-on` knows
+    description: Set to `widening` to fail if an agent gains access
     default: ""
   comment:
-    description: Whether to keep one comment with the changes at the pull request, where the token may write it
+    description: Post the review as a pull request comment, if the token has permission
     default: "true"
   comment-author:
-    description: The login that the token writes as, by which the comment is found again
+    description: Login that the token belongs to. Used to find the comment from an earlier run
     default: github-actions[bot]
   token:
-    description: The token that the comment is written with
+    description: Token for posting the comment
     default: ${{ github.token }}
 outputs:
   sarif:
-    description: The path of a SARIF file for github/codeql-action/upload-sarif; empty where none could be written
+    description: Path of a report for github/codeql-action/upload-sarif. Empty if the check could not run
     value: ${{ steps.check.outputs.sarif }}
   changed:
-    description: Whether the pull request changes agents, `true` or `false`; empty where that was not looked at
+    description: Whether the pull request changes any agent (`true` or `false`). Empty if the review was skipped
     value: ${{ steps.review.outputs.changed }}
 runs:
   using: composite

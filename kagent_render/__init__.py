@@ -11,9 +11,10 @@ if TYPE_CHECKING:
     from kagent_render.errors import RenderError
     from kagent_render.pipeline.options import Options
     from kagent_render.project import CheckResult, Plan, Project
+    from kagent_render.review.model import Review
 
 __version__ = "0.1.0"
-__all__ = ["CheckResult", "Diagnostic", "Options", "Plan", "Project", "RenderError"]
+__all__ = ["CheckResult", "Diagnostic", "Options", "Plan", "Project", "RenderError", "Review"]
 
 _MODULES = {
     "CheckResult": "project",
@@ -22,6 +23,7 @@ _MODULES = {
     "Plan": "project",
     "Project": "project",
     "RenderError": "errors",
+    "Review": "review.model",
 }
 
 

@@ -6,6 +6,7 @@ import dataclasses
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.errors import RenderError
@@ -21,6 +22,9 @@ from kagent_render.pipeline.roots import (
     open_roots_at,
     translate_output_errors,
 )
+
+if TYPE_CHECKING:
+    from kagent_render.review.model import Review
 
 
 class Project:
@@ -118,6 +122,23 @@ class Project:
             return Plan(
                 plan_root(self._root, run_options, progress, keep_going=keep_going, allow_empty=allow_empty)
             )
+
+    def diff(
+        self, base: str = "HEAD", options: Options | None = None, *, progress: Progress = no_progress
+    ) -> Review:
+        """Compare this version of the project with an earlier one, including nested projects that changed.
+
+        Args:
+            base: The Git revision to compare with.
+            options: How to fetch and compile. Defaults to `Options()`.
+            progress: Called with a description of each step.
+
+        Raises:
+            RenderError: The project is not in a Git repository, or `base` does not exist.
+        """
+        from kagent_render.review.diff import diff_revisions  # imported here to keep `check` fast
+
+        return diff_revisions(base, self._source.revision, self._run_options(options), progress)
 
     def _run_options(self, options: Options | None) -> RunOptions:
         options = options or Options()

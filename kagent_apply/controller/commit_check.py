@@ -16,7 +16,6 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
-from kagent_apply.controller.backoff import Backoff
 from kagent_apply.controller.commit_status import (
     CommitStatus,
     CommittedHarness,
@@ -40,6 +39,7 @@ from kagent_render.git.remote import copy_commit
 from kagent_render.git.repository import RepositoryError
 from kagent_render.lock.io import read_lock
 from kagent_render.lock.model import Lock
+from kagent_render.net import Backoff
 from kagent_render.output.layout import FileRole, classify_path
 from kagent_render.pipeline.check import check_root
 from kagent_render.pipeline.options import RunOptions, no_progress
@@ -249,7 +249,7 @@ class RemoteCommitCheck:
         try:
             found = self._fetch_and_check(commit)
         except CommitUnreadableError as error:
-            self._failed = commit, time.monotonic() + self._backoff.next(), str(error)
+            self._failed = commit, time.monotonic() + self._backoff.next_delay(), str(error)
             raise
         self._backoff.reset()
         return found

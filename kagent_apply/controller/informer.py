@@ -9,7 +9,6 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
-from kagent_apply.controller.backoff import Backoff
 from kagent_apply.controller.client import (
     ACTOR_TEMPLATES,
     AGENT_TEMPLATES,
@@ -20,6 +19,7 @@ from kagent_apply.controller.client import (
 )
 from kagent_apply.controller.events import ControllerEvent, EventKind
 from kagent_apply.controller.objects import LiveObject, LivePool, LiveTemplate, as_mapping, parse_resource
+from kagent_render.net import Backoff
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -321,13 +321,13 @@ class Informer:
                 self._list()
             started = time.monotonic()
             self._watch()
-            return self._backoff.next() if time.monotonic() - started < _MIN_WATCH_SECONDS else 0.0
+            return self._backoff.next_delay() if time.monotonic() - started < _MIN_WATCH_SECONDS else 0.0
         except _AbsentError:
             self._position = _Position()
             return self._handle_absent()
         except _ExpiredError:
             self._position = _Position()
-            return self._backoff.next()
+            return self._backoff.next_delay()
         except KubernetesError as error:
             return self._handle_failure(str(error))
 
@@ -338,13 +338,13 @@ class Informer:
         self._cache.mark_stale(self._scope, problem)
         if before.problem != problem:
             self._emit(EventKind.WATCH_FAILED, problem)
-        return self._backoff.next()
+        return self._backoff.next_delay()
 
     def _handle_absent(self) -> float:
         if self._cache.state(self._scope.resource, self._scope.namespace).sync is not SyncState.ABSENT:
             self._emit(EventKind.ABSENT, f"the cluster does not serve `{self._scope.resource}`")
         self._cache.set_state(self._scope, ScopeState(SyncState.ABSENT))
-        return self._absent_backoff.next()  # retry quickly at first: a starting API server has no CRDs yet
+        return self._absent_backoff.next_delay()  # a starting API server has no CRDs yet
 
     def _list(self) -> None:
         for version in self._scope.resource.versions:

@@ -1,14 +1,9 @@
-"""`kagent-render commit`: renders a revision onto a branch of its own, without touching the work tree.
-
-Prints what `commit` did: data on stdout, all else on stderr.
-"""
+"""The `commit` command."""
 
 from __future__ import annotations
 
-import dataclasses
 import json
 import sys
-from dataclasses import replace
 
 import click
 
@@ -24,29 +19,29 @@ from kagent_render.cli.report import (
     subjects_to_json,
 )
 from kagent_render.console import ExitCode
-from kagent_render.gitops.branch import CommitRequest, CommitResult, _BranchPublisher, _open_source
-from kagent_render.gitops.errors import translate_git_errors
+from kagent_render.diagnostics.wording import plural
+from kagent_render.gitops.branch import CommitRequest, CommitResult, commit_output
 from kagent_render.pipeline.results import exit_code_for
 
 
 @click.command()
 @shared_options(guard_network=False, hidden=SOURCE_FLAGS - {"--rev"})
 @update_images_option
-@click.option("--branch", required=True, metavar="B", help="The branch that holds the output.")
+@click.option("--branch", required=True, metavar="NAME", help="Branch to commit to. Created if missing.")
 @click.option(
     "--push",
     "remote",
     is_flag=False,
     flag_value="",
     metavar="[REMOTE]",
-    help="Push the branch, to the remote that Git is configured to push it to, else to `origin`.",
+    help="Push the branch. Defaults to its configured push remote, or `origin`.",
 )
-@click.option("-m", "--message", help="The commit's message; the trailer with the source is added.")
-@click.option("--keep-going", is_flag=True, help="Commit the pairs that prepared although others failed.")
-@click.option("--forward", is_flag=True, help="Do nothing where the branch has the output of a later commit.")
-@click.option("--dry-run", is_flag=True, help="Say what would be committed, and commit nothing.")
+@click.option("-m", "--message", help="Commit message. A trailer with the source commit is appended.")
+@click.option("--keep-going", is_flag=True, help="Commit the valid pairs even if others fail.")
+@click.option("--forward", is_flag=True, help="Do nothing if the branch was rendered from a newer commit.")
+@click.option("--dry-run", is_flag=True, help="Show what would change without committing.")
 def command(
-    settings: CliOptions,
+    options: CliOptions,
     branch: str,
     remote: str | None,
     message: str | None,
@@ -54,36 +49,37 @@ def command(
     forward: bool,
     dry_run: bool,
 ) -> None:
-    """Render a revision (`--rev`, else HEAD) and commit the output to the branch B, which is made if missing.
+    """Render a commit and store the output on a separate branch.
 
-    Neither the work tree nor the index nor HEAD is touched. Where no file of the output changed there is no
-    commit. With `--push`, B moves here once the remote took it. `--locked` exits 1 where there is something
-    to commit, and commits nothing.
+    This renders HEAD, or the revision given by `--rev`, and does not touch the working tree or the index. It
+    commits only if the output changed. With `--locked`, it exits with 1 instead of committing.
     """
-    if settings.staged or settings.stdin is not None:
-        raise click.UsageError("`commit` renders a commit: `--staged` and `-f` are not for it")
-    if settings.offline and remote is not None:
-        raise click.UsageError("`--push` needs the network, which `--offline` forbids")
+    if options.staged or options.stdin is not None:
+        raise click.UsageError("`commit` does not accept `--staged` or `-f`")
+    if options.offline and remote is not None:
+        raise click.UsageError("`--push` cannot be used with `--offline`")
     if message is not None and "\0" in message:
-        raise click.UsageError("a message cannot hold a NUL character")
-    from kagent_render.gitops.branch import CommitRequest
+        raise click.UsageError("the commit message must not contain a NUL character")
+    request = CommitRequest(branch, remote, message, keep_going, forward, dry_run or options.locked)
+    with show_progress(options) as progress:
+        result = commit_output(request, options, progress)
+    _print_result(result, options)
+    code = exit_code_for(diagnostic for report in result.update.reports for diagnostic in report.diagnostics)
+    if code is ExitCode.CLEAN and options.locked and result.update.changes:
+        code = ExitCode.FINDINGS
+    sys.exit(code)
 
-    revision = settings.revision if settings.revision is not None else "HEAD"
-    request = CommitRequest(branch, remote, message, keep_going, forward, dry_run or settings.locked)
-    sys.exit(commit(dataclasses.replace(settings, revision=revision), request))
 
-
-def _print_result(result: CommitResult, settings: CliOptions) -> None:
-    """One JSON object, or what was found and a last line for each root."""
-    if settings.format == "json":
+def _print_result(result: CommitResult, options: CliOptions) -> None:
+    if options.format == "json":
         _print_json(result)
         return
     reports = result.update.reports
     for report in reports:
-        print_diagnostics(report, settings)
+        print_diagnostics(report, options)
         if not result.update.blocked:
-            print_pairs(report, settings)
-            print_agents(report, settings)
+            print_pairs(report, options)
+            print_agents(report, options)
         pairs = sum(pair.revision is not None for pair in report.pairs)
         agents = sum(agent.revision is not None for agent in report.agents)
         text = (
@@ -91,7 +87,7 @@ def _print_result(result: CommitResult, settings: CliOptions) -> None:
             if result.update.blocked
             else f"{format_subject_counts(pairs, agents)} prepared"
         )
-        print_summary(text, report, settings, named=len(reports) > 1, stopped=result.update.blocked)
+        print_summary(text, report, options, named=len(reports) > 1, stopped=result.update.blocked)
     if not result.update.blocked:
         click.echo(f"  {_describe_result(result)}", err=True)
 
@@ -111,34 +107,16 @@ def _print_json(result: CommitResult) -> None:
 
 
 def _describe_result(result: CommitResult) -> str:
-    """What became of the branch, in words."""
     count = len(result.update.changes)
-    files = f"{count} file{'s' if count != 1 else ''}"
-    source = result.source[:12]
+    branch, files, source = f"`{result.branch}`", plural(count, "file"), result.source[:12]
     if result.superseded:
-        return f"`{result.branch}` has the output of a commit after {source}: it stays"
+        return f"{branch} was not updated: it was rendered from a commit newer than {source}"
     if result.dry_run:
-        return f"{files} of `{result.branch}` would change" if count else f"`{result.branch}` is current"
+        return f"{files} on {branch} would change" if count else f"{branch} is up to date"
     if result.new is None:
-        return f"`{result.branch}` was not made: there is nothing to commit"
-    to = f", pushed to {result.pushed}" if result.pushed else ""
+        return f"{branch} was not created: there is nothing to commit"
+    pushed = f", pushed to {result.pushed}" if result.pushed else ""
     if not count:
-        return f"`{result.branch}` is current at {result.new[:12]}{to}"
-    made = "made with" if result.old is None else "changed in"
-    return f"`{result.branch}` is at {result.new[:12]}, {made} {files} from {source}{to}"
-
-
-def commit(settings: CliOptions, request: CommitRequest) -> ExitCode:
-    """Render a revision onto a branch; the status is what the program exits with."""
-    with (
-        show_progress(settings) as progress,
-        translate_git_errors(),
-    ):
-        source = _open_source(settings)
-        settings = replace(settings, revision=source.commit)
-        result = _BranchPublisher(settings, request, source, progress).run()
-    _print_result(result, settings)
-    found = exit_code_for(diagnostic for report in result.update.reports for diagnostic in report.diagnostics)
-    if found is ExitCode.CLEAN and settings.locked and result.update.changes:
-        return ExitCode.FINDINGS
-    return found
+        return f"{branch} is up to date at {result.new[:12]}{pushed}"
+    verb = "added" if result.old is None else "changed"
+    return f"{branch} is at {result.new[:12]}: rendered {source}, {verb} {files}{pushed}"

@@ -1,8 +1,4 @@
-"""`kagent-render krm`: a KRM function, ResourceList in and ResourceList out.
-
-Whatever is wrong is a result in the answer, which is always a whole ResourceList; stderr has the same for
-people.
-"""
+"""The `krm` command. It always prints a complete ResourceList, even after an error."""
 
 from __future__ import annotations
 
@@ -21,42 +17,31 @@ if TYPE_CHECKING:
 
 
 _MAX_INPUT_BYTES: Final = 32 * 1024 * 1024
-"""Bytes of stdin that are read; the YAML reader takes no more either."""
+"""Matches the YAML reader's size limit."""
 
 
 @click.command()
-@click.option("--strict", is_flag=True, help="Treat every warning as an error.")
-@click.option("--cache/--no-cache", "cached", default=True, help="Remember what was prepared before.")
-def command(strict: bool, cached: bool) -> None:
-    """Prepare the items of the ResourceList on stdin and print it with what is to be applied.
+@click.option("--strict", is_flag=True, help="Treat warnings as errors.")
+@click.option("--cache/--no-cache", "use_cache", default=True, help="Use the local cache.")
+def command(strict: bool, use_cache: bool) -> None:
+    """Run as a KRM function: read a ResourceList from stdin and add the rendered objects.
 
-    `functionConfig` is a RenderConfig, or a KagentRender that names a committed root, whose locks must be
-    those of the items. Opens no socket. Where anything is wrong, the items stay as they are, and it exits 1.
+    If `functionConfig` is a KagentRender, the result must match the committed locks. If it is a RenderConfig,
+    no locks are checked. The network is never used. After an error, the items are returned unchanged and the
+    exit code is 1.
     """
-    from kagent_render.gitops.resource_list import (
-        ResourceList,
-        ResourceListError,
-        error_result,
-        read_resource_list,
-    )
-
-    with handle_sigterm() as ending, network_guard(enabled=True):
-        # A closed stdin is None, as what starts a program without one has it.
+    with handle_sigterm() as termination, network_guard(enabled=True):
+        # sys.stdin is None if the process was started without one.
         data = sys.stdin.buffer.read(_MAX_INPUT_BYTES + 1) if sys.stdin is not None else b""
-        try:
-            resource_list = read_resource_list(data)
-            response, results = run_function(resource_list, strict=strict, cached=cached)
-        except ResourceListError as error:
-            results = [error_result(str(error))]
-            response = ResourceList().dump((), results)
+        response, results = run_function(data, strict=strict, use_cache=use_cache)
         _print_results(results)
-        ending.write_output(response)
+        termination.write_output(response)
     failed = any(result["severity"] == "error" for result in results)
     sys.exit(ExitCode.FINDINGS if failed else ExitCode.CLEAN)
 
 
 def _print_results(results: list[Result]) -> None:
-    """Warnings and errors on stderr, one a line: some orchestrators show nothing else."""
+    """Repeat warnings and errors on stderr, because kustomize does not display results."""
     for result in results:
         if result["severity"] == "info":
             continue

@@ -1,4 +1,4 @@
-"""`kagent-render merge`: a Git merge driver for the output, and what goes with it."""
+"""The `merge` command: the Git merge driver, its installer and its hook."""
 
 from __future__ import annotations
 
@@ -10,11 +10,15 @@ import click
 from kagent_render.cli.options import CliOptions
 from kagent_render.cli.render import run_render
 from kagent_render.console import ExitCode
+from kagent_render.diagnostics.text import printable
+from kagent_render.diagnostics.wording import plural
 from kagent_render.git.command import GitRunner
-from kagent_render.gitops.errors import translate_git_errors
+from kagent_render.gitops.branch import translate_git_errors
+from kagent_render.gitops.merge import merge_file
 from kagent_render.gitops.merge_setup import (
     find_output_directories,
     find_work_tree,
+    install_driver,
     is_tracked,
     list_unstaged,
     stage_files,
@@ -22,45 +26,49 @@ from kagent_render.gitops.merge_setup import (
 
 _ARGS_WITHOUT_LABELS = 4
 _ARGS_WITH_LABELS = 7
+_FINISH_HINT = "resolve any conflicts in the manifests, then run `kagent-render merge --finish`"
 
 
 @click.command()
 @click.argument("files", nargs=-1, metavar="[%O %A %B %P [%S %X %Y]]")
-@click.option("--install", is_flag=True, help="Set the driver up in this clone, and nowhere else.")
-@click.option("--finish", is_flag=True, help="Render what a merge gives, and stage it.")
-@click.option("--hook", is_flag=True, help="The same, and exit 1 where anything was staged.")
+@click.option("--install", is_flag=True, help="Install the merge driver and its hook in this clone.")
+@click.option("--finish", is_flag=True, help="Render the merged manifests and stage the output.")
+@click.option("--hook", is_flag=True, help="Like --finish, but exit with 1 if anything was staged.")
 def command(files: tuple[str, ...], install: bool, finish: bool, hook: bool) -> None:
-    """Merge one file of the output by rendering it from the merged manifests; Git calls this.
+    """Resolve merge conflicts in rendered files.
 
-    %A is written; exit 0 says that it is merged, 1 that it needs you. `--install` lets Git call it: it
-    writes this clone's configuration, attributes and, where there is none, its `pre-merge-commit` hook.
-    `--finish` renders every root of the work tree and stages the output: run it once the manifests of a
-    merge that stopped are resolved. `--hook` is what the hook runs.
+    Run `merge --install` once per clone. Git then calls this command as a merge driver, which renders each
+    conflicting file from the merged manifests. If a merge or rebase stops, resolve the source manifests and
+    run `merge --finish`.
     """
     if sum((bool(files), install, finish, hook)) != 1:
-        raise click.UsageError("give `--install`, `--finish`, `--hook`, or what Git gives a merge driver")
+        raise click.UsageError(
+            "pass exactly one of `--install`, `--finish`, `--hook` or the driver arguments"
+        )
     if install:
-        from kagent_render.gitops.merge_setup import install_driver
-
-        install_driver()
+        for message in install_driver():
+            click.echo(message, err=True)
         sys.exit(ExitCode.CLEAN)
     if finish or hook:
-        sys.exit(finish_merge(hook=hook))
+        sys.exit(_finish_merge(hook=hook))
     if len(files) not in (_ARGS_WITHOUT_LABELS, _ARGS_WITH_LABELS):
-        raise click.UsageError("a merge driver is given `%O %A %B %P`, and perhaps `%S %X %Y`")
-    from kagent_render.gitops.merge import merge_file
-
+        raise click.UsageError("the merge driver expects `%O %A %B %P`, optionally followed by `%S %X %Y`")
     base, ours, theirs = (Path(name) for name in files[:3])
-    # A Git that does not know `%Y` leaves it as it is.
+    # Git versions before 2.44 do not expand `%Y`.
     label = files[6] if len(files) == _ARGS_WITH_LABELS and files[6] != "%Y" else ""
-    sys.exit(merge_file(base, ours, theirs, files[3], label))
+    result = merge_file(base, ours, theirs, files[3], label)
+    if result.message:
+        click.echo(f"kagent-render: {printable(result.message)}", err=True)
+    if not result.resolved:
+        click.echo(f"  hint: {_FINISH_HINT}", err=True)
+        sys.exit(ExitCode.FINDINGS)
 
 
-def finish_merge(*, hook: bool = False) -> ExitCode:
-    """Render every root whose output is committed and stage what that wrote; 1 where a root cannot be.
+def _finish_merge(*, hook: bool = False) -> ExitCode:
+    """Render every root whose output is tracked, and stage the result.
 
-    As Git's `pre-merge-commit` hook it stops the merge where it staged anything: Git made the tree of the
-    merge before, and would commit that.
+    In hook mode, fail if anything was staged. Git builds the merge tree before it runs the hook, so letting
+    the merge continue would leave the staged files out of the commit.
     """
     repository = find_work_tree()
     git = GitRunner(repository)
@@ -73,9 +81,9 @@ def finish_merge(*, hook: bool = False) -> ExitCode:
     with translate_git_errors():
         stage_files(git, paths)
     if paths:
-        click.echo(f"staged {len(paths)} file{'s' if len(paths) != 1 else ''} of the output", err=True)
+        click.echo(f"staged {plural(len(paths), 'output file')}", err=True)
     if paths and hook:
-        click.echo("  hint: the merge is done but for the commit: `git commit --no-edit`", err=True)
+        click.echo("  hint: run `git commit --no-edit` to complete the merge", err=True)
         return ExitCode.FINDINGS
     return ExitCode.CLEAN
 

@@ -1,25 +1,32 @@
-"""The output branch in this repository: its name, its tip, and how it moves.
+"""Commit rendered output to a separate branch and push it, retrying after concurrent updates.
 
-The output branch at a remote: where it is there, and how it gets a commit.
-
-The message of a commit on an output branch.
-
-Carries `commit` through: render on the tip, write the commit, move the branch; again after a lost race.
+Trees are written in process for speed. Commits, ref updates and pushes use the `git` program, so that the
+user's signing keys, hooks and credential helpers apply.
 """
 
 from __future__ import annotations
 
-import random
 import re
 import time
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from kagent_render.diagnostics.text import printable
+from kagent_render.errors import RenderError
+from kagent_render.fs import OutputError
 from kagent_render.git.command import GitCommandError, GitRunner, strip_url_credentials
-from kagent_render.git.repository import find_work_tree_root, open_repository, resolve_commit
+from kagent_render.git.repository import RepositoryError, find_work_tree_root, open_repository, resolve_commit
 from kagent_render.git.writer import write_tree
-from kagent_render.gitops.branch_output import BranchUpdate, SourceCommit, open_tip, plan_branch_update
+from kagent_render.gitops.branch_output import (
+    BranchTip,
+    BranchUpdate,
+    SourceCommit,
+    open_tip,
+    plan_branch_update,
+)
+from kagent_render.net import Backoff
 from kagent_render.pipeline.roots import open_roots
 from kagent_render.source.readers import GitRevision
 
@@ -32,14 +39,14 @@ if TYPE_CHECKING:
 _HEADS: Final = "refs/heads/"
 _OBJECT_ID: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 _REF_LOCKED: Final = re.compile(rb"\.lock'|but expected")
-# What servers say when two pushes meet: the tip that was expected is gone, or is locked for the moment.
+# Push rejections that indicate a concurrent update.
 _PUSH_RACE: Final = re.compile(
     rb"\((?:stale info|fetch first|non-fast-forward|failed to update ref|cannot lock ref[^)]*"
     rb"|incorrect old value provided|reference already exists|failed to lock)\)"
 )
 _PUSH_REJECTION: Final = re.compile(rb"^!\t[^\t\n]*\t(.*)$", re.MULTILINE)
 _PROTECTED_BRANCH_HINT: Final = (
-    "the branch here is where it was: let who pushes pass the rules of the branch, or push to another one"
+    "the local branch is unchanged; check the branch protection rules, or push to another branch"
 )
 
 SOURCE_TRAILER: Final = "Kagent-Render-Source"
@@ -49,24 +56,83 @@ _MAX_MESSAGE_ENTRIES: Final = 50
 _TRAILERS: Final = re.compile(r"(?:[A-Za-z0-9-]+: .*(?:\n[ \t].*)*\n?)+")
 
 _MAX_ATTEMPTS: Final = 12
-"""How often a branch that others move is tried."""
-
-_INITIAL_DELAY_SECONDS: Final = 0.1
-"""Seconds of the first pause after a lost race, which grow with each."""
-
-_MAX_DELAY_SECONDS: Final = 3.0
 
 
-class BranchError(Exception):
-    """A branch that must not be written, or cannot be; `hint` says what to do."""
+@dataclass(frozen=True, slots=True)
+class CommitRequest:
+    """The options of the `commit` command.
 
-    def __init__(self, message: str, hint: str | None = None) -> None:
-        super().__init__(message)
-        self.hint = hint
+    Attributes:
+        remote: The remote to push to, "" for the configured remote, or None to skip pushing.
+        keep_going: Commit the valid pairs even if others fail.
+        forward: Do nothing if the branch was rendered from a descendant of the source commit.
+    """
+
+    branch: str
+    remote: str | None
+    message: str | None
+    keep_going: bool
+    forward: bool
+    dry_run: bool
 
 
-class ConcurrentUpdateError(Exception):
-    """The branch is no longer where it was when its output was rendered; `said` is what Git says of it."""
+@dataclass(frozen=True, slots=True)
+class CommitResult:
+    """The outcome of `commit_output`.
+
+    Attributes:
+        source: The commit that was rendered.
+        old: The previous tip of the branch, or None if it did not exist.
+        new: The current tip of the branch, or None if it still does not exist.
+        pushed: The remote that was updated, if any.
+        superseded: Nothing was done, because the branch was rendered from a newer commit.
+    """
+
+    branch: str
+    source: str
+    old: str | None
+    new: str | None
+    update: BranchUpdate
+    pushed: str | None = None
+    dry_run: bool = False
+    superseded: bool = False
+
+
+def commit_output(request: CommitRequest, options: RunOptions, progress: Progress) -> CommitResult:
+    """Render `options.revision`, or HEAD, and commit the output to the requested branch.
+
+    Raises:
+        RenderError: The branch cannot be used for output, or Git failed.
+    """
+    with translate_git_errors():
+        source = _open_source(options)
+        return _BranchPublisher(replace(options, revision=source.commit), request, source, progress).run()
+
+
+@contextmanager
+def translate_git_errors() -> Iterator[None]:
+    """Convert Git, repository and branch errors into a RenderError that is safe to print.
+
+    Git's output gets a prefix, so that a remote cannot imitate our messages or inject CI commands.
+    """
+    try:
+        yield
+    except GitCommandError as error:
+        git_output = "".join(f"\n  git: {line}" for line in error.lines)
+        raise RenderError(printable(error.message) + git_output, error.hint) from None
+    except (BranchError, OutputError) as error:
+        hint = printable(error.hint) if error.hint is not None else None
+        raise RenderError(printable(str(error)), hint) from None
+    except RepositoryError as error:
+        raise RenderError(printable(str(error))) from None
+
+
+class BranchError(RenderError):
+    """The requested branch or remote cannot be used."""
+
+
+class ConcurrentUpdateError(RenderError):
+    """Another process updated the branch after its tip was read."""
 
     def __init__(self, branch: str, stderr: bytes = b"") -> None:
         super().__init__(branch)
@@ -75,35 +141,36 @@ class ConcurrentUpdateError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class LocalBranch:
-    """A branch by its name; raises GitFailure whenever Git fails."""
+    """A branch in the local repository. Methods raise GitCommandError if Git fails."""
 
     git: GitRunner
     name: str
 
     @property
     def reference(self) -> str:
-        """The full name."""
+        """The full ref name, such as `refs/heads/deploy`."""
         return _HEADS + self.name
 
     def check_name(self) -> None:
-        """Raise BranchRefusedError at a name that no branch can have."""
+        """Raise BranchError unless the name is a valid short branch name."""
         short = self.name
         valid = short and not short.startswith("-") and short != "HEAD" and short.isprintable()
         if not valid or self.git.run("check-ref-format", self.reference, accept=None).status:
-            raise BranchError(f"`{short}` cannot be the name of a branch", "choose another name")
+            raise BranchError(f"`{short}` is not a valid branch name", "choose another name")
         if short.startswith("refs/"):
             bare = short.removeprefix(_HEADS)
-            raise BranchError(f"`{short}` is a full name", f"write `--branch {bare}`")
+            raise BranchError(f"`{short}` is a full ref name", f"use `--branch {bare}`")
 
     def tip(self) -> str | None:
-        """The commit at the branch; None where there is no such branch.
+        """Return the branch's commit ID, or None if the branch does not exist.
 
-        Raises BranchRefusedError where it is another name for a branch, or leads to no commit.
+        Raises:
+            BranchError: The ref is symbolic or does not point to a commit.
         """
         if not self.git.run("symbolic-ref", "--quiet", self.reference, accept=None).status:
             raise BranchError(
-                f"`{self.name}` is a symbolic reference: it would move another branch",
-                "name that branch, or choose another name",
+                f"`{self.name}` is a symbolic reference",
+                "use the branch that it points to, or choose another name",
             )
         result = self.git.run("rev-parse", "--verify", "--quiet", self.reference, accept=None)
         if result.status or not _OBJECT_ID.fullmatch(result.text):
@@ -112,7 +179,7 @@ class LocalBranch:
         if kind.status:
             raise BranchError(
                 f"the tip of `{self.name}` is not in this repository",
-                f"fetch it: `git fetch origin {self.name}`",
+                f"run `git fetch origin {self.name}`",
             )
         if kind.text != "commit":
             raise BranchError(
@@ -121,11 +188,11 @@ class LocalBranch:
         return result.text
 
     def check_not_checked_out(self) -> None:
-        """Raise BranchRefusedError where a work tree has the branch: its files would not follow."""
+        """Raise BranchError if a working tree is on the branch, because its files would become stale."""
         for path in self._find_checkouts():
             raise BranchError(
-                f"`{self.name}` is checked out at `{path}`: the files there would not follow",
-                "choose a branch that nothing has checked out",
+                f"`{self.name}` is checked out at `{path}`",
+                "choose a branch that is not checked out",
             )
 
     def _find_checkouts(self) -> Iterator[str]:
@@ -143,7 +210,6 @@ class LocalBranch:
                 yield str(directory)
 
     def _is_rebasing_or_bisecting(self, directory: Path) -> bool:
-        """Whether a rebase or a bisection in a work tree will come back to the branch."""
         for name in ("rebase-merge/head-name", "rebase-apply/head-name", "BISECT_START"):
             try:
                 text = (directory / name).read_text(errors="replace").strip()
@@ -154,9 +220,10 @@ class LocalBranch:
         return False
 
     def update(self, new: str, old: str | None, message: str) -> None:
-        """Let the branch lead to `new` if it still leads to `old`; raises LostRaceError where it does not.
+        """Move the branch from `old` to `new` with compare-and-swap.
 
-        A reference that is in use for the moment is a lost race too: the next try finds where it led to.
+        Raises:
+            ConcurrentUpdateError: The branch is no longer at `old`, or its ref is locked.
         """
         update = ("update-ref", "--no-deref", "--create-reflog", "-m", message)
         moved = self.git.run(*update, self.reference, new, old or "0" * len(new), accept=None)
@@ -164,42 +231,42 @@ class LocalBranch:
             return
         if self.tip() != old or _REF_LOCKED.search(moved.stderr):
             raise ConcurrentUpdateError(self.name, moved.stderr)
-        raise GitCommandError(f"Git does not let `{self.name}` move", moved.stderr)
+        raise GitCommandError(f"cannot update branch `{self.name}`", moved.stderr)
 
 
 def write_commit(git: GitRunner, tree: str, parent: str | None, message: str) -> str:
-    """A commit object by whom, when and with which signature Git's own configuration says."""
+    """Create a commit with the user's identity and signing settings, and return its ID."""
     signing = git.run("config", "--type=bool", "--get", "commit.gpgSign", accept=None).text == "true"
     options = [*(("-p", parent) if parent is not None else ()), *(("-S",) if signing else ())]
     encoding = ("-c", "i18n.commitEncoding=UTF-8")
     text = message.encode(errors="replace")
     result = git.run(*encoding, "commit-tree", tree, *options, "-F", "-", stdin=text, accept=None)
     if result.status:
-        raise GitCommandError("Git does not make the commit", result.stderr)
+        raise GitCommandError("cannot create the commit", result.stderr)
     return result.text
 
 
 @dataclass(frozen=True, slots=True)
 class RemoteBranch:
-    """A branch at a remote by the remote's name or address."""
+    """The remote counterpart of a local branch. `remote` is a remote name or a URL."""
 
     local: LocalBranch
     remote: str
 
     @property
     def display_name(self) -> str:
-        """The remote as messages name it."""
+        """The remote's name or URL, without credentials."""
         return strip_url_credentials(self.remote)
 
     def tip(self) -> str | None:
-        """The commit at the branch there, with its objects here; None where the remote has no such branch."""
+        """Return the remote tip, fetching it if necessary, or None if the branch does not exist there."""
         git = self.local.git
         commit = self._ls_remote()
         if commit is None or not git.run("cat-file", "-e", f"{commit}^{{commit}}", accept=None).status:
             return commit
         self._fetch()
         if git.run("cat-file", "-e", f"{commit}^{{commit}}", accept=None).status:
-            raise ConcurrentUpdateError(self.local.name)  # it moved between the question and the answer
+            raise ConcurrentUpdateError(self.local.name)  # the branch was rewritten after ls-remote
         return commit
 
     def _ls_remote(self) -> str | None:
@@ -207,7 +274,7 @@ class RemoteBranch:
         result = git.run("ls-remote", "--", self.remote, reference, accept=None)
         if result.status:
             raise GitCommandError(
-                f"`{self.display_name}` cannot be asked for `{self.local.name}`", result.stderr
+                f"cannot look up `{self.local.name}` on `{self.display_name}`", result.stderr
             )
         for line in result.text.splitlines():
             identifier, _, name = line.partition("\t")
@@ -216,7 +283,7 @@ class RemoteBranch:
         return None
 
     def _fetch(self) -> None:
-        """Get the branch's objects; of a shallow clone without that branch no more than the tip's."""
+        """Fetch the branch. A shallow clone that lacks the branch fetches only its tip."""
         git = self.local.git
         shallow = git.run("rev-parse", "--is-shallow-repository").text == "true"
         depth = ("--depth=1",) if shallow and self.local.tip() is None else ()
@@ -226,13 +293,15 @@ class RemoteBranch:
         )  # fmt: skip
         if fetched.status:
             raise GitCommandError(
-                f"`{self.local.name}` cannot be fetched from `{self.display_name}`", fetched.stderr
+                f"cannot fetch `{self.local.name}` from `{self.display_name}`", fetched.stderr
             )
 
     def push(self, commit: str, old: str | None) -> None:
-        """Let the branch there lead to `commit` if it still leads to `old`; never by force.
+        """Push `commit` if the remote branch is still at `old`.
 
-        Raises LostRaceError where it does not, and GitFailure where the remote refuses.
+        Raises:
+            ConcurrentUpdateError: Another push came first.
+            GitCommandError: The push failed for another reason.
         """
         reference = self.local.reference
         pushed = self.local.git.run(
@@ -247,20 +316,21 @@ class RemoteBranch:
         reason = b"\n".join(_PUSH_REJECTION.findall(pushed.stdout))
         hint = _PROTECTED_BRANCH_HINT if b"[remote rejected]" in reason else None
         stderr = pushed.stderr + b"\n" + reason
-        raise GitCommandError(f"`{self.display_name}` does not take `{self.local.name}`", stderr, hint=hint)
+        raise GitCommandError(f"cannot push `{self.local.name}` to `{self.display_name}`", stderr, hint=hint)
 
 
 def find_remote(git: GitRunner, branch: str, requested: str) -> str:
-    """The remote to push a branch to: as `asked`, else as Git's configuration says, else `origin`.
+    """Return `requested` if it is set, otherwise the branch's configured push remote or `origin`.
 
-    Raises BranchRefusedError at one that is not configured and no address.
+    Raises:
+        BranchError: The result is not a known remote, a URL or an absolute path.
     """
     remote = requested or _configured_remote(git, branch)
     remotes = git.run("remote").text.splitlines()
     if remote.startswith("-") or (remote not in remotes and ":" not in remote and not remote.startswith("/")):
         raise BranchError(
-            f"there is no remote `{remote}`",
-            "name one that `git remote` lists, or write PATH before `--push`",
+            f"unknown remote `{remote}`",
+            "see `git remote`; if you meant a project directory, put it before `--push`",
         )
     return remote
 
@@ -274,7 +344,7 @@ def _configured_remote(git: GitRunner, branch: str) -> str:
 
 
 def format_commit_message(source: str, subjects: Sequence[str], custom: str | None = None) -> str:
-    """A subject, what changed, and the trailer with the source commit; `own` words replace the first two."""
+    """Return `custom`, or a list of the changed agents, followed by the source commit trailer."""
     text = custom.strip() if custom is not None and custom.strip() else _default_message(source, subjects)
     paragraphs = text.split("\n\n")
     separator = "\n" if len(paragraphs) > 1 and _TRAILERS.fullmatch(paragraphs[-1]) else "\n\n"
@@ -290,45 +360,30 @@ def _default_message(source: str, subjects: Sequence[str]) -> str:
     return "\n".join(lines)
 
 
-@dataclass(frozen=True, slots=True)
-class CommitRequest:
-    """What `commit` was asked for: `remote` is None where nothing is pushed, empty for the configured one.
-
-    `forward`: the output of a later commit stays.
-    """
-
-    branch: str
-    remote: str | None
-    message: str | None
-    keep_going: bool
-    forward: bool
-    dry_run: bool
-
-
-def _open_source(settings: RunOptions) -> SourceCommit:
-    path = settings.path.resolve()
+def _open_source(options: RunOptions) -> SourceCommit:
+    path = options.path.resolve()
     repository = find_work_tree_root(path) or path
     opened = open_repository(repository)
-    assert settings.revision is not None
-    identifier = resolve_commit(opened, settings.revision).id.decode("ascii")
+    revision = options.revision if options.revision is not None else "HEAD"
+    identifier = resolve_commit(opened, revision).id.decode("ascii")
     selected_path = path.relative_to(repository).as_posix()
-    roots = open_roots(replace(settings, revision=identifier))
+    roots = open_roots(replace(options, revision=identifier))
     return SourceCommit(
         identifier, GitRevision(repository, identifier), roots, "" if selected_path == "." else selected_path
     )
 
 
 class _BranchPublisher:
-    """One request under way; each attempt starts from where the branch is then."""
+    """Runs one commit request. Each attempt renders again, because retention depends on the branch tip."""
 
     def __init__(
-        self, settings: RunOptions, request: CommitRequest, source: SourceCommit, progress: Progress
+        self, options: RunOptions, request: CommitRequest, source: SourceCommit, progress: Progress
     ) -> None:
-        self._settings = settings
+        self._options = options
         self._request = request
         self._source = source
         self._progress = progress
-        self._repository: Path = source.roots[0].repository or settings.path.resolve()
+        self._repository: Path = source.roots[0].repository or options.path.resolve()
         self._git = GitRunner(self._repository)
         self._local = LocalBranch(self._git, request.branch)
         self._remote = self._find_remote()
@@ -341,31 +396,30 @@ class _BranchPublisher:
         return RemoteBranch(self._local, find_remote(self._git, self._request.branch, self._request.remote))
 
     def _check_not_source_branch(self) -> None:
-        """Refuse a branch that a work tree has, and one at the very commit that is rendered."""
         self._local.check_not_checked_out()
         if self._local.tip() == self._source.commit:
             raise BranchError(
-                f"`{self._local.name}` is at the commit that is rendered: it is a branch of sources",
-                "choose another branch; one that does not exist is made",
+                f"`{self._local.name}` points to the source commit, so it is not an output branch",
+                "choose another branch; it will be created if it does not exist",
             )
 
     def run(self) -> CommitResult:
-        """Try until the branch has what the revision gives; raises GitFailure in the end."""
+        """Update the branch, retrying with backoff after concurrent updates."""
         stderr = b""
-        for attempt in range(_MAX_ATTEMPTS):
+        backoff = Backoff(initial=0.1, maximum=3.0, jitter=(0.0, 1.0))
+        for _ in range(_MAX_ATTEMPTS):
             try:
                 return self._attempt()
             except ConcurrentUpdateError as error:
                 stderr = error.stderr
-                # Who overlapped with another run did not mean to take its output back.
+                # If the other run rendered a newer commit, do not revert its output.
                 self._forward = True
-                self._progress("Another commit came first; rendering on that")
-                # Jitter, so that many that lost together do not meet again.
-                time.sleep(random.uniform(0, min(_MAX_DELAY_SECONDS, _INITIAL_DELAY_SECONDS * 2**attempt)))  # noqa: S311
+                self._progress("The branch changed; rendering again")
+                time.sleep(backoff.next_delay())
         raise GitCommandError(
-            f"`{self._local.name}` could not be moved in {_MAX_ATTEMPTS} attempts",
+            f"cannot update `{self._local.name}` after {_MAX_ATTEMPTS} attempts",
             stderr,
-            hint="run the command again when fewer others commit to it",
+            hint="other processes are updating the branch; retry later",
         )
 
     def _attempt(self) -> CommitResult:
@@ -380,18 +434,18 @@ class _BranchPublisher:
             )
         tip = open_tip(self._repository, parent)
         update = plan_branch_update(
-            tip, self._source, self._settings, self._progress, keep_going=self._request.keep_going
+            tip, self._source, self._options, self._progress, keep_going=self._request.keep_going
         )
         result = CommitResult(
             self._local.name, self._source.commit, parent, parent, update, dry_run=self._request.dry_run
         )
         if update.blocked or self._request.dry_run:
             return result
-        new = self._create_commit(update, parent) if update.changes else parent
+        new = self._create_commit(update, tip) if update.changes else parent
         return replace(result, new=new, pushed=self._publish(new, local, remote))
 
     def _choose_parent(self, local: str | None, remote: str | None) -> str | None:
-        """The commit to go on from: the remote's tip, or the local one where that is ahead of it."""
+        """Return whichever tip is ahead. Raises BranchError if they have diverged."""
         if remote is None or local is None or local == remote:
             return local if remote is None else remote
         if self._is_ancestor(local, remote):
@@ -400,12 +454,12 @@ class _BranchPublisher:
             return local
         assert self._remote is not None
         raise BranchError(
-            f"`{self._local.name}` here and at `{self._remote.display_name}` have commits that the other has not",
-            f"let go of those here: `git branch --delete --force {self._local.name}`",
+            f"local branch `{self._local.name}` has diverged from `{self._remote.display_name}`",
+            f"to discard the local commits, run `git branch --delete --force {self._local.name}`",
         )
 
     def _is_superseded(self, parent: str) -> bool:
-        """Whether the branch was last rendered from a commit that comes after this one."""
+        """Check whether `parent` was rendered from a descendant of the source commit."""
         log_format = f"--format=%(trailers:key={SOURCE_TRAILER},valueonly)"
         later = self._git.run("log", "-1", "--no-show-signature", log_format, parent).text
         if later == self._source.commit or not _OBJECT_ID.fullmatch(later):
@@ -413,25 +467,21 @@ class _BranchPublisher:
         arguments = ("merge-base", "--is-ancestor", self._source.commit, later)
         return not self._git.run(*arguments, accept=None).status
 
-    def _is_ancestor(self, one: str, other: str) -> bool:
-        return not self._git.run("merge-base", "--is-ancestor", one, other, accept=(0, 1)).status
+    def _is_ancestor(self, ancestor: str, descendant: str) -> bool:
+        return not self._git.run("merge-base", "--is-ancestor", ancestor, descendant, accept=(0, 1)).status
 
-    def _create_commit(self, update: BranchUpdate, parent: str | None) -> str:
-        from dulwich.objects import Commit, ObjectID
-
+    def _create_commit(self, update: BranchUpdate, parent: BranchTip) -> str:
         self._progress("Writing the commit")
         opened = open_repository(self._repository)
-        base = None
-        if parent is not None:
-            found = opened[ObjectID(parent.encode("ascii"))]
-            assert isinstance(found, Commit)
-            base = found.tree
-        tree = write_tree(opened, base, update.changes)
+        tree = write_tree(opened, parent.read_tree_id(opened), update.changes)
         message = format_commit_message(self._source.commit, update.subjects, self._request.message)
-        return write_commit(self._git, tree.decode("ascii"), parent, message)
+        return write_commit(self._git, tree.decode("ascii"), parent.commit, message)
 
     def _publish(self, new: str | None, local: str | None, remote: str | None) -> str | None:
-        """Push where that was asked for, then move the branch here; the remote that took the commit."""
+        """Push if requested, then update the local branch. Return the remote that was updated, if any.
+
+        Pushing first means that a rejected push leaves nothing to undo.
+        """
         pushed = None
         if self._remote is not None and new is not None and new != remote:
             self._progress(f"Pushing to {self._remote.display_name}")
@@ -446,24 +496,6 @@ class _BranchPublisher:
         try:
             self._local.update(new, local, message)
         except ConcurrentUpdateError:
-            # What was pushed is done; whoever moved the branch here finds that at the remote.
+            # After a successful push, the next run brings the local branch up to date.
             if pushed is None:
                 raise
-
-
-@dataclass(frozen=True, slots=True)
-class CommitResult:
-    """What was done to a branch: it led to `old`, and leads to `new`; None where there is no such branch.
-
-    `pushed` is the remote that took it, `source` the commit that was rendered. `behind`: that was not done,
-    since the branch has the output of a later one.
-    """
-
-    branch: str
-    source: str
-    old: str | None
-    new: str | None
-    update: BranchUpdate
-    pushed: str | None = None
-    dry_run: bool = False
-    superseded: bool = False

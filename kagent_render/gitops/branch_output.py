@@ -1,15 +1,7 @@
-"""Records of the source revision on an output branch: one file for each pair and PlatformAgent.
+"""Plan the file changes that bring an output branch up to date with a source commit.
 
-They are written by `commit` alone, so that no two renders ever change one file for different pairs, and an
-unrelated source commit changes none.
-
-A folder of a commit as an output folder: everything in it, links and submodules included.
-
-The two ends of `commit`: the revision that is rendered, and the branch that gets the output.
-
-Renders the roots of a revision as they should be on an output branch whose tip is known.
-
-What earlier commits left on an output branch: folders of roots that are gone, or write elsewhere now.
+Besides the output, the branch has one source record per pair and PlatformAgent. Records name the source
+commit, and are used to find output directories whose root was moved or deleted.
 """
 
 from __future__ import annotations
@@ -20,11 +12,13 @@ import stat
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
+from dulwich.objects import Commit, ObjectID, ShaFile, Tree
+
 from kagent_render.api.source_identity import abbreviate_hashes
 from kagent_render.diagnostics.model import PairRef, PlatformAgentRef
 from kagent_render.diagnostics.text import printable
 from kagent_render.errors import RenderError
-from kagent_render.formats.yaml_reader import YAMLInvalidError
+from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.fs import (
     MemoryFiles,
@@ -62,7 +56,6 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
     from pathlib import Path
 
-    from dulwich.objects import ObjectID, ShaFile, Tree
     from dulwich.repo import Repo
 
     from kagent_render.fs import Reader
@@ -74,10 +67,10 @@ if TYPE_CHECKING:
 
 
 RECORD_DIRECTORY: Final = ".kagent/rendered-from"
-"""The folder of a root's records, from the root."""
+"""Relative to the project root."""
 
 MAX_RECORD_BYTES: Final = 64 * 1024
-"""Bytes that are read of a record: ours are far shorter."""
+_MAX_MANIFEST_BYTES: Final = 16 * 1024 * 1024
 
 _API_VERSION: Final = "render.kagent.dev/v1alpha1"
 _KIND: Final = "RenderedFrom"
@@ -89,10 +82,11 @@ _RECORD_PATH: Final = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class SourceRecord:
-    """Which commit an owner's output was rendered from when it last changed.
+    """The source commit that last changed the output of a pair or PlatformAgent.
 
-    `output` is the root's output folder then, `revision` the prepared revision; None where only manifests
-    that instances need are left.
+    Attributes:
+        output: The root's output directory at that commit.
+        revision: The prepared revision, or None if the pair was removed but is still in use.
     """
 
     commit: str
@@ -102,19 +96,19 @@ class SourceRecord:
 
 @dataclass(frozen=True, slots=True)
 class RecordLocation:
-    """Whose record stands at a path: the `root` is a folder of the repository."""
+    """The project root and the agent that a record belongs to."""
 
     root: str
     owner: Owner
 
 
 def record_path(owner: Owner) -> str:
-    """The path of an owner's record, from its root."""
+    """Return the path of a record, relative to the project root."""
     return f"{RECORD_DIRECTORY}/{owner_directory(owner)}.yaml"
 
 
 def parse_record_path(path: str) -> RecordLocation | None:
-    """Whose record a path of the repository is by its shape; None where it is none."""
+    """Parse a repository path, or return None if it is not the path of a record."""
     match = _RECORD_PATH.fullmatch(path)
     location = classify_path(f"{match['owner']}/kustomization.yaml") if match else None
     if match is None or location is None or location.owner is None:
@@ -123,7 +117,7 @@ def parse_record_path(path: str) -> RecordLocation | None:
 
 
 def dump_record(owner: Owner, record: SourceRecord) -> bytes:
-    """The file of a record."""
+    """Serialize a record as YAML."""
     spec = {"commit": record.commit, "output": record.output}
     if record.revision is not None:
         spec["revision"] = record.revision
@@ -137,9 +131,7 @@ def dump_record(owner: Owner, record: SourceRecord) -> bytes:
 
 
 def read_record(text: bytes) -> SourceRecord | None:
-    """The record in a file; None where this program did not write it."""
-    from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
-
+    """Parse a record, or return None if it is invalid or lacks the generated-file header."""
     if not text.startswith(HEADER.encode()):
         return None
     try:
@@ -165,7 +157,6 @@ def _decode_record(value: Any) -> SourceRecord | None:
 
 
 def _is_safe_relative_path(path: str) -> bool:
-    """Whether a path cannot lead out of its root."""
     return path.isprintable() and all(part not in ("", ".", "..") for part in path.split("/"))
 
 
@@ -177,10 +168,13 @@ def _record_name(owner: Owner) -> str:
 
 
 class TreeOutputReader:
-    """The folder `output` of a tree; one that is not there is empty.
+    """Reads an output directory from a Git tree. A missing directory is treated as empty.
 
-    Raises OutputBlockedError where something else stands at it or above it, and OutputError where an object
-    cannot be read. Folders as deep as `deepest` are listed as they are, and not what is in them.
+    Symlinks, submodules and directories at `max_depth` are listed but not followed.
+
+    Raises:
+        OutputBlockedError: The output path or one of its parents is not a directory.
+        OutputError: A Git object cannot be read.
     """
 
     def __init__(
@@ -188,31 +182,33 @@ class TreeOutputReader:
     ) -> None:
         self._repository = repository
         self._output = output
-        self._deepest = max_depth
+        self._max_depth = max_depth
         self._blobs: dict[str, ObjectID] = {}
         self._entries = list(self._list(self._open(tree), "")) if tree is not None else []
 
     def entries(self) -> list[OutputEntry]:
-        """Everything below the folder."""
+        """List the directory recursively."""
         return self._entries
 
     def read(self, path: str, limit: int) -> bytes:
-        """The first `limit` bytes of a file."""
+        """Return the first `limit` bytes of a file."""
         data: bytes = self._object(self._blobs[path], path).as_raw_string()
         return data[:limit]
 
     def _open(self, tree: ObjectID) -> ObjectID | None:
-        """The tree at the folder; None where there is none."""
+        """Return the tree ID of the output directory, or None if it does not exist."""
         current = tree
         walked: list[str] = []
         for name in self._output.split("/") if self._output else ():
             walked.append(name)
-            found = {item.path: item for item in self._tree(current, "").items()}
-            entry = found.get(name.encode())
+            entries = {item.path: item for item in self._tree(current, "").items()}
+            entry = entries.get(name.encode())
             if entry is None:
                 return None
             if not stat.S_ISDIR(entry.mode):
-                raise OutputBlockedError("/".join(walked), "is no folder on the branch", "remove it there")
+                raise OutputBlockedError(
+                    "/".join(walked), "is not a directory on the branch", "remove it from the branch"
+                )
             current = entry.sha
         return current
 
@@ -222,18 +218,16 @@ class TreeOutputReader:
             if stat.S_ISREG(item.mode):
                 self._blobs[child] = item.sha
                 yield OutputEntry(child)
-            elif not stat.S_ISDIR(item.mode) or child.count("/") + 1 >= self._deepest:
+            elif not stat.S_ISDIR(item.mode) or child.count("/") + 1 >= self._max_depth:
                 yield OutputEntry(child, OutputEntryKind.OTHER)
             else:
                 yield from self._list(item.sha, child)
 
     def _tree(self, identifier: ObjectID, path: str) -> Tree:
-        from dulwich.objects import Tree
-
-        found = self._object(identifier, path)
-        if not isinstance(found, Tree):
-            raise OutputError(self._full_path(path), "has a damaged Git object")
-        return found
+        tree = self._object(identifier, path)
+        if not isinstance(tree, Tree):
+            raise OutputError(self._full_path(path), "has a corrupt Git object")
+        return tree
 
     def _object(self, identifier: ObjectID, path: str) -> ShaFile:
         try:
@@ -247,14 +241,14 @@ class TreeOutputReader:
 
 
 def _join_path(prefix: str, name: bytes) -> str:
-    """A path to show; a name that is not UTF-8 is no name of ours."""
+    """Join a path. Lossy decoding is safe, because rendered file names are always valid UTF-8."""
     readable = name.decode(errors="replace")
     return f"{prefix}/{readable}" if prefix else readable
 
 
 @dataclass(frozen=True, slots=True)
 class SourceCommit:
-    """The commit that is rendered, with all its files, the roots that PATH means, and where PATH is."""
+    """The commit to render, and the roots found for `selected_path`, which is relative to the repository."""
 
     commit: str
     files: Reader
@@ -262,13 +256,13 @@ class SourceCommit:
     selected_path: str
 
     def has_root(self, path: str) -> bool:
-        """Whether a folder is a root at the revision."""
+        """Check whether `path` is a project root in this commit."""
         return self.files.exists(config_path(path))
 
 
 @dataclass(frozen=True, slots=True)
 class BranchTip:
-    """Where an output branch is: a commit with its files, or nothing yet."""
+    """The current content of an output branch. `commit` is None if the branch does not exist yet."""
 
     repository: Path
     commit: str | None
@@ -276,19 +270,21 @@ class BranchTip:
     paths: tuple[str, ...]
 
     def open_directory(self, path: str) -> TreeOutputReader:
-        """A folder of the commit, links and all."""
-        from dulwich.objects import Commit, ObjectID
-
+        """Open a directory on the branch."""
         opened = open_repository(self.repository)
+        return TreeOutputReader(opened, self.read_tree_id(opened), path)
+
+    def read_tree_id(self, repository: Repo) -> ObjectID | None:
+        """Return the ID of the commit's top-level tree, or None if there is no commit."""
         if self.commit is None:
-            return TreeOutputReader(opened, None, path)
-        commit = opened[ObjectID(self.commit.encode("ascii"))]
+            return None
+        commit = repository[ObjectID(self.commit.encode("ascii"))]
         assert isinstance(commit, Commit)
-        return TreeOutputReader(opened, commit.tree, path)
+        return commit.tree
 
 
 def open_tip(repository: Path, commit: str | None) -> BranchTip:
-    """The files of a branch at a commit; raises RepositoryError."""
+    """Open the files of a branch tip. Raises RepositoryError if they cannot be read."""
     if commit is None:
         return BranchTip(repository, None, MemoryFiles({}), ())
     files = GitRevision(repository, commit)
@@ -297,9 +293,12 @@ def open_tip(repository: Path, commit: str | None) -> BranchTip:
 
 @dataclass(frozen=True, slots=True)
 class BranchUpdate:
-    """What a revision gives on a tip: `changes` are files of the repository, None where one goes.
+    """The planned changes to an output branch.
 
-    `stopped`: an error keeps it from being committed. `subjects` are whose output changed, in words.
+    Attributes:
+        changes: New file contents by repository path. None deletes the file.
+        subjects: One line per changed agent, for the commit message.
+        blocked: Errors prevent the commit.
     """
 
     reports: tuple[RootReport, ...]
@@ -311,20 +310,21 @@ class BranchUpdate:
 def plan_branch_update(
     tip: BranchTip,
     source: SourceCommit,
-    settings: RunOptions,
+    options: RunOptions,
     progress: Progress,
     *,
     keep_going: bool,
 ) -> BranchUpdate:
-    """Render every root of the source as it should be on the tip."""
+    """Render every selected root and compare the result with the branch."""
     directories = find_abandoned_outputs(tip, source)
-    with network_guard(enabled=settings.offline):
+    # The CLI cannot guard the whole command, because the other steps run the `git` program.
+    with network_guard(enabled=options.offline):
         planned = [
             _plan_root(
                 tip,
                 root,
                 _previous_directories(root, tip, directories),
-                settings,
+                options,
                 progress,
                 keep_going=keep_going,
             )
@@ -339,32 +339,33 @@ def plan_branch_update(
 
 @dataclass(frozen=True, slots=True)
 class _RootPlan:
-    """One root: the plan of its output folder and what differs; no plan where nothing may be written.
+    """The planned output of one root.
 
-    `origins` are folders of the branch from which its output may have moved.
+    Attributes:
+        plan: None if errors prevent writing.
+        origins: Directories on the branch that may contain this root's output under an old path.
     """
 
     report: RootReport
-    tip: BranchTip
     plan: OutputPlan | None = None
     run: RootRun | None = None
     origins: tuple[str, ...] = ()
 
     @property
     def directory(self) -> str | None:
-        """The output folder as a path of the repository."""
+        """The output directory, relative to the repository."""
         config = self.report.root.config
         return self.path(config.output) if config is not None else None
 
     def path(self, path: str) -> str:
-        """A path of the root as one of the repository."""
+        """Convert a path relative to the root into one relative to the repository."""
         return f"{self.report.root.repo_path}/{path}" if self.report.root.repo_path else path
 
 
 def _previous_directories(
     root: Root, tip: BranchTip, abandoned: Iterable[AbandonedOutput]
 ) -> tuple[str, ...]:
-    """Folders of the branch from which a root's output may have moved; none where it is there already."""
+    """Return the likely old locations of a root's output, if it has none at its current location."""
     if root.config is None or tip.files.files(output_path(root.repo_path, root.config.output)).paths:
         return ()
     return rank_previous_outputs(
@@ -376,9 +377,8 @@ def _plan_cleanup(
     abandoned: AbandonedOutput, tip: BranchTip, source: SourceCommit, planned: Iterable[_RootPlan]
 ) -> Cleanup:
     if abandoned.directory in {item.directory for item in planned}:
-        return Cleanup(
-            {}, (), dict.fromkeys(abandoned.records)
-        )  # another root has it now, and looks after it
+        # Another root now writes to this directory, so delete only the old records.
+        return Cleanup({}, (), dict.fromkeys(abandoned.records))
     successors = [item for item in planned if abandoned.directory in item.origins]
     moved = {pair for item in successors if item.run is not None for pair in item.run.planned.pairs}
     return _plan_removal(abandoned, tip, source, [item.report.root.repo_path for item in successors], moved)
@@ -388,39 +388,39 @@ def _plan_root(
     tip: BranchTip,
     root: Root,
     origins: tuple[str, ...],
-    settings: RunOptions,
+    options: RunOptions,
     progress: Progress,
     *,
     keep_going: bool,
 ) -> _RootPlan:
     if root.config is None:
-        return _RootPlan(RootReport(root, (), root.diagnostics, (), aborted=True), tip)
+        return _RootPlan(RootReport(root, (), root.diagnostics, (), aborted=True))
     if tip.files.exists(config_path(root.repo_path)):
         raise RenderError(
-            f"`{printable(config_path(root.repo_path))}` is on the branch: it holds sources, not output alone",
-            "choose another branch; one that does not exist is made",
+            f"the branch contains `{printable(config_path(root.repo_path))}`, so it is not an output branch",
+            "choose another branch; it will be created if it does not exist",
         )
     config = root.config
     directory = output_path(root.repo_path, config.output)
     files = MovedDirectory(tip.files, origins, directory) if origins else tip.files
-    # The branch is where the output is, and what a folder of another name retains moves along.
+    # Read the previous output from the branch, following a move so that retained revisions survive.
     root = dataclasses.replace(root, output_files=Subdirectory(files, root.repo_path))
-    keep_going = keep_going and not origins  # what is kept would not move along
-    preparation = prepare_root(root, config, settings, progress)
+    keep_going = keep_going and not origins  # the files of a failed pair would be lost in the move
+    preparation = prepare_root(root, config, options, progress)
     progress("Comparing with the branch")
     output = tip.open_directory(directory)
-    run = plan_and_compare(root, config, settings, preparation, output)
+    run = plan_and_compare(root, config, options, preparation, output)
     if not can_write(preparation, keep_going=keep_going):
-        return _RootPlan(report_failure(run), tip)
+        return _RootPlan(report_failure(run))
     blocked = run.blocked
     if keep_going and blocked:
-        run = plan_and_compare(root, config, settings, preparation, output, skip=blocked)
-    report = report_plan(run, blocked, run.blockers, strict=settings.strict)
-    return _RootPlan(report, tip, None if report.aborted else run.planned.plan, run, origins)
+        run = plan_and_compare(root, config, options, preparation, output, skip=blocked)
+    report = report_plan(run, blocked, run.blockers, strict=options.strict)
+    return _RootPlan(report, None if report.aborted else run.planned.plan, run, origins)
 
 
 def _combine_plans(planned: Sequence[_RootPlan], cleanups: Sequence[Cleanup], source: str) -> BranchUpdate:
-    """Everything that a commit has to change; records alone are nothing to commit for."""
+    """Combine the changes of all roots. Records are updated only if some output changed."""
     changes: dict[str, bytes | None] = {}
     for cleanup in cleanups:
         changes.update(cleanup.changes)
@@ -457,7 +457,7 @@ def _changed_owners(item: _RootPlan) -> set[Owner]:
 
 
 def _record_changes(item: _RootPlan, source: str) -> Iterator[tuple[str, bytes | None]]:
-    """Records of owners whose output changed, of those that have none, and of those that are gone."""
+    """Yield updates for records that are outdated or missing, and deletions for removed agents."""
     run, plan = item.run, item.plan
     assert run is not None
     assert plan is not None
@@ -496,7 +496,6 @@ def _owner_revision(run: RootRun, owner: Owner) -> str | None:
 
 
 def _describe_changes(item: _RootPlan) -> list[str]:
-    """Each changed pair and PlatformAgent with its revision, as a commit's message names it."""
     run, plan = item.run, item.plan
     assert run is not None
     assert plan is not None
@@ -511,7 +510,7 @@ def _describe_change(run: RootRun, locks: Collection[str], owner: Owner) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Cleanup:
-    """An output folder that no root has any more: what goes, whose it was, and its records."""
+    """The file changes, removed agents and record deletions for an abandoned output directory."""
 
     changes: Mapping[str, bytes | None]
     owners: tuple[Owner, ...]
@@ -520,7 +519,7 @@ class Cleanup:
 
 @dataclass(frozen=True, slots=True)
 class AbandonedOutput:
-    """The folder `output` that records of the root at `place` name, and the paths of these by owner."""
+    """An output directory whose root was deleted, moved or reconfigured, and the records that name it."""
 
     root_path: str
     output: str
@@ -528,12 +527,12 @@ class AbandonedOutput:
 
     @property
     def directory(self) -> str:
-        """The folder as a path of the repository."""
+        """The output directory, relative to the repository."""
         return output_path(self.root_path, self.output)
 
 
 def find_abandoned_outputs(tip: BranchTip, source: SourceCommit) -> list[AbandonedOutput]:
-    """Output folders that records name and no root of the revision writes, as far as PATH means them."""
+    """Find output directories within the selected path that have records but no current root."""
     current = {(root.repo_path, root.config.output) for root in source.roots if root.config is not None}
     rendered = {root.repo_path for root in source.roots}
     by_output: dict[tuple[str, str], dict[str, Owner]] = {}
@@ -560,7 +559,7 @@ def _read_records(tip: BranchTip) -> Iterator[tuple[str, RecordLocation, str]]:
 
 
 def _is_selected(root_path: str, selected_path: str) -> bool:
-    """Whether PATH could mean a root: it is at PATH, above or below."""
+    """Check whether a root is at, above or below the selected path."""
     return (
         not selected_path
         or not root_path
@@ -576,17 +575,17 @@ def _plan_removal(
     successors: Collection[str],
     moved: Collection[Owner],
 ) -> Cleanup:
-    """What of a folder goes: everything of ours but the ActorTemplates that instances still need.
+    """Plan to delete a directory's rendered files, except ActorTemplates that are still in use.
 
-    `heirs` are the roots that may have been this one, and say what is in use, too; `moved` are the pairs that
-    they have, whose ActorTemplates moved along.
+    `successors` are the roots that may have replaced the old one, so their InUse documents count too.
+    `moved` lists the pairs whose ActorTemplates have moved to those roots.
     """
-    full = abandoned.directory
-    directory = tip.open_directory(full)
+    prefix = abandoned.directory
+    directory = tip.open_directory(prefix)
     in_use = _collect_in_use(source, {abandoned.root_path, *successors})
     needed = find_orphans_in_use(directory, moved, in_use)
     manifests = {
-        pair: {name: directory.read(manifest_path(pair, name), 1 << 24) for name in names}
+        pair: {name: directory.read(manifest_path(pair, name), _MAX_MANIFEST_BYTES) for name in names}
         for pair, names in needed.items()
     }
     plan = plan_output([_retained_output(pair, kept) for pair, kept in manifests.items()])
@@ -595,19 +594,18 @@ def _plan_removal(
     owners = {location.owner for path in changed if (location := classify_path(path)) and location.owner}
     records = {path: None for path, owner in abandoned.records.items() if owner not in manifests}
     return Cleanup(
-        {f"{full}/{path}": files.get(path) for path in changed}, tuple(sorted(owners, key=str)), records
+        {f"{prefix}/{path}": files.get(path) for path in changed}, tuple(sorted(owners, key=str)), records
     )
 
 
 def _retained_output(pair: PairRef, manifests: Mapping[str, bytes]) -> PairOutput:
-    """The manifests that stay of a pair; nobody says for which target, so that their form does."""
+    """Build the output for a removed pair. The configuration is gone, so infer the target from the files."""
     target = newest_target(manifests.values())
-    foreign = find_other_target_manifests(manifests, target)
-    return PairOutput(pair, None, {}, manifests, packaged=uses_config_maps(target), other_target=foreign)
+    others = find_other_target_manifests(manifests, target)
+    return PairOutput(pair, None, {}, manifests, packaged=uses_config_maps(target), other_target=others)
 
 
 def _collect_in_use(source: SourceCommit, root_paths: Collection[str]) -> dict[str, frozenset[str]]:
-    """The ActorTemplates that the InUse documents of several places name, by namespace."""
     in_use: dict[str, frozenset[str]] = {}
     for root_path in root_paths:
         for namespace, names in _read_in_use(Subdirectory(source.files, root_path)).items():
@@ -616,7 +614,7 @@ def _collect_in_use(source: SourceCommit, root_paths: Collection[str]) -> dict[s
 
 
 def _read_in_use(reader: Reader) -> dict[str, frozenset[str]]:
-    """The ActorTemplates that a root's InUse documents name, whether or not the root is one any more."""
+    """Return the names in a directory's InUse documents by namespace, even if it is no longer a root."""
     documents = []
     for path in reader.files(IN_USE_DIRECTORY).paths:
         if path.endswith((".yaml", ".yml")):
@@ -633,6 +631,6 @@ def _read_in_use(reader: Reader) -> dict[str, frozenset[str]]:
 
 def _invalid_in_use_error(path: str) -> RenderError:
     return RenderError(
-        f"`{printable(path)}` does not say which ActorTemplates are in use, so that none can go",
-        "correct that file, or remove it where nothing runs any more",
+        f"cannot determine which ActorTemplates are in use: `{printable(path)}` is invalid",
+        "fix the file, or delete it if no instances are running",
     )

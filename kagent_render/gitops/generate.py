@@ -1,4 +1,8 @@
-"""The committed objects of the roots that PATH means, once everything about them was verified."""
+"""Verify the committed output and collect its Kubernetes objects.
+
+The objects are exactly those that `kubectl kustomize` produces from the output directory. PlatformAgent
+output is verified but not included, because it consists of patches that must not be applied as objects.
+"""
 
 from __future__ import annotations
 
@@ -11,6 +15,7 @@ from kagent_render.console import ExitCode
 from kagent_render.diagnostics.model import Diagnostic, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.errors import RenderError
+from kagent_render.formats.yaml_reader import read_yaml
 from kagent_render.pipeline.check import check_root
 from kagent_render.pipeline.options import no_progress
 from kagent_render.pipeline.results import exit_code_for
@@ -21,17 +26,19 @@ if TYPE_CHECKING:
 
     from kagent_render.output.plan import AppliedObject
     from kagent_render.pipeline.check import RootRun
-    from kagent_render.pipeline.options import Progress, RunOptions
+    from kagent_render.pipeline.options import RunOptions
     from kagent_render.pipeline.results import RootReport
     from kagent_render.pipeline.roots import Root
 
 
 _SEPARATOR: Final = b"---\n"
+_EMPTY_HINT: Final = "add a Harness and a matching AgentTemplate, or pass `--allow-empty`"
+_AGENTS_HINT: Final = "apply PlatformAgent output as a kustomize Component instead, or pass `--allow-empty`"
 
 
 @dataclass(frozen=True, slots=True)
 class CommittedObject:
-    """One object of committed files; `path` leads from its root to the one that stands for it."""
+    """An object to apply. `path` is the file that defines it, relative to the root."""
 
     root: Root
     path: str
@@ -45,17 +52,17 @@ class CommittedObject:
 
 @dataclass(frozen=True, slots=True)
 class GenerateResult:
-    """What every root gave; `objects` by namespace, name and kind, none where `status` is not 0."""
+    """A report per root, and the objects sorted by identity. There are no objects if verification failed."""
 
     reports: Sequence[RootReport]
     objects: Sequence[CommittedObject]
     status: ExitCode
 
     def serialize(self, output_format: str, *, allow_empty: bool) -> bytes:
-        """The objects as one text; raises EnvironmentFailure where there is none, unless that is allowed."""
+        """Format the objects as YAML or JSON. Raises RenderError if there are none, unless allowed."""
         if not self.objects and not allow_empty:
             raise RenderError(
-                "there is no object to apply, and Argo CD would remove what it applied before",
+                "no objects to apply; empty output would make Argo CD prune the application",
                 _EMPTY_HINT if not any(report.agents for report in self.reports) else _AGENTS_HINT,
             )
         if output_format == "json":
@@ -63,22 +70,17 @@ class GenerateResult:
         return _SEPARATOR.join(item.applied.text for item in self.objects)
 
 
-_EMPTY_HINT: Final = "add a Harness and a template that accept each other, or pass `--allow-empty`"
-_AGENTS_HINT: Final = (
-    "name the Components of platform agents in the kustomization of the operator's objects, or pass"
-    " `--allow-empty`"
-)
-
-
-def generate_objects(settings: RunOptions) -> GenerateResult:
-    """Verify every root, then take what its kustomizations list; nothing is printed."""
-    reports, objects = [], []
-    for opened in open_roots(settings):
-        root = _as_committed(opened, settings)
+def generate_objects(options: RunOptions) -> GenerateResult:
+    """Check every selected root and return its objects."""
+    reports: list[RootReport] = []
+    objects: list[CommittedObject] = []
+    for opened in open_roots(options):
+        root = _as_committed(opened, options)
         with translate_output_errors(root):
-            report, entry = _generate_root(root, settings, no_progress)
-        reports.append(report)
-        objects += entry
+            checked = check_root(root, options, no_progress)
+            if checked.run is not None:
+                objects += _committed_objects(checked.run)
+        reports.append(checked.report)
     objects.sort(key=lambda entry: entry.identity)
     duplicates = list(_find_duplicates(objects))
     if duplicates:
@@ -87,18 +89,10 @@ def generate_objects(settings: RunOptions) -> GenerateResult:
     return GenerateResult(reports, objects if status is ExitCode.CLEAN else (), status)
 
 
-def _as_committed(root: Root, settings: RunOptions) -> Root:
-    """The root as a copy of a commit: what is on disk was committed, and a `.git` beside it says nothing."""
-    on_disk = settings.revision is None and not settings.staged
+def _as_committed(root: Root, options: RunOptions) -> Root:
+    """Treat the files on disk as committed and ignore `.git`, which Argo CD may omit or copy only in part."""
+    on_disk = options.revision is None and not options.staged
     return dataclasses.replace(root, repository=None) if on_disk else root
-
-
-def _generate_root(
-    root: Root, settings: RunOptions, progress: Progress
-) -> tuple[RootReport, list[CommittedObject]]:
-    checked = check_root(root, settings, progress)
-    objects = list(_committed_objects(checked.run)) if checked.run is not None else []
-    return checked.report, objects
 
 
 def _committed_objects(run: RootRun) -> Iterator[CommittedObject]:
@@ -107,7 +101,7 @@ def _committed_objects(run: RootRun) -> Iterator[CommittedObject]:
 
 
 def _find_duplicates(objects: Iterable[CommittedObject]) -> Iterator[Diagnostic]:
-    """Objects of several roots with one identity, of which only one could be applied."""
+    """Report objects that more than one root produces."""
     seen: dict[tuple[str, str, str], CommittedObject] = {}
     for item in objects:
         first = seen.setdefault(item.identity, item)
@@ -115,18 +109,15 @@ def _find_duplicates(objects: Iterable[CommittedObject]) -> Iterator[Diagnostic]
             namespace, name, kind = item.identity
             yield Diagnostic(
                 Reason.DUPLICATE_OBJECT,
-                f"two roots give the {kind} `{name}` in `{namespace}`:"
+                f"two roots produce the {kind} `{name}` in `{namespace}`:"
                 f" `{first.root.prefix or '.'}` and `{item.root.prefix or '.'}`",
-                hint="generate each root by itself, or remove the pair from one of them",
+                hint="generate each root separately, or remove the pair from one of them",
                 source=SourcePosition(item.path, 1, 1),
                 sensitive=True,
             )
 
 
 def _to_json_list(objects: Iterable[CommittedObject]) -> bytes:
-    """A List, which is one JSON value however many objects there are."""
-    from kagent_render.formats.yaml_reader import read_yaml
-
     items = [read_yaml(item.applied.text)[0].value for item in objects]
     document = {"apiVersion": "v1", "kind": "List", "items": items}
     return json.dumps(document, ensure_ascii=False, indent=2).encode() + b"\n"

@@ -1,8 +1,7 @@
-"""What a function is told: RenderConfig itself, or the root whose RenderConfig and locks count.
+"""The KRM function: compile the manifests in a ResourceList and add the rendered objects to it.
 
-Prepares the items of a ResourceList, by themselves or against the locks of a committed root.
-
-Which items are input, and how ActorTemplates take their places among the items.
+A KagentRender `functionConfig` checks the result against committed locks, and a RenderConfig does not. They
+are separate kinds so that omitting a field cannot turn verification off.
 """
 
 from __future__ import annotations
@@ -22,6 +21,8 @@ from kagent_render.fs import ExplicitFiles, MemoryFiles
 from kagent_render.gitops.generate import generate_objects
 from kagent_render.gitops.resource_list import (
     Item,
+    ResourceList,
+    ResourceListError,
     Result,
     diagnostic_to_result,
     dump_node,
@@ -30,6 +31,7 @@ from kagent_render.gitops.resource_list import (
     make_item,
     orchestrator_annotations,
     path_annotations,
+    read_resource_list,
     with_annotations,
     without_entries,
     without_orchestrator_annotations,
@@ -47,7 +49,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
     from kagent_render.fs import Reader
-    from kagent_render.gitops.resource_list import ResourceList
     from kagent_render.output.plan import AppliedObject
     from kagent_render.pipeline.check import RootRun
 
@@ -55,25 +56,35 @@ if TYPE_CHECKING:
 _SPEC_FIELDS: Final = {"root": str, "strict": bool}
 
 CONFIG_MAP_DIRECTORY: Final = "configmaps"
-"""The folder of a root for ConfigMaps that carry pairs, where an orchestrator writes them to disk."""
 
 ROOT_KIND: Final = "KagentRender"
-"""The kind of a functionConfig that names a committed root."""
 
 _AGENT_GROUPS: Final = frozenset(group for group, _ in PRIMARY_KINDS)
 
 
-class FunctionConfigError(Exception):
-    """A functionConfig that says nothing that can be done; the hint is an action."""
+def run_function(data: bytes, *, strict: bool, use_cache: bool) -> tuple[bytes, list[Result]]:
+    """Process a serialized ResourceList, and return the output ResourceList and its results.
 
-    def __init__(self, message: str, hint: str) -> None:
-        super().__init__(message)
-        self.hint = hint
+    If any result is an error, the items are returned unchanged.
+    """
+    resources = ResourceList()
+    try:
+        resources = read_resource_list(data)
+        prepared = _prepare_items(resources, strict=strict, use_cache=use_cache)
+    except (ResourceListError, FunctionConfigError) as error:
+        prepared = PreparedItems(results=[error_result(error.message, error.hint)])
+    failed = any(result["severity"] == "error" for result in prepared.results)
+    items = resources.items if failed else merge_objects(resources.items, prepared.objects)
+    return resources.dump(items, prepared.results), prepared.results
+
+
+class FunctionConfigError(RenderError):
+    """The `functionConfig` is missing or invalid."""
 
 
 @dataclass(frozen=True, slots=True)
 class FunctionConfig:
-    """`render_config` is the text of a RenderConfig, None where a committed `root` has one."""
+    """Either an inline RenderConfig as YAML, or the path of a committed project root."""
 
     render_config: bytes | None
     root: str = ""
@@ -81,19 +92,19 @@ class FunctionConfig:
 
 
 def read_function_config(config: Item | None) -> FunctionConfig:
-    """The configuration of one call; raises FunctionConfigError."""
+    """Parse `functionConfig`. Raises FunctionConfigError if it is invalid."""
     value: Any = config.value if config is not None else None
     kind = value.get("kind") if isinstance(value, dict) else None
     if config is None or kind not in (CONFIG_KIND, ROOT_KIND):
         raise FunctionConfigError(
-            f"`functionConfig` is neither a `{CONFIG_KIND}` nor a `{ROOT_KIND}`",
-            f"pass a `{CONFIG_KIND}` as `kagent-render.yaml` holds it, or a `{ROOT_KIND}` with `spec.root`",
+            f"`functionConfig` must be a `{CONFIG_KIND}` or a `{ROOT_KIND}`",
+            f"pass the content of `kagent-render.yaml`, or a `{ROOT_KIND}` with `spec.root`",
         )
     if kind == CONFIG_KIND:
         return FunctionConfig(serialize_item(config))
     if value.get("apiVersion") != CONFIG_API_VERSION:
         raise FunctionConfigError(
-            f"`functionConfig` is a `{ROOT_KIND}` of another version",
+            "`functionConfig` has an unsupported `apiVersion`",
             f"set `apiVersion: {CONFIG_API_VERSION}`",
         )
     return _parse_root_spec(value.get("spec"))
@@ -105,37 +116,34 @@ def _parse_root_spec(spec: object) -> FunctionConfig:
         expected = _SPEC_FIELDS.get(name)
         if expected is None or not isinstance(value, expected):
             raise FunctionConfigError(
-                f"`functionConfig` has a field in `spec` that is unknown, or not of its type: `{name[:64]}`",
-                "set `spec.root` to a folder, and `spec.strict` to true or false",
+                f"`functionConfig` has an unknown or invalid field in `spec`: `{name[:64]}`",
+                "set `spec.root` to a directory and `spec.strict` to true or false",
             )
     if not spec.get("root"):
         raise FunctionConfigError(
-            "`functionConfig` names no `spec.root`",
-            "set it to the folder with `kagent-render.yaml`, relative to where the function runs",
+            "`functionConfig` is missing `spec.root`",
+            "set it to the relative path of the directory that contains `kagent-render.yaml`",
         )
     return FunctionConfig(None, spec["root"], spec.get("strict", False))
 
 
 @dataclass(frozen=True, slots=True)
 class PreparedItems:
-    """The objects to apply by a file for each, and what was found; none where that holds an error."""
+    """The rendered objects, keyed by output path, and the results to report."""
 
     objects: Mapping[str, Any] = field(default_factory=dict)
     results: list[Result] = field(default_factory=list)
 
 
-def prepare_items(resource_list: ResourceList, *, strict: bool, cached: bool) -> PreparedItems:
-    """What a function adds to the items; raises FunctionConfigError.
-
-    Without items of our kinds it generates what the committed root holds.
-    """
+def _prepare_items(resource_list: ResourceList, *, strict: bool, use_cache: bool) -> PreparedItems:
+    """Compile the items or, if they include no agent manifests, load the root's committed objects."""
     config = read_function_config(resource_list.config)
     directory = _resolve_root_directory(config)
-    settings = RunOptions(
+    options = RunOptions(
         directory,
         offline=True,
         strict=strict or config.strict,
-        use_cache=cached,
+        use_cache=use_cache,
         ignore_file_modes=True,
     )
     has_manifests = has_agent_manifests(resource_list.items)
@@ -144,32 +152,33 @@ def prepare_items(resource_list: ResourceList, *, strict: bool, cached: bool) ->
     try:
         inputs = input_files(resource_list.items)
         prepared = (
-            _compile_items(_make_root(config, directory, inputs), settings, inputs, config)
+            _compile_items(_make_root(config, directory, inputs), options, inputs, config)
             if has_manifests
-            else _load_committed(settings, config)
+            else _load_committed(options, config)
         )
     except RenderError as error:
+        if type(error) is not RenderError:
+            raise  # an unhandled subclass is a bug, and its message may quote the input
         return PreparedItems(results=[error_result(error.message, error.hint)])
     duplicates = find_duplicates(resource_list.items, prepared.objects.values())
     return dataclasses.replace(prepared, results=[*prepared.results, *map(_duplicate_result, duplicates)])
 
 
 def _duplicate_result(value: Mapping[str, Any]) -> Result:
-    """The result for an object of which one would be replaced, and another applied as it came."""
     ref = ObjectRef(
         value["apiVersion"], value["kind"], value["metadata"]["namespace"], value["metadata"]["name"]
     )
     diagnostic = Diagnostic(
         Reason.DUPLICATE_OBJECT,
-        f"{ref.kind} `{ref.namespace}/{ref.name}` is in a List or more than once among the items",
-        hint="remove all but one of them, and leave that in no List",
+        f"{ref.kind} `{ref.namespace}/{ref.name}` appears more than once or inside a List",
+        hint="keep at most one copy, as a top-level item",
         object=ref,
     )
     return diagnostic_to_result(diagnostic, {})
 
 
 def _resolve_root_directory(config: FunctionConfig) -> Path:
-    """The folder of the root, which is below the working directory, links included."""
+    """Return `spec.root` after checking that it resolves to a path inside the working directory."""
     path = Path(config.root or ".")
     inside = "\0" not in config.root and not path.is_absolute() and ".." not in path.parts
     try:
@@ -179,15 +188,14 @@ def _resolve_root_directory(config: FunctionConfig) -> Path:
         valid = False
     if not valid:
         raise FunctionConfigError(
-            "`spec.root` of `functionConfig` is no folder with a `kagent-render.yaml` below where this runs",
-            "write a relative path without `..`; a container sees only what is mounted",
+            "`spec.root` must be inside the working directory and contain `kagent-render.yaml`",
+            "use a relative path without `..`; in a container, the directory must be mounted",
         )
     return path
 
 
-def _load_committed(settings: RunOptions, config: FunctionConfig) -> PreparedItems:
-    """The committed manifests of the root, once all of it was verified."""
-    generated = generate_objects(settings)
+def _load_committed(options: RunOptions, config: FunctionConfig) -> PreparedItems:
+    generated = generate_objects(options)
     results = [
         diagnostic_to_result(entry, {}, config.root)
         for report in generated.reports
@@ -195,7 +203,7 @@ def _load_committed(settings: RunOptions, config: FunctionConfig) -> PreparedIte
     ]
     if not generated.status and not generated.objects:
         results.append(
-            error_result("the root gives no object", "name a root with pairs, or pass manifests as items")
+            error_result("the project has no rendered objects", "add a pair, or pass manifests as items")
         )
     objects = {
         _output_path(entry.applied, config, entry.path): read_yaml(entry.applied.text)[0].value
@@ -205,7 +213,7 @@ def _load_committed(settings: RunOptions, config: FunctionConfig) -> PreparedIte
 
 
 def _make_root(config: FunctionConfig, directory: Path, inputs: Mapping[str, Item]) -> Root:
-    """The items as the sources of a root, on disk or of its configuration alone."""
+    """Build a project root whose source files are the input items."""
     committed: Reader = (
         WorkTree(directory)
         if config.render_config is None
@@ -213,7 +221,7 @@ def _make_root(config: FunctionConfig, directory: Path, inputs: Mapping[str, Ite
     )
     render_config, diagnostics = read_config(committed)
     if render_config is not None:
-        # The items are the sources: what they are called in this program is for no pattern to choose from.
+        # The items have synthetic file names, which the configured source patterns would not match.
         render_config = dataclasses.replace(render_config, sources=DEFAULT_SOURCES)
     reader = ExplicitFiles(committed, {path: serialize_item(item) for path, item in inputs.items()})
     return Root(
@@ -231,16 +239,15 @@ def _make_root(config: FunctionConfig, directory: Path, inputs: Mapping[str, Ite
 
 
 def _compile_items(
-    root: Root, settings: RunOptions, inputs: Mapping[str, Item], config: FunctionConfig
+    root: Root, options: RunOptions, inputs: Mapping[str, Item], config: FunctionConfig
 ) -> PreparedItems:
     if root.config is None:
         return PreparedItems(
             results=[diagnostic_to_result(diagnostic, {}, config.root) for diagnostic in root.diagnostics]
         )
-    progress = no_progress
-    preparation = prepare_root(root, root.config, settings, progress)
+    preparation = prepare_root(root, root.config, options, no_progress)
     with translate_output_errors(root), open_output(root, root.config.output) as output:
-        run = plan_and_compare(root, root.config, settings, preparation, output)
+        run = plan_and_compare(root, root.config, options, preparation, output)
     verified = _lock_diagnostics(run) if config.render_config is None else ()
     diagnostics = deduplicate([*root.diagnostics, *run.diagnostics, *verified])
     results = [diagnostic_to_result(diagnostic, inputs, config.root) for diagnostic in diagnostics]
@@ -250,7 +257,7 @@ def _compile_items(
 
 
 def _lock_diagnostics(run: RootRun) -> Iterable[Diagnostic]:
-    """What the committed locks say of the items; pairs that no item asks for are not missed."""
+    """Yield drift for the compiled agents only, because the input may be a subset of the project."""
     yield from (diagnostic for pair in run.drift.by_pair.values() for diagnostic in pair)
     yield from (diagnostic for agent in run.agent_drift.by_agent.values() for diagnostic in agent)
 
@@ -262,9 +269,9 @@ def _rendered_objects(run: RootRun, config: FunctionConfig) -> Iterable[tuple[st
 
 
 def _output_path(applied: AppliedObject, config: FunctionConfig, path: str) -> str:
-    """Where an orchestrator that writes items to disk puts an object.
+    """Return the path to which a tool such as kpt should write the object.
 
-    A ConfigMap has no file of its own, and in the output folder it would be one that nobody knows.
+    ConfigMaps go outside the output directory, where `check` would report them as unmanaged files.
     """
     if applied.kind == CONFIG_MAP:
         path = f"{CONFIG_MAP_DIRECTORY}/{applied.pair.namespace}/{applied.name}.yaml"
@@ -272,30 +279,27 @@ def _output_path(applied: AppliedObject, config: FunctionConfig, path: str) -> s
 
 
 def input_files(items: Sequence[Item]) -> dict[str, Item]:
-    """The items that may be input, by the path of a file that each is alone in."""
+    """Assign a synthetic file name to each item that the compiler may need."""
     return {
         f"items/{number:06}.yaml": item for number, item in enumerate(items, 1) if _may_be_input(item.value)
     }
 
 
 def has_agent_manifests(items: Iterable[Item]) -> bool:
-    """Whether anything is among the items that a pair or a PlatformAgent could come from.
+    """Check whether any item is an agent manifest.
 
-    The configuration of a function is not; kustomize gives it to a generator as its only item.
+    The function's own configuration does not count. kustomize passes it as an item to generators.
     """
     return any(_contains_agent_manifest(item.value) for item in items)
 
 
 def serialize_item(item: Item) -> bytes:
-    """An item as the file that it came from holds it, without its orchestrator's annotations."""
+    """Serialize an item without the annotations that the orchestrator added."""
     return dump_node(without_entries(item.node, ("metadata", "annotations"), is_orchestrator_annotation))
 
 
 def merge_objects(items: Sequence[Item], objects: Mapping[str, Any]) -> list[Item]:
-    """The items in their order; the `objects`, by path, in the places of their predecessors or at the end.
-
-    One that was among the items keeps what its orchestrator noted.
-    """
+    """Add rendered objects to the items, replacing existing copies in place and appending the rest."""
     pending = {_identity(value): (path, value) for path, value in objects.items()}
     result = []
     for item in items:
@@ -308,14 +312,13 @@ def merge_objects(items: Sequence[Item], objects: Mapping[str, Any]) -> list[Ite
 
 
 def find_duplicates(items: Sequence[Item], objects: Iterable[Any]) -> list[Any]:
-    """Those objects that would be twice among the items: two items are one, or one is in a List."""
+    """Return the objects that cannot be replaced, because the input has them twice or inside a List."""
     top_level = Counter(_identity(item.value) for item in items)
     listed = {_identity(value) for item in items for value in _walk_list_items(item.value)}
     return [value for value in objects if top_level[_identity(value)] > 1 or _identity(value) in listed]
 
 
 def _walk_list_items(value: object) -> Iterator[Any]:
-    """What is in a List, and in the Lists in that."""
     items = value.get("items") if isinstance(value, dict) and _identity(value)[1].endswith("List") else None
     for item in items if isinstance(items, list) else ():
         yield item
@@ -323,14 +326,13 @@ def _walk_list_items(value: object) -> Iterator[Any]:
 
 
 def _replace_item(item: Item, value: dict[str, Any]) -> Item:
-    """The object in place of an item; the item itself where it says the same."""
+    """Replace an item's content, but keep its orchestrator annotations."""
     if without_orchestrator_annotations(item.value) == value:
         return item
     return make_item(with_annotations(value, orchestrator_annotations(item.value)))
 
 
 def _contains_agent_manifest(value: object) -> bool:
-    """Whether an object is ours, or a List with one that is."""
     return any(_is_agent_kind(*_identity(item)[:2]) for item in (value, *_walk_list_items(value)))
 
 
@@ -344,7 +346,7 @@ def _may_be_input(value: object) -> bool:
 
 
 def _identity(value: object) -> tuple[str, str, str, str]:
-    """Group, kind, namespace and name; empty where they are absent or not text."""
+    """Return the group, kind, namespace and name, with "" for any that is missing or not a string."""
     value = value if isinstance(value, dict) else {}
     metadata = value.get("metadata")
     metadata = metadata if isinstance(metadata, dict) else {}
@@ -359,18 +361,3 @@ def _identity(value: object) -> tuple[str, str, str, str]:
     )
     version, kind, namespace, name = texts
     return version.rpartition("/")[0], kind, namespace, name
-
-
-def run_function(resource_list: ResourceList, *, strict: bool, cached: bool) -> tuple[bytes, list[Result]]:
-    """The ResourceList to print, and the results in it."""
-
-    from kagent_render.gitops.resource_list import error_result
-
-    try:
-        prepared = prepare_items(resource_list, strict=strict, cached=cached)
-    except FunctionConfigError as error:
-        results = [error_result(str(error), error.hint)]
-        return resource_list.dump(resource_list.items, results), results
-    failed = any(result["severity"] == "error" for result in prepared.results)
-    items = list(resource_list.items) if failed else merge_objects(resource_list.items, prepared.objects)
-    return resource_list.dump(items, prepared.results), prepared.results

@@ -1,18 +1,8 @@
-"""What rendering gives to a merge of one file: its content, or why there is none.
+"""The Git merge driver, which renders a conflicting output file from the merged source manifests.
 
-Merges one file of the output: renders it from the merged manifests, or leaves conflicts with names.
-
-What Git is merging when it calls a driver for one file, found by what the file holds on each side.
-
-Git tells a driver three contents and a path, but not which commits they are from. Those of `git merge` are
-in its environment, those of a rebase in its files, and of the rest any branch or stash may be the other side:
-one counts only if it has exactly these contents at this path.
-
-Renders one file of the output from the manifests as a merge gives them, without a network.
-
-Three sides of a kustomization that lists pairs or manifests, merged as what it is: a set.
-
-A file whose sides cannot be merged, with conflict markers that name them.
+Git passes a driver three versions of a file, but not the commits that they come from. The driver therefore
+identifies the commits (`find_operation`), merges them in memory (`merge_trees`) and renders the result
+(`render_merged`). If that fails, it merges kustomizations as sets and adds conflict markers to other files.
 """
 
 from __future__ import annotations
@@ -24,18 +14,16 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-import click
-
 from kagent_render.agentplugin.lock import read_agent_lock
-from kagent_render.console import ExitCode
 from kagent_render.diagnostics.model import PairRef
 from kagent_render.diagnostics.text import printable
 from kagent_render.errors import RenderError
 from kagent_render.fs import ReadError
 from kagent_render.git.command import GitCommandError, GitRunner
-from kagent_render.git.repository import RepositoryError, compute_blob_id, find_work_tree_root, git_directory
-from kagent_render.gitops.merge_setup import is_hook_installed
+from kagent_render.git.repository import RepositoryError, compute_blob_id, git_directory
+from kagent_render.gitops.merge_setup import find_work_tree, is_hook_installed
 from kagent_render.lock.io import LockProblem, read_lock
+from kagent_render.lock.retention import read_history
 from kagent_render.output.configmap import PAIR_ANNOTATION, build_generator
 from kagent_render.output.layout import FileRole, PathInfo, classify_path
 from kagent_render.output.plan import generator_kustomization_text, kustomization_text
@@ -43,6 +31,7 @@ from kagent_render.pipeline.check import plan_and_compare, prepare_root
 from kagent_render.pipeline.history import MergedHistory, follow_moved_output
 from kagent_render.pipeline.options import RunOptions, network_guard, no_progress
 from kagent_render.pipeline.roots import GitOutputReader, find_merge_heads, open_roots
+from kagent_render.source.config import output_path
 from kagent_render.source.readers import GitRevision
 
 if TYPE_CHECKING:
@@ -55,9 +44,6 @@ if TYPE_CHECKING:
     from kagent_render.source.config import RenderConfig
 
 
-FINISH_HINT = "run `kagent-render merge --finish` once the manifests are resolved, then go on as Git says"
-"""What to do where a merge stopped."""
-
 _HEX: Final = re.compile(r"[0-9a-f]{7,64}")
 _PICK: Final = re.compile(r"(?:pick|reword|edit|fixup|squash|[prefs])\s+(?:-[cC]\s+)?([0-9a-f]{7,64})\b")
 _MAX_REFS: Final = 500
@@ -66,7 +52,7 @@ _FIXED_IDENTITY: Final = {
     for role in ("AUTHOR", "COMMITTER")
     for what, value in (("NAME", "kagent-render"), ("EMAIL", "none"), ("DATE", "2000-01-01T00:00:00Z"))
 }
-# Of a lock that both sides changed, ours is there to read pins from; otherwise we would call ourselves.
+# Stops `git merge-tree` from calling this driver recursively. Git keeps our version of each lock instead.
 _KEEP_OURS: Final = ("-c", "merge.kagent-render.driver=exit 0")
 
 _MANIFEST_SUFFIXES = (".yaml", ".yml")
@@ -79,10 +65,20 @@ _MAX_LABEL_CHARS = 120
 
 
 @dataclass(frozen=True, slots=True)
-class RenderedFile:
-    """What a file is in the merge, and whether everything else that its owner needs is there, too.
+class MergeResult:
+    """Whether Git may accept the merged file, and an optional message for the user."""
 
-    `stops`: other files are in conflict, so that Git will stop before it runs the hook.
+    resolved: bool
+    message: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class RenderedFile:
+    """A file rendered from the merged manifests.
+
+    Attributes:
+        complete: The merged tree already contains every ActorTemplate that the file's agent needs.
+        has_other_conflicts: Another file has conflicts, so Git will not run the hook.
     """
 
     content: bytes
@@ -90,27 +86,27 @@ class RenderedFile:
     has_other_conflicts: bool = False
 
 
-class UnmergeableError(Exception):  # noqa: N818  (a finding, not a failure)
-    """Why a file cannot be rendered from the merged manifests, in one sentence."""
+class UnmergeableError(RenderError):
+    """The file cannot be rendered from the merged manifests."""
 
 
-def merge_file(base: Path, ours: Path, theirs: Path, path: str, label: str) -> ExitCode:
-    """Write the merged file to `ours`; the status says whether Git may take it."""
+def merge_file(base: Path, ours: Path, theirs: Path, path: str, label: str) -> MergeResult:
+    """Merge three versions of the file at `path` and write the result to `ours`.
+
+    `label` is Git's name for the other side, or "" if it is unknown.
+    """
     contents = _read_versions(base, ours, theirs)
-    repository = find_work_tree_root(Path.cwd())
-    if repository is None:
-        raise RenderError("Git calls a merge driver in a work tree", "run `git merge`")
-    git = GitRunner(repository)
+    git = GitRunner(find_work_tree())
     location = _locate_in_output(path)
     if location is not None and location.owner is None and _try_list_merge(ours, location, contents):
-        return ExitCode.CLEAN  # whatever else the merge gives, this only lists what is there
+        return MergeResult(resolved=True)  # a list of directories needs no rendering
     try:
         rendered = _render_file(git, path, location, contents, label)
     except UnmergeableError as problem:
         return _merge_without_rendering(git, ours, path, location, contents, str(problem))
     ours.write_bytes(rendered.content)
     if location is None or location.role is not FileRole.LOCK:
-        return ExitCode.CLEAN
+        return MergeResult(resolved=True)
     return _lock_status(git, location.owner, rendered)
 
 
@@ -118,12 +114,12 @@ def _read_versions(*paths: Path) -> FileVersions:
     try:
         base, ours, theirs = (path.read_bytes() for path in paths)
     except OSError as error:
-        raise RenderError(f"a side of the merge cannot be read: {error.strerror}") from None
+        raise RenderError(f"cannot read a merge input: {error.strerror}") from None
     return FileVersions(base, ours, theirs)
 
 
 def _locate_in_output(path: str) -> PathInfo | None:
-    """What a path of the repository is for, whatever the output folder is called."""
+    """Classify a repository path without knowing the name of the output directory."""
     parts = path.split("/")
     locations = (classify_path("/".join(parts[start:])) for start in range(1, len(parts)))
     return next((location for location in locations if location is not None), None)
@@ -132,58 +128,51 @@ def _locate_in_output(path: str) -> PathInfo | None:
 def _render_file(
     git: GitRunner, path: str, location: PathInfo | None, contents: FileVersions, label: str
 ) -> RenderedFile:
-    """The file as rendered from the merged manifests; raises Unmergeable."""
-
     if location is not None and location.role is FileRole.LOCK and location.owner is not None:
         for side, text in (("ours", contents.ours), ("theirs", contents.theirs)):
             _check_lock(side, text, path, location.owner)
     try:
         operation = find_operation(git, path, contents, find_merge_heads(git.repository), label)
         if operation is None:
-            raise UnmergeableError("Git does not say which commits are merged")
+            raise UnmergeableError("cannot determine which commits are being merged")
         merged = merge_trees(git, operation)
-    except GitCommandError as failure:
-        raise UnmergeableError("; ".join((failure.message, *failure.lines[-1:]))) from None
+    except GitCommandError as error:
+        raise UnmergeableError("; ".join((error.message, *error.lines[-1:]))) from None
     return render_merged(git.repository, operation, merged, path)
 
 
 def _check_lock(side: str, text: bytes, path: str, owner: Owner) -> None:
-    """A lock that is not as it was written is for somebody to look at."""
+    """Reject an invalid or edited lock, so that the merge does not silently overwrite it."""
     result = read_lock(text, path) if isinstance(owner, PairRef) else read_agent_lock(text, path)
     if isinstance(result, LockProblem):
-        raise UnmergeableError(f"the lock of {side} is not valid: {result.diagnostic.message}")
+        raise UnmergeableError(f"invalid lock ({side}): {result.diagnostic.message}")
 
 
-def _lock_status(git: GitRunner, owner: Owner | None, rendered: RenderedFile) -> ExitCode:
-    """A lock goes through only where its manifests do, or where the hook is about to write them."""
+def _lock_status(git: GitRunner, owner: Owner | None, rendered: RenderedFile) -> MergeResult:
+    """Accept a lock only if its ActorTemplates are already in the merge or the hook will add them."""
     message = f"rendered the lock of {owner} from the merged manifests"
     if rendered.complete:
-        _tell(message)
-        return ExitCode.CLEAN
+        return MergeResult(resolved=True, message=message)
     is_git_merge = any(name.startswith("GITHEAD_") for name in os.environ)
     if is_git_merge and not rendered.has_other_conflicts and is_hook_installed(git):
-        _tell(f"{message}; the hook writes the rest")
-        return ExitCode.CLEAN
-    _tell(f"{message}; its manifests are still to be written", FINISH_HINT)
-    return ExitCode.FINDINGS
+        return MergeResult(resolved=True, message=f"{message}; the hook will write the remaining files")
+    return MergeResult(resolved=False, message=f"{message}; its ActorTemplates still need to be written")
 
 
 def _merge_without_rendering(
     git: GitRunner, ours: Path, path: str, location: PathInfo | None, contents: FileVersions, problem: str
-) -> ExitCode:
-    """A list is merged as one; anything else gets markers."""
+) -> MergeResult:
     if location is not None and _try_list_merge(ours, location, contents):
-        return ExitCode.CLEAN
+        return MergeResult(resolved=True)
     name = str(location.owner) if location is not None and location.owner is not None else path
     labels = [f"{side} {name}{_revision_label(text)}" for side, text in
               (("ours", contents.ours), ("theirs", contents.theirs))]  # fmt: skip
     ours.write_bytes(format_conflict(git, contents, *labels))
-    _tell(f"`{path}` is in conflict: {problem}", FINISH_HINT)
-    return ExitCode.FINDINGS
+    return MergeResult(resolved=False, message=f"cannot merge `{path}`: {problem}")
 
 
 def _try_list_merge(ours: Path, location: PathInfo, contents: FileVersions) -> bool:
-    """Merge a kustomization as the list that it is; whether that could be done."""
+    """Merge the file as a set of entries if it is a kustomization, and return whether that worked."""
     if location.role is not FileRole.KUSTOMIZATION:
         return False
     merged = merge_kustomizations(contents.base, contents.ours, contents.theirs)
@@ -193,22 +182,13 @@ def _try_list_merge(ours: Path, location: PathInfo, contents: FileVersions) -> b
 
 
 def _revision_label(text: bytes) -> str:
-    """The revision that a lock says, for a label."""
-    from kagent_render.lock.retention import read_history
-
     history = read_history(text)
     return f" {history.current.revision[: len('sha256:') + 12]}" if history is not None else ""
 
 
-def _tell(message: str, hint: str | None = None) -> None:
-    click.echo(f"kagent-render: {printable(message)}", err=True)
-    if hint is not None:
-        click.echo(f"  hint: {hint}", err=True)
-
-
 @dataclass(frozen=True, slots=True)
 class FileVersions:
-    """The three sides of one file."""
+    """The three versions of a file in a merge."""
 
     base: bytes
     ours: bytes
@@ -217,7 +197,7 @@ class FileVersions:
 
 @dataclass(frozen=True, slots=True)
 class MergeOperation:
-    """What is merged into `ours`: the commit `theirs`, whole, or as the change that it makes to `base`."""
+    """The commits being combined. `base` is set only if a single change is applied, as in a cherry-pick."""
 
     ours: str
     theirs: str
@@ -225,13 +205,13 @@ class MergeOperation:
 
     @property
     def is_merge(self) -> bool:
-        """Whether the result will have both sides as its history."""
+        """Whether the resulting commit will have both sides as parents."""
         return self.base is None
 
 
 @dataclass(frozen=True, slots=True)
 class MergedTree:
-    """A commit with the files as merged, and the paths that are in conflict there."""
+    """A temporary commit containing the merge result, and the paths that have conflicts."""
 
     commit: str
     conflicts: tuple[str, ...]
@@ -240,9 +220,9 @@ class MergedTree:
 def find_operation(
     git: GitRunner, path: str, contents: FileVersions, merged: Sequence[str], label: str
 ) -> MergeOperation | None:
-    """The operation that merges these contents at a path; None where nobody can tell.
+    """Find the commits whose versions of `path` match `contents`, or return None.
 
-    `merged` are the commits that `git merge` named, `label` is what Git calls the other side.
+    `merged` lists the heads of a running `git merge`. `label` is Git's name for the other side.
     """
     if "\n" in path:
         return None
@@ -263,26 +243,26 @@ def find_operation(
 
 
 class _BlobLookup:
-    """The object at one path of several commits, asked for in one run of Git."""
+    """Looks up one path in many commits with a single Git call."""
 
     def __init__(self, git: GitRunner, path: str, contents: FileVersions, commits: Iterable[str]) -> None:
-        self._ids = {
+        self._by_content = {
             content: compute_blob_id(git.repository, content)
             for content in (contents.base, contents.ours, contents.theirs)
         }
         names = list(dict.fromkeys(commits))
         request = "".join(f"{name}:{path}\n" for name in names).encode()
         object_ids = git.run("cat-file", "--batch-check=%(objectname)", stdin=request).text.splitlines()
-        self._found = dict(zip(names, object_ids, strict=True))
+        self._by_commit = dict(zip(names, object_ids, strict=True))
 
     def has(self, commit: str, content: bytes) -> bool:
-        """Whether a commit has a content at the path; nothing there is an empty one."""
-        object_id = self._found[commit]
-        return object_id == self._ids[content] or (not content and object_id.endswith(" missing"))
+        """Check whether the file has `content` in `commit`. A missing file counts as empty."""
+        object_id = self._by_commit[commit]
+        return object_id == self._by_content[content] or (not content and object_id.endswith(" missing"))
 
 
 def _candidate_commits(git: GitRunner, label: str) -> Iterator[str]:
-    """Commits that may be what is picked, likeliest first."""
+    """Yield the commits that a rebase, cherry-pick or stash may be applying, most likely first."""
     directory = git_directory(git.repository)
     if todo := _read_line(directory / "rebase-merge" / "done", -1):
         yield from _PICK.findall(todo)[:1]
@@ -307,18 +287,19 @@ def _read_line(path: Path, index: int) -> str:
 
 
 def merge_trees(git: GitRunner, operation: MergeOperation) -> MergedTree:
-    """The files that the operation gives; raises GitFailure where this Git cannot say.
+    """Merge two commits without touching the working tree or any ref.
 
-    Nothing refers to the objects that this writes, so that Git clears them away in time.
+    Raises:
+        GitCommandError: The merge failed, for example because Git is older than 2.38.
     """
     ours, theirs = operation.ours, operation.theirs
     if operation.base is not None:
-        # A Git that knows no `--merge-base` finds this one by itself.
+        # Older Git versions lack `--merge-base`, so build commits that have the required base as parent.
         base = _commit_tree(git, f"{operation.base}^{{tree}}")
         ours, theirs = (_commit_tree(git, f"{side}^{{tree}}", base) for side in (ours, theirs))
     merged = git.run(
-        *_KEEP_OURS, "merge-tree", "--write-tree", "--name-only", "--no-messages", "--allow-unrelated-histories",
-        "-z", ours, theirs, accept=(0, 1),
+        *_KEEP_OURS, "merge-tree", "--write-tree", "--name-only", "--no-messages",
+        "--allow-unrelated-histories", "-z", ours, theirs, accept=(0, 1),
     )  # fmt: skip
     tree, *conflicts = merged.stdout.decode(errors="replace").rstrip("\0").split("\0")
     return MergedTree(_commit_tree(git, tree, operation.ours), tuple(path for path in conflicts if path))
@@ -331,10 +312,10 @@ def _commit_tree(git: GitRunner, tree: str, *parents: str) -> str:
 
 
 def render_merged(repository: Path, operation: MergeOperation, merged: MergedTree, path: str) -> RenderedFile:
-    """The file at `path` as the merged manifests give it; raises Unmergeable with the reason why not."""
-    settings = RunOptions(repository / path.rpartition("/")[0], offline=True, revision=merged.commit)
+    """Render `path` from the merged tree, offline. Raises UnmergeableError if that is not possible."""
+    options = RunOptions(repository / path.rpartition("/")[0], offline=True, revision=merged.commit)
     try:
-        root, config = _open_merged_root(settings, path)
+        root, config = _open_merged_root(options, path)
         _reject_source_conflicts(root, config, merged.conflicts)
         sides = [
             follow_moved_output(
@@ -344,33 +325,32 @@ def render_merged(repository: Path, operation: MergeOperation, merged: MergedTre
         ]
         root = replace(root, merge_sides=tuple(sides))
         history = MergedHistory(sides if operation.is_merge else sides[:1], config.output)
+        # The CLI cannot guard the whole command, because the other steps run the `git` program.
         with network_guard(enabled=True):
-            preparation = prepare_root(root, config, settings, no_progress)
+            preparation = prepare_root(root, config, options, no_progress)
             output = GitOutputReader(root.output_files, config.output)
-            run = plan_and_compare(root, config, settings, preparation, output, history=history)
+            run = plan_and_compare(root, config, options, preparation, output, history=history)
     except (RepositoryError, ReadError, RenderError) as error:
         raise UnmergeableError(str(error)) from None
-    start = len(f"{root.repo_path}/{config.output}/" if root.repo_path else f"{config.output}/")
+    start = len(output_path(root.repo_path, config.output)) + 1
     return replace(_extract_file(run, output, path[start:]), has_other_conflicts=bool(merged.conflicts))
 
 
-def _open_merged_root(settings: RunOptions, path: str) -> tuple[Root, RenderConfig]:
-    root = open_roots(settings)[0]
+def _open_merged_root(options: RunOptions, path: str) -> tuple[Root, RenderConfig]:
+    root = open_roots(options)[0]
     if root.config is None:
         raise UnmergeableError(_first_error(root.diagnostics))
-    output = f"{root.repo_path}/{root.config.output}/" if root.repo_path else f"{root.config.output}/"
-    if not path.startswith(output):
-        raise UnmergeableError("it is not in the output folder of its root")
+    if not path.startswith(f"{output_path(root.repo_path, root.config.output)}/"):
+        raise UnmergeableError("the file is not in the project's output directory")
     return root, root.config
 
 
 def _reject_source_conflicts(root: Root, config: RenderConfig, conflicts: Iterable[str]) -> None:
-    """What is rendered must not come from a manifest that somebody has to resolve."""
     start = f"{root.repo_path}/" if root.repo_path else ""
     for path in conflicts:
         inside = path.startswith(start) and not path.startswith(f"{start}{config.output}/")
         if inside and path.endswith(_MANIFEST_SUFFIXES):
-            raise UnmergeableError(f"`{path}` is in conflict, too")
+            raise UnmergeableError(f"`{path}` also has conflicts")
 
 
 def _extract_file(run: RootRun, output: GitOutputReader, path: str) -> RenderedFile:
@@ -396,7 +376,7 @@ def _extract_file(run: RootRun, output: GitOutputReader, path: str) -> RenderedF
 
 
 def _explain_missing_file(run: RootRun, owner: Owner | None) -> str:
-    """The first error of an owner that did not prepare, or of the root."""
+    """Return the agent's first error, falling back to the root's first error."""
     owner_diagnostics: list[Diagnostic] = []
     if isinstance(owner, PairRef):
         owner_diagnostics = [
@@ -412,7 +392,7 @@ def _explain_missing_file(run: RootRun, owner: Owner | None) -> str:
         ]
     return (
         _first_error([*owner_diagnostics, *run.preparation.all_diagnostics])
-        or "nothing asks for it after the merge"
+        or "the merged manifests no longer produce this file"
     )
 
 
@@ -425,7 +405,7 @@ def _first_error(diagnostics: Iterable[Diagnostic]) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _Kustomization:
-    """What a kustomization lists: resources, or the files that the ConfigMap of a `pair` carries."""
+    """The entries of a generated kustomization: ConfigMap files if `pair` is set, and otherwise resources."""
 
     entries: frozenset[str]
     pair: PairRef | None = None
@@ -433,10 +413,10 @@ class _Kustomization:
 
 
 def merge_kustomizations(base: bytes, ours: bytes, theirs: bytes) -> bytes | None:
-    """What both sides added and neither removed, sorted; None where a side is not as this program writes it.
+    """Merge generated kustomizations as sets, applying the additions and removals of both sides.
 
-    An empty `base` stands for a file that both sides added. Sides that list resources and sides that list
-    what a ConfigMap carries have nothing in common, and neither have those of two pairs.
+    An empty `base` means that both sides added the file. Return None if a version was edited by hand, the
+    versions are for different pairs or layouts, or the merged ConfigMap would be empty.
     """
     our_list, their_list = _parse_kustomization(ours), _parse_kustomization(theirs)
     base_list = (
@@ -455,7 +435,7 @@ def merge_kustomizations(base: bytes, ours: bytes, theirs: bytes) -> bytes | Non
 
 
 def _parse_kustomization(text: bytes) -> _Kustomization | None:
-    """What a kustomization of ours lists; None for any other text."""
+    """Parse a kustomization, or return None unless it is exactly what the renderer would write."""
     try:
         lines = text.decode().split("\n")
     except UnicodeDecodeError:
@@ -480,9 +460,9 @@ def _format_kustomization(side: _Kustomization) -> str:
 
 
 def format_conflict(git: GitRunner, contents: FileVersions, ours: str, theirs: str) -> bytes:
-    """The file with each place where the sides differ between markers, which are labelled.
+    """Return the file with conflict markers labelled `ours` and `theirs`.
 
-    It holds markers even where the sides could be merged line by line: the result would be no side's truth.
+    Markers are added even if the lines merge cleanly, because the result would not be valid output.
     """
     with tempfile.TemporaryDirectory() as directory:
         names = {"ours": contents.ours, "base": contents.base, "theirs": contents.theirs}

@@ -1,12 +1,4 @@
-"""Sets the merge driver up in one clone: its configuration, its attributes and its hook.
-
-The lines of Git's own attributes that name the driver for more than locks, where it is installed.
-
-The output's `.gitattributes` has to serve clones without a driver, too: there a union is better than a
-conflict.
-
-Renders what a merge gives and stages it, so that the commit holds output that is current.
-"""
+"""Install the merge driver in a clone, and stage rendered output after a merge."""
 
 from __future__ import annotations
 
@@ -15,15 +7,13 @@ import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-import click
-
 from kagent_render.api.renderconfig import read_config
 from kagent_render.diagnostics.text import printable
 from kagent_render.errors import RenderError
 from kagent_render.fs import Subdirectory
 from kagent_render.git.command import GitRunner
 from kagent_render.git.repository import find_work_tree_root
-from kagent_render.gitops.errors import translate_git_errors
+from kagent_render.gitops.branch import translate_git_errors
 from kagent_render.output.layout import classify_path
 from kagent_render.source.config import config_path, roots_among
 from kagent_render.source.readers import WorkTree
@@ -42,6 +32,7 @@ DRIVER: Final = "kagent-render"
 
 _BEGIN: Final = "# kagent-render: begin"
 _END: Final = "# kagent-render: end"
+# These are assigned to the driver per clone, because the committed `.gitattributes` must work without it.
 _PATTERNS: Final = ("**/kustomization.yaml", "*/_agentplugins/*/*.yaml")
 _GLOB_CHARACTERS: Final = re.compile(r"[*?\[\\]")
 
@@ -49,49 +40,52 @@ _UNSTAGED = ("--modified", "--deleted", "--others", "--unmerged")
 _GIT_CONFIG: Final = {
     f"merge.{DRIVER}.name": "rendered from the merged manifests",
     f"merge.{DRIVER}.driver": "kagent-render merge %O %A %B %P %S %X %Y",
-    # The bases that Git makes up in a criss-cross merge: nothing follows from what they hold.
+    # Do not render the virtual merge bases that Git creates in a criss-cross merge.
     f"merge.{DRIVER}.recursive": "binary",
 }
 _HOOK: Final = f"""\
 #!/bin/sh
-# Written by `kagent-render merge --install`: renders what the merge gives and stages it.
-# Where that changed anything the merge stops, for you to commit it.
+# Installed by `kagent-render merge --install`. Renders and stages the merged output.
+# If that changes any file, the merge stops so that you can commit the result.
 exec {_HOOK_COMMAND}
 """
 
 
-def install_driver() -> None:
-    """Install the driver in the clone around the working directory; what is there already stays."""
+def install_driver() -> Iterator[str]:
+    """Install the driver in the current clone, yielding a message after each step.
+
+    Existing settings and hooks are never overwritten.
+    """
     git = GitRunner(find_work_tree())
     try:
         with translate_git_errors():
-            _write_git_config(git)
-            _write_attributes(git)
-            _write_hook(git)
+            yield from _write_git_config(git)
+            yield from _write_attributes(git)
+            yield from _write_hook(git)
     except OSError as error:
         path = printable(str(error.filename))
-        raise RenderError(f"`{path}` cannot be written: {error.strerror}") from None
+        raise RenderError(f"cannot write `{path}`: {error.strerror}") from None
 
 
 def find_work_tree() -> Path:
-    """The top of the work tree around the working directory; raises EnvironmentFailure outside of any."""
+    """Return the top of the current Git working tree. Raises RenderError if there is none."""
     top = find_work_tree_root(Path.cwd())
     if top is None:
-        raise RenderError("this is no Git work tree", "run the command in a clone")
+        raise RenderError("not inside a Git working tree", "run the command in a clone")
     return top
 
 
-def _write_git_config(git: GitRunner) -> None:
+def _write_git_config(git: GitRunner) -> Iterator[str]:
     for key, value in _GIT_CONFIG.items():
         existing = git.run("config", "--local", "--get", key, accept=None).text
         if not existing:
             git.run("config", "--local", key, value)
-            _tell(f"set {key} = {value}")
+            yield f"set {key} = {value}"
         elif existing != value:
-            _tell(f"kept {key} = {printable(existing)}")
+            yield f"kept {key} = {printable(existing)}"
 
 
-def _write_attributes(git: GitRunner) -> None:
+def _write_attributes(git: GitRunner) -> Iterator[str]:
     path = git_path(git, "info/attributes")
     text = path.read_text(errors="surrogateescape") if path.exists() else ""
     updated = update_attributes(text, find_output_directories(git.repository))
@@ -100,11 +94,11 @@ def _write_attributes(git: GitRunner) -> None:
         temporary = path.with_name(f"{path.name}.kagent-render~")
         temporary.write_text(updated, errors="surrogateescape")
         temporary.replace(path)
-        _tell(f"wrote {_display_path(path)}")
+        yield f"wrote {_display_path(path)}"
 
 
 def find_output_directories(repository: Path) -> list[str]:
-    """The output folder of every root of a work tree, as paths of the repository."""
+    """Return the output directory of every root, relative to the repository."""
     files = WorkTree(repository)
     outputs = []
     for path in roots_among(files.files().paths):
@@ -114,21 +108,21 @@ def find_output_directories(repository: Path) -> list[str]:
     return outputs
 
 
-def _write_hook(git: GitRunner) -> None:
+def _write_hook(git: GitRunner) -> Iterator[str]:
     if is_hook_installed(git):
         return
     path = _hook_install_path(git_path(git, _HOOK_PATH))
     if os.path.lexists(path) or git.run("config", "--get", "core.hooksPath", accept=None).text:
-        _tell(f"to have what a merge gives rendered, let {_display_path(path)} run: {_HOOK_COMMAND}")
+        yield f"hook not installed; add `{_HOOK_COMMAND}` to {_display_path(path)}"
         return
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(_HOOK)
     path.chmod(_EXECUTABLE)
-    _tell(f"wrote {_display_path(path)}")
+    yield f"wrote {_display_path(path)}"
 
 
 def is_hook_installed(git: GitRunner) -> bool:
-    """Whether a hook of this clone renders what a merge gives before Git commits it."""
+    """Check whether the clone's `pre-merge-commit` hook runs `kagent-render merge --hook`."""
     hook = git_path(git, _HOOK_PATH)
     return os.access(hook, os.X_OK) and any(
         os.access(path, os.X_OK) and _HOOK_COMMAND in _read_text(path)
@@ -137,7 +131,7 @@ def is_hook_installed(git: GitRunner) -> bool:
 
 
 def _hook_install_path(hook: Path) -> Path:
-    """Where a hook of ours belongs: beside one of pre-commit, which runs that before its own."""
+    """Return the hook's path. If pre-commit manages the hook, use the `.legacy` file that it runs first."""
     return hook.with_name(f"{hook.name}.legacy") if _PRE_COMMIT in _read_text(hook) else hook
 
 
@@ -149,7 +143,7 @@ def _read_text(path: Path) -> str:
 
 
 def git_path(git: GitRunner, name: str) -> Path:
-    """Where Git keeps one of its files, in a linked work tree or with `core.hooksPath` too."""
+    """Locate a file in the Git directory, honoring linked working trees and `core.hooksPath`."""
     return git.repository / git.run("rev-parse", "--git-path", name).text
 
 
@@ -157,12 +151,8 @@ def _display_path(path: Path) -> str:
     return printable(os.path.relpath(path))
 
 
-def _tell(text: str) -> None:
-    click.echo(text, err=True)
-
-
 def update_attributes(text: str, outputs: Iterable[str]) -> str:
-    """The attributes with one section for these output folders; whatever else they hold stays as it is."""
+    """Replace the kagent-render section of a Git attributes file with rules for `outputs`."""
     kept = re.sub(rf"^{_BEGIN}\n.*?^{_END}\n", "", text, flags=re.MULTILINE | re.DOTALL)
     if kept and not kept.endswith("\n"):
         kept += "\n"
@@ -173,7 +163,7 @@ def update_attributes(text: str, outputs: Iterable[str]) -> str:
 
 
 def _format_pattern(directory: str, pattern: str) -> str:
-    """A pattern below a folder whose own name is taken as it is."""
+    """Build an attributes pattern that matches `directory` literally, quoting it if necessary."""
     path = f"/{_GLOB_CHARACTERS.sub(lambda match: chr(92) + match[0], directory)}/{pattern}"
     if re.fullmatch(r"[!-~]+", path) and '"' not in path:
         return path
@@ -188,12 +178,12 @@ def _quote_byte(byte: int) -> str:
 
 
 def is_tracked(git: GitRunner, output: str) -> bool:
-    """Whether an output folder is committed here, rather than on a branch of its own."""
+    """Check whether the index contains any file in the output directory."""
     return bool(_ls_files(git, output, "--cached"))
 
 
 def list_unstaged(git: GitRunner, output: str) -> Iterator[str]:
-    """Files of ours that are not in the index as they are on disk; whoever else's stay as they are."""
+    """Yield the rendered files that differ from the index. Unmanaged files are skipped."""
     start = len(output) + 1
     for path in _ls_files(git, output, *_UNSTAGED):
         if classify_path(path[start:]) is not None:
@@ -207,6 +197,7 @@ def _ls_files(git: GitRunner, output: str, *options: str) -> list[str]:
 
 
 def stage_files(git: GitRunner, paths: Iterable[str]) -> None:
+    """Update the index for `paths`, including deletions."""
     names = "\0".join(paths).encode(errors="surrogateescape")
     if names:
         git.run("update-index", "-z", "--add", "--remove", "--stdin", stdin=names + b"\0")

@@ -1,11 +1,9 @@
-"""A ResourceList as it came and as it goes out again (KRM functions specification, config.kubernetes.io/v1).
+"""Read and write a ResourceList, as defined by the KRM Functions Specification.
 
-Items are kept as nodes of YAML, so that what a function does not touch says afterwards what it said before,
-in whatever dialect its reader has. Comments are lost; orchestrators put them back.
+Items are kept as YAML nodes. Converting them to Python values and back could change their types, because
+YAML 1.1 and 1.2 parsers disagree about scalars such as `yes`. Comments are not preserved.
 
-What an orchestrator notes on items for itself: where each came from. No function may depend on it.
-
-Diagnostics as results of the KRM functions specification.
+The orchestrator is the program that runs the function, such as kustomize or kpt.
 """
 
 from __future__ import annotations
@@ -19,6 +17,7 @@ import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from kagent_render.diagnostics.text import printable
+from kagent_render.errors import RenderError
 from kagent_render.formats import yaml_writer
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 
@@ -39,19 +38,21 @@ _LEGACY_ANNOTATIONS: Final = (
     "config.k8s.io/id",
     "kustomize.config.k8s.io/id",
 )
+_PATH_ANNOTATIONS: Final = (f"{_INTERNAL_PREFIX}path", "config.kubernetes.io/path")
+_INDEX_ANNOTATIONS: Final = (f"{_INTERNAL_PREFIX}index", "config.kubernetes.io/index")
 
 Result = dict[str, Any]
 _ITEM_PATH: Final = re.compile(r"(?P<path>items/(?P<number>\d{6,})\.yaml)(?::\d+)*")
-"""A file that an item is alone in; its lines are those of no file that anybody has."""
+"""Matches an item's synthetic file name and position, which mean nothing to the user."""
 
 
-class ResourceListError(Exception):
-    """Input that is no ResourceList; the text says why, and holds nothing of the input."""
+class ResourceListError(RenderError):
+    """The input is not a valid ResourceList. The message never quotes the input."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Item:
-    """One object: its plain data, a Secret's values left out, and the node that is written again."""
+    """One object, as plain data without Secret values and as the original YAML node."""
 
     value: Any
     node: Node
@@ -59,14 +60,14 @@ class Item:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class ResourceList:
-    """What an orchestrator sent: the items and the configuration of the function, None without one."""
+    """The input of a KRM function."""
 
     version: str = VERSIONS[0]
     items: tuple[Item, ...] = ()
     config: Item | None = None
 
     def dump(self, items: Iterable[Item], results: Sequence[Mapping[str, Any]]) -> bytes:
-        """The answer: these items, the configuration as it was, and results where there are any."""
+        """Serialize the function's output, with the original API version and `functionConfig`."""
         entries = [
             (_string_node("apiVersion"), _string_node(self.version)),
             (_string_node("kind"), _string_node(KIND)),
@@ -80,28 +81,28 @@ class ResourceList:
 
 
 def read_resource_list(data: bytes) -> ResourceList:
-    """The one ResourceList of a stream; raises ResourceListError."""
+    """Parse a ResourceList. Raises ResourceListError if it is invalid."""
     try:
-        # The bounds of this reader are what makes it safe to build nodes from the same bytes.
+        # read_yaml enforces size and depth limits, so it must run before yaml.compose.
         documents = [document.value for document in read_yaml(data, strict=False)]
         root = yaml.compose(data.decode("utf-8-sig"), yaml.CSafeLoader)
     except YAMLInvalidError as error:
-        raise ResourceListError(f"stdin is not YAML: {error.message} at line {error.line}") from None
+        raise ResourceListError(f"stdin is not valid YAML: {error.message} at line {error.line}") from None
     except yaml.YAMLError:
-        raise ResourceListError("stdin is not one document of YAML") from None
+        raise ResourceListError("stdin must be a single YAML document") from None
     value = documents[0] if len(documents) == 1 else None
     if not isinstance(value, dict) or value.get("kind") != KIND or not isinstance(root, MappingNode):
-        raise ResourceListError(f"stdin is not one `{KIND}`")
+        raise ResourceListError(f"stdin must be a single `{KIND}`")
     version, items = value.get("apiVersion"), value.get("items")
     if version not in VERSIONS:
-        raise ResourceListError(f"the `{KIND}` is of none of the versions `{'`, `'.join(VERSIONS)}`")
+        raise ResourceListError(f"the `{KIND}` version must be one of `{'`, `'.join(VERSIONS)}`")
     if items is not None and not isinstance(items, list):
-        raise ResourceListError(f"the `{KIND}` has `items` that are not a list")
+        raise ResourceListError(f"`items` in the `{KIND}` must be a list")
     nodes = _get_field(root, "items")
     item_nodes = nodes.value if isinstance(nodes, SequenceNode) else []
     config = _get_field(root, "functionConfig")
     if len(item_nodes) != len(items or ()) or (config is None and value.get("functionConfig")):
-        raise ResourceListError(f"the `{KIND}` has fields that come from a merge key")
+        raise ResourceListError(f"the `{KIND}` must not use YAML merge keys at the top level")
     return ResourceList(
         version,
         tuple(map(Item, items or [], item_nodes)),
@@ -110,14 +111,14 @@ def read_resource_list(data: bytes) -> ResourceList:
 
 
 def _get_field(node: Node, name: str) -> Node | None:
-    """The value of a mapping's key; the last where it is set twice, as readers of YAML take it."""
+    """Return the value of a key. If the key is repeated, the last value wins."""
     entries = node.value if isinstance(node, MappingNode) else []
     matches = [value for key, value in entries if isinstance(key, ScalarNode) and key.value == name]
     return matches[-1] if matches else None
 
 
 def without_entries(node: Node, path: Sequence[str], is_dropped: Callable[[str], bool]) -> Node:
-    """The node without those entries of the mapping at `path` that are dropped; an emptied one goes, too."""
+    """Copy `node`, dropping matching keys from the mapping at `path`. Drop the mapping too if it is empty."""
     if not isinstance(node, MappingNode):
         return node
     entries = []
@@ -133,19 +134,19 @@ def without_entries(node: Node, path: Sequence[str], is_dropped: Callable[[str],
 
 
 def make_node(value: Any) -> Node:
-    """Plain data as a node whose scalars every reader of YAML reads as the same."""
+    """Convert plain data to a node, quoting scalars that parsers could interpret differently."""
     node = yaml.compose(yaml_writer.dump_yaml(value), yaml.CSafeLoader)
     assert node is not None
     return node
 
 
 def make_item(value: Any) -> Item:
-    """Plain data as an item."""
+    """Convert plain data to an item."""
     return Item(value, make_node(value))
 
 
 def dump_node(node: Node) -> bytes:
-    """A node as a YAML document; scalars keep their spelling."""
+    """Serialize a node, preserving the text and quoting of its scalars."""
     _unfold_scalars(node)
     text = yaml.serialize(
         node, Dumper=yaml.CSafeDumper, allow_unicode=True, width=_UNLIMITED_WIDTH, encoding="utf-8"
@@ -155,7 +156,7 @@ def dump_node(node: Node) -> bytes:
 
 
 def _unfold_scalars(node: Node) -> None:
-    """Write folded text as literal blocks: folding it again would break other lines than it joined."""
+    """Change folded scalars to literal style, because folding them again could move line breaks."""
     pending, seen = [node], set()
     while pending:
         current = pending.pop()
@@ -175,17 +176,13 @@ def _string_node(text: str) -> ScalarNode:
     return ScalarNode(_STRING_TAG, text)
 
 
-_PATH_ANNOTATIONS: Final = (f"{_INTERNAL_PREFIX}path", "config.kubernetes.io/path")
-_INDEX_ANNOTATIONS: Final = (f"{_INTERNAL_PREFIX}index", "config.kubernetes.io/index")
-
-
 def is_orchestrator_annotation(name: str) -> bool:
-    """Whether an annotation is an orchestrator's own, today's or the legacy spelling of it."""
+    """Check whether an annotation is reserved for the orchestrator, including legacy names."""
     return name.startswith(_INTERNAL_PREFIX) or name in _LEGACY_ANNOTATIONS
 
 
 def get_annotations(value: object) -> dict[str, str]:
-    """The annotations of an object, those that are text."""
+    """Return an object's annotations, skipping any that are not strings."""
     metadata = value.get("metadata") if isinstance(value, dict) else None
     entries = metadata.get("annotations") if isinstance(metadata, dict) else None
     entries = entries if isinstance(entries, dict) else {}
@@ -193,12 +190,12 @@ def get_annotations(value: object) -> dict[str, str]:
 
 
 def orchestrator_annotations(value: object) -> dict[str, str]:
-    """Those annotations of an object that are its orchestrator's."""
+    """Return the annotations that the orchestrator added to an object."""
     return {name: text for name, text in get_annotations(value).items() if is_orchestrator_annotation(name)}
 
 
 def without_orchestrator_annotations(value: dict[str, Any]) -> dict[str, Any]:
-    """An object as it is in its file."""
+    """Return an object without the annotations that the orchestrator added."""
     kept = {
         name: text for name, text in get_annotations(value).items() if not is_orchestrator_annotation(name)
     }
@@ -209,18 +206,18 @@ def without_orchestrator_annotations(value: dict[str, Any]) -> dict[str, Any]:
 
 
 def with_annotations(value: Mapping[str, Any], extra: Mapping[str, str]) -> dict[str, Any]:
-    """An object with more annotations."""
+    """Return a copy of an object with extra annotations."""
     metadata = {**value["metadata"], "annotations": {**get_annotations(value), **extra}}
     return {**value, "metadata": metadata}
 
 
 def path_annotations(path: str) -> dict[str, str]:
-    """The annotations of a new object that is the only one in its file."""
+    """Return the annotations that make an object the first document in the file at `path`."""
     return {**dict.fromkeys(_PATH_ANNOTATIONS, path), **dict.fromkeys(_INDEX_ANNOTATIONS, "0")}
 
 
 def get_source_location(value: object) -> tuple[str, int | None] | None:
-    """The file that an object came from, and its index in it; None where the orchestrator did not say."""
+    """Return the file and document index that the orchestrator recorded for an object, if any."""
     entries = get_annotations(value)
     path = next((entries[name] for name in _PATH_ANNOTATIONS if isinstance(entries.get(name), str)), None)
     if path is None:
@@ -230,9 +227,9 @@ def get_source_location(value: object) -> tuple[str, int | None] | None:
 
 
 def diagnostic_to_result(diagnostic: Diagnostic, items: Mapping[str, Item], root: str = "") -> Result:
-    """One result, without the fields that it has nothing for.
+    """Convert a diagnostic to a KRM result, omitting empty fields.
 
-    `items` are the input by the path that diagnostics give it; other paths start at `root`.
+    `items` maps synthetic file names to input items. Other paths are relative to `root`.
     """
     item = items.get(diagnostic.source.path) if diagnostic.source is not None else None
     result: Result = {
@@ -256,13 +253,13 @@ def diagnostic_to_result(diagnostic: Diagnostic, items: Mapping[str, Item], root
 
 
 def error_result(message: str, hint: str | None = None) -> Result:
-    """The result of a function that could not begin."""
+    """Return an error result that does not refer to an object."""
     tags = {"tags": {"hint": printable(hint)}} if hint else {}
     return {"message": printable(message), "severity": "error", **tags}
 
 
 def _describe_item(match: re.Match[str], items: Mapping[str, Item]) -> str:
-    """A place in the input as people know it: the file that an item came from, or its number."""
+    """Replace a synthetic file name with the item's original path or its position in the list."""
     item = items.get(match["path"])
     if item is None:
         return match[0]
@@ -283,7 +280,7 @@ def _resource_ref(ref: ObjectRef | None) -> dict[str, str] | None:
 
 
 def _file_ref(diagnostic: Diagnostic, item: Item | None, root: str) -> dict[str, Any] | None:
-    """The file that the orchestrator read an item from, or the file of a root on disk."""
+    """Return the original file of an item, or the path of a project file such as a lock."""
     if item is not None:
         location = get_source_location(item.value)
         if location is None:

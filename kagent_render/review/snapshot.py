@@ -1,9 +1,4 @@
-"""The locks that an output folder holds, as far as they can be read, with the facts that they tell.
-
-One side of one root for a review: prepared in memory, and held against the output that is there.
-
-The files of skills that differ between two sides, where they are at hand without a network.
-"""
+"""Load one side of a review: compile a root in memory and compare it with its committed output."""
 
 from __future__ import annotations
 
@@ -13,6 +8,7 @@ from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
+from kagent_render.agentplugin.lock import AgentLock, agent_inputs_unchanged, read_agent_lock
 from kagent_render.artifacts.package import Package, tree_digest
 from kagent_render.artifacts.skills.plugin import skill_directory
 from kagent_render.diagnostics.model import PairRef, deduplicate
@@ -33,11 +29,17 @@ from kagent_render.review.changes import (
     compare_skill_files,
     lock_fields,
 )
-from kagent_render.review.facts import config_facts, lock_facts, pair_facts
+from kagent_render.review.facts import (
+    agent_facts,
+    agent_lock_facts,
+    config_facts,
+    lock_facts,
+    pair_facts,
+    target_facts,
+)
 from kagent_render.review.model import LockState, SubjectSnapshot, classify_lock
 
 if TYPE_CHECKING:
-    from kagent_render.agentplugin.lock import AgentLock
     from kagent_render.agentplugin.model import AgentOutcome
     from kagent_render.api.hub import AgentTemplate, ArtifactSource
     from kagent_render.diagnostics.model import Diagnostic
@@ -54,17 +56,19 @@ if TYPE_CHECKING:
 
 _MAX_LOCK_BYTES = 64 * 1024 * 1024
 
-_INVALID_CONFIG = "its configuration is not valid, so nothing of it can be compared"
-_INCOMPLETE = "not all of it can be read or prepared"
-_BLOCKED = "a document that it needs is not valid"
-_OUTPUT_MODIFIED = "its output folder is not as kagent-render wrote it"
+_INVALID_CONFIG = "the configuration is invalid, so no agents can be compared"
+_INCOMPLETE = "some files cannot be read or compiled"
+_BLOCKED = "the agent depends on an invalid manifest"
+_OUTPUT_MODIFIED = "the output directory differs from the rendered output"
 
 
 @dataclass(frozen=True, slots=True)
 class CommittedLock:
-    """One lock as it is; `lock` is None where there is none, or none that can be read.
+    """The result of reading a lock from the output directory.
 
-    One that was edited is read all the same where it has the shape of a lock, and is not `intact`.
+    Attributes:
+        lock: The parsed lock, even if it was edited. None if it is missing or cannot be parsed.
+        intact: Whether the lock passed its integrity checks.
     """
 
     lock: Lock | AgentLock | None = None
@@ -73,42 +77,33 @@ class CommittedLock:
 
     @property
     def revision(self) -> str | None:
-        """The revision that the lock names."""
+        """The revision recorded in the lock."""
         return self.lock.revision if self.lock is not None else None
 
     @property
     def facts(self) -> FactLoader | None:
-        """What gives the lock's facts."""
-        from kagent_render.lock.model import Lock
-
+        """A loader for the lock's facts, or None if there is no readable lock."""
         lock = self.lock
         if lock is None:
             return None
         if isinstance(lock, Lock):
             return lambda: tuple(lock_facts(lock))
-        from kagent_render.review.facts import agent_lock_facts
-
         return lambda: tuple(agent_lock_facts(lock))
 
 
 class CommittedLocks:
-    """The locks of one output folder, each read when it is asked for."""
+    """Reads locks from an output directory on demand."""
 
     def __init__(self, output: OutputReader) -> None:
         self._output = output
 
     def read(self, owner: Owner) -> CommittedLock:
-        """The lock of a pair or of a PlatformAgent."""
+        """Read the lock of a pair or PlatformAgent."""
         path = lock_path(owner)
         if path not in self._files:
             return CommittedLock(exists=False)
         text = self._output.read(path, _MAX_LOCK_BYTES)
-        if isinstance(owner, PairRef):
-            result: Lock | AgentLock | LockProblem[Lock] | LockProblem[AgentLock] = read_lock(text, path)
-        else:
-            from kagent_render.agentplugin.lock import read_agent_lock
-
-            result = read_agent_lock(text, path)
+        result = read_lock(text, path) if isinstance(owner, PairRef) else read_agent_lock(text, path)
         if isinstance(result, LockProblem):
             return CommittedLock(result.lock)
         return CommittedLock(result, intact=True)
@@ -120,9 +115,12 @@ class CommittedLocks:
 
 @dataclass(frozen=True, slots=True)
 class RootSnapshot:
-    """One root on one side; `preparation` is None where its configuration is not valid.
+    """A project root on one side of the comparison.
 
-    `own` is the root itself as a subject, `subjects` its pairs and PlatformAgents.
+    Attributes:
+        root_subject: The root's own configuration and errors.
+        subjects: Its pairs and PlatformAgents.
+        preparation: The compiler's result, or None if the configuration is invalid.
     """
 
     root: Root
@@ -132,26 +130,25 @@ class RootSnapshot:
     preparation: Preparation | None = None
 
 
-def load_snapshot(root: Root, settings: RunOptions, progress: Progress) -> RootSnapshot:
-    """Prepare a root from what its locks pin; the network is asked only for what none of them does."""
+def load_snapshot(root: Root, options: RunOptions, progress: Progress) -> RootSnapshot:
+    """Compile a root offline, and retry with the network only if an artifact is unavailable."""
     if root.config is None:
         root_subject = SubjectSnapshot(
             LockState.FAILED, _error_messages(root.diagnostics), description=_INVALID_CONFIG
         )
         return RootSnapshot(root, root_subject, diagnostics=root.diagnostics)
     with translate_output_errors(root), open_output(root, root.config.output) as output:
-        preparation = prepare_root(root, root.config, dataclasses.replace(settings, offline=True), progress)
-        if not settings.offline and _needs_download(preparation):
-            preparation = prepare_root(root, root.config, settings, progress)
-        run = plan_and_compare(root, root.config, settings, preparation, output)
-        loader = _SubjectLoader(run, output)
-        subjects = loader.load_all()
+        preparation = prepare_root(root, root.config, dataclasses.replace(options, offline=True), progress)
+        if not options.offline and _needs_download(preparation):
+            preparation = prepare_root(root, root.config, options, progress)
+        run = plan_and_compare(root, root.config, options, preparation, output)
+        subjects = _SubjectLoader(run, output).load_all()
     diagnostics = deduplicate([*root.diagnostics, *run.diagnostics])
     return RootSnapshot(root, _snapshot_root_subject(root, run), subjects, diagnostics, preparation)
 
 
 def find_orphaned_locks(side: RootSnapshot, files: Reader) -> dict[Owner, SubjectSnapshot]:
-    """What is left of a root's subjects among `files`, which are no root any more: locks that still run."""
+    """Return the subjects of a deleted root whose locks still exist in `files`."""
     if side.root.config is None:
         return {}
     locks = CommittedLocks(GitOutputReader(files, side.root.config.output))
@@ -170,11 +167,9 @@ def _needs_download(preparation: Preparation) -> bool:
 
 
 def _snapshot_root_subject(root: Root, run: RootRun) -> SubjectSnapshot:
-    """The root itself: its configuration, and what is wrong with no pair and no agent of its own."""
+    """Collect the root's configuration and the errors that do not belong to a pair."""
     facts = tuple(config_facts(run.config))
     if run.config.target is not None and run.preparation.inventory.harnesses:
-        from kagent_render.review.facts import target_facts
-
         facts += tuple(target_facts(run.preparation.policy))
     files = {"": repr([(fact.key, fact.value, fact.fingerprint) for fact in facts]).encode()}
     diagnostics = (*root.diagnostics, *run.preparation.diagnostics, *run.planned.diagnostics)
@@ -192,19 +187,18 @@ def _snapshot_root_subject(root: Root, run: RootRun) -> SubjectSnapshot:
 
 
 def _error_messages(diagnostics: Iterable[Diagnostic]) -> tuple[str, ...]:
-    """What is told of each error."""
     return tuple(dict.fromkeys(diagnostic.message for diagnostic in diagnostics if diagnostic.is_error))
 
 
 class _SubjectLoader:
-    """Takes the subjects of one run apart while its output can be read."""
+    """Builds subject snapshots from a compiled root. The output reader must still be open."""
 
     def __init__(self, run: RootRun, output: OutputReader) -> None:
         self._run = run
         self._locks = CommittedLocks(output)
 
     def load_all(self) -> dict[Owner, SubjectSnapshot]:
-        """Every pair and PlatformAgent of the root, and those of which only a lock is left."""
+        """Return every pair and PlatformAgent, including those that failed or have only an orphaned lock."""
         run = self._run
         declared: dict[Owner, SubjectSnapshot] = {
             outcome.pair: self._load_pair(outcome) for outcome in run.preparation.pairs
@@ -226,10 +220,8 @@ class _SubjectLoader:
         locked = run.planned.pairs.get(pair)
         if compiled is None or locked is None:
             return self._load_failed(pair, outcome.diagnostics, blocked=outcome.blocked)
-        diagnostics, policy = (
-            [*run.drift.by_pair[pair], *self._retention_diagnostics(pair)],
-            run.preparation.policy,
-        )
+        diagnostics = [*run.drift.by_pair[pair], *self._retention_diagnostics(pair)]
+        policy = run.preparation.policy
         output = locked.output
         side = SubjectSnapshot(
             classify_lock(diagnostics),
@@ -241,30 +233,20 @@ class _SubjectLoader:
             fields=lambda: lock_fields(locked.lock),
             retained=output.retained,
         )
-        return (
-            side
-            if side.is_current
-            else self._with_committed_lock(side, pair, partial(self._is_from_other_release, locked))
-        )
+        return self._with_committed_lock(side, pair, partial(self._is_from_other_release, locked))
 
     def _retention_diagnostics(self, pair: PairRef) -> Iterator[Diagnostic]:
-        """What is wrong with manifests of a pair's earlier revisions."""
         return (diagnostic for diagnostic in self._run.planned.diagnostics if diagnostic.pair == pair)
 
     def _is_from_other_release(self, locked: LockedPair, committed: CommittedLock) -> bool:
-        """Whether another release alone made a lock what it is."""
-        own = self._run.preparation.records.custom
-        return isinstance(committed.lock, Lock) and only_renderer_changed(committed.lock, locked.lock, own)
+        """Check whether the renderer's version is the only reason that the lock is stale."""
+        custom = self._run.preparation.records.custom
+        return isinstance(committed.lock, Lock) and only_renderer_changed(committed.lock, locked.lock, custom)
 
     def _load_agent(self, outcome: AgentOutcome) -> SubjectSnapshot:
         locked, compiled = self._run.agents.get(outcome.ref), outcome.compiled
         if compiled is None or locked is None:
             return self._load_failed(outcome.ref, outcome.errors, blocked=outcome.blocked)
-        # A root of pairs alone loads none of it.
-        from kagent_render.agentplugin import lock as staleness
-        from kagent_render.agentplugin.lock import AgentLock
-        from kagent_render.review.facts import agent_facts, agent_lock_facts
-
         lock, diagnostics = locked.lock, self._run.agent_drift.by_agent[outcome.ref]
         side = SubjectSnapshot(
             classify_lock(diagnostics),
@@ -276,19 +258,19 @@ class _SubjectLoader:
             fields=lambda: agent_fields(lock),
         )
 
-        def explains(committed: CommittedLock) -> bool:
-            return isinstance(committed.lock, AgentLock) and staleness.agent_inputs_unchanged(
-                committed.lock, lock
-            )
+        def same_inputs(committed: CommittedLock) -> bool:
+            return isinstance(committed.lock, AgentLock) and agent_inputs_unchanged(committed.lock, lock)
 
-        return side if side.is_current else self._with_committed_lock(side, outcome.ref, explains)
+        return self._with_committed_lock(side, outcome.ref, same_inputs)
 
     def _with_committed_lock(
-        self, side: SubjectSnapshot, owner: Owner, explains: Callable[[CommittedLock], bool]
+        self, side: SubjectSnapshot, owner: Owner, same_inputs: Callable[[CommittedLock], bool]
     ) -> SubjectSnapshot:
-        """A side whose lock is not what the manifests give, with what the lock says itself."""
+        """Use the committed lock's facts and revision if it differs from the freshly compiled lock."""
+        if side.is_current:
+            return side
         committed = self._locks.read(owner)
-        other_release = side.state is LockState.STALE and committed.intact and explains(committed)
+        other_release = side.state is LockState.STALE and committed.intact and same_inputs(committed)
         state = LockState.OTHER_RELEASE if other_release else side.state
         return dataclasses.replace(side, state=state, committed=committed.facts, revision=committed.revision)
 
@@ -307,16 +289,16 @@ class _SubjectLoader:
 
 
 class SkillReader:
-    """Skills of one root on one side; artifacts are read when they are first asked for, and once."""
+    """Reads one side's skills from vendored or cached artifacts, without using the network."""
 
-    def __init__(self, side: RootSnapshot | None, settings: RunOptions, progress: Progress) -> None:
+    def __init__(self, side: RootSnapshot | None, options: RunOptions, progress: Progress) -> None:
         self._side = side
-        self._settings = dataclasses.replace(settings, offline=True)
+        self._options = dataclasses.replace(options, offline=True)
         self._progress = progress
-        self._known: dict[ArtifactSource, Package | None] = {}
+        self._packages: dict[ArtifactSource, Package | None] = {}
 
     def find(self, pair: PairRef, path: str, name: str, digest: str | None) -> Package | None:
-        """The skill that an agent selects under a name; None where nothing at hand has its digest."""
+        """Return the files of an agent's skill, or None if no local copy matches `digest`."""
         for template in self._templates(pair, path):
             for source, directory in _skill_sources(template, name):
                 package = self._package(source)
@@ -334,15 +316,15 @@ class SkillReader:
     def _package(self, source: ArtifactSource) -> Package | None:
         assert self._side is not None
         assert self._side.root.config is not None
-        if source not in self._known:
+        if source not in self._packages:
             root, config = self._side.root, self._side.root.config
-            content = fetch_artifacts(root, config, self._settings, [source], self._progress)[source]
-            self._known[source] = content if isinstance(content, Package) else None
-        return self._known[source]
+            content = fetch_artifacts(root, config, self._options, [source], self._progress)[source]
+            self._packages[source] = content if isinstance(content, Package) else None
+        return self._packages[source]
 
 
 def _skill_sources(template: AgentTemplate, name: str) -> Iterator[tuple[ArtifactSource, str]]:
-    """Every source that a template takes a skill of that name from, and the skill's folder in it."""
+    """Yield each artifact that provides the named skill, with the skill's directory inside it."""
     for skill in template.skills:
         if skill.name == name:
             yield skill.source, ""
@@ -352,7 +334,7 @@ def _skill_sources(template: AgentTemplate, name: str) -> Iterator[tuple[Artifac
 
 
 def add_skill_patches(subject: Subject, pair: PairRef, before: SkillReader, after: SkillReader) -> Subject:
-    """The same subject, its skills compared file by file."""
+    """Return `subject` with file diffs added to its skill changes."""
     changes = tuple(_patch_skill_changes(subject.changes, pair, before, after))
     return dataclasses.replace(subject, changes=changes)
 
