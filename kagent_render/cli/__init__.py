@@ -1,1 +1,1 @@
-"""The only room that prints, exits or reads the environment; one module per command."""
+"""The `kagent-render` commands. Each one parses its arguments, calls the library and prints the result."""

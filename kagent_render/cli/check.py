@@ -1,4 +1,4 @@
-"""`kagent-render check`: the same as `render`, without writing; says what is stale and why."""
+"""The `check` command."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ from kagent_render.cli.options import (
     shared_options,
     update_images_option,
 )
+from kagent_render.cli.progress import show_progress
+from kagent_render.cli.report import format_subject_counts, print_reports
 from kagent_render.console import ExitCode
+from kagent_render.pipeline.results import exit_code_for
 from kagent_render.project import CheckResult, open_projects
 
 if TYPE_CHECKING:
@@ -29,41 +32,35 @@ if TYPE_CHECKING:
 @shared_options((*FORMATS, *CI_FORMATS))
 @max_size_option
 @update_images_option
-def command(settings: CliOptions) -> None:
-    """Say whether the locks and manifests below PATH are those that `render` would write.
+def command(options: CliOptions) -> None:
+    """Check that the rendered files are up to date, without changing them.
 
-    Exits 1 when anything is stale, missing or edited, and names the input that made it so.
+    Exits with 1 if a lock or manifest is stale, missing or edited, and shows which input changed.
     """
-    sys.exit(run_check(settings))
+    sys.exit(run_check(options))
 
 
-def run_check(settings: CliOptions) -> ExitCode:
-    """Check every root that PATH means, afresh or not; the status is what the program exits with."""
-    return print_check_results([checked.report for checked in check_roots(settings)], settings)
+def run_check(options: CliOptions) -> ExitCode:
+    """Check the selected roots, print the results and return the exit code."""
+    return print_check_results([checked.report for checked in check_roots(options)], options)
 
 
-def print_check_results(reports: Sequence[RootReport], settings: CliOptions) -> ExitCode:
-    """Print what checking gave; the status is what the program exits with."""
-    from kagent_render.cli.report import print_reports
-    from kagent_render.pipeline.results import exit_code_for
-
-    print_reports(reports, settings, partial(format_check_summary, verified=settings.refresh))
+def print_check_results(reports: Sequence[RootReport], options: CliOptions) -> ExitCode:
+    """Print the results of a check and return the exit code."""
+    print_reports(reports, options, partial(format_check_summary, verified=options.refresh))
     return exit_code_for(diagnostic for report in reports for diagnostic in report.diagnostics)
 
 
-def check_roots(settings: CliOptions) -> list[CheckResult]:
+def check_roots(options: CliOptions) -> list[CheckResult]:
     """Check the selected roots while showing progress."""
-    from kagent_render.cli.progress import show_progress
-
-    with show_progress(settings) as progress:
-        return [project.check(settings, progress=progress) for project in open_projects(settings)]
+    with show_progress(options) as progress:
+        return [project.check(options, progress=progress) for project in open_projects(options)]
 
 
 def format_check_summary(report: RootReport, *, verified: bool) -> str:
-    """How current one root is, in words."""
+    """Summarize the check of one root, for example "3 pairs current"."""
     if report.root.config is None:
         return "nothing was checked"
-    from kagent_render.cli.report import format_subject_counts
 
     subjects = format_subject_counts(len(report.pairs), len(report.agents))
     stale = sum(not all(condition.status for condition in item.conditions) for item in report.subjects)

@@ -1,4 +1,4 @@
-"""`kagent-render init`: writes a small working example and its RenderConfig."""
+"""The `init` command."""
 
 from __future__ import annotations
 
@@ -8,14 +8,18 @@ from pathlib import Path
 
 import click
 
+from kagent_render.api.syntax import is_dns_label
 from kagent_render.errors import RenderError
+from kagent_render.git.repository import find_work_tree_root
+from kagent_render.output.plan import attributes_text
+from kagent_render.pipeline.plan import uses_config_maps
+from kagent_render.pipeline.policy import needs_pause_image
 
 TARGETS = {
-    "ate.dev/v1alpha1": "the custom resource of June 2026: Substrate before v0.0.22",
-    "ateapi/v0.4": "the resource of Substrate's own API, after the custom resource: Substrate v0.4.0",
-    "ateapi/v0.4.0-alpha1": "the same, as kagent's own Substrate has it: the pre-release v0.4.0-alpha1",
+    "ate.dev/v1alpha1": "ActorTemplate custom resources, for Substrate before v0.0.22",
+    "ateapi/v0.4": "ActorTemplates in the Substrate gRPC API, for Substrate v0.4.0",
 }
-"""Each target with the Substrate releases that have it."""
+"""The description of each target. The first one is the default."""
 
 _ZEROS = "0" * 64
 
@@ -28,22 +32,22 @@ spec:
 {substrate}"""
 
 _WITH_PAUSE_IMAGE = """\
-    # Replace all three: a WorkerPool of your cluster, where its snapshots go, and the pause image of its
-    # nodes. They are not looked up here, and no image has a digest of zeros.
+    # These values are placeholders and are not checked against a cluster. Set your WorkerPool,
+    # your snapshot location, and the pause image of your nodes with its real digest.
     workerPool: default
     snapshotLocation: s3://agent-snapshots/{namespace}
     pauseImage: registry.k8s.io/pause@sha256:{zeros}
 """
 
 _WITHOUT_PAUSE_IMAGE = """\
-    # Replace both: a WorkerPool of your cluster, and where its snapshots go. They are not looked up here.
+    # These values are placeholders. Set your WorkerPool and your snapshot location.
     workerPool: default
     snapshotLocation: s3://agent-snapshots/{namespace}
 """
 
 _HARNESS = """\
-# What runs agents: a reusable runtime. Replace the image and its digest of zeros with yours.
-# `kagent-render explain PAIR capabilities` shows what its runtime was seen to do.
+# A Harness is a reusable runtime for agents. Replace the placeholder image and digest with yours.
+# `kagent-render explain PAIR capabilities` shows which features the runtime supports.
 apiVersion: kagent.dev/v1alpha2
 kind: Harness
 metadata:
@@ -60,7 +64,7 @@ spec:
 """
 
 _TEMPLATE = """\
-# What an agent is: its model, its prompt and its tools.
+# An AgentTemplate defines an agent's model, prompt and tools.
 apiVersion: kagent.dev/v1alpha2
 kind: AgentTemplate
 metadata:
@@ -79,7 +83,7 @@ spec:
     include:
     - name: python-runtime
 ---
-# The Secret is made in the cluster; replace its name and key, which are all that is written here.
+# Create the Secret in your cluster, then set its name and key here.
 apiVersion: kagent.dev/v1alpha2
 kind: ModelConfig
 metadata:
@@ -99,58 +103,47 @@ _FILES = {
 }
 
 _ATTRIBUTES = "rendered/.gitattributes"
-"""What Git is told of the output folder: how to merge locks, and what is generated. `render` keeps it."""
+"""Marks the output as generated and selects the merge driver. `render` keeps this file up to date."""
 
 
 @click.command()
 @click.argument("path", default=".", type=click.Path(file_okay=False, path_type=Path), metavar="[PATH]")
-@click.option("--target", type=click.Choice(list(TARGETS)), help="The Substrate generation to write for.")
-@click.option("--namespace", default="agent-team", show_default=True, help="The example's namespace.")
+@click.option("--target", type=click.Choice(list(TARGETS)), help="The Substrate API version to render for.")
+@click.option(
+    "--namespace", default="agent-team", show_default=True, help="The namespace of the example agent."
+)
 def command(path: Path, target: str | None, namespace: str) -> None:
-    """Write a small working example to PATH; nothing that exists is changed."""
-    from kagent_render.api.syntax import is_dns_label
-    from kagent_render.output.plan import attributes_text
-    from kagent_render.pipeline.plan import uses_config_maps
-    from kagent_render.pipeline.policy import needs_pause_image
-
+    """Create a `kagent-render.yaml` and an example agent in PATH. Existing files are never overwritten."""
     if not is_dns_label(namespace):
-        raise click.UsageError(f"`{namespace}` cannot be the name of a namespace")
+        raise click.UsageError(f"`{namespace}` is not a valid namespace name")
     existing = [name for name in (*_FILES, _ATTRIBUTES) if os.path.lexists(path / name)]
     if existing:
         raise RenderError(
-            f"`{path / existing[0]}` exists already", "choose an empty folder, or edit what is there"
+            f"`{path / existing[0]}` already exists", "choose an empty directory, or edit the existing files"
         )
     chosen = target or _prompt_for_target()
     values = {"target": chosen, "namespace": namespace, "zeros": _ZEROS}
     substrate = _WITH_PAUSE_IMAGE if needs_pause_image(chosen) else _WITHOUT_PAUSE_IMAGE
     values["substrate"] = substrate.format(**values)
     texts = {name: text.format(**values) for name, text in _FILES.items()}
-    for name, text in {
-        **texts,
-        _ATTRIBUTES: attributes_text(packaged=uses_config_maps(chosen)).decode(),
-    }.items():
+    texts[_ATTRIBUTES] = attributes_text(packaged=uses_config_maps(chosen)).decode()
+    for name, text in texts.items():
         _create_file(path / name, text)
         click.echo(f"wrote {path / name}", err=True)
-    click.echo(f"\nfor {chosen}, {TARGETS[chosen]}", err=True)
+    click.echo(f"\ntarget: {chosen} ({TARGETS[chosen]})", err=True)
     if target is None and not sys.stdin.isatty():
-        click.echo("for another Substrate: edit spec.target of kagent-render.yaml", err=True)
+        click.echo("to use another Substrate version, edit spec.target in kagent-render.yaml", err=True)
     click.echo(f"next: kagent-render render {path}", err=True)
-    if _in_git(path):
-        click.echo("and once in each clone: kagent-render merge --install", err=True)
-
-
-def _in_git(path: Path) -> bool:
-    from kagent_render.git.repository import find_work_tree_root
-
-    return find_work_tree_root(path) is not None
+    if find_work_tree_root(path) is not None:
+        click.echo("run once in each clone: kagent-render merge --install", err=True)
 
 
 def _prompt_for_target() -> str:
-    """The target as the user chooses it; the first one where nobody can be asked."""
+    """Prompt for a target, or return the default if stdin is not a terminal."""
     names = list(TARGETS)
     if not sys.stdin.isatty():
         return names[0]
-    click.echo("Which Substrate generation does your cluster run?", err=True)
+    click.echo("Which Substrate API version does your cluster use?", err=True)
     for name, meaning in TARGETS.items():
         description = click.wrap_text(meaning, 78, initial_indent="      ", subsequent_indent="      ")
         click.echo(f"  {name}\n{description}", err=True)
@@ -164,4 +157,4 @@ def _create_file(path: Path, text: str) -> None:
         with path.open("x", encoding="utf-8", newline="\n") as file:
             file.write(text)
     except OSError as error:
-        raise RenderError(f"`{path}` cannot be written: {error.strerror}") from None
+        raise RenderError(f"cannot write `{path}`: {error.strerror}") from None

@@ -1,4 +1,4 @@
-"""The program."""
+"""The entry point of `kagent-render`. It imports little, so that `--help` and `--version` are fast."""
 
 from __future__ import annotations
 
@@ -12,25 +12,25 @@ from kagent_render import __version__
 from kagent_render.console import LazyGroup, handle_errors
 
 COMMANDS = {
-    "init": "Write a small working example and its RenderConfig",
-    "render": "Prepare pairs and platform agents and write locks and manifests",
-    "check": "Prepare the same and say what is stale, without writing",
-    "diff": "Say what changed between two revisions, and what widens",
+    "init": "Create a configuration file and an example agent",
+    "render": "Compile agents and write their locks and manifests",
+    "check": "Check that the rendered files are up to date",
+    "diff": "Compare two revisions and flag changes that widen access",
     "explain": "Show where a value in the output comes from",
-    "graph": "Draw agents with what they use, or what an object reaches",
+    "graph": "Show the dependencies of agents, or the users of an object",
     "watch": "Render or check again whenever a file changes",
-    "verify": "Prepare again from what the sources serve now and compare",
-    "vendor": "Put the artifacts that the manifests name into the repository",
-    "prune": "Drop retained ActorTemplates that are neither recent nor in use",
-    "commit": "Render a revision onto a branch of its own, past the work tree",
-    "merge": "Merge the output of two branches, as a Git merge driver",
-    "generate": "Print the committed manifests, verified, for Argo CD",
-    "krm": "Prepare the items of a ResourceList, as a KRM function",
+    "verify": "Download every artifact again and compare it with the locks",
+    "vendor": "Copy the referenced artifacts into the repository",
+    "prune": "Remove old ActorTemplates that are no longer in use",
+    "commit": "Render a revision and commit the output to a separate branch",
+    "merge": "Merge rendered files, as a Git merge driver",
+    "generate": "Verify and print the rendered manifests, for Argo CD",
+    "krm": "Render a ResourceList, as a kustomize or kpt function",
     "schema": "Print or write JSON Schemas and CustomResourceDefinitions",
-    "cache": "Show or prune what earlier runs fetched and prepared",
-    "completion": "Print the completion script of a shell",
+    "cache": "Inspect or clean the cache",
+    "completion": "Print the tab completion script for a shell",
 }
-"""Each command with its line of help."""
+"""The commands and their one-line help, in display order."""
 
 
 @click.group(
@@ -41,20 +41,24 @@ COMMANDS = {
 )
 @click.version_option(__version__, "--version", prog_name="kagent-render", message="%(prog)s %(version)s")
 def program() -> None:
-    """Prepare kagent agents and plugins of kube-agents offline: from manifests to locks and what is applied.
+    """Compile kagent agents and AgentPlugins into lock files and manifests, without a cluster.
 
     \b
-    Exit status: 0 clean, 1 findings or drift, 2 usage or environment, 3 a bug.
+    Exit codes:
+      0  success
+      1  invalid manifests or outdated output
+      2  usage, configuration or environment error
+      3  internal error
     """
 
 
 def main() -> None:
-    """Run the program; the exit status is that of DESIGN 14."""
-    # Nearly everything that a run makes lives until its end, so looking for garbage often finds none.
+    """Run the command line and exit."""
+    # Most objects live until the process exits, so frequent garbage collection only wastes time.
     gc.set_threshold(50_000, 20, 20)
-    # What is valid must not depend on plugins that happen to be installed; looking for them takes time, too.
+    # Installed pydantic plugins could change validation, and searching for them slows startup.
     os.environ["PYDANTIC_DISABLE_PLUGINS"] = "__all__"
-    with handle_errors("kagent-render", "nothing half-written"):
+    with handle_errors("kagent-render", "no file was left partially written"):
         sys.exit(program(prog_name="kagent-render", standalone_mode=False))
 
 

@@ -1,11 +1,4 @@
-"""Prints what a command found in the format that was asked for: one summary, whoever reads it.
-
-Prints what a command found: diagnostics on stderr, data on stdout.
-
-Source lines for excerpts, withheld where a file may hold a Secret's value, or the line a credential.
-
-Draws what a root prepared: pairs with their trees and boundaries, PlatformAgents with their plugins.
-"""
+"""Print reports as text, JSON or a CI format. Text goes to stderr and machine-readable output to stdout."""
 
 from __future__ import annotations
 
@@ -17,12 +10,24 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from kagent_render import __version__
+from kagent_render.agentplugin.model import DEFAULT_PROFILE
 from kagent_render.api.credentials import looks_like_credential
 from kagent_render.api.hub import Isolation
 from kagent_render.api.source_identity import abbreviate_hashes
 from kagent_render.cli.options import CliOptions
+from kagent_render.diagnostics.ci import (
+    Finding,
+    escape_workflow_commands,
+    format_github,
+    format_gitlab,
+    format_sarif,
+    load_explanations,
+)
+from kagent_render.diagnostics.markdown import MAX_COMMENT_BYTES, format_markdown_report
 from kagent_render.diagnostics.model import Diagnostic, Severity, serialize_diagnostic
 from kagent_render.diagnostics.text import Style, format_counts, format_diagnostics, printable
+from kagent_render.diagnostics.wording import plural
 from kagent_render.fs import ReadError
 from kagent_render.pipeline.results import AgentReport, PairReport, RootReport
 from kagent_render.source.config import config_path
@@ -31,7 +36,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from kagent_render.agentplugin.model import CompiledAgent, PluginStatus
-    from kagent_render.diagnostics.ci import Finding
     from kagent_render.fs import Reader
     from kagent_render.graph.tree import AgentNode
     from kagent_render.pipeline.results import StatusCondition
@@ -40,101 +44,91 @@ if TYPE_CHECKING:
 
 _DISTRIBUTION: Final = "kagent-gitops"
 
-# A Secret by any spelling; a mention such as `SecretList` or `apiKeySecret` does not make one.
+# Matches files that may define a Secret, but not files that only refer to one.
 _SECRET = re.compile(rb"""kind["']?\s*:\s*["']?(Secret|List)\b|stringData""")
-# User information before a host, and the query of a URL: where addresses carry credentials.
+# Matches user information or a query string in a URL. Either may contain a credential.
 _URL_CREDENTIALS = re.compile(r"@(?!sha256:)|://\S*\?")
 
 _ISOLATION_WIDTH = max(map(len, Isolation))
 _MAX_TREES = 12
-"""Pairs up to which each is drawn; more of them are only counted unless asked for."""
+"""If a root has more pairs or agents than this, they are listed only with `--verbose`."""
 
 
 def print_reports(
     reports: Sequence[RootReport],
-    settings: CliOptions,
+    options: CliOptions,
     format_summary: Callable[[RootReport], str],
     *,
     fails: Callable[[RootReport], bool] = lambda report: False,  # noqa: ARG005
     show: Callable[[RootReport], None] = lambda report: None,  # noqa: ARG005
 ) -> None:
-    """What was found in every root, and a summary of each on stderr.
+    """Print the reports in the selected output format.
 
-    A root may fail for another reason than its diagnostics. A text shows more of each before its summary.
+    Args:
+        reports: One report per root.
+        options: The command line options.
+        format_summary: Returns the summary text for a root.
+        fails: Returns True to mark a root as failed even if it has no errors.
+        show: Prints extra details before the summary. Called only for text output.
     """
-    if settings.format == "json":
+    if options.format == "json":
         print_json(reports)
         return
     named = len(reports) > 1
-    if settings.format != "text":
-        _print_findings(reports, settings, format_summary, fails)
+    if options.format != "text":
+        _print_findings(reports, options, format_summary, fails)
     for report in reports:
-        if settings.format == "text":
-            print_diagnostics(report, settings)
+        if options.format == "text":
+            print_diagnostics(report, options)
             show(report)
-        if settings.format == "github":
-            _print_github_summary(
-                format_summary(report), report, settings, named=named, stopped=fails(report)
-            )
+        if options.format == "github":
+            _print_github_summary(format_summary(report), report, options, named=named, stopped=fails(report))
         else:
-            print_summary(format_summary(report), report, settings, named=named, stopped=fails(report))
+            print_summary(format_summary(report), report, options, named=named, stopped=fails(report))
 
 
 def _print_github_summary(
-    text: str, report: RootReport, settings: CliOptions, *, named: bool, stopped: bool
+    text: str, report: RootReport, options: CliOptions, *, named: bool, stopped: bool
 ) -> None:
-    """A summary in which a runner of GitHub Actions, which reads stderr too, finds no command."""
-    from kagent_render.diagnostics.ci import escape_workflow_commands
-
-    line = format_summary_line(text, report, settings, Style(), named=named, stopped=stopped)
+    """Print an escaped summary, because GitHub Actions also reads workflow commands from stderr."""
+    line = format_summary_line(text, report, options, Style(), named=named, stopped=stopped)
     click.echo(escape_workflow_commands(line), err=True)
 
 
 def _print_findings(
     reports: Sequence[RootReport],
-    settings: CliOptions,
+    options: CliOptions,
     format_summary: Callable[[RootReport], str],
     fails: Callable[[RootReport], bool],
 ) -> None:
-    findings = [finding for report in reports for finding in _collect_findings(report, settings)]
-    if settings.format == "markdown":
-        from kagent_render.diagnostics.markdown import MAX_COMMENT_BYTES, format_markdown_report
-
+    findings = [finding for report in reports for finding in _collect_findings(report, options)]
+    if options.format == "markdown":
         named = len(reports) > 1
         lines = [
             format_summary_line(
-                format_summary(report), report, settings, Style(), named=named, stopped=fails(report)
+                format_summary(report), report, options, Style(), named=named, stopped=fails(report)
             )
             for report in reports
         ]
-        text = format_markdown_report(findings, lines, settings.max_size or MAX_COMMENT_BYTES)
+        text = format_markdown_report(findings, lines, options.max_size or MAX_COMMENT_BYTES)
     else:
-        text = _format_findings(findings, settings.format)
+        text = _format_findings(findings, options.format)
     click.echo(text, nl=False)
 
 
 def _format_findings(findings: Sequence[Finding], format: str) -> str:  # noqa: A002
     match format:
         case "github":
-            from kagent_render.diagnostics.ci import format_github
-
             return format_github(findings)
         case "gitlab":
-            from kagent_render.diagnostics.ci import format_gitlab
-
             return format_gitlab(findings)
         case _:
-            from kagent_render import __version__
-            from kagent_render.diagnostics.ci import format_sarif, load_explanations
-
             return format_sarif(findings, load_explanations(), __version__, _documentation_url())
 
 
-def _collect_findings(report: RootReport, settings: CliOptions) -> Iterator[Finding]:
-    """What is shown of a root; what is in no file of the repository is told of the root's configuration."""
-    from kagent_render.diagnostics.ci import Finding
-
-    for diagnostic in visible_diagnostics(report, settings):
+def _collect_findings(report: RootReport, options: CliOptions) -> Iterator[Finding]:
+    """Attach a repository path to each diagnostic. Use `kagent-render.yaml` if it has no source file."""
+    for diagnostic in visible_diagnostics(report, options):
         source = diagnostic.source
         if source is None or source.path.startswith("<"):
             yield Finding(diagnostic, _repository_path(config_path(""), report))
@@ -143,7 +137,7 @@ def _collect_findings(report: RootReport, settings: CliOptions) -> Iterator[Find
 
 
 def _repository_path(path: str, report: RootReport) -> str:
-    """A path of a root from the top of its repository; outside of any, from PATH or from the root itself."""
+    """Make a path relative to the repository. Outside Git, make it relative to PATH or to the root."""
     root = report.root
     if root.repository is not None:
         prefix = "" if root.repo_path == "." else root.repo_path
@@ -153,45 +147,45 @@ def _repository_path(path: str, report: RootReport) -> str:
 
 
 def _documentation_url() -> str | None:
-    """Where the distribution says that its documentation is."""
+    """Return the documentation URL from the package metadata."""
     from importlib.metadata import PackageNotFoundError, metadata
 
     try:
         urls = metadata(_DISTRIBUTION).get_all("Project-URL") or []
     except PackageNotFoundError:
         return None
-    named = (url.partition(", ") for url in urls)
-    return next((address.rstrip("/") for name, _, address in named if name == "Documentation"), None)
+    entries = (url.partition(", ") for url in urls)
+    return next((address.rstrip("/") for name, _, address in entries if name == "Documentation"), None)
 
 
 def print_json(reports: Sequence[RootReport]) -> None:
-    """One JSON object for all roots (DESIGN 14); paths of several roots start at PATH."""
+    """Print the reports of all roots as one JSON object."""
     print_document(subjects_to_json(reports), reports)
 
 
 def subjects_to_json(reports: Sequence[RootReport]) -> dict[str, Any]:
-    """Pairs, and PlatformAgents and plugins where there are any, as JSON."""
+    """Serialize the pairs, plus the PlatformAgents and plugins if there are any."""
     subject: dict[str, Any] = {"pairs": [_pair_to_json(pair) for report in reports for pair in report.pairs]}
     if any(report.agents or report.orphans for report in reports):
         subject["platformAgents"] = [_agent_to_json(agent) for report in reports for agent in report.agents]
         subject["agentPlugins"] = [
-            _plugin_to_json(*found) for report in reports for found in _plugin_statuses(report)
+            _plugin_to_json(*entry) for report in reports for entry in _plugin_statuses(report)
         ]
     return subject
 
 
 def print_document(subject: Mapping[str, Any], reports: Sequence[RootReport]) -> None:
-    """What a command is about, then what it found and changed, as one JSON object."""
+    """Print the result of `build_document` as JSON."""
     click.echo(format_json(build_document(subject, reports)))
 
 
 def format_json(document: Mapping[str, Any]) -> str:
-    """A document as JSON in which a runner of jobs, whose log it may be in, finds no command."""
+    """Serialize JSON, escaping `##[` so that CI runners cannot interpret it as a logging command."""
     return json.dumps(document, indent=2, ensure_ascii=False).replace("##[", "##\\u005b")
 
 
 def build_document(subject: Mapping[str, Any], reports: Sequence[RootReport]) -> dict[str, Any]:
-    """That object, before it is printed."""
+    """Combine the command-specific keys in `subject` with the diagnostics and changed files of all roots."""
     document: dict[str, Any] = {
         **subject,
         "diagnostics": [
@@ -240,7 +234,7 @@ def _agent_to_json(report: AgentReport) -> dict[str, Any]:
 
 
 def _plugin_statuses(report: RootReport) -> list[tuple[PluginStatus, CompiledAgent | None]]:
-    """The status of every plugin that has one, by namespace and name, with the agent that it is of."""
+    """Return each plugin status with its PlatformAgent, sorted by namespace and name."""
     statuses: list[tuple[PluginStatus, CompiledAgent | None]] = [(status, None) for status in report.orphans]
     compiled = (agent.compiled for agent in report.agents if agent.compiled is not None)
     statuses += [(status, agent) for agent in compiled for status in agent.statuses]
@@ -272,64 +266,58 @@ def _prefix_source_path(document: dict[str, Any], report: RootReport) -> dict[st
 
 
 def prefix_path(path: str, root: Root) -> str:
-    """A path of a root below PATH from PATH; of the root above PATH from the root itself."""
+    """Make a root-relative path relative to PATH. Leave it unchanged if PATH is inside the root."""
     if not root.prefix or root.prefix.startswith("..") or path.startswith("<"):
         return path
     return Path(root.prefix, path).as_posix()
 
 
-def visible_diagnostics(report: RootReport, settings: CliOptions) -> list[Diagnostic]:
-    """Those that are for people: notes only with `--verbose`."""
+def visible_diagnostics(report: RootReport, options: CliOptions) -> list[Diagnostic]:
+    """Return the errors and warnings, plus the notes if `--verbose` is set."""
     return [
         diagnostic
         for diagnostic in report.diagnostics
-        if settings.verbose or diagnostic.severity is not Severity.INFO
+        if options.verbose or diagnostic.severity is not Severity.INFO
     ]
 
 
-def print_diagnostics(report: RootReport, settings: CliOptions, *, excerpts: bool = True) -> None:
-    """Every diagnostic on stderr, its source line with it if `quoting`; notes only with `--verbose`."""
-    shown = visible_diagnostics(report, settings)
+def print_diagnostics(report: RootReport, options: CliOptions, *, excerpts: bool = True) -> None:
+    """Print the visible diagnostics to stderr, with their source lines if `excerpts` is set."""
+    shown = visible_diagnostics(report, options)
     if shown:
-        line = SourceExcerpts(report.root.reader).line if excerpts else _no_line
-        style = Style(settings.color)
+        line = SourceExcerpts(report.root.reader).line if excerpts else lambda _path, _number: None
+        style = Style(options.color)
         text = format_diagnostics(shown, style, line, lambda path: _relative_to_cwd(path, report.root))
-        click.echo(text + "\n", err=True, color=settings.color)
-
-
-def _no_line(_path: str, _number: int) -> None:
-    """No source line at all."""
+        click.echo(text + "\n", err=True, color=options.color)
 
 
 def _relative_to_cwd(path: str, root: Root) -> str:
-    """A path that can be opened from the working directory."""
     return path if path.startswith("<") else os.path.relpath(root.directory / path)
 
 
 def format_subject_counts(pairs: int, agents: int) -> str:
-    """So many pairs and PlatformAgents, in words; agents are named only where there are any."""
-    parts = [f"{pairs or 'no'} pair{'s' if pairs != 1 else ''}"] if pairs or not agents else []
-    parts += [f"{agents} platform agent{'s' if agents != 1 else ''}"] if agents else []
-    return " and ".join(parts)
+    """Format counts such as "2 pairs and 1 platform agent", omitting a count of zero."""
+    parts = [plural(count, noun) for count, noun in ((pairs, "pair"), (agents, "platform agent")) if count]
+    return " and ".join(parts) or "no pairs"
 
 
 def print_summary(
-    text: str, report: RootReport, settings: CliOptions, *, named: bool, stopped: bool = False
+    text: str, report: RootReport, options: CliOptions, *, named: bool, stopped: bool = False
 ) -> None:
-    """The last line on stderr: what was done, and how much was found.
+    """Print the summary line of a root to stderr.
 
-    It is `named` where there are several roots, and `stopped` where another one kept it from its work.
+    `named` prefixes the line with the path of the root. `stopped` marks it as failed even without errors.
     """
-    style = Style(settings.color)
-    line = format_summary_line(text, report, settings, style, named=named, stopped=stopped)
-    click.echo(line, err=True, color=settings.color)
+    style = Style(options.color)
+    line = format_summary_line(text, report, options, style, named=named, stopped=stopped)
+    click.echo(line, err=True, color=options.color)
 
 
 def format_summary_line(
-    text: str, report: RootReport, settings: CliOptions, style: Style, *, named: bool, stopped: bool = False
+    text: str, report: RootReport, options: CliOptions, style: Style, *, named: bool, stopped: bool = False
 ) -> str:
-    """What `print_summary` prints."""
-    totals = format_counts(report.diagnostics, notes_hidden=not settings.verbose)
+    """Format a summary line: a status mark, the text, and the number of errors and warnings."""
+    totals = format_counts(report.diagnostics, notes_hidden=not options.verbose)
     failed = stopped or any(diagnostic.is_error for diagnostic in report.diagnostics)
     mark = style.bad("✗") if failed else style.good("✓")
     prefix = f"{printable(os.path.relpath(report.root.directory))}: " if named else ""
@@ -337,14 +325,14 @@ def format_summary_line(
 
 
 class SourceExcerpts:
-    """The lines of a root's source files, each file read once."""
+    """Provides the source lines shown in diagnostics, except for lines that may contain credentials."""
 
     def __init__(self, reader: Reader) -> None:
         self._reader = reader
         self._lines: dict[str, list[str]] = {}
 
     def line(self, path: str, number: int) -> str | None:
-        """Line `number` of a file, from 1; None where it cannot be read or may not be shown."""
+        """Return a line by its 1-based number, or None if it is unreadable or unsafe to show."""
         if path not in self._lines:
             self._lines[path] = self._read(path)
         lines = self._lines[path]
@@ -365,57 +353,55 @@ def _is_safe_to_show(line: str) -> bool:
     return not private and not looks_like_credential(name.strip(" \t-{\"'"), value.strip(" \"',}"))
 
 
-def print_pairs(report: RootReport, settings: CliOptions) -> None:
-    """Draw every pair that prepared, on stderr."""
+def print_pairs(report: RootReport, options: CliOptions) -> None:
+    """Print the agent tree of each compiled pair to stderr."""
     prepared = [pair for pair in report.pairs if pair.revision is not None]
-    if len(prepared) > _MAX_TREES and not settings.verbose:
+    if len(prepared) > _MAX_TREES and not options.verbose:
         return
-    _print_columns([line for pair in prepared for line in _pair_lines(pair)], settings)
+    _print_columns([line for pair in prepared for line in _pair_lines(pair)], options)
 
 
-def print_agents(report: RootReport, settings: CliOptions) -> None:
-    """Draw every PlatformAgent that prepared with its plugins, on stderr."""
+def print_agents(report: RootReport, options: CliOptions) -> None:
+    """Print each compiled PlatformAgent and its plugins to stderr."""
     prepared = [agent for agent in report.agents if agent.compiled is not None]
-    if len(prepared) > _MAX_TREES and not settings.verbose:
+    if len(prepared) > _MAX_TREES and not options.verbose:
         return
-    style = Style(settings.color)
+    style = Style(options.color)
     for agent in prepared:
         heading = f"{agent.agent}  {style.dim(abbreviate_hashes(agent.revision or ''))}".rstrip()
         for line in (heading, *_plugin_lines(agent, style)):
-            click.echo(line, err=True, color=settings.color)
+            click.echo(line, err=True, color=options.color)
 
 
 def describe_binding(isolation: Isolation, template: str) -> str:
-    """What stands beside a binding: its isolation, its template and whose runtime it has."""
-    runs = "a runtime of its own" if isolation is Isolation.DEDICATED else "in its parent's runtime"
-    return f"{isolation:<{_ISOLATION_WIDTH}}  {template}, {runs}"
+    """Describe a sub-agent in a tree: its isolation, its template and where it runs."""
+    runtime = "in a separate runtime" if isolation is Isolation.DEDICATED else "in its parent's runtime"
+    return f"{isolation:<{_ISOLATION_WIDTH}}  {template}, {runtime}"
 
 
 def _plugin_lines(report: AgentReport, style: Style) -> Iterator[str]:
-    """A row for each plugin: its name, its status, its profile and the digest of its image."""
-    from kagent_render.agentplugin.model import DEFAULT_PROFILE  # a root of pairs alone loads none of it
-
+    """Yield one row per plugin with its name, status, profile and image digest."""
     assert report.compiled is not None
     statuses = report.compiled.statuses
-    names = max((len(printable(status.plugin.name)) for status in statuses), default=0)
-    reasons = max((len(status.reason) for status in statuses), default=0)
-    profiles = max((len(status.plugin.profile or DEFAULT_PROFILE) for status in statuses), default=0)
+    name_width = max((len(printable(status.plugin.name)) for status in statuses), default=0)
+    reason_width = max((len(status.reason) for status in statuses), default=0)
+    profile_width = max((len(status.plugin.profile or DEFAULT_PROFILE) for status in statuses), default=0)
     for index, status in enumerate(statuses):
         branch = "└─" if index == len(statuses) - 1 else "├─"
         image = report.compiled.image_of(status.plugin)
         digest = abbreviate_hashes(image.digest) if image is not None else ""
-        reason = (style.dim if status.is_ready else style.bad)(f"{status.reason:<{reasons}}")
-        rest = f"{status.plugin.profile or DEFAULT_PROFILE:<{profiles}}  {digest}".rstrip()
-        yield f"{branch} {printable(status.plugin.name):<{names}}  {reason}  {style.dim(rest)}"
+        reason = (style.dim if status.is_ready else style.bad)(f"{status.reason:<{reason_width}}")
+        rest = f"{status.plugin.profile or DEFAULT_PROFILE:<{profile_width}}  {digest}".rstrip()
+        yield f"{branch} {printable(status.plugin.name):<{name_width}}  {reason}  {style.dim(rest)}"
 
 
-def _print_columns(lines: Sequence[tuple[str, str]], settings: CliOptions) -> None:
-    """Write each line with its note, the notes one below the other."""
-    style = Style(settings.color)
+def _print_columns(lines: Sequence[tuple[str, str]], options: CliOptions) -> None:
+    """Print (text, note) rows with the notes aligned."""
+    style = Style(options.color)
     width = max((len(line) for line, _ in lines), default=0)
     for line, note in lines:
         text = f"{line}{' ' * (width - len(line))}  {style.dim(note)}".rstrip()
-        click.echo(text, err=True, color=settings.color)
+        click.echo(text, err=True, color=options.color)
 
 
 def _pair_lines(pair: PairReport) -> Iterator[tuple[str, str]]:

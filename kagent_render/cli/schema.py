@@ -1,9 +1,4 @@
-"""`kagent-render schema`: JSON Schemas and CustomResourceDefinitions of the kinds that are read.
-
-The schemas as text: one on stdout, or all by their files.
-
-Files of schemas on disk: written where they differ, or told.
-"""
+"""The `schema` command."""
 
 from __future__ import annotations
 
@@ -23,6 +18,7 @@ from kagent_render.console import ExitCode, use_color
 from kagent_render.diagnostics.model import Diagnostic, SourcePosition, serialize_diagnostic
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.text import Style, format_diagnostics, printable
+from kagent_render.diagnostics.wording import suggest
 from kagent_render.errors import RenderError
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.fs import OutputError
@@ -38,87 +34,87 @@ _DIRECTORY = click.Path(file_okay=False, path_type=Path)
 
 
 @click.command()
-@click.argument("what", required=False, metavar="[KIND|json|crds]")
-@click.option("--write", "write", type=_DIRECTORY, metavar="DIR", help="Write the files below DIR.")
+@click.argument("selection", required=False, metavar="[KIND|json|crds]")
+@click.option("--write", "write", type=_DIRECTORY, metavar="DIR", help="Write the schema files to DIR.")
 @click.option(
-    "--check", "check", type=_DIRECTORY, metavar="DIR", help="Exit 1 when those below DIR are not current."
+    "--check", "check", type=_DIRECTORY, metavar="DIR", help="Exit with 1 if the files in DIR are outdated."
 )
 @click.option(
-    "--serve", "served", metavar="VERSION", help="The version that the CRDs serve; the newest unless told."
+    "--serve", "served", metavar="VERSION", help="The API version that the CRDs serve.  [default: newest]"
 )
 @format_option(FORMATS)
 def command(
-    what: str | None,
+    selection: str | None,
     write: Path | None,
     check: Path | None,
     served: str | None,
     format: str,  # noqa: A002
 ) -> None:
-    """List the schemas, print one, or keep files of them current.
+    """List, print or write the schemas of the supported resources.
 
     \b
-    schema AgentTemplate             the JSON Schema of a kind, all of its versions
-    schema json                      one JSON Schema of every kind, by apiVersion and kind
-    schema crds                      the CustomResourceDefinitions
-    schema --write .kagent/schemas   a JSON Schema in a file for each, and all.json
-    schema crds --write DIR          a kustomization of the CustomResourceDefinitions
+    schema AgentTemplate             Print the JSON Schema of one kind
+    schema json                      Print one JSON Schema for all kinds
+    schema crds                      Print the CustomResourceDefinitions
+    schema --write .kagent/schemas   Write all JSON Schemas to a directory
+    schema crds --write DIR          Write the CRDs as a kustomization
     """
     if write is not None and check is not None:
-        raise click.UsageError("`--write` and `--check` exclude each other")
-    if served is not None and what != "crds":
-        raise click.UsageError("`--serve` is for `schema crds`")
+        raise click.UsageError("`--write` and `--check` cannot be used together")
+    if served is not None and selection != "crds":
+        raise click.UsageError("`--serve` can only be used with `schema crds`")
 
     as_json = format == "json"
     if write is None and check is None:
-        click.echo(_format_schema(what, served, as_json=as_json), nl=False)
+        click.echo(_format_schema(selection, served, as_json=as_json), nl=False)
         return
-    files = _build_files(what, served)
+    files = _build_files(selection, served)
     if write is not None:
         sys.exit(_write_files(files, write, as_json=as_json))
     assert check is not None
-    sys.exit(_check_files(files, check, _write_command(what, served), as_json=as_json))
+    sys.exit(_check_files(files, check, _write_command(selection, served), as_json=as_json))
 
 
-def _write_command(what: str | None, served: str | None) -> list[str]:
-    """The command that writes what is checked, without its folder."""
-    return ["schema", *([what] if what else []), *(["--serve", served] if served else [])]
+def _write_command(selection: str | None, served: str | None) -> list[str]:
+    """Return the arguments that regenerate the checked files, for use in a hint."""
+    return ["schema", *([selection] if selection else []), *(["--serve", served] if served else [])]
 
 
-def _format_schema(what: str | None, served: str | None, *, as_json: bool) -> str:
-    """What is printed: the list of schemas, one of them, or the CustomResourceDefinitions."""
-    if what is None:
+def _format_schema(selection: str | None, served: str | None, *, as_json: bool) -> str:
+    """Format the selected schema, or the list of schemas if none is selected."""
+    if selection is None:
         return _format_list_json() if as_json else _format_list()
-    if what == "crds":
-        found = _definitions(served)
-        document = {"apiVersion": "v1", "kind": "List", "items": found}
-        return _format_json(document) if as_json else "---\n".join(map(dump_yaml, found))
-    return _format_json(build_schema(None if what == "json" else _find_kind(what)))
+    if selection == "crds":
+        crds = _build_crds(served)
+        document = {"apiVersion": "v1", "kind": "List", "items": crds}
+        return _format_json(document) if as_json else "---\n".join(map(dump_yaml, crds))
+    return _format_json(build_schema(None if selection == "json" else _find_kind(selection)))
 
 
-def _build_files(what: str | None, served: str | None) -> Mapping[str, bytes]:
-    """The files of the JSON Schemas, or of the CustomResourceDefinitions, by their paths."""
-    if what == "crds":
-        return _definition_files(served)
-    if what not in (None, "json"):
-        raise click.UsageError("files are written of all kinds together: leave out the kind")
+def _build_files(selection: str | None, served: str | None) -> Mapping[str, bytes]:
+    """Return the JSON Schema or CRD files, keyed by path."""
+    if selection == "crds":
+        return _build_crd_files(served)
+    if selection not in (None, "json"):
+        raise click.UsageError("`--write` and `--check` apply to all kinds; omit the kind")
     return {path: _format_json(schema).encode() for path, schema in build_schema_files().items()}
 
 
-def _definition_files(served: str | None) -> Mapping[str, bytes]:
-    found = {f"{_file_name(crd)}.yaml": dump_yaml(crd).encode() for crd in _definitions(served)}
-    return {**found, "kustomization.yaml": kustomization_text(sorted(found)).encode()}
+def _build_crd_files(served: str | None) -> Mapping[str, bytes]:
+    crds = {f"{_file_name(crd)}.yaml": dump_yaml(crd).encode() for crd in _build_crds(served)}
+    return {**crds, "kustomization.yaml": kustomization_text(sorted(crds)).encode()}
 
 
 def _file_name(definition: Mapping[str, Any]) -> str:
     return f"{definition['spec']['group']}_{definition['spec']['names']['plural']}"
 
 
-def _definitions(served: str | None) -> list[dict[str, Any]]:
+def _build_crds(served: str | None) -> list[dict[str, Any]]:
     choices = sorted(
         {version for kind in CRDS if len(list_crd_versions(kind)) > 1 for version in list_crd_versions(kind)}
     )
     if served is not None and served not in choices:
-        raise click.UsageError(f"`--serve` takes `{'` or `'.join(choices)}`")
+        raise click.UsageError(f"`--serve` must be `{'` or `'.join(choices)}`")
     return [build_crd(kind, served) for kind in CRDS]
 
 
@@ -127,24 +123,28 @@ def _find_kind(name: str) -> str:
     for kind in kinds:
         if kind.lower() == name.lower():
             return kind
-    from difflib import get_close_matches
 
-    near = get_close_matches(name.lower(), {kind.lower(): kind for kind in kinds}, n=1)
-    meant = next((kind for kind in kinds if [kind.lower()] == near), None)
-    instead = f"did you mean `{meant}`?" if meant else f"use `json`, `crds` or one of `{'`, `'.join(kinds)}`"
-    raise click.UsageError(f"no kind `{printable(name[:63])}` is read: {instead}")
+    suggestion = suggest(name, kinds, ignore_case=True)
+    hint = (
+        f"did you mean `{suggestion}`?"
+        if suggestion
+        else f"use `json`, `crds` or one of `{'`, `'.join(kinds)}`"
+    )
+    raise click.UsageError(f"unknown kind `{printable(name[:63])}`: {hint}")
 
 
 def _format_list() -> str:
     rows = [(row.kind, row.api_version, row.path) for row in list_schemas()]
-    narrow, wide = (max(len(row[at]) for row in rows) for at in (0, 1))
-    return "".join(f"{kind:<{narrow}}  {version:<{wide}}  {path}\n" for kind, version, path in rows)
+    kind_width, version_width = (max(len(row[column]) for row in rows) for column in (0, 1))
+    return "".join(
+        f"{kind:<{kind_width}}  {version:<{version_width}}  {path}\n" for kind, version, path in rows
+    )
 
 
 def _format_list_json() -> str:
     rows = [{"kind": row.kind, "apiVersion": row.api_version, "file": row.path} for row in list_schemas()]
     return _format_json(
-        {"schemas": rows, "crds": [definition["metadata"]["name"] for definition in _definitions(None)]}
+        {"schemas": rows, "crds": [definition["metadata"]["name"] for definition in _build_crds(None)]}
     )
 
 
@@ -153,7 +153,7 @@ def _format_json(value: Any) -> str:
 
 
 def _write_files(files: Mapping[str, bytes], directory: Path, *, as_json: bool) -> ExitCode:
-    """Make the files below `folder` current, and say which were not."""
+    """Write the files that are missing or outdated, and list them."""
     with _open_directory(directory, create=True) as output:
         changed = disk.stale_files(files, output)
         disk.write_files(files, changed, output)
@@ -169,7 +169,7 @@ def _write_files(files: Mapping[str, bytes], directory: Path, *, as_json: bool) 
 def _check_files(
     files: Mapping[str, bytes], directory: Path, arguments: Sequence[str], *, as_json: bool
 ) -> ExitCode:
-    """Say which files below `folder` are missing or not current; `words` are the command that writes them."""
+    """Report missing and outdated files, with a hint to run the command given by `arguments`."""
     stale, absent = list(files), set(files)
     if directory.exists():
         with _open_directory(directory) as output:
@@ -207,14 +207,14 @@ def _print_check_result(diagnostics: list[Diagnostic], count: int) -> ExitCode:
 
 @contextmanager
 def _open_directory(directory: Path, *, create: bool = False) -> Iterator[DiskOutput]:
-    """The folder, which is made where it is to be written; ends the command where it cannot be used."""
+    """Open a directory and convert file system errors to `RenderError`."""
     try:
         if create:
             directory.mkdir(parents=True, exist_ok=True)
         with DiskOutput(directory, "") as output:
             yield output
     except OSError as error:
-        raise RenderError(f"`{printable(str(directory))}` cannot be used: {error.strerror}") from None
+        raise RenderError(f"cannot open `{printable(str(directory))}`: {error.strerror}") from None
     except OutputError as error:
         location = printable(str(directory / error.path.lstrip("/")))
         raise RenderError(f"`{location}` {error.problem}", error.hint) from None

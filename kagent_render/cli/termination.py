@@ -1,6 +1,7 @@
-"""SIGTERM, as Argo CD sends it when time is up: one line and out, never half an output.
+"""Handle SIGTERM in `generate` and `krm` without truncating their output.
 
-Argo CD sends SIGKILL 5 seconds later. Nothing here unwinds the stack: code in between could hold it up.
+On a timeout, Argo CD sends SIGTERM and then SIGKILL 5 seconds later. The handler exits directly instead of
+raising an exception, because cleanup code could delay the exit.
 """
 
 from __future__ import annotations
@@ -21,23 +22,27 @@ if TYPE_CHECKING:
 
 
 _STDOUT_GRACE_SECONDS: Final = 2.0
-"""Seconds that an output gets to its reader when the signal comes while it is being written."""
+"""How long a write to stdout may continue after SIGTERM."""
 
 _STDERR_GRACE_SECONDS: Final = 1
-"""Seconds for the line on stderr, whose reader may be as slow."""
+"""How long the final message on stderr may block."""
 
 _STDERR: Final = 2
 
 
 class SigtermHandler:
-    """What SIGTERM does: ends the program at once, or once what is being written has been."""
+    """Exits on SIGTERM, after letting a write to stdout finish if one is in progress."""
 
     def __init__(self) -> None:
         self._writing = False
         self._signalled = False
 
     def write_output(self, data: bytes) -> None:
-        """Write to stdout; the signal waits until all of it is, but not long. Raises EnvironmentFailure."""
+        """Write to stdout, delaying SIGTERM until the write completes or the grace period ends.
+
+        Raises:
+            RenderError: stdout is closed or cannot be written.
+        """
         self._writing = True
         try:
             _write_stdout(data)
@@ -47,7 +52,7 @@ class SigtermHandler:
                 _terminate("terminated: the output was written")
 
     def handle(self, _number: int, _frame: FrameType | None) -> None:
-        """The handler of SIGTERM."""
+        """Exit now, or start the grace period if a write is in progress."""
         if not self._writing:
             _terminate("terminated: nothing was written")
         if not self._signalled:
@@ -58,7 +63,7 @@ class SigtermHandler:
 
 @contextmanager
 def handle_sigterm() -> Iterator[SigtermHandler]:
-    """Handle SIGTERM as above; off the main thread, where no handler can be set, it stays as it is."""
+    """Install a `SigtermHandler` for the block. This has no effect outside the main thread."""
     handler = SigtermHandler()
     if threading.current_thread() is not threading.main_thread():
         yield handler
@@ -71,29 +76,29 @@ def handle_sigterm() -> Iterator[SigtermHandler]:
 
 
 def _write_stdout(data: bytes) -> None:
-    # A stream that was closed before the program began is None.
+    # Python sets sys.stdout to None if the descriptor was closed at startup.
     if sys.stdout is None:
-        raise RenderError("stdout is closed", "pass a file or a pipe to write to")
+        raise RenderError("stdout is closed", "redirect stdout to a file or a pipe")
     try:
         sys.stdout.buffer.write(data)
         sys.stdout.buffer.flush()
     except BrokenPipeError:
         raise
     except OSError as error:
-        cause = (error.strerror or "it failed").lower()
-        raise RenderError(f"stdout cannot be written: {cause}") from None
+        cause = (error.strerror or "unknown error").lower()
+        raise RenderError(f"cannot write to stdout: {cause}") from None
 
 
 def _on_grace_expired(_number: int, _frame: FrameType | None) -> None:
-    _terminate("terminated: the reader of the output was too slow and has a part of it")
+    _terminate("terminated: the output is incomplete because it was read too slowly")
 
 
 def _terminate(line: str) -> NoReturn:
-    """Say why on stderr and die of the signal, for the parent to know; a first process cannot, and exits."""
+    """Print a message and resend SIGTERM, so that the parent process sees the cause of the exit."""
     signal.signal(signal.SIGALRM, signal.SIG_DFL)
     signal.alarm(_STDERR_GRACE_SECONDS)
     with contextlib.suppress(OSError):
         os.write(_STDERR, f"{line}\n".encode())
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     os.kill(os.getpid(), signal.SIGTERM)
-    os._exit(128 + signal.SIGTERM)
+    os._exit(128 + signal.SIGTERM)  # reached only as PID 1, which ignores unhandled signals

@@ -1,7 +1,4 @@
-"""`kagent-render vendor`: makes the vendored store hold what the manifests name, and nothing else.
-
-Prints what `vendor` did or `vendor --check` found: one line an artifact, or JSON.
-"""
+"""The `vendor` command."""
 
 from __future__ import annotations
 
@@ -26,13 +23,11 @@ from kagent_render.artifacts.vendor import ArtifactState, content_name, describe
 from kagent_render.cli.options import CliOptions, shared_options
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import print_diagnostics, print_document, print_summary
-from kagent_render.console import ExitCode
 from kagent_render.diagnostics.text import Style, printable
-from kagent_render.diagnostics.wording import format_size
+from kagent_render.diagnostics.wording import format_size, plural
 from kagent_render.pipeline.options import network_guard
 from kagent_render.pipeline.results import RootReport, exit_code_for
-from kagent_render.pipeline.roots import open_roots, translate_output_errors
-from kagent_render.pipeline.vendor import _blocks_writing, _plan_vendoring, _write_vendored, check_store
+from kagent_render.pipeline.vendor import check_vendored_roots, vendor_roots
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -42,7 +37,7 @@ if TYPE_CHECKING:
 
 
 _MAX_LISTED_ARTIFACTS = 12
-"""Artifacts up to which each is listed; more of them are only counted unless asked for."""
+"""If more artifacts than this changed, they are listed only with `--verbose`."""
 
 _PENDING_STATES = {
     ArtifactState.ADDED: "missing",
@@ -53,28 +48,31 @@ _PENDING_STATES = {
 
 @click.command()
 @shared_options()
-@click.option("--check", is_flag=True, help="Write nothing; exit 1 when there is something to write.")
-@click.option("--repair", is_flag=True, help="Get anew what is damaged, as the index and the locks pin it.")
-def command(settings: CliOptions, check: bool, repair: bool) -> None:
-    """Put the artifacts that the manifests below PATH name into `.kagent/artifacts`.
+@click.option("--check", is_flag=True, help="Do not write; exit with 1 if the vendored files are outdated.")
+@click.option("--repair", is_flag=True, help="Fetch damaged artifacts again and verify their digests.")
+def command(options: CliOptions, check: bool, repair: bool) -> None:
+    """Copy the artifacts that the manifests reference into `.kagent/artifacts`.
 
-    Adds what is missing and removes what nothing uses any more. All or nothing: where one artifact of any
-    root cannot be had, or is not what the index and the locks pin, nothing is written.
+    Adds missing artifacts and removes unused ones. If any artifact cannot be fetched or does not match its
+    pinned digest, nothing is written.
     """
-    if check or settings.locked:
-        if repair:
-            raise click.UsageError("`--repair` writes, which `--check` and `--locked` exclude")
-
-        sys.exit(check_vendored(settings))
-    if settings.staged or settings.revision is not None:
-        raise click.UsageError("`--staged` and `--rev` need `--check`: only the work tree is written")
-
-    sys.exit(vendor(settings, repair=repair))
+    check = check or options.locked
+    if check and repair:
+        raise click.UsageError("`--repair` cannot be used with `--check` or `--locked`")
+    if not check and (options.staged or options.revision is not None):
+        raise click.UsageError("`--staged` and `--rev` require `--check`")
+    with show_progress(options) as progress, network_guard(enabled=check):
+        if check:
+            roots = check_vendored_roots(options, progress)
+        else:
+            roots = vendor_roots(options, progress, repair=repair)
+    _print_results(roots, options, checked=check)
+    sys.exit(exit_code_for(diagnostic for root in roots for diagnostic in root.diagnostics))
 
 
 @dataclass(frozen=True, slots=True)
 class _ArtifactRow:
-    """One artifact for printing; digest and size are None where they are not known."""
+    """A row in the artifact table. `digest` and `size` are None if unknown."""
 
     identity: SourceIdentity
     state: str
@@ -82,21 +80,20 @@ class _ArtifactRow:
     size: int | None = None
 
 
-def _print_results(roots: Sequence[VendoredRoot], settings: CliOptions, *, checked: bool = False) -> None:
-    """The one JSON object of all roots on stdout, or a text for people on stderr."""
+def _print_results(roots: Sequence[VendoredRoot], options: CliOptions, *, checked: bool = False) -> None:
     reports = [_to_report(root, checked=checked) for root in roots]
-    if settings.format == "json":
+    if options.format == "json":
         artifacts = [_row_to_json(line, root.root) for root in roots for line in _artifact_rows(root)]
         print_document({"artifacts": artifacts}, reports)
         return
     for root, report in zip(roots, reports, strict=True):
-        print_diagnostics(report, settings)
+        print_diagnostics(report, options)
         lines = list(_artifact_rows(root))
-        _print_table(lines, settings)
+        _print_table(lines, options)
         stopped = not checked and not root.written
         text = _format_check_summary(report, lines) if checked else _format_write_summary(root, report, lines)
-        print_summary(text, report, settings, named=len(roots) > 1, stopped=stopped)
-        _print_staging_hint(root, settings)
+        print_summary(text, report, options, named=len(roots) > 1, stopped=stopped)
+        _print_staging_hint(root, options)
 
 
 def _to_report(root: VendoredRoot, *, checked: bool) -> RootReport:
@@ -104,7 +101,7 @@ def _to_report(root: VendoredRoot, *, checked: bool) -> RootReport:
 
 
 def _artifact_rows(root: VendoredRoot) -> Iterator[_ArtifactRow]:
-    """Every artifact of the store and of the manifests, in the order of the index."""
+    """Yield a row for each vendored or referenced artifact, in index order."""
     if root.store is None:
         return
     failed = {source_key(source): source for source in root.store.verified.failures}
@@ -118,59 +115,56 @@ def _artifact_rows(root: VendoredRoot) -> Iterator[_ArtifactRow]:
         for artifact in root.store.plan.artifacts
     }
     for key, source in failed.items():
-        known = root.store.present.entries.get(key)
-        state = "damaged" if known is not None else "missing"
-        lines[key] = _ArtifactRow(source_identity(source), state, known.digest if known else None)
+        entry = root.store.present.entries.get(key)
+        state = "damaged" if entry is not None else "missing"
+        lines[key] = _ArtifactRow(source_identity(source), state, entry.digest if entry else None)
     yield from (lines[key] for key in sorted(lines))
 
 
 def _row_to_json(line: _ArtifactRow, root: Root) -> dict[str, Any]:
-    """One artifact as JSON; `root` leads from PATH to the root that it is of."""
-    known = parse_safe_identity(line.identity)
+    source = parse_safe_identity(line.identity)
     return {
         "root": root.prefix or ".",
-        "source": source_identity(known) if known is not None else None,
+        "source": source_identity(source) if source is not None else None,
         "treeDigest": line.digest,
         "size": line.size,
         "state": line.state,
     }
 
 
-def _print_table(lines: Sequence[_ArtifactRow], settings: CliOptions) -> None:
-    """State, digest, size and source in columns; `--verbose` shows what was kept, all digits, and where."""
-    shown = [line for line in lines if settings.verbose or line.state != ArtifactState.KEPT]
-    if len(shown) > _MAX_LISTED_ARTIFACTS and not settings.verbose:
+def _print_table(lines: Sequence[_ArtifactRow], options: CliOptions) -> None:
+    """Print the changed artifacts. With `--verbose`, include unchanged ones and show full paths."""
+    shown = [line for line in lines if options.verbose or line.state != ArtifactState.KEPT]
+    if len(shown) > _MAX_LISTED_ARTIFACTS and not options.verbose:
         return
     rows = [
         (
             line.state,
-            _format_digest(line, settings),
+            _format_digest(line, options),
             "" if line.size is None else format_size(line.size),
-            _format_source(line, settings),
+            _format_source(line, options),
         )
         for line in shown
     ]
     state_width, location_width, size_width = (
         max((len(row[column]) for row in rows), default=0) for column in range(3)
     )
-    style = Style(settings.color)
+    style = Style(options.color)
     for state, location, size, source in rows:
-        known = [f"{location:<{location_width}}"] * (location_width > 0) + [f"{size:>{size_width}}"] * (
-            size_width > 0
-        )
-        columns = [f"{state:<{state_width}}", *map(style.dim, known), source]
-        click.echo("  ".join(columns), err=True, color=settings.color)
+        details = [location.ljust(location_width), size.rjust(size_width)]
+        columns = [state.ljust(state_width), *(style.dim(text) for text in details if text), source]
+        click.echo("  ".join(columns), err=True, color=options.color)
 
 
-def _format_source(line: _ArtifactRow, settings: CliOptions) -> str:
+def _format_source(line: _ArtifactRow, options: CliOptions) -> str:
     text = describe_identity(line.identity).replace("`", "")
-    return text if settings.verbose else abbreviate_hashes(text)
+    return text if options.verbose else abbreviate_hashes(text)
 
 
-def _format_digest(line: _ArtifactRow, settings: CliOptions) -> str:
+def _format_digest(line: _ArtifactRow, options: CliOptions) -> str:
     if line.digest is None:
         return ""
-    return f"{STORE_DIRECTORY}/{content_name(line.digest)}" if settings.verbose else line.digest[:19]
+    return f"{STORE_DIRECTORY}/{content_name(line.digest)}" if options.verbose else line.digest[:19]
 
 
 def _format_check_summary(report: RootReport, lines: Sequence[_ArtifactRow]) -> str:
@@ -188,42 +182,18 @@ def _format_write_summary(root: VendoredRoot, report: RootReport, lines: Sequenc
     counts = Counter(line.state for line in lines)
     parts = [f"{state} {counts[state]}" for state in ArtifactState if counts[state]]
     if root.store is not None and root.store.uses.source_errors:
-        parts.append("none removed, since not every document could be read")
+        parts.append("none removed because some manifests could not be read")
     total = len(lines) - counts[ArtifactState.REMOVED]
     return ", ".join((f"{_format_count(total)} vendored" if total else "no artifacts", *parts))
 
 
 def _format_count(number: int) -> str:
-    return f"{number or 'no'} artifact{'s' if number != 1 else ''}"
+    return plural(number, "artifact") if number else "no artifacts"
 
 
-def _print_staging_hint(root: VendoredRoot, settings: CliOptions) -> None:
-    """Git adds what it ignores only when told to, and ignored files are content too."""
+def _print_staging_hint(root: VendoredRoot, options: CliOptions) -> None:
+    """Suggest `git add --force`, because artifacts may contain files that match `.gitignore`."""
     if root.written and root.changed and root.root.repository is not None:
         location = printable(os.path.relpath(root.root.directory / STORE_DIRECTORY))
-        hint = Style(settings.color).hint("hint")
-        click.echo(f"  {hint}: stage it with `git add --force {location}`", err=True, color=settings.color)
-
-
-def check_vendored(settings: CliOptions) -> ExitCode:
-    """Check the store of every root that PATH means, without writing and without the network."""
-    roots = []
-    with show_progress(settings) as progress, network_guard(enabled=True):
-        for root in open_roots(settings):
-            with translate_output_errors(root):
-                roots.append(check_store(root, settings, progress))
-    _print_results(roots, settings, checked=True)
-    return exit_code_for(found for root in roots for found in root.diagnostics)
-
-
-def vendor(settings: CliOptions, *, repair: bool = False) -> ExitCode:
-    """Fill the store of every root that PATH means; the status is what the program exits with."""
-    with show_progress(settings) as progress:
-        roots = []
-        for root in open_roots(settings):
-            with translate_output_errors(root):
-                roots.append(_plan_vendoring(root, settings, progress, repair=repair))
-        if not any(map(_blocks_writing, roots)):
-            roots = [_write_vendored(root, progress, repair=repair) for root in roots]
-    _print_results(roots, settings)
-    return exit_code_for(found for root in roots for found in root.diagnostics)
+        hint = Style(options.color).hint("hint")
+        click.echo(f"  {hint}: stage it with `git add --force {location}`", err=True, color=options.color)

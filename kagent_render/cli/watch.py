@@ -1,4 +1,4 @@
-"""`kagent-render watch`: renders or checks again whenever something changes that could matter."""
+"""The `watch` command."""
 
 from __future__ import annotations
 
@@ -13,14 +13,27 @@ from typing import TYPE_CHECKING, NoReturn
 
 import click
 
+from kagent_render.cli.check import check_roots, format_check_summary
 from kagent_render.cli.options import SOURCE_FLAGS, CliOptions, shared_options, update_images_option
-from kagent_render.console import ExitCode, print_error
+from kagent_render.cli.render import format_render_summary, render_roots
+from kagent_render.cli.report import print_diagnostics
+from kagent_render.cli.watcher import (
+    FileWatcher,
+    PathKind,
+    RootFilter,
+    is_relevant,
+    wait_for_changes,
+)
+from kagent_render.console import report_error
+from kagent_render.diagnostics.text import Style, format_counts, printable
 from kagent_render.errors import RenderError
+from kagent_render.source.config import CONFIG_FILE
+from kagent_render.source.discovery import list_source_files
+from kagent_render.source.globs import DEFAULT_SOURCES, compile_filter
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kagent_render.cli.watcher import PathKind, RootFilter
     from kagent_render.diagnostics.model import Diagnostic
     from kagent_render.pipeline.results import RootReport
     from kagent_render.pipeline.roots import Root
@@ -32,55 +45,41 @@ _CLEAR_SCREEN = "\033[2J\033[H"
 @click.command()
 @shared_options(("text",), hidden=SOURCE_FLAGS | {"--output"})
 @update_images_option
-@click.option("--check", "checks", is_flag=True, help="Only check, and write nothing.")
-@click.option("--keep-going", is_flag=True, help="Write the pairs that prepared although others failed.")
-@click.option("--clear", is_flag=True, help="Clear the terminal's screen before each run.")
-def command(settings: CliOptions, checks: bool, keep_going: bool, clear: bool) -> None:
-    """Render what is below PATH now, and again whenever a file changes that could matter.
+@click.option("--check", "check_only", is_flag=True, help="Check instead of rendering.")
+@click.option("--keep-going", is_flag=True, help="Write the valid pairs even if others fail.")
+@click.option("--clear", is_flag=True, help="Clear the screen before each run.")
+def command(options: CliOptions, check_only: bool, keep_going: bool, clear: bool) -> None:
+    """Render PATH, then render it again whenever an input file changes.
 
-    An edit that does not render is told, and the output stays as it is. `--check`, like `--locked`, checks
-    instead. Ctrl-C ends it.
+    If an edit is invalid, the error is printed and the output is left unchanged. Press Ctrl-C to stop.
     """
-    if settings.staged or settings.revision is not None or settings.stdin is not None:
-        raise click.UsageError("`watch` reads files: it takes no `--staged`, `--rev` or `-f`")
-    settings = dataclasses.replace(settings, path=settings.path.resolve(), locked=settings.locked or checks)
-    sys.exit(watch(_WatchSession(settings, keep_going=keep_going, clear=clear)))
-
-
-def watch(session: _WatchSession) -> ExitCode:
-    """Run until somebody ends it; the status is what the program exits with."""
-    from kagent_render.cli.watcher import WatchError
-
-    before = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    if options.staged or options.revision is not None or options.stdin is not None:
+        raise click.UsageError("`watch` cannot be used with `--staged`, `--rev` or `-f`")
+    options = dataclasses.replace(options, path=options.path.resolve(), locked=options.locked or check_only)
+    previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
-        _watch_forever(session)
-    except WatchError as error:
-        hint = "set `WATCHFILES_FORCE_POLLING=1`, or raise `fs.inotify.max_user_watches`"
-        raise RenderError(str(error), hint) from None
-    except KeyboardInterrupt:
-        return ExitCode.CLEAN
+        with suppress(KeyboardInterrupt):
+            _watch_forever(_WatchSession(options, keep_going=keep_going, clear=clear))
     finally:
-        signal.signal(signal.SIGTERM, before)
+        signal.signal(signal.SIGTERM, previous)
 
 
 def _watch_forever(session: _WatchSession) -> NoReturn:
-    from kagent_render.cli.watcher import FileWatcher, wait_for_changes
-
-    # Watched from before the first run, so that no edit during it is missed.
+    # Start watching before the first run, so that edits made during it are not missed.
     with closing(FileWatcher(session.directories())) as files:
         session.run(frozenset())
         files.watch(session.directories())
-        click.echo("watching; Ctrl-C ends it", err=True)
+        click.echo("watching for changes; press Ctrl-C to stop", err=True)
         while True:
             session.run(wait_for_changes(files, session.is_relevant))
             files.watch(session.directories())
 
 
 class _WatchSession:
-    """One watch: its settings, the working directory, and the roots as the last run found them."""
+    """The state that `watch` keeps between runs."""
 
-    def __init__(self, settings: CliOptions, *, keep_going: bool, clear: bool) -> None:
-        self._settings = settings
+    def __init__(self, options: CliOptions, *, keep_going: bool, clear: bool) -> None:
+        self._options = options
         self._keep_going = keep_going
         self._clear = clear
         self._cwd = Path.cwd()
@@ -89,97 +88,88 @@ class _WatchSession:
         self._reported: dict[Path, frozenset[Diagnostic]] = {}
 
     def directories(self) -> list[Path]:
-        """What to watch: the root that PATH is in, else PATH with all roots below."""
-        above = [root for root in self._roots if self._settings.path.is_relative_to(root)]
-        return above or [self._settings.path]
+        """Return the directories to watch: the root that contains PATH, or else PATH itself."""
+        above = [root for root in self._roots if self._options.path.is_relative_to(root)]
+        return above or [self._options.path]
 
     def is_relevant(self, path: str) -> bool:
-        """Whether a change at a path can matter, by what the last run read."""
-        from kagent_render.cli.watcher import is_relevant
-
+        """Return True if a change to `path` should trigger a run."""
         return is_relevant(path, self._filters, _path_kind)
 
     def run(self, changed: frozenset[str]) -> None:
-        """Render or check, and tell how it went in one line below what was found."""
+        """Render or check once, then print the diagnostics and a status line."""
         if self._clear and sys.stderr.isatty():
             click.echo(_CLEAR_SCREEN, err=True, nl=False)
         if (missing := self._find_missing_path()) is not None:
             self._print_status(
-                f"waiting for `{self._display_path(missing)}`, which is gone", frozenset(), failed=True
+                f"waiting for `{self._display_path(missing)}` to reappear", frozenset(), failed=True
             )
             return
         try:
             self._run(changed)
         except RenderError as error:
-            print_error(error.message, error.hint)
+            if report_error(error) is None:
+                raise
             self._print_status("nothing was done", changed, failed=True)
 
     def _find_missing_path(self) -> Path | None:
-        """What of PATH and its root is not where it was; the working directory is entered anew."""
-        from kagent_render.source.config import CONFIG_FILE
-
-        if not self._settings.path.is_dir():
-            return self._settings.path
+        """Return PATH or the configuration file of its root if either was deleted."""
+        if not self._options.path.is_dir():
+            return self._options.path
         with suppress(OSError):
-            os.chdir(self._cwd)
-        # Without its file the next root above would be taken instead, which nobody asked for.
-        configs = (root / CONFIG_FILE for root in self._roots if self._settings.path.is_relative_to(root))
+            os.chdir(self._cwd)  # the directory may have been deleted and recreated
+        # Without the configuration file, a run would render the parent root by mistake.
+        configs = (root / CONFIG_FILE for root in self._roots if self._options.path.is_relative_to(root))
         return next((file for file in configs if not file.is_file()), None)
 
     def _run(self, changed: frozenset[str]) -> None:
-        from kagent_render.cli.check import check_roots, format_check_summary
-        from kagent_render.cli.render import format_render_summary, render_roots
-
-        if self._settings.locked:
-            reports, stopped = [checked.report for checked in check_roots(self._settings)], False
+        if self._options.locked:
+            reports, stopped = [checked.report for checked in check_roots(self._options)], False
             texts = [format_check_summary(report, verified=False) for report in reports]
         else:
-            reports, stopped = render_roots(self._settings, keep_going=self._keep_going)
+            reports, stopped = render_roots(self._options, keep_going=self._keep_going)
             texts = [format_render_summary(report, stopped=stopped) for report in reports]
         self._update_roots(reports)
-        quiet = 0
+        unchanged = 0
         for report, text in zip(reports, texts, strict=True):
             self._print_new(report)
             failed = stopped or any(diagnostic.is_error for diagnostic in report.diagnostics)
             if changed and len(reports) > 1 and not failed and not report.changed:
-                quiet += 1
+                unchanged += 1
                 continue
             prefix = f"{self._display_path(report.root.directory)}: " if len(reports) > 1 else ""
             self._print_status(prefix + text + self._format_totals(report), changed, failed=failed)
-        if quiet and quiet == len(reports):
-            self._print_status(f"{quiet} roots, nothing to do", changed, failed=False)
+        if unchanged and unchanged == len(reports):
+            self._print_status(f"{unchanged} roots, nothing to do", changed, failed=False)
 
     def _print_new(self, report: RootReport) -> None:
-        """Print errors, and of all else what the last run did not say already."""
-        from kagent_render.cli.report import print_diagnostics
-
-        known = self._reported.get(report.root.directory, frozenset())
+        """Print all errors, but only the warnings and notes that are new since the last run."""
+        reported = self._reported.get(report.root.directory, frozenset())
         shown = [
-            diagnostic for diagnostic in report.diagnostics if diagnostic.is_error or diagnostic not in known
+            diagnostic
+            for diagnostic in report.diagnostics
+            if diagnostic.is_error or diagnostic not in reported
         ]
-        print_diagnostics(dataclasses.replace(report, diagnostics=shown), self._settings)
+        print_diagnostics(dataclasses.replace(report, diagnostics=shown), self._options)
         self._reported[report.root.directory] = frozenset(report.diagnostics)
 
     def _format_totals(self, report: RootReport) -> str:
-        from kagent_render.diagnostics.text import format_counts
-
-        totals = format_counts(report.diagnostics, notes_hidden=not self._settings.verbose)
+        totals = format_counts(report.diagnostics, notes_hidden=not self._options.verbose)
         return f" ({totals})" if totals else ""
 
     def _update_roots(self, reports: Sequence[RootReport]) -> None:
-        """Remember which roots there are, and what of them matters."""
-        self._filters = tuple(_build_filter(report.root, checks=self._settings.locked) for report in reports)
-        found = tuple(report.root.directory for report in reports if _has_config(report.root.directory))
-        self._roots = found or self._roots
+        self._filters = tuple(
+            _build_filter(report.root, check_only=self._options.locked) for report in reports
+        )
+        roots = tuple(report.root.directory for report in reports if _has_config(report.root.directory))
+        self._roots = roots or self._roots
 
     def _print_status(self, text: str, changed: frozenset[str], *, failed: bool) -> None:
-        from kagent_render.diagnostics.text import Style
-
-        style = Style(self._settings.color)
+        style = Style(self._options.color)
         mark = style.bad("✗") if failed else style.good("✓")
         clock = style.dim(time.strftime("%H:%M:%S ")) if sys.stderr.isatty() else ""
-        after = style.dim(f"  ← {self._format_cause(changed)}") if changed else ""
-        click.echo(f"{clock}{mark} {text}{after}", err=True, color=self._settings.color)
+        cause = style.dim(f"  ← {self._format_cause(changed)}") if changed else ""
+        click.echo(f"{clock}{mark} {text}{cause}", err=True, color=self._options.color)
 
     def _format_cause(self, changed: frozenset[str]) -> str:
         if len(changed) > 1:
@@ -187,17 +177,11 @@ class _WatchSession:
         return self._display_path(Path(*changed))
 
     def _display_path(self, path: Path) -> str:
-        from kagent_render.diagnostics.text import printable
-
         return printable(os.path.relpath(path, self._cwd))
 
 
-def _build_filter(root: Root, *, checks: bool) -> RootFilter:
-    """What matters of one root; what is not valid is written nowhere, so that any file may."""
-    from kagent_render.cli.watcher import RootFilter
-    from kagent_render.source.discovery import list_source_files
-    from kagent_render.source.globs import DEFAULT_SOURCES, compile_filter
-
+def _build_filter(root: Root, *, check_only: bool) -> RootFilter:
+    """Build the change filter for a root. If its configuration is invalid, use the default source globs."""
     if root.config is None:
         return RootFilter(os.fspath(root.directory), None, compile_filter(DEFAULT_SOURCES).matches)
     directories = {
@@ -205,20 +189,16 @@ def _build_filter(root: Root, *, checks: bool) -> RootFilter:
         for path in list_source_files(root.reader, root.config).paths
         for directory in map(str, PurePosixPath(path).parents)
     }
-    output = None if checks else root.config.output
-    admits = compile_filter(root.config.sources).matches
-    return RootFilter(os.fspath(root.directory), output, admits, frozenset(directories))
+    output = None if check_only else root.config.output
+    is_source = compile_filter(root.config.sources).matches
+    return RootFilter(os.fspath(root.directory), output, is_source, frozenset(directories))
 
 
 def _has_config(directory: Path) -> bool:
-    from kagent_render.source.config import CONFIG_FILE
-
     return (directory / CONFIG_FILE).is_file()
 
 
 def _path_kind(path: str) -> PathKind:
-    from kagent_render.cli.watcher import PathKind
-
     if Path(path).is_dir():
         return PathKind.DIRECTORY
     return PathKind.FILE if os.path.lexists(path) else PathKind.MISSING

@@ -1,11 +1,4 @@
-"""What changes below a root, which of it matters, and when it has come to rest.
-
-Changes of files on disk, as the operating system tells them.
-
-Which changed paths can change what is rendered, or what `check` says.
-
-When a burst of changes has come to rest.
-"""
+"""Watch directories, filter out irrelevant changes and debounce the rest."""
 
 from __future__ import annotations
 
@@ -18,59 +11,57 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 import watchfiles
 
+from kagent_render.errors import RenderError
 from kagent_render.source.config import CONFIG_FILE
 from kagent_render.source.discovery import is_kustomization
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
-
-if TYPE_CHECKING:
-    from collections.abc import Generator, Sequence
+    from collections.abc import Callable, Generator, Iterable, Sequence
     from pathlib import Path
 
     Changes = Generator[set[tuple[watchfiles.Change, str]], None, None]
 
 _STEP_MS: Final = 20
 _POLL_MS: Final = 100
-"""Milliseconds after which waiting looks whether the folders are still those that are watched."""
+"""How often to check whether a watched directory was deleted or replaced."""
 
 _KAGENT_DIRECTORY: Final = ".kagent"
-"""The one hidden folder that holds input."""
+"""The only hidden directory that contains input."""
 
 _EDITOR_TEMP_FILE: Final = re.compile(
     r".*~|\.#.*|#.*#|.*\.sw[a-p]|\.?[0-9]{4,5}|.*___jb_(?:tmp|old)___|\.DS_Store"
 )
-"""Names of files that editors make beside the one that is edited."""
+"""Matches the backup and swap files of common editors."""
 
 DEBOUNCE_SECONDS: Final = 0.15
-"""Seconds without a change after which a burst is over: an editor's save, a checkout."""
+"""How long to wait for further changes before starting a run."""
 
 MAX_DEBOUNCE_SECONDS: Final = 2.0
-"""Seconds after which a burst that does not end is worked on all the same."""
-
-
-class WatchError(Exception):
-    """The operating system does not tell changes; one sentence."""
+"""The maximum delay of a run when changes keep arriving."""
 
 
 class FileWatcher:
-    """Everything below some folders; those that vanish are awaited, and watched again when they are back."""
+    """Watches directories recursively, and resumes if one is deleted and recreated."""
 
     def __init__(self, directories: Sequence[Path]) -> None:
         self._directories = list(directories)
         self._changes: Changes | None = None
         self._watched: list[tuple[int, int] | None] = []
+        self._pending: frozenset[str] = frozenset()
         self._open()
 
     def watch(self, directories: Sequence[Path]) -> None:
-        """Watch these folders from now on."""
+        """Replace the set of watched directories."""
         if list(directories) != self._directories:
             self._directories = list(directories)
             self._open()
 
     def wait(self, seconds: float | None) -> frozenset[str]:
-        """The paths that have changed; empty where `seconds` pass without any. Raises WatchError."""
+        """Wait up to `seconds` for changes and return the changed paths. None waits forever.
+
+        Raises:
+            RenderError: The operating system cannot watch the directories.
+        """
         end = None if seconds is None else self.now() + seconds
         while True:
             changed = self._next_changes()
@@ -78,23 +69,23 @@ class FileWatcher:
                 return changed
 
     def now(self) -> float:
-        """Seconds from some moment on."""
+        """Return the monotonic time in seconds."""
         return time.monotonic()
 
     def close(self) -> None:
-        """Watch nothing any more."""
+        """Stop watching."""
         if self._changes is not None:
             self._changes.close()
             self._changes = None
 
     def _open(self) -> None:
-        """Watch those folders that are there; what changes from now on is told."""
+        """Start watching the directories that currently exist."""
         self.close()
         self._watched = [_inode(directory) for directory in self._directories]
         present = [
             directory
-            for directory, found in zip(self._directories, self._watched, strict=True)
-            if found is not None
+            for directory, inode in zip(self._directories, self._watched, strict=True)
+            if inode is not None
         ]
         if present:
             self._changes = watchfiles.watch(
@@ -109,7 +100,7 @@ class FileWatcher:
             self._pending = self._poll()
 
     def _next_changes(self) -> frozenset[str]:
-        """What has changed by now or within a moment, folders that are others than before included."""
+        """Poll once. A watched directory that was replaced counts as a change."""
         pending, self._pending = self._pending, frozenset()
         if self._changes is None:
             time.sleep(_POLL_MS / 1000)
@@ -118,8 +109,8 @@ class FileWatcher:
         now = [_inode(directory) for directory in self._directories]
         if now == self._watched:
             return pending
-        others = zip(self._directories, now, self._watched, strict=True)
-        replaced = frozenset(os.fspath(directory) for directory, one, other in others if one != other)
+        inodes = zip(self._directories, now, self._watched, strict=True)
+        replaced = frozenset(os.fspath(directory) for directory, new, old in inodes if new != old)
         self._open()
         return pending | replaced
 
@@ -130,33 +121,36 @@ class FileWatcher:
         except StopIteration:
             return frozenset()
         except (OSError, RuntimeError) as error:
-            raise WatchError(f"files cannot be watched: {error}") from None
-
-    _pending: frozenset[str] = frozenset()
+            hint = "set `WATCHFILES_FORCE_POLLING=1`, or raise `fs.inotify.max_user_watches`"
+            raise RenderError(f"cannot watch files: {error}", hint) from None
 
 
 def _inode(directory: Path) -> tuple[int, int] | None:
-    """Which folder it is; None where there is none."""
+    """Return the device and inode numbers of a directory, or None if it does not exist."""
     try:
-        found = directory.stat()
+        info = directory.stat()
     except OSError:
         return None
-    return found.st_dev, found.st_ino
+    return info.st_dev, info.st_ino
 
 
 class PathKind(Enum):
-    """What is at a path now."""
+    """The current file type of a changed path."""
 
     FILE = "file"
-    DIRECTORY = "folder"
-    MISSING = "nothing"
+    DIRECTORY = "directory"
+    MISSING = "missing"
 
 
 @dataclass(frozen=True, slots=True)
 class RootFilter:
-    """One root: its absolute `folder`, which files are sources, and the `folders` that hold some.
+    """Decides which changes inside a root trigger a run.
 
-    Paths below `output` are passed over, unless it is None.
+    Attributes:
+        directory: The absolute path of the root.
+        output: The output directory to ignore, or None to watch it too.
+        is_source: Returns True for paths that match `spec.sources`.
+        directories: The directories that contained source files in the last run.
     """
 
     directory: str
@@ -165,7 +159,7 @@ class RootFilter:
     directories: frozenset[str] = frozenset()
 
     def matches(self, path: str, kind: PathKind) -> bool:
-        """Whether a change at a path below the root can matter."""
+        """Return True if a change to a root-relative path should trigger a run."""
         if self.output is not None and _is_within(path, self.output):
             return False
         parts = path.split("/")
@@ -175,23 +169,22 @@ class RootFilter:
             return False
         if self.is_source(path) or is_kustomization(path):
             return True
-        # A folder that was moved here or away comes without a word about its files.
+        # Moving a directory produces one event for the directory and none for its files.
         return kind is PathKind.DIRECTORY or (kind is PathKind.MISSING and path in self.directories)
 
 
 def _is_within(path: str, directory: str) -> bool:
-    """Whether a path is a folder or something in it."""
     return path == directory or path.startswith(f"{directory}/")
 
 
 def is_relevant(path: str, roots: Iterable[RootFilter], kind: Callable[[str], PathKind]) -> bool:
-    """Whether a change at an absolute path can matter to the innermost root that it is in, or to none yet."""
+    """Return True if a change to an absolute path should trigger a run. The innermost root decides."""
     name = path.rpartition("/")[2]
     if "/.git/" in f"{path}/" or (name != CONFIG_FILE and _EDITOR_TEMP_FILE.fullmatch(name)):
         return False
     containing = [root for root in roots if _is_within(path, root.directory)]
     if not containing:
-        # A root that is about to appear: its file, or a folder that may have it.
+        # Outside the known roots, react only to changes that may create a new root.
         return name == CONFIG_FILE or (not _is_hidden(path) and kind(path) is not PathKind.FILE)
     root = max(containing, key=lambda candidate: len(candidate.directory))
     return root.matches(path[len(root.directory) :].strip("/"), kind(path))
@@ -202,19 +195,19 @@ def _is_hidden(path: str) -> bool:
 
 
 class EventSource(Protocol):
-    """Changes as they come, and the time by which they come."""
+    """A source of file change events, with a clock. Implemented by `FileWatcher`."""
 
     def wait(self, seconds: float | None) -> frozenset[str]:
-        """The absolute paths that have changed; empty where `seconds` pass without any."""
+        """Wait up to `seconds` for changes and return their absolute paths. None waits forever."""
         ...
 
     def now(self) -> float:
-        """Seconds from some moment on."""
+        """Return the monotonic time in seconds."""
         ...
 
 
 def wait_for_changes(events: EventSource, relevant: Callable[[str], bool]) -> frozenset[str]:
-    """The next changes that matter, gathered until none has come for a while."""
+    """Block until a relevant change occurs, then collect changes until the debounce period ends."""
     changed: set[str] = set()
     while not changed:
         changed = _wait(events, None, relevant)

@@ -1,15 +1,8 @@
-"""The user's cache folder, and the artifact cache in it.
+"""Cache parsed manifests and rendered files between runs.
 
-What an earlier run wrote for the same inputs, so that it need not be prepared again.
-
-A pair's key covers everything that its files depend on, the program itself included; a hit gives the very
-bytes. Checks of the pair are never skipped: only writing what they passed is.
-
-The memo on disk: one SQLite file in the user's cache folder, shared by all roots and processes.
-
-What earlier runs read: a file of the same bytes is neither parsed nor validated again.
-
-Only files about which there was nothing to tell are remembered, and none with a Secret or what makes one.
+The render cache is one SQLite file in the user's cache directory, shared by all roots and processes. Each key
+covers every input of its entry, including the program itself, so entries never need to be invalidated. See
+`docs/design/decisions/render-cache.md`.
 """
 
 from __future__ import annotations
@@ -20,6 +13,7 @@ import hashlib
 import json
 import os
 import re
+import sqlite3
 import stat
 import sys
 from collections import defaultdict
@@ -35,11 +29,11 @@ from kagent_render import __version__
 from kagent_render.api.decoding import DecodedDocument, decode_document, restore_decoded
 from kagent_render.api.serialization import deserialize_resource, serialize_resource
 from kagent_render.formats.document import Document
+from kagent_render.source.discovery import Sources, discover_sources
 from kagent_render.source.objects import CachedFile, CachedLocator
 
 if TYPE_CHECKING:
-    import sqlite3
-    from collections.abc import Collection, Mapping
+    from collections.abc import Callable, Collection, Mapping
 
     from _typeshed import ReadableBuffer as Buffer
 
@@ -53,11 +47,11 @@ if TYPE_CHECKING:
 
 
 ARTIFACT_CACHE_DIRECTORY = "artifacts"
-"""The folder of the artifact cache, in the user's cache folder."""
+"""The subdirectory of the cache directory that contains downloaded artifacts."""
 
 _DATABASE_FILE = "memo.sqlite"
 _MAX_DATABASE_BYTES = 512 * 1024 * 1024
-"""Bytes of the file beyond which it is begun anew."""
+"""A database that grows beyond this size is deleted and recreated."""
 
 _BUSY_TIMEOUT_SECONDS = 2.0
 _CHECKSUM_BYTES = 32
@@ -66,24 +60,28 @@ _SELECT = "SELECT key, content FROM memo WHERE key IN (SELECT value FROM json_ea
 
 _SECRET_KINDS: Final = ("Secret", "ExternalSecret", "SealedSecret")
 _URL_CREDENTIALS: Final = re.compile(rb'://[^\s"]*[@?]')
-"""User information and the query of an address: where a file without a Secret may carry a credential."""
+"""Matches a URL with user information or a query string. Either may contain a credential."""
 
 _MAX_ENTRY_BYTES: Final = 1024 * 1024
-"""Bytes of the largest entry: aliases may make far more of a file than it is."""
+"""The size limit for one parsed file. YAML aliases can expand a small file into a very large value."""
 
 
 def cache_directory() -> Path:
-    """Where the cache folder is, or would be (XDG base directories); raises RuntimeError without a home."""
+    """Return the path of the cache directory, following the XDG Base Directory Specification.
+
+    Raises:
+        RuntimeError: The home directory is unknown or not an absolute path.
+    """
     base = Path(os.environ.get("XDG_CACHE_HOME", ""))
     if not base.is_absolute():
         base = Path.home() / ".cache"
     if not base.is_absolute():
-        raise RuntimeError("the home folder is a relative path")
+        raise RuntimeError("the home directory is a relative path")
     return base / "kagent-render"
 
 
 def ensure_cache_directory() -> Path | None:
-    """The cache folder, made if need be; None where others may write to it, or where there can be none."""
+    """Create the cache directory if needed. Return None if that fails or other users can write to it."""
     try:
         directory = cache_directory()
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -93,15 +91,157 @@ def ensure_cache_directory() -> Path | None:
 
 
 def is_private_directory(directory: Path) -> bool:
-    """Whether this is a real folder of this user, to which nobody else may write; raises OSError."""
+    """Return True if the path is a directory, not a symlink, that only the current user can write to."""
     info = directory.lstat()
     private = info.st_uid == os.geteuid() and not info.st_mode & (stat.S_IWGRP | stat.S_IWOTH)
     return private and stat.S_ISDIR(info.st_mode)
 
 
+class RenderCache(Protocol):
+    """A key-value cache. Entries may be evicted at any time."""
+
+    def get_many(self, keys: Iterable[str]) -> dict[str, bytes]:
+        """Return the entries that exist for the given keys."""
+        ...
+
+    def put(self, key: str, content: bytes) -> None:
+        """Store an entry."""
+        ...
+
+
+@contextmanager
+def open_render_cache(*, enabled: bool) -> Iterator[RenderCache]:
+    """Open the cache on disk. Fall back to an in-memory cache if it is disabled or cannot be opened."""
+    directory = ensure_cache_directory() if enabled else None
+    if directory is None:
+        yield InMemoryRenderCache()
+        return
+
+    cache: SqliteRenderCache | None = None
+    try:
+        cache = SqliteRenderCache(_connect(directory))
+    except (sqlite3.OperationalError, OSError):
+        pass  # the database is locked or read-only, or the disk is full
+    except sqlite3.DatabaseError:
+        remove_render_cache(directory)
+    if cache is None:
+        yield InMemoryRenderCache()
+        return
+    try:
+        yield cache
+    finally:
+        cache.close()
+
+
+class InMemoryRenderCache:
+    """A cache that is not persisted. Used when the disk cache is disabled or unavailable."""
+
+    def __init__(self) -> None:
+        self.contents: dict[str, bytes] = {}
+
+    def get_many(self, keys: Iterable[str]) -> dict[str, bytes]:
+        """Return the entries that exist for the given keys."""
+        return {key: self.contents[key] for key in keys if key in self.contents}
+
+    def put(self, key: str, content: bytes) -> None:
+        """Store an entry."""
+        self.contents[key] = content
+
+
+class SqliteRenderCache:
+    """A cache in a SQLite database. Database errors are treated as cache misses."""
+
+    def __init__(self, connection: sqlite3.Connection) -> None:
+        self._connection = connection
+        self._new: list[tuple[str, bytes]] = []
+
+    def get_many(self, keys: Iterable[str]) -> dict[str, bytes]:
+        """Return the entries that exist for the given keys and have a valid checksum."""
+        entries: dict[str, bytes] = {}
+        with suppress(sqlite3.Error):
+            rows = self._connection.execute(_SELECT, (json.dumps(list(keys)),))
+            entries.update(
+                (key, content[_CHECKSUM_BYTES:]) for key, content in rows if _checksum_matches(key, content)
+            )
+        return entries
+
+    def put(self, key: str, content: bytes) -> None:
+        """Queue an entry to be written when the cache is closed."""
+        self._new.append((key, _checksum(key, content) + content))
+
+    def close(self) -> None:
+        """Write the queued entries in one transaction and close the database."""
+        with suppress(sqlite3.Error):
+            if self._new:
+                with self._connection:
+                    self._connection.executemany("INSERT OR REPLACE INTO memo VALUES (?, ?)", self._new)
+            self._connection.close()
+
+
+def _checksum(key: str, content: Buffer) -> bytes:
+    digest = hashlib.sha256(key.encode())
+    digest.update(content)
+    return digest.digest()
+
+
+def _checksum_matches(key: str, content: object) -> bool:
+    return isinstance(content, bytes) and content[:_CHECKSUM_BYTES] == _checksum(
+        key, memoryview(content)[_CHECKSUM_BYTES:]
+    )
+
+
+def _connect(directory: Path) -> sqlite3.Connection:
+    path = directory / _DATABASE_FILE
+    if path.exists() and path.stat().st_size > _MAX_DATABASE_BYTES:
+        remove_render_cache(directory)
+    connection = sqlite3.connect(path, timeout=_BUSY_TIMEOUT_SECONDS)
+    connection.execute("PRAGMA journal_mode = WAL")
+    connection.execute("PRAGMA synchronous = OFF")
+    connection.execute(_SCHEMA)
+    return connection
+
+
+def render_cache_size(directory: Path) -> int:
+    """Return the size in bytes of the database and its journal files."""
+    size = 0
+    for path in _database_files(directory):
+        with suppress(OSError):
+            size += path.lstat().st_size
+    return size
+
+
+def remove_render_cache(directory: Path) -> None:
+    """Delete the database and its journal files."""
+    for path in _database_files(directory):
+        with suppress(OSError):
+            path.unlink()
+
+
+def _database_files(directory: Path) -> list[Path]:
+    return [directory / name for name in (_DATABASE_FILE, f"{_DATABASE_FILE}-wal", f"{_DATABASE_FILE}-shm")]
+
+
+def cache_key(value: object) -> str:
+    """Hash a JSON-serializable value into a cache key."""
+    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()
+
+
+@functools.cache
+def program_fingerprint() -> str:
+    """Return a hash that changes when Python, an installed package or a renderer source file changes."""
+    installed = sorted(path.name for path in Path(click.__file__).parents[1].glob("*-info"))
+    digest = hashlib.sha256("\n".join([__version__, sys.version, *installed]).encode())
+    package = Path(__file__).parent.parent
+    for path in sorted(package.rglob("*")):
+        if path.suffix in (".py", ".yaml"):
+            info = path.stat()
+            digest.update(f"{path.relative_to(package)} {info.st_size} {info.st_mtime_ns}\n".encode())
+    return digest.hexdigest()
+
+
 @dataclass(frozen=True, slots=True)
 class CachedPair:
-    """The files of one pair as they were written: its lock, and its manifests by ActorTemplate name."""
+    """The rendered files of a pair. `manifests` is keyed by ActorTemplate name."""
 
     revision: str
     lock: bytes
@@ -109,42 +249,15 @@ class CachedPair:
     retained: tuple[str, ...]
 
 
-class RenderCache(Protocol):
-    """Remembers content by key; may forget at any time, and never gives anything but what it was told."""
-
-    def get_many(self, keys: Iterable[str]) -> dict[str, bytes]:
-        """What was remembered under those of the keys that are known."""
-        ...
-
-    def put(self, key: str, content: bytes) -> None:
-        """Keep content for later runs."""
-        ...
-
-
-class InMemoryRenderCache:
-    """A memo for one process; the twin of the one on disk."""
-
-    def __init__(self) -> None:
-        self.contents: dict[str, bytes] = {}
-
-    def get_many(self, keys: Iterable[str]) -> dict[str, bytes]:
-        """What was remembered under those of the keys that are known."""
-        return {key: self.contents[key] for key in keys if key in self.contents}
-
-    def put(self, key: str, content: bytes) -> None:
-        """Keep content."""
-        self.contents[key] = content
-
-
 def encode_pair(pair: CachedPair) -> bytes:
-    """A pair as a memo keeps it: one line of JSON that says what is how long, then the files as they are."""
+    """Serialize a pair as a JSON header line with the file sizes, followed by the file contents."""
     sizes = {name: len(text) for name, text in pair.manifests.items()}
     head = json.dumps([pair.revision, len(pair.lock), sizes, pair.retained])
     return b"\n".join([head.encode(), pair.lock + b"".join(pair.manifests.values())])
 
 
 def decode_pair(content: bytes) -> CachedPair:
-    """The pair that `encode_pair` was given."""
+    """Parse the output of `encode_pair`."""
     head, _, texts = content.partition(b"\n")
     revision, lock_size, sizes, retained = json.loads(head)
     manifests, start = {}, lock_size
@@ -154,10 +267,12 @@ def decode_pair(content: bytes) -> CachedPair:
     return CachedPair(revision, texts[:lock_size], manifests, tuple(retained))
 
 
-def root_cache_key(program: str, policy: Policy, config: RenderConfig) -> str:
-    """What the keys of all pairs of a root share; `program` identifies the program that runs."""
-    shared = [program, dataclasses.asdict(policy), config.retention.revisions, config.retention.protect]
-    return cache_key(shared)
+def root_cache_key(policy: Policy, config: RenderConfig) -> str:
+    """Hash the inputs that all pairs of a root have in common."""
+    retention = config.retention
+    return cache_key(
+        [program_fingerprint(), dataclasses.asdict(policy), retention.revisions, retention.protect]
+    )
 
 
 def pair_cache_key(
@@ -167,7 +282,7 @@ def pair_cache_key(
     history: LockHistory | None,
     in_use: Collection[str],
 ) -> str:
-    """The key of one pair: its tree, every input by digest, the record, and what came before."""
+    """Hash every input that affects the rendered files of a pair."""
     harness, record = compiled.harness, compiled.record
     return cache_key(
         [
@@ -203,165 +318,57 @@ def _node_key(node: AgentNode, compiled: CompiledPair, digests: Mapping[ObjectRe
 
 
 def _history_key(history: LockHistory) -> list[object]:
-    return [[known.revision, *known.actor_templates] for known in (history.current, *history.retained)]
-
-
-def _object(ref: ObjectRef) -> tuple[str, str, str | None]:
-    return ref.api_version, ref.kind, ref.name
-
-
-def cache_key(value: object) -> str:
-    """A memo's key for plain data."""
-    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()
-
-
-@functools.cache
-def program_fingerprint() -> str:
-    """A digest over Python, what is installed beside click, and the program's own files by size and time."""
-    installed = sorted(path.name for path in Path(click.__file__).parents[1].glob("*-info"))
-    digest = hashlib.sha256("\n".join([__version__, sys.version, *installed]).encode())
-    package = Path(__file__).parent.parent
-    for path in sorted(package.rglob("*")):
-        if path.suffix in (".py", ".yaml"):
-            info = path.stat()
-            digest.update(f"{path.relative_to(package)} {info.st_size} {info.st_mtime_ns}\n".encode())
-    return digest.hexdigest()
+    return [[entry.revision, *entry.actor_templates] for entry in (history.current, *history.retained)]
 
 
 @contextmanager
-def open_render_cache(*, enabled: bool) -> Iterator[RenderCache]:
-    """The user's memo; one that forgets at once where there is none, or where it is not the user's own."""
-    directory = ensure_cache_directory() if enabled else None
-    if directory is None:
-        yield InMemoryRenderCache()
-        return
-    import sqlite3
+def read_sources(
+    reader: Reader, config: RenderConfig, *, use_cache: bool
+) -> Iterator[tuple[Sources, Callable[[Document], DecodedDocument]]]:
+    """Yield the source documents of a root and a function that decodes one of them.
 
-    cache: SqliteRenderCache | None = None
-    try:
-        cache = SqliteRenderCache(_connect(directory))
-    except (sqlite3.OperationalError, OSError):
-        pass  # busy, full or not to be written
-    except sqlite3.DatabaseError:
-        remove_render_cache(directory)
-    if cache is None:
-        yield InMemoryRenderCache()
-        return
-    try:
-        yield cache
-    finally:
-        cache.close()
-
-
-class SqliteRenderCache:
-    """A memo in a database; whatever is wrong with that, nothing is remembered and nothing fails."""
-
-    def __init__(self, connection: sqlite3.Connection) -> None:
-        self._connection = connection
-        self._new: list[tuple[str, bytes]] = []
-
-    def get_many(self, keys: Iterable[str]) -> dict[str, bytes]:
-        """What was remembered under those of the keys that are known and whose digests still fit."""
-        import sqlite3
-
-        found: dict[str, bytes] = {}
-        with suppress(sqlite3.Error):
-            rows = self._connection.execute(_SELECT, (json.dumps(list(keys)),))
-            found.update(
-                (key, content[_CHECKSUM_BYTES:]) for key, content in rows if _checksum_matches(key, content)
-            )
-        return found
-
-    def put(self, key: str, content: bytes) -> None:
-        """Keep content; it is written when the memo is closed."""
-        self._new.append((key, _checksum(key, content) + content))
-
-    def close(self) -> None:
-        """Write what is new in one transaction."""
-        import sqlite3
-
-        with suppress(sqlite3.Error):
-            if self._new:
-                with self._connection:
-                    self._connection.executemany("INSERT OR REPLACE INTO memo VALUES (?, ?)", self._new)
-            self._connection.close()
-
-
-def _checksum(key: str, content: Buffer) -> bytes:
-    digest = hashlib.sha256(key.encode())
-    digest.update(content)
-    return digest.digest()
-
-
-def _checksum_matches(key: str, content: object) -> bool:
-    """Whether a row's content is what was remembered under its key."""
-    return isinstance(content, bytes) and content[:_CHECKSUM_BYTES] == _checksum(
-        key, memoryview(content)[_CHECKSUM_BYTES:]
-    )
-
-
-def render_cache_size(directory: Path) -> int:
-    """The bytes of the memo in a cache folder, with what SQLite keeps beside it."""
-    size = 0
-    for path in _database_files(directory):
-        with suppress(OSError):
-            size += path.lstat().st_size
-    return size
-
-
-def remove_render_cache(directory: Path) -> None:
-    """Remove the memo in a cache folder, with what SQLite keeps beside it."""
-    for path in _database_files(directory):
-        with suppress(OSError):
-            path.unlink()
-
-
-def _database_files(directory: Path) -> list[Path]:
-    return [directory / name for name in (_DATABASE_FILE, f"{_DATABASE_FILE}-wal", f"{_DATABASE_FILE}-shm")]
-
-
-def _connect(directory: Path) -> Any:
-    import sqlite3
-
-    path = directory / _DATABASE_FILE
-    if path.exists() and path.stat().st_size > _MAX_DATABASE_BYTES:
-        remove_render_cache(directory)
-    connection = sqlite3.connect(path, timeout=_BUSY_TIMEOUT_SECONDS)
-    connection.execute("PRAGMA journal_mode = WAL")
-    connection.execute("PRAGMA synchronous = OFF")
-    connection.execute(_SCHEMA)
-    return connection
+    Unchanged files come from the cache. The caller must decode every document inside the block, because the
+    results are saved to the cache when the block ends.
+    """
+    with open_render_cache(enabled=use_cache) as cache:
+        files = ParseCache(cache, program_fingerprint(), reader)
+        sources = discover_sources(reader, config, files.lookup)
+        yield sources, files.decode
+        files.save({diagnostic.source.path for diagnostic in sources.diagnostics if diagnostic.source})
 
 
 class ParseCache:
-    """The files of one root in the memo of earlier runs of this very `program`."""
+    """Skips parsing and validation for source files whose content was seen in an earlier run.
 
-    def __init__(self, cache: RenderCache, program: str, reader: Reader) -> None:
+    Files that have diagnostics or may contain credentials are never cached.
+    """
+
+    def __init__(self, cache: RenderCache, fingerprint: str, reader: Reader) -> None:
         self._cache = cache
-        self._prefix = cache_key(["file", program])
+        self._prefix = cache_key(["file", fingerprint])
         self._reader = reader
         self._hits: dict[Document, DecodedDocument] = {}
         self._misses: dict[str, str] = {}
         self._decoded: defaultdict[str, list[DecodedDocument]] = defaultdict(list)
 
     def lookup(self, contents: Mapping[str, bytes]) -> dict[str, list[Document]]:
-        """The objects of those files that are known, by path."""
+        """Return the documents of each file that is in the cache, keyed by path."""
         digests = {path: hashlib.sha256(data).hexdigest() for path, data in contents.items()}
         keys = {path: self._prefix + digest for path, digest in digests.items()}
-        found = self._cache.get_many(keys.values())
+        entries = self._cache.get_many(keys.values())
         documents = {}
         for path, key in keys.items():
-            if key not in found:
+            if key not in entries:
                 self._misses[path] = key
                 continue
             file = CachedFile(self._reader, path, digests[path])
-            decoded = {item.document: item for item in _decode_file_entry(found[key], file, path)}
+            decoded = {item.document: item for item in _decode_file_entry(entries[key], file, path)}
             self._hits.update(decoded)
             documents[path] = list(decoded)
         return documents
 
     def decode(self, document: Document) -> DecodedDocument:
-        """What a document gives, decoded now unless it is known."""
+        """Decode a document, using the cached result if there is one."""
         cached = self._hits.get(document)
         if cached is not None:
             return cached
@@ -370,7 +377,7 @@ class ParseCache:
         return decoded
 
     def save(self, excluded: Collection[str]) -> None:
-        """Keep what was read and decoded since, except of the files that are `faulty`."""
+        """Store the newly decoded files in the cache, except for the paths in `excluded`."""
         for path, key in self._misses.items():
             entry = _encode_file_entry(self._decoded[path]) if path not in excluded else None
             if entry is not None:
@@ -378,7 +385,7 @@ class ParseCache:
 
 
 def _encode_file_entry(decoded: Iterable[DecodedDocument]) -> bytes | None:
-    """The objects of one file as a memo keeps them; None where it must not, or cannot, keep them."""
+    """Serialize the documents of one file. Return None if the file must not be cached."""
     items: list[Any] = []
     for item in decoded:
         if item.diagnostics or item.document.ref.kind in _SECRET_KINDS:
@@ -388,7 +395,7 @@ def _encode_file_entry(decoded: Iterable[DecodedDocument]) -> bytes | None:
     try:
         content = json.dumps(items, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
     except ValueError:
-        return None  # JSON has no word for some number or character
+        return None  # NaN, infinity and lone surrogates cannot be encoded
     return content if len(content) <= _MAX_ENTRY_BYTES and not _URL_CREDENTIALS.search(content) else None
 
 

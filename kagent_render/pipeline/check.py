@@ -1,4 +1,4 @@
-"""What `render` and `check` share: a root prepared, planned and held against its output."""
+"""Compile a root and compare the result with its rendered files. `check_root` is the entry point."""
 
 from __future__ import annotations
 
@@ -17,9 +17,8 @@ from kagent_render.diagnostics.model import (
 )
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.output.sync import report_unmanaged
-from kagent_render.pipeline.cache import ParseCache, open_render_cache, program_fingerprint
-from kagent_render.pipeline.drift import AgentDriftReport, DriftReport, OutputDiff
-from kagent_render.pipeline.fetch import fetch_packages
+from kagent_render.pipeline.cache import open_render_cache, read_sources
+from kagent_render.pipeline.drift import AgentDriftReport, DriftReport, OutputDiff, changed_paths
 from kagent_render.pipeline.history import CommittedHistory, History
 from kagent_render.pipeline.options import RunOptions
 from kagent_render.pipeline.plan import (
@@ -31,9 +30,9 @@ from kagent_render.pipeline.plan import (
 )
 from kagent_render.pipeline.prepare import Preparation, prepare
 from kagent_render.pipeline.records import read_records
-from kagent_render.pipeline.results import AgentReport, PairReport, derive_conditions
+from kagent_render.pipeline.results import AgentReport, PairReport, RootReport, derive_conditions
+from kagent_render.pipeline.roots import open_output
 from kagent_render.pipeline.usage import names_in_use
-from kagent_render.source.discovery import discover_sources
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -45,14 +44,16 @@ if TYPE_CHECKING:
     from kagent_render.fs import OutputReader
     from kagent_render.output.layout import Owner
     from kagent_render.pipeline.options import Progress
-    from kagent_render.pipeline.results import RootReport
     from kagent_render.pipeline.roots import Root
     from kagent_render.source.config import RenderConfig
 
 
 @dataclass(frozen=True, slots=True)
 class RootRun:
-    """One root prepared and held against its output; `currency` says what is not as it should be."""
+    """The result of compiling a root and comparing it with its rendered files.
+
+    `drift` lists the differences for pairs, and `agent_drift` those for PlatformAgents.
+    """
 
     root: Root
     config: RenderConfig
@@ -64,9 +65,10 @@ class RootRun:
 
     @property
     def blocked(self) -> dict[Owner, list[Diagnostic]]:
-        """Pairs and PlatformAgents that must not be overwritten, and why.
+        """The pairs and PlatformAgents that must not be overwritten, with the errors that explain why.
 
-        The lock is of a newer release, an artifact has other content, or a retained manifest is lost.
+        The causes include a lock written by a newer release, an artifact that does not match its locked
+        digest, and a missing retained manifest.
         """
         by_owner: dict[Owner, list[Diagnostic]] = {
             pair: list(self._pair_blockers(pair)) for pair in self.planned.pairs
@@ -76,7 +78,7 @@ class RootRun:
 
     @property
     def blockers(self) -> list[Diagnostic]:
-        """What keeps the plan from being written, and foreign files as warnings."""
+        """The errors that prevent writing, plus warnings about unmanaged files in the output directory."""
         errors = [error for findings in self.blocked.values() for error in findings]
         return [
             *errors,
@@ -94,39 +96,70 @@ class RootRun:
 
     @property
     def diagnostics(self) -> list[Diagnostic]:
-        """What keeps pairs and agents from being prepared, and what was found on the way."""
+        """The diagnostics from compiling and planning. Drift is not included."""
         return deduplicate([*self.preparation.all_diagnostics, *self.planned.diagnostics])
 
 
+@dataclass(frozen=True, slots=True)
+class CheckedRoot:
+    """The result of checking a root. `run` is None if its configuration is invalid."""
+
+    report: RootReport
+    run: RootRun | None = None
+
+
+def check_root(root: Root, options: RunOptions, progress: Progress) -> CheckedRoot:
+    """Compile a root and report how its rendered files differ from the result."""
+    if root.config is None:
+        return CheckedRoot(RootReport(root, (), root.diagnostics, ()))
+    preparation = prepare_root(root, root.config, options, progress)
+    progress("Comparing with the output")
+    with open_output(root, root.config.output) as output:
+        run = plan_and_compare(root, root.config, options, preparation, output)
+    diagnostics = deduplicate(
+        [*root.diagnostics, *run.diagnostics, *run.drift.findings, *run.agent_drift.findings]
+    )
+    report = RootReport(
+        root,
+        report_pairs(preparation, run, run.drift.by_pair),
+        diagnostics,
+        changed_paths(run.drift.comparison, root.config.output),
+        agents=report_agents(preparation, run, run.agent_drift.by_agent),
+        orphans=preparation.agents.orphans,
+    )
+    return CheckedRoot(report, run)
+
+
 def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress: Progress) -> Preparation:
-    """Read a root's documents, get its artifacts and prepare every pair."""
+    """Read the manifests of a root, fetch their artifacts and compile them."""
     progress("Reading manifests")
 
-    def fetch(wanted: Sequence[ArtifactSource]) -> Packages:
-        found = fetch_packages(root, config, options, wanted, progress)
-        progress("Preparing pairs")
-        return found
+    # The two imports are deferred so that roots without artifacts or plugins start faster.
+    def fetch(artifacts: Sequence[ArtifactSource]) -> Packages:
+        packages: Packages = {}
+        if artifacts:
+            from kagent_render.pipeline.fetch import fetch_packages
 
-    def resolve(wanted: Sequence[str]) -> ResolvedImages:
+            packages = fetch_packages(root, config, options, artifacts, progress)
+        progress("Preparing pairs")
+        return packages
+
+    def resolve(references: Sequence[str]) -> ResolvedImages:
         from kagent_render.pipeline.images import resolve_plugin_images
 
-        return resolve_plugin_images(root, config, options, wanted, progress)
+        return resolve_plugin_images(root, config, options, references, progress)
 
-    with open_render_cache(enabled=options.uses_render_cache) as cache:
-        files = ParseCache(cache, program_fingerprint(), root.reader)
-        sources = discover_sources(root.reader, config, files.lookup)
-        records = read_records(root.files, config, load_catalog())
+    with read_sources(root.reader, config, use_cache=options.uses_render_cache) as (sources, decode):
         preparation = prepare(
             sources.documents,
             config,
-            records,
+            read_records(root.files, config, load_catalog()),
             fetch,
             resolve,
             strict=options.strict,
-            incomplete=any(found.is_error for found in sources.diagnostics),
-            decode_one=files.decode,
+            incomplete=any(diagnostic.is_error for diagnostic in sources.diagnostics),
+            decode_one=decode,
         )
-        files.save({found.source.path for found in sources.diagnostics if found.source is not None})
     diagnostics = deduplicate(
         [*escalate_warnings(sources.diagnostics, strict=options.strict), *preparation.diagnostics]
     )
@@ -142,10 +175,10 @@ def plan_and_compare(
     skip: Collection[Owner] = (),
     history: History | None = None,
 ) -> RootRun:
-    """Plan the output of what was prepared and compare it with what is there.
+    """Plan the files of a compiled root and compare them with `output`.
 
-    `history` is what was committed before, where the root does not know. Pairs and agents that are set
-    `aside` keep what they have, as those that failed do; one that has nothing is not to be listed.
+    The pairs and PlatformAgents in `skip` keep their current files, like those that failed to compile.
+    `history` provides the revisions to retain; by default they are read from HEAD.
     """
     skipped = {owner for owner in find_rendered_owners(output) if owner in skip} if skip else set()
     kept = {*find_preserved_owners(preparation, output), *skipped}
@@ -165,7 +198,6 @@ def plan_and_compare(
             in_use,
             kept,
             cache,
-            program_fingerprint(),
             find_orphans_in_use(output, declared, in_use),
             [agent.output for agent in agents.values()],
         )
@@ -184,7 +216,7 @@ def plan_and_compare(
 
 
 def compare_plan(run: RootRun, output: OutputReader, options: RunOptions) -> RootRun:
-    """What was planned already, compared with another folder than the one that it was planned for."""
+    """Compare an existing plan with a different output directory."""
     files, inventory = OutputDiff(run.planned.plan, output, run.config.output), run.preparation.inventory
     return dataclasses.replace(
         run,
@@ -200,7 +232,7 @@ def report_pairs(
     run: RootRun | None = None,
     findings: Mapping[PairRef, Sequence[Diagnostic]] | None = None,
 ) -> list[PairReport]:
-    """Every pair with its conditions, `findings` about its output included."""
+    """Build a report for each pair. `findings` are extra diagnostics that affect its conditions."""
     locked = run.planned.pairs if run is not None else {}
     planned = run.planned.diagnostics if run is not None else ()
     return [
@@ -226,7 +258,7 @@ def report_agents(
     run: RootRun | None = None,
     findings: Mapping[PlatformAgentRef, Sequence[Diagnostic]] | None = None,
 ) -> list[AgentReport]:
-    """Every PlatformAgent with its conditions, `findings` about its output included."""
+    """Build a report for each PlatformAgent. `findings` are extra diagnostics that affect its conditions."""
     locked = run.agents if run is not None else {}
     return [
         AgentReport(
@@ -239,38 +271,3 @@ def report_agents(
         )
         for outcome in preparation.agents.outcomes
     ]
-
-
-@dataclass(frozen=True, slots=True)
-class CheckedRoot:
-    """One root held against its output; `run` is None where it has no valid configuration."""
-
-    report: RootReport
-    run: RootRun | None = None
-
-
-def check_root(root: Root, options: RunOptions, progress: Progress) -> CheckedRoot:
-    """Prepare a root and hold it against its output."""
-    from kagent_render.diagnostics.model import deduplicate
-    from kagent_render.pipeline.drift import changed_paths
-    from kagent_render.pipeline.results import RootReport
-    from kagent_render.pipeline.roots import open_output
-
-    if root.config is None:
-        return CheckedRoot(RootReport(root, (), root.diagnostics, ()))
-    preparation = prepare_root(root, root.config, options, progress)
-    progress("Comparing with the output")
-    with open_output(root, root.config.output) as output:
-        run = plan_and_compare(root, root.config, options, preparation, output)
-    diagnostics = deduplicate(
-        [*root.diagnostics, *run.diagnostics, *run.drift.findings, *run.agent_drift.findings]
-    )
-    report = RootReport(
-        root,
-        report_pairs(preparation, run, run.drift.by_pair),
-        diagnostics,
-        changed_paths(run.drift.comparison, root.config.output),
-        agents=report_agents(preparation, run, run.agent_drift.by_agent),
-        orphans=preparation.agents.orphans,
-    )
-    return CheckedRoot(report, run)

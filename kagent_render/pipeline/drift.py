@@ -1,8 +1,9 @@
-"""The files of an output folder that are not as planned, by their owners, and how each is told.
+"""Explain why the rendered files differ from the plan.
 
-Whether the output is current: what is missing, stale or edited, and which input made it so.
+`OutputDiff` finds the files that differ. `DriftReport` (for pairs) and `AgentDriftReport` (for
+PlatformAgents) turn them into diagnostics that point at the input that changed.
 
-Whether the Component of each PlatformAgent is current, and which input made it stale.
+The lock parsers are imported only when a lock differs, which keeps a passing `check` fast.
 """
 
 from __future__ import annotations
@@ -12,12 +13,15 @@ import re
 from collections import defaultdict
 from typing import TYPE_CHECKING, Final
 
+from kagent_render.api.source_identity import source_identity
+from kagent_render.compile.skills import artifact_fields
 from kagent_render.diagnostics.model import Diagnostic, PairRef, PlatformAgentRef, SourcePosition
 from kagent_render.diagnostics.reasons import Condition, Reason
 from kagent_render.diagnostics.wording import find_first_differing_line
 from kagent_render.output.layout import ATTRIBUTES, FileRole, classify_path, lock_path, manifest_path
 from kagent_render.output.plan import attributes_text
 from kagent_render.output.sync import compare_output, report_unmanaged
+from kagent_render.target.registry import get_target
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -37,7 +41,6 @@ if TYPE_CHECKING:
 
 
 RENDER_HINT: Final = "run `kagent-render render` and commit the result"
-"""The hint of everything that rendering again would mend."""
 
 _CONFLICT_MARKER: Final = re.compile(rb"^(?:<{7}|={7}|>{7})", re.MULTILINE)
 _MAX_FILE_BYTES: Final = 64 * 1024 * 1024
@@ -46,13 +49,13 @@ _MAX_LISTED_PAIRS = 3
 
 
 _UPDATE_IMAGES_HINT: Final = "run `kagent-render render --update-images` and commit the result"
-"""The hint against what a registry says otherwise than the lock: the lock's word counts without it."""
+"""A plain `render` keeps the locked digests, so it cannot fix a difference found in the registry."""
 
 _IMAGE_FIELD: Final = ("spec", "image")
 
 
 class OutputDiff:
-    """One folder held against one plan; paths are relative to the folder, which has the name `folder`."""
+    """The differences between a plan and an output directory. Paths are relative to that directory."""
 
     def __init__(self, plan: OutputPlan, output: OutputReader, directory: str) -> None:
         self.comparison = compare_output(plan, output)
@@ -67,43 +70,49 @@ class OutputDiff:
             self.paths_by_owner[parsed.owner if parsed is not None else None].append(path)
 
     def root_path(self, path: str) -> str:
-        """A path from the root."""
+        """Convert an output path to a path relative to the root."""
         return f"{self._directory}/{path}"
 
     def read(self, path: str) -> bytes:
-        """What a file of the folder holds."""
+        """Read an existing output file."""
         return self._output.read(path, _MAX_FILE_BYTES)
 
     def has_content(self, path: str, content: bytes) -> bool:
-        """Whether a file of the folder holds exactly `content`."""
+        """Return True if an existing output file contains exactly `content`."""
         return self._output.read(path, len(content) + 1) == content
 
     def diagnostic(
         self, path: str, reason: Reason, message: str, owner: Owner | None = None, line: int = 1
     ) -> Diagnostic:
-        """A diagnostic about a line of a file that rendering again would mend."""
+        """Build a diagnostic about an output file, with a hint to render again."""
         source = SourcePosition(self.root_path(path), line, 1)
         pair = owner if isinstance(owner, PairRef) else None
-        # A Component has the literals of plugins, of which nothing says that they are no credentials.
+        # PlatformAgent output includes literal values from plugins, which may be credentials.
         sensitive = isinstance(owner, PlatformAgentRef)
         return Diagnostic(reason, message, hint=RENDER_HINT, source=source, pair=pair, sensitive=sensitive)
 
     def report_drift(self, path: str, owner: Owner | None = None) -> Diagnostic:
-        """A file that is gone, or the first of its lines that is not as it was written."""
+        """Report a file as missing, conflicted or edited, pointing at the first line that differs."""
         if path in self.missing:
             return self.diagnostic(path, Reason.OUTPUT_DRIFT, f"`{self.root_path(path)}` is missing", owner)
         expected = self._plan.files[path]
         content = self._output.read(path, len(expected) + 1)
         line = find_first_differing_line(expected, content)
         if _CONFLICT_MARKER.search(content):
-            message = f"`{self.root_path(path)}` holds the conflict markers of a merge"
+            message = f"`{self.root_path(path)}` contains merge conflict markers"
             return self.diagnostic(path, Reason.LOCK_CONFLICT, message, owner, line)
-        message = f"`{self.root_path(path)}` was edited by hand, first in line {line}"
+        message = f"`{self.root_path(path)}` was edited by hand, starting at line {line}"
         return self.diagnostic(path, Reason.OUTPUT_DRIFT, message, owner, line)
 
 
 class DriftReport:
-    """The findings of one comparison: by pair, and of the output folder as a whole."""
+    """Diagnostics for the missing, stale and edited files of pairs.
+
+    Attributes:
+        by_pair: The diagnostics of each planned pair.
+        general: The diagnostics about orphaned, shared and unmanaged files.
+        newer: The pairs whose lock was written by a newer release.
+    """
 
     def __init__(
         self,
@@ -121,9 +130,11 @@ class DriftReport:
         self.newer: set[PairRef] = set()
         self._causes: dict[object, tuple[str, list[PairRef]]] = {}
         self._failed = any(isinstance(owner, PairRef) for owner in planned.plan.kept)
-        # What cannot be written as it is prepared is not current, and to render would not make it so.
+        # Do not report drift for pairs that the target cannot accept. Rendering would not fix them.
         incompatible = {
-            found.pair for found in planned.diagnostics if found.reason.condition is Condition.COMPATIBLE
+            diagnostic.pair
+            for diagnostic in planned.diagnostics
+            if diagnostic.reason.condition is Condition.COMPATIBLE
         }
         self.by_pair: dict[PairRef, list[Diagnostic]] = {
             pair: [] if pair in incompatible else list(self._check_pair(pair, locked))
@@ -137,17 +148,17 @@ class DriftReport:
 
     @property
     def findings(self) -> list[Diagnostic]:
-        """Every finding; an edit that makes several locks stale is one, which names their pairs."""
-        per_pair = [found for pair in self.by_pair.values() for found in pair]
+        """All diagnostics. Stale locks with a common cause get the same message, so they are deduplicated."""
+        per_pair = [diagnostic for group in self.by_pair.values() for diagnostic in group]
         return [*map(self._group_by_cause, per_pair), *self.general]
 
     def _group_by_cause(self, diagnostic: Diagnostic) -> Diagnostic:
         cause, pairs = self._causes.get((diagnostic.reason, diagnostic.object, diagnostic.field), ("", []))
         if len(pairs) < 2:
             return diagnostic
-        named = ", ".join(f"`{pair}`" for pair in pairs[:_MAX_LISTED_PAIRS])
+        listed = ", ".join(f"`{pair}`" for pair in pairs[:_MAX_LISTED_PAIRS])
         more = f" and {len(pairs) - _MAX_LISTED_PAIRS} more" if len(pairs) > _MAX_LISTED_PAIRS else ""
-        message = f"{len(pairs)} locks are stale: {cause}; they are those of {named}{more}"
+        message = f"{len(pairs)} locks are stale: {cause} (affects {listed}{more})"
         return dataclasses.replace(diagnostic, message=message, pair=None)
 
     def _check_pair(self, pair: PairRef, locked: LockedPair) -> Iterator[Diagnostic]:
@@ -160,7 +171,7 @@ class DriftReport:
             yield from self._check_manifests(pair, locked)
 
     def _explain_stale_lock(self, path: str, pair: PairRef, locked: LockedPair) -> Iterator[Diagnostic]:
-        """Why the lock on disk is not the one prepared now."""
+        """Explain why the existing lock differs from the planned one."""
         from kagent_render.lock.io import LockProblem, LockProblemKind, dump_lock, read_lock
         from kagent_render.lock.model import LockSchema
         from kagent_render.lock.staleness import find_causes
@@ -174,19 +185,19 @@ class DriftReport:
                 self.newer.add(pair)
             yield existing.diagnostic.with_pair(pair)
         elif dump_lock(dataclasses.replace(existing, schema=LockSchema())).encode() == locked.output.lock:
-            return  # written by a later revision of the schema, which says the same and more
+            return  # a newer, compatible release wrote the lock and only added fields
         elif not mismatches:
             for cause in find_causes(existing, locked.lock):
                 yield self._report_cause(cause, path, pair)
 
     def _check_artifact_digests(self, lock: Lock, locked: LockedPair) -> Iterator[Diagnostic]:
-        """Immutable sources that give other content than what is locked (DESIGN 8)."""
+        """Report artifacts whose content changed although their source is immutable."""
         from kagent_render.lock.staleness import changed_artifacts
         from kagent_render.pipeline.fetch import digest_mismatch_error
 
-        for other in changed_artifacts(lock, locked.lock):
-            field, source, template, origin = _find_artifact_use(other.artifact, locked)
-            failure = digest_mismatch_error(source, other.expected, other.actual, origin, other.skill)
+        for change in changed_artifacts(lock, locked.lock):
+            field, source, template, origin = _find_artifact_use(change.artifact, locked)
+            failure = digest_mismatch_error(source, change.expected, change.actual, origin, change.skill)
             diagnostic = template.document.diagnostic(
                 failure.reason, field, failure.message, hint=failure.hint
             )
@@ -197,12 +208,10 @@ class DriftReport:
         message = f"the lock of `{pair}` is stale: {cause.message}"
         if document is None:
             return self._files.diagnostic(path, Reason.LOCK_STALE, message, pair)
-        diagnostic = document.diagnostic(Reason.LOCK_STALE, cause.field, message, hint=RENDER_HINT).with_pair(
-            pair
-        )
+        diagnostic = document.diagnostic(Reason.LOCK_STALE, cause.field, message, hint=RENDER_HINT)
         key = diagnostic.reason, diagnostic.object, diagnostic.field
         self._causes.setdefault(key, (cause.message, []))[1].append(pair)
-        return diagnostic
+        return diagnostic.with_pair(pair)
 
     def _find_document(self, cause: StaleCause, namespace: str) -> Document | None:
         inventory, key = self._inventory, (namespace, cause.name)
@@ -212,24 +221,24 @@ class DriftReport:
             case "CapabilityRecord":
                 return self._records.get(cause.name)
             case "Harness":
-                found: ManifestObject | None = inventory.harnesses.get(key)
+                resource: ManifestObject | None = inventory.harnesses.get(key)
             case "AgentTemplate":
-                found = inventory.templates.get(key)
+                resource = inventory.templates.get(key)
             case "ModelConfig":
-                found = inventory.model_configs.get(key)
+                resource = inventory.model_configs.get(key)
             case "ConfigMap":
-                found = inventory.config_maps.get(key)
+                resource = inventory.config_maps.get(key)
             case "RemoteMCPServer" | "MCPServer":
-                found = inventory.mcp_servers.get((cause.kind, *key))
+                resource = inventory.mcp_servers.get((cause.kind, *key))
             case _:
-                found = inventory.secrets.get(key)
-        return found.document if found is not None else None
+                resource = inventory.secrets.get(key)
+        return resource.document if resource is not None else None
 
     def _check_manifests(self, pair: PairRef, locked: LockedPair) -> Iterator[Diagnostic]:
-        """Files of a pair whose lock is current although they are not."""
+        """Report the files of a pair that differ even though its lock is up to date."""
         protection_changed = list(self._find_protection_changes(pair, locked))
         if protection_changed:
-            message = f"the manifests of `{pair}` have the annotations of another `spec.retention.protect`"
+            message = f"the manifests of `{pair}` were rendered with a different `spec.retention.protect`"
             field = ("spec", "retention", "protect")
             yield self._config.document.diagnostic(
                 Reason.LOCK_STALE, field, message, hint=RENDER_HINT
@@ -239,34 +248,32 @@ class DriftReport:
                 yield self._files.report_drift(path, pair)
 
     def _find_protection_changes(self, pair: PairRef, locked: LockedPair) -> Iterator[str]:
-        """Manifests that are what the other setting of `retention.protect` would give."""
-        from kagent_render.target.registry import get_target
-
+        """Yield the manifests that differ only because `retention.protect` was toggled."""
         compiled = locked.outcome.compiled
         assert compiled is not None
         target = get_target(compiled.target)
         for _, manifest in compiled.boundaries if self._files.paths_by_owner[pair] else ():
             path = manifest_path(pair, manifest.name)
             if path in self._files.changed:
-                other = target.toggle_protection(manifest.built.value)
-                content = dataclasses.replace(manifest.built, value=other).content if other else None
+                toggled = target.toggle_protection(manifest.built.value)
+                content = dataclasses.replace(manifest.built, value=toggled).content if toggled else None
                 if content is not None and self._files.has_content(path, content):
                     yield path
 
     def _check_orphans(self) -> Iterator[Diagnostic]:
-        """Locks and manifests of pairs that nothing asks for, and manifests that nothing needs any more."""
+        """Report the files of deleted pairs, and manifests that no revision uses."""
         owners = {path: parsed.pair for path in self.comparison.orphaned if (parsed := classify_path(path))}
         orphaned_locks = {
             pair: path for path, pair in owners.items() if pair and _role(path) is FileRole.LOCK
         }
         for pair, path in orphaned_locks.items():
             yield self._files.diagnostic(
-                path, Reason.LOCK_STALE, f"nothing asks for the pair `{pair}` any more", pair
+                path, Reason.LOCK_STALE, f"the pair `{pair}` is no longer defined", pair
             )
-        reported = {*orphaned_locks, *(pair for pair, found in self.by_pair.items() if found)}
+        reported = {*orphaned_locks, *(pair for pair, diagnostics in self.by_pair.items() if diagnostics)}
         for path, owner in owners.items():
             if owner is not None and owner not in reported:
-                message = f"`{self._files.root_path(path)}` belongs to no revision of `{owner}`"
+                message = f"`{self._files.root_path(path)}` does not belong to any revision of `{owner}`"
                 yield self._files.diagnostic(path, Reason.OUTPUT_DRIFT, message, owner)
         for differing, paths in self._files.paths_by_owner.items():
             if (
@@ -277,7 +284,7 @@ class DriftReport:
                 yield from (self._files.report_drift(path, differing) for path in paths)
 
     def _check_shared_files(self) -> Iterator[Diagnostic]:
-        """Files that serve several pairs: a finding of their own only where the pairs are the same."""
+        """Report drift in files that pairs share, unless an added or deleted pair already explains it."""
         if any(
             _role(path) is FileRole.LOCK for path in (*self.comparison.missing, *self.comparison.orphaned)
         ):
@@ -286,7 +293,7 @@ class DriftReport:
             if path != ATTRIBUTES or path in self._files.missing or not self._attributes_match_any_target():
                 yield self._files.report_drift(path)
             elif not self._target_change_reported():
-                message = f"`{self._files.root_path(path)}` is what another `spec.target` gives"
+                message = f"`{self._files.root_path(path)}` was rendered for a different `spec.target`"
                 yield self._files.diagnostic(path, Reason.OUTPUT_DRIFT, message)
 
     def _attributes_match_any_target(self) -> bool:
@@ -294,9 +301,9 @@ class DriftReport:
         return any(self._files.has_content(ATTRIBUTES, text) for text in texts)
 
     def _target_change_reported(self) -> bool:
-        """Whether locks are told to be stale, too, or cannot be: their pairs failed, and say why."""
-        found = (found.reason for pair in self.by_pair.values() for found in pair)
-        return self._failed or Reason.LOCK_STALE in found
+        """Return True if a stale lock or a failed pair already points the user to the changed target."""
+        reasons = (diagnostic.reason for group in self.by_pair.values() for diagnostic in group)
+        return self._failed or Reason.LOCK_STALE in reasons
 
 
 def _role(path: str) -> FileRole | None:
@@ -305,17 +312,14 @@ def _role(path: str) -> FileRole | None:
 
 
 def changed_paths(comparison: Comparison, output: str) -> list[str]:
-    """Every path that rendering would write or remove, from the root."""
+    """Return the files that rendering would write or delete, relative to the root."""
     return [f"{output}/{path}" for path in comparison.stale]
 
 
 def _find_artifact_use(
     artifact: LockedArtifact, locked: LockedPair
 ) -> tuple[FieldPath, ArtifactSource, AgentTemplate, str]:
-    """The first field of the pair's templates that names an artifact's source, and where it was read."""
-    from kagent_render.api.source_identity import source_identity
-    from kagent_render.compile.skills import artifact_fields
-
+    """Find the first template field that references an artifact, and where the artifact was read from."""
     compiled = locked.outcome.compiled
     assert compiled is not None
     for node in compiled.nodes:
@@ -324,13 +328,18 @@ def _find_artifact_use(
         for field, source in artifact_fields(node.template):
             if source_identity(source) == artifact.source:
                 return field, source, node.template, origins.get(artifact.tree_digest, "")
-    raise LookupError("a lock names only sources of its own templates")
+    raise LookupError("no template of the pair references the locked artifact")
 
 
 class AgentDriftReport:
-    """The findings of one comparison: by agent, and about agents that are gone.
+    """Diagnostics for the missing, stale and edited files of PlatformAgents.
 
-    `newer` are agents whose lock a newer release wrote. `asked_anew`: the run took no lock's word of images.
+    Pass `tags_resolved` if this run looked up image tags instead of using the locked digests.
+
+    Attributes:
+        by_agent: The diagnostics of each planned PlatformAgent.
+        orphans: The diagnostics about the files of deleted PlatformAgents.
+        newer: The PlatformAgents whose lock was written by a newer release.
     """
 
     def __init__(
@@ -352,11 +361,11 @@ class AgentDriftReport:
 
     @property
     def findings(self) -> list[Diagnostic]:
-        """Every finding."""
+        """All diagnostics."""
         return [*(diagnostic for group in self.by_agent.values() for diagnostic in group), *self.orphans]
 
     def blockers(self, ref: PlatformAgentRef) -> Iterator[Diagnostic]:
-        """Why an agent must not be overwritten."""
+        """Yield the errors that forbid overwriting the files of a PlatformAgent."""
         if ref in self.newer:
             yield from self.by_agent[ref]
 
@@ -372,7 +381,7 @@ class AgentDriftReport:
     def _explain_stale_lock(
         self, path: str, ref: PlatformAgentRef, locked: LockedPlatformAgent
     ) -> Iterator[Diagnostic]:
-        """Why the lock on disk is not the one prepared now."""
+        """Explain why the existing lock differs from the planned one."""
         from kagent_render.agentplugin.lock import find_agent_causes, read_agent_lock
         from kagent_render.lock.io import LockProblem, LockProblemKind
 
@@ -392,7 +401,7 @@ class AgentDriftReport:
         if document is None:
             return self._files.diagnostic(path, Reason.LOCK_STALE, message, line=_entry_line(text, cause))
         hint = self._image_hint if cause.field == _IMAGE_FIELD else RENDER_HINT
-        # What was edited may be a variable or a config, and its line may hold a credential.
+        # Hide the source line: a changed variable or config value may be a credential.
         return document.diagnostic(Reason.LOCK_STALE, cause.field, message, hint=hint, sensitive=True)
 
     def _find_document(self, cause: StaleCause, namespace: str) -> Document | None:
@@ -409,19 +418,19 @@ class AgentDriftReport:
         return None
 
     def _check_orphans(self) -> Iterator[Diagnostic]:
-        """Components of agents that have no manifest any more."""
+        """Report the files of deleted PlatformAgents."""
         for path in self._files.comparison.orphaned:
             parsed = classify_path(path)
             if parsed is None or not isinstance(parsed.owner, PlatformAgentRef):
                 continue
             if parsed.role is FileRole.LOCK:
-                message = f"no manifest of the platform agent `{parsed.owner}` is left"
+                message = f"the platform agent `{parsed.owner}` is no longer defined"
                 yield self._files.diagnostic(path, Reason.LOCK_STALE, message)
             elif lock_path(parsed.owner) not in self._files.comparison.orphaned:
-                message = f"`{self._files.root_path(path)}` belongs to no platform agent"
+                message = f"`{self._files.root_path(path)}` does not belong to any platform agent"
                 yield self._files.diagnostic(path, Reason.OUTPUT_DRIFT, message)
 
 
 def _entry_line(text: bytes, cause: StaleCause) -> int:
-    """Where a lock names a plugin that has no manifest any more; its first line for anything else."""
+    """Return the line of the lock that lists a deleted plugin, or 1 if there is none."""
     return text.count(b"\n", 0, text.find(f"\n  - name: {cause.name}\n".encode()) + 1) + 1

@@ -1,13 +1,4 @@
-"""Gets the artifacts that a root's manifests name, from wherever the flags allow.
-
-The transports of artifacts as RenderConfig sets them up; each is imported when it is needed.
-
-A root's artifact cache: it keeps nothing that a lock of the root contradicts.
-
-What the locks of an output folder pin of each artifact.
-
-An artifact held against what locks pin of it: an immutable source gives the same content for ever.
-"""
+"""Fetch the artifacts of a root and verify them against its locks."""
 
 from __future__ import annotations
 
@@ -20,22 +11,25 @@ from typing import TYPE_CHECKING
 
 from kagent_render.api.hub import GitSource, OciSource, S3Source
 from kagent_render.api.source_identity import format_source, identity_key, source_key
+from kagent_render.artifacts.cache import DiskCache, NoCache
 from kagent_render.artifacts.errors import ArtifactError
-from kagent_render.artifacts.package import Package, PinnedSelection, tree_digest
+from kagent_render.artifacts.fetch import FetchOptions, resolve_sources
+from kagent_render.artifacts.package import LockedContent, Package, PinnedSelection, tree_digest
 from kagent_render.artifacts.skills.plugin import select_plugin_files
+from kagent_render.artifacts.store import VendoredStore, open_store, verify_against_store
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.wording import plural
 from kagent_render.lock.io import read_lock
 from kagent_render.lock.model import Lock
 from kagent_render.output.layout import FileRole, classify_path
 from kagent_render.pipeline.cache import ARTIFACT_CACHE_DIRECTORY, ensure_cache_directory
+from kagent_render.pipeline.roots import open_outputs
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
     from kagent_render.api.hub import ArtifactSource, Origin
-    from kagent_render.artifacts.fetch import ArtifactCache, Fetcher, FetchOptions
-    from kagent_render.artifacts.package import LockedContent
-    from kagent_render.artifacts.store import VendoredStore
+    from kagent_render.artifacts.fetch import ArtifactCache, Fetcher
     from kagent_render.compile.skills import Packages
     from kagent_render.fs import OutputReader
     from kagent_render.lock.model import LockedArtifact
@@ -43,19 +37,11 @@ if TYPE_CHECKING:
     from kagent_render.pipeline.roots import Root
     from kagent_render.source.config import RenderConfig
 
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
-    from kagent_render.api.hub import ArtifactSource
-    from kagent_render.artifacts.fetch import ArtifactCache
-    from kagent_render.artifacts.package import Package, PinnedSelection
-
-    Locked = Mapping[str, Sequence[PinnedSelection]]
+    SelectionsBySource = Mapping[str, Sequence[PinnedSelection]]
 
 _MAX_LOCK_BYTES = 64 * 1024 * 1024
 _ARTIFACTS_SECTION = b"\n  artifacts:\n"
-"""How a valid lock that pins artifacts begins to list them; the others need not be parsed."""
+"""A lock without this text has no artifacts and does not need to be parsed."""
 
 
 def fetch_packages(
@@ -65,10 +51,9 @@ def fetch_packages(
     sources: Sequence[ArtifactSource],
     progress: Progress,
 ) -> Packages:
-    """Each artifact as `get_artifacts` has it, or offline what committed locks pin of it.
+    """Fetch artifacts for compilation. If one is unavailable offline, use the digests in the locks instead.
 
-    A source is immutable, so that a lock that pins it needs no network; a command that reads afresh takes
-    no lock's word (DESIGN 8).
+    The fallback is safe because sources are immutable. `options.refresh` disables it.
     """
     outcomes = fetch_artifacts(root, config, options, sources, progress)
     unavailable = {
@@ -90,17 +75,13 @@ def fetch_artifacts(
     *,
     skip_vendored: bool = False,
 ) -> Mapping[ArtifactSource, Package | ArtifactError]:
-    """Each artifact, or why it cannot be had: the vendored store first, then the cache, then the network.
+    """Return a package or an error for each source. Try the vendored store, the cache and then the network.
 
-    Afresh, it is the network alone, and what is vendored must be the same. `past_store` leaves out the first.
+    If `options.downloads_everything` is set, download each artifact and verify its vendored copy against it.
     """
     if not sources:
         return {}
-    from kagent_render.artifacts.errors import ArtifactError
-    from kagent_render.artifacts.fetch import resolve_sources
-    from kagent_render.artifacts.store import VendoredStore, open_store, verify_against_store
-
-    progress(f"Reading {len(sources)} artifact{'s' if len(sources) > 1 else ''}")
+    progress(f"Reading {plural(len(sources), 'artifact')}")
     try:
         store = VendoredStore(root.files, {}) if skip_vendored else open_store(root.files)
         store = dataclasses.replace(store, modes_lost=options.ignore_file_modes)
@@ -113,16 +94,15 @@ def fetch_artifacts(
 def build_fetch_context(
     root: Root, config: RenderConfig, options: RunOptions, store: VendoredStore, progress: Progress
 ) -> FetchOptions:
-    """The stores, caches and transports that the flags allow."""
-    from kagent_render.artifacts.fetch import FetchOptions
-    from kagent_render.artifacts.store import VendoredStore
-
-    caching = options.use_cache and not options.downloads_everything
-    cache = open_artifact_cache(enabled=caching)
+    """Select the vendored store, cache and fetchers that the options allow."""
+    cache: ArtifactCache = NoCache()
+    if options.use_cache and not options.downloads_everything and (directory := ensure_cache_directory()):
+        disk = DiskCache(directory / ARTIFACT_CACHE_DIRECTORY)
+        cache = LockCheckedCache(disk, partial(_read_root_selections, root, config))
     return FetchOptions(
         VendoredStore(root.files, {}) if options.downloads_everything else store,
         LazyFetchers(config),
-        LockCheckedCache(cache, partial(_read_root_selections, root, config)) if caching else cache,
+        cache,
         online=not options.offline,
         jobs=options.jobs,
         on_progress=progress,
@@ -132,9 +112,6 @@ def build_fetch_context(
 def _fall_back_to_locks(
     root: Root, config: RenderConfig, unavailable: Mapping[ArtifactSource, ArtifactError]
 ) -> dict[ArtifactSource, LockedContent]:
-    from kagent_render.api.source_identity import source_key
-    from kagent_render.artifacts.package import LockedContent
-
     pinned = _read_root_selections(root, config)
     return {
         source: LockedContent(failure, pinned.get(source_key(source), ()))
@@ -143,16 +120,12 @@ def _fall_back_to_locks(
 
 
 def _read_root_selections(root: Root, config: RenderConfig) -> Mapping[str, tuple[PinnedSelection, ...]]:
-    """What the root's locks pin, by the identity key of its source."""
-
-    from kagent_render.pipeline.roots import open_outputs
-
     with open_outputs(root, config.output) as outputs:
         return read_locked_selections(*outputs)
 
 
 class LazyFetchers(dict[type["Origin"], "Fetcher"]):
-    """A fetcher for each kind of origin, made when it is first asked for."""
+    """Creates the fetcher for each source type on first use, because the client libraries load slowly."""
 
     def __init__(self, config: RenderConfig) -> None:
         super().__init__()
@@ -185,38 +158,39 @@ _FETCHER_FACTORIES = {OciSource: _oci_fetcher, GitSource: _git_fetcher, S3Source
 
 
 class LockCheckedCache:
-    """A cache that forgets what is not what `read_locked` says, which is asked once, when first needed.
+    """An artifact cache that does not store content that contradicts a lock.
 
-    Such content is an error now; kept, it would be one still when its source is itself again.
+    Otherwise one bad download would keep failing from the cache after the source was repaired.
+    `read_locked` is called at most once.
     """
 
-    def __init__(self, cache: ArtifactCache, read_locked: Callable[[], Locked]) -> None:
+    def __init__(self, cache: ArtifactCache, read_locked: Callable[[], SelectionsBySource]) -> None:
         self._cache = cache
         self._read_locked = read_locked
-        self._reading = threading.Lock()
-        self._locked: Locked | None = None
+        self._mutex = threading.Lock()
+        self._locked: SelectionsBySource | None = None
 
     def get(self, source: ArtifactSource, settings: Mapping[str, str]) -> Package | None:
-        """The package that was kept, for other roots as well; raises ArtifactFailure."""
+        """Return the cached package, or None if there is none."""
         return self._cache.get(source, settings)
 
     def put(self, source: ArtifactSource, settings: Mapping[str, str], package: Package) -> None:
-        """Hold the package unless a lock pins something else of its source."""
+        """Store a package if it matches the locks."""
         try:
             verify_against_locks(source, package, self._selections().get(source_key(source), ()))
         except ArtifactError:
             return
         self._cache.put(source, settings, package)
 
-    def _selections(self) -> Locked:
-        with self._reading:
+    def _selections(self) -> SelectionsBySource:
+        with self._mutex:
             if self._locked is None:
                 self._locked = self._read_locked()
             return self._locked
 
 
 def read_locked_selections(*outputs: OutputReader) -> dict[str, tuple[PinnedSelection, ...]]:
-    """Every selection that valid locks pin, by the identity key of its source."""
+    """Return the artifact content that the valid locks pin, keyed by `source_key`."""
     by_source: defaultdict[str, list[PinnedSelection]] = defaultdict(list)
     for artifact in (artifact for output in outputs for artifact in _locked_artifacts(output)):
         key, selection = identity_key(dict(artifact.source)), _to_selection(artifact)
@@ -246,7 +220,11 @@ def _to_selection(artifact: LockedArtifact) -> PinnedSelection:
 
 
 def verify_against_locks(source: ArtifactSource, package: Package, locked: Iterable[PinnedSelection]) -> None:
-    """Raise ArtifactFailure where one of the `locked` selections is of other content (DESIGN 8)."""
+    """Check a package against the digests that locks pin for its source.
+
+    Raises:
+        ArtifactError: A digest does not match.
+    """
     for selection in locked:
         actual = _selected_digest(package, selection)
         if actual != selection.tree_digest:
@@ -254,7 +232,7 @@ def verify_against_locks(source: ArtifactSource, package: Package, locked: Itera
 
 
 def _selected_digest(package: Package, selection: PinnedSelection) -> str:
-    """The digest now of what a lock selected: all of a skill, some skills of a plugin."""
+    """Hash the part of a package that a lock covers: a whole skill, or the selected skills of a plugin."""
     if selection.manifest is None:
         return tree_digest(package)
     return tree_digest(select_plugin_files(package, selection.skills))
@@ -263,21 +241,13 @@ def _selected_digest(package: Package, selection: PinnedSelection) -> str:
 def digest_mismatch_error(
     source: ArtifactSource, expected: str, actual: str, origin: str, skill: str | None = None
 ) -> ArtifactError:
-    """The failure of an immutable source that gives other content than what is locked."""
-    of_skill = f" for the skill `{skill}`" if skill else ""
+    """Build the error for an artifact that does not match its lock. `origin` is where it was read from."""
+    for_skill = f" for the skill `{skill}`" if skill else ""
     origin = origin or "the source itself"
     return ArtifactError(
         Reason.ARTIFACT_DIGEST_MISMATCH,
-        f"{format_source(source)} gives other content than the lock pins{of_skill}: expected `{expected}`,"
+        f"{format_source(source)} does not match the lock{for_skill}: expected `{expected}`,"
         f" got `{actual}` from {origin}",
-        hint=f"either what serves it was tampered with, in {origin} or on its way there: find out who changed"
-        " it; or the lock was edited: restore it from Git, or delete it to pin what is served now",
+        hint=f"check {origin} for tampering, or restore the lock from Git if it was edited;"
+        " to accept the new content, delete the lock",
     )
-
-
-def open_artifact_cache(*, enabled: bool) -> ArtifactCache:
-    """The user's artifact cache; one that holds nothing where there is none, or where it is not wanted."""
-    from kagent_render.artifacts.cache import DiskCache, NoCache
-
-    directory = ensure_cache_directory() if enabled else None
-    return DiskCache(directory / ARTIFACT_CACHE_DIRECTORY) if directory is not None else NoCache()

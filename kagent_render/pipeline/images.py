@@ -1,4 +1,4 @@
-"""Finds out what is behind the images of plugins: what committed locks pin, else what registries say."""
+"""Resolve the image references of AgentPlugins to digests, from the locks or from the registries."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.store import VendoredStore
 from kagent_render.diagnostics.model import PlatformAgentRef
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.wording import plural
 from kagent_render.lock.io import LockProblemKind
 from kagent_render.output.layout import FileRole, classify_path
 from kagent_render.pipeline.fetch import build_fetch_context
@@ -33,23 +34,22 @@ if TYPE_CHECKING:
 
 _MAX_LOCK_BYTES = 64 * 1024 * 1024
 _LOST_PINS_HINT = (
-    "restore the lock from Git, or either side of a merge, so that tags stay what they are; or run"
-    " `kagent-render render --update-images` to take what they name now"
+    "restore the lock from Git to keep its image digests, or run"
+    " `kagent-render render --update-images` to resolve the tags again"
 )
 
 
 def resolve_plugin_images(
     root: Root, config: RenderConfig, options: RunOptions, references: Sequence[str], progress: Progress
 ) -> ResolvedImages:
-    """Each image as the locks pin it; resolved where none does, and each of them where that is asked for.
+    """Resolve image references, preferring the digests that the locks pin.
 
-    A command that reads from the source asks for every image, and still takes the pinned digest where a tag
-    has moved: a tag stays what it was until somebody updates it. Without a network it reads what the cache
-    has of the pinned digests.
+    Only `options.update_images` replaces a pinned digest. `options.refresh` looks up every image to detect
+    moved tags, but still uses the pinned digests. If it runs offline, it reads the images from the cache.
     """
     if not references:
         return ResolvedImages()
-    progress(f"Looking at {len(references)} plugin image{'s' if len(references) > 1 else ''}")
+    progress(f"Resolving {plural(len(references), 'plugin image')}")
     locks = _read_locks(root, config)
     locked = locks.pinned
     context = build_fetch_context(root, config, options, VendoredStore(root.files, {}), progress)
@@ -57,23 +57,23 @@ def resolve_plugin_images(
         return ResolvedImages(
             _resolve_offline(references, locked, context), locked, lock_errors=locks.damaged
         )
-    found = resolve_images(references, {} if options.resolves_image_tags else locked, context)
-    unreachable = {} if options.downloads_everything else _unreachable_images(found)
-    selected = {**found, **{name: _uninspected_image(name) for name in unreachable}}
+    outcomes = resolve_images(references, {} if options.resolves_image_tags else locked, context)
+    unreachable = {} if options.downloads_everything else _unreachable_images(outcomes)
+    selected = {**outcomes, **{name: _uninspected_image(name) for name in unreachable}}
     if not options.resolves_image_tags:
         selected.update(_recorded_failures(selected, locks.failures))
         return ResolvedImages(selected, locked, unverified=unreachable, lock_errors=locks.damaged)
-    current = {name: image for name, image in found.items() if not isinstance(image, ArtifactError)}
+    current = {name: image for name, image in outcomes.items() if not isinstance(image, ArtifactError)}
     if not options.update_images:
         selected.update(_resolve_moved_tags(locked, current, context))
     return ResolvedImages(selected, locked, current, unreachable)
 
 
-def _unreachable_images(found: Mapping[str, ImageOutcome]) -> dict[str, ArtifactError]:
-    """Images at a digest, which stands without its registry's answer, whose registry could not be asked."""
+def _unreachable_images(outcomes: Mapping[str, ImageOutcome]) -> dict[str, ArtifactError]:
+    """Select the digest references whose registry is unreachable. They can still be rendered."""
     return {
         name: failure
-        for name, failure in found.items()
+        for name, failure in outcomes.items()
         if isinstance(failure, ArtifactError)
         and failure.reason is Reason.ARTIFACT_FETCH_FAILED
         and "@" in name
@@ -87,7 +87,7 @@ def _uninspected_image(reference: str) -> PluginImage:
 def _recorded_failures(
     selected: Mapping[str, ImageOutcome], failures: Mapping[str, PullFailure]
 ) -> dict[str, PullFailure]:
-    """Images that could not be had when their lock was written, and of which nobody can say more now."""
+    """Return the pull failures recorded in the locks for images that this run could not inspect."""
     return {
         name: failures[name]
         for name, image in selected.items()
@@ -99,14 +99,14 @@ def _recorded_failures(
 def _resolve_moved_tags(
     locked: Mapping[str, PluginImage], current: Mapping[str, PluginImage | PullFailure], context: FetchOptions
 ) -> dict[str, ImageOutcome]:
-    """The images that a lock pins under tags that have moved or are gone, or why they cannot be had."""
+    """Fetch images by their pinned digest if their tag has moved or was deleted."""
     moved = {
         name: f"{name}@{locked[name].digest}"
         for name, image in current.items()
         if name in locked and "@" not in name and not _has_digest(image, locked[name].digest)
     }
-    found = resolve_images(list(moved.values()), {}, context)
-    return {name: _with_reference(name, found[pinned]) for name, pinned in moved.items()}
+    outcomes = resolve_images(list(moved.values()), {}, context)
+    return {name: _with_reference(name, outcomes[pinned]) for name, pinned in moved.items()}
 
 
 def _has_digest(image: PluginImage | PullFailure, digest: str) -> bool:
@@ -116,24 +116,28 @@ def _has_digest(image: PluginImage | PullFailure, digest: str) -> bool:
 def _resolve_offline(
     references: Sequence[str], locked: Mapping[str, PluginImage], context: FetchOptions
 ) -> dict[str, ImageOutcome]:
-    """Each image at the digest that it has or a lock pins, read where that can be done without a network."""
+    """Read each image from the cache, using the digest in its reference or in a lock."""
     pins = {
         name: f"{name}@{locked[name].digest}" for name in references if "@" not in name and name in locked
     }
-    found = resolve_images([pins.get(name, name) for name in references], {}, context, require_contents=True)
-    return {name: _with_reference(name, found[pins.get(name, name)]) for name in references}
+    outcomes = resolve_images(
+        [pins.get(name, name) for name in references], {}, context, require_contents=True
+    )
+    return {name: _with_reference(name, outcomes[pins.get(name, name)]) for name in references}
 
 
-def _with_reference(reference: str, found: ImageOutcome) -> ImageOutcome:
-    """What was found, under the reference that a manifest writes."""
-    if isinstance(found, PluginImage):
-        return PluginImage(reference, found.digest, found.manifest, found.note)
-    return PullFailure(reference, found.cause, found.hint) if isinstance(found, PullFailure) else found
+def _with_reference(reference: str, outcome: ImageOutcome) -> ImageOutcome:
+    """Relabel a result with the reference as it appears in the manifest."""
+    if isinstance(outcome, PluginImage):
+        return PluginImage(reference, outcome.digest, outcome.manifest, outcome.note)
+    return (
+        PullFailure(reference, outcome.cause, outcome.hint) if isinstance(outcome, PullFailure) else outcome
+    )
 
 
 @dataclass(frozen=True, slots=True)
 class _LockedImages:
-    """What the locks of PlatformAgents say of images, by reference, and by agent why one says nothing."""
+    """The pinned images and pull failures in PlatformAgent locks, and an error for each invalid lock."""
 
     pinned: dict[str, PluginImage]
     failures: dict[str, PullFailure]
@@ -141,9 +145,9 @@ class _LockedImages:
 
 
 def _read_locks(root: Root, config: RenderConfig) -> _LockedImages:
-    """The locks of the output folder; where they differ about a reference, the first in order counts.
+    """Collect the images in all PlatformAgent locks. If locks disagree, the first in path order wins.
 
-    In a merge the locks of its sides count as well, so that conflict markers lose nothing.
+    During a merge, the locks of both sides are read too, so that a conflicted lock does not lose its digests.
     """
     locks = _LockedImages({}, {}, {})
     with open_outputs(root, config.output) as outputs:
@@ -167,7 +171,7 @@ def _add_locks(output: OutputReader, config: RenderConfig, locks: _LockedImages,
                 locks.damaged[parsed.owner] = _damaged_lock_diagnostic(lock)
             if lock.kind is not LockProblemKind.NOT_CANONICAL or lock.lock is None:
                 continue
-            lock = lock.lock  # another spelling of a lock whose revision fits
+            lock = lock.lock  # only the formatting differs, so the digests are still valid
         for name, image in pinned_images(lock).items():
             locks.pinned.setdefault(name, image)
         for name, failure in recorded_pull_failures(lock).items():
@@ -175,7 +179,7 @@ def _add_locks(output: OutputReader, config: RenderConfig, locks: _LockedImages,
 
 
 def _damaged_lock_diagnostic(problem: LockProblem[AgentLock]) -> Diagnostic:
-    """What is wrong with a lock, and what gives its pins back; one of a newer release needs that release."""
+    """Add a recovery hint to a lock error, unless the fix is to upgrade kagent-render."""
     diagnostic = problem.diagnostic
     return (
         diagnostic

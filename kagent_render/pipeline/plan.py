@@ -1,9 +1,4 @@
-"""From compiled pairs to the files that should exist, retained revisions included.
-
-What stays in the output folder although nothing that was prepared gives it.
-
-Which manifests a ConfigMap has to carry, and whether those of a pair fit into one.
-"""
+"""Build the locks and manifests of compiled pairs, including the retained files of earlier revisions."""
 
 from __future__ import annotations
 
@@ -17,7 +12,9 @@ from typing import TYPE_CHECKING, Final
 from kagent_render.api.syntax import is_dns_subdomain
 from kagent_render.diagnostics.model import Diagnostic, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.formats.yaml_writer import dump_yaml
+from kagent_render.lock.retention import select_retained
 from kagent_render.output.configmap import MAX_CONFIG_MAP_BYTES, packaged_size
 from kagent_render.output.layout import FileRole, classify_path, lock_path, manifest_path
 from kagent_render.output.plan import OutputPlan, PairOutput, plan_output
@@ -31,7 +28,7 @@ from kagent_render.pipeline.cache import (
     root_cache_key,
 )
 from kagent_render.pipeline.history import History, effective_history
-from kagent_render.target.registry import detect_target, get_target
+from kagent_render.target.registry import detect_target, get_target, target_for_manifest
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -48,12 +45,12 @@ if TYPE_CHECKING:
     from kagent_render.source.config import RenderConfig
 
 
-_TOO_LARGE_HINT: Final = "shorten the prompts, or let a pair of its own run a part of the tree"
+_TOO_LARGE_HINT: Final = "shorten the prompts, or move some of the sub-agents to a separate pair"
 
 
 @dataclass(frozen=True, slots=True)
 class LockedPair:
-    """A pair with its revision and the files that it consists of; `make` gives the lock as values."""
+    """A compiled pair with its revision digest and rendered files."""
 
     outcome: PairOutcome
     revision: str
@@ -62,13 +59,13 @@ class LockedPair:
 
     @property
     def lock(self) -> Lock:
-        """The lock as values, made only where somebody has to look into it."""
+        """The lock model. It is rebuilt on each access, because the cache stores only the lock's text."""
         return self.build_lock()
 
 
 @dataclass(frozen=True, slots=True)
 class PlannedOutput:
-    """Every prepared pair's files, and the plan that holds them all."""
+    """The output plan of a root, with the files of each pair and the errors found while planning."""
 
     pairs: Mapping[PairRef, LockedPair]
     plan: OutputPlan
@@ -82,17 +79,22 @@ def plan_pairs(
     in_use: Mapping[str, frozenset[str]],
     kept: Iterable[Owner],
     cache: RenderCache,
-    program: str,
     orphans_in_use: Mapping[PairRef, Sequence[str]],
     agents: Iterable[AgentOutput] = (),
 ) -> PlannedOutput:
-    """Lock every prepared pair; `kept` are failed pairs and agents whose files stay as they are.
+    """Plan the complete output directory of a root.
 
-    `in_use` names, by namespace, the ActorTemplates that instances still need, `outliving` by pair those of
-    pairs that are gone. `agents` have their files already. `memo` knows what earlier runs of this very
-    `program` wrote.
+    Args:
+        preparation: The compiled pairs.
+        config: The configuration of the root.
+        history: The source of earlier revisions.
+        in_use: The ActorTemplate names that instances use, keyed by namespace.
+        kept: The pairs and PlatformAgents whose existing files must not change.
+        cache: The rendered files from earlier runs.
+        orphans_in_use: The ActorTemplates of deleted pairs that instances still use.
+        agents: The rendered files of the PlatformAgents.
     """
-    planner = _PairPlanner(preparation, config, history, in_use, cache, program)
+    planner = _PairPlanner(preparation, config, history, in_use, cache)
     locked = {pair.outcome.pair: pair for pair in planner.lock(preparation.pairs)}
     orphans = [planner.plan_orphan(pair, names) for pair, names in orphans_in_use.items()]
     outputs = [*(pair.output for pair in locked.values()), *orphans]
@@ -102,7 +104,7 @@ def plan_pairs(
 
 @dataclass(frozen=True, slots=True)
 class _PendingPair:
-    """A pair that has its key, but not its files yet; `make` gives its lock and the lock's text."""
+    """A pair whose cache key is known. `build_lock` returns its lock and the serialized text."""
 
     outcome: PairOutcome
     compiled: CompiledPair
@@ -111,7 +113,7 @@ class _PendingPair:
 
 
 class _PairPlanner:
-    """Locks the pairs of one root; `faults` collects what is lost or too large."""
+    """Builds the files of each pair and collects errors in `diagnostics`."""
 
     def __init__(
         self,
@@ -120,7 +122,6 @@ class _PairPlanner:
         history: History,
         in_use: Mapping[str, frozenset[str]],
         cache: RenderCache,
-        program: str,
     ) -> None:
         self.diagnostics: list[Diagnostic] = []
         self._digests = preparation.digested.digests
@@ -129,10 +130,10 @@ class _PairPlanner:
         self._history = history
         self._in_use = in_use
         self._cache = cache
-        self._root_key = root_cache_key(program, preparation.policy, config)
+        self._root_key = root_cache_key(preparation.policy, config)
 
     def lock(self, outcomes: Iterable[PairOutcome]) -> Iterator[LockedPair]:
-        """The files of the pairs that compiled: those of an earlier run for the same inputs, or made now."""
+        """Yield the files of each compiled pair, from the cache if possible."""
         pending = [
             self._prepare(outcome, outcome.compiled) for outcome in outcomes if outcome.compiled is not None
         ]
@@ -141,20 +142,20 @@ class _PairPlanner:
             yield self._lock(pair, cached.get(pair.key))
 
     def _prepare(self, outcome: PairOutcome, compiled: CompiledPair) -> _PendingPair:
-        needed = self._in_use.get(outcome.pair.namespace, frozenset())
+        in_use = self._in_use.get(outcome.pair.namespace, frozenset())
         revisions = self._config.retention.revisions
-        retains = revisions > 1 or needed
+        retains = revisions > 1 or in_use
         path = lock_path(outcome.pair)
-        history = effective_history(self._history, path, revisions, needed) if retains else None
-        key = pair_cache_key(self._root_key, compiled, self._digests.by_ref, history, needed)
-        return _PendingPair(outcome, compiled, key, partial(self._build_lock, compiled, history, needed))
+        history = effective_history(self._history, path, revisions, in_use) if retains else None
+        key = pair_cache_key(self._root_key, compiled, self._digests.by_ref, history, in_use)
+        return _PendingPair(outcome, compiled, key, partial(self._build_lock, compiled, history, in_use))
 
     def _lock(self, pending: _PendingPair, cached: bytes | None) -> LockedPair:
         files = decode_pair(cached) if cached is not None else self._render_files(pending)
         pair = pending.outcome.pair
-        needed = self._in_use.get(pair.namespace, frozenset())
+        in_use = self._in_use.get(pair.namespace, frozenset())
         listed = {*files.manifests, *files.retained}
-        retained = [*files.retained, *self._find_unlisted_in_use(pair, needed, listed)]
+        retained = [*files.retained, *self._find_unlisted_in_use(pair, in_use, listed)]
         output = self._build_output(pair, files.lock, files.manifests, retained)
         self.diagnostics += _check_config_map_size(output, pending.compiled.nodes[0].template.document)
         return LockedPair(pending.outcome, files.revision, output, lambda: pending.build_lock()[0])
@@ -169,19 +170,19 @@ class _PairPlanner:
         return written
 
     def _build_lock(
-        self, compiled: CompiledPair, history: LockHistory | None, needed: frozenset[str]
+        self, compiled: CompiledPair, history: LockHistory | None, in_use: frozenset[str]
     ) -> tuple[Lock, bytes]:
+        # These modules are slow to import and are not needed when every pair is cached.
         from kagent_render.lock.io import seal_with_document, set_retained
         from kagent_render.lock.pin import pin_pair
-        from kagent_render.lock.retention import select_retained
 
         lock, document = seal_with_document(pin_pair(compiled, self._digests, self._policy))
-        retained = select_retained(lock, history, self._config.retention.revisions, needed)
+        retained = select_retained(lock, history, self._config.retention.revisions, in_use)
         set_retained(document, retained)
         return dataclasses.replace(lock, retained=retained), dump_yaml(document).encode()
 
     def plan_orphan(self, pair: PairRef, names: Iterable[str]) -> PairOutput:
-        """The files of a pair that is gone: no lock, and only manifests that instances need."""
+        """Plan the files of a deleted pair: the manifests that are still in use, without a lock."""
         return self._build_output(pair, None, {}, names)
 
     def _build_output(
@@ -192,11 +193,11 @@ class _PairPlanner:
         return PairOutput(pair, lock, manifests, retained, packaged, other_target)
 
     def _read_retained(self, pair: PairRef, names: Iterable[str]) -> dict[str, bytes]:
-        """The manifests of earlier revisions as they are; a fault for each that is gone or was edited."""
+        """Read the manifests of earlier revisions, and report any that are missing or edited."""
         contents = {name: self._history.manifest(manifest_path(pair, name)) for name in names}
         for name, content in contents.items():
             if content is None:
-                self.diagnostics.append(_retained_manifest_error(self._config, pair, name, "is gone"))
+                self.diagnostics.append(_retained_manifest_error(self._config, pair, name, "is missing"))
             elif not self._is_intact(pair, name, content):
                 self.diagnostics.append(
                     _retained_manifest_error(self._config, pair, name, "was edited by hand")
@@ -204,10 +205,7 @@ class _PairPlanner:
         return {name: content for name, content in contents.items() if content is not None}
 
     def _is_intact(self, pair: PairRef, name: str, content: bytes) -> bool:
-        """Whether a manifest was written for the pair under its name; looked at once for each content."""
-        from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
-        from kagent_render.target.registry import target_for_manifest
-
+        """Return True if a retained manifest belongs to the pair and has not been edited."""
         key = cache_key(["intact", self._root_key, str(pair), name, hashlib.sha256(content).hexdigest()])
         if self._cache.get_many([key]):
             return True
@@ -225,12 +223,12 @@ class _PairPlanner:
         return intact
 
     def _find_unlisted_in_use(
-        self, pair: PairRef, needed: frozenset[str], listed: Collection[str]
+        self, pair: PairRef, in_use: frozenset[str], listed: Collection[str]
     ) -> list[str]:
-        """ActorTemplates in use that stand in the pair's folder although no lock lists them (any more)."""
+        """Find ActorTemplates that are in use and have a manifest, but are not listed in the lock."""
         return sorted(
             name
-            for name in needed.difference(listed)
+            for name in in_use.difference(listed)
             if is_dns_subdomain(name)
             and classify_path(manifest_path(pair, name)) is not None
             and self._history.manifest(manifest_path(pair, name)) is not None
@@ -249,11 +247,10 @@ def _retained_manifest_error(config: RenderConfig, pair: PairRef, name: str, pro
 
 
 def find_preserved_owners(preparation: Preparation, output: OutputReader) -> set[Owner]:
-    """Pairs and PlatformAgents whose output stays as it is: those that failed, and all others where in doubt.
+    """Return the pairs and PlatformAgents whose files must stay unchanged because of errors.
 
-    A document that is not valid may be what asks for one, so none is gone while there is such a document. A
-    pair that was written is known by its kustomization, too: one that lost its lock loses nothing else by
-    failing.
+    These are the ones that failed to compile. If an error cannot be attributed to a pair, the ones that
+    appear to be deleted are preserved too, because the invalid document may define them.
     """
     outcomes: dict[Owner, bool] = {outcome.pair: outcome.is_prepared for outcome in preparation.pairs}
     outcomes.update({agent.ref: agent.compiled is not None for agent in preparation.agents.outcomes})
@@ -269,7 +266,7 @@ def find_preserved_owners(preparation: Preparation, output: OutputReader) -> set
 
 
 def find_rendered_owners(output: OutputReader) -> Iterator[Owner]:
-    """Whose files stand in the folder; a manifest alone may be one that a pair merely left behind."""
+    """Yield the pairs and PlatformAgents that have output. Leftover manifests alone do not count."""
     for entry in output.entries():
         parsed = classify_path(entry.path)
         if parsed is not None and parsed.owner is not None and parsed.role is not FileRole.MANIFEST:
@@ -279,7 +276,7 @@ def find_rendered_owners(output: OutputReader) -> Iterator[Owner]:
 def find_orphans_in_use(
     output: OutputReader, declared: Collection[Owner], in_use: Mapping[str, Collection[str]]
 ) -> dict[PairRef, list[str]]:
-    """The ActorTemplates in use of pairs that nothing asks for any more (DESIGN 4)."""
+    """Return the names of the ActorTemplates that are still in use, for each deleted pair."""
     orphans: defaultdict[PairRef, list[str]] = defaultdict(list)
     for path in sorted(entry.path for entry in output.entries()) if in_use else ():
         parsed, name = classify_path(path), path.rpartition("/")[2].removesuffix(".yaml")
@@ -296,26 +293,26 @@ def find_orphans_in_use(
 
 
 def uses_config_maps(target: str | None) -> bool:
-    """Whether the manifests of a target are no Kubernetes objects, so that no GitOps tool can apply them."""
+    """Return True if the target's manifests are not Kubernetes objects and must be wrapped in ConfigMaps."""
     return not get_target(target or "").IS_RESOURCE
 
 
 def _check_config_map_size(output: PairOutput, root_template: Document) -> Iterator[Diagnostic]:
-    """The fault of a carried pair whose lock and current manifests no ConfigMap can hold, at its template.
+    """Report a pair whose lock and current manifests exceed the ConfigMap size limit.
 
-    Retained manifests are none of it: those that do not fit are not carried.
+    Retained manifests do not count, because they are left out of the ConfigMap if they do not fit.
     """
     size = packaged_size(output.lock, output.manifests)
     if output.packaged and size > MAX_CONFIG_MAP_BYTES:
         yield root_template.diagnostic(
             Reason.REVISION_TOO_LARGE,
             ("metadata", "name"),
-            f"lock and manifests of the revision take {size:,} bytes, and a ConfigMap holds {MAX_CONFIG_MAP_BYTES:,}",
+            f"the lock and manifests take {size:,} bytes; the ConfigMap limit is {MAX_CONFIG_MAP_BYTES:,}",
             hint=_TOO_LARGE_HINT,
         ).with_pair(output.pair)
 
 
 def find_other_target_manifests(retained: Mapping[str, bytes], target: str | None) -> frozenset[str]:
-    """The retained manifests of another generation, which no cluster of the target could take."""
+    """Return the names of the retained manifests that were rendered for a different target."""
     current = get_target(target or "").TARGET
     return frozenset(name for name, content in retained.items() if detect_target(content) != current)

@@ -1,4 +1,4 @@
-"""What manifests leave to RenderConfig, and whether it is there."""
+"""Combine Harness settings with the defaults in RenderConfig, and check that the target accepts them."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ if TYPE_CHECKING:
     from kagent_render.source.config import RenderConfig
 
 
-_INVALID_VALUE_HINT = "correct it, or choose another"
+_INVALID_VALUE_HINT = "use a value that the target accepts"
 
 
 def build_policy(config: RenderConfig) -> Policy:
-    """RenderConfig as compilation needs it."""
+    """Extract the settings that the compiler needs from a RenderConfig."""
     return Policy(
         target=config.target or "",
         controller_name=config.controller.name,
@@ -39,10 +39,12 @@ def build_policy(config: RenderConfig) -> Policy:
 
 
 def check_config(config: RenderConfig) -> Iterator[Diagnostic]:
-    """What RenderConfig itself lacks where a pair is to be prepared."""
+    """Report RenderConfig settings that are required to compile a pair but are missing or invalid."""
     if config.target is None:
         known = " or ".join(f"`{target}`" for target in TARGETS)
-        yield _config_error(config, "target", "a Harness needs a target", f"set `spec.target` to {known}")
+        yield _config_error(
+            config, "target", "a target is required to render a Harness", f"set `spec.target` to {known}"
+        )
         return
     target_api, substrate = get_target(config.target), config.substrate
     if needs_pause_image(config.target) and substrate.pause_image is None:
@@ -64,49 +66,49 @@ def check_config(config: RenderConfig) -> Iterator[Diagnostic]:
 
 
 def _check_addresses(config: RenderConfig) -> Iterator[Diagnostic]:
-    """Addresses that an egress policy cannot allow, alone or beside each other."""
+    """Report configured URLs that an egress policy cannot express."""
     from kagent_render.compile.egress import config_egress_problem, config_schemes_problem
 
     policy = build_policy(config)
     if problem := config_egress_problem(policy.tools_url):
-        yield _config_error(config, "tools.url", problem, "write the URL of a Service, by its DNS name")
+        yield _config_error(config, "tools.url", problem, "use the DNS name of a Service in the URL")
     if problem := config_egress_problem(policy.controller_url):
-        hint = "run the controller in a namespace whose name is no number"
+        hint = "run the controller in a namespace whose name is not a number"
         yield _config_error(config, "controller.namespace", problem, hint)
     if problem := config_schemes_problem(policy):
-        yield _config_error(config, "tools.url", problem, "use `http`, or another port")
+        yield _config_error(config, "tools.url", problem, "use `http` or a different port")
 
 
 def needs_pause_image(target: str | None) -> bool:
-    """Whether the manifests of a target name a pause image."""
+    """Return True if the target requires a pause image."""
     return Setting.PAUSE_IMAGE in get_target(target or "").SETTINGS
 
 
 def check_harness(harness: Harness, policy: Policy) -> Iterator[Diagnostic]:
-    """What a Harness leaves out and RenderConfig does not give."""
+    """Report Harness settings that are invalid, or that are missing and have no default in RenderConfig."""
     if not effective_image(harness, policy):
         yield _missing_setting_error(
-            harness, ("workload", "image"), "the Harness names no image", f"images.{harness.variant}"
+            harness, ("workload", "image"), "the Harness has no image", f"images.{harness.variant}"
         )
     if not effective_worker_pool(harness, policy):
         yield _missing_setting_error(
             harness,
             ("substrate", "workerPoolRef", "name"),
-            "the Harness names no worker pool",
+            "the Harness has no worker pool",
             "substrate.workerPool",
         )
     if not effective_snapshot_location(harness, policy):
         yield _missing_setting_error(
             harness,
             ("substrate", "snapshotPolicy", "location"),
-            "the Harness names no snapshot location",
+            "the Harness has no snapshot location",
             "substrate.snapshotLocation",
         )
     yield from _check_settings(harness, policy)
 
 
 def _check_settings(harness: Harness, policy: Policy) -> Iterator[Diagnostic]:
-    """What the Harness itself chooses and the target cannot hold."""
+    """Report Harness settings that the target does not accept."""
     target_api = get_target(policy.target)
     for setting, text, field in (
         (Setting.IMAGE, harness.image, ("workload", "image")),
@@ -120,17 +122,17 @@ def _check_settings(harness: Harness, policy: Policy) -> Iterator[Diagnostic]:
 
 
 def effective_image(harness: Harness, policy: Policy) -> str:
-    """The runtime image: the Harness's, else RenderConfig's for the variant; empty where neither is."""
+    """Return the runtime image of a Harness, the configured default for its variant, or an empty string."""
     return harness.image or policy.images.get(harness.variant, "")
 
 
 def effective_worker_pool(harness: Harness, policy: Policy) -> str:
-    """The worker pool: the Harness's, else RenderConfig's; empty where neither is."""
+    """Return the worker pool of a Harness, the configured default, or an empty string."""
     return harness.worker_pool or policy.worker_pool or ""
 
 
 def effective_snapshot_location(harness: Harness, policy: Policy) -> str:
-    """Where snapshots go: the Harness's location, else RenderConfig's; empty where neither is."""
+    """Return the snapshot location of a Harness, the configured default, or an empty string."""
     return harness.snapshot_location or policy.snapshot_location or ""
 
 

@@ -1,13 +1,8 @@
-r"""The whole program in one reading: documents in, pairs and PlatformAgents out, as rooms hand on.
+"""Compile parsed manifests into pairs and PlatformAgents. The caller supplies all I/O.
 
-    source -> api -> graph -> prompt ----\
-               \          \-> artifacts --> compile -> target -> revision -> emit
-                \-> agentplugin ---------------------------------/
-
-Nothing here reads a file or the network: documents are given, artifacts are asked for through `fetch`, what
-is behind the images of plugins through `resolve`, and what is written is decided from the result by `output`.
-
-One pair from its graph to its compiled boundaries, or to what keeps it from them.
+`prepare` validates the documents (`api`), matches templates with Harnesses (`graph`), resolves their
+references (`compile`) and builds an ActorTemplate for each boundary (`target`). PlatformAgents and their
+plugins are compiled separately (`agentplugin`).
 """
 
 from __future__ import annotations
@@ -51,29 +46,19 @@ from kagent_render.target.boundary import CompiledBoundary, compile_boundary
 from kagent_render.target.registry import get_target
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
-    from kagent_render.api.hub import Harness, Inventory
-    from kagent_render.compile.capabilities import CapabilityRecord
-    from kagent_render.compile.policy import Policy
-    from kagent_render.compile.resolve import Resolution, ResolvedTemplate
-    from kagent_render.diagnostics.model import Diagnostic, PairRef
-    from kagent_render.graph.attachment import PairGraph
-    from kagent_render.graph.tree import AgentNode, AgentTree
-
-
-if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
     from kagent_render.agentplugin.model import ResolvedImages
     from kagent_render.api.decoding import DecodedDocument
-    from kagent_render.api.hub import AgentTemplate, ArtifactSource, Inventory
+    from kagent_render.api.hub import AgentTemplate, ArtifactSource, Harness, Inventory
+    from kagent_render.compile.capabilities import CapabilityRecord
     from kagent_render.compile.policy import Policy
-    from kagent_render.compile.resolve import Resolution
+    from kagent_render.compile.resolve import Resolution, ResolvedTemplate
     from kagent_render.compile.skills import Packages
-    from kagent_render.diagnostics.model import Diagnostic, ObjectRef
+    from kagent_render.diagnostics.model import Diagnostic, ObjectRef, PairRef
     from kagent_render.formats.document import Document
     from kagent_render.graph.attachment import PairGraph
+    from kagent_render.graph.tree import AgentNode, AgentTree
     from kagent_render.pipeline.records import RecordSet
     from kagent_render.source.config import RenderConfig
 
@@ -83,9 +68,12 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class PairOutcome:
-    """A pair compiled, or None with its faults; `blocked` where it needs an invalid document.
+    """The result of compiling one pair.
 
-    `attempted` is what could be compiled, whatever is wrong with it.
+    Attributes:
+        compiled: The compiled pair, or None if it has errors.
+        blocked: True if the pair depends on an invalid document.
+        attempted: The compiler's output even if it has errors, or None if compilation could not start.
     """
 
     pair: PairRef
@@ -97,15 +85,15 @@ class PairOutcome:
 
     @property
     def is_prepared(self) -> bool:
-        """Whether nothing keeps the pair from being written."""
+        """True if the pair compiled without errors."""
         return self.compiled is not None
 
 
 @dataclass(frozen=True, slots=True)
 class Preparation:
-    """Every pair and every PlatformAgent of one root, in order, and all that was found on the way to them.
+    """The compiled pairs and PlatformAgents of a root.
 
-    `diagnostics` are about documents and pairs; what is told of agents and their plugins is in `agents`.
+    `diagnostics` covers documents and pairs. Diagnostics about PlatformAgents and plugins are in `agents`.
     """
 
     documents: tuple[Document, ...]
@@ -118,17 +106,17 @@ class Preparation:
 
     @property
     def inventory(self) -> Inventory:
-        """The objects of the documents."""
+        """The decoded resources."""
         return self.digested.inventory
 
     @property
     def failed(self) -> bool:
-        """Whether anything keeps the root as a whole from being written."""
+        """True if an error prevents writing the root without `--keep-going`."""
         return any(diagnostic.is_error for diagnostic in (*self.diagnostics, *self.agents.errors))
 
     @property
     def all_diagnostics(self) -> list[Diagnostic]:
-        """Everything that was found, what keeps nothing from being written included."""
+        """The diagnostics of documents, pairs, PlatformAgents and plugins."""
         return deduplicate([*self.diagnostics, *self.agents.errors, *self.agents.diagnostics])
 
 
@@ -143,10 +131,17 @@ def prepare(
     incomplete: bool = False,
     decode_one: Callable[[Document], DecodedDocument] = decode_document,
 ) -> Preparation:
-    """Prepare every pair and PlatformAgent of the documents; `strict` makes warnings errors.
+    """Compile every pair and PlatformAgent that the documents define.
 
-    `resolve` says what is behind the images of plugins. `unread`: there are sources that could not be read,
-    so that nobody knows whether a PlatformAgent has more plugins.
+    Args:
+        documents: The parsed manifests of one root.
+        config: The configuration of the root.
+        records: The capability records to check the pairs against.
+        fetch: Returns the content of artifacts.
+        resolve: Resolves the image references of plugins.
+        strict: Treat warnings as errors.
+        incomplete: True if some source files were unreadable, so that plugins may be missing.
+        decode_one: Validates one document. Callers can pass a caching version.
     """
     decoded, diagnostics = decode_documents(documents, decode_one)
     digested, errors = digest_specs(decoded)
@@ -183,10 +178,13 @@ def _prepare_agents(
     strict: bool,
     incomplete: bool,
 ) -> tuple[PlatformAgents, list[Diagnostic]]:
-    """The PlatformAgents, and what was `found` without that about plugins that are valid all the same."""
+    """Compile the PlatformAgents, and return them with the remaining diagnostics.
+
+    Diagnostics about valid plugins move into the PlatformAgents result, where they do not prevent writing.
+    """
     if not has_platform_agents(inventory):
         return PlatformAgents(), list(diagnostics)
-    # Most roots have none of these kinds, and their compiler need not be loaded for them.
+    # Imported here because most roots have no PlatformAgents.
     from kagent_render.agentplugin.compile import compile_agents
 
     valid = {plugin.ref for plugin in inventory.agent_plugins.values()}
@@ -214,7 +212,7 @@ def _resolve_templates(
     digested: DigestedInventory,
     packages: Packages,
 ) -> defaultdict[str, dict[str, Resolution]]:
-    """Every template resolved, by namespace and name."""
+    """Resolve the references of each template. The result is keyed by namespace, then by name."""
     resolutions: defaultdict[str, dict[str, Resolution]] = defaultdict(dict)
     for (namespace, name), template in templates.items():
         resolutions[namespace][name] = resolve_template(
@@ -226,7 +224,6 @@ def _resolve_templates(
 def _check_required_settings(
     graphs: Sequence[PairGraph], inventory: Inventory, config: RenderConfig, policy: Policy
 ) -> list[Diagnostic]:
-    """What RenderConfig and the Harnesses of the pairs leave out."""
     used = (graph.candidate.harness for graph in graphs)
     harnesses = {harness.ref: harness for harness in used if harness is not None}
     errors = list(check_config(config)) if inventory.harnesses else []
@@ -244,7 +241,7 @@ def _mark_blocked(
     *,
     block_all: bool,
 ) -> Iterator[PairGraph]:
-    """The graphs, blocked where an object that they need has an error of its own, or all where `hindered`."""
+    """Mark each graph as blocked if it depends on an invalid object or `block_all` is set."""
     invalid = {diagnostic.object for diagnostic in diagnostics if diagnostic.is_error}
     for graph in graphs:
         needed = _dependencies(graph, resolutions[graph.candidate.pair.namespace], config) if invalid else ()
@@ -255,7 +252,7 @@ def _mark_blocked(
 def _dependencies(
     graph: PairGraph, resolutions: Mapping[str, Resolution], config: RenderConfig
 ) -> Iterator[ObjectRef]:
-    """What a pair is prepared from, as far as its references could be followed."""
+    """Yield the objects that a pair depends on, as far as its references were resolved."""
     yield config.document.ref
     if graph.candidate.harness is not None:
         yield graph.candidate.harness.ref
@@ -267,7 +264,7 @@ def _dependencies(
 
 @dataclass(frozen=True, slots=True)
 class CompileContext:
-    """What holds for every pair of a root."""
+    """The inputs that all pairs of a root share."""
 
     inventory: Inventory
     policy: Policy
@@ -279,7 +276,7 @@ class CompileContext:
 def compile_pair(
     graph: PairGraph, resolutions: Mapping[str, Resolution], context: CompileContext
 ) -> PairOutcome:
-    """Compile every boundary of a pair; `resolutions` is by template name."""
+    """Compile every boundary of a pair. `resolutions` is keyed by template name."""
     pair, harness = graph.candidate.pair, graph.candidate.harness
     names = {node.template.name for node in graph.tree.nodes} if graph.tree else set()
     used = [resolutions[name] for name in sorted(names)]
@@ -308,7 +305,7 @@ def _check_directory_name(pair: PairRef, harness: Harness) -> Iterator[Diagnosti
         yield harness.document.diagnostic(
             Reason.NAME_INVALID,
             ("metadata", "name"),
-            f"a Harness named `{pair.harness}` would stand where a file of the output folder is",
+            f"the Harness name `{pair.harness}` collides with a reserved name in the output directory",
             hint="rename the Harness",
         )
 
@@ -342,7 +339,7 @@ def _compile_boundaries(
 
 
 def _find_binding(head: AgentNode, tree: AgentTree) -> Provenance | None:
-    """The field that binds the head of a Dedicated boundary; None for the root's."""
+    """Return the tool entry that references a Dedicated agent, or None for the root agent."""
     if head.parent is None or head.tool is None:
         return None
     parent = next(node for node in tree.nodes if node.path == head.parent)
@@ -365,7 +362,7 @@ def _build_actor_template(compiled: CompiledBoundary, policy: Policy) -> ActorTe
 
 
 def _check_secrets(compiled: CompiledBoundary, inventory: Inventory) -> Iterator[Diagnostic]:
-    """What is wrong with the manifest of a Secret that the boundary refers to: a duplicate, a missing key."""
+    """Report referenced Secrets that are defined twice in the repository or lack the referenced key."""
     namespace = compiled.bundle.namespace
     for variable in compiled.env:
         value, origin = variable.value, variable.origin

@@ -1,9 +1,4 @@
-"""The capability records of a root: those of this release, and those that RenderConfig names beside them.
-
-The files that `spec.capabilities` of a RenderConfig names, and what is wrong with its patterns.
-
-Capability records of a repository that decide nothing: their author expects otherwise.
-"""
+"""Load the capability records of a root: the built-in ones and those listed in `spec.capabilities`."""
 
 from __future__ import annotations
 
@@ -44,9 +39,12 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class RecordSet:
-    """What the pairs of a root are held against, and what is wrong with the records that the root adds.
+    """The capability records that apply to a root.
 
-    `own` holds the documents of the latter by the names of the records.
+    Attributes:
+        known: All valid records, built-in and custom.
+        errors: The errors from loading custom records.
+        custom: The source documents of the custom records, keyed by record name.
     """
 
     known: tuple[CapabilityRecord, ...]
@@ -55,7 +53,7 @@ class RecordSet:
 
 
 def read_records(reader: Reader, config: RenderConfig, built_in: Sequence[CapabilityRecord]) -> RecordSet:
-    """The shipped records and those of the files that `spec.capabilities` names (DESIGN 11)."""
+    """Load the files that `spec.capabilities` matches and add them to the built-in records."""
     loader = _RecordLoader(built_in)
     paths, errors = find_record_files(reader, config)
     for path in paths:
@@ -64,7 +62,7 @@ def read_records(reader: Reader, config: RenderConfig, built_in: Sequence[Capabi
 
 
 class _RecordLoader:
-    """Records by name as they are read."""
+    """Collects records and rejects duplicate names and images."""
 
     def __init__(self, built_in: Sequence[CapabilityRecord]) -> None:
         self.known = {record.name: record for record in built_in}
@@ -74,7 +72,7 @@ class _RecordLoader:
         self._images = {(record.adapter, image): record for record in built_in for image in record.images}
 
     def add_file(self, reader: Reader, path: str) -> None:
-        """Read the one record of a file."""
+        """Load a file, which must contain exactly one record."""
         try:
             documents = [document for document in read_yaml(reader.read(path)) if document.value is not None]
         except ReadError as error:
@@ -84,7 +82,9 @@ class _RecordLoader:
             self._add_error(path, error.line, error.column, error.message, error.hint or "correct the file")
             return
         if len(documents) != 1 or not isinstance(documents[0].value, dict):
-            self._add_error(path, 1, 1, "the file must hold one CapabilityRecord", "keep one document in it")
+            self._add_error(
+                path, 1, 1, "expected exactly one CapabilityRecord", "put each record in a separate file"
+            )
             return
         document = Document(path, documents[0].value, documents[0].locator)
         try:
@@ -98,9 +98,9 @@ class _RecordLoader:
     def _add(self, document: Document) -> None:
         record = self._decode(document.value)
         if record.name in self.known:
-            hint = "choose a name of your own"
-            raise RecordInvalidError(("metadata", "name"), f"there is a record `{record.name}` already", hint)
-        message = "a record of a repository holds for the images that it names, and for no others"
+            hint = "choose a different name"
+            raise RecordInvalidError(("metadata", "name"), f"the record `{record.name}` already exists", hint)
+        message = "a custom record must list its images and cannot be a default"
         if record.default:
             raise RecordInvalidError(("spec", "default"), message, "remove `default`")
         if not record.images:
@@ -108,8 +108,8 @@ class _RecordLoader:
         for image in sorted(record.images):
             other = self._images.setdefault((record.adapter, image), record)
             if other is not record:
-                message = f"the record `{other.name}` names the image `{image}`, too"
-                raise RecordInvalidError(("spec", "images"), message, "name each image in one record")
+                message = f"the record `{other.name}` already lists the image `{image}`"
+                raise RecordInvalidError(("spec", "images"), message, "list each image in only one record")
         self.known[record.name] = record
         self.custom[record.name] = document
 
@@ -118,8 +118,8 @@ class _RecordLoader:
         record = read_derived_record(value, identity, self._built_in) or read_record(value, identity)
         proven = any(found.value not in (False, UNPROVEN) for found in declared_capabilities(value).values())
         if transcript_digest(value) is None and proven:
-            message = "a record that proves anything carries the digest of its conformance transcript"
-            hint = "set `spec.transcript`, or write `unproven` for what no run has shown"
+            message = "a record that claims a capability must include the digest of its test transcript"
+            hint = "set `spec.transcript`, or mark untested capabilities as `unproven`"
             raise RecordInvalidError(("spec", "transcript"), message, hint)
         return record
 
@@ -132,11 +132,11 @@ def _digest(value: Any) -> str:
     try:
         return json_digest(value)
     except CanonicalFormError as error:
-        raise RecordInvalidError(error.path, f"the value {error.problem}", "write another value") from None
+        raise RecordInvalidError(error.path, f"the value {error.problem}", "use a different value") from None
 
 
 def find_record_files(reader: Reader, config: RenderConfig) -> tuple[list[str], list[Diagnostic]]:
-    """Every file that the patterns name, each once, and each pattern that names none."""
+    """Return the files that `spec.capabilities` matches, and an error for each pattern without a match."""
     paths: dict[str, None] = {}
     errors: list[Diagnostic] = []
     excluded = [pattern for pattern in config.capabilities if pattern.startswith("!")]
@@ -155,18 +155,18 @@ def find_record_files(reader: Reader, config: RenderConfig) -> tuple[list[str], 
         if not matches:
             errors.append(_no_match_error(config, (index,), f"no file matches `{pattern}`"))
     if excluded and len(excluded) == len(config.capabilities):
-        errors.append(_no_match_error(config, (), "every pattern leaves files out, and none names any"))
+        errors.append(_no_match_error(config, (), "all patterns are exclusions, so no file can match"))
     return list(paths), errors
 
 
 def _list_candidates(reader: Reader, pattern: str) -> Listing:
-    """The files where a pattern may find some: hidden folders are looked into where it begins with one."""
+    """List the files that a pattern could match. Include hidden files if its directory starts with a dot."""
     directory = literal_prefix(pattern)
     return reader.files(directory, hidden=directory.startswith("."))
 
 
 def _is_root_input(reader: Reader, path: str, config: RenderConfig) -> bool:
-    """Whether a file is the root's own input: not its output, and in no root below it (DESIGN 4)."""
+    """Return True unless the file is in the output directory or in a nested root."""
     return not path.startswith(f"{config.output}/") and not is_in_nested_root(reader, path)
 
 
@@ -180,11 +180,11 @@ def _no_match_error(config: RenderConfig, entry: FieldPath, message: str) -> Dia
 
 
 def _unreadable_directory_error(error: ReadError) -> Diagnostic:
-    """A folder that may hold a record: without it an image could get a record that claims more."""
+    """Report an unreadable directory. Skipping it could apply a more permissive record to an image."""
     return Diagnostic(
         Reason.CONFIG_INVALID,
         str(error),
-        hint="correct the folder's permissions, or the patterns in `spec.capabilities`",
+        hint="correct the directory's permissions or the patterns in `spec.capabilities`",
         source=SourcePosition(error.path, 1, 1),
     )
 
@@ -192,7 +192,7 @@ def _unreadable_directory_error(error: ReadError) -> Diagnostic:
 def check_records_used(
     records: RecordSet, harnesses: Iterable[Harness], documents: Iterable[Document], policy: Policy
 ) -> Iterator[Diagnostic]:
-    """Records that hold for no Harness of the root, and those that stand where nothing reads them."""
+    """Warn about custom records that match no Harness or are missing from `spec.capabilities`."""
     runtimes = {
         (get_adapter(harness.variant).NAME, effective_image(harness, policy).rpartition("@")[2])
         for harness in harnesses
@@ -200,14 +200,14 @@ def check_records_used(
     for record in records.known:
         covered = {(record.adapter, image) for image in record.images}
         if record.name in records.custom and not covered & runtimes:
-            message = f"no Harness of the adapter `{record.adapter}` runs an image of `{record.name}`"
-            hint = "correct its images or what it is the same as, or remove the record"
+            message = f"no `{record.adapter}` Harness uses an image listed in the record `{record.name}`"
+            hint = "correct `spec.images` or `spec.sameAs`, or remove the record"
             yield _unused_warning(records.custom[record.name], ("spec", "images"), message, hint)
     read = {document.path for document in records.custom.values()}
     for document in documents:
         is_record = (document.ref.api_version, document.ref.kind) == (RECORD_API_VERSION, RECORD_KIND)
         if is_record and document.path not in read:
-            message = "RenderConfig does not name this file, so that the record is not read"
+            message = "the record is ignored because RenderConfig does not list this file"
             yield _unused_warning(
                 document, ("kind",), message, f"add `{document.path}` to `spec.capabilities`"
             )

@@ -1,7 +1,4 @@
-"""What `render` would write to one root, and what keeps it from that; nothing is written yet.
-
-What a planned root reports before anything is written, wherever its output goes.
-"""
+"""Decide whether a compiled root can be written, and write it to the working tree."""
 
 from __future__ import annotations
 
@@ -11,8 +8,9 @@ from typing import TYPE_CHECKING
 
 from kagent_render.diagnostics.model import Diagnostic, PairRef, deduplicate, escalate_warnings
 from kagent_render.errors import RenderError
-from kagent_render.output.disk import DiskOutput, TrackedOutput
+from kagent_render.output.disk import DiskOutput, TrackedOutput, lock_output
 from kagent_render.output.layout import LOCK
+from kagent_render.output.sync import write_plan
 from kagent_render.pipeline.check import (
     RootRun,
     compare_plan,
@@ -23,7 +21,7 @@ from kagent_render.pipeline.check import (
 )
 from kagent_render.pipeline.drift import changed_paths
 from kagent_render.pipeline.results import RootReport
-from kagent_render.pipeline.roots import Root, open_output, require_work_tree
+from kagent_render.pipeline.roots import Root, open_output, require_work_tree, translate_output_errors
 from kagent_render.pipeline.usage import in_use_documents_valid
 
 if TYPE_CHECKING:
@@ -38,9 +36,13 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class PlannedRoot:
-    """One root before anything is written; `plan` is None where nothing may be written.
+    """A root that has been planned but not written.
 
-    `staged` are the paths of its output in the index; None where the index is not what is read.
+    Attributes:
+        plan: The files to write, or None if errors prevent writing.
+        differs: True if writing would change the working tree.
+        staged: With `--staged`, the output paths that are in the Git index. Otherwise None.
+        removed: The files to delete, relative to the root.
     """
 
     report: RootReport
@@ -50,40 +52,10 @@ class PlannedRoot:
     removed: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class _Comparisons:
-    """One plan, held against the output that it was made for and against the one on disk.
-
-    They are the same but for `--staged`, where the first is the index.
-    """
-
-    planned: RootRun
-    disk: RootRun
-    staged: frozenset[str] | None = None
-    has_untracked_output: bool = False
-
-    @property
-    def blocked(self) -> dict[Owner, list[Diagnostic]]:
-        """What must be overwritten neither in the index nor on disk, and why."""
-        return {**self.disk.blocked, **self.planned.blocked}
-
-    @property
-    def blockers(self) -> list[Diagnostic]:
-        """What keeps the plan from being written."""
-        return [*self.planned.blockers, *self.disk.blockers]
-
-    @property
-    def unstaged(self) -> list[str] | None:
-        """What the index has otherwise than planned, as paths from the root."""
-        if self.staged is None:
-            return None
-        return changed_paths(self.planned.drift.comparison, self.planned.config.output)
-
-
 def plan_root(
     root: Root, options: RunOptions, progress: Progress, *, keep_going: bool, allow_empty: bool
 ) -> PlannedRoot:
-    """Prepare a root, and decide what `render` with these flags makes of it."""
+    """Compile a root and plan its output. See `Project.plan` for the arguments."""
     if root.config is None:
         return PlannedRoot(RootReport(root, (), root.diagnostics, (), aborted=True))
     require_work_tree(root)
@@ -110,6 +82,55 @@ def plan_root(
     return PlannedRoot(report, run.planned.plan, differs, comparisons.staged, removed)
 
 
+def write_root(planned: PlannedRoot, progress: Progress) -> RootReport:
+    """Lock the output directory, write the plan and report the changed files."""
+    root, plan = planned.report.root, planned.plan
+    if root.config is None or plan is None or not planned.differs:
+        return planned.report
+    progress("Writing")
+    name, staged = root.config.output, planned.staged
+    with (
+        translate_output_errors(root),
+        DiskOutput(root.directory, name)
+        if staged is None
+        else TrackedOutput(root.directory, name, staged, plan.files) as output,
+        lock_output(output, lambda: progress("Waiting for another kagent-render")),
+    ):
+        written = write_plan(plan, output)
+    changed = [f"{root.config.output}/{path}" for path in written.paths]
+    return dataclasses.replace(planned.report, changed=changed, removed=len(written.removed))
+
+
+@dataclass(frozen=True, slots=True)
+class _Comparisons:
+    """A plan compared with the Git index (`planned`) and with the working tree (`disk`).
+
+    Without `--staged`, both fields hold the comparison with the working tree.
+    """
+
+    planned: RootRun
+    disk: RootRun
+    staged: frozenset[str] | None = None
+    has_untracked_output: bool = False
+
+    @property
+    def blocked(self) -> dict[Owner, list[Diagnostic]]:
+        """The pairs and PlatformAgents that either comparison forbids overwriting."""
+        return {**self.disk.blocked, **self.planned.blocked}
+
+    @property
+    def blockers(self) -> list[Diagnostic]:
+        """The diagnostics from both comparisons that may prevent writing."""
+        return [*self.planned.blockers, *self.disk.blockers]
+
+    @property
+    def unstaged(self) -> list[str] | None:
+        """The files whose staged content differs from the plan, relative to the root."""
+        if self.staged is None:
+            return None
+        return changed_paths(self.planned.drift.comparison, self.planned.config.output)
+
+
 def _compare(
     root: Root,
     config: RenderConfig,
@@ -117,7 +138,6 @@ def _compare(
     preparation: Preparation,
     skip: Collection[Owner] = (),
 ) -> _Comparisons:
-    """Plan the output for what is read, and hold the plan against what is there."""
     if not options.staged:
         with DiskOutput(root.directory, config.output) as disk:
             run = plan_and_compare(root, config, options, preparation, disk, skip)
@@ -130,22 +150,26 @@ def _compare(
 
 
 def _reject_empty_stdin(run: RootRun) -> None:
-    """A stream asks for no pair, but there are some: more often the program before it failed."""
+    """Reject input that would delete every pair. It usually means that the piped command failed."""
     locks = sum(path.endswith(f"/{LOCK}") for path in run.drift.comparison.orphaned)
     if locks and not run.preparation.pairs and not run.preparation.agents.outcomes:
         raise RenderError(
-            f"stdin asks for no pair, and `{run.config.output}` holds {locks}: they would all be removed",
-            "look at what wrote the stream, or pass `--allow-empty` if that is meant",
+            f"stdin defines no pairs; rendering would delete all {locks} in `{run.config.output}`",
+            "check the command that produced the input, or pass `--allow-empty`",
         )
 
 
 def can_write(preparation: Preparation, *, keep_going: bool) -> bool:
-    """Whether what prepared may be written; never where a removal could take what an instance needs."""
+    """Return True if the compiled pairs may be written.
+
+    `keep_going` does not override an invalid InUse document, because writing could then delete a manifest
+    that a running instance needs.
+    """
     return not preparation.failed or (keep_going and in_use_documents_valid(preparation.diagnostics))
 
 
 def report_failure(run: RootRun) -> RootReport:
-    """The report of a root of which nothing may be written, because something did not prepare."""
+    """Build the report for a root that cannot be written because compilation failed."""
     return _build_report(
         run, deduplicate([*run.root.diagnostics, *run.preparation.all_diagnostics]), {}, aborted=True
     )
@@ -158,7 +182,7 @@ def report_plan(
     *,
     strict: bool,
 ) -> RootReport:
-    """The report of a plan; `hindered` must stay as they are, and an error among `hindrances` halts it."""
+    """Build the report for a planned root. It is marked as aborted if `blockers` contains an error."""
     blockers = escalate_warnings(blockers, strict=strict)
     owner_errors = [diagnostic for findings in blocked.values() for diagnostic in findings]
     diagnostics = deduplicate([*run.root.diagnostics, *run.diagnostics, *owner_errors, *blockers])
@@ -185,25 +209,3 @@ def _build_report(
         orphans=run.preparation.agents.orphans,
         aborted=aborted,
     )
-
-
-def write_root(planned: PlannedRoot, progress: Progress) -> RootReport:
-    from kagent_render.output.disk import DiskOutput, TrackedOutput, lock_output
-    from kagent_render.output.sync import write_plan
-    from kagent_render.pipeline.roots import translate_output_errors
-
-    root, plan = planned.report.root, planned.plan
-    if root.config is None or plan is None or not planned.differs:
-        return planned.report
-    progress("Writing")
-    name, staged = root.config.output, planned.staged
-    with (
-        translate_output_errors(root),
-        DiskOutput(root.directory, name)
-        if staged is None
-        else TrackedOutput(root.directory, name, staged, plan.files) as output,
-        lock_output(output, lambda: progress("Waiting for another kagent-render")),
-    ):
-        written = write_plan(plan, output)
-    changed = [f"{root.config.output}/{path}" for path in written.paths]
-    return dataclasses.replace(planned.report, changed=changed, removed=len(written.removed))

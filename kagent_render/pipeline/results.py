@@ -1,4 +1,4 @@
-"""The four conditions of a pair or a PlatformAgent, out of its diagnostics."""
+"""The reports that the pipeline returns, and the status conditions and exit code derived from them."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class StatusCondition:
-    """One condition with its status; the message is empty where there is nothing to say."""
+    """A Kubernetes-style status condition. `message` is empty if the status is True."""
 
     type: Condition
     status: bool
@@ -27,12 +27,66 @@ class StatusCondition:
     message: str = ""
 
 
+@dataclass(frozen=True, slots=True)
+class PairReport:
+    """The status of a pair. `revision` is None if it failed to compile. `root` is its top-level agent."""
+
+    pair: PairRef
+    revision: str | None
+    conditions: tuple[StatusCondition, ...]
+    root: AgentNode | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class AgentReport:
+    """The status of a PlatformAgent. `revision` and `compiled` are None if it failed to compile."""
+
+    agent: PlatformAgentRef
+    revision: str | None
+    conditions: tuple[StatusCondition, ...]
+    compiled: CompiledAgent | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class RootReport:
+    """The result of running a command on one root. Paths are relative to the root.
+
+    Attributes:
+        changed: The files that were written or deleted. For a check, the files that are out of date.
+        removed: How many of the changed files were deleted.
+        orphans: The statuses of plugins that do not belong to any PlatformAgent.
+        aborted: True if an error prevented writing.
+        unstaged: For `render --staged`, the files that still have to be staged. Otherwise None.
+        has_untracked_output: True if the output directory has files that are neither staged nor planned.
+    """
+
+    root: Root
+    pairs: Sequence[PairReport]
+    diagnostics: Sequence[Diagnostic]
+    changed: Sequence[str]
+    removed: int = 0
+    agents: Sequence[AgentReport] = ()
+    orphans: Sequence[PluginStatus] = ()
+    aborted: bool = False
+    unstaged: Sequence[str] | None = None
+    has_untracked_output: bool = False
+
+    @property
+    def subjects(self) -> Sequence[PairReport | AgentReport]:
+        """The reports of all pairs and PlatformAgents."""
+        return [*self.pairs, *self.agents]
+
+
 def derive_conditions(diagnostics: Iterable[Diagnostic], *, blocked: bool) -> tuple[StatusCondition, ...]:
-    """True up to the first failing stage, then `Blocked`; all `Blocked` where a document is invalid."""
+    """Compute the status conditions of a pair or PlatformAgent from its diagnostics.
+
+    Conditions are evaluated in order. After the first failure, the rest are False with the reason `Blocked`.
+    If a required document is invalid, all of them are `Blocked`.
+    """
     errors = [diagnostic for diagnostic in diagnostics if diagnostic.is_error]
     if blocked or any(error.condition is None for error in errors):
         return tuple(
-            _blocked_condition(condition, "a document that it needs is not valid") for condition in Condition
+            _blocked_condition(condition, "a required document is invalid") for condition in Condition
         )
     conditions: list[StatusCondition] = []
     failed: Condition | None = None
@@ -52,54 +106,8 @@ def _blocked_condition(condition: Condition, message: str) -> StatusCondition:
     return StatusCondition(condition, False, Reason.BLOCKED, message)
 
 
-@dataclass(frozen=True, slots=True)
-class PairReport:
-    """One pair for printing; `revision` is None where it did not prepare, `root` its tree's root."""
-
-    pair: PairRef
-    revision: str | None
-    conditions: tuple[StatusCondition, ...]
-    root: AgentNode | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class AgentReport:
-    """One PlatformAgent for printing; `revision` and `compiled` are None where it did not prepare."""
-
-    agent: PlatformAgentRef
-    revision: str | None
-    conditions: tuple[StatusCondition, ...]
-    compiled: CompiledAgent | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class RootReport:
-    """What one root gave; `changed` are paths from the root, `removed` of them are gone.
-
-    `orphans` are the statuses of plugins that no PlatformAgent takes. `halted`: an error kept it from being
-    written. `unstaged` are the paths that the index has otherwise than planned; None where nobody asked.
-    `beside_others`: the output folder holds files that are of no commit, too.
-    """
-
-    root: Root
-    pairs: Sequence[PairReport]
-    diagnostics: Sequence[Diagnostic]
-    changed: Sequence[str]
-    removed: int = 0
-    agents: Sequence[AgentReport] = ()
-    orphans: Sequence[PluginStatus] = ()
-    aborted: bool = False
-    unstaged: Sequence[str] | None = None
-    has_untracked_output: bool = False
-
-    @property
-    def subjects(self) -> Sequence[PairReport | AgentReport]:
-        """Everything that was to be prepared."""
-        return [*self.pairs, *self.agents]
-
-
 def exit_code_for(diagnostics: Iterable[Diagnostic]) -> ExitCode:
-    """2 where the configuration is at fault, 1 where anything else is, else 0."""
+    """Return 2 for a configuration error, 1 for any other error, and 0 otherwise."""
     reasons = {diagnostic.reason for diagnostic in diagnostics if diagnostic.is_error}
     if Reason.CONFIG_INVALID in reasons:
         return ExitCode.USAGE

@@ -1,8 +1,7 @@
-"""Opens the roots that a command works on: their files, their configuration, their history.
+"""Find and open roots in the working tree, the Git index or a commit.
 
-Opens the output folder to compare with, on disk, in the index or at a revision; tells one that fails.
-
-The sides of a merge that is under way, as Git names them to its drivers and hooks and in its own files.
+A root is a directory with a `kagent-render.yaml`. A path selects the root that contains it or, if there is
+none, the roots below it.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ from kagent_render.fs import (
 from kagent_render.git.repository import RepositoryError, find_work_tree_root, head_commit, read_commit_ids
 from kagent_render.output.disk import DiskOutput
 from kagent_render.source.config import config_path, find_roots, roots_among
-from kagent_render.source.readers import WorkTree
+from kagent_render.source.readers import INDEX_UNREADABLE, GitIndex, GitRevision, WorkTree
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -40,11 +39,10 @@ if TYPE_CHECKING:
     from kagent_render.fs import OutputReader, Reader
     from kagent_render.pipeline.options import RunOptions
     from kagent_render.source.config import RenderConfig
-    from kagent_render.source.readers import GitRevision
 
 
 _SPLIT_INDEX_HINT: Final = (
-    "if it is split or sparse, write it whole: run `git update-index --no-split-index` or"
+    "split and sparse indexes are not supported; run `git update-index --no-split-index` or"
     " `git sparse-checkout reapply --no-sparse-index`"
 )
 
@@ -56,13 +54,20 @@ _SEQUENCER_HEADS: Final = ("CHERRY_PICK_HEAD", "REVERT_HEAD", "REBASE_HEAD")
 
 @dataclass(frozen=True, slots=True)
 class Root:
-    """One root: `folder` on disk, the files that a command reads, and the Git work tree around it.
+    """An opened root.
 
-    `reader` gives manifests and the vendored store, `committed` the files as they are on disk, in the index
-    or at the revision, and `written` those among which the output is: the same, unless that is kept on a
-    branch of its own. `surroundings` are all files of the repository, read from where `committed` is. `sides`
-    are the sides of a merge that is under way, whose locks say as much as those in the output. `prefix` leads
-    from PATH to the root, for messages. `config` is None with `faults`.
+    Attributes:
+        directory: The absolute path of the root.
+        prefix: The path of the root relative to the PATH argument, for messages.
+        reader: The source of manifests. It is `files`, unless manifests come from stdin.
+        files: The files of the root in the working tree, the index or a commit.
+        output_files: The source of existing output. It is `files`, unless the output is on another branch.
+        repository_files: The files of the whole repository, at the same version as `files`.
+        repository: The top directory of the Git repository, or None outside Git.
+        repo_path: The path of the root inside the repository.
+        config: The RenderConfig, or None if it is missing or invalid.
+        diagnostics: The problems found in the RenderConfig.
+        merge_sides: The files of the root on each side of an unfinished merge, rebase or cherry-pick.
     """
 
     directory: Path
@@ -79,14 +84,14 @@ class Root:
 
 
 def open_roots(options: RunOptions) -> list[Root]:
-    """Every root that PATH means (DESIGN 4); where there is none, one without configuration that says so."""
+    """Open the roots that `options.path` selects. If there are none, return a placeholder with an error."""
     roots = open_existing_roots(options)
     if roots:
         return roots
     diagnostic = Diagnostic(
         Reason.CONFIG_INVALID,
-        f"no `kagent-render.yaml` at, above or below `{options.path}`",
-        hint="run `kagent-render init` to write one",
+        f"no `kagent-render.yaml` found in, above or below `{options.path}`",
+        hint="run `kagent-render init` to create one",
     )
     path = options.path.resolve()
     repository, base = _find_repository(options)
@@ -96,7 +101,7 @@ def open_roots(options: RunOptions) -> list[Root]:
 
 
 def open_existing_roots(options: RunOptions) -> list[Root]:
-    """Every root that PATH means and that is there, in the order of their places."""
+    """Open the roots that `options.path` selects, sorted by path. The list may be empty."""
     path = options.path.resolve()
     repository, base = _find_repository(options)
     reader = _open_reader(options, base)
@@ -106,7 +111,7 @@ def open_existing_roots(options: RunOptions) -> list[Root]:
 
 
 def list_nested_roots(options: RunOptions) -> list[str]:
-    """The places of all roots below PATH, those within other roots too."""
+    """List the repository paths of all roots below `options.path`, including roots inside other roots."""
     path = options.path.resolve()
     _, base = _find_repository(options)
     relative = path.relative_to(base).as_posix()
@@ -114,7 +119,7 @@ def list_nested_roots(options: RunOptions) -> list[str]:
 
 
 def open_roots_at(options: RunOptions, repo_paths: Iterable[str]) -> list[Root]:
-    """The roots among some places, in their order."""
+    """Open the roots at the given repository paths, skipping paths that are not roots."""
     repository, base = _find_repository(options)
     reader = _open_reader(options, base)
     existing = sorted(repo_path for repo_path in repo_paths if reader.exists(config_path(repo_path)))
@@ -122,7 +127,7 @@ def open_roots_at(options: RunOptions, repo_paths: Iterable[str]) -> list[Root]:
 
 
 def have_same_files(one: RunOptions, other: RunOptions, repo_path: str) -> bool:
-    """Whether a place has the same files on two sides; of one too long to read nobody can say so."""
+    """Return True if a directory is identical in two versions. An unreadable file counts as a difference."""
     ours, theirs = open_files_at(one, repo_path), open_files_at(other, repo_path)
     paths = ours.files(hidden=True).paths
     if tuple(paths) != tuple(theirs.files(hidden=True).paths):
@@ -134,13 +139,13 @@ def have_same_files(one: RunOptions, other: RunOptions, repo_path: str) -> bool:
 
 
 def open_files_at(options: RunOptions, repo_path: str) -> Reader:
-    """The files of a place, a folder from the top of the repository, whether it is a root or not."""
+    """Return a reader for any directory in the repository."""
     _, base = _find_repository(options)
     return Subdirectory(_open_reader(options, base), repo_path)
 
 
 def list_root_paths(path: Path) -> list[str]:
-    """The roots on disk that a path means, as paths from it; none is opened."""
+    """List the roots in the working tree that `path` selects, relative to `path`, without opening them."""
     path = path.resolve()
     base = find_work_tree_root(path) or Path(path.anchor)
     relative = path.relative_to(base).as_posix()
@@ -149,16 +154,16 @@ def list_root_paths(path: Path) -> list[str]:
 
 
 def require_work_tree(root: Root) -> None:
-    """Raise EnvironmentFailure where there is nothing to write to."""
+    """Raise `RenderError` if the root is in a bare repository."""
     if root.repository is not None and not (root.repository / ".git").exists():
         raise RenderError(
-            "a bare Git repository has no work tree to write to",
-            "use `check`, or render in a work tree",
+            "cannot write files in a bare Git repository",
+            "use `check`, or run the command in a working tree",
         )
 
 
 def _find_repository(options: RunOptions) -> tuple[Path | None, Path]:
-    """The repository around PATH, None where there is none, and the folder that paths are read from."""
+    """Return the enclosing repository, if any, and the directory that repository paths are relative to."""
     path = options.path.resolve()
     repository = find_work_tree_root(path)
     if repository is None and (options.staged or options.revision):
@@ -167,11 +172,8 @@ def _find_repository(options: RunOptions) -> tuple[Path | None, Path]:
 
 
 def _open_reader(options: RunOptions, base: Path) -> Reader:
-    """All files of the repository as the flags want them read."""
     try:
         if options.revision is not None:
-            from kagent_render.source.readers import GitRevision
-
             return GitRevision(base, options.revision)
         if options.staged:
             index_file = os.environ.get("GIT_INDEX_FILE")
@@ -182,8 +184,6 @@ def _open_reader(options: RunOptions, base: Path) -> Reader:
 
 
 def _open_index(base: Path, index: Path | None) -> Reader:
-    from kagent_render.source.readers import INDEX_UNREADABLE, GitIndex
-
     try:
         return GitIndex(base, index)
     except RepositoryError as error:
@@ -215,7 +215,6 @@ def _open_root(
 
 
 def _open_merge_sides(repository: Path | None, repo_path: str) -> tuple[Reader, ...]:
-
     if repository is None:
         return ()
     opened = (open_commit(repository, commit) for commit in _find_merge_sides(repository))
@@ -224,19 +223,19 @@ def _open_merge_sides(repository: Path | None, repo_path: str) -> tuple[Reader, 
 
 @dataclass(frozen=True, slots=True)
 class GitOutputReader:
-    """An output folder among files that are no folder on disk."""
+    """Reads an output directory from the Git index or a commit."""
 
     reader: Reader
     output: str
 
     def entries(self) -> Iterator[OutputEntry]:
-        """Every file below the folder."""
+        """Yield every file in the output directory."""
         start = len(self.output) + 1
         for path in self.reader.files(self.output, hidden=True).paths:
             yield OutputEntry(path[start:])
 
     def read(self, path: str, limit: int) -> bytes:
-        """The first `limit` bytes of a file; of one in conflict, the marker that Git writes to disk."""
+        """Return the first `limit` bytes of a file, or a conflict marker if the file is unmerged."""
         full = f"{self.output}/{path}"
         try:
             return self.reader.read(full)[:limit]
@@ -248,7 +247,7 @@ class GitOutputReader:
 
 @contextmanager
 def open_output(root: Root, output: str) -> Iterator[OutputReader]:
-    """The output folder beside the manifests that are read."""
+    """Open the existing output directory of a root for reading."""
     if not isinstance(root.output_files, WorkTree):
         yield GitOutputReader(root.output_files, output)
         return
@@ -258,14 +257,14 @@ def open_output(root: Root, output: str) -> Iterator[OutputReader]:
 
 @contextmanager
 def open_outputs(root: Root, output: str) -> Iterator[list[OutputReader]]:
-    """The output folder, and those of the sides of a merge: whoever asks locks for pins asks them all."""
+    """Open the output directory, followed by its version on each side of an unfinished merge."""
     with open_output(root, output) as directory:
         yield [directory, *(GitOutputReader(side, output) for side in root.merge_sides)]
 
 
 @contextmanager
 def translate_output_errors(root: Root) -> Iterator[None]:
-    """End the command where a folder of a root cannot be used, with its path from the working directory."""
+    """Convert `OutputError` to a `RenderError` whose path is relative to the current directory."""
     try:
         yield
     except OutputError as error:
@@ -274,13 +273,16 @@ def translate_output_errors(root: Root) -> Iterator[None]:
 
 
 def find_merge_heads(repository: Path) -> tuple[str, ...]:
-    """The other sides of a `git merge`: from its environment while it works, from its file after."""
+    """Return the commits that are being merged into HEAD.
+
+    Git passes them to merge drivers as `GITHEAD_<id>` variables, and writes `MERGE_HEAD` only afterwards.
+    """
     from_environment = (match[1] for name in os.environ if (match := _MERGE_HEAD_VARIABLE.fullmatch(name)))
     return tuple(dict.fromkeys((*from_environment, *read_commit_ids(repository, "MERGE_HEAD"))))
 
 
 def _find_merge_sides(repository: Path) -> tuple[str, ...]:
-    """HEAD and every other side of what Git could not finish; empty where nothing is under way."""
+    """Return HEAD and the other commits of an unfinished merge, cherry-pick, revert or rebase, if any."""
     others = list(find_merge_heads(repository))
     for file in _SEQUENCER_HEADS:
         others += read_commit_ids(repository, file)
@@ -289,9 +291,7 @@ def _find_merge_sides(repository: Path) -> tuple[str, ...]:
 
 
 def open_commit(repository: Path, commit: str) -> GitRevision | None:
-    """The files of a side; None where the repository does not have them."""
-    from kagent_render.source.readers import GitRevision
-
+    """Open a commit, or return None if the repository does not contain it."""
     try:
         return GitRevision(repository, commit)
     except RepositoryError:

@@ -1,10 +1,7 @@
-"""InUse documents: the ActorTemplates that running instances still need, as `kagent-apply` notes them.
+"""Find out which pairs, artifacts and ActorTemplates are still needed, without compiling anything.
 
-Which pairs and PlatformAgents the documents of a root ask for, without preparing any.
-
-Which artifacts the templates of a root's pairs use, and at which fields.
-
-What can still be read of invalid Harnesses and AgentTemplates, so that their pairs are listed.
+The results decide which files may be deleted, so invalid documents are taken into account as far as possible.
+InUse documents, written by `kagent-apply in-use`, list the ActorTemplates that running instances need.
 """
 
 from __future__ import annotations
@@ -40,7 +37,7 @@ _PAIR_KINDS: Final = ("AgentTemplate", "Harness")
 
 
 def names_in_use(documents: Sequence[Document]) -> dict[str, frozenset[str]]:
-    """The ActorTemplates that valid InUse documents name, by namespace."""
+    """Return the ActorTemplate names that valid InUse documents list, keyed by namespace."""
     by_namespace: dict[str, frozenset[str]] = {}
     for document in _in_use_documents(documents):
         namespace, names = document.ref.namespace, _read_in_use_names(document)
@@ -50,7 +47,7 @@ def names_in_use(documents: Sequence[Document]) -> dict[str, frozenset[str]]:
 
 
 def find_in_use_files(documents: Sequence[Document]) -> dict[tuple[str, str], tuple[str, ...]]:
-    """The files of the InUse documents that name each ActorTemplate, by its namespace and name."""
+    """Map each (namespace, ActorTemplate name) to the paths of the InUse documents that list it."""
     files: dict[tuple[str, str], tuple[str, ...]] = {}
     for document in _in_use_documents(documents):
         for name in _read_in_use_names(document) or ():
@@ -60,13 +57,13 @@ def find_in_use_files(documents: Sequence[Document]) -> dict[tuple[str, str], tu
 
 
 def check_in_use(documents: Sequence[Document]) -> Iterator[Diagnostic]:
-    """InUse documents from which nobody can tell what instances need."""
+    """Validate the InUse documents."""
     for document in _in_use_documents(documents):
         if not document.ref.namespace:
             yield document.diagnostic(
                 Reason.INVALID_SPEC,
                 ("metadata", "namespace"),
-                "an InUse document needs the namespace of the instances",
+                "an InUse document must have a namespace",
                 hint="set `metadata.namespace`",
             )
         if _read_in_use_names(document) is None:
@@ -74,12 +71,12 @@ def check_in_use(documents: Sequence[Document]) -> Iterator[Diagnostic]:
                 Reason.INVALID_SPEC,
                 ("spec", "actorTemplates"),
                 "`actorTemplates` is not a list of names",
-                hint="write the names of the ActorTemplates in use, or `[]` where there are none",
+                hint="list the names of the ActorTemplates in use, or use `[]` if there are none",
             )
 
 
 def in_use_documents_valid(diagnostics: Iterable[Diagnostic]) -> bool:
-    """Whether every InUse document could be read: without one, a manifest that is needed might go."""
+    """Return True if no InUse document has an error. Otherwise it is unsafe to delete any manifest."""
     return not any(
         diagnostic.is_error
         and (
@@ -108,7 +105,7 @@ def _read_in_use_names(document: Document) -> list[str] | None:
 
 @dataclass(frozen=True, slots=True)
 class DeclaredOwners:
-    """Who is asked for; `doubts` are the faults of documents that may ask for others."""
+    """The pairs and PlatformAgents of a root. The set may be incomplete if there are `source_errors`."""
 
     owners: frozenset[Owner]
     source_errors: tuple[Diagnostic, ...]
@@ -117,7 +114,7 @@ class DeclaredOwners:
 def find_declared_owners(
     documents: Sequence[Document], decode_one: Callable[[Document], DecodedDocument] = decode_document
 ) -> DeclaredOwners:
-    """Every pair and every PlatformAgent that a document asks for, whether or not it can be prepared."""
+    """Find the pairs and PlatformAgents that the documents define, including invalid ones."""
     decoded, diagnostics = decode_documents(documents, decode_one)
     digested, digest_errors = digest_specs(decoded)
     inventory = digested.inventory
@@ -141,14 +138,14 @@ def find_declared_owners(
 
 @dataclass(frozen=True, slots=True)
 class ArtifactUse:
-    """One field of a template that names an artifact."""
+    """A reference to an artifact from a field of an AgentTemplate."""
 
     source: ArtifactSource
     template: AgentTemplate
     field: FieldPath
 
     def diagnostic(self, failure: ArtifactError) -> Diagnostic:
-        """A failure of the artifact, told at the field."""
+        """Convert an artifact error to a diagnostic that points at this field."""
         return self.template.document.diagnostic(
             failure.reason, self.field, failure.message, hint=failure.hint
         )
@@ -156,21 +153,21 @@ class ArtifactUse:
 
 @dataclass(frozen=True, slots=True)
 class ArtifactUses:
-    """Every use that is known; `doubts` are the faults of documents that may hold more."""
+    """The artifact references of a root. The list may be incomplete if there are `source_errors`."""
 
     known: tuple[ArtifactUse, ...]
     source_errors: tuple[Diagnostic, ...]
 
     @property
     def sources(self) -> list[ArtifactSource]:
-        """Each source once, in the order of its first use."""
+        """The distinct sources, in order of first use."""
         return list(dict.fromkeys(use.source for use in self.known))
 
 
 def find_artifact_uses(
     documents: Sequence[Document], decode_one: Callable[[Document], DecodedDocument] = decode_document
 ) -> ArtifactUses:
-    """The uses in all pairs of a root, whatever else is wrong with the pairs."""
+    """Find the artifact references of all pairs, including pairs that would fail to compile."""
     decoded, diagnostics = decode_documents(documents, decode_one)
     digested, digest_errors = digest_specs(decoded)
     inventory = digested.inventory
@@ -189,7 +186,7 @@ def find_artifact_uses(
 
 
 def collect_templates(graphs: Iterable[PairGraph]) -> dict[tuple[str, str], AgentTemplate]:
-    """Every template of every tree, once, by namespace and name."""
+    """Return the templates that the pairs use, keyed by namespace and name."""
     return {
         (node.template.namespace, node.template.name): node.template
         for graph in graphs
@@ -199,7 +196,7 @@ def collect_templates(graphs: Iterable[PairGraph]) -> dict[tuple[str, str], Agen
 
 
 def _may_hide_artifacts(diagnostic: Diagnostic) -> bool:
-    """Whether a fault keeps a template or a Harness, however it is spelt, from being known."""
+    """Return True if an error may concern an AgentTemplate or a Harness, even one with a misspelled kind."""
     if not diagnostic.is_error or diagnostic.object is None:
         return diagnostic.is_error
     kind = diagnostic.object.kind
@@ -207,13 +204,13 @@ def _may_hide_artifacts(diagnostic: Diagnostic) -> bool:
 
 
 def find_invalid_templates(documents: Sequence[Document], inventory: Inventory) -> Iterator[BrokenTemplate]:
-    """Every AgentTemplate among the inventory's broken, with the Harnesses that it asks for."""
+    """Extract the labels and Harness names of invalid templates, so that their pairs can be reported."""
     for document, namespace, name in _invalid_documents("AgentTemplate", documents, inventory):
         yield BrokenTemplate(namespace, name, _read_includes(document), _read_labels(document))
 
 
 def find_invalid_harnesses(documents: Sequence[Document], inventory: Inventory) -> Iterator[BrokenHarness]:
-    """Every Harness among the inventory's broken, with the templates that it admits."""
+    """Extract the selectors of invalid Harnesses, so that their pairs can be reported."""
     for document, namespace, name in _invalid_documents("Harness", documents, inventory):
         yield BrokenHarness(namespace, name, _read_selector(document))
 
@@ -229,7 +226,7 @@ def _invalid_documents(
 
 
 def _read_selector(document: Document) -> LabelSelector | None:
-    """The selector of an invalid Harness; None where it is itself invalid."""
+    """Return the template selector of an invalid Harness, or None if the selector is invalid too."""
     from kagent_render.api.harness import Admission, convert_admission
     from kagent_render.api.shape import apply_defaults
     from kagent_render.api.validation import validate_spec
@@ -241,7 +238,7 @@ def _read_selector(document: Document) -> LabelSelector | None:
 
 
 def _read_includes(document: Document) -> tuple[str, ...] | None:
-    """The Harness names that an invalid template asks for, as far as they are names."""
+    """Return the names in `spec.harnesses.include`, or None if the API version has no such field."""
     if not document.ref.api_version.endswith("/v1alpha2"):
         return None
     entries = _get_nested(document.value, "spec", "harnesses", "include")

@@ -1,11 +1,4 @@
-"""What `vendor` and `vendor --check` share: one root's artifacts, judged and held against its store.
-
-What `kagent-render vendor` does: gets every artifact of every root, then writes, or writes nothing.
-
-`kagent-render vendor --check`: whether the vendored store is what `vendor` would write.
-
-Judges what was got for the vendored store: what may be in it, and what is wrong with the rest.
-"""
+"""Update or check the vendored store, the copy of a root's artifacts in `.kagent/artifacts`."""
 
 from __future__ import annotations
 
@@ -28,39 +21,41 @@ from kagent_render.artifacts.vendor import (
 )
 from kagent_render.diagnostics.model import Diagnostic, SourcePosition, deduplicate, escalate_warnings
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.wording import plural
 from kagent_render.errors import RenderError
 from kagent_render.output.disk import DiskOutput, lock_output
-from kagent_render.pipeline.cache import ParseCache, open_render_cache, program_fingerprint
+from kagent_render.pipeline.cache import read_sources
 from kagent_render.pipeline.fetch import fetch_artifacts, read_locked_selections, verify_against_locks
-from kagent_render.pipeline.roots import open_output, require_work_tree, translate_output_errors
+from kagent_render.pipeline.roots import open_output, open_roots, require_work_tree, translate_output_errors
 from kagent_render.pipeline.usage import find_artifact_uses
-from kagent_render.source.discovery import discover_sources
 from kagent_render.source.readers import WorkTree
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from kagent_render.api.hub import ArtifactSource
+    from kagent_render.artifacts.package import Package, PinnedSelection
+    from kagent_render.artifacts.store import IndexEntry
     from kagent_render.artifacts.vendor import StorePlan, StoreState
     from kagent_render.pipeline.options import Progress, RunOptions
     from kagent_render.pipeline.roots import Root
     from kagent_render.pipeline.usage import ArtifactUses
     from kagent_render.source.config import RenderConfig
 
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from kagent_render.api.hub import ArtifactSource
-    from kagent_render.artifacts.package import Package, PinnedSelection
-    from kagent_render.artifacts.store import IndexEntry
-
     Outcome = Package | ArtifactError
 
 
 @dataclass(frozen=True, slots=True)
+class VerifiedArtifacts:
+    """The packages that passed verification, and the errors of those that did not."""
+
+    packages: Mapping[ArtifactSource, Package]
+    failures: Mapping[ArtifactSource, ArtifactError]
+
+
+@dataclass(frozen=True, slots=True)
 class StoreComparison:
-    """One root's artifacts as they were got and judged, the store as it is, and what has to change."""
+    """The artifacts that a root needs, the current state of its store, and the plan to reconcile them."""
 
     uses: ArtifactUses
     verified: VerifiedArtifacts
@@ -70,7 +65,7 @@ class StoreComparison:
 
 @dataclass(frozen=True, slots=True)
 class VendoredRoot:
-    """One root for printing; `store` is None where it cannot be read, `written` tells what was done."""
+    """The result of vendoring or checking a root. `store` is None if the config or index is unreadable."""
 
     root: Root
     diagnostics: tuple[Diagnostic, ...]
@@ -79,77 +74,35 @@ class VendoredRoot:
 
     @property
     def changed(self) -> tuple[str, ...]:
-        """The paths from the root that were written, or would be."""
+        """The store paths that changed or would change, relative to the root."""
         return tuple(f"{STORE_DIRECTORY}/{name}" for name in self.store.plan.changed) if self.store else ()
 
 
-def _read_uses(root: Root, config: RenderConfig, options: RunOptions, progress: Progress) -> ArtifactUses:
-    """Which artifacts the root's manifests name; files and folders that cannot be read are doubts too."""
-    progress("Reading manifests")
-    with open_render_cache(enabled=options.use_cache) as cache:
-        files = ParseCache(cache, program_fingerprint(), root.reader)
-        sources = discover_sources(root.reader, config, files.lookup)
-        uses = find_artifact_uses(sources.documents, files.decode)
-        files.save({found.source.path for found in sources.diagnostics if found.source is not None})
-    unread = (
-        found for found in sources.diagnostics if found.is_error or found.reason is Reason.SOURCE_UNREADABLE
-    )
-    return dataclasses.replace(uses, source_errors=(*unread, *uses.source_errors))
+def vendor_roots(options: RunOptions, progress: Progress, *, repair: bool) -> list[VendoredRoot]:
+    """Update the stores of the selected roots. If an artifact fails in any root, write nothing.
+
+    With `repair`, fetch damaged artifacts again and rebuild an invalid index.
+    """
+    results = []
+    for root in open_roots(options):
+        with translate_output_errors(root):
+            results.append(_plan_vendoring(root, options, progress, repair=repair))
+    if any(map(_blocks_writing, results)):
+        return results
+    return [_write_vendored(result, progress, repair=repair) for result in results]
 
 
-def _read_current_store(root: Root, *, lenient: bool = False) -> StoreState:
-    """The root's store as it is, where the manifests come from; raises ArtifactFailure."""
-    if not isinstance(root.files, WorkTree):
-        return read_store(root.files, list_store_names(root.files))
-    with DiskOutput(root.directory, STORE_DIRECTORY, max_depth=1) as directory:
-        return _read_disk_store(root, directory, lenient=lenient)
-
-
-def _read_disk_store(root: Root, directory: DiskOutput, *, lenient: bool) -> StoreState:
-    """The store as it is on disk now; raises ArtifactFailure."""
-    names = [entry.path for entry in directory.entries()]
-    return read_store(WorkTree(root.directory), names, ignore_invalid_index=lenient)
-
-
-def _compare_store(
-    root: Root,
-    config: RenderConfig,
-    uses: ArtifactUses,
-    outcomes: Mapping[ArtifactSource, Outcome],
-    present: StoreState,
-) -> StoreComparison:
-    """Judge what was got, and plan what has to change."""
-    with open_output(root, config.output) as output:
-        verified = _verify_artifacts(outcomes, present.entries, read_locked_selections(output))
-    return StoreComparison(
-        uses, verified, present, plan_store(verified.packages, _used_keys(uses, present), present)
-    )
-
-
-def _used_keys(uses: ArtifactUses, present: StoreState) -> Collection[str]:
-    """The identity keys that have to stay: with a doubtful document, whatever is there may be used."""
-    named = {source_key(source) for source in uses.sources}
-    return named | present.entries.keys() if uses.source_errors else named
-
-
-def _collect_errors(root: Root, store: StoreComparison) -> list[Diagnostic]:
-    """What is wrong with the documents, and each artifact's failure at every field that names it."""
-    failures = store.verified.failures
-    errors = [use.diagnostic(failures[use.source]) for use in store.uses.known if use.source in failures]
-    return deduplicate([*root.diagnostics, *store.uses.source_errors, *errors])
-
-
-def _unreadable_index_result(root: Root, failure: ArtifactError) -> VendoredRoot:
-    """A root whose index cannot be read, which is told once."""
-    position = SourcePosition(INDEX_PATH, 1, 1)
-    diagnostic = Diagnostic(
-        failure.reason, failure.message, hint=failure.hint, source=position, sensitive=True
-    )
-    return VendoredRoot(root, (*root.diagnostics, diagnostic))
+def check_vendored_roots(options: RunOptions, progress: Progress) -> list[VendoredRoot]:
+    """Report missing, damaged and unused artifacts in the selected roots, without using the network."""
+    results = []
+    for root in open_roots(options):
+        with translate_output_errors(root):
+            results.append(_check_store(root, options, progress))
+    return results
 
 
 def _plan_vendoring(root: Root, options: RunOptions, progress: Progress, *, repair: bool) -> VendoredRoot:
-    """What has to be written to one root, with nothing written yet."""
+    """Fetch the artifacts of a root and plan the changes, without writing to the store."""
     if root.config is None:
         return VendoredRoot(root, root.diagnostics)
     require_work_tree(root)
@@ -169,12 +122,96 @@ def _plan_vendoring(root: Root, options: RunOptions, progress: Progress, *, repa
     return VendoredRoot(root, (*_collect_errors(root, store), *warnings), store)
 
 
+def _check_store(root: Root, options: RunOptions, progress: Progress) -> VendoredRoot:
+    if root.config is None:
+        return VendoredRoot(root, root.diagnostics)
+    uses = _read_uses(root, root.config, options, progress)
+    try:
+        present = _read_current_store(root)
+    except ArtifactError as failure:
+        return _unreadable_index_result(root, failure)
+    progress(f"Reading {plural(len(uses.sources), 'artifact')}")
+    vendored = VendoredStore(root.files, {key: entry.digest for key, entry in present.entries.items()})
+    outcomes = {source: _read_vendored(vendored, source) for source in uses.sources}
+    digests = (
+        tree_digest(outcome) for outcome in outcomes.values() if not isinstance(outcome, ArtifactError)
+    )
+    present = dataclasses.replace(present, intact=frozenset(digests))
+    store = _compare_store(root, root.config, uses, outcomes, present)
+    diagnostics = escalate_warnings(
+        [*report_store_drift(store.plan, present), *report_unmanaged_files(store.plan)], strict=options.strict
+    )
+    return VendoredRoot(root, (*_collect_errors(root, store), *diagnostics), store)
+
+
+def _read_uses(root: Root, config: RenderConfig, options: RunOptions, progress: Progress) -> ArtifactUses:
+    """Find the artifacts that the manifests reference. Unreadable sources count as source errors."""
+    progress("Reading manifests")
+    with read_sources(root.reader, config, use_cache=options.use_cache) as (sources, decode):
+        uses = find_artifact_uses(sources.documents, decode)
+    unread = (
+        diagnostic
+        for diagnostic in sources.diagnostics
+        if diagnostic.is_error or diagnostic.reason is Reason.SOURCE_UNREADABLE
+    )
+    return dataclasses.replace(uses, source_errors=(*unread, *uses.source_errors))
+
+
+def _read_current_store(root: Root, *, lenient: bool = False) -> StoreState:
+    """Read the store from the same working tree, index or commit as the manifests."""
+    if not isinstance(root.files, WorkTree):
+        return read_store(root.files, list_store_names(root.files))
+    with DiskOutput(root.directory, STORE_DIRECTORY, max_depth=1) as directory:
+        return _read_disk_store(root, directory, lenient=lenient)
+
+
+def _read_disk_store(root: Root, directory: DiskOutput, *, lenient: bool) -> StoreState:
+    names = [entry.path for entry in directory.entries()]
+    return read_store(WorkTree(root.directory), names, ignore_invalid_index=lenient)
+
+
+def _compare_store(
+    root: Root,
+    config: RenderConfig,
+    uses: ArtifactUses,
+    outcomes: Mapping[ArtifactSource, Outcome],
+    present: StoreState,
+) -> StoreComparison:
+    """Verify the fetched artifacts and plan the changes to the store."""
+    with open_output(root, config.output) as output:
+        verified = _verify_artifacts(outcomes, present.entries, read_locked_selections(output))
+    return StoreComparison(
+        uses, verified, present, plan_store(verified.packages, _used_keys(uses, present), present)
+    )
+
+
+def _used_keys(uses: ArtifactUses, present: StoreState) -> Collection[str]:
+    """Return the keys of the entries to keep. If a manifest is invalid, keep all existing entries."""
+    referenced = {source_key(source) for source in uses.sources}
+    return referenced | present.entries.keys() if uses.source_errors else referenced
+
+
+def _collect_errors(root: Root, store: StoreComparison) -> list[Diagnostic]:
+    """Combine the source errors with one diagnostic for each reference to a failed artifact."""
+    failures = store.verified.failures
+    errors = [use.diagnostic(failures[use.source]) for use in store.uses.known if use.source in failures]
+    return deduplicate([*root.diagnostics, *store.uses.source_errors, *errors])
+
+
+def _unreadable_index_result(root: Root, failure: ArtifactError) -> VendoredRoot:
+    position = SourcePosition(INDEX_PATH, 1, 1)
+    diagnostic = Diagnostic(
+        failure.reason, failure.message, hint=failure.hint, source=position, sensitive=True
+    )
+    return VendoredRoot(root, (*root.diagnostics, diagnostic))
+
+
 def _reject_empty_stdin(uses: ArtifactUses, present: StoreState) -> None:
-    """A stream names no artifact, but there are some: more often the program before it failed."""
+    """Reject input that would empty the store. It usually means that the piped command failed."""
     if present.entries and not uses.known:
         raise RenderError(
-            f"stdin names no artifact, and `{STORE_DIRECTORY}` holds some: they would all be removed",
-            "look at what wrote the stream, or remove the folder if that is meant",
+            f"stdin references no artifacts; vendoring would delete everything in `{STORE_DIRECTORY}`",
+            "check the command that produced the input, or delete the directory yourself",
         )
 
 
@@ -187,7 +224,7 @@ def _fetch(
     *,
     repair: bool,
 ) -> dict[ArtifactSource, Outcome]:
-    """Every artifact or its failure; to `repair` is to get again, past the store, what failed."""
+    """Fetch the artifacts. With `repair`, retry failed ones without using their vendored copy."""
     outcomes = dict(fetch_artifacts(root, config, options, sources, progress))
     failed = [source for source, outcome in outcomes.items() if isinstance(outcome, ArtifactError)]
     if repair and failed:
@@ -196,12 +233,12 @@ def _fetch(
 
 
 def _mark_intact(root: Root, present: StoreState, digests: Iterable[str]) -> StoreState:
-    """The store with those of the tree digests intact whose content is on disk."""
+    """Record which of the digests already have undamaged content on disk."""
     return dataclasses.replace(present, intact=find_intact_digests(WorkTree(root.directory), digests))
 
 
 def _blocks_writing(planned: VendoredRoot) -> bool:
-    """Whether nothing may be written; a doubtful document only keeps things from being removed."""
+    """Return True if an error prevents writing. Invalid manifests only prevent deletions."""
     if planned.store is None:
         return True
     source_errors = planned.store.uses.source_errors
@@ -209,7 +246,6 @@ def _blocks_writing(planned: VendoredRoot) -> bool:
 
 
 def _write_vendored(planned: VendoredRoot, progress: Progress, *, repair: bool) -> VendoredRoot:
-    """Write what was planned for one root, unless nothing has to change."""
     root, store = planned.root, planned.store
     if store is None or not store.plan.changed:
         return dataclasses.replace(planned, written=True)
@@ -225,7 +261,7 @@ def _write_vendored(planned: VendoredRoot, progress: Progress, *, repair: bool) 
 
 
 def _replan(root: Root, store: StoreComparison, directory: DiskOutput, *, repair: bool) -> StorePlan:
-    """The plan for what is there now that no other run writes: one may have written since."""
+    """Plan again while holding the lock, because another process may have changed the store."""
     try:
         present = _read_disk_store(root, directory, lenient=repair)
     except ArtifactError as failure:
@@ -234,42 +270,11 @@ def _replan(root: Root, store: StoreComparison, directory: DiskOutput, *, repair
     return plan_store(store.verified.packages, _used_keys(store.uses, present), present)
 
 
-def check_store(root: Root, options: RunOptions, progress: Progress) -> VendoredRoot:
-    if root.config is None:
-        return VendoredRoot(root, root.diagnostics)
-    uses = _read_uses(root, root.config, options, progress)
-    try:
-        present = _read_current_store(root)
-    except ArtifactError as failure:
-        return _unreadable_index_result(root, failure)
-    progress(f"Reading {len(uses.sources)} artifacts")
-    vendored = VendoredStore(root.files, {key: entry.digest for key, entry in present.entries.items()})
-    outcomes = {source: _read_vendored(vendored, source) for source in uses.sources}
-    digests = (
-        tree_digest(outcome) for outcome in outcomes.values() if not isinstance(outcome, ArtifactError)
-    )
-    present = dataclasses.replace(present, intact=frozenset(digests))
-    store = _compare_store(root, root.config, uses, outcomes, present)
-    diagnostics = escalate_warnings(
-        [*report_store_drift(store.plan, present), *report_unmanaged_files(store.plan)], strict=options.strict
-    )
-    return VendoredRoot(root, (*_collect_errors(root, store), *diagnostics), store)
-
-
 def _read_vendored(store: VendoredStore, source: ArtifactSource) -> Outcome:
-    """The vendored package of a source, or why there is none."""
     try:
         return store.get(source) or _not_vendored_error(source)
     except ArtifactError as failure:
         return failure
-
-
-@dataclass(frozen=True, slots=True)
-class VerifiedArtifacts:
-    """What may be vendored, and the failure of each source that may not."""
-
-    packages: Mapping[ArtifactSource, Package]
-    failures: Mapping[ArtifactSource, ArtifactError]
 
 
 def _verify_artifacts(
@@ -277,7 +282,7 @@ def _verify_artifacts(
     entries: Mapping[str, IndexEntry],
     locked: Mapping[str, Sequence[PinnedSelection]],
 ) -> VerifiedArtifacts:
-    """Hold what was got against what a repository can keep, and what index and locks pin by identity key."""
+    """Check that each package can be stored in Git and matches the digests in the index and the locks."""
     results = {
         source: _verify_artifact(source, outcome, entries, locked) for source, outcome in outcomes.items()
     }
@@ -306,20 +311,19 @@ def _verify_artifact(
 
 
 def _verify_against_index(source: ArtifactSource, package: Package, entry: IndexEntry | None) -> None:
-    """What is got in the place of damaged content has to be what the index pins."""
+    """Check that a package matches its existing index entry, so that a repair cannot change the content."""
     actual = tree_digest(package)
     if entry is not None and entry.digest != actual:
         raise ArtifactError(
             Reason.ARTIFACT_DIGEST_MISMATCH,
-            f"{format_source(source)} gives other content than its entry in the index of the vendored store"
-            f" pins: expected `{entry.digest}`, got `{actual}`",
-            hint="either what serves it was tampered with: find out who changed it; or the index was edited:"
-            " restore it from Git, or delete the entry to pin what is served now",
+            f"{format_source(source)} does not match the index of the vendored store:"
+            f" expected `{entry.digest}`, got `{actual}`",
+            hint="check the source for tampering, or restore the index from Git if it was edited;"
+            " to accept the new content, delete the index entry",
         )
 
 
 def _not_vendored_error(source: ArtifactSource) -> ArtifactError:
-    """The failure of a source that the vendored store does not hold."""
     return ArtifactError(
         Reason.ARTIFACT_NOT_VENDORED,
         f"{format_source(source)} is not in `.kagent/artifacts`",
