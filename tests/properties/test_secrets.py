@@ -1,4 +1,4 @@
-"""A credential that stands anywhere in a repository or its environment is never shown, nor written."""
+"""Credentials in the repository or the environment never appear in messages, output or the cache."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.properties import planted
-from tests.properties.planted import ENCODED, WORD
+from tests.properties import credential_cases
+from tests.properties.credential_cases import ENCODED, WORD
 from tests.properties.repositories import write
 from tests.running import run, tree
 
@@ -15,9 +15,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
     from pathlib import Path
 
-    from tests.properties.planted import Files
+    from tests.properties.credential_cases import Files
 
-pytestmark = pytest.mark.process
 
 COMMANDS = (
     ("render", "--verbose", "--keep-going"),
@@ -47,34 +46,34 @@ def plant(root: Path, files: Files) -> Path:
     return write(root, texts)
 
 
-def said(root: Path, env: Mapping[str, str] | None = None) -> Iterator[tuple[str, str]]:
-    """Every command with what it printed."""
+def command_outputs(root: Path, env: Mapping[str, str] | None = None) -> Iterator[tuple[str, str]]:
+    """Run each command and yield it with its output."""
     for command in COMMANDS:
-        done = run(*command, "--offline", cwd=root, env=env)
-        yield " ".join(command), done.out + done.err
+        result = run(*command, "--offline", cwd=root, env=env)
+        yield " ".join(command), result.out + result.err
 
 
-def shows(text: str | bytes) -> bool:
-    """Whether a text holds the credential, or enough of its start to be of use."""
+def contains_credential(text: str | bytes) -> bool:
+    """Return whether the text contains the start of the credential, plain or in base64."""
     data = text if isinstance(text, bytes) else text.encode()
     return WORD[:12].encode() in data or ENCODED[:12].encode() in data
 
 
 def assert_hidden(root: Path, cache: Path, env: Mapping[str, str] | None = None) -> None:
-    for command, text in said(root, env):
-        assert not shows(text), f"{command}\n{text}"
+    for command, text in command_outputs(root, env):
+        assert not contains_credential(text), f"{command}\n{text}"
     for directory in (root / "rendered", cache):
-        assert [path for path, data in tree(directory).items() if shows(data)] == []
+        assert [path for path, data in tree(directory).items() if contains_credential(data)] == []
 
 
 HIDDEN = {
     f"{table}: {name}": files
     for table, cases in {
-        "Secret": planted.SECRETS,
-        "broken": planted.BROKEN,
-        "address": planted.ADDRESSES,
-        "query": planted.QUERIES,
-        "literal": planted.FAULTY_LITERALS,
+        "Secret": credential_cases.SECRETS,
+        "broken": credential_cases.BROKEN,
+        "address": credential_cases.ADDRESSES,
+        "query": credential_cases.QUERIES,
+        "literal": credential_cases.FAULTY_LITERALS,
     }.items()
     for name, files in cases.items()
 }
@@ -85,38 +84,38 @@ def test_a_planted_credential_is_neither_shown_nor_written(tmp_path: Path, cache
     assert_hidden(plant(tmp_path, files), cache)
 
 
-@pytest.mark.parametrize("files", planted.ADDRESSES.values(), ids=planted.ADDRESSES)
-def test_no_address_with_a_user_prepares(tmp_path: Path, files: Files) -> None:
+@pytest.mark.parametrize("files", credential_cases.ADDRESSES.values(), ids=credential_cases.ADDRESSES)
+def test_url_with_user_information_is_rejected(tmp_path: Path, files: Files) -> None:
     assert run("render", "--offline", cwd=plant(tmp_path, files)).status in (1, 2)
 
 
 def test_the_environment_is_neither_shown_nor_written(tmp_path: Path, cache: Path) -> None:
-    root = plant(tmp_path, planted.SECRETS["data in another file"])
+    root = plant(tmp_path, credential_cases.SECRETS["data in another file"])
     assert_hidden(root, cache, ENVIRONMENT)
     assert run("check", "--offline", cwd=root).status == 0
 
 
-@pytest.mark.parametrize("name", planted.LITERALS)
+@pytest.mark.parametrize("name", credential_cases.LITERALS)
 def test_a_literal_is_written_with_a_warning_and_not_shown(tmp_path: Path, name: str) -> None:
-    root = plant(tmp_path, planted.LITERALS[name])
-    done = run("render", "--offline", "--verbose", cwd=root)
-    assert done.status == 0
-    assert "CredentialLiteral" in done.err
-    assert not shows(done.err + done.out)
-    holding = [path for path, data in tree(root / "rendered").items() if shows(data)]
+    root = plant(tmp_path, credential_cases.LITERALS[name])
+    result = run("render", "--offline", "--verbose", cwd=root)
+    assert result.status == 0
+    assert "CredentialLiteral" in result.err
+    assert not contains_credential(result.err + result.out)
+    holding = [path for path, data in tree(root / "rendered").items() if contains_credential(data)]
     assert len(holding) == 1
     assert "/actortemplates/" in holding[0]
     strict = run("check", "--offline", "--strict", "-o", "json", cwd=root)
     assert strict.status == 1
-    assert "CredentialLiteral" in {fault["reason"] for fault in strict.errors}
-    for command, text in said(root):
-        assert not shows(text), f"{command}\n{text}"
+    assert "CredentialLiteral" in {diagnostic["reason"] for diagnostic in strict.errors}
+    for command, text in command_outputs(root):
+        assert not contains_credential(text), f"{command}\n{text}"
 
 
-def test_an_object_store_that_fails_shows_nothing_of_the_environment(tmp_path: Path) -> None:
-    root = plant(tmp_path, planted.UNREACHABLE)
+def test_s3_failure_does_not_reveal_the_environment(tmp_path: Path) -> None:
+    root = plant(tmp_path, credential_cases.UNREACHABLE)
     for command in COMMANDS[:3]:
-        done = run(*command, cwd=root, env=ENVIRONMENT)
-        assert done.status == 1
-        assert not shows(done.out + done.err), done.err
-    assert {fault["reason"] for fault in done.errors} >= {"ArtifactFetchFailed"}, done.out
+        result = run(*command, cwd=root, env=ENVIRONMENT)
+        assert result.status == 1
+        assert not contains_credential(result.out + result.err), result.err
+    assert {diagnostic["reason"] for diagnostic in result.errors} >= {"ArtifactFetchFailed"}, result.out

@@ -1,0 +1,221 @@
+"""The benchmarks and their budgets. See docs/design/performance.md."""
+
+from __future__ import annotations
+
+import itertools
+import tempfile
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from bench import committed_revisions, git_plugins, instance_store, service_suite, yaml_positions
+from bench.measure import PROGRAM, PYTHON, SERVICE_PROGRAM, Result, alternate, ratio_result, run
+from bench.workspace import kustomize_gateways, make_platform_repository, make_repository
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from bench.measure import Size
+    from bench.workspace import Repository
+
+
+def version(_: Path, size: Size) -> Iterator[Result]:
+    """Measure the startup time of both programs."""
+    for name, command in {"kagent-render": [PROGRAM], "kagent-apply": SERVICE_PROGRAM}.items():
+        ratio = alternate(
+            partial(_seconds, *command, "--version"),
+            partial(_seconds, PYTHON, "-c", "import click"),
+            3 * size.rounds,
+        )
+        yield ratio_result(f"{name} --version", ratio, 1.5, 'python -c "import click"')
+
+
+def _seconds(*command: str) -> float:
+    return run(*command).seconds
+
+
+def check(directory: Path, size: Size) -> Iterator[Result]:
+    """Measure `check` with a warm cache, with no change and with one edited file."""
+    repository = make_repository(directory, size.templates)
+    repository.kagent("render")
+    repository.commit()
+    edits = _rotate_edits(repository)
+
+    def check_edited() -> float:
+        next(edits)
+        return repository.kagent("check", status=1).seconds
+
+    for label, subject in {
+        "nothing changed": lambda: repository.kagent("check").seconds,
+        "one file changed": check_edited,
+    }.items():
+        ratio = alternate(subject, lambda: repository.kustomize().seconds, size.rounds)
+        yield ratio_result(f"check {size.templates:,}, warm, {label}", ratio, 0.4, "kubectl kustomize")
+
+
+def _rotate_edits(repository: Repository) -> Iterator[None]:
+    """Edit a different file on each iteration and revert the previous edit."""
+    for path in itertools.cycle(repository.sources):
+        before = path.read_text()
+        path.write_text(before.replace("Answer with", "Answer at once with"))
+        yield
+        path.write_text(before)
+
+
+def diff(directory: Path, size: Size) -> Iterator[Result]:
+    """Compare `diff` with `check` after one file was edited."""
+    repository = make_repository(directory, size.templates)
+    repository.kagent("render")
+    repository.commit()
+    edits = _rotate_edits(repository)
+
+    def compare() -> float:
+        next(edits)
+        return repository.diff().seconds
+
+    def check_edited() -> float:
+        next(edits)
+        return repository.kagent("check", status=1).seconds
+
+    ratio = alternate(compare, check_edited, size.rounds)
+    yield ratio_result(f"diff {size.templates:,}, warm, one file changed", ratio, 2.5, "check")
+
+
+def render(directory: Path, size: Size) -> Iterator[Result]:
+    """Measure `render` with no cache and no existing output."""
+    repository = make_repository(directory, size.templates)
+    rendered = make_repository(directory, size.templates, "rendered")
+    rendered.kagent("render")
+
+    def render_cold() -> float:
+        repository.clear()
+        return repository.kagent("render").seconds
+
+    ratio = alternate(render_cold, lambda: rendered.kustomize().seconds, size.rounds)
+    yield ratio_result(f"render {size.templates:,}, cold", ratio, 1.0, "kubectl kustomize")
+
+
+def plugins(directory: Path, size: Size) -> Iterator[Result]:
+    """Measure PlatformAgents with ten plugins each."""
+    agents = max(size.templates // 5, 1)
+    repository = make_platform_repository(directory, agents, "cold")
+    rendered = make_platform_repository(directory, agents, "rendered")
+    rendered.kagent("render")
+    kustomize = kustomize_gateways(rendered)
+
+    def render_cold() -> float:
+        repository.clear()
+        return repository.kagent("render").seconds
+
+    for label, subject, budget in (
+        (f"render {agents:,} platform agents, cold", render_cold, 1.0),
+        (f"check {agents:,} platform agents, warm", lambda: rendered.kagent("check").seconds, 1.2),
+    ):
+        yield ratio_result(label, alternate(subject, kustomize, size.rounds), budget, "kubectl kustomize")
+
+
+def growth(directory: Path, size: Size) -> Iterator[Result]:
+    """Measure how the time and memory of `render` and `check` grow with the repository."""
+    few = make_repository(directory, size.templates)
+    many = make_repository(directory, size.templates * size.factor)
+    for command in ("render", "check"):
+        small, large = few.kagent(command), many.kagent(command)
+        label = f"{command} {many.templates:,}"
+        time = large.seconds / small.seconds / size.factor
+        unit = f"{small.seconds:.2f} s for {few.templates:,}, per template"
+        yield Result(f"{label}, time", time, 1.2, unit)
+        memory = large.bytes / small.bytes / size.factor
+        yield Result(f"{label}, memory", memory, 1.0, f"{small.bytes / 2**20:.0f} MiB for {few.templates:,}")
+        yield Result(f"{label}, memory", large.bytes / 2**30, 1.0, "1 GiB")
+
+
+def yaml(_: Path, size: Size) -> Iterator[Result]:
+    """Compare the YAML reader with PyYAML, with and without a position lookup."""
+    documents = yaml_positions.documents(size.templates)
+    seconds = yaml_positions.seconds
+    baseline = partial(seconds, yaml_positions.load, documents)
+    for label, read in {"": yaml_positions.read, ", with lookups": yaml_positions.locate}.items():
+        ratio = alternate(partial(seconds, read, documents), baseline, size.rounds)
+        name = f"YAML with positions, {size.templates:,} documents{label}"
+        yield ratio_result(name, ratio, yaml_positions.BUDGET, "CSafeLoader")
+
+
+def git(directory: Path, size: Size) -> Iterator[Result]:
+    """Measure fetching plugins from separate Git repositories, alone and as part of `render`."""
+    baseline = "git fetch --depth 1"
+    with git_plugins.serve_plugins(directory, size.plugins) as plugins:
+        for label, subject, budget in (
+            (
+                f"{size.plugins} Git plugins by commit, {git_plugins.JOBS} at a time",
+                plugins.fetch,
+                git_plugins.BUDGET,
+            ),
+            (f"render with {size.plugins} Git plugins, cold", plugins.render, git_plugins.RENDER_BUDGET),
+        ):
+            ratio = alternate(subject, plugins.fetch_with_git, size.rounds)
+            yield ratio_result(label, ratio, budget, baseline)
+
+
+def revisions(directory: Path, size: Size) -> Iterator[Result]:
+    """Measure the first load of the revision index and an incremental update."""
+    repository = make_repository(directory, size.templates)
+    repository.kagent("render")
+    repository.commit()
+    for label, subject, budget in (
+        ("first", committed_revisions.first_load(repository, directory), committed_revisions.FIRST_BUDGET),
+        (
+            "one changed",
+            committed_revisions.poll_after_one_change(repository, directory),
+            committed_revisions.POLL_BUDGET,
+        ),
+    ):
+        ratio = alternate(subject, lambda: repository.kustomize().seconds, size.rounds)
+        yield ratio_result(
+            f"index of {size.templates:,} revisions, {label}", ratio, budget, "kubectl kustomize"
+        )
+
+
+def store(_: Path, size: Size) -> Iterator[Result]:
+    """Measure the instance store. It runs on disk, because group commit saves disk flushes."""
+    with tempfile.TemporaryDirectory() as directory:
+        yield from _store(Path(directory), size)
+
+
+def _store(directory: Path, size: Size) -> Iterator[Result]:
+    callers = instance_store.CALLERS
+    ratio = alternate(
+        instance_store.batched_timer(directory, size.templates),
+        instance_store.unbatched_timer(directory, size.templates),
+        size.rounds,
+    )
+    label = f"{size.templates:,} instances created by {callers} callers"
+    yield ratio_result(label, ratio, instance_store.GROUP_BUDGET, "a commit for each change")
+    many = 10 * size.factor * size.templates
+    ratio = alternate(
+        instance_store.page_timer(directory, many),
+        instance_store.page_timer(directory, size.templates),
+        3 * size.rounds,
+    )
+    label = f"a page by two labels among {many:,} instances"
+    yield ratio_result(label, ratio, instance_store.PAGE_BUDGET, f"among {size.templates:,}")
+    memory, files = instance_store.measure_growth(directory, 20 * size.templates)
+    label = f"memory after {20 * size.templates:,} instance lifecycles"
+    yield Result(label, memory, instance_store.FLAT_BUDGET, f"after warm-up; {files} more open files")
+
+
+BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
+    "version": version,
+    "check": check,
+    "diff": diff,
+    "render": render,
+    "plugins": plugins,
+    "growth": growth,
+    "yaml": yaml,
+    "git": git,
+    "revisions": revisions,
+    "store": store,
+    "create": service_suite.create,
+    "leaks": service_suite.leaks,
+    "pages": service_suite.pages,
+}
+"""The benchmarks, keyed by their name on the command line."""
