@@ -1,1 +1,4 @@
-"""Immutable artifacts: fetching, safe archive reading, the vendored store, Agent Plugins and Skills."""
+"""Fetch, verify, cache and vendor the artifacts that contain skills and plugins.
+
+Start at `fetch.resolve_sources`, which returns a `Package` of in-memory files for each source.
+"""

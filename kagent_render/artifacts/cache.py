@@ -1,25 +1,15 @@
-"""The cache of what was fetched.
+"""The per-user disk cache of downloaded artifacts.
 
-The cache: what was fetched once, on the user's disk, shared by all roots, threads and processes.
+The cache has two directories:
 
-`sources/<key>` says which content belongs to a source, `contents/<sha256>` holds it. Nothing is believed: all
-is hashed and compared again on every read; what is not as it was kept is a failure, never a reason to fetch.
-Files are whole or not there, and none is ever replaced.
+- `sources/<key>` maps a source to its content. Each file has a checksum line followed by a line of JSON.
+- `contents/<sha256>` has a JSON header line that lists the files, followed by their concatenated bytes.
 
-The cache's entry of one source: which content was fetched for it.
+Every read verifies the hashes and applies the same path rules as for archives. Corruption is reported as
+an error, because downloading the artifact again could hide tampering.
 
-Two lines: the sha256 of the second, and JSON. Its name is a digest of all that decides on the content.
-
-The cache's file of one content: a line of JSON that lists what follows, then the bytes of all files.
-
-The file's name is the sha256 of all its bytes. What it lists obeys the rules of archives: whoever can write a
-file can give it the right name.
-
-A folder of the cache on disk: files named by digests, reached through the folder's handle.
-
-What lies in the cache, and what of it may go.
-
-Safe beside processes that read and write: a file that goes away under them counts as not held.
+No locking is needed. Files are written atomically, content before entry, and are never replaced. A file
+that is pruned during a read counts as a cache miss.
 """
 
 from __future__ import annotations
@@ -42,6 +32,7 @@ from kagent_render.artifacts.errors import ArchiveError, ArtifactError, Violatio
 from kagent_render.artifacts.package import Package, PackageFile, tree_digest
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.text import printable
+from kagent_render.errors import RenderError
 from kagent_render.net import MIB, SizeLimits
 
 if TYPE_CHECKING:
@@ -55,48 +46,48 @@ SOURCES: Final = "sources"
 CONTENTS: Final = "contents"
 
 MAX_ENTRY_BYTES: Final = 64 << 10
-"""The largest entry of a source; a longer one is not kept."""
+"""Maximum size of a file in `sources/`. Larger entries are not cached."""
 
 FORMAT_VERSION: Final = 1
-"""Part of every name. Raise it whenever fetchers begin to give other content for a source than before."""
+"""Part of every cache key. Increment it if a fetcher starts returning different files for a source."""
 
 _SHA256: Final = re.compile(r"[0-9a-f]{64}")
 _TREE_DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}")
 
 MAX_HEADER_BYTES: Final = 4 * MIB
-"""The longest list of files, links and what is outside; content with a longer one is not kept."""
+"""Maximum size of a content header. Packages with a larger one are not cached."""
 
 _DIRECTORY_FLAGS: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 _CREATE_FLAGS: Final = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
 _READ_FLAGS: Final = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
-_NOT_A_FILE_ERRNOS: Final = (errno.ELOOP, errno.EMLINK, errno.ENXIO)  # a link, told in two ways; a socket
+_NOT_A_FILE_ERRNOS: Final = (errno.ELOOP, errno.EMLINK, errno.ENXIO)  # link, link on BSD, socket
 _PARTIAL_PREFIX: Final = ".partial-"
 _CACHE_FILENAME: Final = re.compile(r"[0-9a-f]{64}|\.partial-[0-9a-f]{16}")
 
 ORPHAN_GRACE_SECONDS: Final = 3600
-"""How long a file that no entry names may still be one that a slow process is about to name."""
+"""How long to keep an unreferenced file, in case another process is still writing its entry."""
 
 
 class NoCache:
-    """A cache that holds nothing."""
+    """An `ArtifactCache` that stores nothing."""
 
     def get(self, source: ArtifactSource, settings: Mapping[str, str]) -> Package | None:  # noqa: ARG002
-        """Nothing."""
+        """Report a cache miss."""
         return None
 
     def put(self, source: ArtifactSource, settings: Mapping[str, str], package: Package) -> None:
-        """Forget the package at once."""
+        """Discard the package."""
 
 
 class DiskCache:
-    """A cache in a folder; one that cannot be read or written, or is not the user's alone, holds nothing."""
+    """An `ArtifactCache` on disk. It is disabled if the directory is inaccessible or writable by others."""
 
     def __init__(self, directory: Path, limits: SizeLimits | None = None) -> None:
         self._directory = directory
         self._limits = limits or SizeLimits()
 
     def get(self, source: ArtifactSource, settings: Mapping[str, str]) -> Package | None:
-        """The package that was kept; raises ArtifactFailure where a file is not what was kept."""
+        """Return the cached package, or None. Raises ArtifactError if a cache file is corrupt."""
         key = CacheKey(source, settings)
         with suppress(OSError), open_cache_directory(self._directory, SOURCES) as sources:
             entry = _read_entry(sources, key)
@@ -108,7 +99,7 @@ class DiskCache:
         return None
 
     def put(self, source: ArtifactSource, settings: Mapping[str, str], package: Package) -> None:
-        """Keep a package that is not there yet: its content first, then the entry that names it."""
+        """Cache a package, ignoring write errors."""
         key = CacheKey(source, settings)
         try:
             content = encode_content(key, package, self._limits)
@@ -141,8 +132,7 @@ class DiskCache:
             open_cache_directory(self._directory, SOURCES, create=True) as sources,
             open_cache_directory(self._directory, CONTENTS, create=True) as contents,
         ):
-            # An entry that says something else stays, and its content, which is gone, is not this one.
-            # A content that was damaged is never named again.
+            # Never replace a conflicting entry, and never point an entry at corrupt content.
             if sources.read(key, MAX_ENTRY_BYTES) not in (None, entry):
                 return
             contents.add(digest, content)
@@ -162,21 +152,21 @@ def _read_entry(sources: CacheDirectory, key: CacheKey) -> SourceEntry | None:
 
 @contextmanager
 def _report_corruption(source: ArtifactSource, path: Path) -> Iterator[None]:
-    """Turn what is wrong with the file at `place` into a failure of `source`."""
+    """Convert CorruptCacheError to an ArtifactError that names the source and the cache file."""
     try:
         yield
     except CorruptCacheError as error:
         shown = printable(str(path)).replace("`", "'")
         raise ArtifactError(
             Reason.ARTIFACT_DIGEST_MISMATCH,
-            f"what is cached of {format_source(source)} in `{shown}` is not what was kept: {error}",
-            hint="either the disk damaged the file, or somebody tampered with it: find out which, then run "
-            "`kagent-render cache prune --all`, or delete the file",
+            f"the cached copy of {format_source(source)} in `{shown}` is corrupt: {error}",
+            hint="check whether the disk failed or the file was tampered with, then delete the file or run "
+            "`kagent-render cache prune --all`",
         ) from None
 
 
-class CorruptCacheError(Exception):
-    """A file of the cache that is not what it says; both texts stand in a sentence."""
+class CorruptCacheError(RenderError):
+    """A cache file failed verification."""
 
     def __init__(self, expected: str, got: str) -> None:
         super().__init__(f"expected {expected}, got {got}")
@@ -184,20 +174,20 @@ class CorruptCacheError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class CacheKey:
-    """What content was fetched for: a source, and the settings that decided on the content with it."""
+    """A source and the fetcher settings that affect its content, such as the image platform."""
 
     source: ArtifactSource
     settings: Mapping[str, str]
 
     @property
     def filename(self) -> str:
-        """The name of the source's entry: equal for what gives the same content, and for nothing else."""
+        """The name of this key's file in `sources/`."""
         return hashlib.sha256(encode_json({"format": FORMAT_VERSION, **_encode_key(self)})).hexdigest()
 
 
 @dataclass(frozen=True, slots=True)
 class SourceEntry:
-    """Which content belongs to a subject: the sha256 of its file, in hex, and the tree digest in it."""
+    """A file in `sources/`. `content` is the name of the matching file in `contents/`."""
 
     key: CacheKey
     content: str
@@ -205,7 +195,7 @@ class SourceEntry:
 
 
 def encode_entry(entry: SourceEntry) -> bytes:
-    """The one spelling of an entry."""
+    """Encode an entry in canonical form."""
     document = {
         **_encode_key(entry.key),
         "content": entry.content,
@@ -216,7 +206,7 @@ def encode_entry(entry: SourceEntry) -> bytes:
 
 
 def decode_entry(data: bytes) -> SourceEntry:
-    """The entry that `data` spells; raises EntryDamagedError."""
+    """Decode an entry. Raises CorruptCacheError unless it is intact and canonical."""
     first_line, _, line = data.partition(b"\n")
     found = hashlib.sha256(line).hexdigest()
     checksum = first_line.decode(errors="replace")
@@ -230,37 +220,35 @@ def decode_entry(data: bytes) -> SourceEntry:
             return entry
     except (KeyError, TypeError, ValueError, RecursionError):
         pass
-    raise CorruptCacheError("the entry of an artifact", "something else")
+    raise CorruptCacheError("a cache entry", "malformed data")
 
 
 def _check_key(found: CacheKey, wanted: CacheKey) -> None:
-    """Raise EntryDamagedError where a file was written for another subject than the one it is read for."""
+    """Raise CorruptCacheError if a file belongs to a different cache key."""
     if found.filename == wanted.filename:
         return
     expected, got = format_source(wanted.source), format_source(found.source)
-    raise CorruptCacheError(expected, got if got != expected else "the same with other settings")
+    raise CorruptCacheError(expected, got if got != expected else "the same source with different settings")
 
 
 def _encode_key(key: CacheKey) -> dict[str, Any]:
-    """The members that name a subject in every file of the cache."""
     return {"source": source_identity(key.source), "settings": dict(key.settings)}
 
 
 def _decode_key(document: Any) -> CacheKey:
-    """The subject that a file names; raises KeyError, TypeError or ValueError."""
     settings = document["settings"]
     if not isinstance(settings, dict) or not all(isinstance(value, str) for value in settings.values()):
-        raise ValueError("settings are texts by name")
+        raise ValueError("settings must map names to strings")
     return CacheKey(parse_identity(document["source"]), settings)
 
 
 def encode_json(value: object) -> bytes:
-    """The one spelling of a JSON value; ASCII, so that every text has one."""
+    """Encode JSON deterministically, with sorted keys and only ASCII characters."""
     return json.dumps(value, sort_keys=True, separators=(",", ":")).encode()
 
 
 def encode_content(key: CacheKey, package: Package, limits: SizeLimits) -> bytes:
-    """The one spelling of a content; raises ValueError for what could not be decoded within `limits`."""
+    """Encode a package. Raises ValueError if `decode_content` would reject the result."""
     header = _encode_header(key, package)
     if len(header) > MAX_HEADER_BYTES:
         raise ValueError("the list of files is too long")
@@ -272,9 +260,10 @@ def encode_content(key: CacheKey, package: Package, limits: SizeLimits) -> bytes
 
 
 def decode_content(data: bytes, digest: str, limits: SizeLimits) -> tuple[CacheKey, Package]:
-    """The content whose bytes have the sha256 `digest`, and what it was fetched for.
+    """Decode a content file into its cache key and package.
 
-    Raises EntryDamagedError.
+    Raises:
+        CorruptCacheError: The data does not match `digest`, is malformed or breaks an archive rule.
     """
     found = hashlib.sha256(data).hexdigest()
     if found != digest:
@@ -292,14 +281,14 @@ def decode_content(data: bytes, digest: str, limits: SizeLimits) -> tuple[CacheK
         if _encode_header(key, package) == data[:end]:
             return key, package
     except ArchiveError as error:
-        raise CorruptCacheError("what an archive may hold", error.violation.text) from None
+        raise CorruptCacheError("safe content", f"content that {error.violation.text}") from None
     except (AttributeError, KeyError, TypeError, ValueError, RecursionError):
         pass
-    raise CorruptCacheError("the content of an artifact", "something else")
+    raise CorruptCacheError("cached artifact content", "malformed data")
 
 
 def max_content_bytes(limits: SizeLimits) -> int:
-    """The size of the largest file of a content within `limits`."""
+    """Return the maximum size of a content file, including its header."""
     return MAX_HEADER_BYTES + limits.content
 
 
@@ -314,7 +303,7 @@ def _encode_header(key: CacheKey, package: Package) -> bytes:
 
 
 def _split_files(listed: Any, content: memoryview) -> Iterator[tuple[str, PackageFile]]:
-    """Every listed file with its part of `content`; raises ValueError unless the parts are all of it."""
+    """Split `content` into the files that the header lists."""
     sizes = [size for _, _, size in listed]
     if min(sizes, default=0) < 0 or sum(sizes) != len(content):
         raise ValueError("the sizes do not add up")
@@ -325,7 +314,7 @@ def _split_files(listed: Any, content: memoryview) -> Iterator[tuple[str, Packag
 
 
 def _check_package(package: Package, limits: SizeLimits) -> None:
-    """Raise ArchiveRefused or ValueError for what no archive within `limits` can give."""
+    """Apply the path and size rules for archives, raising ArchiveError or ValueError."""
     tree, meter = FileTree(limits), SizeMeter(limits, limits.archive)
     for path, file in package.files.items():
         meter.count_content(len(file.data))
@@ -338,13 +327,13 @@ def _check_package(package: Package, limits: SizeLimits) -> None:
 
 def _require_canonical_path(path: str) -> str:
     if parse_entry_path(path.encode()) != path:
-        raise ValueError("a path is not in its one spelling")
+        raise ValueError("a path is not in canonical form")
     return path
 
 
 @dataclass(frozen=True, slots=True)
 class CacheFile:
-    """A file of the cache's own naming: its size in bytes, and when it was last written or touched."""
+    """A cache file's name, size in bytes and modification time."""
 
     name: str
     size: int
@@ -352,19 +341,23 @@ class CacheFile:
 
     @property
     def is_partial(self) -> bool:
-        """Whether somebody writes it at this moment, or died when he did."""
+        """Whether this is a temporary file from a running or interrupted write."""
         return self.name.startswith(_PARTIAL_PREFIX)
 
 
 class CacheDirectory:
-    """The files of one open folder; whatever the system refuses is an OSError."""
+    """An open cache directory, accessed through its file descriptor. I/O failures raise OSError."""
 
     def __init__(self, path: Path, handle: int) -> None:
         self.path = path
         self._handle = handle
 
     def read(self, name: str, limit: int) -> bytes | None:
-        """A file's bytes, None where it is not there; raises EntryDamagedError for what cannot be one."""
+        """Return a file's content, or None if it is missing.
+
+        Raises:
+            CorruptCacheError: The file is not a regular file or is larger than `limit` bytes.
+        """
         try:
             file = os.open(name, _READ_FLAGS, dir_fd=self._handle)
         except FileNotFoundError:
@@ -379,7 +372,7 @@ class CacheDirectory:
             os.close(file)
 
     def has(self, name: str) -> bool:
-        """Whether anything has that name."""
+        """Return whether `name` exists, without following links."""
         try:
             os.stat(name, dir_fd=self._handle, follow_symlinks=False)
         except FileNotFoundError:
@@ -387,7 +380,7 @@ class CacheDirectory:
         return True
 
     def add(self, name: str, data: bytes) -> None:
-        """Write a whole file, or none; what has its name already stays as it is."""
+        """Write a file atomically. If it already exists, only update its modification time."""
         if self.has(name):
             self.touch(name)
             return
@@ -402,23 +395,22 @@ class CacheDirectory:
             raise
 
     def touch(self, name: str) -> None:
-        """Make now the time of a file, if that can be done."""
+        """Mark a file as recently used, ignoring errors."""
         with suppress(OSError):
             os.utime(name, dir_fd=self._handle, follow_symlinks=False)
 
     def list_files(self) -> list[CacheFile]:
-        """Every file whose name is one of the cache's, by name; links are not followed."""
+        """List the cache files in name order, skipping unrelated files."""
         with os.scandir(self._handle) as scan:
             names = sorted(entry.name for entry in scan if _CACHE_FILENAME.fullmatch(entry.name))
         return [file for name in names if (file := self._stat_file(name)) is not None]
 
     def remove(self, name: str) -> None:
-        """Remove a file that may be gone already."""
+        """Remove a file if it exists."""
         with suppress(FileNotFoundError):
             os.unlink(name, dir_fd=self._handle)
 
     def _stat_file(self, name: str) -> CacheFile | None:
-        """A file as it is now; None where it is a folder, or gone."""
         try:
             status = os.stat(name, dir_fd=self._handle, follow_symlinks=False)
         except FileNotFoundError:
@@ -428,9 +420,10 @@ class CacheDirectory:
 
 @contextmanager
 def open_cache_directory(directory: Path, name: str, *, create: bool = False) -> Iterator[CacheDirectory]:
-    """The files of the folder `name` in `folder`; both are made if wanted. Raises OSError.
+    """Open the subdirectory `name` of the cache at `directory`, optionally creating both.
 
-    PermissionError where one of the two is not this user's alone.
+    Raises:
+        OSError: Either directory is inaccessible, owned by another user or writable by others.
     """
     with (
         _open_private_directory(directory, None, create) as parent,
@@ -448,7 +441,7 @@ def _open_private_directory(path: Path | str, parent: int | None, create: bool) 
     try:
         status = os.fstat(handle)
         if status.st_uid != os.geteuid() or status.st_mode & (stat.S_IWGRP | stat.S_IWOTH):
-            raise PermissionError(errno.EPERM, "others may write to it", str(path))
+            raise PermissionError(errno.EPERM, "writable by other users", str(path))
         yield handle
     finally:
         os.close(handle)
@@ -457,7 +450,7 @@ def _open_private_directory(path: Path | str, parent: int | None, create: bool) 
 def _read_file(file: int, limit: int) -> bytes:
     status = os.fstat(file)
     if not stat.S_ISREG(status.st_mode):
-        raise CorruptCacheError("a regular file", "a folder, a pipe or a device")
+        raise CorruptCacheError("a regular file", "a directory, a pipe or a device")
     if status.st_size > limit:
         raise CorruptCacheError(f"at most {limit:,} bytes", f"{status.st_size:,}")
     with os.fdopen(file, "rb", closefd=False) as opened:
@@ -465,7 +458,7 @@ def _read_file(file: int, limit: int) -> bytes:
 
 
 def _write_file(file: int, data: bytes) -> None:
-    """Write and close a new file; its bytes are on the disk before anything names them."""
+    """Write `data`, flush it to disk and close the file descriptor."""
     try:
         os.fchmod(file, 0o600)
         rest = memoryview(data)
@@ -478,7 +471,7 @@ def _write_file(file: int, data: bytes) -> None:
 
 @dataclass(frozen=True, slots=True)
 class CacheStats:
-    """What the cache holds; times of use are seconds since 1970, None where nothing is held."""
+    """Cache usage. `size` is in bytes. Times are Unix timestamps, or None if the cache is empty."""
 
     artifacts: int
     size: int
@@ -488,7 +481,12 @@ class CacheStats:
 
 @dataclass(frozen=True, slots=True)
 class PruneCutoff:
-    """What goes: entries last used before `unused`, and what no entry names, written before `leftover`."""
+    """Unix timestamps that determine which files to prune.
+
+    Attributes:
+        unused: Remove artifacts that were last used before this time.
+        orphaned: Remove temporary and unreferenced files that were written before this time.
+    """
 
     unused: float
     orphaned: float
@@ -499,9 +497,9 @@ PRUNE_ALL: Final = PruneCutoff(math.inf, math.inf)
 
 @dataclass(frozen=True, slots=True)
 class PrunedFile:
-    """A file that goes; `entry` is what it says where it is an entry that can be read.
+    """A file selected for pruning.
 
-    A leftover is a file that belongs to no artifact.
+    `entry` is set for a readable file in `sources/`. An orphan is a file that belongs to no cached artifact.
     """
 
     directory: str
@@ -511,12 +509,12 @@ class PrunedFile:
 
     @property
     def is_entry(self) -> bool:
-        """Whether an artifact is no longer held without this file."""
+        """Whether removing this file evicts an artifact."""
         return self.directory == SOURCES and not self.is_orphan
 
 
 def read_cache_stats(directory: Path) -> CacheStats:
-    """Count what is held in a folder; raises OSError."""
+    """Measure the cache at `directory`. Raises OSError if it cannot be read."""
     sources = _list_files(directory, SOURCES)
     used = [file.mtime for file in sources if not file.is_partial]
     size = sum(file.size for file in [*sources, *_list_files(directory, CONTENTS)])
@@ -524,8 +522,8 @@ def read_cache_stats(directory: Path) -> CacheStats:
 
 
 def prune_cache(directory: Path, cutoff: PruneCutoff, *, dry_run: bool = False) -> Sequence[PrunedFile]:
-    """Remove what is old enough, and say what; with `dry_run` only say it. Raises OSError."""
-    # Listed in this order, a content that is placed at this moment is seen before its entry is missed.
+    """Remove and return the expired files. With `dry_run`, only return them. Raises OSError on failure."""
+    # List entries before contents. Otherwise an entry added in between would appear to have no content.
     entries = _list_entries(directory)
     removals = list(_select_removals(entries, _list_files(directory, CONTENTS), cutoff))
     if not dry_run:
@@ -542,7 +540,7 @@ def _list_files(directory: Path, name: str) -> Sequence[CacheFile]:
 
 
 def _list_entries(directory: Path) -> Sequence[tuple[CacheFile, SourceEntry | None]]:
-    """Every file of the sources with what it says where it is an entry that can be read."""
+    """List the files in `sources/`, each with its decoded entry, or None if it is corrupt."""
     with suppress(FileNotFoundError), open_cache_directory(directory, SOURCES) as sources:
         return [(file, _try_read_entry(sources, file.name)) for file in sources.list_files()]
     return ()
@@ -561,7 +559,7 @@ def _select_removals(
     contents: Sequence[CacheFile],
     cutoff: PruneCutoff,
 ) -> Iterator[PrunedFile]:
-    """Entries come first: a reader that finds one finds its content, too, or does without both."""
+    """Yield the files to remove, with entries before the content that they refer to."""
     present = {file.name for file in contents}
     referenced: set[str] = set()
     freed: set[str] = set()

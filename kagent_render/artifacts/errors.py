@@ -1,7 +1,4 @@
-"""Why an artifact cannot be had: the one exception of this room.
-
-Everything an archive is refused for: the catalogue is the specification of what is accepted.
-"""
+"""Errors for artifacts that cannot be fetched or are unsafe to use."""
 
 from __future__ import annotations
 
@@ -9,27 +6,30 @@ from enum import Enum
 from typing import Final
 
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.errors import RenderError
 from kagent_render.net import sanitize_text
 
 _TOO_LARGE: Final = Reason.ARTIFACT_TOO_LARGE
 
 
-class ArtifactError(Exception):  # noqa: N818  (named for what happened to the artifact)
-    """An artifact that cannot be used: a stable reason, one sentence, and an action."""
+class ArtifactError(RenderError):
+    """An artifact cannot be used. `reason` is the reason code for the resulting diagnostic."""
 
     def __init__(self, reason: Reason, message: str, hint: str | None = None) -> None:
-        super().__init__(message)
+        super().__init__(message, hint)
         self.reason = reason
-        self.message = message
-        self.hint = hint
 
 
 class PlatformMissingError(ArtifactError):
-    """An image that there is, for other platforms than the one that is asked for."""
+    """An image exists, but not for the requested platform."""
 
 
 class Violation(Enum):
-    """One shape that is never accepted; the text completes `entry NAME ...` or `the archive ...`."""
+    """A reason to reject an archive.
+
+    In messages, the text follows the name of the entry or archive. For plugin images it is also recorded in
+    the PlatformAgent's lock, so rewording it changes rendered output.
+    """
 
     text: str
     reason: Reason
@@ -51,7 +51,7 @@ class Violation(Enum):
     DUPLICATE = "is in the archive twice"
     NAME_COLLISION = "differs from another entry in case or Unicode normalization only"
     FILE_AND_DIRECTORY = "is a file and a directory at once"
-    # Kinds
+    # Entry types
     DEVICE = "is a device, a pipe or a socket"
     SPARSE = "is a sparse file"
     UNSUPPORTED_KIND = "is of a kind that is not a file, a directory or a link"
@@ -68,8 +68,8 @@ class Violation(Enum):
     TOO_MANY_FRAMES = "is compressed in more than 20,000 parts", _TOO_LARGE
     WINDOW = "asks for more than 128 MiB of memory to be decompressed", _TOO_LARGE
     RATIO = "expands to more than 200 times its size", _TOO_LARGE
-    # Form
-    UNKNOWN_FORMAT = "is not named .zip, .tar, .tar.gz, .tgz, .tar.zst or .tzst"
+    # Format
+    UNKNOWN_FORMAT = "does not have the extension .zip, .tar, .tar.gz, .tgz, .tar.zst or .tzst"
     FORMAT_MISMATCH = "is not of the format that its name or media type says"
     TRUNCATED = "is truncated"
     TRAILING_DATA = "has data after its end"
@@ -83,19 +83,16 @@ class Violation(Enum):
     BELOW_FILE = "lies below what a lower layer has as a file or a link"
     # Zip only
     ENCRYPTED = "is encrypted"
-    COMPRESSION = "uses a compression that is neither stored nor deflated"
+    COMPRESSION = "uses an unsupported compression method"
     ZIP_FEATURE = "uses a zip feature that is not supported"
-    SPANNED = "is one part of an archive in several files"
+    SPANNED = "is split into multiple volumes"
     HEADERS_DISAGREE = "has a local header or data descriptor that differs from the central directory"
     LAYOUT = "has gaps, overlaps or hidden data between its entries"
-    ZIP64 = "has ZIP64 fields that are malformed or contradict the plain ones"
+    ZIP64 = "has ZIP64 fields that are malformed or contradict the 32-bit fields"
 
 
 class ArchiveError(ArtifactError):
-    """The archive has a shape of the catalogue; `entry` is None where it is at fault as a whole.
-
-    `whole` is what a message calls the archive.
-    """
+    """An archive was rejected. `entry` is the offending path, or None if no single entry is responsible."""
 
     def __init__(
         self, violation: Violation, entry: str | None = None, archive_name: str = "the archive"
@@ -106,7 +103,7 @@ class ArchiveError(ArtifactError):
         self.entry = entry
 
     def with_source(self, source: str) -> ArtifactError:
-        """The same refusal as a failure of `source`, which names where the archive came from."""
+        """Return an equivalent error whose message starts with `source`."""
         return ArtifactError(self.reason, f"{source}: {self.message}", self.hint)
 
 
@@ -114,7 +111,7 @@ def _hint_for(violation: Violation) -> str:
     if violation is Violation.WINDOW:
         return "compress it with a window of at most 128 MiB, as `zstd --long=27` does"
     if violation.reason is Reason.ARTIFACT_TOO_LARGE:
-        return "publish a smaller archive that holds only the plugin or skill"
+        return "publish a smaller archive that contains only the plugin or skill"
     if violation in {Violation.UNKNOWN_FORMAT, Violation.FORMAT_MISMATCH}:
-        return "publish the content as .zip, .tar, .tar.gz or .tar.zst under a name that says which"
-    return "publish the archive again from a clean directory with regular files and links that stay inside"
+        return "publish the content as .zip, .tar, .tar.gz or .tar.zst with the matching file extension"
+    return "rebuild the archive with only regular files, directories and links that stay inside it"

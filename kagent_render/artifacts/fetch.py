@@ -1,10 +1,6 @@
-"""The port that every transport of artifacts stands behind.
+"""Resolve artifact sources from the vendored store, the cache or the network.
 
-Getting every artifact of a run: what is at hand first, then the network, each origin once.
-
-What fetching has done so far, for a person who waits.
-
-Work on several threads: results come in the order of the work, and an interrupt leaves threads behind.
+An *origin* is one OCI digest, Git commit or S3 object version. A *source* is an origin plus a path inside it.
 """
 
 from __future__ import annotations
@@ -24,85 +20,74 @@ from kagent_render.diagnostics.wording import format_size
 from kagent_render.net import FetchContext, sanitize_text
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
-    from kagent_render.api.hub import ArtifactSource, Origin
-    from kagent_render.artifacts.package import Package
-
-
-if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from kagent_render.api.hub import ArtifactSource, Origin
     from kagent_render.artifacts.package import Package
 
     Outcome = Package | ArtifactError
-
-
-_PATH_SPECIFIC_REASONS: Final = frozenset({Reason.ARTIFACT_UNSAFE, Reason.ARTIFACT_TOO_LARGE})
-
-_SHOW_SOURCE_THRESHOLD: Final = 3
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    Done = tuple[int, "T | None", BaseException | None]
+    _TaskResult = tuple[int, "T | None", BaseException | None]
 
 T = TypeVar("T")
+
+_PATH_SPECIFIC_REASONS: Final = frozenset({Reason.ARTIFACT_UNSAFE, Reason.ARTIFACT_TOO_LARGE})
+_SHOW_SOURCE_THRESHOLD: Final = 3
 _POLL_SECONDS: Final = 0.2
 
 
 class Fetcher(Protocol):
-    """Gets the content of one origin over the network.
-
-    `reads_paths` tells that only what lies below the wanted paths is read, and may be unsafe or too large.
-    """
+    """Downloads one type of origin. Implementations must be thread-safe."""
 
     @property
     def reads_paths(self) -> bool:
-        """Whether the fault of one path is none of another."""
+        """Whether only the requested paths are read, so that one can fail while another succeeds."""
         ...
 
     def fetch(self, origin: Origin, paths: Sequence[str], context: FetchContext) -> Package:
-        """The package that `origin` pins, or as much of it as `Package.subtree` needs for each of `paths`.
+        """Download a package that contains at least `paths` and the targets of any links under them.
 
-        Raises ArtifactFailure. May be called from several threads.
+        Raises:
+            ArtifactError: The download failed or the content is unsafe.
         """
         ...
 
     def settings(self, origin: Origin) -> Mapping[str, str]:
-        """What else than `origin` decides on the content: a platform, an endpoint of the configuration."""
+        """Return the settings that affect the downloaded content. They become part of the cache key."""
         ...
 
 
 class ArtifactStore(Protocol):
-    """Holds artifacts at hand, so that they need not be fetched."""
+    """A read-only collection of vendored artifacts."""
 
     def get(self, source: ArtifactSource) -> Package | None:
-        """The package at the source's path; None where it is not held; raises ArtifactFailure."""
+        """Return the vendored package, or None. Raises ArtifactError if it fails verification."""
         ...
 
 
 class ArtifactCache(Protocol):
-    """Keeps what was fetched for later runs; may hold nothing, and gives nothing but what was kept.
-
-    `settings` are those that the fetcher gave for the source's origin. May be called from several threads.
-    """
+    """A thread-safe cache of downloads, keyed by source and `Fetcher.settings`."""
 
     def get(self, source: ArtifactSource, settings: Mapping[str, str]) -> Package | None:
-        """The package at the source's path; None where it is not held; raises ArtifactFailure."""
+        """Return the cached package, or None. Raises ArtifactError if it fails verification."""
         ...
 
     def put(self, source: ArtifactSource, settings: Mapping[str, str], package: Package) -> None:
-        """Hold the package at the source's path from now on, if that can be done; never fails."""
+        """Cache a package if possible. Never raises."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class FetchOptions:
-    """Where artifacts may come from: the vendored `store` first, then the `cache`, then a fetcher.
+    """Where and how to look for artifacts.
 
-    Without `online` nothing is fetched. `jobs` origins are fetched at a time; `told` hears how far it is.
+    Attributes:
+        store: Vendored artifacts, which are tried first.
+        fetchers: The fetcher for each type of origin.
+        cache: Earlier downloads, which are tried second.
+        online: Whether downloads are allowed.
+        jobs: Maximum number of parallel downloads.
+        context: Size limits and timeouts.
+        on_progress: Called with a status message and the completed fraction.
     """
 
     store: ArtifactStore
@@ -117,9 +102,9 @@ class FetchOptions:
 def resolve_sources(
     sources: Iterable[ArtifactSource], options: FetchOptions
 ) -> dict[ArtifactSource, Outcome]:
-    """The package at each source's path, or why it cannot be had; in the order of `sources`.
+    """Return a package or an error for each source, in the order given.
 
-    An origin is fetched once however many paths of it are used, and no failure hides another.
+    Sources with the same origin share one download. A failure does not stop the other downloads.
     """
     wanted = list(dict.fromkeys(sources))
     outcomes = {source: _find_local(source, options) for source in wanted}
@@ -129,7 +114,7 @@ def resolve_sources(
 
 
 def _find_local(source: ArtifactSource, options: FetchOptions) -> Outcome | None:
-    """What is at hand; content that is not what it should be is a failure, never a reason to fetch."""
+    """Look in the store, then the cache. Corrupt content is returned as an error, not as a miss."""
     try:
         vendored = options.store.get(source)
         if vendored is not None:
@@ -137,8 +122,8 @@ def _find_local(source: ArtifactSource, options: FetchOptions) -> Outcome | None
         settings = options.fetchers[type(source.origin)].settings(source.origin)
         cached = options.cache.get(source, settings)
         return dataclasses.replace(cached, location="the artifact cache") if cached is not None else None
-    except ArtifactError as failure:
-        return failure
+    except ArtifactError as error:
+        return error
 
 
 def _download_all(sources: Sequence[ArtifactSource], options: FetchOptions) -> dict[ArtifactSource, Outcome]:
@@ -157,7 +142,7 @@ def _download_all(sources: Sequence[ArtifactSource], options: FetchOptions) -> d
 def _download_origin(
     origin: Origin, sources: Sequence[ArtifactSource], options: FetchOptions, progress: FetchProgress
 ) -> dict[ArtifactSource, Outcome]:
-    """One origin's packages at the paths of `sources`, kept for later runs."""
+    """Download one origin and cache the package for each of its sources."""
     context = dataclasses.replace(options.context, on_received=progress.add_bytes)
     progress.begin(origin)
     try:
@@ -174,12 +159,12 @@ def _download_origin(
 def _fetch_paths(
     fetcher: Fetcher, origin: Origin, sources: Sequence[ArtifactSource], context: FetchContext
 ) -> dict[ArtifactSource, Outcome]:
-    """The packages at several paths, fetched together; apart where the fault of one would be that of all."""
+    """Fetch all paths together. If one is unsafe or too large, retry them separately to isolate it."""
     try:
         package = fetcher.fetch(origin, [source.path for source in sources], context)
-    except ArtifactError as failure:
-        if len(sources) == 1 or not fetcher.reads_paths or failure.reason not in _PATH_SPECIFIC_REASONS:
-            return dict.fromkeys(sources, failure)
+    except ArtifactError as error:
+        if len(sources) == 1 or not fetcher.reads_paths or error.reason not in _PATH_SPECIFIC_REASONS:
+            return dict.fromkeys(sources, error)
         separate = [_fetch_paths(fetcher, origin, [source], context) for source in sources]
         return {source: outcome for found in separate for source, outcome in found.items()}
     return {source: _select_path(package, source) for source in sources}
@@ -192,7 +177,7 @@ def _select_path(package: Package, source: ArtifactSource) -> Outcome:
     return ArtifactError(
         Reason.ARTIFACT_NOT_FOUND,
         f"{format_origin(source.origin)} has no directory `{sanitize_text(source.path)}`",
-        hint="set `source.path` to a directory of the artifact",
+        hint="set `source.path` to a directory in the artifact",
     )
 
 
@@ -200,10 +185,8 @@ def _offline_errors(sources: Iterable[ArtifactSource]) -> dict[ArtifactSource, O
     return {
         source: ArtifactError(
             Reason.ARTIFACT_UNAVAILABLE_OFFLINE,
-            f"{format_source(source)} is neither in `.kagent/artifacts` nor in the cache, and this run may not"
-            " use the network",
-            hint="where there is a network, run `kagent-render render` and commit the lock, or"
-            " `kagent-render vendor` and commit the content",
+            f"{format_source(source)} is not vendored or cached, and network access is disabled",
+            hint="run `kagent-render render` or `kagent-render vendor` with network access and commit the result",
         )
         for source in sources
     }
@@ -211,9 +194,9 @@ def _offline_errors(sources: Iterable[ArtifactSource]) -> dict[ArtifactSource, O
 
 @dataclass(slots=True)
 class FetchProgress:
-    """Counts artifacts and bytes from several threads.
+    """A thread-safe counter of downloaded artifacts and bytes.
 
-    At each change `told` is called with a sentence, and with the share of the artifacts that are done.
+    Each change calls `on_progress` with a status message and the completed fraction.
     """
 
     total: int
@@ -224,19 +207,19 @@ class FetchProgress:
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def add_bytes(self, size: int) -> None:
-        """Count bytes that arrived."""
+        """Record that `size` bytes were received."""
         with self._lock:
             self._bytes += size
             self._report()
 
     def begin(self, origin: Origin) -> None:
-        """Note that an artifact is being fetched."""
+        """Record the start of a download."""
         with self._lock:
             self._active.append(origin)
             self._report()
 
     def end(self, origin: Origin) -> None:
-        """Note that an artifact is there, or has failed."""
+        """Record that a download finished or failed."""
         with self._lock:
             self._active.remove(origin)
             self._done += 1
@@ -254,17 +237,18 @@ class FetchProgress:
 
 
 def run_parallel(tasks: Sequence[Callable[[], T]], workers: int) -> list[T]:
-    """What each piece of `work` gives, on at most `workers` threads; raises what the first one raised.
+    """Run `tasks` on up to `workers` threads and return their results in order.
 
-    The threads are daemons: a pool of the standard library would keep Ctrl-C waiting for servers.
+    The first exception is re-raised. This uses daemon threads because ThreadPoolExecutor would make Ctrl-C
+    wait for running downloads.
     """
     waiting: queue.SimpleQueue[int] = queue.SimpleQueue()
-    done: queue.SimpleQueue[Done[T]] = queue.SimpleQueue()
+    done: queue.SimpleQueue[_TaskResult[T]] = queue.SimpleQueue()
     stop = threading.Event()
     for index in range(len(tasks)):
         waiting.put(index)
 
-    def labour() -> None:
+    def work() -> None:
         while not stop.is_set():
             try:
                 index = waiting.get_nowait()
@@ -276,14 +260,14 @@ def run_parallel(tasks: Sequence[Callable[[], T]], workers: int) -> list[T]:
                 done.put((index, None, error))
 
     for _ in range(max(1, min(workers, len(tasks)))):
-        threading.Thread(target=labour, daemon=True).start()
+        threading.Thread(target=work, daemon=True).start()
     try:
         return _collect_results(done, len(tasks))
     finally:
         stop.set()
 
 
-def _collect_results(done: queue.SimpleQueue[Done[T]], count: int) -> list[T]:
+def _collect_results(done: queue.SimpleQueue[_TaskResult[T]], count: int) -> list[T]:
     results: dict[int, T] = {}
     for _ in range(count):
         index, result, error = _next_result(done)
@@ -293,8 +277,8 @@ def _collect_results(done: queue.SimpleQueue[Done[T]], count: int) -> list[T]:
     return [results[index] for index in range(count)]
 
 
-def _next_result(done: queue.SimpleQueue[Done[T]]) -> Done[T]:
-    """The next result; an interrupt that comes just before the wait is seen a moment later."""
+def _next_result(done: queue.SimpleQueue[_TaskResult[T]]) -> _TaskResult[T]:
+    """Wait for the next result. Poll so that a signal delivered just before the wait is still handled."""
     while True:
         try:
             return done.get(timeout=_POLL_SECONDS)

@@ -1,28 +1,31 @@
-"""Git repositories over HTTP: one commit by its full id, without a Git program.
+"""Fetch the files of a Git commit as an artifact.
 
-Fetches one commit: asks for it, checks every object by its id, and gives the wanted files.
-
-The entries of one tree object.
-
-All objects that came for one commit, from however many packs.
-
-The part of a commit's tree that is wanted: what lies below some paths, and what links there lead to.
+If the server supports partial fetches, only the requested paths and their link targets are downloaded.
+The files must follow the same safety rules as archive entries.
 """
 
 from __future__ import annotations
 
+import stat
 import unicodedata
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from kagent_render.api.hub import GitSource, Origin
 from kagent_render.api.source_identity import format_origin
-from kagent_render.artifacts.archive.tree import FileTree, SizeMeter, parse_entry_path, parse_link_target
+from kagent_render.artifacts.archive.tree import (
+    MAX_LINK_DEPTH,
+    FileTree,
+    SizeMeter,
+    parse_entry_path,
+    parse_link_target,
+)
 from kagent_render.artifacts.errors import ArchiveError, ArtifactError, Violation
 from kagent_render.artifacts.package import PackageFile
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.git.errors import (
+    FSCK_HINT,
     GitFetchError,
+    ObjectError,
     UploadPackError,
     fetch_error,
     malformed_error,
@@ -30,10 +33,10 @@ from kagent_render.git.errors import (
     not_found_error,
     too_large_error,
 )
-from kagent_render.git.objects import format_of_id
+from kagent_render.git.objects import MAX_TREE_BYTES, TreeEntry, format_of_id, iter_tree
 from kagent_render.git.protocol import FetchRequest
 from kagent_render.git.remote import UploadPackClient, fetch_commit
-from kagent_render.git.transport import ConnectionPools, HttpTransport
+from kagent_render.git.transport import ConnectionPools
 from kagent_render.net import sanitize_text
 
 if TYPE_CHECKING:
@@ -45,30 +48,23 @@ if TYPE_CHECKING:
     from kagent_render.net import FetchContext, SizeLimits
 
 
-__all__ = ["GitFetcher"]
-
-_MAX_BLOB_REQUESTS: Final = (
-    10  # requests for blobs: one, and one more for each link that leads to further links
-)
-
-_MAX_TREE_BYTES: Final = 8 << 20
-_DIRECTORY: Final = 0o040000
-_LINK: Final = 0o120000
-_SUBMODULE: Final = 0o160000
-_FILES: Final = {0o100644: False, 0o100664: False, 0o100755: True}
-
-_MAX_TOTAL_TREE_BYTES: Final = (
-    32 << 20
-)  # of all directories that are looked at; in memory they take ten times as much
-
-_MAX_LINK_DEPTH: Final = 40  # as Linux, and as the tree that resolves the links in the end
-_MAX_LOOKUPS: Final = 1_000_000  # directories that are looked into, on the way to another one too
+_MAX_BLOB_REQUESTS: Final = 10  # each level of symbolic links needs another request
+_MAX_TOTAL_TREE_BYTES: Final = 32 << 20  # parsed trees use about ten times as much memory
+_MAX_LOOKUPS: Final = 1_000_000
+_SUPPORTED_MODES: Final = frozenset({stat.S_IFDIR, stat.S_IFLNK, 0o100644, 0o100664, 0o100755})
+_SUMMARIES: Final = {
+    Reason.ARTIFACT_FETCH_FAILED: "could not be fetched",
+    Reason.ARTIFACT_NOT_FOUND: "cannot be found",
+    Reason.ARTIFACT_DIGEST_MISMATCH: "failed verification",
+    Reason.ARTIFACT_TOO_LARGE: "is too large",
+    Reason.ARTIFACT_UNSAFE: "cannot be used",
+}
 
 _PathParts = tuple[str, ...]
 
 
 class GitFetcher:
-    """Fetches commits of Git repositories over HTTP; connections are shared by all of them."""
+    """A `Fetcher` for Git commits over HTTP."""
 
     reads_paths = True
 
@@ -76,18 +72,18 @@ class GitFetcher:
         self._connections = ConnectionPools()
 
     def settings(self, origin: Origin) -> dict[str, str]:  # noqa: ARG002
-        """Nothing: a commit's id alone decides on its content."""
+        """Return no settings, because the commit ID alone determines the content."""
         return {}
 
     def fetch(self, origin: Origin, paths: Sequence[str], context: FetchContext) -> Package:
-        """The commit's files below `paths`, and those that links there lead to; raises ArtifactFailure."""
+        """Download the files under `paths` and their link targets. Raises ArtifactError on failure."""
         assert isinstance(origin, GitSource)
         try:
-            transport = HttpTransport(origin.url, self._connections, context)
-            server = UploadPackClient(transport, format_of_id(origin.commit), context.limits)
+            server = UploadPackClient(origin.url, self._connections, context, format_of_id(origin.commit))
             return _fetch_package(origin.commit, server, paths, context.limits)
-        except GitFetchError as failure:
-            raise failure.of(origin) from None
+        except GitFetchError as error:
+            message = f"{format_origin(origin)} {_SUMMARIES[error.reason]}: {error.message}"
+            raise ArtifactError(error.reason, message, error.hint) from None
         except ArchiveError as error:
             raise _unsafe_commit_error(error, origin) from None
 
@@ -95,23 +91,23 @@ class GitFetcher:
 def _fetch_package(
     commit: str, server: UploadPackClient, paths: Sequence[str], limits: SizeLimits
 ) -> Package:
-    """The wanted files; a server that can leave blobs out is asked for those that are wanted only.
+    """Fetch the commit's trees, then the blobs that `paths` need.
 
-    Where links lead to further links too often, it is asked for all of them in the end.
+    Falls back to fetching the whole commit if following links takes too many requests.
     """
     blobless = server.advertisement.supports_filter and "" not in paths
     objects = _CommitObjects(format_of_id(commit), commit)
     objects.add(fetch_commit(commit, server, blobless=blobless))
-    entries = _select_entries(objects, paths, limits)
+    entries = _TreeWalker(objects, limits).collect(paths)
     rounds = _MAX_BLOB_REQUESTS
     while blobless and (missing := _missing_blobs(entries, objects)):
         rounds -= 1
         objects.add(
             _fetch_blobs(missing, commit, server) if rounds else fetch_commit(commit, server, blobless=False)
         )
-        # What was left out once will not come.
+        # Stop if the server omitted a requested blob. Requesting it again would not help.
         blobless = rounds > 0 and not _missing_ids(objects, missing)
-        entries = _select_entries(objects, paths, limits)
+        entries = _TreeWalker(objects, limits).collect(paths)
     return _checkout(entries, objects, limits)
 
 
@@ -120,7 +116,7 @@ def _missing_blobs(entries: Mapping[str, TreeEntry], objects: _CommitObjects) ->
 
 
 def _fetch_blobs(names: Sequence[str], commit: str, server: UploadPackClient) -> Pack:
-    """A pack with blobs; all of the commit where the server does not give them by their ids after all."""
+    """Fetch blobs by ID, or the whole commit if the server rejects that."""
     try:
         return server.fetch(FetchRequest(names))[0]
     except UploadPackError:
@@ -137,68 +133,32 @@ def _checkout(entries: Mapping[str, TreeEntry], objects: _CommitObjects, limits:
         else:
             data = objects.blob(entry.id)
             meter.count_content(len(data))
-            tree.add_file(path, PackageFile(data, entry.is_executable))
+            tree.add_file(path, PackageFile(data, bool(entry.mode & stat.S_IXUSR)))
     return tree.to_package()
 
 
-@dataclass(frozen=True, slots=True)
-class TreeEntry:
-    """One name of a directory, with the id of what it names."""
-
-    raw: bytes
-    mode: int
-    id: str
-
-    @property
-    def is_directory(self) -> bool:
-        """Whether it is a directory of this repository."""
-        return self.mode == _DIRECTORY
-
-    @property
-    def is_link(self) -> bool:
-        """Whether it is a symbolic link, whose target is the blob's text."""
-        return self.mode == _LINK
-
-    @property
-    def is_submodule(self) -> bool:
-        """Whether it stands for a commit of another repository."""
-        return self.mode == _SUBMODULE
-
-    @property
-    def is_file(self) -> bool:
-        """Whether it is a regular file."""
-        return self.mode in _FILES
-
-    @property
-    def is_executable(self) -> bool:
-        """Whether it is a regular file that may be executed."""
-        return _FILES.get(self.mode, False)
-
-
-def _read_tree(data: bytes, object_format: ObjectFormat) -> Mapping[str, TreeEntry]:
-    """The entries of a tree by their names in NFC, as they are: what is unsafe is told where it is used."""
-    from dulwich.errors import ObjectFormatException
-    from dulwich.objects import parse_tree
-
-    if len(data) > _MAX_TREE_BYTES:
-        raise too_large_error(f"a directory has more than {_MAX_TREE_BYTES >> 20} MiB of names")
+def _read_tree(tree: GitObject) -> Mapping[str, TreeEntry]:
+    """Return a tree's entries by NFC name. Most name checks are deferred until an entry is used."""
+    if len(tree.data) > MAX_TREE_BYTES:
+        raise too_large_error(f"a tree object is larger than {MAX_TREE_BYTES >> 20} MiB")
     entries: dict[str, TreeEntry] = {}
+    seen: set[bytes] = set()
     try:
-        for raw, mode, target in parse_tree(data, object_format.size):
+        for raw, entry in iter_tree(tree.id, tree.data):
             name = unicodedata.normalize("NFC", raw.decode(errors="surrogateescape"))
             if b"/" in raw or not raw:
-                raise malformed_error("a directory with a name that is none")
+                raise malformed_error("a tree entry with an invalid name")
             if name in entries:
-                twice = entries[name].raw == raw
-                raise ArchiveError(Violation.DUPLICATE if twice else Violation.NAME_COLLISION, name)
-            entries[name] = TreeEntry(raw, mode, target.decode())
-    except (ObjectFormatException, ValueError, OverflowError):
-        raise malformed_error("a malformed directory") from None
+                raise ArchiveError(Violation.DUPLICATE if raw in seen else Violation.NAME_COLLISION, name)
+            seen.add(raw)
+            entries[name] = entry
+    except ObjectError:
+        raise malformed_error("a malformed tree") from None
     return entries
 
 
 class _CommitObjects:
-    """Objects by id; what is asked for and did not come is told as the lie or the gap that it is."""
+    """The objects received for one commit, possibly in several packs."""
 
     def __init__(self, object_format: ObjectFormat, commit: str) -> None:
         self._format = object_format
@@ -211,38 +171,33 @@ class _CommitObjects:
         return any(object_id in pack for pack in self._packs)
 
     def add(self, pack: Pack) -> None:
-        """Add what one answer brought."""
         self._packs.append(pack)
 
     def root(self) -> str:
-        """The id of the commit's tree."""
+        """Return the ID of the commit's root tree."""
         found = self._read(self._commit, "commit")
         if found.kind != "commit":
             raise not_found_error(
-                f"the id is that of a {found.kind} and not of a commit",
-                "pin the commit itself: `git rev-parse NAME^{commit}` prints its id",
+                f"the ID refers to a {found.kind}, not a commit",
+                "set `commit` to the output of `git rev-parse NAME^{commit}`",
             )
         return self._parse_tree_id(found.data)
 
     def tree(self, object_id: str) -> Mapping[str, TreeEntry]:
-        """The entries of a tree by their names in NFC."""
         if object_id not in self._trees:
             found = self._read(object_id, "tree")
             if found.kind != "tree":
-                raise malformed_error(f"a {found.kind} in the place of a tree")
+                raise malformed_error(f"a {found.kind} instead of a tree")
             self._trees_bytes += len(found.data)
             if self._trees_bytes > _MAX_TOTAL_TREE_BYTES:
-                raise too_large_error(
-                    f"its directories have more than {_MAX_TOTAL_TREE_BYTES >> 20} MiB of names"
-                )
-            self._trees[object_id] = _read_tree(found.data, self._format)
+                raise too_large_error(f"the tree objects exceed {_MAX_TOTAL_TREE_BYTES >> 20} MiB in total")
+            self._trees[object_id] = _read_tree(found)
         return self._trees[object_id]
 
     def blob(self, object_id: str) -> bytes:
-        """The bytes of a blob."""
         found = self._read(object_id, "blob")
         if found.kind != "blob":
-            raise malformed_error(f"a {found.kind} in the place of a blob")
+            raise malformed_error(f"a {found.kind} instead of a blob")
         return found.data
 
     def _read(self, object_id: str, kind: str) -> GitObject:
@@ -252,18 +207,15 @@ class _CommitObjects:
         raise self._missing_object_error(object_id, kind)
 
     def _missing_object_error(self, object_id: str, kind: str) -> GitFetchError:
-        """Something of the same kind that nothing refers to came in the place of what is missing."""
+        """Report a digest mismatch if an unreferenced object of the same type arrived, or else an omission."""
         unexpected = {found for pack in self._packs for found, object_kind in pack if object_kind == kind}
         unexpected.difference_update(self._referenced_ids(kind))
         if unexpected:
-            return mismatch_error(f"the server sent another {kind}", object_id, min(unexpected))
-        return fetch_error(
-            f"the server left out the {kind} `{object_id}`",
-            "run `git fsck` on the repository where it is served",
-        )
+            return mismatch_error(f"the server sent a different {kind}", object_id, min(unexpected))
+        return fetch_error(f"the server did not send the {kind} `{object_id}`", FSCK_HINT)
 
     def _referenced_ids(self, kind: str) -> Iterator[str]:
-        """The ids that the commits and trees that came refer to."""
+        """Yield the IDs that the received commits and trees refer to."""
         for pack in self._packs if kind != "commit" else ():
             for object_id, object_kind in pack:
                 if object_kind == "commit":
@@ -272,7 +224,6 @@ class _CommitObjects:
                     yield from (entry.id for entry in self.tree(object_id).values())
 
     def _parse_tree_id(self, commit: bytes) -> str:
-        """What the first line of a commit names."""
         word, _, object_id = commit.partition(b"\n")[0].partition(b" ")
         tree = object_id.decode(errors="replace")
         if word != b"tree" or not self._format.is_id(tree):
@@ -281,18 +232,12 @@ class _CommitObjects:
 
 
 def _missing_ids(objects: _CommitObjects, object_ids: Iterable[str]) -> list[str]:
-    """Which of `names` did not come, each once."""
     return [object_id for object_id in dict.fromkeys(object_ids) if object_id not in objects]
 
 
-def _select_entries(
-    objects: _CommitObjects, paths: Sequence[str], limits: SizeLimits
-) -> dict[str, TreeEntry]:
-    """Every wanted entry by its NFC path; a link whose target did not come yet leads nowhere so far."""
-    return _TreeWalker(objects, limits).collect(paths)
-
-
 class _TreeWalker:
+    """Collects the tree entries under a set of paths, following symbolic links."""
+
     def __init__(self, objects: _CommitObjects, limits: SizeLimits) -> None:
         self._objects = objects
         self._limits = limits
@@ -302,6 +247,7 @@ class _TreeWalker:
         self._steps = 0
 
     def collect(self, paths: Sequence[str]) -> dict[str, TreeEntry]:
+        """Return the entries by NFC path. Links whose blobs have not been fetched are not followed."""
         pending: list[tuple[_PathParts, Sequence[str]]] = [((), path.split("/")) for path in paths]
         while pending:
             parts = self._resolve(*pending.pop())
@@ -311,7 +257,7 @@ class _TreeWalker:
         return self._entries
 
     def _resolve(self, start: _PathParts, segments: Sequence[str]) -> _PathParts | None:
-        """Where a path really is, as a kernel resolves it; None where it leads nowhere."""
+        """Resolve `segments` relative to `start`, like realpath(3). Return None if there is no such path."""
         parts, links = list(start), 0
         todo = [segment for segment in reversed(segments) if segment]
         while todo:
@@ -329,7 +275,7 @@ class _TreeWalker:
             if entry.is_link:
                 links += 1
                 target = self._read_link(entry, "/".join((*parts, segment)))
-                if target is None or links > _MAX_LINK_DEPTH:
+                if target is None or links > MAX_LINK_DEPTH:
                     return None
                 todo.extend(reversed(target))
             else:
@@ -337,7 +283,7 @@ class _TreeWalker:
         return tuple(parts)
 
     def _walk(self, parts: _PathParts) -> Iterator[tuple[_PathParts, Sequence[str]]]:
-        """Keep all that lies below a place; gives each link there as where it is and its target."""
+        """Collect all entries under `parts`, and yield the parent directory and target of each link."""
         pending = [parts]
         while pending:
             current = pending.pop()
@@ -355,7 +301,7 @@ class _TreeWalker:
                     yield current[:-1], target
 
     def _lookup(self, parts: _PathParts) -> TreeEntry | None:
-        """What is at a place that no link is on the way to."""
+        """Return the entry at `parts` without following links."""
         self._count(len(parts) + 1)
         entry = None
         name = self._root
@@ -375,16 +321,16 @@ class _TreeWalker:
     def _add(self, parts: _PathParts, entry: TreeEntry) -> None:
         if "/".join(parts) in self._entries:
             return
-        if parts[0] == ".":  # at the start of an archive's name it is no directory
+        if parts[0] == ".":  # parse_entry_path would silently strip a leading `./`
             raise ArchiveError(Violation.DOT_SEGMENT, "/".join(parts))
         path = parse_entry_path("/".join(parts).encode(errors="surrogateescape"))
         if entry.is_submodule:
             raise GitFetchError(
                 Reason.ARTIFACT_UNSAFE,
-                f"`{sanitize_text(path)}` is a submodule, and submodules are not followed",
-                "use the submodule's own repository and commit as a source, or a `source.path` without it",
+                f"`{sanitize_text(path)}` is a submodule, which is not supported",
+                "use the submodule's repository as the source, or choose a `source.path` that excludes it",
             )
-        if not (entry.is_file or entry.is_directory or entry.is_link):
+        if entry.mode not in _SUPPORTED_MODES:
             raise ArchiveError(Violation.UNSUPPORTED_KIND, path)
         self._entries[path] = entry
         if len(self._entries) > self._limits.entries:
@@ -397,14 +343,14 @@ class _TreeWalker:
 
 
 def _unsafe_commit_error(error: ArchiveError, origin: GitSource) -> ArtifactError:
-    """A refusal of the archive reader's catalogue, whose rules hold for a commit's files too."""
+    """Reword an archive error so that it refers to a Git commit."""
     subject = f"`{sanitize_text(error.entry)}`" if error.entry is not None else "the commit"
     text = error.violation.text.replace("the archive", "the commit")
     large = error.reason is Reason.ARTIFACT_TOO_LARGE
     return ArtifactError(
         error.reason,
         f"{format_origin(origin)}: {subject} {text}",
-        "set `source.path` to a smaller directory that holds the plugin or skill"
+        "set `source.path` to a smaller directory that contains the plugin or skill"
         if large
-        else "commit regular files under plain names, and links that stay inside the repository",
+        else "commit only regular files with portable names, and links that stay inside the repository",
     )

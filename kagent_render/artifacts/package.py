@@ -1,9 +1,4 @@
-"""An artifact's files in memory: what every fetcher gives and every reader of plugins takes.
-
-The tree digest: one sha256 for the names, modes and bytes of a package.
-
-What is pinned of one artifact: by reading it, or where it is not at hand by the word of a lock.
-"""
+"""The in-memory files of an artifact, and the digests that pin them."""
 
 from __future__ import annotations
 
@@ -22,24 +17,26 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class PackageFile:
-    """One regular file: its bytes and whether its owner may execute it."""
+    """A regular file's content and executable bit."""
 
     data: bytes
     executable: bool = False
 
     @property
     def mode(self) -> int:
-        """The only two modes that content is pinned with: 0o644 or 0o755."""
+        """The normalized file mode: 0o644 or 0o755."""
         return 0o755 if self.executable else 0o644
 
 
 @dataclass(frozen=True, slots=True)
 class Package:
-    """A tree of regular files by NFC POSIX path, in byte order; links are there as their targets' bytes.
+    """An immutable tree of files, with links replaced by copies of their targets.
 
-    `links` maps each path that was reached through a link, file or directory, to where its bytes really are.
-    `outside` names the paths of a subtree whose real place is not in that subtree: they are not in `files`.
-    `place` says where the bytes were read, for messages.
+    Attributes:
+        files: Files by POSIX path in NFC form, sorted by path.
+        links: The resolved path of each file or directory that was reached through a link.
+        outside: Paths omitted from `files` because they link to something outside this subtree.
+        location: Where the package was read from, for messages.
     """
 
     files: Mapping[str, PackageFile]
@@ -54,10 +51,10 @@ class Package:
         object.__setattr__(self, "_paths", tuple(ordered))
 
     def subtree(self, path: str) -> Package:
-        """The package rooted at the directory `path`; empty where there is no such directory.
+        """Return the package rooted at the directory `path`, or an empty one if it does not exist.
 
-        A file whose bytes are really outside of that directory is left out and named in `outside`
-        (Agent Plugins 1.0.0 §4.1: the plugin root bounds what may be read).
+        Links that leave the directory are moved to `outside`, as Agent Plugins 1.0.0 §4.1 forbids reading
+        them.
         """
         path = unicodedata.normalize("NFC", path).strip("/")
         if not path:
@@ -80,35 +77,35 @@ class Package:
         )
 
     def select(self, *paths: str) -> Package:
-        """The files that are one of `paths` or below one of them, at their own paths."""
+        """Return only the files at or under `paths`, keeping their full paths."""
         chosen = [path for path in paths if path in self.files]
         for path in paths:
             chosen += self._paths_under(path)
         return Package({path: self.files[path] for path in chosen})
 
     def directory(self, path: str) -> Package:
-        """The files below `path` at their paths from there, wherever in this package they really are."""
+        """Return the files under `path`, relative to it. Unlike `subtree`, keep links that leave it."""
         return Package(
             {name[len(path) + 1 :]: self.files[name] for name in self._paths_under(path)},
             outside=tuple(name[len(path) + 1 :] for name in self.outside if name.startswith(f"{path}/")),
         )
 
     def has_directory(self, path: str) -> bool:
-        """Whether any file lies below `path`."""
+        """Return whether any file exists under `path`."""
         return bool(self._paths_under(path))
 
     def children(self, path: str) -> tuple[str, ...]:
-        """The names of the directories immediately below `path`, in byte order."""
+        """Return the sorted names of the immediate subdirectories of `path`."""
         below = [name[len(path) + 1 :] for name in self._paths_under(path)] if path else self._paths
         return tuple(sorted({name.partition("/")[0] for name in below if "/" in name}))
 
     def _paths_under(self, path: str) -> tuple[str, ...]:
-        """The paths under the directory `path`: a run of the sorted paths, `0` being the successor of `/`."""
+        # The paths are sorted, and "0" is the character after "/".
         start = bisect_left(self._paths, f"{path}/")
         return self._paths[start : bisect_left(self._paths, f"{path}0")]
 
     def _real_path(self, path: str) -> str:
-        """Where `path` really is: the longest linked prefix decides, and nothing below it is a link."""
+        """Resolve `path` using its longest prefix that is a link."""
         prefix = path
         while prefix:
             if prefix in self.links:
@@ -118,7 +115,10 @@ class Package:
 
 
 def tree_digest(package: Package) -> str:
-    """`sha256:<hex>` over one line per file in byte order: `mode SP path NUL size NUL sha256(bytes) LF`."""
+    """Return the `sha256:<hex>` digest of a package's paths, modes and contents.
+
+    It hashes one line per file, sorted by path: `mode SP path NUL size NUL sha256(content) LF`.
+    """
     digest = hashlib.sha256()
     for path, file in package.files.items():
         content = hashlib.sha256(file.data).hexdigest()
@@ -128,9 +128,13 @@ def tree_digest(package: Package) -> str:
 
 @dataclass(frozen=True, slots=True)
 class PinnedSelection:
-    """The tree digest of what was selected, the digest of each skill in it, and a plugin's name and version.
+    """The digests of the skills that a template selects from one artifact.
 
-    `manifest` is None for a standalone skill. `place` says where the content was read.
+    Attributes:
+        tree_digest: Digest of all selected files.
+        skills: Digest of each skill, by name.
+        manifest: The plugin's name and version, or None for a standalone skill.
+        location: Where the content was read from, for messages.
     """
 
     tree_digest: str
@@ -141,13 +145,13 @@ class PinnedSelection:
 
 @dataclass(frozen=True, slots=True)
 class LockedContent:
-    """An artifact that cannot be had, and what committed locks pin of it."""
+    """The digests that committed locks record for an artifact that is unavailable offline."""
 
     error: ArtifactError
     selections: tuple[PinnedSelection, ...]
 
     def find_selection(self, names: Iterable[str], *, plugin: bool) -> PinnedSelection | None:
-        """What the locks pin of exactly these skills; None where they pin nothing, or two things."""
+        """Return the pinned selection of exactly these skills, or None if it is missing or ambiguous."""
         wanted = set(names)
         found = [
             selection
@@ -157,7 +161,7 @@ class LockedContent:
         return found[0] if len(found) == 1 and self.find_conflict(wanted, plugin=plugin) is None else None
 
     def find_conflict(self, names: Iterable[str], *, plugin: bool) -> tuple[str, str] | None:
-        """Two digests that locks pin of these skills together, or of one of them; None where they agree."""
+        """Return two conflicting digests that locks record for these skills, or None if the locks agree."""
         wanted = set(names)
         pinned: dict[str, str] = {}
         for selection in self.selections:

@@ -1,10 +1,6 @@
-"""S3 objects by version.
+"""Fetch versioned archives from S3, using the standard AWS credential chain.
 
-One version of one S3 object, read with boto3 and its default chain of credentials.
-
-Clients of boto3 for S3: with bounds, and led nowhere by what a server answers.
-
-What a failed S3 request means for the person who asked for the artifact.
+boto3 is imported on first use, so that a cache hit does not load it.
 """
 
 from __future__ import annotations
@@ -23,7 +19,14 @@ from kagent_render.api.source_identity import format_origin
 from kagent_render.artifacts.archive.formats import detect_format, read_archive
 from kagent_render.artifacts.errors import ArchiveError, ArtifactError, Violation
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import run_with_timeout, sanitize_text
+from kagent_render.net import (
+    Deadline,
+    is_certificate_error,
+    is_transient_status,
+    read_limited,
+    run_with_timeout,
+    sanitize_text,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -31,8 +34,6 @@ if TYPE_CHECKING:
     from kagent_render.artifacts.package import Package
     from kagent_render.net import FetchContext, Timeouts
 
-
-_CHUNK_BYTES: Final = 1 << 16
 
 DEFAULT_REGION: Final = "us-east-1"
 _MAX_ERROR_BYTES: Final = 1 << 16
@@ -42,23 +43,27 @@ _NOT_FOUND: Final = {
     "NoSuchVersion": "the object has no such version",
     "NoSuchKey": "the bucket has no such key",
     "NoSuchBucket": "there is no such bucket",
-    "InvalidArgument": "the server takes this for no version at all",
+    "InvalidArgument": "the version ID is invalid",
     "MethodNotAllowed": "the version is a delete marker",
 }
 _CREDENTIAL_CODES: Final = frozenset({"ExpiredToken", "InvalidToken", "TokenRefreshRequired"})
 _REGION_CODES: Final = frozenset({"PermanentRedirect", "TemporaryRedirect", "AuthorizationHeaderMalformed"})
 _REGION: Final = re.compile(r"[a-z0-9-]{1,63}")
 _NOT_FOUND_STATUS: Final = frozenset({404, 405, 410})
-_CREDENTIALS_HINT: Final = (
-    "check the AWS credentials of this environment or profile, and that they may `s3:GetObjectVersion`"
-)
-_SETTINGS_HINT: Final = (
-    "check `endpoint`, and the AWS credentials and settings of this environment or profile"
-)
+_CREDENTIALS_HINT: Final = "check that your AWS credentials are valid and allow `s3:GetObjectVersion`"
+_SETTINGS_HINT: Final = "check `endpoint` and your AWS credentials and configuration"
+
+
+@dataclass(frozen=True, slots=True)
+class S3Settings:
+    """Defaults for sources that do not specify an endpoint or region."""
+
+    endpoint: str | None = None
+    region: str | None = None
 
 
 class S3Fetcher:
-    """Fetches S3 objects by version; clients are made once for each endpoint and region."""
+    """A `Fetcher` for S3 objects. It reuses one client per endpoint and region."""
 
     reads_paths = False
 
@@ -68,19 +73,19 @@ class S3Fetcher:
         self._lock = threading.Lock()
 
     def settings(self, origin: Origin) -> dict[str, str]:
-        """The endpoint and region that are asked for `origin`, where the configuration decides on them."""
+        """Return the endpoint and region for `origin`, if they are configured."""
         assert isinstance(origin, S3Source)
         found = {"endpoint": self._endpoint(origin), "region": self._region(origin)}
         return {name: value for name, value in found.items() if value}
 
     def fetch(self, origin: Origin, paths: Sequence[str], context: FetchContext) -> Package:  # noqa: ARG002
-        """The package in the archive that `origin` names; raises ArtifactFailure."""
+        """Download and unpack an archive. Raises ArtifactError on failure."""
         assert isinstance(origin, S3Source)
         if origin.version_id in {"", "null"}:
             raise ArtifactError(
                 Reason.SOURCE_NOT_IMMUTABLE,
-                f"{format_origin(origin)} names no version of the object",
-                hint="set `versionId` to the object's version in a bucket with versioning",
+                f"{format_origin(origin)} does not specify an object version",
+                hint="enable versioning on the bucket and set `versionId`",
             )
         try:
             detect_format(origin.key)
@@ -101,10 +106,10 @@ class S3Fetcher:
         except TimeoutError:
             raise _timeout_error(request.origin) from None
         except Exception as error:
-            failure = _translate_error(error, request)
-            if failure is None:
+            translated = _translate_error(error, request)
+            if translated is None:
                 raise
-            raise failure from None
+            raise translated from None
 
     def _get_client(self, origin: S3Source, timeouts: Timeouts) -> Any:
         key = self._endpoint(origin), self._region(origin), timeouts
@@ -126,12 +131,12 @@ def _create_with_timeout(make: Callable[[], Any], origin: S3Source, timeouts: Ti
     except TimeoutError:
         raise _credentials_timeout_error(origin) from None
     except (AttributeError, LookupError, TypeError) as error:
-        # boto3 takes the form of what the environment's files and programs say for granted.
+        # boto3 raises these for malformed configuration files or credential process output.
         raise _setup_error(error, origin) from None
 
 
 def _download_object(client: Any, origin: S3Source, context: FetchContext) -> bytes:
-    """The object's bytes, asked for once more where the server breaks off in them."""
+    """Download an object, retrying once if the body is truncated."""
     timeouts, limit = context.timeouts, context.limits.archive
     attempts_left = 1
     while True:
@@ -146,15 +151,15 @@ def _download_object(client: Any, origin: S3Source, context: FetchContext) -> by
 
 
 def _get_object(client: Any, origin: S3Source, timeouts: Timeouts) -> dict[str, Any]:
-    """The head of the server's answer; what may pass is tried again for a few seconds."""
-    started = time.monotonic()
+    """Call GetObject, retrying transient failures until the retry window ends."""
+    deadline = Deadline.after(timeouts.retry_window)
     while True:
         try:
             response: dict[str, Any] = client.get_object(
                 Bucket=origin.bucket, Key=origin.key, VersionId=origin.version_id
             )
         except Exception as error:
-            if not _is_transient(error) or time.monotonic() - started > timeouts.retry_window:
+            if not _is_transient(error) or deadline.is_expired():
                 raise
             time.sleep(timeouts.retry_delay)
         else:
@@ -166,42 +171,28 @@ def _check_response(response: dict[str, Any], origin: S3Source, limit: int) -> N
         raise ArtifactError(
             Reason.ARTIFACT_NOT_FOUND,
             f"{format_origin(origin)} is a delete marker",
-            hint="set `versionId` to a version that holds content",
+            hint="set `versionId` to a version that is not a delete marker",
         )
     if response.get("VersionId") != origin.version_id:
-        version = "another version" if response.get("VersionId") else "no version"
+        version = "a different version" if response.get("VersionId") else "no version ID"
         raise ArtifactError(
             Reason.ARTIFACT_FETCH_FAILED,
-            f"the server's answer for {format_origin(origin)} names {version}",
-            hint="check that versioning is enabled on the bucket and that the endpoint serves versions",
+            f"the server returned {version} for {format_origin(origin)}",
+            hint="check that the endpoint supports versioning and that it is enabled on the bucket",
         )
     if int(response.get("ContentLength") or 0) > limit:
         raise ArchiveError(Violation.ARCHIVE_TOO_LARGE)
 
 
 def _read_body(response: dict[str, Any], limit: int, on_received: Callable[[int], None]) -> bytes:
-    """The object's bytes; botocore compares their number with the announced one at the end."""
-    data = bytearray()
+    # botocore checks the length against Content-Length at the end of the stream.
     with closing(response["Body"]) as body:
-        while chunk := body.read(_CHUNK_BYTES):
-            data += chunk
-            on_received(len(chunk))
-            if len(data) > limit:
-                raise ArchiveError(Violation.ARCHIVE_TOO_LARGE)
-    return bytes(data)
-
-
-@dataclass(frozen=True, slots=True)
-class S3Settings:
-    """What holds where a manifest names no endpoint or region."""
-
-    endpoint: str | None = None
-    region: str | None = None
+        return read_limited(body.read, limit, ArchiveError(Violation.ARCHIVE_TOO_LARGE), on_received)
 
 
 @dataclass(frozen=True, slots=True)
 class _RequestInfo:
-    """What a request asked for, and how: the origin with its server, as far as there was a client."""
+    """The effective endpoint, region and signing mode of a request, for error messages."""
 
     origin: S3Source
     region: str | None = None
@@ -209,16 +200,16 @@ class _RequestInfo:
 
 
 def aws_endpoint(environment: Mapping[str, str]) -> str | None:
-    """The endpoint that the variables of the AWS tools name for S3; None where they name none."""
+    """Return the S3 endpoint from the standard AWS environment variables, if one is set."""
     if environment.get("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "").lower() == "true":
         return None
     return environment.get("AWS_ENDPOINT_URL_S3") or environment.get("AWS_ENDPOINT_URL") or None
 
 
 def create_client(endpoint: str | None, region: str | None, timeouts: Timeouts) -> Any:
-    """A client with the credentials that boto3 finds, unsigned where it finds none.
+    """Create an S3 client, which sends anonymous requests if no credentials are found.
 
-    Looking for credentials may run programs and ask the network, without a bound.
+    The credential lookup can run programs and use the network, so callers must apply a timeout.
     """
     import boto3
     from botocore import UNSIGNED
@@ -240,7 +231,7 @@ def create_client(endpoint: str | None, region: str | None, timeouts: Timeouts) 
     if credentials is None:
         config = config.merge(Config(signature_version=UNSIGNED))
     else:
-        # Some are not looked for before they are used, and what is no text would fail in the midst of that.
+        # Load deferred credentials now. The join raises TypeError early if one is not a string.
         "".join(part for part in credentials.get_frozen_credentials() if part is not None)
     client: Any = session.client(
         "s3",
@@ -249,13 +240,12 @@ def create_client(endpoint: str | None, region: str | None, timeouts: Timeouts) 
         config=config,
     )
     client.meta.events.register_last("before-parameter-build.s3", _disable_redirects)
-    send = client._endpoint.http_session.send  # no public name leads there
+    send = client._endpoint.http_session.send  # botocore has no public accessor for this
     client.meta.events.register_last("before-send.s3", partial(_send_with_error_limit, send))
     return client
 
 
 def _describe_request(client: Any, origin: S3Source) -> _RequestInfo:
-    """What a client asks for an origin."""
     from botocore import UNSIGNED
 
     meta = client.meta
@@ -264,15 +254,15 @@ def _describe_request(client: Any, origin: S3Source) -> _RequestInfo:
 
 
 def _disable_redirects(context: dict[str, Any], **_: object) -> None:
-    """Have botocore take every request for one that it has already sent to another region once.
+    """Mark the request as already redirected, so that botocore does not try another region.
 
-    Where an artifact is read from is the manifest's to say: the output names that host to its readers.
+    Rendered output names the host that agents download from, so the manifest must specify the right one.
     """
     context.setdefault("s3_redirect", {})["redirected"] = True
 
 
 def _send_with_error_limit(send: Callable[[Any], Any], request: Any, **_: object) -> Any:
-    """The answer to a request; of an error's text, which botocore reads whole, as much as tells it."""
+    """Send a request and truncate any error body, which botocore would otherwise read without a limit."""
     from botocore.awsrequest import AWSResponse
     from urllib3 import HTTPResponse
 
@@ -286,12 +276,11 @@ def _send_with_error_limit(send: Callable[[Any], Any], request: Any, **_: object
 
 
 def _is_transient(error: Exception) -> bool:
-    """Whether the same request may well succeed a moment later."""
     from botocore import exceptions
     from urllib3.exceptions import HTTPError
 
     if isinstance(error, exceptions.ClientError):
-        return _status(error) == 429 or _status(error) >= 500 or _code(error) in _TRANSIENT_CODES
+        return is_transient_status(_status(error)) or _code(error) in _TRANSIENT_CODES
     if isinstance(error, (exceptions.SSLError, exceptions.ProxyConnectionError)):
         return False
     interrupted = exceptions.HTTPClientError, exceptions.ConnectionError, exceptions.IncompleteReadError
@@ -299,7 +288,7 @@ def _is_transient(error: Exception) -> bool:
 
 
 def _translate_error(error: Exception, request: _RequestInfo) -> ArtifactError | None:
-    """The failure that an exception of boto3 stands for; None for a bug of ours."""
+    """Convert a boto3 exception to an ArtifactError. Return None for unexpected exceptions."""
     from botocore import exceptions
     from urllib3.exceptions import HTTPError
 
@@ -307,12 +296,12 @@ def _translate_error(error: Exception, request: _RequestInfo) -> ArtifactError |
     if isinstance(error, exceptions.ClientError):
         return _response_error(error, request)
     if isinstance(error, exceptions.IncompleteReadError):
-        return _fetch_error(origin, "the server sent fewer bytes than it announced", None)
+        return _fetch_error(origin, "the response was truncated", None)
     if isinstance(error, exceptions.SSLError):
         return _tls_error(error, origin)
     if isinstance(error, exceptions.ProxyConnectionError):
         hint = "check `http_proxy`, `https_proxy` and `no_proxy`"
-        return _fetch_error(origin, "the proxy could not be used", hint)
+        return _fetch_error(origin, "the proxy connection failed", hint)
     if isinstance(error, (exceptions.ConnectTimeoutError, exceptions.ReadTimeoutError)):
         return _timeout_error(origin)
     if isinstance(
@@ -325,7 +314,7 @@ def _translate_error(error: Exception, request: _RequestInfo) -> ArtifactError |
 
 
 def _setup_error(error: Exception, origin: S3Source) -> ArtifactError:
-    """The failure of a request that is not made; the exception's text may hold secrets, its name does not."""
+    """Report a client setup failure by exception type only, because its text may contain secrets."""
     from botocore.exceptions import SSOError, TokenRetrievalError
 
     login = isinstance(error, (SSOError, TokenRetrievalError))
@@ -334,25 +323,22 @@ def _setup_error(error: Exception, origin: S3Source) -> ArtifactError:
 
 
 def _timeout_error(origin: S3Source) -> ArtifactError:
-    """The failure of a server that did not answer in time."""
-    return _fetch_error(origin, "the server did not answer in time", "check `endpoint` and the network")
+    return _fetch_error(origin, "the request timed out", "check `endpoint` and the network")
 
 
 def _credentials_timeout_error(origin: S3Source) -> ArtifactError:
-    """The failure of a search for credentials that does not end."""
-    return _fetch_error(origin, "AWS credentials were not found in time", _CREDENTIALS_HINT)
+    return _fetch_error(origin, "the AWS credential lookup timed out", _CREDENTIALS_HINT)
 
 
 def _tls_error(error: Exception, origin: S3Source) -> ArtifactError:
-    from ssl import SSLCertVerificationError
-
-    causes = getattr(getattr(error, "kwargs", {}).get("error"), "args", ())
-    if any(isinstance(cause, SSLCertVerificationError) for cause in causes):
+    if is_certificate_error(getattr(error, "kwargs", {}).get("error")):
         return _fetch_error(
-            origin, "the server's certificate is not trusted", "set `AWS_CA_BUNDLE` to its CA"
+            origin,
+            "the server's certificate is not trusted",
+            "set `AWS_CA_BUNDLE` to the server's CA certificate",
         )
-    hint = "check that the server speaks TLS at `endpoint`"
-    return _fetch_error(origin, "no encrypted connection could be made", hint)
+    hint = "check that the server at `endpoint` supports HTTPS"
+    return _fetch_error(origin, "the TLS handshake failed", hint)
 
 
 def _response_error(error: object, request: _RequestInfo) -> ArtifactError:
@@ -362,22 +348,22 @@ def _response_error(error: object, request: _RequestInfo) -> ArtifactError:
     if redirect is not None:
         return redirect
     if code in _NOT_FOUND or status in _NOT_FOUND_STATUS:
-        why = _NOT_FOUND.get(
-            "MethodNotAllowed" if _is_delete_marker(error) else code, "the server does not have it"
+        problem = _NOT_FOUND.get(
+            "MethodNotAllowed" if _is_delete_marker(error) else code, "the object does not exist"
         )
         return ArtifactError(
             Reason.ARTIFACT_NOT_FOUND,
-            f"{format_origin(origin)} cannot be found: {why}",
+            f"{format_origin(origin)} cannot be found: {problem}",
             hint="check `bucket`, `key`, `versionId` and `endpoint`",
         )
     if status in {401, 403} or code in _CREDENTIAL_CODES:
         unsigned = "" if request.signed else ", and no AWS credentials were found"
         return _fetch_error(origin, f"access was denied{suffix}{unsigned}", _CREDENTIALS_HINT)
-    return _fetch_error(origin, f"the server answered {status}{suffix}", None)
+    return _fetch_error(origin, f"the server returned HTTP {status}{suffix}", None)
 
 
 def _redirect_error(error: object, request: _RequestInfo) -> ArtifactError | None:
-    """The failure of an object that another region or server has, which is never asked unbidden."""
+    """Return an error if the response points to another region or server."""
     status, region = _status(error), _reported_region(error)
     if _code(error) in _REGION_CODES or (status in {301, 307, 400} and region not in {None, request.region}):
         hint = f"set `region` to `{region}`" if region else "set `region` to the bucket's region"
@@ -389,7 +375,7 @@ def _redirect_error(error: object, request: _RequestInfo) -> ArtifactError | Non
 
 
 def _reported_region(error: object) -> str | None:
-    """The bucket's region as an answer tells it; None where it tells none or nonsense."""
+    """Return the bucket's region from an error response, if it is present and valid."""
     region = _headers(error).get("x-amz-bucket-region") or _error_body(error).get("Region")
     return region if isinstance(region, str) and _REGION.fullmatch(region) else None
 

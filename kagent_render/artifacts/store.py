@@ -1,16 +1,7 @@
-"""The vendored store in the repository.
+"""Read the vendored store, which keeps artifacts as plain files in the repository.
 
-The vendored store: artifacts as plain files in the repository, beside `kagent-render.yaml`.
-
-`.kagent/artifacts/index.yaml` maps the identity of each source to the tree digest of its content, which lies
-in `.kagent/artifacts/sha256-<hex>/`. Nothing is believed: content is hashed again on every read.
-
-The index of the vendored store: which tree digest the content of each source has.
-
-Finds the modes that vendored files were committed with where a copy of the repository has lost them.
-
-Argo CD unpacks every file of a repository with one mode unless a plugin says otherwise. The modes are part of
-the tree digest, so a guess that gives the promised digest is no guess any more.
+`.kagent/artifacts/index.yaml` maps each source to a tree digest, and `.kagent/artifacts/sha256-<hex>/`
+contains the files. The digest is verified on every read. The `vendor` module writes the store.
 """
 
 from __future__ import annotations
@@ -25,6 +16,9 @@ from kagent_render.artifacts.archive.tree import SizeMeter
 from kagent_render.artifacts.errors import ArchiveError, ArtifactError
 from kagent_render.artifacts.package import Package, PackageFile, tree_digest
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.formats.json import CanonicalFormError
+from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.fs import ReadError
 from kagent_render.net import SizeLimits
 
@@ -37,13 +31,12 @@ if TYPE_CHECKING:
 
 
 STORE_DIRECTORY: Final = ".kagent/artifacts"
+INDEX_PATH: Final = f"{STORE_DIRECTORY}/index.yaml"
 API_VERSION: Final = "render.kagent.dev/v1alpha1"
 KIND: Final = "ArtifactIndex"
 _DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}")
 
 _EXECUTABLE_MAGICS: Final = (b"#!", b"\x7fELF")
-"""How a file begins that is of use only as a program."""
-
 _MODE_GUESSES: Final[tuple[Callable[[PackageFile], bool], ...]] = (
     lambda file: file.data.startswith(_EXECUTABLE_MAGICS),
     lambda _: False,
@@ -53,9 +46,12 @@ _MODE_GUESSES: Final[tuple[Callable[[PackageFile], bool], ...]] = (
 
 @dataclass(frozen=True, slots=True)
 class VendoredStore:
-    """What an index promises, by identity, and the files that have to keep the promise.
+    """The vendored artifacts of one project.
 
-    `modes_lost`: whatever put the files here may have reset which of them are programs.
+    Attributes:
+        reader: Access to the project's files.
+        digests: Expected tree digests, by source key.
+        modes_lost: Whether executable bits may have been reset. See `restore_modes`.
     """
 
     reader: Reader
@@ -63,14 +59,14 @@ class VendoredStore:
     modes_lost: bool = False
 
     def get(self, source: ArtifactSource) -> Package | None:
-        """The package at the source's path; None where it is not vendored; raises ArtifactFailure."""
+        """Return the vendored package, or None. Raises ArtifactError if it does not match the index."""
         expected = self.digests.get(source_key(source))
         if expected is None:
             return None
         try:
             package = _read_content(self.reader, content_directory(expected))
-        except ArchiveError as refused:
-            raise _mismatch_error(source, expected, f"content that {refused.violation.text}") from None
+        except ArchiveError as error:
+            raise _mismatch_error(source, expected, f"content that {error.violation.text}") from None
         except ReadError as error:
             raise _mismatch_error(source, expected, str(error)) from None
         found = tree_digest(package)
@@ -83,7 +79,7 @@ class VendoredStore:
 
 
 def open_store(reader: Reader) -> VendoredStore:
-    """The vendored store below a root, empty where it has no index; raises ArtifactFailure."""
+    """Open a project's store, which is empty without an index. Raises ArtifactError for an invalid index."""
     if not reader.exists(INDEX_PATH):
         return VendoredStore(reader, {})
     try:
@@ -94,14 +90,14 @@ def open_store(reader: Reader) -> VendoredStore:
 
 
 def find_intact_digests(reader: Reader, digests: Iterable[str]) -> frozenset[str]:
-    """Those tree digests whose content is in the store, whole and as it should be."""
+    """Return the digests whose content is present in the store and unmodified."""
     return frozenset(digest for digest in set(digests) if _is_intact(reader, digest))
 
 
 def verify_against_store(
     store: VendoredStore, outcomes: Mapping[ArtifactSource, Package | ArtifactError]
 ) -> dict[ArtifactSource, Package | ArtifactError]:
-    """The outcomes of fetching, but a failure for each package that is vendored with other content."""
+    """Return `outcomes`, with an error in place of each download that differs from its vendored copy."""
     return {source: _verify_outcome(store, source, outcome) for source, outcome in outcomes.items()}
 
 
@@ -110,8 +106,8 @@ def _verify_outcome(
 ) -> Package | ArtifactError:
     try:
         vendored = store.get(source)
-    except ArtifactError as failure:
-        return failure
+    except ArtifactError as error:
+        return error
     if vendored is None or isinstance(outcome, ArtifactError):
         return outcome
     expected, found = tree_digest(vendored), tree_digest(outcome)
@@ -119,15 +115,15 @@ def _verify_outcome(
         return outcome
     return ArtifactError(
         Reason.ARTIFACT_DIGEST_MISMATCH,
-        f"{format_source(source)} gives other content than `{content_directory(expected)}` holds: "
+        f"{format_source(source)} differs from its vendored copy in `{content_directory(expected)}`: "
         f"expected `{expected}`, got `{found}` from the source itself",
-        hint="either what serves it was tampered with: find out who changed it; or the vendored content and "
-        "its index were: restore them from Git, or remove them to vendor what is served now",
+        hint="check whether the source or the vendored copy was tampered with; restore the copy from Git, "
+        "or delete it and its index entry to vendor the new content",
     )
 
 
 def content_directory(digest: str) -> str:
-    """Where content with a tree digest lies: `.kagent/artifacts/sha256-<hex>`."""
+    """Return the directory for a tree digest: `.kagent/artifacts/sha256-<hex>`."""
     return f"{STORE_DIRECTORY}/{digest.replace(':', '-')}"
 
 
@@ -139,7 +135,7 @@ def _is_intact(reader: Reader, digest: str) -> bool:
 
 
 def _read_content(reader: Reader, directory: str) -> Package:
-    """Every file that is there; raises ReadError or ArchiveRefused where it is none that can be pinned."""
+    """Read a content directory. Raises ReadError if it is unreadable, or ArchiveError if it is too large."""
     limits = SizeLimits()
     meter = SizeMeter(limits, limits.archive)
     content: dict[str, PackageFile] = {}
@@ -159,20 +155,16 @@ def _mismatch_error(source: ArtifactSource, expected: str, found: str) -> Artifa
     directory = content_directory(expected)
     return ArtifactError(
         Reason.ARTIFACT_DIGEST_MISMATCH,
-        f"the vendored content of {format_source(source)} in `{directory}` is not what `{INDEX_PATH}` pins: "
+        f"the vendored content of {format_source(source)} in `{directory}` does not match `{INDEX_PATH}`: "
         f"expected `{expected}`, got {found}",
-        hint="either a file there was changed, added or left out, as Git leaves out what it ignores without "
-        "`git add --force`: restore it from Git, or with `kagent-render vendor --repair`; or the index is "
-        "wrong: correct it there and review what changes",
+        hint="restore the files and the index from Git, or run `kagent-render vendor --repair`; use "
+        "`git add --force` so that ignored files are committed too",
     )
-
-
-INDEX_PATH: Final = f"{STORE_DIRECTORY}/index.yaml"
 
 
 @dataclass(frozen=True, slots=True)
 class IndexEntry:
-    """A source as it is written and the tree digest of its content; `line` is where it was read."""
+    """A source and its tree digest. `line` is the entry's line number in the index."""
 
     identity: SourceIdentity
     digest: str
@@ -180,50 +172,47 @@ class IndexEntry:
 
 
 def parse_index(data: bytes) -> dict[str, IndexEntry]:
-    """The entry of each identity key; raises ArtifactFailure with `ConfigInvalid`."""
+    """Parse the index into entries by source key. Raises ArtifactError if it is invalid."""
     document = _parse_document(data)
     entries: dict[str, IndexEntry] = {}
     for number, value in enumerate(document.value.get("artifacts") or []):
         found = _parse_entry(value, number, document)
         if entries.setdefault(identity_key(found.identity), found).digest != found.digest:
-            raise _index_error(f"gives one source two digests at `artifacts[{number}]`")
+            raise _index_error(f"has conflicting digests for the source at `artifacts[{number}]`")
     return entries
 
 
 def dump_index(entries: Iterable[IndexEntry]) -> bytes:
-    """The index of `entries` in its one spelling; raises ArtifactFailure at a source that has none."""
-    from kagent_render.formats.json import CanonicalFormError
-    from kagent_render.formats.yaml_writer import dump_yaml
-
+    """Serialize the index in canonical form. Raises ArtifactError if a source cannot be serialized."""
     ordered = sorted(entries, key=lambda entry: identity_key(entry.identity))
     listed = [{"source": entry.identity, "treeDigest": entry.digest} for entry in ordered]
     try:
         return dump_yaml({"apiVersion": API_VERSION, "kind": KIND, "artifacts": listed}).encode()
     except CanonicalFormError:
-        raise _index_error("has a source that no manifest can name") from None
+        raise _index_error("contains an invalid source") from None
 
 
 def _parse_document(data: bytes) -> YAMLDocument:
-    from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
-
     try:
         documents = read_yaml(data)
     except YAMLInvalidError as error:
-        raise _index_error(f"is not YAML: line {error.line}") from None
+        raise _index_error(f"has invalid YAML on line {error.line}") from None
     value = documents[0].value if len(documents) == 1 else None
     if not isinstance(value, dict) or (value.get("apiVersion"), value.get("kind")) != (API_VERSION, KIND):
-        raise _index_error(f"is not one `{KIND}` of `{API_VERSION}`")
+        raise _index_error(f"must contain a single `{KIND}` with apiVersion `{API_VERSION}`")
     if not isinstance(value.get("artifacts") or [], list):
-        raise _index_error("has `artifacts` that are not a list")
+        raise _index_error("field `artifacts` must be a list")
     return documents[0]
 
 
 def _parse_entry(entry: object, number: int, document: YAMLDocument) -> IndexEntry:
     if not isinstance(entry, dict) or entry.keys() != {"source", "treeDigest"}:
-        raise _index_error(f"has no `source` and `treeDigest` alone at `artifacts[{number}]`")
+        raise _index_error(
+            f"entry `artifacts[{number}]` must have exactly the fields `source` and `treeDigest`"
+        )
     source, digest = entry["source"], entry["treeDigest"]
     if not isinstance(source, dict) or not isinstance(digest, str) or not _DIGEST.fullmatch(digest):
-        raise _index_error(f"has no source or no sha256 digest at `artifacts[{number}]`")
+        raise _index_error(f"entry `artifacts[{number}]` has an invalid `source` or `treeDigest`")
     return IndexEntry(source, digest, document.locator.locate(("artifacts", number))[0])
 
 
@@ -231,12 +220,16 @@ def _index_error(problem: str) -> ArtifactError:
     return ArtifactError(
         Reason.CONFIG_INVALID,
         f"`{INDEX_PATH}` {problem}",
-        hint="restore the file from Git, or run `kagent-render vendor --repair` to write it again",
+        hint="restore the file from Git, or run `kagent-render vendor --repair` to regenerate it",
     )
 
 
 def restore_modes(package: Package, digest: str) -> Package | None:
-    """The package with the modes that give it `digest`; None where no guess does."""
+    """Guess the executable bits that make `package` match `digest`. Return None if no guess matches.
+
+    By default, Argo CD resets file modes when it passes a repository to a plugin. Modes are part of the
+    digest, so a guess that matches is known to be correct.
+    """
     for is_executable in _MODE_GUESSES:
         files = {path: replace(file, executable=is_executable(file)) for path, file in package.files.items()}
         guess = replace(package, files=files)

@@ -1,16 +1,4 @@
-"""Plans what has to change in the vendored store so that it holds what the manifests name, and no more.
-
-What is in the vendored store now, read for a plan.
-
-What can be kept in a Git repository: content that every clone gives back byte for byte.
-
-Writes a plan of the vendored store so that a kill at any point leaves every index entry its content.
-
-Contents come first, each complete before it gets its name; then `.gitattributes` and the index, each in one
-step; then what nothing uses any more goes. The next run finds the rest.
-
-What is in the vendored store otherwise than `vendor` would write it, as findings with their lines.
-"""
+"""Plan and write changes to the vendored store, and report how the store differs from a plan."""
 
 from __future__ import annotations
 
@@ -42,12 +30,11 @@ if TYPE_CHECKING:
 INDEX_NAME: Final = "index.yaml"
 ATTRIBUTES_NAME: Final = ".gitattributes"
 ATTRIBUTES: Final = b"* -text -filter -ident -working-tree-encoding linguist-vendored\n"
-"""Git must keep every byte, whatever line endings or filters the repository's own attributes ask for."""
+"""Disables every Git conversion that could change the bytes of a vendored file."""
 
 _CONTENT: Final = r"sha256-[0-9a-f]{64}"
 
-_ATTRIBUTES: Final = ".gitattributes"
-# The store's own `-text` makes `eol` and `crlf` harmless; `!text` takes it back (gitattributes(5)).
+# `eol` and `crlf` have no effect under the store's `-text`, but `!text` resets it. See gitattributes(5).
 _CONVERTING: Final = ("text", "!text", "ident")
 _CONVERTING_WITH_VALUE: Final = ("text=", "filter=", "working-tree-encoding=")
 _VENDOR_HINT: Final = "run `kagent-render vendor` and commit the result"
@@ -55,7 +42,7 @@ _TEMPORARY: Final = re.compile(rf"\.({_CONTENT}(\.old)?|index\.yaml|\.gitattribu
 
 
 class ArtifactState(StrEnum):
-    """What becomes of an artifact; REMOVED ones are those that nothing uses any more."""
+    """The effect of a plan on one artifact."""
 
     ADDED = "added"
     KEPT = "kept"
@@ -65,7 +52,7 @@ class ArtifactState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class VendoredArtifact:
-    """One line of what was done; `size` is in bytes, None where the content was not read."""
+    """One artifact in the `vendor` report. `size` is in bytes, or None if the content was not read."""
 
     identity: SourceIdentity
     digest: str
@@ -76,9 +63,14 @@ class VendoredArtifact:
 
 @dataclass(frozen=True, slots=True)
 class StoreState:
-    """The store as it is: the `names` in its folder, its two files, and the index's entries by key.
+    """The current state of the store.
 
-    `intact` are the tree digests whose content is known to be there and right.
+    Attributes:
+        names: Top-level names in the store directory.
+        index: Content of `index.yaml`, if it exists.
+        attributes: Content of `.gitattributes`, if it exists.
+        entries: Index entries, by source key.
+        intact: Tree digests whose content has been verified.
     """
 
     names: frozenset[str] = frozenset()
@@ -90,10 +82,16 @@ class StoreState:
 
 @dataclass(frozen=True, slots=True)
 class StorePlan:
-    """What has to be done, by the names in the store's folder.
+    """The changes that bring the store up to date. Names are relative to the store directory.
 
-    `contents` are folders to write, `files` what the two files should be (None: not there), of which only
-    the `stale` ones are written, `removed` names that go, `foreign` what is not ours and stays.
+    Attributes:
+        contents: Content directories to write.
+        replaced: The directories in `contents` that already exist.
+        files: Desired content of `index.yaml` and `.gitattributes`, or None if the file should not exist.
+        stale: The names in `files` that need to change.
+        removed: Unused content directories and leftover temporary files.
+        unmanaged: Unrecognized files, which are left alone.
+        artifacts: The effect on each artifact.
     """
 
     contents: Mapping[str, Package]
@@ -106,14 +104,14 @@ class StorePlan:
 
     @property
     def changed(self) -> tuple[str, ...]:
-        """The names that writing would change, sorted; a folder stands for all that is below it."""
+        """The sorted top-level names that the plan changes."""
         return tuple(sorted({*self.contents, *self.stale, *self.removed}))
 
 
 def plan_store(
     wanted: Mapping[ArtifactSource, Package], used: Collection[str], current: StoreState
 ) -> StorePlan:
-    """The plan for a store of `wanted` packages; entries stay whose identity keys are `used`."""
+    """Plan a store that contains the `wanted` packages and the existing entries whose keys are in `used`."""
     digests = {source: tree_digest(package) for source, package in wanted.items()}
     sizes = {source_key(source): _total_size(package) for source, package in wanted.items()}
     entries = {key: entry for key, entry in current.entries.items() if key in used} | _build_entries(digests)
@@ -133,17 +131,17 @@ def plan_store(
 
 
 def content_name(digest: str) -> str:
-    """The name of the folder of content with a tree digest."""
+    """Return the name of the content directory for a tree digest."""
     return digest.replace(":", "-")
 
 
 def is_content(name: str) -> bool:
-    """Whether a name in the store's folder is that of a content."""
+    """Return whether `name` is the name of a content directory."""
     return re.fullmatch(_CONTENT, name) is not None
 
 
 def is_leftover(name: str) -> bool:
-    """Whether a name in the store's folder is one that only a killed run leaves there."""
+    """Return whether `name` is a temporary file left by an interrupted run."""
     return _TEMPORARY.fullmatch(name) is not None
 
 
@@ -156,14 +154,13 @@ def _total_size(package: Package) -> int:
 
 
 def _build_entries(digests: Mapping[ArtifactSource, str]) -> dict[str, IndexEntry]:
-    """The index's entries of what is wanted, by identity key."""
     return {
         source_key(source): IndexEntry(source_identity(source), digest) for source, digest in digests.items()
     }
 
 
 def _plan_contents(packages: Mapping[str, Package], current: StoreState) -> dict[str, Package]:
-    """The folders that have to be written, by name; a package of nothing has none, in Git neither."""
+    """Return the directories to write. Skip empty packages, because Git cannot store empty directories."""
     return {
         content_name(digest): packages[digest]
         for digest in sorted(packages.keys() - current.intact)
@@ -174,7 +171,7 @@ def _plan_contents(packages: Mapping[str, Package], current: StoreState) -> dict
 def _plan_metadata_files(
     entries: Mapping[str, IndexEntry], used: Collection[str], current: StoreState
 ) -> dict[str, bytes | None]:
-    """What the two files should be; while nothing that is used is there yet, attributes may be already."""
+    # Keep an existing .gitattributes if artifacts are in use but not vendored yet.
     filled = bool(entries) or (bool(used) and current.attributes is not None)
     return {
         ATTRIBUTES_NAME: ATTRIBUTES if filled else None,
@@ -188,7 +185,7 @@ def _summarize_artifacts(
     written: Collection[str],
     current: StoreState,
 ) -> Iterator[VendoredArtifact]:
-    """Every artifact that is or was in the index, in its order."""
+    """Yield the state of every artifact in the old or new index, sorted by source key."""
     for key in sorted({*entries, *current.entries}):
         known = current.entries.get(key)
         entry = entries.get(key) or current.entries[key]
@@ -204,9 +201,10 @@ def _summarize_artifacts(
 
 
 def read_store(reader: Reader, names: Iterable[str], *, ignore_invalid_index: bool = False) -> StoreState:
-    """The store below a root whose folder holds `names`; nothing is known of its contents yet.
+    """Read the store's index and attributes without verifying any content.
 
-    Raises ArtifactFailure at an index that cannot be read, which is one without entries for the `forgiving`.
+    Raises:
+        ArtifactError: A file is unreadable, or the index is invalid and `ignore_invalid_index` is not set.
     """
     attributes = _read_optional(reader, f"{STORE_DIRECTORY}/{ATTRIBUTES_NAME}")
     index = _read_optional(reader, INDEX_PATH)
@@ -221,13 +219,12 @@ def read_store(reader: Reader, names: Iterable[str], *, ignore_invalid_index: bo
 
 
 def list_store_names(reader: Reader) -> set[str]:
-    """The names in the store's folder as far as regular files tell, which are all that Git keeps."""
+    """Return the top-level names in the store, considering only regular files and their directories."""
     paths = reader.files(STORE_DIRECTORY, hidden=True).paths
     return {path[len(STORE_DIRECTORY) + 1 :].partition("/")[0] for path in paths}
 
 
 def _read_optional(reader: Reader, path: str) -> bytes | None:
-    """A file's bytes; None where no such file is."""
     if not reader.exists(path):
         return None
     try:
@@ -237,12 +234,12 @@ def _read_optional(reader: Reader, path: str) -> bytes | None:
 
 
 def check_vendorable(source: ArtifactSource, package: Package) -> None:
-    """Raise ArtifactFailure where a repository cannot hold the package as it is."""
+    """Raise ArtifactError unless the package would survive a Git commit and checkout unchanged."""
     if package.outside:
         raise _not_vendorable_error(
             source,
-            f"`{sanitize_text(package.outside[0])}` is a link that leaves the source's path",
-            "replace the link with a regular file, or set `source.path` to a directory that holds both",
+            f"`{sanitize_text(package.outside[0])}` links to a file outside `source.path`",
+            "replace the link with a regular file, or set `source.path` to a directory that includes its target",
         )
     for path, file in package.files.items():
         _check_name(source, path)
@@ -250,13 +247,13 @@ def check_vendorable(source: ArtifactSource, package: Package) -> None:
         if line is not None:
             raise _not_vendorable_error(
                 source,
-                f"line {line} of `{sanitize_text(path)}` in it lets Git convert files, and clones would differ",
-                "publish the artifact without that file, or set `source.path` to a directory beside it",
+                f"line {line} of `{sanitize_text(path)}` lets Git convert files, so clones could differ",
+                "remove that file from the artifact, or choose a `source.path` that excludes it",
             )
 
 
 def find_converting_line(attributes: bytes) -> int | None:
-    """The first line, from 1, of a `.gitattributes` that may make Git change bytes, whatever it matches."""
+    """Return the number of the first `.gitattributes` line that enables a conversion, for any pattern."""
     for number, line in enumerate(attributes.decode(errors="replace").split("\n"), 1):
         pattern, *words = line.split() or [""]
         if not pattern.startswith(("#", "[attr]")) and any(map(_converts, words)):
@@ -269,8 +266,7 @@ def _converts(word: str) -> bool:
 
 
 def _is_attributes_file(path: str) -> bool:
-    """Whether Git reads the file for attributes, on a file system that ignores case too."""
-    return path.rpartition("/")[2].casefold() == _ATTRIBUTES
+    return path.rpartition("/")[2].casefold() == ATTRIBUTES_NAME
 
 
 def _check_name(source: ArtifactSource, path: str) -> None:
@@ -286,7 +282,14 @@ def _not_vendorable_error(source: ArtifactSource, problem: str, hint: str) -> Ar
 
 
 def write_store(plan: StorePlan, directory: OutputDirectory) -> None:
-    """Do what the plan says; raises OutputError at the first failure of the folder itself."""
+    """Apply a plan, in an order that is safe to interrupt.
+
+    New content is written first, then the index is replaced, and unused content is removed last. The index
+    therefore never refers to partially written content. The next run cleans up temporary files.
+
+    Raises:
+        OutputError: The directory cannot be written.
+    """
     for name in filter(is_leftover, plan.removed):
         directory.remove_tree(name)
     for name, package in plan.contents.items():
@@ -314,7 +317,7 @@ def _write_content(name: str, package: Package, directory: OutputDirectory, *, r
 
 
 def _remove_content(name: str, directory: OutputDirectory) -> None:
-    """Take the name away first: a folder under its digest is always whole."""
+    # Rename first, so that an interrupted removal never leaves partial content under a digest's name.
     directory.replace(name, _temporary_name(name))
     directory.remove_tree(_temporary_name(name))
 
@@ -323,19 +326,15 @@ def _temporary_name(name: str) -> str:
     return f".{name}.kagent-render~"
 
 
-_ADDED: Final = ArtifactState.ADDED
-_REMOVED: Final = ArtifactState.REMOVED
-
-
 def report_store_drift(plan: StorePlan, current: StoreState) -> list[Diagnostic]:
-    """One StoreDrift for each thing that writing the plan would change, artifacts that it adds apart."""
+    """Return a `StoreDrift` diagnostic for each planned change, except for added artifacts."""
     return [*_report_unused(plan, current), *_report_stale_files(plan, current)]
 
 
 def report_unmanaged_files(plan: StorePlan) -> list[Diagnostic]:
-    """A warning for each thing in the store's folder that is not ours."""
-    message = f"this is not part of the vendored store, and stays in `{STORE_DIRECTORY}`"
-    hint, severity = "move it out of there", Severity.WARNING
+    """Return a warning for each unrecognized file in the store directory."""
+    message = f"this path in `{STORE_DIRECTORY}` is not managed by `vendor` and was left unchanged"
+    hint, severity = "move it out of the vendored store", Severity.WARNING
     return [
         _drift_diagnostic(f"{STORE_DIRECTORY}/{name}", message, hint=hint, severity=severity)
         for name in plan.unmanaged
@@ -343,13 +342,13 @@ def report_unmanaged_files(plan: StorePlan) -> list[Diagnostic]:
 
 
 def describe_identity(identity: SourceIdentity) -> str:
-    """An entry's source in a sentence."""
+    """Format an index entry's source for a message."""
     source = parse_safe_identity(identity)
-    return format_source(source) if source is not None else "a source that no manifest can name"
+    return format_source(source) if source is not None else "an invalid source"
 
 
 def _report_unused(plan: StorePlan, current: StoreState) -> Iterator[Diagnostic]:
-    removed = [artifact for artifact in plan.artifacts if artifact.state is _REMOVED]
+    removed = [artifact for artifact in plan.artifacts if artifact.state is ArtifactState.REMOVED]
     for artifact in removed:
         yield _drift_diagnostic(
             INDEX_PATH, f"no template uses {describe_identity(artifact.identity)}", artifact.line
@@ -358,17 +357,21 @@ def _report_unused(plan: StorePlan, current: StoreState) -> Iterator[Diagnostic]
     for name in plan.removed:
         path = f"{STORE_DIRECTORY}/{name}"
         if is_leftover(name):
-            yield _drift_diagnostic(path, f"`{path}` was left there by a run that was killed")
+            yield _drift_diagnostic(path, f"`{path}` is left over from an interrupted run")
         elif name not in referenced:
-            yield _drift_diagnostic(path, f"no entry of `{INDEX_PATH}` names `{path}`")
+            yield _drift_diagnostic(path, f"`{path}` is not listed in `{INDEX_PATH}`")
 
 
 def _report_stale_files(plan: StorePlan, current: StoreState) -> Iterator[Diagnostic]:
-    """The two files, unless entries that come or go say enough of them."""
+    """Report an outdated index or `.gitattributes`, unless added or removed artifacts already explain it."""
     states = {artifact.state for artifact in plan.artifacts}
     found = {ATTRIBUTES_NAME: current.attributes, INDEX_NAME: current.index}
     for name in plan.stale:
-        already_reported = states & ({_REMOVED} if plan.files[name] is None else {_ADDED, _REMOVED})
+        already_reported = states & (
+            {ArtifactState.REMOVED}
+            if plan.files[name] is None
+            else {ArtifactState.ADDED, ArtifactState.REMOVED}
+        )
         if not already_reported or (name == ATTRIBUTES_NAME and plan.files[name] is not None):
             yield _report_stale_file(f"{STORE_DIRECTORY}/{name}", found[name], plan.files[name])
 
@@ -377,9 +380,9 @@ def _report_stale_file(path: str, found: bytes | None, wanted: bytes | None) -> 
     if found is None:
         return _drift_diagnostic(path, f"`{path}` is missing")
     if wanted is None:
-        return _drift_diagnostic(path, f"`{path}` stands where nothing is vendored")
+        return _drift_diagnostic(path, f"`{path}` exists, but no artifacts are vendored")
     line = find_first_differing_line(wanted, found)
-    return _drift_diagnostic(path, f"`{path}` was edited by hand, first in line {line}", line)
+    return _drift_diagnostic(path, f"`{path}` was edited by hand, starting at line {line}", line)
 
 
 def _drift_diagnostic(

@@ -1,4 +1,4 @@
-"""Runs the Git program where it has to decide: identities, signatures, references, remotes."""
+"""Run `git` for tasks that depend on the user's configuration, such as signing and pushing."""
 
 from __future__ import annotations
 
@@ -9,13 +9,14 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from kagent_render.diagnostics.text import printable
+from kagent_render.errors import RenderError
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
     from pathlib import Path
 
 
-# Git sets these for its hooks, and they would lead to another repository, index or store than the one meant.
+# Git sets these variables for hooks. Inheriting them could redirect a command to the wrong repository.
 _REPOSITORY_VARIABLES: Final = (
     "GIT_DIR",
     "GIT_WORK_TREE",
@@ -35,19 +36,17 @@ _MAX_LINES: Final = 12
 _MAX_LINE_LENGTH: Final = 500
 
 
-class GitCommandError(Exception):  # noqa: N818  (Git failed; it need not be an error of ours)
-    """The Git program refused or failed; `lines` are what it said, made safe to print."""
+class GitCommandError(RenderError):
+    """A `git` command failed. `lines` contains its sanitized standard error."""
 
     def __init__(self, message: str, stderr: bytes = b"", *, hint: str | None = None) -> None:
-        super().__init__(message)
-        self.message = message
+        super().__init__(message, hint)
         self.lines = sanitize_stderr(stderr)
-        self.hint = hint
 
 
 @dataclass(frozen=True, slots=True)
 class GitResult:
-    """How a run of Git ended."""
+    """The exit status and output of a `git` command."""
 
     status: int
     stdout: bytes
@@ -55,13 +54,13 @@ class GitResult:
 
     @property
     def text(self) -> str:
-        """What it printed, without the line end."""
+        """Standard output, decoded and stripped of surrounding whitespace."""
         return self.stdout.decode(errors="replace").strip()
 
 
 @dataclass(frozen=True, slots=True)
 class GitRunner:
-    """Git in one repository, whatever surroundings a hook may have been started with."""
+    """Runs `git` in one repository, even when called from another repository's hook."""
 
     repository: Path
 
@@ -72,29 +71,34 @@ class GitRunner:
         accept: Collection[int] | None = (0,),
         environment: Mapping[str, str] | None = None,
     ) -> GitResult:
-        """Run a command; raises GitFailure at a status that is not accepted. None accepts any."""
+        """Run a `git` command and capture its output.
+
+        Raises:
+            GitCommandError: Git cannot be started, or its exit status is not in `accept`.
+                Pass `accept=None` to allow any status.
+        """
         inherited = {name: value for name, value in os.environ.items() if name not in _REPOSITORY_VARIABLES}
         try:
-            result = subprocess.run(  # noqa: S603  (arguments, never a shell)
-                ["git", "-C", str(self.repository), *arguments],  # noqa: S607  (the user's own Git)
+            result = subprocess.run(  # noqa: S603  (no shell is involved)
+                ["git", "-C", str(self.repository), *arguments],  # noqa: S607  (found on PATH)
                 input=stdin,
                 capture_output=True,
                 check=False,
                 env={**inherited, "LC_ALL": "C", **(environment or {})},
             )
         except FileNotFoundError:
-            raise GitCommandError("the Git program is not installed", hint="install Git") from None
+            raise GitCommandError("`git` is not installed", hint="install Git") from None
         except OSError as error:
-            raise GitCommandError(f"the Git program cannot be started: {error.strerror}") from None
+            raise GitCommandError(f"cannot start `git`: {error.strerror}") from None
         if accept is not None and result.returncode not in accept:
             raise GitCommandError(f"`git {arguments[0]}` failed", result.stderr)
         return GitResult(result.returncode, result.stdout, result.stderr)
 
 
 def sanitize_stderr(stderr: bytes) -> tuple[str, ...]:
-    """What Git and remotes said: few lines, no control characters, no credentials of addresses."""
+    """Return the last lines of Git's standard error, without control characters or credentials."""
     lines = [line.rstrip() for line in re.split(rb"[\r\n]+", stderr) if line.strip()]
-    # Cut twice: what is looked at has a bound, and a credential must not lose the `@` that tells of it.
+    # Redact before the final truncation, which could cut off the `@` that marks a credential.
     shown = (
         line[: 4 * _MAX_LINE_LENGTH].decode(errors="replace").expandtabs() for line in lines[-_MAX_LINES:]
     )
@@ -102,10 +106,10 @@ def sanitize_stderr(stderr: bytes) -> tuple[str, ...]:
 
 
 def strip_url_credentials(url: str) -> str:
-    """An address that names no user and no password, whatever characters these have."""
+    """Remove the username and password from a URL, even if they are not percent-encoded."""
     return _USERINFO_IN_URL.sub(r"\1", url)
 
 
 def strip_credentials_in_text(text: str) -> str:
-    """Text whose addresses name no user and no password."""
+    """Remove the username and password from every URL in `text`."""
     return _USERINFO_IN_TEXT.sub(r"\1", text)

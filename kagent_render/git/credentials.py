@@ -1,15 +1,17 @@
-"""Credentials for a server that asked: from Git's own helpers, else from a netrc file.
+"""Look up HTTP credentials in Git's credential helpers and the netrc file.
 
-Git's stores are only read. Telling helpers which credentials worked would change what a user keeps.
+Lookups are read-only: `git credential approve` and `reject` are never run.
 """
 
 from __future__ import annotations
 
 import contextlib
+import netrc
 import os
 import shutil
 import signal
 import subprocess
+from base64 import b64encode
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -25,30 +27,28 @@ if TYPE_CHECKING:
 
 _MAX_OUTPUT_BYTES: Final = 1 << 16
 _MAX_NETRC_BYTES: Final = 1 << 20
-# Hooks run with variables that lead Git to the repository at hand; only settings of a user's own stay.
+# Other GIT_* variables could point to an untrusted repository, whose configuration can run programs.
 _INHERITED_GIT_VARIABLES: Final = ("GIT_CONFIG_", "GIT_EXEC_PATH")
 
 
 @dataclass(frozen=True, slots=True)
 class GitCredentials:
-    """A user name and a password; neither shows in any representation."""
+    """A username and password, both hidden from `repr`."""
 
     user: str
     password: str
 
     def __repr__(self) -> str:
-        return "Credentials()"
+        return "GitCredentials()"
 
     @property
     def header(self) -> str:
         """The value of an `Authorization` header."""
-        from base64 import b64encode
-
         return "Basic " + b64encode(f"{self.user}:{self.password}".encode()).decode()
 
 
 def find_credentials(url: str, timeout: float) -> GitCredentials | None:
-    """What Git's helpers, given `seconds`, or else the netrc file have for the server of `url`."""
+    """Return credentials for `url`, trying Git's helpers for `timeout` seconds and then the netrc file."""
     parts = urlsplit(url)
     return _query_helpers(parts, timeout) or _read_netrc(parts.hostname or "")
 
@@ -56,7 +56,7 @@ def find_credentials(url: str, timeout: float) -> GitCredentials | None:
 def _query_helpers(parts: SplitResult, timeout: float) -> GitCredentials | None:
     git = shutil.which("git")
     query = {"protocol": parts.scheme, "host": parts.netloc, "path": unquote(parts.path).strip("/")}
-    # A line break would let a URL ask for the credentials of another host.
+    # A newline in the URL could inject a query for another host's credentials.
     if git is None or not all(value.isprintable() for value in query.values()):
         return None
     text = "".join(f"{name}={value}\n" for name, value in query.items())
@@ -68,14 +68,14 @@ def _query_helpers(parts: SplitResult, timeout: float) -> GitCredentials | None:
 
 
 def _run_helper(command: list[str], query: bytes, timeout: float) -> bytes:
-    """What the helpers print; nothing where they fail, or take too long and are ended with all they began."""
+    """Return the helper's output, or empty bytes if it fails or times out."""
     try:
-        process = subprocess.Popen(  # noqa: S603  (the command is ours, the question goes to its stdin)
+        process = subprocess.Popen(  # noqa: S603  (fixed command; the query goes to stdin)
             command,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL,
-            cwd=os.sep,  # outside of any repository, whose configuration could name helpers
+            cwd=os.sep,  # avoid helpers configured in the current repository
             env=_helper_environment(os.environ),
             start_new_session=True,
         )
@@ -110,7 +110,7 @@ def _helper_environment(variables: Mapping[str, str]) -> dict[str, str]:
         for name, value in variables.items()
         if not name.startswith("GIT_") or name.startswith(_INHERITED_GIT_VARIABLES)
     }
-    # Nobody is there to be asked; an empty GIT_ASKPASS outdoes `core.askPass` too.
+    # Disable all prompts. An empty GIT_ASKPASS also overrides `core.askPass`.
     return kept | {
         "GIT_TERMINAL_PROMPT": "0",
         "GIT_ASKPASS": "",
@@ -120,9 +120,7 @@ def _helper_environment(variables: Mapping[str, str]) -> dict[str, str]:
 
 
 def _read_netrc(host: str) -> GitCredentials | None:
-    """The entry of a host; `default` is not used, since it would go to every server that asks."""
-    import netrc
-
+    """Return the netrc entry for `host`. Ignore `default`, which any server could request."""
     path = Path(os.environ.get("NETRC") or "~/.netrc").expanduser()
     try:
         if not path.is_file() or path.stat().st_size > _MAX_NETRC_BYTES:
@@ -131,7 +129,7 @@ def _read_netrc(host: str) -> GitCredentials | None:
     except (OSError, ValueError, RuntimeError, netrc.NetrcParseError) as error:
         line = getattr(error, "lineno", None)
         raise fetch_error(
-            "the server asks for credentials, and the netrc file cannot be read",
-            "correct the netrc file" + (f" at line {line}" if line else ""),
+            "the server requires credentials, but the netrc file cannot be read",
+            "fix the netrc file" + (f" at line {line}" if line else ""),
         ) from None
     return GitCredentials(login[0] or login[1] or "", login[2] or "") if login else None

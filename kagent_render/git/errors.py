@@ -1,105 +1,84 @@
-"""What goes wrong with a Git server, told before it is known which source it was asked for."""
+"""Errors raised while fetching and reading Git objects."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from kagent_render.api.source_identity import format_origin
-from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.errors import RenderError
 
-if TYPE_CHECKING:
-    from kagent_render.api.hub import GitSource
-
-
-_OUTCOMES: Final = {
-    Reason.ARTIFACT_FETCH_FAILED: "could not be fetched",
-    Reason.ARTIFACT_NOT_FOUND: "cannot be found",
-    Reason.ARTIFACT_DIGEST_MISMATCH: "is not what its id says",
-    Reason.ARTIFACT_TOO_LARGE: "is too large",
-    Reason.ARTIFACT_UNSAFE: "cannot be used",
-}
+FSCK_HINT: Final = "run `git fsck` in the repository on the server"
 
 
-class GitFetchError(Exception):  # noqa: N818  (named for what happened to the artifact)
-    """A commit that cannot be had: a stable reason, what happened, and an action."""
+class RefError(RenderError):
+    """A ref does not exist or its repository is inaccessible. The message contains no credentials."""
+
+
+class ObjectError(RenderError):
+    """A Git object is missing, corrupt, too large or of the wrong type."""
+
+
+class GitFetchError(RenderError):
+    """A fetch failed. The caller adds the repository and commit to the message."""
 
     def __init__(self, reason: Reason, message: str, hint: str | None = None) -> None:
-        super().__init__(message)
+        super().__init__(message, hint)
         self.reason = reason
-        self.message = message
-        self.hint = hint
-
-    def of(self, origin: GitSource) -> ArtifactError:
-        """The same as a failure of `origin`."""
-        message = f"{format_origin(origin)} {_OUTCOMES[self.reason]}: {self.message}"
-        return ArtifactError(self.reason, message, self.hint)
 
 
 class TruncatedResponseError(GitFetchError):
-    """An answer that broke off: asking once more may well give all of it."""
+    """The response ended early. The request can be retried."""
 
     def __init__(self) -> None:
         super().__init__(
             Reason.ARTIFACT_FETCH_FAILED,
-            "the server's answer broke off",
-            "check the network, and the server's log",
+            "the response was truncated",
+            "check the network and the server's log",
         )
 
 
 class UploadPackError(GitFetchError):
-    """The server said no in Git's own protocol; `said` is its text, fit to print."""
+    """The server reported an error in the Git protocol. `server_message` is safe to print."""
 
     def __init__(self, server_message: str) -> None:
-        super().__init__(Reason.ARTIFACT_FETCH_FAILED, f"the server refused with `{server_message}`")
+        super().__init__(Reason.ARTIFACT_FETCH_FAILED, f"the server reported `{server_message}`")
         self.server_message = server_message
 
 
 def fetch_error(message: str, hint: str | None = None) -> GitFetchError:
-    """A failure of the transport, of the credentials, or of a server that breaks the protocol."""
+    """Create an error for a network, authentication or protocol failure."""
     return GitFetchError(Reason.ARTIFACT_FETCH_FAILED, message, hint)
 
 
 def not_found_error(message: str, hint: str | None = None) -> GitFetchError:
-    """A failure of a server that answered and does not have it."""
+    """Create an error for a repository or commit that the server does not have."""
     return GitFetchError(Reason.ARTIFACT_NOT_FOUND, message, hint)
 
 
 def mismatch_error(message: str, expected: str, got: str) -> GitFetchError:
-    """A failure of content whose hash is not the one that names it."""
+    """Create an error for data that does not match its hash."""
     return GitFetchError(
         Reason.ARTIFACT_DIGEST_MISMATCH,
         f"{message}: expected `{expected}`, got `{got}`",
-        "either what serves the repository was tampered with or damaged: compare it with another clone; "
-        "or the pin is wrong: correct `commit`",
+        "check `commit`; if it is correct, compare the repository with another clone, because it may have "
+        "been corrupted or tampered with",
     )
 
 
-def malformed_error(message: str) -> GitFetchError:
-    """A failure of objects or a pack that no Git program writes."""
-    return fetch_error(f"the server sent {message}", "run `git fsck` on the repository where it is served")
+def malformed_error(description: str) -> GitFetchError:
+    """Create an error for an invalid pack or object. `description` follows the words "the server sent"."""
+    return fetch_error(f"the server sent {description}", FSCK_HINT)
 
 
 def too_large_error(message: str) -> GitFetchError:
-    """A failure of a repository that is more than is read."""
+    """Create an error for a repository that exceeds a size limit."""
     return GitFetchError(
         Reason.ARTIFACT_TOO_LARGE,
         message,
-        "publish the plugin or skill from a smaller repository, "
-        "or set `uploadpack.allowFilter` where it is served and use it by its path",
+        "use a smaller repository, or set `source.path` and enable `uploadpack.allowFilter` on the server",
     )
 
 
-def protocol_error(message: str = "the server's answer is not Git's protocol") -> GitFetchError:
-    """A failure of a server that speaks something else than Git's protocol over HTTP."""
-    return fetch_error(
-        message, "set `url` to what `git clone` takes, and check that the server is a Git server"
-    )
-
-
-class RefError(Exception):
-    """The ref cannot be read now: gone, unreachable, not allowed; one sentence without credentials."""
-
-
-class ObjectError(Exception):
-    """One object that is missing, damaged, of another kind or too large; one sentence."""
+def protocol_error(message: str = "the response does not follow the Git protocol") -> GitFetchError:
+    """Create an error for a URL that does not serve Git's smart HTTP protocol."""
+    return fetch_error(message, "set `url` to an HTTP or HTTPS URL that works with `git clone`")

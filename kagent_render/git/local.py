@@ -1,9 +1,7 @@
-"""A repository on this machine: a work tree, a linked one or a bare one, of which only objects are read.
+"""Follow a ref in a local repository and read its objects within size limits.
 
-The objects of a repository on this machine, each with a bound and held against its id.
-
-dulwich finds refs and reads the indexes of packs. It would inflate whatever an object claims to be, so that
-objects themselves are read by the bounded reader that kagent-render has for packs of servers.
+dulwich resolves refs and reads pack indexes. Objects are decompressed by `kagent_render.git.pack`, because
+dulwich does not limit their size. Every object is verified against its ID.
 """
 
 from __future__ import annotations
@@ -22,12 +20,14 @@ from kagent_render.git.objects import (
     MAX_TREE_BYTES,
     Commit,
     blob_too_large_error,
+    check_object_kind,
     expand_ref,
     format_of_id,
     is_object_id,
     parse_commit,
+    tree_too_large_error,
 )
-from kagent_render.git.pack import InflateBudget, inflate, read_entry, resolve_delta
+from kagent_render.git.pack import MAX_DELTA_DEPTH, InflateBudget, inflate, read_entry, resolve_delta
 from kagent_render.git.repository import RepositoryError, open_repository
 from kagent_render.net import SizeLimits
 
@@ -40,18 +40,15 @@ if TYPE_CHECKING:
 
 
 _MAX_TAG_DEPTH: Final = 8
-"""How many tags of tags are followed."""
-
 _MAX_COMMIT_BYTES: Final = 1 << 20
-
 _MAX_HEADER_BYTES: Final = 64
-_MAX_DELTA_DEPTH: Final = 4_095  # deltas upon deltas; Git writes no longer chains
 
 
 class LocalRepository:
-    """The repository at or above `path`, opened anew whenever the ref is asked for.
+    """A `Repository` for the work tree or bare repository that contains `path`.
 
-    Raises ValueError where `ref` can be none.
+    Raises:
+        ValueError: `ref` is not a valid ref name.
     """
 
     def __init__(self, path: Path, ref: str) -> None:
@@ -62,46 +59,46 @@ class LocalRepository:
 
     @property
     def description(self) -> str:
-        """The ref and the folder."""
+        """The ref and repository path, for use in messages."""
         return f"`{self._ref}` of `{self._path}`"
 
     def tip(self) -> Commit:
-        """The commit that the ref names now."""
+        """Reopen the repository and return the commit that the ref points to."""
         self.close()
-        if not self._path.is_dir():  # a repository above a folder that is not there is another one
-            raise RefError(f"there is no folder `{self._path}`")
+        if not self._path.is_dir():  # otherwise a repository in a parent directory could be opened
+            raise RefError(f"the directory `{self._path}` does not exist")
         try:
             repository = open_repository(self._path)
         except RepositoryError as error:
             raise RefError(str(error)) from None
         with repository:
             self._objects = LocalObjects(repository)
-            name = self._resolve_ref(repository)
+            object_id = self._resolve_ref(repository)
         try:
-            return self._peel(name)
+            return self._peel(object_id)
         except (ObjectError, ValueError) as error:
-            raise RefError(f"{self.description} names no commit that can be read: {error}") from None
+            raise RefError(f"{self.description} does not point to a readable commit: {error}") from None
 
     def ancestor(self, commit: str) -> Commit:
-        """A commit of the history; in a shallow repository its parents may not be there."""
+        """Return an earlier commit, which may be missing from a shallow clone."""
         return self._peel(commit)
 
-    def tree(self, name: str) -> bytes:
-        """The bytes of a tree."""
+    def tree(self, object_id: str) -> bytes:
+        """Return the raw content of a tree."""
         try:
-            return self._read(name, "tree", MAX_TREE_BYTES)
+            return self._read(object_id, "tree", MAX_TREE_BYTES)
         except ValueError:
-            raise ObjectError(f"the tree `{name}` is larger than {MAX_TREE_BYTES >> 20} MiB") from None
+            raise tree_too_large_error(object_id) from None
 
     def prefetch(self, blobs: Collection[str]) -> None:
-        """Nothing: all are at hand."""
+        """Do nothing, because all blobs are already local."""
 
-    def blob(self, name: str) -> bytes:
-        """The bytes of a blob."""
-        return self._read(name, "blob", MAX_BLOB_BYTES)
+    def blob(self, object_id: str) -> bytes:
+        """Return the content of a blob."""
+        return self._read(object_id, "blob", MAX_BLOB_BYTES)
 
     def close(self) -> None:
-        """Let go of the repository's files."""
+        """Close the repository's pack files."""
         if self._objects is not None:
             self._objects.close()
             self._objects = None
@@ -118,21 +115,20 @@ class LocalRepository:
                 return found.decode("ascii", errors="replace")
         raise RefError(f"{self.description} does not exist")
 
-    def _peel(self, name: str) -> Commit:
-        """The commit of that name, or the one that a tag leads to."""
+    def _peel(self, object_id: str) -> Commit:
+        """Follow annotated tags until a commit is reached."""
         for _ in range(_MAX_TAG_DEPTH):
-            kind, data = self._open_objects.read(name, _MAX_COMMIT_BYTES)
+            kind, data = self._open_objects.read(object_id, _MAX_COMMIT_BYTES)
             if kind == "commit":
-                return parse_commit(name, data)
+                return parse_commit(object_id, data)
             if kind != "tag":
                 break
-            name = data.partition(b"\n")[0].removeprefix(b"object ").decode("ascii", errors="replace")
-        raise ObjectError(f"`{name}` is no commit")
+            object_id = data.partition(b"\n")[0].removeprefix(b"object ").decode("ascii", errors="replace")
+        raise ObjectError(f"`{object_id}` is not a commit")
 
-    def _read(self, name: str, kind: str, limit: int) -> bytes:
-        found, data = self._open_objects.read(name, limit)
-        if found != kind:
-            raise ObjectError(f"the {found} `{name}` stands in the place of a {kind}")
+    def _read(self, object_id: str, kind: str, limit: int) -> bytes:
+        found, data = self._open_objects.read(object_id, limit)
+        check_object_kind(object_id, found, kind)
         return data
 
     @property
@@ -143,7 +139,7 @@ class LocalRepository:
 
 
 class LocalObjects:
-    """Loose and packed objects, those of alternates too, as they were when the repository was opened."""
+    """The loose and packed objects of a repository and its alternates."""
 
     def __init__(self, repository: Repo) -> None:
         store = repository.object_store
@@ -153,19 +149,24 @@ class LocalObjects:
         self._packs: list[_PackFile] | None = None
 
     def read(self, object_id: str, limit: int) -> tuple[str, bytes]:
-        """The kind and the bytes of an object; raises ObjectError, and ValueError beyond `limit` bytes."""
+        """Return an object's type and content.
+
+        Raises:
+            ObjectError: The object is missing or corrupt.
+            ValueError: The object is larger than `limit` bytes.
+        """
         if not is_object_id(object_id):
-            raise ObjectError(f"`{object_id[:80]}` is no id of an object")
+            raise ObjectError(f"`{object_id[:80]}` is not a valid object ID")
         found = self._read_loose(object_id, limit) or self._read_packed(object_id, limit)
         if found is None:
-            raise ObjectError(f"the repository lacks the object `{object_id}`")
+            raise ObjectError(f"the object `{object_id}` is missing from the repository")
         kind, data = found
         if format_of_id(object_id).object_id(kind, data) != object_id:
             raise _corrupt_error(object_id)
         return kind, data
 
     def close(self) -> None:
-        """Let go of the packs."""
+        """Close all open pack files."""
         for pack in self._packs or ():
             pack.close()
         self._packs = None
@@ -177,7 +178,7 @@ class LocalObjects:
                     with (directory / object_id[:2] / object_id[2:]).open("rb") as file:
                         packed = file.read(2 * limit + _MAX_HEADER_BYTES)
                 except PermissionError:
-                    raise ObjectError(f"the object `{object_id}` may not be read") from None
+                    raise ObjectError(f"cannot read the object `{object_id}`: permission denied") from None
                 return _inflate_loose(object_id, packed, limit)
         return None
 
@@ -200,9 +201,9 @@ class LocalObjects:
         return None
 
     def _resolve_deltas(self, pack: _PackFile, offset: int, budget: InflateBudget) -> tuple[str, bytes]:
-        """An object out of its base and the deltas upon it."""
+        """Rebuild an object from its delta chain. Raise IndexError if the chain is invalid."""
         deltas: list[bytes] = []
-        for _ in range(_MAX_DELTA_DEPTH):
+        for _ in range(MAX_DELTA_DEPTH):
             entry = read_entry(pack.data, offset, format_of_id("0" * 2 * pack.id_size))
             data, _ = inflate(pack.data, entry.data_offset, entry.size, budget)
             if entry.base is None:
@@ -222,7 +223,7 @@ class LocalObjects:
         return self._packs
 
     def _open_packs(self) -> Iterator[_PackFile]:
-        """Every pack that can be opened; one that cannot has none of the objects."""
+        """Open all packs, skipping unreadable ones."""
         for directory in self._directories:
             for index in sorted((directory / "pack").glob("*.idx")):
                 pack = _open_pack(index, self._format)
@@ -238,7 +239,7 @@ class _PackFile:
     id_size: int
 
     def offset(self, object_id: str) -> int | None:
-        """Where an object is; None where it is not in the pack."""
+        """Return the object's offset, or None if it is not in this pack."""
         try:
             return int(self.index.object_offset(bytes.fromhex(object_id)))  # type: ignore[arg-type]
         except (KeyError, ValueError, IndexError, AssertionError):
@@ -263,7 +264,7 @@ def _open_pack(path: Path, object_format: DulwichFormat) -> _PackFile | None:
 
 
 def _inflate_budget(limit: int) -> InflateBudget:
-    """What an object may take: its base may be larger than itself, and every delta makes another object."""
+    """Return a budget for one object, with headroom for a larger base and intermediate delta results."""
     return InflateBudget(SizeLimits(content=4 * limit, archive=16 * limit))
 
 
@@ -283,4 +284,4 @@ def _inflate_loose(object_id: str, packed: bytes, limit: int) -> tuple[str, byte
 
 
 def _corrupt_error(object_id: str) -> ObjectError:
-    return ObjectError(f"the object `{object_id}` is damaged")
+    return ObjectError(f"the object `{object_id}` is corrupt")

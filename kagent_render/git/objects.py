@@ -1,9 +1,4 @@
-"""The two hash functions that name Git's objects.
-
-What is asked of a Git repository, wherever it is: the commit of a ref, and objects by their ids.
-
-Folders and files of a commit, by the ids of its trees.
-"""
+"""Git object IDs, commits and trees, and the `Repository` interface for reading them."""
 
 from __future__ import annotations
 
@@ -16,47 +11,46 @@ from typing import TYPE_CHECKING, Final, Protocol
 from kagent_render.git.errors import ObjectError
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping, Sequence
+    from collections.abc import Collection, Iterator, Mapping, Sequence
     from hashlib import _Hash
 
 
 MAX_HISTORY_DEPTH: Final = 32
-"""How many commits before the tip are looked through, by first parents, for a pair's last good revision."""
+"""Number of first-parent ancestors to search for a pair's last good revision."""
 
 MAX_BLOB_BYTES: Final = 8 << 20
-"""The largest file that is read, in bytes: an ActorTemplate of June 2026 can have 4 MiB of variables."""
+"""Maximum file size. An `ate.dev/v1alpha1` ActorTemplate can contain 4 MiB of environment variables."""
 
 MAX_TREE_BYTES: Final = 8 << 20
-"""The largest folder that is read, in bytes of its names."""
+"""Maximum size of one tree object."""
 
 _REF: Final = re.compile(r"[^\x00-\x20\x7f~^:?*\[\\/.@-][^\x00-\x20\x7f~^:?*\[\\]{0,250}")
 
 _UNSAFE_NAMES: Final = frozenset(("", ".", ".."))
-_ID_BYTES: Final = {40: 20, 64: 32}
-_DIRECTORY: Final = stat.S_IFDIR
+_SUBMODULE_MODE: Final = 0o160000
 
 
 @dataclass(frozen=True, slots=True)
 class ObjectFormat:
-    """A repository's hash function, by Git's name for it, and the bytes of its digests."""
+    """A Git hash algorithm: its name and its digest size in bytes."""
 
     name: str
     size: int
 
     def hash(self, *parts: bytes | memoryview) -> _Hash:
-        """The hash of all parts, one after another."""
-        # Git's ids are addresses here; what content is pinned by is the sha256 over its tree.
+        """Hash the concatenation of `parts`."""
+        # SHA-1 only addresses objects. Locks pin the content with a separate SHA-256 tree digest.
         digest = hashlib.new(self.name, usedforsecurity=False)
         for part in parts:
             digest.update(part)
         return digest
 
     def object_id(self, kind: str, data: bytes) -> str:
-        """The id of an object of a kind, in hex."""
+        """Compute the hexadecimal ID of an object."""
         return self.hash(f"{kind} {len(data)}\0".encode(), data).hexdigest()
 
     def is_id(self, text: str) -> bool:
-        """Whether `text` is an id of this format in lower-case hex."""
+        """Return whether `text` is a full, lowercase object ID in this format."""
         return len(text) == 2 * self.size and not text.strip("0123456789abcdef")
 
 
@@ -64,19 +58,19 @@ SHA1: Final = ObjectFormat("sha1", 20)
 SHA256: Final = ObjectFormat("sha256", 32)
 
 
-def format_of_id(commit: str) -> ObjectFormat:
-    """The format of a full id, told by its length."""
-    return SHA256 if len(commit) == 2 * SHA256.size else SHA1
+def format_of_id(object_id: str) -> ObjectFormat:
+    """Infer the object format from the length of a full ID."""
+    return SHA256 if len(object_id) == 2 * SHA256.size else SHA1
 
 
 def format_by_name(name: str) -> ObjectFormat | None:
-    """The format that Git calls so; None where there is none."""
+    """Return the object format with this name, or None if it is unknown."""
     return next((known for known in (SHA1, SHA256) if known.name == name), None)
 
 
 @dataclass(frozen=True, slots=True)
 class Commit:
-    """A commit by its full id, the id of its tree, and of its first parent; empty where it has none."""
+    """The IDs of a commit, its tree and its first parent. `parent` is empty for a root commit."""
 
     id: str
     tree: str
@@ -84,101 +78,135 @@ class Commit:
 
 
 class Repository(Protocol):
-    """A repository and one of its refs; used by one thread."""
+    """Read access to one ref of a repository. Not thread-safe."""
 
     @property
     def description(self) -> str:
-        """The ref and where it is, fit for a message."""
+        """The ref and repository location, for use in messages."""
         ...
 
     def tip(self) -> Commit:
-        """The commit that the ref names now, its trees at hand; raises RefError."""
+        """Return the commit that the ref points to now. Raises RefError if it cannot be read."""
         ...
 
     def ancestor(self, commit: str) -> Commit:
-        """A commit of the history, its trees at hand; raises ObjectError where history was cut off."""
+        """Return an earlier commit. Raises ObjectError if it is beyond the available history."""
         ...
 
-    def tree(self, name: str) -> bytes:
-        """The bytes of a tree; raises ObjectError."""
+    def tree(self, object_id: str) -> bytes:
+        """Return the raw content of a tree. Raises ObjectError if it cannot be read."""
         ...
 
     def prefetch(self, blobs: Collection[str]) -> None:
-        """Have blobs at hand that will be asked for, as far as there are such; raises RefError."""
+        """Download blobs in bulk before they are read. Raises RefError if the download fails."""
         ...
 
-    def blob(self, name: str) -> bytes:
-        """The bytes of a blob that was gathered.
+    def blob(self, object_id: str) -> bytes:
+        """Return the content of a prefetched blob.
 
-        Raises ObjectError and RefError, and ValueError for more than `MAX_BLOB` bytes.
+        Raises:
+            ObjectError: The blob is missing or corrupt.
+            RefError: The repository is inaccessible.
+            ValueError: The blob is larger than `MAX_BLOB_BYTES`.
         """
         ...
 
 
 def expand_ref(ref: str) -> Sequence[str]:
-    """The full names that a ref may mean, the first that exists is meant; raises ValueError at none.
+    """Return the full ref names that `ref` can mean, in order of precedence.
 
-    A branch comes before a tag: who may tag cannot take the place of a branch.
+    Unlike in Git, a branch takes precedence over a tag. Otherwise a user who can push tags could override
+    a protected branch.
+
+    Raises:
+        ValueError: `ref` is not a valid ref name.
     """
     if ref == "HEAD":
         return ("HEAD",)
     if not _REF.fullmatch(ref) or ".." in ref or "@{" in ref or "//" in ref or ref.endswith(("/", ".")):
-        raise ValueError("the ref is not the name of a branch or a tag, nor `HEAD` or a full name")
+        raise ValueError("the ref must be a branch, a tag, `HEAD` or a full ref name")
     if ref.startswith("refs/"):
         return (ref,)
     return (f"refs/heads/{ref}", f"refs/tags/{ref}")
 
 
-def parse_commit(name: str, data: bytes) -> Commit:
-    """The first lines of a commit; raises ObjectError."""
+def parse_commit(object_id: str, data: bytes) -> Commit:
+    """Parse a commit's tree and first parent. Raises ObjectError if the commit is malformed."""
     head = data.partition(b"\n\n")[0].decode(errors="replace").split("\n")
     fields = [line.partition(" ") for line in head]
     tree = next((value for word, _, value in fields[:1] if word == "tree"), "")
     parent = next((value for word, _, value in fields[1:] if word == "parent"), "")
     if not is_object_id(tree) or (parent and not is_object_id(parent)):
-        raise ObjectError(f"the commit `{name}` is malformed")
-    return Commit(name, tree, parent)
+        raise ObjectError(f"the commit `{object_id}` is malformed")
+    return Commit(object_id, tree, parent)
 
 
 def is_object_id(text: str) -> bool:
-    """Whether `text` is a full id of either object format."""
-    return len(text) in (40, 64) and not text.strip("0123456789abcdef")
+    """Return whether `text` is a full SHA-1 or SHA-256 object ID."""
+    return format_of_id(text).is_id(text)
 
 
-def blob_too_large_error(name: str) -> ValueError:
-    """What is said of a file that is not read."""
-    return ValueError(f"the file `{name}` is larger than {MAX_BLOB_BYTES >> 20} MiB")
+def check_object_kind(object_id: str, actual: str, expected: str) -> None:
+    """Raise ObjectError if an object has the wrong type."""
+    if actual != expected:
+        raise ObjectError(f"the object `{object_id}` is a {actual}, not a {expected}")
+
+
+def blob_too_large_error(object_id: str) -> ValueError:
+    """Create the error for a blob that exceeds `MAX_BLOB_BYTES`."""
+    return ValueError(f"the file `{object_id}` is larger than {MAX_BLOB_BYTES >> 20} MiB")
+
+
+def tree_too_large_error(object_id: str) -> ObjectError:
+    """Create the error for a tree that exceeds `MAX_TREE_BYTES`."""
+    return ObjectError(f"the tree `{object_id}` is larger than {MAX_TREE_BYTES >> 20} MiB")
 
 
 @dataclass(frozen=True, slots=True)
 class TreeEntry:
-    """One name of a folder: Git's mode of what it names, and its id."""
+    """The mode and object ID of one entry in a tree."""
 
     mode: int
     id: str
 
     @property
     def is_directory(self) -> bool:
-        """Whether it is a folder of this repository: neither a link nor a submodule."""
-        return stat.S_IFMT(self.mode) == _DIRECTORY
+        """Whether the entry is a subtree."""
+        return stat.S_ISDIR(self.mode)
 
     @property
     def is_file(self) -> bool:
-        """Whether it is a regular file: no link, which would lead elsewhere."""
+        """Whether the entry is a regular file."""
         return stat.S_ISREG(self.mode)
 
+    @property
+    def is_link(self) -> bool:
+        """Whether the entry is a symbolic link. Its blob contains the target path."""
+        return stat.S_ISLNK(self.mode)
 
-def read_tree(tree: str, data: bytes) -> Mapping[str, TreeEntry]:
-    """The entries of a tree; raises ObjectError. Names that no path can have are left out."""
+    @property
+    def is_submodule(self) -> bool:
+        """Whether the entry is a submodule."""
+        return self.mode == _SUBMODULE_MODE
+
+
+def iter_tree(tree: str, data: bytes) -> Iterator[tuple[bytes, TreeEntry]]:
+    """Yield each entry of a tree with its raw, unvalidated name. Raises ObjectError for a malformed tree."""
     from dulwich.errors import ObjectFormatException
     from dulwich.objects import parse_tree
 
-    entries: dict[str, TreeEntry] = {}
     try:
-        for raw, mode, target in parse_tree(data, _ID_BYTES[len(tree)]):
-            name = raw.decode(errors="ignore")
-            if name.encode() == raw and name not in _UNSAFE_NAMES and "/" not in name:
-                entries.setdefault(name, TreeEntry(mode, target.decode()))
+        for name, mode, target in parse_tree(data, format_of_id(tree).size):
+            yield name, TreeEntry(mode, target.decode())
     except (ObjectFormatException, ValueError, OverflowError, AssertionError):
         raise ObjectError(f"the tree `{tree}` is malformed") from None
+
+
+def read_tree(tree: str, data: bytes) -> Mapping[str, TreeEntry]:
+    """Return a tree's entries by name, skipping invalid names. Raises ObjectError for a malformed tree."""
+    entries: dict[str, TreeEntry] = {}
+    for raw, entry in iter_tree(tree, data):
+        name = raw.decode(errors="ignore")
+        if name.encode() == raw and name not in _UNSAFE_NAMES and "/" not in name:
+            entries.setdefault(name, entry)
     return entries

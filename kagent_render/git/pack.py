@@ -1,8 +1,6 @@
-"""Bounded work on a pack: inflating its objects and applying its deltas.
+"""Read untrusted Git pack files within memory and CPU limits.
 
-The entries of a pack file: where each begins, what it is, and what a delta is based on.
-
-The objects of one pack by their ids, which are computed here and never taken from anybody.
+Every object ID is computed from the object's content. See gitformat-pack(5) for the format.
 """
 
 from __future__ import annotations
@@ -22,13 +20,9 @@ if TYPE_CHECKING:
 
 
 _CHUNK_BYTES: Final = 1 << 16
-_ZLIB_OVERHEAD_BYTES: Final = (
-    128  # what zlib may add to data that it cannot compress, for all but large objects
-)
-_MAX_EXPANSION_FACTOR: Final = 8  # how often what may be downloaded may be expanded to
-_OBJECT_COST_BYTES: Final = (
-    1_024  # what one step counts for, so that steps without any output are bounded too
-)
+_ZLIB_OVERHEAD_BYTES: Final = 128  # zlib's overhead for a small, incompressible object
+_MAX_EXPANSION_FACTOR: Final = 8  # total decompressed size, as a multiple of the download limit
+_OBJECT_COST_BYTES: Final = 1_024  # charged per object, so that empty objects also use up the budget
 
 KINDS: Final = {1: "commit", 2: "tree", 3: "blob", 4: "tag"}
 _HEADER_BYTES: Final = 12
@@ -39,63 +33,61 @@ _OFFSET_DELTA: Final = 6
 _REF_DELTA: Final = 7
 _MAX_VARINT_BYTES: Final = 10
 
-_MAX_CACHE_BYTES: Final = 32 << 20  # bytes of objects that are kept rather than expanded again
-MAX_DELTA_DEPTH: Final = 4_095  # deltas upon deltas; Git writes no longer chains
+_MAX_CACHE_BYTES: Final = 32 << 20  # decompressed objects kept in memory
+MAX_DELTA_DEPTH: Final = 4_095  # the longest delta chain that Git writes
 
 
 class InflateBudget:
-    """Counts the bytes that come out of the packs of one commit, and bounds each object and all together."""
+    """Limits the decompressed size of each object and of all objects together."""
 
     def __init__(self, limits: SizeLimits) -> None:
         self._max_object_bytes = limits.content
         self._remaining = _MAX_EXPANSION_FACTOR * limits.archive
 
     def count(self, size: int) -> None:
-        """Count one object of a declared size, before any of it is there."""
+        """Charge an object's declared size, in bytes, before decompressing it."""
         if size > self._max_object_bytes:
-            raise too_large_error(
-                f"an object of the repository is larger than {self._max_object_bytes >> 20:,} MiB"
-            )
+            raise too_large_error(f"a Git object is larger than {self._max_object_bytes >> 20:,} MiB")
         self._remaining -= size + _OBJECT_COST_BYTES
         if self._remaining < 0:
-            raise too_large_error("the objects that came expand beyond what is read")
+            raise too_large_error("the decompressed objects exceed the size limit")
 
 
 def inflate(data: memoryview, offset: int, size: int, budget: InflateBudget) -> tuple[bytes, int]:
-    """The `size` bytes of the zlib stream at an offset, and where it ends."""
+    """Decompress exactly `size` bytes at `offset`. Return the data and the offset after the zlib stream."""
     budget.count(size)
     inflater = zlib.decompressobj()
     output = bytearray()
     while not inflater.eof:
         piece = data[offset : offset + min(_CHUNK_BYTES, size + _ZLIB_OVERHEAD_BYTES)]
         try:
-            # One byte more than is declared shows that there are more.
+            # Request one extra byte to detect an object that is larger than declared.
             output += inflater.decompress(piece, size - len(output) + 1)
         except zlib.error:
-            raise malformed_error("an object whose compressed data is damaged") from None
+            raise malformed_error("an object with corrupt compressed data") from None
         if len(output) > size or not piece:
             break
         offset += len(piece) - len(inflater.unconsumed_tail) - len(inflater.unused_data)
     if not inflater.eof or len(output) != size:
-        raise malformed_error("an object whose size is not the declared one")
+        raise malformed_error("an object that does not match its declared size")
     return bytes(output), offset
 
 
 def resolve_delta(delta: bytes, base: bytes, budget: InflateBudget) -> bytes:
-    """What a delta makes of its base."""
+    """Apply a delta to its base object and return the result."""
     from dulwich.errors import ApplyDeltaError
     from dulwich.pack import apply_delta
 
-    # dulwich allocates what the delta claims before it looks at the rest of it.
+    # dulwich allocates the declared result size before validating the delta, so check it first.
     budget.count(_delta_result_size(delta))
     try:
         return b"".join(apply_delta(base, delta))
     except (ApplyDeltaError, AssertionError, IndexError, ValueError):
-        raise malformed_error("a delta that does not fit its base") from None
+        raise malformed_error("a delta that does not apply to its base") from None
 
 
 def _delta_result_size(delta: bytes) -> int:
-    """The second of the two numbers that a delta starts with: 7 bits a byte, the least significant first."""
+    """Read the result size, which is the second little-endian varint in a delta's header."""
     offset = 0
     while offset < len(delta) and delta[offset] & 0x80:
         offset += 1
@@ -110,9 +102,14 @@ def _delta_result_size(delta: bytes) -> int:
 
 @dataclass(frozen=True, slots=True)
 class PackEntry:
-    """One object or delta: offset, `kind` of an object, declared size, where its zlib stream starts.
+    """The header of one object or delta in a pack.
 
-    A delta has a base: an entry by its offset, or an object by its id.
+    Attributes:
+        offset: Position of the header in the pack.
+        kind: Object type, or an empty string for a delta.
+        size: Declared decompressed size, in bytes.
+        data_offset: Position of the zlib stream.
+        base: Offset or object ID of a delta's base, or None for a full object.
     """
 
     offset: int
@@ -123,22 +120,22 @@ class PackEntry:
 
 
 def count_entries(pack: memoryview, object_format: ObjectFormat) -> int:
-    """The number of entries in a pack whose header and checksum are right."""
+    """Verify a pack's header and checksum, and return its number of entries."""
     header, end = bytes(pack[:_HEADER_BYTES]), len(pack) - object_format.size
     version = int.from_bytes(header[4:8], "big")
     if header[:4] != _MAGIC or end < _HEADER_BYTES or version not in _VERSIONS:
-        raise malformed_error("what is not a pack of a known version")
+        raise malformed_error("an invalid or unsupported pack header")
     got, expected = object_format.hash(pack[:end]).hexdigest(), bytes(pack[end:]).hex()
     if got != expected:
-        raise mismatch_error("the checksum of the pack that came does not match", expected, got)
+        raise mismatch_error("the pack checksum does not match", expected, got)
     count = int.from_bytes(header[8:], "big")
     if count > _MAX_OBJECTS:
-        raise too_large_error(f"the pack that came holds more than {_MAX_OBJECTS:,} objects")
+        raise too_large_error(f"the pack contains more than {_MAX_OBJECTS:,} objects")
     return count
 
 
 def read_entry(pack: memoryview, offset: int, object_format: ObjectFormat) -> PackEntry:
-    """The entry at an offset."""
+    """Parse the entry header at `offset`."""
     try:
         first, position = pack[offset], offset + 1
         size, shift = first & 0x0F, 4
@@ -162,7 +159,7 @@ def read_entry(pack: memoryview, offset: int, object_format: ObjectFormat) -> Pa
 
 
 def _read_base_distance(pack: memoryview, offset: int) -> tuple[int, int]:
-    """How far before a delta its base begins: 7 bits a byte, the most significant first, without gaps."""
+    """Decode the distance from an offset delta back to its base. Return it and the next offset."""
     start, distance = offset, pack[offset] & 0x7F
     while pack[offset] & 0x80:
         offset += 1
@@ -178,7 +175,7 @@ def _check_varint_length(length: int) -> None:
 
 @dataclass(frozen=True, slots=True)
 class _IndexedObject:
-    """An object of the pack: its id and kind, its entry, and the object that a delta is based on."""
+    """An object's location in the pack and, for a delta, its base and chain depth."""
 
     id: str
     kind: str
@@ -189,7 +186,7 @@ class _IndexedObject:
 
 @dataclass(frozen=True, slots=True)
 class GitObject:
-    """One object whose id was computed from these very bytes."""
+    """A Git object whose ID was computed from `data`."""
 
     id: str
     kind: str
@@ -197,9 +194,12 @@ class GitObject:
 
 
 class Pack:
-    """The objects of one pack; raises GitFailure where anything in it is not what it should be.
+    """An in-memory pack, indexed by object ID.
 
-    Contents that are not held in memory are expanded again when they are read.
+    Only recently decompressed objects are cached. Others are decompressed again on each read.
+
+    Raises:
+        GitFetchError: The pack is malformed or exceeds a limit.
     """
 
     def __init__(self, data: bytes | bytearray, object_format: ObjectFormat, budget: InflateBudget) -> None:
@@ -215,16 +215,16 @@ class Pack:
         return object_id in self._index
 
     def __iter__(self) -> Iterator[tuple[str, str]]:
-        """Each object's id and kind."""
+        """Yield the ID and type of each object."""
         return ((found.id, found.kind) for found in self._index.values())
 
     def read(self, object_id: str) -> GitObject:
-        """One object that is in the pack."""
+        """Return an object. Raises KeyError if it is not in the pack."""
         found = self._index[object_id]
         return GitObject(object_id, found.kind, self._read_content(found))
 
     def _build_index(self) -> None:
-        """Find the id of every object: first those that stand alone, then deltas from their bases upwards."""
+        """Compute the IDs of full objects first, then of each delta whose base is known."""
         waiting: dict[int | str, list[PackEntry]] = defaultdict(list)
         ready = []
         for entry, data in self._iter_entries():
@@ -240,24 +240,24 @@ class Pack:
                 for entry in deltas
             )
         if waiting:
-            raise malformed_error("deltas whose base is missing, or that lead into each other")
+            raise malformed_error("deltas with a missing or circular base")
 
     def _iter_entries(self) -> Iterator[tuple[PackEntry, bytes]]:
-        """Every entry with its inflated data; nothing may follow the last one but the checksum."""
+        """Yield each entry with its decompressed data."""
         offset, end = _HEADER_BYTES, len(self._data) - self._format.size
         for _ in range(count_entries(self._data, self._format)):
             entry = read_entry(self._data[:end], offset, self._format)
             data, offset = inflate(self._data[:end], entry.data_offset, entry.size, self._budget)
             yield entry, data
         if offset != end:
-            raise malformed_error("a pack with something after its last object")
+            raise malformed_error("a pack with trailing data")
 
     def _index_object(self, entry: PackEntry, data: bytes, base: _IndexedObject | None) -> _IndexedObject:
         kind = base.kind if base else entry.kind
         object_id = self._format.object_id(kind, data)
         indexed = _IndexedObject(object_id, kind, entry, base, base.depth + 1 if base else 0)
         if indexed.depth > MAX_DELTA_DEPTH:
-            raise malformed_error(f"more than {MAX_DELTA_DEPTH:,} deltas upon each other")
+            raise malformed_error(f"a chain of more than {MAX_DELTA_DEPTH:,} deltas")
         self._cache_content(entry.offset, data)
         self._index.setdefault(object_id, indexed)
         return indexed
@@ -282,7 +282,7 @@ class Pack:
         return inflate(self._data, entry.data_offset, entry.size, self._budget)[0]
 
     def _cache_content(self, offset: int, data: bytes) -> None:
-        """Keep what was expanded last, as the next delta is likely based on it."""
+        """Cache an object, because the next delta is likely to use it as its base."""
         self._cache[offset] = data
         self._cache_bytes += len(data)
         while self._cache_bytes > _MAX_CACHE_BYTES:

@@ -1,10 +1,6 @@
-"""pkt-lines, the framing of Git's protocol, out of a stream of bytes.
+"""Encode requests to `git-upload-pack` and parse its responses.
 
-What a server says of itself before it is asked for anything: version, capabilities, refs.
-
-The requests that are made of `git-upload-pack`: objects by id, in either version, and refs by name.
-
-The answer of `git-upload-pack`: a pack, and whether history goes on beyond it.
+Supports protocol versions 0 and 2. See gitprotocol-pack(5) and gitprotocol-v2(5).
 """
 
 from __future__ import annotations
@@ -24,12 +20,12 @@ if TYPE_CHECKING:
 
 
 _DELIMITER: Final = b"0001"
-# Some servers talk to nobody without `multi_ack_detailed`; to a request without haves it makes no difference.
+# Some servers reject clients that do not announce `multi_ack_detailed`.
 _CLIENT_CAPABILITIES: Final = ("side-band-64k", "ofs-delta", "no-progress", "multi_ack_detailed")
 
 
 class PktLineReader:
-    """Reads the lines of one answer; a line by which the server refuses is raised as ServerRefused."""
+    """Reads the pkt-lines of one response, raising UploadPackError for an `ERR` line."""
 
     def __init__(self, stream: ByteStream) -> None:
         from dulwich.protocol import Protocol
@@ -43,7 +39,7 @@ class PktLineReader:
         self._protocol = Protocol(read, len)
 
     def next(self) -> bytes | None:
-        """The next line; None at the end of a section or of the answer."""
+        """Return the next line, or None for a flush or delimiter packet."""
         from dulwich.errors import GitProtocolError
 
         try:
@@ -55,19 +51,18 @@ class PktLineReader:
         return line
 
     def section(self) -> Iterator[bytes]:
-        """The lines up to the end of the section."""
+        """Yield the remaining lines of the current section."""
         while (line := self.next()) is not None:
             yield line
 
 
 def _decode_server_message(text: bytes) -> str:
-    """What a server said, fit to print."""
     return sanitize_text(text.decode(errors="replace").strip())
 
 
 @dataclass(frozen=True, slots=True)
 class Advertisement:
-    """Protocol version 2, or 0 with the refs by name; capabilities without a value have an empty one."""
+    """The server's protocol version and capabilities. `refs` is only filled in for version 0."""
 
     version: int
     capabilities: Mapping[str, str]
@@ -75,22 +70,22 @@ class Advertisement:
 
     @property
     def object_format(self) -> ObjectFormat:
-        """What names the repository's objects; SHA-1 where the server does not say."""
+        """The repository's hash algorithm, SHA-1 by default."""
         return format_by_name(self.capabilities.get("object-format", SHA1.name)) or SHA1
 
     @property
     def supports_filter(self) -> bool:
-        """Whether objects may be left out and asked for later, which version 0 hardly ever grants."""
+        """Whether partial fetches work. Version 0 servers rarely allow fetching omitted blobs later."""
         return self.version == 2 and "filter" in self._fetch_features
 
     @property
     def supports_shallow(self) -> bool:
-        """Whether history may be cut off."""
+        """Whether the client can limit the depth of history."""
         return "shallow" in (self._fetch_features if self.version == 2 else self.capabilities)
 
     @property
     def allows_any_commit(self) -> bool:
-        """Whether a commit may be asked for that no ref points at."""
+        """Whether the client can request a commit that no advertised ref points to."""
         return self.version == 2 or not self.capabilities.keys().isdisjoint(
             {"allow-tip-sha1-in-want", "allow-reachable-sha1-in-want"}
         )
@@ -101,7 +96,7 @@ class Advertisement:
 
 
 def read_advertisement(packets: PktLineReader, expected: ObjectFormat | None) -> Advertisement:
-    """The advertisement of a repository that has to be of an `expected` format; None takes any."""
+    """Parse the server's advertisement and check that it uses the `expected` object format, if given."""
     first = packets.next()
     if first is not None and first.startswith(b"# service="):
         if packets.next() is not None:
@@ -115,16 +110,15 @@ def read_advertisement(packets: PktLineReader, expected: ObjectFormat | None) ->
     wanted = expected or format_by_name(advertised)
     if wanted is None or advertised != wanted.name:
         raise fetch_error(
-            "the repository does not name its commits by "
-            + (expected.name if expected else "any known hash"),
-            "pin the commit by the full id that `git rev-parse` prints in a clone of it",
+            f"the repository does not use {expected.name if expected else 'sha1 or sha256'} object IDs",
+            "set `commit` to the full ID that `git rev-parse` prints in a clone of the repository",
         )
     return Advertisement(found.version, found.capabilities, _validate_refs(found.refs, wanted))
 
 
 def _read_v0_advertisement(first: bytes | None, packets: PktLineReader) -> Advertisement:
     if first is None:
-        return Advertisement(0, {}, {})  # an empty repository of an old server
+        return Advertisement(0, {}, {})  # older servers send no lines for an empty repository
     line, zero, capabilities = first.partition(b"\0")
     if not zero:
         raise protocol_error()
@@ -152,9 +146,13 @@ def _decode_line(line: bytes) -> str:
 
 @dataclass(frozen=True, slots=True)
 class FetchRequest:
-    """Objects by id; commits with as many generations as `depth` says, with all blobs or without any.
+    """A request for objects.
 
-    `haves` are commits that are here already, and with a `depth` not those before them.
+    Attributes:
+        ids: IDs of the objects to fetch.
+        depth: Number of commits of history to include, or None for all.
+        blobless: Whether to omit blobs.
+        haves: Commits that the client already has. They are marked as shallow if `depth` is set.
     """
 
     ids: Sequence[str]
@@ -164,19 +162,13 @@ class FetchRequest:
 
 
 def encode_fetch(request: FetchRequest, advertisement: Advertisement) -> bytes:
-    """The request for what is `wanted` as the server that sent `advertisement` reads it."""
+    """Encode a fetch request in the server's protocol version."""
     if advertisement.version == 2:
         return _encode_v2_fetch(request, advertisement)
     return _encode_v0_fetch(request, advertisement)
 
 
 def _encode_v2_fetch(request: FetchRequest, advertisement: Advertisement) -> bytes:
-    from dulwich.protocol import pkt_line, pkt_seq
-
-    command = [
-        b"command=fetch\n",
-        *(f"{word}\n".encode() for word in _object_format_arguments(advertisement)),
-    ]
     arguments = [
         "ofs-delta",
         "no-progress",
@@ -185,7 +177,7 @@ def _encode_v2_fetch(request: FetchRequest, advertisement: Advertisement) -> byt
         *(f"have {name}" for name in request.haves),
         "done",
     ]
-    return b"".join((*map(pkt_line, command), _DELIMITER, pkt_seq(*_encode_lines(arguments))))
+    return _encode_v2_command("fetch", arguments, advertisement)
 
 
 def _encode_v0_fetch(request: FetchRequest, advertisement: Advertisement) -> bytes:
@@ -204,14 +196,14 @@ def _encode_v0_fetch(request: FetchRequest, advertisement: Advertisement) -> byt
 
 
 def encode_ls_refs(names: Sequence[str], advertisement: Advertisement) -> bytes:
-    """The request of protocol version 2 for refs by their full names, with what tags lead to."""
+    """Encode a version 2 `ls-refs` request for the given full ref names."""
+    return _encode_v2_command("ls-refs", ["peel", *(f"ref-prefix {name}" for name in names)], advertisement)
+
+
+def _encode_v2_command(name: str, arguments: Sequence[str], advertisement: Advertisement) -> bytes:
     from dulwich.protocol import pkt_line, pkt_seq
 
-    command = [
-        b"command=ls-refs\n",
-        *(f"{word}\n".encode() for word in _object_format_arguments(advertisement)),
-    ]
-    arguments = ["peel", *(f"ref-prefix {name}" for name in names)]
+    command = _encode_lines([f"command={name}", *_object_format_arguments(advertisement)])
     return b"".join((*map(pkt_line, command), _DELIMITER, pkt_seq(*_encode_lines(arguments))))
 
 
@@ -232,14 +224,14 @@ def _encode_lines(words: Sequence[str]) -> list[bytes]:
 
 @dataclass(frozen=True, slots=True)
 class FetchResponse:
-    """The bytes of a pack; `shallow` where the history of what was asked for was cut off."""
+    """A raw pack. `shallow` is true if the depth limit omitted some history."""
 
     pack: bytes | bytearray
     shallow: bool
 
 
 def read_v2_response(packets: PktLineReader) -> FetchResponse:
-    """The answer to a request that ended all negotiation, in protocol version 2."""
+    """Parse the response to a version 2 fetch request."""
     shallow = False
     header = packets.next()
     if header == b"shallow-info\n":
@@ -251,9 +243,9 @@ def read_v2_response(packets: PktLineReader) -> FetchResponse:
 
 
 def read_v0_response(packets: PktLineReader, *, deepened: bool) -> FetchResponse:
-    """The same in protocol version 0, where shallow lines come when a depth was asked for."""
+    """Parse the response to a version 0 fetch request. Set `deepened` if the request had a depth."""
     shallow = _read_shallow_section(packets) if deepened else False
-    # With `multi_ack_detailed`, each commit that both have is told by a line of its own.
+    # With `multi_ack_detailed`, the server acknowledges each common commit on a separate line.
     while (line := packets.next()) is not None and line.rstrip(b"\n").endswith((b" common", b" ready")):
         pass
     if line is None or not line.startswith((b"NAK", b"ACK ")):
@@ -262,9 +254,10 @@ def read_v0_response(packets: PktLineReader, *, deepened: bool) -> FetchResponse
 
 
 def read_refs(packets: PktLineReader, names: Collection[str]) -> dict[str, str]:
-    """The refs of some names in an answer: ids by name, what a tag leads to by its name and `^{}`.
+    """Parse an `ls-refs` response into object IDs by ref name.
 
-    A server may tell of more than it was asked for, and of so many that they would not fit.
+    The target of an annotated tag is stored under `<name>^{}`. Refs that were not requested are dropped to
+    limit memory use.
     """
     refs = {}
     for line in packets.section():
@@ -289,7 +282,7 @@ def _read_shallow_section(packets: PktLineReader) -> bool:
 
 
 def _read_sideband(packets: PktLineReader) -> bytearray:
-    """What comes on the first band; the second is progress, the third an error that ends it all."""
+    """Collect pack data from side-band channel 1. Channel 2 carries progress, and channel 3 a fatal error."""
     pack = bytearray()
     for line in packets.section():
         band = line[:1]

@@ -1,14 +1,7 @@
-"""Asking one server for objects by id, and for refs by name.
+"""Fetch commits from a Git server without cloning the repository.
 
-Getting a commit by its id, also from servers that only give what a ref leads to.
-
-A repository behind a Git server, over HTTP: trees are held here, files are fetched when they are read.
-
-It is asked with kagent-render's own client, whose bounds, trust, proxies and credentials hold (decision 21).
-
-The objects that a server sent, by ids that were computed from what came.
-
-One commit of a remote repository in a bare repository of this machine, for who reads it as a whole.
+`fetch_commit` downloads one commit into memory, and `copy_commit` writes one to disk. `RemoteRepository`
+follows a ref: it keeps the latest trees in memory and fetches files on demand.
 """
 
 from __future__ import annotations
@@ -35,10 +28,12 @@ from kagent_render.git.objects import (
     MAX_TREE_BYTES,
     Commit,
     blob_too_large_error,
+    check_object_kind,
     expand_ref,
     format_of_id,
     parse_commit,
     read_tree,
+    tree_too_large_error,
 )
 from kagent_render.git.pack import InflateBudget, Pack
 from kagent_render.git.protocol import (
@@ -67,45 +62,45 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 SEARCH_DEPTHS: Final = (16, 128, 1_024)
-"""How many generations behind the refs are looked through, one request after another."""
+"""History depths to try, in order, when a server does not serve commits by ID."""
 
 _MAX_SEARCH_TIPS: Final = 256
 _REF_PRIORITY: Final = ("HEAD", "refs/heads/", "refs/tags/", "")
 _UNKNOWN_OBJECT_MESSAGES: Final = ("not our ref", "not valid", "unadvertised object")
 _UNREACHABLE_HINT: Final = (
-    "push a branch or a tag at the commit, or set `uploadpack.allowAnySHA1InWant` where it is served"
+    "push a branch or tag that points to the commit, or enable `uploadpack.allowAnySHA1InWant` on the server"
 )
 
 REMOTE_LIMITS: Final = SizeLimits(content=128 << 20, archive=256 << 20)
-"""What one answer may hold, and all of one reading."""
+"""Size limits for reading one commit of a repository of rendered output."""
 
 _BLOBS_PER_REQUEST: Final = 2_000
-"""How many files one request asks for."""
-
 _MAX_TOTAL_TREE_BYTES: Final = 64 << 20
-"""Bytes of all trees together; each is held, so that what comes next can leave out what did not change."""
-
-_COMPRESSION_LEVEL: Final = 1
-"""How hard objects are compressed, which are read once."""
+_COMPRESSION_LEVEL: Final = 1  # copied objects are read only once, so favour speed
 
 
 class UploadPackClient:
-    """A conversation about one repository; it begins with the advertisement.
+    """A `git-upload-pack` session whose requests share one set of size and time limits.
 
-    The repository has to be of an object format, unless that is None.
+    The constructor contacts the server. If `object_format` is given, the repository must use it.
+    All operations raise GitFetchError on failure.
     """
 
     def __init__(
-        self, transport: HttpTransport, object_format: ObjectFormat | None, limits: SizeLimits
+        self,
+        url: str,
+        connections: ConnectionPools,
+        context: FetchContext,
+        object_format: ObjectFormat | None = None,
     ) -> None:
-        self._transport = transport
-        self._budget = InflateBudget(limits)
+        self._transport = transport = HttpTransport(url, connections, context)
+        self._budget = InflateBudget(context.limits)
         read = partial(read_advertisement, expected=object_format)
         self.advertisement: Advertisement = _retry_if_truncated(lambda: transport.get_advertisement(read))
         self._format = object_format or self.advertisement.object_format
 
     def list_refs(self, names: Sequence[str]) -> Mapping[str, str]:
-        """Ids by the full names of refs, of an old server others too; a tag's commit has `^{}`."""
+        """Return object IDs by full ref name. A version 0 server returns all refs, not only `names`."""
         advertisement = self.advertisement
         if advertisement.version != 2:
             return advertisement.refs
@@ -116,7 +111,7 @@ class UploadPackClient:
         return found
 
     def fetch(self, request: FetchRequest) -> tuple[Pack, bool]:
-        """The objects that are `wanted`, and whether their history was cut off."""
+        """Fetch objects. Return the pack and whether the depth limit omitted some history."""
         body = encode_fetch(request, self.advertisement)
         read = self._response_reader(deepened=request.depth is not None)
         response = _retry_if_truncated(lambda: self._transport.upload_pack(body, read))
@@ -129,7 +124,6 @@ class UploadPackClient:
 
 
 def _retry_if_truncated(exchange: Callable[[], T]) -> T:
-    """What an exchange gives, at the second attempt where the first answer broke off."""
     try:
         return exchange()
     except TruncatedResponseError:
@@ -137,7 +131,7 @@ def _retry_if_truncated(exchange: Callable[[], T]) -> T:
 
 
 def fetch_commit(commit: str, server: UploadPackClient, *, blobless: bool) -> Pack:
-    """A pack with one commit and its trees, and its blobs unless `blobless`; other commits may be in it."""
+    """Fetch a pack containing a commit, its trees and, unless `blobless` is set, its blobs."""
     advertisement = server.advertisement
     tip = commit if advertisement.allows_any_commit else _find_tip(commit, advertisement.refs)
     if tip is None:
@@ -149,40 +143,42 @@ def fetch_commit(commit: str, server: UploadPackClient, *, blobless: bool) -> Pa
             raise
     if advertisement.version == 2:
         raise not_found_error(
-            "the server has no such commit, or does not give it", f"check `commit`; {_UNREACHABLE_HINT}"
+            "the commit does not exist or the server does not allow fetching it",
+            f"check `commit`; {_UNREACHABLE_HINT}",
         )
-    return _search_history(commit, server)  # in version 0, some commits by id are not all of them
+    return _search_history(commit, server)  # a version 0 server may serve only some commits by ID
 
 
 def _search_history(commit: str, server: UploadPackClient) -> Pack:
-    """Look for a commit in the history of the refs, deeper and deeper."""
+    """Fetch increasing amounts of history from the advertised refs until the commit is found."""
     tips = _list_tips(server.advertisement.refs)
     searched = 0
     for depth in SEARCH_DEPTHS if tips else ():
         try:
             pack, shallow = server.fetch(FetchRequest(tips, _supported_depth(depth, server.advertisement)))
-        except GitFetchError as failure:
-            if failure.reason is not Reason.ARTIFACT_TOO_LARGE:
+        except GitFetchError as error:
+            if error.reason is not Reason.ARTIFACT_TOO_LARGE:
                 raise
             raise _search_error(
-                searched, len(tips), f", and the last {depth:,} are too large to look at"
+                searched, len(tips), f"; the last {depth:,} commits are too large to search"
             ) from None
         if commit in pack:
             return pack
         if not shallow:
-            raise not_found_error(
-                "it is not in the history of any ref that the server shows", _UNREACHABLE_HINT
-            )
+            raise not_found_error("the commit is not reachable from any advertised ref", _UNREACHABLE_HINT)
         searched = depth
     if tips:
         raise _search_error(searched, len(tips))
     raise not_found_error("the repository is empty", "check `url`, and that the commit was pushed")
 
 
-def _search_error(depth: int, refs: int, more: str = "") -> GitFetchError:
-    place = f"not among the last {depth:,} commits behind them" if depth else "at none of them"
-    only = "the server gives commits by its refs only"
-    return fetch_error(f"{only}, and this one is {place} (refs looked at: {refs:,}){more}", _UNREACHABLE_HINT)
+def _search_error(depth: int, refs: int, suffix: str = "") -> GitFetchError:
+    searched = f"in the last {depth:,} commits" if depth else "at the tip"
+    return fetch_error(
+        f"the server does not serve commits by ID, and the commit is not {searched} of any ref "
+        f"({refs:,} searched){suffix}",
+        _UNREACHABLE_HINT,
+    )
 
 
 def _supported_depth(depth: int, advertisement: Advertisement) -> int | None:
@@ -190,7 +186,7 @@ def _supported_depth(depth: int, advertisement: Advertisement) -> int | None:
 
 
 def _find_tip(commit: str, refs: Mapping[str, str]) -> str | None:
-    """What to ask for where a ref, or the tag that a ref names, points at the commit."""
+    """Return the ID to request if a ref points to `commit`, directly or through an annotated tag."""
     for name, target in refs.items():
         if target == commit:
             return refs.get(name.removesuffix("^{}"))
@@ -198,7 +194,7 @@ def _find_tip(commit: str, refs: Mapping[str, str]) -> str | None:
 
 
 def _list_tips(refs: Mapping[str, str]) -> list[str]:
-    """What refs point at, branches before tags before all else."""
+    """Return the IDs that refs point to, with branches before tags and other refs."""
     names = sorted(
         (name for name in refs if not name.endswith("^{}")),
         key=lambda name: next(i for i, prefix in enumerate(_REF_PRIORITY) if name.startswith(prefix)),
@@ -207,11 +203,15 @@ def _list_tips(refs: Mapping[str, str]) -> list[str]:
 
 
 class RemoteRepository:
-    """The repository at `url`; raises ValueError where that or `ref` can be none."""
+    """A `Repository` on an HTTP server.
+
+    Raises:
+        ValueError: `url` or `ref` is invalid.
+    """
 
     def __init__(self, url: str, ref: str, context: FetchContext | None = None) -> None:
         if not is_repository_url(url):
-            raise ValueError(f"`{redact_url(url)}` is no URL of a repository without credentials in it")
+            raise ValueError(f"`{redact_url(url)}` must be an HTTP or HTTPS URL without credentials")
         self._url = url
         self._ref = ref
         self._names = expand_ref(ref)
@@ -225,54 +225,49 @@ class RemoteRepository:
 
     @property
     def description(self) -> str:
-        """The ref and the URL without its credentials."""
+        """The ref and redacted URL, for use in messages."""
         return f"`{self._ref}` of `{redact_url(self._url)}`"
 
     def tip(self) -> Commit:
-        """The commit that the ref names now; of its trees, those that are new are fetched."""
+        """Return the commit that the ref points to now, fetching any trees that changed."""
         self._server = None
         self._objects.drop_blobs()
         return self._call_server(self._update_tip)
 
     def ancestor(self, commit: str) -> Commit:
-        """A commit of the history, which is fetched when it is first asked for."""
+        """Return an earlier commit, fetching recent history on first use."""
         if not self._objects.has_commit(commit) and self._deepened != self._tip:
             self._deepened = self._tip
             self._call_server(self._deepen)
         return self._objects.commit(commit)
 
-    def tree(self, name: str) -> bytes:
-        """The bytes of a tree."""
-        return self._objects.tree(name)
+    def tree(self, object_id: str) -> bytes:
+        """Return the raw content of a tree."""
+        return self._objects.tree(object_id)
 
     def prefetch(self, blobs: Collection[str]) -> None:
-        """Fetch those files that are not here."""
+        """Download the blobs that are not already in memory."""
         missing = [name for name in blobs if not self._objects.has_blob(name)]
         for start in range(0, len(missing), _BLOBS_PER_REQUEST):
             names = missing[start : start + _BLOBS_PER_REQUEST]
             self._call_server(partial(self._fetch_blobs, names))
 
-    def blob(self, name: str) -> bytes:
-        """The bytes of a file."""
-        data = self._objects.blob(name)
+    def blob(self, object_id: str) -> bytes:
+        """Return the content of a prefetched blob."""
+        data = self._objects.blob(object_id)
         if len(data) > MAX_BLOB_BYTES:
-            raise blob_too_large_error(name)
+            raise blob_too_large_error(object_id)
         return data
 
     def _call_server(self, call: Callable[[UploadPackClient], T]) -> T:
-        """What `ask` gives, as a failure of the ref where the server does not play its part."""
+        """Run `call` in the current session and convert its errors to RefError."""
         try:
             return call(self._server or self._connect())
-        except GitFetchError as failure:
-            raise RefError(f"{self.description} cannot be read: {failure.message}") from None
-        except ObjectError as error:
+        except (GitFetchError, ObjectError) as error:
             raise RefError(f"{self.description} cannot be read: {error}") from None
 
     def _connect(self) -> UploadPackClient:
-        """A new conversation, with an allowance of its own."""
-        self._server = UploadPackClient(
-            HttpTransport(self._url, self._connections, self._context), None, self._context.limits
-        )
+        self._server = UploadPackClient(self._url, self._connections, self._context)
         return self._server
 
     def _update_tip(self, server: UploadPackClient) -> Commit:
@@ -281,14 +276,14 @@ class RemoteRepository:
             haves = [self._tip.id] if self._tip is not None else []
             self._objects.add(self._fetch_ref(server, 1, haves=haves))
             if haves and not self._objects.has_all_trees(commit):
-                # It took for granted more than is here.
+                # The server omitted trees that it wrongly assumed the client has.
                 self._objects.add(self._fetch_ref(server, 1))
             self._tip = self._objects.commit(commit)
             self._objects.keep_only(commit)
         return self._tip
 
     def _resolve_ref(self, server: UploadPackClient) -> tuple[str, str]:
-        """What the ref names, and the commit that this is or leads to."""
+        """Return the ref's target and its commit ID. They differ for an annotated tag."""
         refs = server.list_refs(self._names)
         for name in self._names:
             if name in refs:
@@ -298,26 +293,23 @@ class RemoteRepository:
     def _fetch_ref(
         self, server: UploadPackClient, depth: int, *, haves: Sequence[str] = (), with_blobs: bool = False
     ) -> Pack:
-        """What the ref leads to, as many generations of it; without files where the server can do that."""
+        """Fetch `depth` commits of the ref's history."""
         advertisement = server.advertisement
-        supported_depth = depth if advertisement.supports_shallow else None
-        return server.fetch(
-            FetchRequest(
-                [self._ref_target], supported_depth, advertisement.supports_filter and not with_blobs, haves
-            )
-        )[0]
+        blobless = advertisement.supports_filter and not with_blobs
+        request = FetchRequest([self._ref_target], _supported_depth(depth, advertisement), blobless, haves)
+        return server.fetch(request)[0]
 
     def _deepen(self, server: UploadPackClient) -> None:
-        """Fetch the history, as far back as it is looked through; one that is too large has an end."""
+        """Fetch recent history. If it is too large, continue without it."""
         try:
             self._objects.add(self._fetch_ref(server, MAX_HISTORY_DEPTH + 1))
-        except GitFetchError as failure:
-            if failure.reason is not Reason.ARTIFACT_TOO_LARGE:
+        except GitFetchError as error:
+            if error.reason is not Reason.ARTIFACT_TOO_LARGE:
                 raise
             self._server = None
 
     def _fetch_blobs(self, names: Sequence[str], server: UploadPackClient) -> None:
-        """Ask for files by their ids, and where the server gives none by id, for all of them."""
+        """Fetch blobs by ID, or all of the ref's blobs if the server rejects that."""
         try:
             self._objects.add(server.fetch(FetchRequest(names))[0])
         except UploadPackError:
@@ -326,7 +318,7 @@ class RemoteRepository:
 
 
 class RemoteObjects:
-    """Commits and trees as long as they are needed, files until `drop_files`."""
+    """In-memory storage for fetched objects. Commits and trees survive `drop_blobs`."""
 
     def __init__(self) -> None:
         self._commits: dict[str, Commit] = {}
@@ -335,7 +327,7 @@ class RemoteObjects:
         self._packs: list[Pack] = []
 
     def add(self, pack: Pack) -> None:
-        """Add what one answer brought; raises GitFailure beyond what is held."""
+        """Store the objects of a pack. Raises GitFetchError if the trees exceed the size limit."""
         for object_id, kind in pack:
             if kind == "commit" and object_id not in self._commits:
                 self._commits[object_id] = parse_commit(object_id, pack.read(object_id).data)
@@ -344,61 +336,57 @@ class RemoteObjects:
         self._packs.append(pack)
 
     def _add_tree(self, object_id: str, data: bytes) -> None:
-        """Hold one more, whose bytes deltas may have made of nearly nothing."""
         self._trees[object_id] = data
         self._trees_bytes += len(data)
         if self._trees_bytes > _MAX_TOTAL_TREE_BYTES:
             self._keep_trees({})
-            raise too_large_error(f"its folders have more than {_MAX_TOTAL_TREE_BYTES >> 20} MiB of names")
+            raise too_large_error(f"the tree objects exceed {_MAX_TOTAL_TREE_BYTES >> 20} MiB in total")
 
     def _keep_trees(self, trees: dict[str, bytes]) -> None:
         self._trees = trees
         self._trees_bytes = sum(map(len, trees.values()))
 
     def has_commit(self, object_id: str) -> bool:
-        """Whether a commit came."""
+        """Return whether a commit has been fetched."""
         return object_id in self._commits
 
     def commit(self, object_id: str) -> Commit:
-        """A commit; raises ObjectError."""
+        """Return a commit. Raises ObjectError if it is missing."""
         if object_id not in self._commits:
             raise ObjectError(f"the server did not send the commit `{object_id}`")
         return self._commits[object_id]
 
     def tree(self, object_id: str) -> bytes:
-        """The bytes of a tree; raises ObjectError."""
+        """Return the raw content of a tree. Raises ObjectError if it is missing or too large."""
         if object_id not in self._trees:
             raise ObjectError(f"the server did not send the tree `{object_id}`")
         if len(self._trees[object_id]) > MAX_TREE_BYTES:
-            raise ObjectError(f"the tree `{object_id}` is larger than {MAX_TREE_BYTES >> 20} MiB")
+            raise tree_too_large_error(object_id)
         return self._trees[object_id]
 
     def has_blob(self, object_id: str) -> bool:
-        """Whether a file came."""
+        """Return whether a blob has been fetched."""
         return any(object_id in pack for pack in self._packs)
 
     def blob(self, object_id: str) -> bytes:
-        """The bytes of a file; raises ObjectError."""
+        """Return the content of a blob. Raises ObjectError if it is missing."""
         for pack in self._packs:
             if object_id in pack:
-                found = pack.read(object_id)
-                if found.kind != "blob":
-                    raise ObjectError(f"the {found.kind} `{object_id}` stands in the place of a file")
-                return found.data
+                return _read_object(pack, object_id, "blob").data
         raise ObjectError(f"the server did not send the file `{object_id}`")
 
     def drop_blobs(self) -> None:
-        """Forget what only one reading needs."""
+        """Release the memory used by blobs."""
         self._packs.clear()
 
     def has_all_trees(self, commit: str) -> bool:
-        """Whether the commit came, and every tree of it."""
+        """Return whether a commit and all its trees have been fetched."""
         return commit in self._commits and all(
             object_id in self._trees for object_id in self._reachable_trees(commit)
         )
 
     def keep_only(self, commit: str) -> None:
-        """Forget every other commit, and the trees that are none of this one."""
+        """Discard all other commits and any trees that `commit` does not use."""
         reachable = frozenset(self._reachable_trees(commit))
         self._commits = {commit: self._commits[commit]}
         self._keep_trees(
@@ -406,7 +394,7 @@ class RemoteObjects:
         )
 
     def _reachable_trees(self, commit: str) -> Iterator[str]:
-        """The ids of a commit's trees, those that did not come or cannot be read too."""
+        """Yield the IDs of a commit's trees, including missing and malformed ones."""
         pending, seen = [self._commits[commit].tree], set[str]()
         while pending:
             object_id = pending.pop()
@@ -424,31 +412,25 @@ class RemoteObjects:
 
 
 def copy_commit(url: str, commit: str, destination: Path, context: FetchContext | None = None) -> None:
-    """Make `place` a bare repository with a commit and its files, and none of its history.
+    """Create a bare repository at `destination` that contains one commit and its files, without history.
 
-    It is asked for by its full id, which the id of everything in it follows from. Raises RefError, and
-    OSError where nothing can be written.
+    Raises:
+        RefError: The commit cannot be fetched or is too large.
+        OSError: The repository cannot be written.
     """
     context = context or FetchContext(REMOTE_LIMITS)
     remaining = context.limits.content
     try:
-        pack = _download_commit(url, commit, context)
+        server = UploadPackClient(url, ConnectionPools(), context, format_of_id(commit))
+        pack = fetch_commit(commit, server, blobless=False)
         _init_bare_repository(destination, commit)
         for found in _walk_objects(pack, commit):
             remaining -= len(found.data)
             if remaining < 0:
-                raise too_large_error(f"its files have more than {context.limits.content >> 20} MiB")
+                raise too_large_error(f"its files exceed {context.limits.content >> 20} MiB in total")
             _write_loose_object(destination, found)
     except (GitFetchError, ObjectError) as error:
-        what = error.message if isinstance(error, GitFetchError) else str(error)
-        raise RefError(f"`{commit}` of `{redact_url(url)}` cannot be read: {what}") from None
-
-
-def _download_commit(url: str, commit: str, context: FetchContext) -> Pack:
-    transport = HttpTransport(url, ConnectionPools(), context)
-    return fetch_commit(
-        commit, UploadPackClient(transport, format_of_id(commit), context.limits), blobless=False
-    )
+        raise RefError(f"`{commit}` of `{redact_url(url)}` cannot be read: {error}") from None
 
 
 def _init_bare_repository(destination: Path, commit: str) -> None:
@@ -458,7 +440,7 @@ def _init_bare_repository(destination: Path, commit: str) -> None:
 
 
 def _walk_objects(pack: Pack, commit: str) -> Iterator[GitObject]:
-    """The commit, its folders and its files, each once; raises ObjectError where one did not come."""
+    """Yield the commit and each of its trees and blobs once."""
     top = _read_object(pack, commit, "commit")
     yield top
     pending, seen = [(parse_commit(commit, top.data).tree, "tree")], set[str]()
@@ -474,7 +456,7 @@ def _walk_objects(pack: Pack, commit: str) -> Iterator[GitObject]:
 
 
 def _child_objects(tree: GitObject) -> Iterator[tuple[str, str]]:
-    """What a folder holds that is read: neither links nor submodules."""
+    """Yield the ID and type of each subtree and regular file, skipping links and submodules."""
     for entry in read_tree(tree.id, tree.data).values():
         if entry.is_directory:
             yield entry.id, "tree"
@@ -486,14 +468,12 @@ def _read_object(pack: Pack, object_id: str, kind: str) -> GitObject:
     if object_id not in pack:
         raise ObjectError(f"the server did not send the {kind} `{object_id}`")
     found = pack.read(object_id)
-    if found.kind != kind:
-        raise ObjectError(f"the {found.kind} `{object_id}` stands in the place of a {kind}")
+    check_object_kind(object_id, found.kind, kind)
     return found
 
 
-def _write_loose_object(destination: Path, found: GitObject) -> None:
-    """Write an object as Git keeps one by itself."""
-    directory = destination / "objects" / found.id[:2]
+def _write_loose_object(destination: Path, git_object: GitObject) -> None:
+    directory = destination / "objects" / git_object.id[:2]
     directory.mkdir(exist_ok=True)
-    header = f"{found.kind} {len(found.data)}\0".encode()
-    (directory / found.id[2:]).write_bytes(zlib.compress(header + found.data, _COMPRESSION_LEVEL))
+    header = f"{git_object.kind} {len(git_object.data)}\0".encode()
+    (directory / git_object.id[2:]).write_bytes(zlib.compress(header + git_object.data, _COMPRESSION_LEVEL))

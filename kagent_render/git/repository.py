@@ -1,9 +1,4 @@
-"""Finds and opens Git repositories, and turns a revision's text into a commit.
-
-The commit that two branches have in common.
-
-The commit that HEAD names, read from Git's own small files: opening the repository costs far more.
-"""
+"""Find and open local repositories, and resolve revisions to commits."""
 
 from __future__ import annotations
 
@@ -13,6 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from kagent_render.errors import RenderError
 from kagent_render.fs import ReadError
 
 if TYPE_CHECKING:
@@ -29,12 +25,12 @@ _COMMIT: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 _REFERENCE: Final = re.compile(r"refs/[^\0\s]+")
 
 
-class RepositoryError(Exception):
-    """A repository that cannot be opened, or a revision that it does not have."""
+class RepositoryError(RenderError):
+    """A repository cannot be opened, or a revision does not exist."""
 
 
 def find_work_tree_root(path: Path) -> Path | None:
-    """The folder of the Git work tree that `path` is in; None outside of any."""
+    """Return the root of the work tree that contains `path`, or None if there is none."""
     resolved = path.resolve()
     return next(
         (directory for directory in (resolved, *resolved.parents) if (directory / ".git").exists()), None
@@ -42,7 +38,7 @@ def find_work_tree_root(path: Path) -> Path | None:
 
 
 def open_repository(path: Path) -> Repo:
-    """The repository at or above `path`: a work tree's, a linked work tree's or a bare one."""
+    """Open the work tree or bare repository that contains `path`. Raises RepositoryError on failure."""
     from dulwich.errors import NotGitRepository
     from dulwich.repo import Repo, UnsupportedExtension, UnsupportedVersion
 
@@ -51,21 +47,21 @@ def open_repository(path: Path) -> Repo:
     except NotGitRepository:
         raise RepositoryError(f"`{path}` is not in a Git repository") from None
     except (UnsupportedExtension, UnsupportedVersion) as error:
-        problem = f"the Git repository at `{path}` has a format that this program does not know: {error}"
+        problem = f"the Git repository at `{path}` has an unsupported format: {error}"
         raise RepositoryError(problem) from None
     except (OSError, ValueError, KeyError) as error:
         raise RepositoryError(f"the Git repository at `{path}` cannot be opened: {error}") from None
 
 
 def compute_blob_id(repository: Path, content: bytes) -> str:
-    """The id that a file with this content has in a repository."""
+    """Compute the blob ID of `content` with the repository's hash algorithm."""
     from dulwich.objects import Blob
 
     return Blob.from_string(content).get_id(open_repository(repository).object_format).decode("ascii")
 
 
 def is_unborn(repository: Path) -> bool:
-    """Whether a repository can be read and nothing was committed to its branch yet."""
+    """Return whether a repository has no commits yet."""
     opened = open_repository(repository)
     try:
         opened.head()
@@ -75,7 +71,11 @@ def is_unborn(repository: Path) -> bool:
 
 
 def resolve_commit(repository: Repo, revision: str) -> Commit:
-    """The commit that HEAD, a branch, a tag, a full or abbreviated id names, with `~` and `^` steps."""
+    """Resolve `HEAD`, a branch, a tag or a commit ID, with optional `~` and `^` suffixes.
+
+    Raises:
+        RepositoryError: The revision is invalid or does not exist.
+    """
     from dulwich.objectspec import parse_commit
 
     match = _REVISION.fullmatch(revision)
@@ -87,20 +87,20 @@ def resolve_commit(repository: Repo, revision: str) -> Commit:
         for step, count in _STEP.findall(match["steps"]):
             commit = _follow_parents(repository, commit, step, int(count or 1))
     except Exception as error:
-        # dulwich has no one base for what a name, an ambiguous id or a damaged object raises.
+        # dulwich's errors for unknown names, ambiguous IDs and corrupt objects share no base class.
         raise RepositoryError(f"the repository has no commit `{revision}`") from error
     return commit
 
 
 @contextmanager
 def translate_object_errors(path: str) -> Iterator[None]:
-    """Turns what reading a missing or damaged Git object raises into a ReadError about `path`."""
+    """Convert dulwich's errors for missing or corrupt objects to a ReadError for `path`."""
     from dulwich.errors import ChecksumMismatch, FileFormatException, NotTreeError
 
     try:
         yield
     except KeyError:
-        raise ReadError(path, "has a Git object that the repository lacks") from None
+        raise ReadError(path, "refers to a missing Git object") from None
     except (
         ChecksumMismatch,
         FileFormatException,
@@ -110,7 +110,7 @@ def translate_object_errors(path: str) -> Iterator[None]:
         zlib.error,
         AssertionError,
     ):
-        raise ReadError(path, "has a damaged Git object") from None
+        raise ReadError(path, "refers to a corrupt Git object") from None
 
 
 def _follow_parents(repository: Repo, commit: Commit, step: str, count: int) -> Commit:
@@ -131,19 +131,22 @@ def _read_commit(repository: Repo, object_id: ObjectID) -> Commit:
 
 
 def is_bare(path: Path) -> bool:
-    """Whether the repository at or above `path` has no work tree; raises RepositoryError where none is."""
+    """Return whether the repository that contains `path` is bare. Raises RepositoryError if there is none."""
     return open_repository(path).bare
 
 
 def resolve_commit_id(path: Path, revision: str) -> str:
-    """The full id of the commit that a revision names; raises RepositoryError."""
+    """Resolve a revision to a full commit ID. Raises RepositoryError if it does not exist."""
     return resolve_commit(open_repository(path), revision).id.decode("ascii")
 
 
 def merge_base(path: Path, first: str, second: str) -> str:
-    """The id of the best commit that both revisions descend from; raises RepositoryError where none is known.
+    """Return the ID of the best common ancestor of two revisions.
 
-    Of several that are equally good the first by id is taken, so that every run takes the same.
+    If there are several, the lowest ID is chosen so that the result is deterministic.
+
+    Raises:
+        RepositoryError: A revision does not exist, or there is no common ancestor.
     """
     from dulwich.graph import find_merge_base
 
@@ -159,9 +162,9 @@ def merge_base(path: Path, first: str, second: str) -> str:
 
 
 def head_commit(repository: Path) -> str | None:
-    """The full id of the commit at HEAD of a work tree or bare repository.
+    """Return the commit ID of HEAD, or None if there is no commit or the ref storage is unsupported.
 
-    None where nothing was committed, or where references are kept in a way that this does not know.
+    This reads the ref files directly, which is much faster than importing dulwich.
     """
     try:
         directory = git_directory(repository)
@@ -175,7 +178,7 @@ def head_commit(repository: Path) -> str | None:
 
 
 def read_commit_ids(repository: Path, file: str) -> tuple[str, ...]:
-    """The commits in one of Git's own small files, such as `MERGE_HEAD`; none where there is no such file."""
+    """Return the commit IDs in a file such as `MERGE_HEAD`, or an empty tuple if it is missing."""
     try:
         lines = (git_directory(repository) / file).read_text().split()
     except (OSError, ValueError):
@@ -184,7 +187,7 @@ def read_commit_ids(repository: Path, file: str) -> tuple[str, ...]:
 
 
 def git_directory(repository: Path) -> Path:
-    """`.git` itself, what its file names in a linked work tree, or the bare repository."""
+    """Return the Git directory of a work tree, linked work tree or bare repository."""
     git = repository / ".git"
     if git.is_file():
         return repository / _read_line(git).removeprefix("gitdir: ")

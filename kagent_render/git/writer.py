@@ -1,8 +1,8 @@
-"""Writes a tree that differs from another one in some files, as loose objects.
+"""Write a modified Git tree as loose objects.
 
-Nothing refers to them before a reference moves, so that a kill at any point leaves nothing that can be seen.
-Objects are written under a name of their own and renamed: a lock file that a killed run left behind would
-keep every later run from writing that object.
+The new objects are unreachable until the caller updates a ref, so an interrupted write is harmless.
+Objects are written through uniquely named temporary files. With lock files, a killed process could
+block all later writes of the same object.
 """
 
 from __future__ import annotations
@@ -33,10 +33,13 @@ _Changes = dict[str, "bytes | _Changes | None"]
 
 
 def write_tree(repository: Repo, base: ObjectID | None, changes: Mapping[str, bytes | None]) -> ObjectID:
-    """The id of `base` with files written, or removed where their content is None; empty folders go.
+    """Apply `changes` to the tree `base` and return the new tree's ID.
 
-    Raises OutputBlockedError where a link or something else stands where a file or a folder has to be, and
-    OutputError where an object cannot be read or written.
+    `changes` maps each path to its new content, or to None to delete it. Empty directories are removed.
+
+    Raises:
+        OutputBlockedError: An existing entry has the wrong type, such as a link instead of a file.
+        OutputError: An object cannot be read or written.
     """
     nested: _Changes = {}
     for path, content in changes.items():
@@ -55,7 +58,7 @@ def _insert_change(changes: _Changes, parts: list[str], content: bytes | None) -
 
 
 def _write_subtree(repository: Repo, base: ObjectID | None, changes: _Changes, path: str) -> ObjectID | None:
-    """The id of a changed folder; None where nothing is left in it."""
+    """Write one modified directory and return its ID, or None if it is now empty."""
     tree = _copy_tree(repository, base, path)
     entries = {item.path: item for item in tree.items()}
     for name, change in changes.items():
@@ -63,11 +66,15 @@ def _write_subtree(repository: Repo, base: ObjectID | None, changes: _Changes, p
         entry = entries.get(key)
         if isinstance(change, dict):
             if entry is not None and not stat.S_ISDIR(entry.mode):
-                raise OutputBlockedError(child_path, "is no folder on the branch", "remove it there")
+                raise OutputBlockedError(
+                    child_path, "is not a directory on the branch", "remove it from the branch"
+                )
             inner = _write_subtree(repository, entry.sha if entry is not None else None, change, child_path)
             _set_entry(tree, key, _DIRECTORY_MODE, inner)
         elif entry is not None and not stat.S_ISREG(entry.mode):
-            raise OutputBlockedError(child_path, "is no file on the branch", "remove it there")
+            raise OutputBlockedError(
+                child_path, "is not a regular file on the branch", "remove it from the branch"
+            )
         else:
             _set_entry(tree, key, _FILE_MODE, _store_blob(repository, change) if change is not None else None)
     return _store_object(repository, tree) if len(tree) else None
@@ -115,7 +122,7 @@ def _store_blob(repository: Repo, content: bytes) -> ObjectID:
 
 
 def _store_object(repository: Repo, stored: ShaFile) -> ObjectID:
-    """Write one object where it is not there yet."""
+    """Write an object unless it already exists, and return its ID."""
     from dulwich.file import adjust_shared_perm
     from dulwich.objects import ObjectID
 
@@ -125,21 +132,21 @@ def _store_object(repository: Repo, stored: ShaFile) -> ObjectID:
     path = directory / name[2:]
     try:
         if path.exists():
-            os.utime(path)  # so that `git gc` does not take it for garbage before a reference leads to it
+            os.utime(path)  # stop `git gc` from pruning the object before a ref points to it
         elif object_id not in repository.object_store:
             directory.mkdir(exist_ok=True)
             _write_file(directory, path, stored.as_legacy_object())
-            # Several users may share the store, as `core.sharedRepository` says.
+            # Apply the permissions from `core.sharedRepository`.
             for created in (directory, path):
                 adjust_shared_perm(created, repository.object_store.shared_perm)
     except OSError as error:
-        problem = f"cannot be written: {(error.strerror or 'it vanished').lower()}"
-        raise OutputError("the object store of the repository", problem) from None
+        problem = f"cannot be written: {(error.strerror or 'unknown error').lower()}"
+        raise OutputError("the Git object store", problem) from None
     return object_id
 
 
 def _write_file(directory: Path, path: Path, data: bytes) -> None:
-    # Git's own name for an unfinished object, which `git gc` removes.
+    # `git gc` cleans up abandoned files with this prefix.
     temporary = directory / f"tmp_obj_{secrets.token_hex(8)}"
     try:
         with open(os.open(temporary, _CREATE_FLAGS, _OBJECT_MODE), "wb") as file:

@@ -1,1 +1,5 @@
-"""Archives as streams: nothing is written to disk, and everything not known to be safe is refused."""
+"""Read untrusted tar archives, zip archives and OCI layers in memory.
+
+The readers raise ArchiveError for anything unsafe, ambiguous or too large. See
+`docs/design/decisions/parse-archives-without-tarfile-or-zipfile.md`.
+"""

@@ -1,7 +1,4 @@
-"""The outer compression of a tar archive: plain, gzip or zstd, expanded piece by piece under a meter.
-
-The parts that compressed files consist of: gzip members and zstd frames, each with its own checksum.
-"""
+"""Decompress gzip and zstd streams in small chunks, enforcing size limits along the way."""
 
 from __future__ import annotations
 
@@ -20,11 +17,10 @@ if TYPE_CHECKING:
 
 
 _INPUT_CHUNK_BYTES: Final = 1 << 16
-
 _OUTPUT_CHUNK_BYTES: Final = 1 << 16
 _GZIP_WBITS: Final = 16 + zlib.MAX_WBITS
 _GZIP_CHECKSUM_ERRORS: Final = ("incorrect data check", "incorrect length check")
-_MAX_WINDOW_LOG: Final = 27  # 128 MiB, what the zstd program itself takes without being asked for more
+_MAX_WINDOW_LOG: Final = 27  # 128 MiB, the default limit of the zstd command
 _ZSTD_ERRORS: Final = {
     "checksum": Violation.BAD_CHECKSUM,
     "Dictionary": Violation.DICTIONARY,
@@ -33,20 +29,20 @@ _ZSTD_ERRORS: Final = {
 
 
 class Compression(Enum):
-    """How a tar archive is packed, with the bytes that a gzip member or a zstd frame may begin with."""
+    """A compression format. Each value lists the format's magic bytes."""
 
     NONE = ()
     GZIP = (b"\x1f\x8b",)
-    # A frame, and the sixteen kinds of frames that a reader skips (RFC 8878 §3.1).
+    # Regular frames and the sixteen types of skippable frame (RFC 8878 §3.1).
     ZSTD = (b"\x28\xb5\x2f\xfd", *(bytes([low]) + b"\x2a\x4d\x18" for low in range(0x50, 0x60)))
 
     def matches_magic(self, data: bytes) -> bool:
-        """Whether `data`, cut off anywhere, may begin a member or frame; everything may begin NONE."""
+        """Return whether `data`, which may be incomplete, starts with this format's magic bytes."""
         return self is Compression.NONE or any(magic.startswith(data[: len(magic)]) for magic in self.value)
 
 
 def decompress(archive: bytes, compression: Compression, meter: SizeMeter) -> Iterator[bytes]:
-    """What `archive` expands to, in small pieces; checksums are verified; raises ArchiveRefused."""
+    """Return an iterator over decompressed chunks. Raises ArchiveError for corrupt or oversized data."""
     pieces = (
         archive[start : start + _INPUT_CHUNK_BYTES] for start in range(0, len(archive), _INPUT_CHUNK_BYTES)
     )
@@ -62,8 +58,8 @@ def decompress(archive: bytes, compression: Compression, meter: SizeMeter) -> It
 def _decompress_frames(
     pieces: Iterator[bytes], compression: Compression, meter: SizeMeter
 ) -> Iterator[bytes]:
-    kind = GzipMember if compression is Compression.GZIP else ZstdFrame
-    frame: Frame = kind()
+    kind = _GzipMember if compression is Compression.GZIP else _ZstdFrame
+    frame: _Frame = kind()
     meter.count_frame()
     for piece in pieces:
         rest = piece
@@ -81,42 +77,39 @@ def _decompress_frames(
         raise ArchiveError(Violation.TRUNCATED)
 
 
-class Frame(Protocol):
-    """A member or frame that takes its data piece by piece."""
+class _Frame(Protocol):
+    """An incremental decompressor for one gzip member or zstd frame."""
 
     @property
     def ended(self) -> bool:
-        """Whether it is complete."""
+        """Whether the end of the frame has been reached."""
         ...
 
     @property
     def unused(self) -> bytes:
-        """What follows it in the piece that completed it."""
+        """The input that follows the end of the frame."""
         ...
 
     def decompress(self, data: bytes) -> Iterator[bytes]:
-        """All content that `data` adds, in small pieces; raises ArchiveRefused."""
+        """Consume `data` and yield decompressed chunks."""
         ...
 
 
-class GzipMember:
-    """One member of a gzip file."""
+class _GzipMember:
+    """A decompressor for one gzip member."""
 
     def __init__(self) -> None:
         self._inflater = zlib.decompressobj(_GZIP_WBITS)
 
     @property
     def ended(self) -> bool:
-        """Whether the member is complete."""
         return self._inflater.eof
 
     @property
     def unused(self) -> bytes:
-        """What follows the member."""
         return self._inflater.unused_data
 
     def decompress(self, data: bytes) -> Iterator[bytes]:
-        """Everything that `data` adds to the content."""
         full = True
         while full:
             try:
@@ -131,8 +124,8 @@ class GzipMember:
             data = self._inflater.unconsumed_tail
 
 
-class ZstdFrame:
-    """One frame of a zstd file, a skippable one included."""
+class _ZstdFrame:
+    """A decompressor for one regular or skippable zstd frame."""
 
     def __init__(self) -> None:
         zstd = _import_zstd()
@@ -142,16 +135,13 @@ class ZstdFrame:
 
     @property
     def ended(self) -> bool:
-        """Whether the frame is complete."""
         return bool(self._decompressor.eof)
 
     @property
     def unused(self) -> bytes:
-        """What follows the frame."""
         return bytes(self._decompressor.unused_data)
 
     def decompress(self, data: bytes) -> Iterator[bytes]:
-        """Everything that `data` adds to the content."""
         more = True
         while more:
             try:

@@ -1,4 +1,4 @@
-"""Which archive format a name promises, and reading it."""
+"""Choose an archive reader by file extension."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class ArchiveFormat(Enum):
-    """The archive formats that are read, by the extensions that promise them."""
+    """A supported archive format. Each value lists the format's file extensions."""
 
     ZIP = (".zip",)
     TAR = (".tar",)
@@ -34,7 +34,7 @@ _COMPRESSIONS: Final = {
 
 
 def detect_format(name: str) -> ArchiveFormat:
-    """The format that an object's name promises; raises ArchiveRefused where it promises none."""
+    """Return the format for a file name. Raises ArchiveError if the extension is not supported."""
     for candidate in ArchiveFormat:
         if name.lower().endswith(candidate.value):
             return candidate
@@ -42,7 +42,11 @@ def detect_format(name: str) -> ArchiveFormat:
 
 
 def read_archive(source: bytes | BinaryIO, name: str, limits: SizeLimits | None = None) -> Package:
-    """The package in an archive of the format that `name` promises; raises ArchiveRefused."""
+    """Read an archive whose format is given by the extension of `name`.
+
+    Raises:
+        ArchiveError: The archive is malformed, unsafe or too large.
+    """
     limits = limits or SizeLimits()
     archive_format = detect_format(name)
     archive = source if isinstance(source, bytes) else source.read(limits.archive + 1)

@@ -1,8 +1,7 @@
-"""Layers of an OCI image or artifact, each a change of those below it (OCI image specification).
+"""Merge the layers of an OCI image into one package.
 
-The tree that layers make on top of each other: later entries replace earlier ones, whiteouts remove them.
-
-Where programs that unpack images disagree on what a layer means, it is refused.
+As in the OCI image specification, later entries replace earlier ones and whiteout files delete them.
+Layers that container runtimes interpret differently are rejected.
 """
 
 from __future__ import annotations
@@ -42,7 +41,7 @@ _Children = dict[str, "_Children | SymbolicLink | PackageFile"]
 
 @dataclass(frozen=True, slots=True)
 class TarLayer:
-    """A tar archive of changes, its whiteouts included."""
+    """A layer that is a tar archive, possibly with whiteouts."""
 
     data: bytes
     compression: Compression
@@ -50,16 +49,19 @@ class TarLayer:
 
 @dataclass(frozen=True, slots=True)
 class FileLayer:
-    """One file as it is, at its path in the package."""
+    """A layer that is a single file, as pushed by ORAS."""
 
     path: str
     data: bytes
 
 
 def read_layers(layers: Sequence[TarLayer | FileLayer], limits: SizeLimits) -> Package:
-    """The package that `layers` make, the first being the lowest; raises ArchiveRefused.
+    """Apply `layers` from first to last and return the resulting files.
 
-    The limits hold for all layers together, and for what a later one removes too.
+    Limits apply to all layers together, including files that a later layer deletes.
+
+    Raises:
+        ArchiveError: A layer is malformed or unsafe, or a limit is exceeded.
     """
     packed = sum(len(layer.data) for layer in layers)
     if packed > limits.archive:
@@ -98,7 +100,7 @@ def _add_file(tree: FileTree, layer: FileLayer, meter: SizeMeter) -> None:
 
 @contextmanager
 def _attribute_errors_to(archive_name: str) -> Iterator[None]:
-    """Say which part is at fault; a limit is crossed by all of them."""
+    """Name `archive_name` in errors, except for size errors, which concern the whole artifact."""
     try:
         yield
     except ArchiveError as error:
@@ -109,20 +111,20 @@ def _attribute_errors_to(archive_name: str) -> Iterator[None]:
 
 
 class Overlay:
-    """What the layers applied so far amount to."""
+    """The file system that results from the layers applied so far."""
 
     def __init__(self, limits: SizeLimits) -> None:
         self._root: _Children = {}
         self._meter = SizeMeter(limits, limits.archive)
 
     def find_file(self, path: str) -> PackageFile | None:
-        """The regular file at `path`, no link followed; None where there is none."""
+        """Return the regular file at `path` without following links, or None."""
         parent, _, name = path.rpartition("/")
         found = (self._find_directory(parent) or {}).get(name)
         return found if isinstance(found, PackageFile) else None
 
     def apply(self, layer: FileTree) -> None:
-        """Apply a layer: first its whiteouts, wherever they stand in it, then what it adds."""
+        """Apply a layer's whiteouts, then add its other entries."""
         for path, node in layer.entries():
             self._meter.count_entry()
             if is_whiteout(path):
@@ -133,7 +135,7 @@ class Overlay:
                 _insert_entry(directories, path, node)
 
     def add_to(self, tree: FileTree) -> None:
-        """Add everything to `tree`, which judges it as the entries of one archive."""
+        """Copy all entries to `tree`, which checks them for conflicts."""
         for path, node in self._walk():
             tree.add(path, Directory() if isinstance(node, dict) else node)
 
@@ -171,12 +173,12 @@ class Overlay:
 
 
 def is_whiteout(path: str) -> bool:
-    """Whether the last segment of `path` marks a removal instead of naming content."""
+    """Return whether `path` is a whiteout, which deletes an entry from a lower layer."""
     return path.rpartition("/")[2].startswith(_WHITEOUT)
 
 
 def _insert_entry(directories: dict[str, _Children], path: str, node: TreeNode) -> None:
-    """Add one entry, whose parent is in `folders`; a directory keeps what it held and joins them."""
+    """Insert an entry under its parent in `directories`. An existing directory keeps its children."""
     parent, _, name = path.rpartition("/")
     directory = directories[parent]
     if not isinstance(node, Directory):
@@ -185,7 +187,7 @@ def _insert_entry(directories: dict[str, _Children], path: str, node: TreeNode) 
     existing = directory.get(name)
     if not isinstance(existing, dict):
         if existing is not None and not node.listed:
-            # Some follow a link here and some replace it, and so for a file.
+            # Runtimes disagree on whether an implied directory replaces a link or file.
             raise ArchiveError(Violation.BELOW_FILE, path)
         existing = directory[name] = {}
     directories[path] = existing

@@ -1,8 +1,6 @@
-"""Tar archives (ustar, pax, GNU names) as a stream of 512-byte blocks, read by our own header reader.
+"""Read tar archives in the ustar, pax and GNU formats.
 
-Where the dialects' readers disagree on what a header means, the header is refused.
-
-Extension headers of tar: pax records and GNU long names, of which only path, link and size count.
+Headers that tar implementations interpret differently are rejected.
 """
 
 from __future__ import annotations
@@ -23,7 +21,8 @@ if TYPE_CHECKING:
 _BLOCK_BYTES: Final = 512
 _MAX_EXTENSION_BYTES: Final = 1 << 16
 _REGULAR: Final = frozenset({b"0", b"\0"})
-# Owner, group, time and device mean nothing here, but some readers end where one is no number.
+# Offsets of the uid, gid, mtime and device fields. They are unused here, but some implementations stop
+# reading if one is not a valid number.
 _UNUSED_NUMBERS: Final = ((108, 116), (116, 124), (136, 148), (329, 337), (337, 345))
 _NEGATIVE: Final = 0xFF
 _DEVICES: Final = frozenset({b"3", b"4", b"6"})
@@ -35,7 +34,7 @@ _END_BLOCK: Final = bytes(_BLOCK_BYTES)
 
 @dataclass(frozen=True, slots=True)
 class TarHeader:
-    """One header block; `name` and `link` as they are written, before any extension header counts."""
+    """The fields of a tar header that affect an entry's path, type or content."""
 
     name: bytes
     kind: bytes
@@ -45,14 +44,14 @@ class TarHeader:
 
 
 def read_tar(archive: bytes, limits: SizeLimits, compression: Compression = Compression.NONE) -> Package:
-    """The package in a tar archive; raises ArchiveRefused."""
+    """Read a tar archive. Raises ArchiveError if it is malformed, unsafe or too large."""
     tree = FileTree(limits)
     add_tar(tree, archive, compression, SizeMeter(limits, len(archive)))
     return tree.to_package()
 
 
 def add_tar(tree: FileTree, archive: bytes, compression: Compression, meter: SizeMeter) -> None:
-    """Add every entry of a tar archive to `tree`, with its links unresolved; raises ArchiveRefused."""
+    """Add the entries of a tar archive to `tree`, without resolving symbolic links."""
     stream = ByteStream(decompress(archive, compression, meter))
     block = stream.read(_BLOCK_BYTES)
     if not _looks_like_tar(block):
@@ -74,7 +73,7 @@ def add_tar(tree: FileTree, archive: bytes, compression: Compression, meter: Siz
 
 
 def _looks_like_tar(block: bytes) -> bool:
-    """Whether the first block is a header or the end of an empty archive."""
+    """Return whether `block` is a valid header or the end marker of an empty archive."""
     return len(block) == _BLOCK_BYTES and (block == _END_BLOCK or _has_valid_checksum(block))
 
 
@@ -104,7 +103,7 @@ def _parse_header(block: bytes) -> TarHeader:
     if block[257:265] == b"ustar\x0000":
         name = prefix + b"/" + name if prefix else name
     elif block[257:265] != b"ustar  \0" and (block[257:329] + block[345:]).strip(b"\0"):
-        # Before ustar only device numbers were written here; readers differ on what they make of the rest.
+        # Implementations disagree on how to interpret these bytes in a pre-ustar header.
         raise ArchiveError(Violation.BAD_HEADER)
     return TarHeader(
         name,
@@ -128,10 +127,10 @@ def _parse_string(field: bytes) -> bytes:
 
 
 def _parse_number(field: bytes) -> int:
-    """A non-negative number in octal digits or in GNU's base 256."""
+    """Parse a non-negative number in octal or GNU base-256 encoding."""
     if field[0] == 0x80:
         return int.from_bytes(field[1:], "big")
-    # A zero byte ends the digits for some readers and is skipped by others: none may stand before them.
+    # Reject leading NUL bytes: some implementations skip them, and others stop there.
     digits = field.lstrip(b" ").rstrip(b" \0")
     if digits.strip(b"01234567"):
         raise ArchiveError(Violation.BAD_HEADER)
@@ -139,7 +138,7 @@ def _parse_number(field: bytes) -> int:
 
 
 def _read_extension(extension: ExtendedHeader, header: TarHeader, stream: ByteStream) -> ExtendedHeader:
-    """What is known about the next entry after one more extension header."""
+    """Read a pax or GNU extension header and merge it into `extension`."""
     if header.size > _MAX_EXTENSION_BYTES:
         raise ArchiveError(Violation.BAD_EXTENSION)
     data = _read_content(stream, header.size)
@@ -160,13 +159,13 @@ def _apply_extension(header: TarHeader, extension: ExtendedHeader) -> TarHeader:
     if extension.link is not None:
         completed = replace(completed, link=extension.link)
     if extension.size not in {None, header.size}:
-        # Only needed above 8 GiB; below, a second size moves the next header for some readers.
+        # A pax size is only needed above 8 GiB. Conflicting sizes make the next header's offset ambiguous.
         raise ArchiveError(Violation.BAD_EXTENSION)
     return completed
 
 
 def _add_entry(tree: FileTree, header: TarHeader, stream: ByteStream, meter: SizeMeter) -> None:
-    # Images list their root as `/`, where nothing is placed.
+    # Container images often list their root directory as `/`.
     path = "" if header.kind == b"5" and header.name == b"/" else parse_entry_path(header.name)
     slash = header.name.endswith(b"/")
     if header.kind in _REGULAR and not (slash and header.kind == b"\0"):
@@ -192,20 +191,20 @@ def _check_entry_type(header: TarHeader, path: str) -> None:
     if header.kind not in {b"1", b"2", b"5", b"\0"}:
         raise ArchiveError(Violation.UNSUPPORTED_KIND, path)
     if header.size:
-        # Some readers skip this many bytes and some do not: the next header would be in two places.
+        # Only some implementations skip this content, so the next header's offset is ambiguous.
         raise ArchiveError(Violation.NOT_EMPTY, path)
 
 
 @dataclass(frozen=True, slots=True)
 class ExtendedHeader:
-    """What extension headers say about the entry that follows; None where they are silent."""
+    """Overrides for the next entry, from pax records or GNU long names."""
 
     path: bytes | None = None
     link: bytes | None = None
     size: int | None = None
 
     def merge(self, other: ExtendedHeader) -> ExtendedHeader:
-        """Both together; refuses two that speak of the same thing."""
+        """Combine two headers. Raises ArchiveError if both set the same field."""
         return ExtendedHeader(
             _at_most_one(self.path, other.path),
             _at_most_one(self.link, other.link),
@@ -214,7 +213,7 @@ class ExtendedHeader:
 
 
 def _parse_pax_header(data: bytes) -> ExtendedHeader:
-    """The extension that a pax header's records make; records that do not name content are ignored."""
+    """Extract the path, link target and size from a pax header."""
     records = _split_pax_records(data)
     if any(key.startswith(b"GNU.sparse.") for key in records):
         raise ArchiveError(Violation.SPARSE)
@@ -227,7 +226,7 @@ def _parse_pax_header(data: bytes) -> ExtendedHeader:
 
 
 def _is_harmless_global_header(data: bytes) -> bool:
-    """Whether a global pax header names no content, as Git's own (a comment with the commit) does not."""
+    """Return whether a global header overrides nothing, like the comment that `git archive` writes."""
     return _parse_pax_header(data) == ExtendedHeader()
 
 

@@ -1,8 +1,7 @@
-"""How much an archive may hold, counted while it is read.
+"""Validate archive entries and assemble them into a package.
 
-The one grammar of names: what an entry may be called, on every file system at once.
-
-The tree that an archive describes: entries go in one by one, a package with resolved links comes out.
+Paths must be safe on Linux, macOS and Windows, links must stay inside the archive, and sizes must stay
+within limits. Archives, OCI layers, Git commits and cached content all share these rules.
 """
 
 from __future__ import annotations
@@ -24,18 +23,18 @@ if TYPE_CHECKING:
 _MAX_SEGMENT_BYTES: Final = 255
 _MAX_PATH_BYTES: Final = 1_024
 _DRIVE: Final = re.compile(r"[A-Za-z]:")
-# Characters that HFS+ drops when it compares names, so that `.g<U+200C>it` is `.git` there.
+# HFS+ ignores these characters when comparing names, so it treats `.g<U+200C>it` as `.git`.
 _IGNORED_BY_HFS: Final = dict.fromkeys(
     [*range(0x200C, 0x2010), *range(0x202A, 0x202F), *range(0x206A, 0x2070), 0xFEFF]
 )
 _GIT_ON_NTFS: Final = re.compile(r"(?:\.git|git~[0-9]+)[ .]*(?::.*)?", re.IGNORECASE)
 
-MAX_LINK_DEPTH: Final = 40  # what Linux follows before it gives up with ELOOP
-_MAX_LOOKUPS: Final = 1_000_000  # path segments looked up for all links of one archive
+MAX_LINK_DEPTH: Final = 40  # the limit at which Linux returns ELOOP
+_MAX_LOOKUPS: Final = 1_000_000  # total path segments visited while resolving an archive's links
 
 
 class SizeMeter:
-    """Counts what flows out of one archive of `packed` bytes and refuses at the first limit crossed."""
+    """Tracks an archive's size while it is read and raises ArchiveError when a limit is exceeded."""
 
     def __init__(self, limits: SizeLimits, compressed_size: int) -> None:
         self._limits = limits
@@ -46,25 +45,25 @@ class SizeMeter:
         self._expanded = 0
 
     def count_frame(self) -> None:
-        """Count one gzip member or zstd frame, which may be empty and still takes time."""
+        """Count a gzip member or zstd frame. Even empty frames cost CPU time."""
         self._frames += 1
         if self._frames > 2 * self._limits.entries:
             raise ArchiveError(Violation.TOO_MANY_FRAMES)
 
     def count_entry(self) -> None:
-        """Count one listed entry."""
+        """Count an archive entry."""
         self._entries += 1
         if self._entries > self._limits.entries:
             raise ArchiveError(Violation.TOO_MANY_ENTRIES)
 
     def count_content(self, size: int) -> None:
-        """Count `size` bytes of files, declared or read."""
+        """Count `size` bytes of file content."""
         self._content += size
         if self._content > self._limits.content:
             raise ArchiveError(Violation.TOO_LARGE)
 
     def count_expanded(self, size: int) -> None:
-        """Count `size` bytes that came, or are declared to come, out of decompression."""
+        """Count `size` decompressed bytes and check the compression ratio."""
         self._expanded += size
         if self._expanded > max(self._limits.ratio_threshold, self._limits.ratio * self._compressed_size):
             raise ArchiveError(Violation.RATIO)
@@ -73,9 +72,12 @@ class SizeMeter:
 
 
 def parse_entry_path(raw: bytes) -> str:
-    """The NFC path of an archive entry without a trailing slash; empty for the archive's root.
+    """Validate an entry name and return it in NFC form, without a trailing slash.
 
-    Raises ArchiveRefused for a name that any system would place elsewhere than it seems.
+    The archive root is returned as an empty string.
+
+    Raises:
+        ArchiveError: The name is unsafe or not portable.
     """
     text = decode_name(raw)
     _check_characters(text)
@@ -93,7 +95,7 @@ def parse_entry_path(raw: bytes) -> str:
 
 
 def decode_name(raw: bytes) -> str:
-    """A name or link target as text; names without an encoding mark are taken as UTF-8 too."""
+    """Decode an entry name or link target. Raises ArchiveError if it is not UTF-8."""
     try:
         return raw.decode()
     except UnicodeDecodeError:
@@ -101,7 +103,7 @@ def decode_name(raw: bytes) -> str:
 
 
 def parse_link_target(raw: bytes, link: str) -> list[str]:
-    """The segments of a symbolic link's target, `..` included; refuses what is not a relative path."""
+    """Split a link target into segments, keeping `..`. Raises ArchiveError unless it is a relative path."""
     text = decode_name(raw)
     if not text:
         raise ArchiveError(Violation.LINK_DANGLING, link)
@@ -114,7 +116,7 @@ def parse_link_target(raw: bytes, link: str) -> list[str]:
 
 
 def fold_path(path: str) -> str:
-    """A key that is equal for paths that some file system takes for one: case and normalization apart."""
+    """Return a comparison key that ignores case and Unicode normalization."""
     return unicodedata.normalize("NFC", unicodedata.normalize("NFD", path).casefold())
 
 
@@ -141,14 +143,14 @@ def _check_segment(segment: str, name: str) -> None:
 
 
 def is_git_directory(segment: str) -> bool:
-    """Whether some file system takes `segment` for `.git`: NTFS short names and streams, HFS+, case."""
+    """Return whether NTFS, HFS+ or a case-insensitive file system would treat `segment` as `.git`."""
     plain = fold_path(segment.translate(_IGNORED_BY_HFS))
     return plain == ".git" or _GIT_ON_NTFS.fullmatch(segment) is not None
 
 
 @dataclass(frozen=True, slots=True)
 class Directory:
-    """A directory, listed or only implied by what lies below it."""
+    """A directory. `listed` is false if the archive has no explicit entry for it."""
 
     listed: bool = False
 
@@ -163,14 +165,14 @@ class SymbolicLink:
 TreeNode = Directory | SymbolicLink | PackageFile
 
 
-def _no_file(path: str) -> None:  # noqa: ARG001  (there is nothing below an archive)
+def _no_file(path: str) -> None:  # noqa: ARG001
     return None
 
 
 class FileTree:
-    """Collects the entries of one archive; every conflict between them is refused as it appears.
+    """Collects archive entries, raising ArchiveError if they conflict.
 
-    `lower` gives the files that hard links may name although they are not in this archive.
+    `lower` looks up hard link targets in the lower layers of an image.
     """
 
     def __init__(self, limits: SizeLimits, lower: Callable[[str], PackageFile | None] = _no_file) -> None:
@@ -182,7 +184,7 @@ class FileTree:
         self._lookups = 0
 
     def add_directory(self, path: str) -> None:
-        """Add a listed directory; listing one again changes nothing."""
+        """Add an explicit directory entry. Duplicates are allowed."""
         if path:
             self.add(path, Directory(listed=True))
 
@@ -191,18 +193,18 @@ class FileTree:
         self.add(path, file)
 
     def add_symbolic_link(self, path: str, target: bytes) -> None:
-        """Add a symbolic link; `target` is the text of the link."""
+        """Add a symbolic link, which `to_package` resolves later."""
         self.add(path, SymbolicLink(tuple(parse_link_target(target, path))))
 
     def add_hard_link(self, path: str, target: str) -> None:
-        """Add a second name of an earlier regular file."""
+        """Add a hard link to a previously added regular file."""
         file = self._nodes.get(target) or self._lower(target)
         if not isinstance(file, PackageFile):
             raise ArchiveError(Violation.HARD_LINK, path)
         self.add(path, file)
 
     def add(self, path: str, node: TreeNode) -> None:
-        """Add an entry of any kind."""
+        """Add an entry and any missing parent directories."""
         if not path:
             raise ArchiveError(Violation.FILE_AND_DIRECTORY, ".")
         self._create_parents(path)
@@ -216,11 +218,11 @@ class FileTree:
             raise ArchiveError(Violation.FILE_AND_DIRECTORY if one_directory else Violation.DUPLICATE, path)
 
     def entries(self) -> Iterator[tuple[str, TreeNode]]:
-        """Every entry as it was added, directories before what lies in them; the root is left out."""
+        """Yield all entries except the root, with parents before their children."""
         return islice(self._nodes.items(), 1, None)
 
     def to_package(self) -> Package:
-        """The files with every link replaced by its target's bytes, which count against the limits too."""
+        """Return the files, replacing links with copies of their targets. Copies count toward the limits."""
         files: dict[str, PackageFile] = {}
         links: dict[str, str] = {}
         meter = SizeMeter(self._limits, self._limits.archive)
@@ -256,7 +258,7 @@ class FileTree:
             self._children[path] = []
 
     def _walk(self) -> Iterator[tuple[str, str, TreeNode]]:
-        """Every path with where it really is, directories behind links unfolded; the root is left out."""
+        """Yield (path, resolved path, node) for every entry, descending into linked directories."""
         pending: list[tuple[str, str, frozenset[str]]] = [("", "", frozenset({""}))]
         while pending:
             path, real, ancestors = pending.pop()
@@ -272,7 +274,7 @@ class FileTree:
                     pending.append((child, resolved, ancestors | {resolved}))
 
     def _resolve(self, directory: str, name: str) -> str:
-        """The path without links on the way or at its end, as a kernel would resolve it."""
+        """Resolve all links in `directory/name`, like realpath(3)."""
         link = _join_path(directory, name)
         resolved, todo, steps = directory, [name], 0
         while todo:

@@ -1,11 +1,7 @@
-"""Zip archives: the central directory and every local header have to tell the same story.
+"""Read zip archives, as specified in PKWARE's APPNOTE.TXT.
 
-Entries have to fill the space before the directory exactly, so that a reader that goes from header to header
-sees what a reader of the directory sees.
-
-The central directory of a zip archive and the records that lead to it.
-
-The extra fields of zip headers: ZIP64 sizes and Info-ZIP's second name.
+Some tools read the central directory, while others scan the local headers. To guarantee that both see the
+same files, the two must agree, and there must be no gaps or overlaps between entries.
 """
 
 from __future__ import annotations
@@ -43,16 +39,16 @@ _END_MAGIC: Final = b"PK\x05\x06"
 _MAX_COMMENT_BYTES: Final = 0xFFFF
 MAX16: Final = 0xFFFF
 MAX32: Final = 0xFFFFFFFF
-_UNIX: Final = frozenset({3, 19})  # the systems whose writers put a Unix mode in the attributes
+_UNIX: Final = frozenset({3, 19})  # creator systems that store a Unix mode: Unix and macOS
 _DOS_DIRECTORY: Final = 0x10
 
 _ZIP64: Final = 0x0001
 _UNICODE_PATH: Final = 0x7075
-_KNOWN_FLAGS: Final = 0x0806 | _DESCRIPTOR | _ENCRYPTED  # deflate effort, UTF-8
+_KNOWN_FLAGS: Final = 0x0806 | _DESCRIPTOR | _ENCRYPTED  # 0x0806: compression level and UTF-8 names
 
 
 def read_zip(archive: bytes, limits: SizeLimits) -> Package:
-    """The package in a zip archive; raises ArchiveRefused."""
+    """Read a zip archive. Raises ArchiveError if it is malformed, unsafe or too large."""
     if not archive:
         raise ArchiveError(Violation.TRUNCATED)
     if archive[:4] not in _START_MAGICS:
@@ -89,20 +85,20 @@ def _check_features(entry: ZipEntry) -> None:
 
 
 def _read_local_header(archive: bytes, entry: ZipEntry, end: int) -> tuple[int, bool]:
-    """Where the entry's data starts, and whether its descriptor has 8-byte sizes."""
+    """Verify a local header against the central directory. Return the data offset and the ZIP64 flag."""
     name = decode_name(entry.name)
     if entry.offset + _LOCAL_HEADER.size > end:
         raise ArchiveError(Violation.LAYOUT, name)
-    magic, _, flags, method, _, _, crc, packed, size, name_length, extra_length = _LOCAL_HEADER.unpack_from(
-        archive, entry.offset
+    magic, _, flags, method, _, _, crc, compressed, size, name_length, extra_length = (
+        _LOCAL_HEADER.unpack_from(archive, entry.offset)
     )
     start = entry.offset + _LOCAL_HEADER.size + name_length + extra_length
     if magic != b"PK\x03\x04" or start + entry.compressed_size > end:
         raise ArchiveError(Violation.LAYOUT, name)
     local_name = archive[entry.offset + _LOCAL_HEADER.size : start - extra_length]
     extra = archive[start - extra_length : start]
-    size, packed = _resolve_zip64_values(extra, ((size, MAX32), (packed, MAX32)))
-    local = (local_name, flags, method, crc, packed, size)
+    size, compressed = _resolve_zip64_values(extra, ((size, MAX32), (compressed, MAX32)))
+    local = (local_name, flags, method, crc, compressed, size)
     central = (entry.name, entry.flags, entry.method, entry.crc, entry.compressed_size, entry.size)
     deferred = (*central[:3], 0, 0, 0)
     if local != central and not (entry.flags & _DESCRIPTOR and local == deferred):
@@ -113,7 +109,7 @@ def _read_local_header(archive: bytes, entry: ZipEntry, end: int) -> tuple[int, 
 
 
 def _find_entry_end(archive: bytes, entry: ZipEntry, position: int, end: int, *, zip64: bool) -> int:
-    """Where the entry ends, its data descriptor included, which has to repeat the directory."""
+    """Verify the entry's data descriptor, if it has one, and return the offset after the entry."""
     if not entry.flags & _DESCRIPTOR:
         return position
     if archive[position : position + 4] == _DESCRIPTOR_MAGIC:
@@ -126,12 +122,12 @@ def _find_entry_end(archive: bytes, entry: ZipEntry, position: int, end: int, *,
     return position + form.size
 
 
-def _decompress_entry(entry: ZipEntry, packed: bytes) -> bytes:
-    data = packed
+def _decompress_entry(entry: ZipEntry, compressed: bytes) -> bytes:
+    data = compressed
     if entry.method == _DEFLATED:
         inflater = zlib.decompressobj(-zlib.MAX_WBITS)
         try:
-            data = inflater.decompress(packed, entry.size + 1)
+            data = inflater.decompress(compressed, entry.size + 1)
         except zlib.error:
             raise ArchiveError(Violation.BAD_COMPRESSION, decode_name(entry.name)) from None
         if not inflater.eof or inflater.unused_data:
@@ -143,7 +139,7 @@ def _decompress_entry(entry: ZipEntry, packed: bytes) -> bytes:
     return data
 
 
-def _add_entry(tree: FileTree, entry: ZipEntry, packed: bytes) -> None:
+def _add_entry(tree: FileTree, entry: ZipEntry, compressed: bytes) -> None:
     path = parse_entry_path(entry.name)
     kind = stat.S_IFMT(entry.mode)
     if entry.dos_directory and not entry.name.endswith(b"/"):
@@ -151,20 +147,20 @@ def _add_entry(tree: FileTree, entry: ZipEntry, packed: bytes) -> None:
     if entry.name.endswith(b"/"):
         if kind not in {0, stat.S_IFDIR}:
             raise ArchiveError(Violation.FILE_AND_DIRECTORY, path)
-        if _decompress_entry(entry, packed):
+        if _decompress_entry(entry, compressed):
             raise ArchiveError(Violation.NOT_EMPTY, path)
         tree.add_directory(path)
     elif kind == stat.S_IFLNK:
-        tree.add_symbolic_link(path, _decompress_entry(entry, packed))
+        tree.add_symbolic_link(path, _decompress_entry(entry, compressed))
     elif kind in {0, stat.S_IFREG}:
-        tree.add_file(path, PackageFile(_decompress_entry(entry, packed), bool(entry.mode & 0o100)))
+        tree.add_file(path, PackageFile(_decompress_entry(entry, compressed), bool(entry.mode & 0o100)))
     else:
         raise ArchiveError(Violation.FILE_AND_DIRECTORY if kind == stat.S_IFDIR else Violation.DEVICE, path)
 
 
 @dataclass(frozen=True, slots=True)
 class ZipEntry:
-    """One entry as the central directory lists it; `mode` is its Unix mode, 0 where its writer has none."""
+    """A central directory entry. `mode` is the Unix mode, or 0 if none was stored."""
 
     name: bytes
     flags: int
@@ -179,7 +175,7 @@ class ZipEntry:
 
 @dataclass(frozen=True, slots=True)
 class CentralDirectory:
-    """Every entry in listed order, and where the directory starts in the archive."""
+    """The entries of the central directory and its offset in the archive."""
 
     entries: tuple[ZipEntry, ...]
     start: int
@@ -194,7 +190,7 @@ class _EndRecord:
 
 
 def _read_central_directory(archive: bytes, meter: SizeMeter) -> CentralDirectory:
-    """Read the directory; it has to fill the space up to the end records exactly."""
+    """Read the central directory, which must end exactly where the end records begin."""
     end = _read_end_record(archive)
     if end.start + end.size != end.offset:
         raise ArchiveError(Violation.LAYOUT)
@@ -225,7 +221,7 @@ def _read_end_record(archive: bytes) -> _EndRecord:
 
 
 def _find_end_record(archive: bytes) -> int:
-    """Where the end record stands, which the archive ends with, its comment included."""
+    """Return the offset of the end-of-central-directory record."""
     first = max(0, len(archive) - _MAX_COMMENT_BYTES - _END.size)
     position = archive.rfind(_END_MAGIC, first)
     if position < 0 or position + _END.size > len(archive):
@@ -236,7 +232,7 @@ def _find_end_record(archive: bytes) -> int:
     earlier = archive.rfind(_END_MAGIC, first, position)
     while earlier >= 0:
         if _offset_after_comment(archive, earlier) == len(archive):
-            # Its comment holds the later one: readers differ on which of the two ends the archive.
+            # This record's comment contains the later record, so tools could choose either one.
             raise ArchiveError(Violation.LAYOUT)
         earlier = archive.rfind(_END_MAGIC, first, earlier)
     return position
@@ -248,7 +244,7 @@ def _offset_after_comment(archive: bytes, position: int) -> int:
 
 
 def _read_zip64_end(archive: bytes, end: int) -> _EndRecord | None:
-    """The ZIP64 end record, which stands right before its locator, which stands right before the end."""
+    """Read the ZIP64 end record, if present. It must directly precede its locator and the end record."""
     locator = end - _LOCATOR64.size
     if locator < 0 or archive[locator : locator + 4] != b"PK\x06\x07":
         return None
@@ -275,7 +271,7 @@ def _read_central_entry(archive: bytes, position: int, end: int) -> tuple[ZipEnt
         _,
         _,
         crc,
-        packed,
+        compressed,
         size,
         name_length,
         extra_length,
@@ -290,8 +286,8 @@ def _read_central_entry(archive: bytes, position: int, end: int) -> tuple[ZipEnt
         raise ArchiveError(Violation.BAD_HEADER)
     name = archive[position + _CENTRAL_HEADER.size : position + _CENTRAL_HEADER.size + name_length]
     extra = archive[after - comment_length - extra_length : after - comment_length]
-    size, packed, offset, disk = _resolve_zip64_values(
-        extra, ((size, MAX32), (packed, MAX32), (offset, MAX32), (disk, MAX16))
+    size, compressed, offset, disk = _resolve_zip64_values(
+        extra, ((size, MAX32), (compressed, MAX32), (offset, MAX32), (disk, MAX16))
     )
     if disk:
         raise ArchiveError(Violation.SPANNED)
@@ -299,13 +295,13 @@ def _read_central_entry(archive: bytes, position: int, end: int) -> tuple[ZipEnt
         raise ArchiveError(Violation.HEADERS_DISAGREE)
     mode = attributes >> 16 if writer >> 8 in _UNIX else 0
     dos_directory = bool(attributes & _DOS_DIRECTORY)
-    return ZipEntry(name, flags, method, crc, packed, size, mode, dos_directory, offset), after
+    return ZipEntry(name, flags, method, crc, compressed, size, mode, dos_directory, offset), after
 
 
 def _resolve_zip64_values(extra: bytes, fields: Sequence[tuple[int, int]]) -> list[int]:
-    """The values of `fields`, each (value, unset mark): those that are unset come from the ZIP64 field.
+    """Resolve (value, placeholder) pairs, replacing each placeholder with its value from the ZIP64 field.
 
-    The field has to hold exactly those, in order; a disk number (mark 0xFFFF) takes four bytes.
+    The field must contain exactly those values, in order. A disk number has 4 bytes, and other values have 8.
     """
     data = _find_extra_field(extra, _ZIP64)
     values = []
@@ -324,12 +320,12 @@ def _resolve_zip64_values(extra: bytes, fields: Sequence[tuple[int, int]]) -> li
 
 
 def _has_zip64(extra: bytes) -> bool:
-    """Whether a header carries the ZIP64 field, so that its data descriptor has 8-byte sizes."""
+    """Return whether a header has a ZIP64 field, which makes its data descriptor use 8-byte sizes."""
     return _find_extra_field(extra, _ZIP64) is not None
 
 
 def _unicode_name_matches(extra: bytes, name: bytes) -> bool:
-    """Whether Info-ZIP's Unicode path, which only some readers prefer, is absent or the same name."""
+    """Return whether the Info-ZIP Unicode path, which only some tools use, is absent or equal to `name`."""
     data = _find_extra_field(extra, _UNICODE_PATH)
     return data is None or data[5:] == name
 

@@ -1,1 +1,1 @@
-"""OCI artifacts by digest: a registry is asked through oras, and nothing that it answers is believed."""
+"""Fetch images and artifacts from OCI registries, verifying every digest."""

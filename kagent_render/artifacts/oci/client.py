@@ -1,14 +1,7 @@
-"""oras' client with its requests made safe; importing this module imports oras.
+"""Send HTTP requests to one registry endpoint, with authentication and safe redirects.
 
-What a registry asks for with `WWW-Authenticate` (RFC 9110 §11.6.1).
-
-Tokens of the distribution protocol: asked from the server that a challenge names as its `realm`.
-
-The bytes of an answer, as the server sent them.
-
-Whose certificates are trusted: the system's authorities, and those that the environment adds.
-
-What a failed request means for the person who asked for the artifact.
+oras supplies the session and authorization headers. Its request handling is overridden because it has no
+timeouts and can send credentials over plain HTTP.
 """
 
 from __future__ import annotations
@@ -19,20 +12,35 @@ import re
 import ssl
 from dataclasses import dataclass, field
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import urljoin, urlsplit
 
+import certifi
 import oras.auth
 from oras.provider import Registry as OrasRegistry
+from requests import exceptions
+from requests.adapters import HTTPAdapter
+from requests.auth import HTTPBasicAuth
+from urllib3.exceptions import HTTPError
+from urllib3.exceptions import TimeoutError as Urllib3Timeout
 
 from kagent_render.artifacts.oci.errors import OciError, fetch_error, not_found_error
 from kagent_render.artifacts.oci.manifest import MANIFEST_TYPES
 from kagent_render.formats.json import InvalidJsonError, read_json
-from kagent_render.net import redact_url, sanitize_text
+from kagent_render.net import (
+    MAX_REDIRECTS,
+    REDIRECT_STATUSES,
+    add_ca_bundle,
+    create_tls_context,
+    is_certificate_error,
+    is_transient_status,
+    read_limited,
+    redact_url,
+    sanitize_text,
+)
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
+    from collections.abc import Callable, Mapping
 
     from requests import Response
 
@@ -41,9 +49,6 @@ if TYPE_CHECKING:
     from kagent_render.artifacts.oci.reference import Endpoint
     from kagent_render.net import Timeouts
 
-
-_MAX_REDIRECTS: Final = 5
-_REDIRECT_STATUSES: Final = frozenset({301, 302, 303, 307, 308})
 
 _CHALLENGE_PART: Final = re.compile(
     r"""(?P<scheme>[A-Za-z][A-Za-z0-9-]*)(?=\s*(?:,|$|\s[A-Za-z_]+\s*=))
@@ -56,16 +61,15 @@ _MAX_TOKEN_RESPONSE_BYTES: Final = 1 << 18
 _TOKEN: Final = re.compile(r"[\x21-\x7e]+")
 _CLIENT_ID: Final = "kagent-render"
 
-_CHUNK_BYTES: Final = 1 << 16
+_OPENSSL_VARIABLES: Final = ("SSL_CERT_FILE", "SSL_CERT_DIR")
+_BUNDLE_VARIABLES: Final = ("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
 
-_OF_OPENSSL: Final = ("SSL_CERT_FILE", "SSL_CERT_DIR")
-_ADDED: Final = ("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
-
+_INSECURE_HINT: Final = "use HTTPS, or list both hosts in `artifacts.oci.insecure`"
 _NETWORK_HINT = "check the reference, the network and `artifacts.oci` in `kagent-render.yaml`"
 
 
 class RegistryClient(OrasRegistry):  # type: ignore[misc]  # oras has no types
-    """One endpoint's client: single operations are bounded, nothing is tried again or believed."""
+    """An HTTP client for one endpoint. `Registry` adds retries and digest verification."""
 
     def __init__(self, endpoint: Endpoint, timeouts: Timeouts) -> None:
         super().__init__(hostname=endpoint.host, insecure=endpoint.is_insecure)
@@ -75,19 +79,19 @@ class RegistryClient(OrasRegistry):  # type: ignore[misc]  # oras has no types
         )
         self.has_login = False
         self.set_header("Accept-Encoding", "identity")
-        # Logins come from the keychain alone; without this, requests adds those of a `.netrc`.
+        # Stop requests from adding credentials from `.netrc`.
         self.session.auth = _no_auth
-        # requests follows redirects by rules of its own, and reads their bodies without a bound.
+        # Stop requests from handling redirects, because it reads their bodies without a size limit.
         self.session.get_redirect_target = _no_redirect
-        self.session.mount("https://", trusting_adapter())
+        self.session.mount("https://", _SystemTrustAdapter())
 
     def request_manifest(self, name: str) -> Response:
-        """The answer to a request for a manifest or an index, by digest or tag."""
+        """Request a manifest or index by digest or tag."""
         headers = {**self.headers, "Accept": ", ".join(MANIFEST_TYPES)}
         return self.do_request(self.endpoint.url_for("manifests", name), headers=headers)
 
     def request_blob(self, digest: str) -> Response:
-        """The answer to a request for a blob."""
+        """Request a blob by digest."""
         return self.do_request(self.endpoint.url_for("blobs", digest), headers=self.headers)
 
     def do_request(
@@ -99,20 +103,20 @@ class RegistryClient(OrasRegistry):  # type: ignore[misc]  # oras has no types
         json: Any = None,
         stream: bool = True,
     ) -> Response:
-        """One answer whose body is not read yet; redirects are followed where that is safe."""
-        for _ in range(_MAX_REDIRECTS + 1):
+        """Send a request and follow safe redirects. Credentials are sent only to the endpoint itself."""
+        for _ in range(MAX_REDIRECTS + 1):
             auth_header = self.auth.get_auth_header() if self.endpoint.is_same_origin(url) else {}
             response: Response = self._send(
                 method, url, headers={**(headers or {}), **auth_header}, data=data, json=json, stream=stream
             )
-            if response.status_code not in _REDIRECT_STATUSES:
+            if response.status_code not in REDIRECT_STATUSES:
                 return response
             response.close()
             url = self._resolve_redirect(url, response.headers.get("Location") or "")
         raise fetch_error(f"`{self.endpoint.host}` redirects without end")
 
     def authorize(self, response: Response, login: Login | None) -> None:
-        """Answer the challenge of a 401, for this and every later request; raises OciFault."""
+        """Set up authentication for later requests after a 401 response. Raises OciError on failure."""
         host, self.has_login = self.endpoint.host, login is not None
         challenge = select_challenge(response.headers.get("WWW-Authenticate") or "")
         if challenge is None or not self.endpoint.is_same_origin(response.url):
@@ -134,7 +138,7 @@ class RegistryClient(OrasRegistry):  # type: ignore[misc]  # oras has no types
         if not self.endpoint.allows_url(target):
             raise fetch_error(
                 f"`{self.endpoint.host}` redirects to `{redact_url(target)}`, which has no TLS",
-                "check the registry; only a host in `artifacts.oci.insecure` may lead to another one there",
+                _INSECURE_HINT,
             )
         return target
 
@@ -144,19 +148,19 @@ def _no_auth(request: Any) -> Any:
 
 
 def _no_redirect(response: object) -> None:
-    """No redirect is left to requests."""
+    return None
 
 
 @dataclass(frozen=True, slots=True)
 class Challenge:
-    """One way to authenticate: `scheme` and the names of `parameters` are in lower case."""
+    """A `WWW-Authenticate` challenge (RFC 9110 §11.6.1), with lowercase scheme and parameter names."""
 
     scheme: str
     parameters: Mapping[str, str] = field(default_factory=dict)
 
 
 def select_challenge(header: str) -> Challenge | None:
-    """The challenge to answer, a token before a password; None where there is neither."""
+    """Return the header's Bearer challenge, or else its Basic challenge, or None."""
     known = {
         challenge.scheme: challenge for challenge in reversed(_parse_challenges(header[:_MAX_HEADER_LENGTH]))
     }
@@ -177,16 +181,19 @@ def _parse_challenges(header: str) -> list[Challenge]:
 def request_token(
     send: Callable[..., Response], challenge: Challenge, endpoint: Endpoint, login: Login | None
 ) -> str:
-    """A token to pull from the endpoint's repository, anonymous without a login; raises OciFault.
+    """Request a pull token from the challenge's realm, anonymously if `login` is None.
 
-    The login goes to the realm, and so only to one that the endpoint may lead to: with TLS, or without where
-    both hosts are configured so. No redirect is followed from there.
+    The realm receives the credentials, so it must use HTTPS unless both hosts are configured as insecure.
+    Redirects are not followed.
+
+    Raises:
+        OciError: The realm is unsafe or did not issue a token.
     """
     realm = challenge.parameters.get("realm", "")
     if not endpoint.allows_url(realm):
         raise fetch_error(
             f"`{endpoint.host}` sends for a token to `{redact_url(realm)}`, which has no TLS",
-            "check the registry; only a host in `artifacts.oci.insecure` may lead to another one there",
+            _INSECURE_HINT,
         )
     params = {"scope": challenge.parameters.get("scope") or f"repository:{endpoint.repository}:pull"}
     if service := challenge.parameters.get("service"):
@@ -207,7 +214,7 @@ def _read_token_response(response: Response, realm: str, login: Login | None) ->
         if response.status_code != 200:
             raise _token_error(realm, response.status_code, login)
         overflow_error = fetch_error(f"the token server `{redact_url(realm)}` answered more than 256 KiB")
-        return read_body(response, _MAX_TOKEN_RESPONSE_BYTES, overflow_error, _uncounted)
+        return read_body(response, _MAX_TOKEN_RESPONSE_BYTES, overflow_error, lambda _: None)
     finally:
         response.close()
 
@@ -222,8 +229,6 @@ def _send_token_request(
             **params, "grant_type": "refresh_token", "client_id": _CLIENT_ID, "refresh_token": login.secret
         }  # fmt: skip
         return send("POST", realm, data=form, stream=True)
-    from requests.auth import HTTPBasicAuth
-
     basic = HTTPBasicAuth(login.username.encode(), login.secret.encode())
     return send("GET", realm, params=params, auth=basic, stream=True)
 
@@ -240,10 +245,6 @@ def _parse_token(data: bytes, realm: str) -> str:
     return token
 
 
-def _uncounted(size: int) -> None:
-    """A token is no part of the artifact."""
-
-
 def _token_error(realm: str, status: int, login: Login | None) -> OciError:
     server = f"the token server `{redact_url(realm)}`"
     if status in {400, 401, 403}:
@@ -254,77 +255,57 @@ def _token_error(realm: str, status: int, login: Login | None) -> OciError:
             else "log in with `docker login`, or check that the repository exists",
             rejected=True,
         )
-    return fetch_error(f"{server} answered {status}", transient=status == 429 or status >= 500)
+    return fetch_error(f"{server} answered {status}", transient=is_transient_status(status))
 
 
 def read_body(
     response: Response, limit: int, overflow_error: Exception, on_received: Callable[[int], None]
 ) -> bytes:
-    """The body, told to `received` piece by piece; raises `beyond` where it has more than `limit` bytes."""
-    data = bytearray()
-    try:
-        while piece := response.raw.read(_CHUNK_BYTES, decode_content=False):
-            data += piece
-            on_received(len(piece))
-            if len(data) > limit:
-                raise overflow_error
-    finally:
-        response.close()
-    return bytes(data)
+    """Read and close a response, raising `overflow_error` if its body exceeds `limit` bytes."""
+    with response:
+        return read_limited(
+            partial(response.raw.read, decode_content=False), limit, overflow_error, on_received
+        )
 
 
-def trusting_adapter() -> Any:
-    """An adapter of requests that trusts so; requests itself brings its own authorities."""
-    from requests.adapters import HTTPAdapter
+class _SystemTrustAdapter(HTTPAdapter):
+    """Verifies certificates against the system CAs instead of the bundle that requests ships with."""
 
-    context = _trust(*(os.environ.get(name, "") for name in (*_OF_OPENSSL, *_ADDED)))
+    def __init__(self) -> None:
+        variables = (*_OPENSSL_VARIABLES, *_BUNDLE_VARIABLES)
+        self._context = _tls_context(**{name: os.environ.get(name, "") for name in variables})
+        super().__init__()
 
-    class Adapter(HTTPAdapter):
-        def init_poolmanager(self, *args: Any, **settings: Any) -> None:
-            super().init_poolmanager(*args, ssl_context=context, **settings)
+    def init_poolmanager(self, *args: Any, **settings: Any) -> None:
+        super().init_poolmanager(*args, ssl_context=self._context, **settings)
 
-        def proxy_manager_for(self, proxy: str, **settings: Any) -> Any:
-            return super().proxy_manager_for(proxy, ssl_context=context, **settings)
+    def proxy_manager_for(self, proxy: str, **settings: Any) -> Any:
+        return super().proxy_manager_for(proxy, ssl_context=self._context, **settings)
 
-        def cert_verify(self, *args: Any) -> None:
-            """Everything is said by the context."""
-
-    return Adapter()
+    def cert_verify(self, *args: Any) -> None:
+        """Leave certificate verification to the TLS context."""
 
 
 @functools.lru_cache(maxsize=8)
-def _trust(*places: str) -> ssl.SSLContext:
-    """The context for these values of the variables; OpenSSL itself reads the first ones."""
-    context = ssl.create_default_context()
+def _tls_context(**environment: str) -> ssl.SSLContext:
+    """Create a TLS context. OpenSSL reads its own variables, which are passed only as the cache key."""
+    context = create_tls_context()
     paths = ssl.get_default_verify_paths()
     if not (paths.cafile or paths.capath):
-        import certifi
-
-        context.load_verify_locations(certifi.where())
-    for name, place in zip(_ADDED, places[len(_OF_OPENSSL) :], strict=True):
-        if place:
-            _add(context, name, Path(place))
+        add_ca_bundle(context, certifi.where())
+    for name in _BUNDLE_VARIABLES:
+        if bundle := environment[name]:
+            try:
+                add_ca_bundle(context, bundle)
+            except OSError:
+                raise fetch_error(
+                    f"cannot load CA certificates from `{name}`", "set it to a PEM file, or unset it"
+                ) from None
     return context
 
 
-def _add(context: ssl.SSLContext, name: str, place: Path) -> None:
-    try:
-        if place.is_dir():
-            context.load_verify_locations(capath=place)
-        else:
-            context.load_verify_locations(cafile=place)
-    except OSError:
-        raise fetch_error(
-            f"`{name}` does not name a file of certificates", "correct the variable, or remove it"
-        ) from None
-
-
 def translate_error(error: Exception, host: str) -> OciError | None:
-    """The fault that an exception of requests or urllib3 stands for; None for one that is a bug of ours."""
-    from requests import exceptions
-    from urllib3.exceptions import HTTPError
-    from urllib3.exceptions import TimeoutError as Urllib3Timeout
-
+    """Convert a requests or urllib3 exception to an OciError. Return None for unexpected exceptions."""
     if isinstance(error, OciError):
         return error
     if isinstance(error, (TimeoutError, exceptions.Timeout, Urllib3Timeout)):
@@ -334,20 +315,18 @@ def translate_error(error: Exception, host: str) -> OciError | None:
     if isinstance(error, exceptions.ProxyError):
         return fetch_error(f"the proxy on the way to `{host}` failed", "check `HTTPS_PROXY` and `NO_PROXY`")
     if isinstance(error, (exceptions.ConnectionError, HTTPError, ConnectionError)):
-        what = f"the connection to `{host}` failed"
-        return fetch_error(what, _NETWORK_HINT, transient=True, unreachable=True)
+        message = f"the connection to `{host}` failed"
+        return fetch_error(message, _NETWORK_HINT, transient=True, unreachable=True)
     if isinstance(error, (exceptions.RequestException, UnicodeError)):
         return fetch_error(f"`{host}` cannot be asked (`{type(error).__name__}`)", _NETWORK_HINT)
     return None
 
 
 def _timeout_error(host: str) -> OciError:
-    """The fault of a host that did not answer in time."""
     return fetch_error(f"`{host}` did not answer in time", _NETWORK_HINT, transient=True, unreachable=True)
 
 
 def _access_denied_error(host: str, *, login: bool) -> OciError:
-    """The fault of a host that refuses the login, or the request without one."""
     if login:
         return fetch_error(
             f"access was denied by `{host}` to the login that is configured for it",
@@ -362,7 +341,7 @@ def _access_denied_error(host: str, *, login: bool) -> OciError:
 
 
 def check_status(response: Response, host: str, target: Descriptor | Tag, *, login: bool) -> None:
-    """Raise OciFault where the answer to a request for `wanted`, with a `login` or not, is not a success."""
+    """Raise OciError unless the status is 200. `login` indicates whether credentials were sent."""
     status = response.status_code
     if status == 200:
         return
@@ -381,24 +360,12 @@ def check_status(response: Response, host: str, target: Descriptor | Tag, *, log
 
 
 def _tls_error(error: Exception, host: str) -> OciError:
-    import ssl
-
-    if any(isinstance(cause, ssl.SSLCertVerificationError) for cause in _causes(error)):
+    if is_certificate_error(error):
         return fetch_error(
             f"the certificate of `{host}` is not trusted",
-            "set `SSL_CERT_FILE` or `REQUESTS_CA_BUNDLE` to the certificate of its authority",
+            "set `SSL_CERT_FILE` or `REQUESTS_CA_BUNDLE` to the registry's CA certificate",
         )
     return fetch_error(
         f"`{host}` does not speak TLS as it should",
-        "check the port; a registry without TLS has to be listed in `artifacts.oci.insecure`",
+        "check the port; if the registry uses plain HTTP, add it to `artifacts.oci.insecure`",
     )
-
-
-def _causes(error: BaseException | None) -> Iterator[BaseException]:
-    """The exceptions that led to this one; the libraries keep them as arguments and in `reason`."""
-    waiting = [error]
-    while waiting:
-        cause = waiting.pop()
-        if isinstance(cause, BaseException):
-            yield cause
-            waiting += [cause.__cause__, *cause.args, getattr(cause, "reason", None)]

@@ -1,9 +1,4 @@
-"""The user's logins, looked up when a registry asks for one.
-
-The files in which container tools keep what they know of registries: Docker's and podman's.
-
-Docker's credential helpers: programs `docker-credential-<suffix>` that know logins.
-"""
+"""Look up registry credentials in Docker and Podman configuration files and credential helpers."""
 
 from __future__ import annotations
 
@@ -42,7 +37,7 @@ _NOT_FOUND_OUTPUT: Final = b"credentials not found"
 
 
 class Keychain:
-    """Logins of one environment; each helper is asked once for each registry."""
+    """The user's registry credentials. Results from credential helpers are cached per registry."""
 
     def __init__(
         self, environment: Mapping[str, str] | None = None, timeout: float = _HELPER_TIMEOUT_SECONDS
@@ -53,14 +48,18 @@ class Keychain:
         self._lock = threading.Lock()
 
     def find_login(self, endpoint: Endpoint) -> Login | None:
-        """The login for a repository, from the first file that knows one; raises OciFault."""
+        """Return the credentials from the first configuration file that has any for `endpoint`.
+
+        Raises:
+            OciError: A file is invalid or a credential helper failed.
+        """
         for path in config_files(self._environment):
             if login := self._find_in_config(read_config(path), endpoint):
                 return login
         return None
 
     def _find_in_config(self, config: DockerConfig, endpoint: Endpoint) -> Login | None:
-        """Docker's order: a registry's own helper, the store of all, the file itself."""
+        """Look up credentials in Docker's order: `credHelpers`, `credsStore`, then `auths`."""
         hosts = _host_aliases(endpoint)
         suffix = next((config.helpers[host] for host in hosts if host in config.helpers), config.store)
         if suffix and (login := self._query_helper(suffix, endpoint.host)):
@@ -82,14 +81,14 @@ def _host_aliases(endpoint: Endpoint) -> tuple[str, ...]:
 
 
 def _lookup_keys(host: str, repository: str) -> tuple[str, ...]:
-    """The keys that hold for a repository, the narrowest first, as podman looks for them."""
+    """Return the `auths` keys that match a repository, most specific first, as Podman does."""
     segments = repository.split("/")
     return tuple("/".join((host, *segments[:count])) for count in range(len(segments), -1, -1))
 
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """What a registry is answered with; `is_token`: `secret` is an identity token and not a password."""
+    """Registry credentials. If `is_token` is set, `secret` is an identity token instead of a password."""
 
     username: str
     secret: str = field(repr=False)
@@ -98,7 +97,7 @@ class Login:
 
 @dataclass(frozen=True, slots=True)
 class DockerConfig:
-    """One file; its keys without scheme and API version, so that each registry has one spelling."""
+    """A parsed configuration file, with registry names normalized by `normalize_server`."""
 
     path: Path
     auths: Mapping[str, Any] = field(default_factory=dict, repr=False)
@@ -106,7 +105,7 @@ class DockerConfig:
     store: str | None = None
 
     def find_login(self, server: str) -> Login | None:
-        """What the file itself holds for `server`; raises OciFault."""
+        """Return the credentials in `auths` for `server`. Raises OciError if the entry is invalid."""
         entry = self.auths.get(server) or {}
         if not isinstance(entry, dict) or not all(
             isinstance(entry.get(key, ""), str) for key in _STRING_FIELDS
@@ -136,12 +135,12 @@ class DockerConfig:
 
 
 def normalize_server(server: str) -> str:
-    """A registry as the keys of these files name it, without scheme, API version and slash at the end."""
+    """Lowercase a registry address and remove its scheme, API version and trailing slash."""
     return _SCHEME_AND_VERSION.sub("", server.strip()).lower()
 
 
 def config_files(environment: Mapping[str, str]) -> tuple[Path, ...]:
-    """The files to look into, in order: `REGISTRY_AUTH_FILE` alone, else Docker's, then podman's."""
+    """Return the files to search: `REGISTRY_AUTH_FILE` if it is set, or else Docker's and Podman's."""
     if named := environment.get("REGISTRY_AUTH_FILE"):
         return (Path(named),)
     home = environment.get("HOME") or ""
@@ -152,7 +151,7 @@ def config_files(environment: Mapping[str, str]) -> tuple[Path, ...]:
 
 
 def read_config(path: Path) -> DockerConfig:
-    """What a file holds, nothing where there is no file; raises OciFault."""
+    """Read a configuration file, treating a missing one as empty. Raises OciError if it is invalid."""
     try:
         with path.open("rb") as file:
             data = file.read(_MAX_CONFIG_BYTES + 1)
@@ -190,19 +189,22 @@ def _normalize_keys(fields: Mapping[str, Any]) -> dict[str, Any]:
 def _config_error(path: Path, problem: str) -> OciError:
     return fetch_error(
         f"the registry asks for credentials, and `{sanitize_text(str(path))}` {problem}",
-        "correct the file, or log in again with `docker login`",
+        "fix the file, or log in again with `docker login`",
     )
 
 
 def query_helper(suffix: str, server: str, environment: Mapping[str, str], timeout: float) -> Login | None:
-    """What a helper knows of `server`, None where it knows nothing; raises OciFault.
+    """Run `docker-credential-<suffix> get` and return its credentials for `server`, if any.
 
-    Its output is bounded in time and bytes, and none of it is ever shown: it may hold secrets.
+    Errors never quote the helper's output, because it may contain secrets.
+
+    Raises:
+        OciError: The helper failed, printed invalid output or took more than `timeout` seconds.
     """
     if not _HELPER_SUFFIX.fullmatch(suffix):
         raise fetch_error(
             f"the credential helper `{sanitize_text(suffix)}` cannot be the name of a program",
-            "correct `credHelpers` or `credsStore` in Docker's configuration",
+            "fix `credHelpers` or `credsStore` in Docker's configuration",
         )
     program = f"docker-credential-{suffix}"
     status, output = _run_helper(program, server, environment, timeout)
@@ -219,7 +221,7 @@ def _run_helper(
     program: str, server: str, environment: Mapping[str, str], timeout: float
 ) -> tuple[int, bytes]:
     try:
-        process = subprocess.Popen(  # noqa: S603  (the user's own configuration names it)
+        process = subprocess.Popen(  # noqa: S603  (the user configured this helper)
             [program, "get"],
             env=dict(environment),
             stdin=subprocess.PIPE,
@@ -266,5 +268,5 @@ def _parse_helper_output(program: str, output: bytes) -> Login:
 def _helper_error(program: str, problem: str) -> OciError:
     return fetch_error(
         f"the credential helper `{program}` {problem}",
-        f"run `{program} get` by hand, or correct `credHelpers` and `credsStore` in Docker's configuration",
+        f"run `{program} get` to debug it, or fix `credHelpers` and `credsStore` in Docker's configuration",
     )

@@ -1,4 +1,8 @@
-"""Why an OCI artifact cannot be had, before the origin that it belongs to is named."""
+"""Errors raised while fetching from an OCI registry.
+
+When a plugin image cannot be pulled or read, the message and hint are recorded in the PlatformAgent's lock.
+Rewording an error in this package can therefore change rendered output.
+"""
 
 from __future__ import annotations
 
@@ -7,26 +11,30 @@ from typing import TYPE_CHECKING, Final
 from kagent_render.api.source_identity import format_origin
 from kagent_render.artifacts.errors import ArtifactError, PlatformMissingError
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.errors import RenderError
 
 if TYPE_CHECKING:
     from kagent_render.api.hub import OciSource
 
 
-_VERDICTS: Final = {
+_SUMMARIES: Final = {
     Reason.ARTIFACT_FETCH_FAILED: "could not be fetched",
     Reason.ARTIFACT_NOT_FOUND: "cannot be found",
-    Reason.ARTIFACT_DIGEST_MISMATCH: "is not what its digest says",
+    Reason.ARTIFACT_DIGEST_MISMATCH: "failed verification",
     Reason.ARTIFACT_UNSAFE: "cannot be used",
     Reason.ARTIFACT_TOO_LARGE: "cannot be used",
 }
 _PUBLISH_HINT: Final = "publish it again with a tool that writes OCI image manifests, and pin the new digest"
 
 
-class OciError(Exception):  # noqa: N818  (named for what is at fault)
-    """One fault: a reason, its cause in a clause, and an action.
+class OciError(RenderError):
+    """A registry request failed or returned unusable content.
 
-    `passing`: the same request may well succeed a moment later. `unreachable`: nothing came from the host.
-    `refused`: the reference is none, or its registry answers nothing that anybody could use.
+    Attributes:
+        reason: Reason code for the resulting diagnostic.
+        transient: Whether a retry may succeed.
+        unreachable: Whether the connection failed or timed out.
+        rejected: Whether any client would fail, for example on an invalid reference or denied access.
     """
 
     def __init__(
@@ -39,35 +47,33 @@ class OciError(Exception):  # noqa: N818  (named for what is at fault)
         unreachable: bool = False,
         rejected: bool = False,
     ) -> None:
-        super().__init__(message)
+        super().__init__(message, hint)
         self.reason = reason
-        self.message = message
-        self.hint = hint
         self.transient = transient
         self.unreachable = unreachable
         self.rejected = rejected
 
     @property
     def is_content_error(self) -> bool:
-        """Whether it is the content that is at fault, so that no other host may be asked for it."""
+        """Whether the content itself is bad, in which case no other endpoint is tried."""
         return self.reason not in {Reason.ARTIFACT_FETCH_FAILED, Reason.ARTIFACT_NOT_FOUND}
 
     @property
     def affects_kubelet(self) -> bool:
-        """Whether a kubelet meets the same: the image is not there, refused, or not what it has to be."""
+        """Whether a kubelet would also fail to pull the image."""
         return self.rejected or self.reason is not Reason.ARTIFACT_FETCH_FAILED
 
     def with_source(self, origin: OciSource) -> ArtifactError:
-        """The same fault as the failure of `origin`."""
-        message = f"{format_origin(origin)} {_VERDICTS[self.reason]}: {self.message}"
+        """Convert to an ArtifactError whose message names `origin`."""
+        message = f"{format_origin(origin)} {_SUMMARIES[self.reason]}: {self.message}"
         return ArtifactError(self.reason, message, self.hint)
 
 
 class NoMatchingPlatformError(OciError):
-    """An image that there is, for other platforms than the one that is asked for."""
+    """An index has images, but none for the requested platform."""
 
     def with_source(self, origin: OciSource) -> ArtifactError:
-        """The same fault as the failure of `origin`."""
+        """Convert to a PlatformMissingError whose message names `origin`."""
         failure = super().with_source(origin)
         return PlatformMissingError(failure.reason, failure.message, failure.hint)
 
@@ -80,7 +86,7 @@ def fetch_error(
     unreachable: bool = False,
     rejected: bool = False,
 ) -> OciError:
-    """The transport failed."""
+    """Create an error for a network, authentication or protocol failure."""
     return OciError(
         Reason.ARTIFACT_FETCH_FAILED,
         message,
@@ -92,17 +98,17 @@ def fetch_error(
 
 
 def not_found_error(message: str, hint: str) -> OciError:
-    """What is asked for is not there."""
+    """Create an error for a manifest or blob that the registry does not have."""
     return OciError(Reason.ARTIFACT_NOT_FOUND, message, hint)
 
 
 def unsafe_error(message: str, hint: str = _PUBLISH_HINT) -> OciError:
-    """The content is of a form that is never accepted."""
+    """Create an error for malformed or unsupported content."""
     return OciError(Reason.ARTIFACT_UNSAFE, message, hint)
 
 
 def too_large_error(message: str) -> OciError:
-    """The content is larger than what is ever read."""
+    """Create an error for content that exceeds a size limit."""
     return OciError(
         Reason.ARTIFACT_TOO_LARGE, message, "publish a smaller artifact that holds only the plugin or skill"
     )

@@ -1,16 +1,6 @@
-"""The media types of the OCI image specification and of Docker's schema 2, and what they stand for.
+"""Parse OCI and Docker schema 2 manifests, select a platform and classify layers.
 
-Platforms: what an image runs on, as RenderConfig and descriptors write it.
-
-Descriptors: how OCI documents refer to content, by digest, size and media type.
-
-Names under which a registry has content, and which vouch for none.
-
-The documents that descriptors lead to: one image, or an index of images.
-
-Which manifest of an index is the one for a platform.
-
-What the layers of an image or artifact stand for: archives to unpack, or files.
+See https://github.com/opencontainers/image-spec.
 """
 
 from __future__ import annotations
@@ -20,6 +10,8 @@ import re
 from dataclasses import dataclass, field
 from enum import Enum
 from typing import TYPE_CHECKING, Any, ClassVar, Final
+
+from pydantic import BaseModel, Field, StrictInt, ValidationError
 
 from kagent_render.artifacts.archive.compression import Compression
 from kagent_render.artifacts.archive.layers import FileLayer, TarLayer
@@ -33,7 +25,7 @@ if TYPE_CHECKING:
 
 
 EMPTY: Final = "application/vnd.oci.empty.v1+json"
-"""What stands where an artifact has no configuration or no content."""
+"""Media type of the placeholder for an artifact without a config or content."""
 
 IMAGE_LAYER: Final = "application/vnd.oci.image.layer.v1.tar+gzip"
 
@@ -45,14 +37,21 @@ _COMPRESSIONS: Final = {
     "zstd": Compression.ZSTD,
 }
 
-# What containerd takes an architecture without a variant for.
+# The variants that containerd assumes when none is given.
 _DEFAULT_VARIANTS: Final = {"amd64": "v1", "arm64": "v8", "arm": "v7"}
 
-_DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128}")
-_MEDIA_TYPE: Final = re.compile(r"[A-Za-z0-9][\w!#$&^.+-]{0,126}/[A-Za-z0-9][\w!#$&^.+-]{0,126}", re.ASCII)
+_DIGEST: Final = r"^(sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128})$"
+_MEDIA_TYPE_PART: Final = r"[A-Za-z0-9][A-Za-z0-9_!#$&^.+-]{0,126}"
 _MAX_SIZE: Final = 1 << 53
-
 _MAX_DESCRIPTORS: Final = 1000
+
+_FIELD_PROBLEMS: Final = {
+    "digest": "is neither a sha256 nor a sha512 digest",
+    "size": "is not a number of bytes",
+    "mediaType": "is not a media type",
+    "annotations": "are not an object of texts",
+    "platform": "is not an object",
+}
 _NOT_SUPPORTED: Final = "only OCI image manifests and indexes and Docker's schema 2 are read"
 
 _MAX_LISTED_PLATFORMS: Final = 8
@@ -62,7 +61,7 @@ UNPACK: Final = "io.deis.oras.content.unpack"
 
 
 class DocumentKind(Enum):
-    """What a document of a registry is: one image, or a choice of images by platform."""
+    """The kind of a registry document. The values are used in messages."""
 
     MANIFEST = "an image manifest"
     INDEX = "an index"
@@ -74,18 +73,18 @@ MANIFEST_TYPES: Final = {
     "application/vnd.docker.distribution.manifest.v2+json": DocumentKind.MANIFEST,
     "application/vnd.docker.distribution.manifest.list.v2+json": DocumentKind.INDEX,
 }
-"""The documents that are read; all others, Docker's schema 1 among them, are refused."""
+"""The supported manifest media types."""
 
 
 def tar_compression(media_type: str) -> Compression | None:
-    """How a tar layer of this media type is compressed; None where it is no tar layer."""
+    """Return the compression of a tar media type, or None for other media types."""
     found = _TAR.fullmatch(media_type)
     return _COMPRESSIONS[found[1]] if found else None
 
 
 @dataclass(frozen=True, slots=True)
 class Platform:
-    """An operating system and an architecture; `variant` is empty where there is only one."""
+    """The operating system, architecture and optional CPU variant that an image runs on."""
 
     os: str
     architecture: str
@@ -96,38 +95,27 @@ class Platform:
 
     @property
     def normalized(self) -> Platform:
-        """The same with the variant written out, so that two spellings of one platform are equal."""
+        """The platform with its default variant filled in, for comparison."""
         return Platform(
             self.os, self.architecture, self.variant or _DEFAULT_VARIANTS.get(self.architecture, "")
         )
 
 
 UNKNOWN_PLATFORM: Final = Platform("unknown", "unknown")
-"""What builders give for attestations, which lie beside the images of an index."""
+"""The platform that image builders use for attestations in an index."""
 
 
 def parse_platform(text: str) -> Platform:
-    """The platform that RenderConfig writes as `os/architecture[/variant]`."""
+    """Parse `os/architecture[/variant]`."""
     return Platform(*text.split("/"))
-
-
-def read_platform(value: object, place: str) -> Platform | None:
-    """The platform of a descriptor, None where it has none; raises OciFault."""
-    if value is None:
-        return None
-    if not isinstance(value, dict):
-        raise unsafe_error(f"its `{place}.platform` is not an object")
-    parts = value.get("os"), value.get("architecture"), value.get("variant", "")
-    if not all(isinstance(part, str) for part in parts):
-        raise unsafe_error(f"its `{place}.platform` has no `os` and `architecture`, or they are not texts")
-    return Platform(*map(str, parts))
 
 
 @dataclass(frozen=True, slots=True)
 class Descriptor:
-    """Content by digest; `size` and `media_type` are None for the root, which a reference pins alone.
+    """A reference to content by digest.
 
-    `urls`: the content is meant to be had from elsewhere.
+    `size` and `media_type` are None if the digest comes from an image reference instead of a manifest.
+    `urls` is true for a foreign layer, which is hosted outside the registry.
     """
 
     digest: str
@@ -141,83 +129,65 @@ class Descriptor:
 
     @property
     def name(self) -> str:
-        """How a registry is asked for it."""
+        """The name to request from the registry."""
         return self.digest
 
     @property
     def label(self) -> str:
-        """What a registry is asked for, in a sentence."""
+        """The digest, formatted for messages."""
         return f"`{self.digest}`"
 
-    @property
-    def noun(self) -> str:
-        """The content in a sentence."""
-        return f"`{self.digest}`" if self.size is None else f"`{self.digest}` of {self.size:,} bytes"
-
     def verify(self, data: bytes, host: str) -> None:
-        """Raise OciFault where `data`, which came from `host`, is not the content."""
+        """Raise OciError unless `data`, received from `host`, has the expected digest and size."""
         algorithm = self.digest.partition(":")[0]
         digest = f"{algorithm}:{hashlib.new(algorithm, data).hexdigest()}"
         if digest != self.digest or self.size not in {None, len(data)}:
             raise self.mismatch_error(f"`{digest}` of {len(data):,} bytes", host)
 
     def mismatch_error(self, got: str, host: str) -> OciError:
-        """The fault of content that is something else."""
+        """Create the error for content that does not match this descriptor."""
+        expected = self.label if self.size is None else f"{self.label} of {self.size:,} bytes"
         return OciError(
             Reason.ARTIFACT_DIGEST_MISMATCH,
-            f"expected {self.noun}, got {got} from `{host}`",
+            f"expected {expected}, got {got} from `{host}`",
             f"either what `{host}` serves was tampered with: tell who runs it; or the pin is wrong: "
             "compare it with the digest that the publisher states",
         )
 
 
-def read_descriptor(value: object, place: str) -> Descriptor:
-    """The descriptor at `place` of a document; raises OciFault."""
-    if not isinstance(value, dict):
-        raise unsafe_error(f"its `{place}` is not a descriptor")
-    return Descriptor(
-        _digest(value, place),
-        _size(value, place),
-        _media_type(value, place),
-        _annotations(value, place),
-        read_platform(value.get("platform"), place),
-        bool(value.get("urls")),
-    )
+class _DescriptorSchema(BaseModel):
+    """A descriptor inside a manifest, where the size and media type are required."""
+
+    digest: str = Field(pattern=_DIGEST)
+    size: StrictInt = Field(ge=0, lt=_MAX_SIZE)
+    media_type: str = Field(alias="mediaType", pattern=f"^{_MEDIA_TYPE_PART}/{_MEDIA_TYPE_PART}$")
+    annotations: dict[str, str] | None = None
+    platform: Platform | None = None
+    urls: Any = None
+
+    def to_descriptor(self) -> Descriptor:
+        return Descriptor(
+            self.digest, self.size, self.media_type, self.annotations or {}, self.platform, bool(self.urls)
+        )
 
 
-def _digest(value: Mapping[str, Any], place: str) -> str:
-    digest = value.get("digest")
-    if not isinstance(digest, str) or not _DIGEST.fullmatch(digest):
-        raise unsafe_error(f"its `{place}.digest` is neither a sha256 nor a sha512 digest")
-    return digest
-
-
-def _size(value: Mapping[str, Any], place: str) -> int:
-    size = value.get("size")
-    if type(size) is not int or not 0 <= size < _MAX_SIZE:
-        raise unsafe_error(f"its `{place}.size` is not a number of bytes")
-    return size
-
-
-def _media_type(value: Mapping[str, Any], place: str) -> str:
-    media_type = value.get("mediaType")
-    if not isinstance(media_type, str) or not _MEDIA_TYPE.fullmatch(media_type):
-        raise unsafe_error(f"its `{place}.mediaType` is not a media type")
-    return media_type
-
-
-def _annotations(value: Mapping[str, Any], place: str) -> Mapping[str, str]:
-    annotations = value.get("annotations")
-    if annotations is None:
-        return {}
-    if not isinstance(annotations, dict) or not all(isinstance(text, str) for text in annotations.values()):
-        raise unsafe_error(f"its `{sanitize_text(place)}.annotations` are not an object of texts")
-    return annotations
+def _parse_descriptor(value: object, path: str) -> Descriptor:
+    try:
+        return _DescriptorSchema.model_validate(value).to_descriptor()
+    except ValidationError as error:
+        match error.errors()[0]["loc"]:
+            case ("platform", _):
+                problem = f"`{path}.platform` has no `os` and `architecture`, or they are not texts"
+            case (str(name), *_):
+                problem = f"`{path}.{name}` {_FIELD_PROBLEMS[name]}"
+            case _:
+                problem = f"`{path}` is not a descriptor"
+        raise unsafe_error(f"its {problem}") from None
 
 
 @dataclass(frozen=True, slots=True)
 class Tag:
-    """A manifest or index by a name that may come to mean another one."""
+    """A mutable name for a manifest or index."""
 
     name: str
     kind: ClassVar[str] = "tag"
@@ -225,16 +195,16 @@ class Tag:
 
     @property
     def label(self) -> str:
-        """What a registry is asked for, in a sentence."""
+        """The tag, formatted for messages."""
         return f"the tag `{self.name}`"
 
     def verify(self, data: bytes, host: str) -> None:
-        """Take any content: a tag does not vouch for one."""
+        """Accept any content, because a tag has no digest to verify."""
 
 
 @dataclass(frozen=True, slots=True)
 class ImageManifest:
-    """One image or artifact: a configuration, and layers in the order in which they are applied."""
+    """The config and layers of one image or artifact, lowest layer first."""
 
     config: Descriptor
     layers: tuple[Descriptor, ...]
@@ -242,7 +212,7 @@ class ImageManifest:
 
 @dataclass(frozen=True, slots=True)
 class ImageIndex:
-    """Images by platform."""
+    """A list of manifests for different platforms."""
 
     manifests: tuple[Descriptor, ...]
 
@@ -250,11 +220,13 @@ class ImageIndex:
 def parse_document(
     data: bytes, expected_type: str | None, content_type: str | None
 ) -> ImageManifest | ImageIndex:
-    """What `data` holds, which its digest has vouched for; raises OciFault.
+    """Parse a manifest or index.
 
-    Its own words decide on what it is. They have to agree with the media type that a descriptor `promised`
-    and, where that is one of a manifest, with what the server `announced`: two readers that believed
-    different ones would read different things (CVE-2021-41190).
+    The document's fields determine its type. That type must match `expected_type` from the parent index and
+    the response's `content_type`. Otherwise two clients could read one digest differently (CVE-2021-41190).
+
+    Raises:
+        OciError: The document is malformed, unsupported or ambiguous.
     """
     fields = _parse_json(data)
     kind = _detect_kind(fields)
@@ -270,8 +242,10 @@ def parse_document(
             rejected=True,
         )
     if kind is DocumentKind.INDEX:
-        return ImageIndex(_descriptors(fields, "manifests"))
-    return ImageManifest(read_descriptor(fields.get("config"), "config"), _descriptors(fields, "layers"))
+        return ImageIndex(_parse_descriptors(fields, "manifests"))
+    return ImageManifest(
+        _parse_descriptor(fields.get("config"), "config"), _parse_descriptors(fields, "layers")
+    )
 
 
 def _parse_json(data: bytes) -> Mapping[str, Any]:
@@ -289,7 +263,7 @@ def _parse_json(data: bytes) -> Mapping[str, Any]:
 
 
 def _detect_kind(fields: Mapping[str, Any]) -> DocumentKind:
-    """What the members say, and `mediaType` where it is there; raises OciFault where they disagree."""
+    """Infer the document's kind from its fields and check it against `mediaType`."""
     media_type = fields.get("mediaType")
     if media_type is not None and not (isinstance(media_type, str) and media_type in MANIFEST_TYPES):
         raise unsafe_error(
@@ -316,24 +290,28 @@ def _describe_type(fields: Mapping[str, Any], kind: DocumentKind) -> str:
     return kind.value if declared is None else f"`{declared}`"
 
 
-def _descriptors(fields: Mapping[str, Any], place: str) -> tuple[Descriptor, ...]:
-    values = fields.get(place)
+def _parse_descriptors(fields: Mapping[str, Any], name: str) -> tuple[Descriptor, ...]:
+    values = fields.get(name)
     if not isinstance(values, list):
-        raise unsafe_error(f"its manifest has `{place}` that are not a list")
+        raise unsafe_error(f"its manifest has `{name}` that are not a list")
     if len(values) > _MAX_DESCRIPTORS:
-        raise unsafe_error(f"its manifest has more than {_MAX_DESCRIPTORS:,} `{place}`")
-    return tuple(read_descriptor(value, f"{place}[{number}]") for number, value in enumerate(values))
+        raise unsafe_error(f"its manifest has more than {_MAX_DESCRIPTORS:,} `{name}`")
+    return tuple(_parse_descriptor(value, f"{name}[{number}]") for number, value in enumerate(values))
 
 
 def select_manifest(manifests: Sequence[Descriptor], platform: Platform) -> Descriptor:
-    """The first manifest for `platform`, else the only one without a platform; raises OciFault."""
+    """Return the first manifest for `platform`, or else the only one that has no platform.
+
+    Raises:
+        OciError: No manifest matches.
+    """
     images = [entry for entry in manifests if entry.platform != UNKNOWN_PLATFORM]
     for entry in images:
         if entry.platform and entry.platform.normalized == platform.normalized:
             return entry
-    general = [entry for entry in images if entry.platform is None]
-    if len(general) == 1:
-        return general[0]
+    without_platform = [entry for entry in images if entry.platform is None]
+    if len(without_platform) == 1:
+        return without_platform[0]
     raise _no_platform_error(images, platform)
 
 
@@ -342,8 +320,8 @@ def _no_platform_error(images: Sequence[Descriptor], platform: Platform) -> OciE
     listed = ", ".join(f"`{sanitize_text(name)}`" for name in list(names)[:_MAX_LISTED_PLATFORMS])
     more = f" and {len(names) - _MAX_LISTED_PLATFORMS:,} more" if len(names) > _MAX_LISTED_PLATFORMS else ""
     available = f"its platforms are {listed}{more}" if names else "it has no image at all"
-    fault = NoMatchingPlatformError if names else OciError
-    return fault(
+    error_type = NoMatchingPlatformError if names else OciError
+    return error_type(
         Reason.ARTIFACT_NOT_FOUND,
         f"it has no image for `{platform}`; {available}",
         "set `artifacts.oci.platform` in `kagent-render.yaml` to a platform that it has",
@@ -351,7 +329,7 @@ def _no_platform_error(images: Sequence[Descriptor], platform: Platform) -> OciE
 
 
 def check_layers(layers: Sequence[Descriptor]) -> None:
-    """Raise OciFault where a layer is of no use here, or two are one file, before any is downloaded."""
+    """Raise OciError if a layer is unsupported, or if two different files have the same title."""
     files: dict[str, str] = {}
     for layer in layers:
         check_layer(layer)
@@ -361,12 +339,12 @@ def check_layers(layers: Sequence[Descriptor]) -> None:
         if files.setdefault(title, layer.digest) != layer.digest:
             raise unsafe_error(
                 f"two of its layers have the title `{sanitize_text(title)}` and other content",
-                "publish each file under a title of its own",
+                "publish each file with a unique title",
             )
 
 
 def check_layer(layer: Descriptor) -> None:
-    """Raise OciFault where a layer is of no use here."""
+    """Raise OciError for a foreign layer, or for one that is neither a tar archive nor a titled file."""
     media_type = layer.media_type or ""
     if layer.urls:
         raise unsafe_error(
@@ -381,7 +359,7 @@ def check_layer(layer: Descriptor) -> None:
 
 
 def to_layer(layer: Descriptor, data: bytes) -> TarLayer | FileLayer | None:
-    """What a checked layer adds to the content, None where that is nothing."""
+    """Wrap a downloaded blob as a tar or file layer. Return None for the empty placeholder."""
     title = layer.annotations.get(TITLE)
     media_type = layer.media_type or ""
     if title is None and media_type == EMPTY:
@@ -392,8 +370,8 @@ def to_layer(layer: Descriptor, data: bytes) -> TarLayer | FileLayer | None:
 
 
 def _is_directory(layer: Descriptor) -> bool:
-    """Whether a layer with a title is a packed directory: the oras tools have two ways to say so.
+    """Return whether a titled layer is a directory packed by ORAS.
 
-    The command line annotates it; the Python client gives it the media type of an image's layer.
+    The ORAS CLI marks it with an annotation, and the Python client uses the image layer media type.
     """
     return layer.annotations.get(UNPACK) == "true" or layer.media_type == IMAGE_LAYER

@@ -1,7 +1,4 @@
-"""References of images, `[registry/]repository[:tag][@digest]`, as the container tools read them.
-
-Where a repository is asked for: its registry's mirror first, then the registry itself.
-"""
+"""Parse image references, `[registry/]repository[:tag][@digest]`, and choose the endpoints to contact."""
 
 from __future__ import annotations
 
@@ -18,7 +15,7 @@ if TYPE_CHECKING:
 
 
 DOCKER_HUB: Final = "registry-1.docker.io"
-"""The host behind the public default registry."""
+"""The API host of Docker Hub, the default registry."""
 
 _HOST: Final = re.compile(r"(?:[a-z0-9](?:[a-z0-9._-]*[a-z0-9])?|\[[0-9a-f:.]+\])(?::([0-9]{1,5}))?")
 _SEGMENT: Final = re.compile(r"[a-z0-9]+(?:(?:\.|__?|-+)[a-z0-9]+)*")
@@ -26,16 +23,15 @@ _TAG: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}")
 _DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}")
 _DEFAULT_TAG: Final = "latest"
 _MAX_NAME_LENGTH: Final = 255
-"""The most of a repository, and of a host."""
 _HINT: Final = "write it as `registry/repository@sha256:` and 64 hex digits"
 
 HUB_NAMES: Final = frozenset({"docker.io", "index.docker.io", DOCKER_HUB})
-"""How that registry is called in references and configurations."""
+"""Aliases for Docker Hub in references and configuration files."""
 
 
 @dataclass(frozen=True, slots=True)
 class DigestReference:
-    """One artifact in one repository of the registry at `host`, by its digest."""
+    """An immutable reference to an image, by digest."""
 
     host: str
     repository: str
@@ -44,7 +40,7 @@ class DigestReference:
 
 @dataclass(frozen=True, slots=True)
 class TaggedReference:
-    """What a tag of one repository means, today this and tomorrow that."""
+    """A mutable reference to an image, by tag."""
 
     host: str
     repository: str
@@ -52,17 +48,17 @@ class TaggedReference:
 
 
 def registry_host(reference: str) -> str:
-    """The host of a reference's registry; a first segment without dot or port means Docker Hub."""
+    """Return the registry host of a reference, defaulting to Docker Hub."""
     return canonical_host(_split_registry(reference)[0])
 
 
 def canonical_host(registry: str) -> str:
-    """Where a registry is contacted that a reference or a configuration names; Docker Hub has aliases."""
+    """Map Docker Hub's aliases to its API host, and return other hosts unchanged."""
     return DOCKER_HUB if registry.lower() in HUB_NAMES else registry
 
 
 def parse_reference(text: str) -> DigestReference:
-    """The parts of a reference; a tag beside the digest plays no part; raises OciFault."""
+    """Parse a reference that must have a digest, ignoring any tag. Raises OciError if it is invalid."""
     if "://" in text:
         raise fetch_error(
             "the reference begins with a scheme", "remove everything up to `://`", rejected=True
@@ -76,7 +72,7 @@ def parse_reference(text: str) -> DigestReference:
 
 
 def parse_image(text: str) -> DigestReference | TaggedReference:
-    """What a pod names as its image; without tag and digest it is `latest`; raises OciFault."""
+    """Parse a container image reference, defaulting to the tag `latest`. Raises OciError if it is invalid."""
     if not text:
         raise _malformed_error("it is empty")
     name, at, digest = text.rpartition("@")
@@ -91,7 +87,7 @@ def parse_image(text: str) -> DigestReference | TaggedReference:
 
 
 def pin_reference(image: DigestReference | TaggedReference, digest: str) -> str:
-    """The reference of what `image` names today, whatever its tag comes to mean."""
+    """Return a fully qualified reference to `digest` in the repository of `image`."""
     registry = "docker.io" if image.host == DOCKER_HUB else image.host
     return f"{registry}/{image.repository}@{digest}"
 
@@ -112,7 +108,7 @@ def _parse_host(registry: str) -> str:
 
 
 def _parse_repository(text: str, host: str) -> tuple[str, str]:
-    """A repository as its registry knows it, and the tag, which may be empty."""
+    """Return the full repository name and the tag, which may be empty."""
     name, colon, tag = text.partition(":")
     if colon and not _TAG.fullmatch(tag):
         raise _malformed_error(f"`{sanitize_text(tag)}` is not a tag")
@@ -133,9 +129,10 @@ def _malformed_error(problem: str) -> OciError:
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """One repository at one host; `plain_hosts` are those that may be spoken to without TLS from here.
+    """A repository on a registry or mirror.
 
-    They are none where the host itself has TLS: nothing leads from there to plain text.
+    `insecure_hosts` lists the hosts that may be contacted over plain HTTP. It is empty if the endpoint uses
+    HTTPS, so a redirect can never downgrade the connection.
     """
 
     host: str
@@ -144,25 +141,25 @@ class Endpoint:
 
     @property
     def is_insecure(self) -> bool:
-        """Whether the host is spoken to without TLS."""
+        """Whether the endpoint uses plain HTTP."""
         return self.host in self.insecure_hosts
 
     @property
     def url(self) -> str:
-        """The host's address without a path."""
+        """The base URL of the host."""
         return f"{'http' if self.is_insecure else 'https'}://{self.host}"
 
     def url_for(self, kind: str, name: str) -> str:
-        """Where the `manifests` or `blobs` of the repository are, by digest or tag."""
+        """Return the API URL for a digest or tag. `kind` is `manifests` or `blobs`."""
         return f"{self.url}/v2/{self.repository}/{kind}/{name}"
 
     def is_same_origin(self, url: str) -> bool:
-        """Whether `url` is at this very scheme, host and port, where its authorization may be sent."""
+        """Return whether `url` has this endpoint's scheme, host and port."""
         parts = urlsplit(url)
         return f"{parts.scheme}://{parts.netloc}" == self.url
 
     def allows_url(self, url: str) -> bool:
-        """Whether a redirect or a challenge of this host may name `url`."""
+        """Return whether `url` is safe to use as a redirect target or token realm."""
         try:
             parts = urlsplit(url)
             host, _ = parts.hostname, parts.port
@@ -178,7 +175,7 @@ class Endpoint:
 def list_endpoints(
     reference: DigestReference | TaggedReference, mirrors: Mapping[str, str], insecure: Collection[str]
 ) -> tuple[Endpoint, ...]:
-    """The hosts to ask, in order; `mirrors` maps a registry to the `host/path` below which it is mirrored."""
+    """Return the endpoints to try, mirrors first. `mirrors` maps a registry to its mirror's `host/path`."""
     found = []
     for registry, mirror in mirrors.items():
         if canonical_host(registry.lower()) == reference.host:

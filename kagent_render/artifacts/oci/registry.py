@@ -1,49 +1,55 @@
-"""One artifact's registry: its hosts in order, each asked with patience that ends.
-
-What the name of an image stands for now: the digest of the manifest or index behind it.
-"""
+"""Download verified manifests and layers from a registry and its mirrors, with retries."""
 
 from __future__ import annotations
 
 import hashlib
 import re
-import time
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Final, TypeVar
 
-from kagent_render.artifacts.oci.client import check_status, read_body, translate_error
-from kagent_render.artifacts.oci.errors import OciError, too_large_error
-from kagent_render.artifacts.oci.manifest import Descriptor, Tag, parse_document
+from kagent_render.artifacts.errors import ArchiveError, Violation
+from kagent_render.artifacts.oci.client import RegistryClient, check_status, read_body, translate_error
+from kagent_render.artifacts.oci.errors import OciError, too_large_error, unsafe_error
+from kagent_render.artifacts.oci.manifest import (
+    Descriptor,
+    ImageManifest,
+    Tag,
+    check_layers,
+    parse_document,
+    parse_platform,
+    select_manifest,
+    to_layer,
+)
 from kagent_render.artifacts.oci.reference import DigestReference, TaggedReference
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import TimeBudget, sanitize_text
+from kagent_render.net import Backoff, Deadline, TimeBudget, sanitize_text
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from requests import Response
 
-    from kagent_render.artifacts.oci.client import RegistryClient
+    from kagent_render.artifacts.archive.layers import FileLayer, TarLayer
     from kagent_render.artifacts.oci.credentials import Keychain
-    from kagent_render.artifacts.oci.manifest import Tag
     from kagent_render.artifacts.oci.reference import Endpoint
     from kagent_render.net import FetchContext
 
-    Ask = Callable[[RegistryClient], Response]
+    _Send = Callable[[RegistryClient], Response]
 
 T = TypeVar("T")
+
 MAX_DOCUMENT_BYTES: Final = 4 << 20
-"""The largest manifest and configuration that registries have to accept, and that is read here."""
+"""Maximum size of a manifest or config blob. Registries are expected to accept manifests of this size."""
 
+_MAX_INDEX_DEPTH: Final = 3
 _WELL_KNOWN_BLOBS: Final = {f"sha256:{hashlib.sha256(data).hexdigest()}": data for data in (b"", b"{}")}
-
 _DIGEST_HEADER: Final = re.compile(r"(sha256|sha512):[0-9a-f]+")
 
 
 @dataclass(frozen=True, slots=True)
 class Download:
-    """Checked content from `host`, and what the host says of it: a media type, and a document's digest."""
+    """Downloaded content, with the response's `Content-Type` and `Docker-Content-Digest` headers."""
 
     data: bytes
     host: str
@@ -52,30 +58,67 @@ class Download:
 
 
 class Registry:
-    """The hosts that may have one artifact; one that cannot be reached is not asked again."""
+    """Downloads one artifact, trying each endpoint in order and dropping unreachable ones.
+
+    All requests share one time budget. Methods raise OciError on failure.
+    """
 
     def __init__(self, endpoints: Sequence[Endpoint], keychain: Keychain, context: FetchContext) -> None:
-        from kagent_render.artifacts.oci.client import RegistryClient
-
+        self._limits = context.limits
         self._timeouts = context.timeouts
         self._on_received = context.on_received
         self._keychain = keychain
         self._clients = [RegistryClient(endpoint, context.timeouts) for endpoint in endpoints]
         self._budget = TimeBudget(context.timeouts.headers + context.timeouts.body)
 
-    def fetch_document(self, target: Descriptor | Tag) -> Download:
-        """A manifest or index that is what its digest says, if it was asked for by one; raises OciFault."""
+    def resolve_digest(self, image: DigestReference | TaggedReference) -> str:
+        """Return the digest of the manifest or index that `image` points to.
+
+        The digest is computed from the content, so an incorrect `Docker-Content-Digest` is never pinned.
+        """
+        target = Descriptor(image.digest) if isinstance(image, DigestReference) else Tag(image.tag)
+        download = self._fetch_document(target)
+        _check_digest_header(download)
+        parse_document(download.data, None, download.media_type)
+        return _compute_digest(download.data)
+
+    def fetch_manifest(self, digest: str, platform: str) -> ImageManifest:
+        """Return the manifest at `digest`. If that is an index, follow it to the image for `platform`."""
+        descriptor = Descriptor(digest)
+        for _ in range(_MAX_INDEX_DEPTH):
+            if (descriptor.size or 0) > MAX_DOCUMENT_BYTES:
+                raise too_large_error("its manifest is larger than 4 MiB")
+            download = self._fetch_document(descriptor)
+            document = parse_document(download.data, descriptor.media_type, download.media_type)
+            if isinstance(document, ImageManifest):
+                return document
+            descriptor = select_manifest(document.manifests, parse_platform(platform))
+        raise unsafe_error(f"its indexes lead to indexes more than {_MAX_INDEX_DEPTH - 1} times")
+
+    def fetch_layers(self, manifest: ImageManifest) -> list[TarLayer | FileLayer]:
+        """Download a manifest's layers in order. Raises ArchiveError if their total size is too large."""
+        if (manifest.config.size or 0) > MAX_DOCUMENT_BYTES:
+            raise too_large_error("its configuration is larger than 4 MiB")
+        check_layers(manifest.layers)
+        unique = {(layer.digest, layer.size): layer for layer in manifest.layers}
+        if sum(layer.size or 0 for layer in unique.values()) > self._limits.archive:
+            raise ArchiveError(Violation.ARCHIVE_TOO_LARGE, archive_name="the artifact")
+        self._fetch_blob(manifest.config)
+        blobs = {key: self._fetch_blob(layer) for key, layer in unique.items()}
+        layers = (to_layer(layer, blobs[layer.digest, layer.size]) for layer in manifest.layers)
+        return [layer for layer in layers if layer is not None]
+
+    def _fetch_document(self, target: Descriptor | Tag) -> Download:
         return self._fetch(target, lambda client: client.request_manifest(target.name))
 
-    def fetch_blob(self, descriptor: Descriptor) -> bytes:
-        """A blob that is what its digest says; what everybody knows is not asked for; raises OciFault."""
+    def _fetch_blob(self, descriptor: Descriptor) -> bytes:
         known = _WELL_KNOWN_BLOBS.get(descriptor.digest)
         if known is not None and descriptor.size == len(known):
             return known
         return self._fetch(descriptor, lambda client: client.request_blob(descriptor.digest)).data
 
-    def _fetch(self, target: Descriptor | Tag, send: Ask) -> Download:
-        """From the first host that has it; one that sends something else is told, not passed over."""
+    def _fetch(self, target: Descriptor | Tag, send: _Send) -> Download:
+        """Download from the first endpoint that has `target`. Incorrect content fails immediately."""
         errors: list[OciError] = []
         host_count = len(self._clients)
         for client in tuple(self._clients):
@@ -90,9 +133,9 @@ class Registry:
         raise _combine_errors(errors)
 
     def _download(
-        self, client: RegistryClient, target: Descriptor | Tag, send: Ask, host_count: int
+        self, client: RegistryClient, target: Descriptor | Tag, send: _Send, host_count: int
     ) -> Download:
-        """The checked content from one host; a body that breaks off is asked for once more."""
+        """Download and verify `target` from one endpoint, retrying once if the body is truncated."""
         host = client.endpoint.host
         limit = MAX_DOCUMENT_BYTES if target.size is None else target.size
         for attempts_left in (1, 0):
@@ -110,29 +153,29 @@ class Registry:
         raise AssertionError("the last attempt returns or raises")
 
     def _send_with_retries(
-        self, client: RegistryClient, target: Descriptor | Tag, send: Ask, host_count: int
+        self, client: RegistryClient, target: Descriptor | Tag, send: _Send, host_count: int
     ) -> Response:
-        """The head of a success; what may pass is tried again, with pauses that grow.
+        """Return a successful response, retrying transient failures with exponential backoff.
 
-        Several hosts share the time, so that dead ones are told as soon as a single one would be.
+        Timeouts are divided among the hosts, so adding a mirror does not delay the final error.
         """
         budget = self._budget.sub_budget(self._timeouts.headers / host_count)
-        started, pause = time.monotonic(), self._timeouts.retry_delay
+        deadline = Deadline.after(self._timeouts.retry_window / host_count)
+        backoff = Backoff(self._timeouts.retry_delay, jitter=(1, 1))
         while True:
             try:
                 response = self._send_with_auth(client, send, budget)
                 check_status(response, client.endpoint.host, target, login=client.has_login)
             except OciError as error:
-                elapsed = time.monotonic() - started
-                if not error.transient or elapsed + pause > self._timeouts.retry_window / host_count:
+                delay = backoff.next_delay()
+                if not error.transient or delay >= deadline.remaining():
                     raise
             else:
                 return response
-            budget.sleep(pause)
-            pause *= 2
+            budget.sleep(delay)
 
-    def _send_with_auth(self, client: RegistryClient, send: Ask, budget: TimeBudget) -> Response:
-        """One answer; a login is looked up, outside of the network's time, when the host asks for one."""
+    def _send_with_auth(self, client: RegistryClient, send: _Send, budget: TimeBudget) -> Response:
+        """Send a request, authenticating after a 401. The credential lookup is not charged to `budget`."""
         host = client.endpoint.host
         response = _run_request(budget, partial(send, client), host)
         if response.status_code == 401:
@@ -160,33 +203,21 @@ def _overflow_error(target: Descriptor | Tag, host: str) -> OciError:
 
 
 def _combine_errors(errors: Sequence[OciError]) -> OciError:
-    """The last host's fault, which is the registry's own, with what its mirror had to say before."""
+    """Return the registry's error, with the errors from its mirrors appended to the message."""
     *before, last = errors
     mirrors = "".join(f"; before, its mirror failed: {error.message}" for error in before)
     return OciError(last.reason, last.message + mirrors, last.hint, rejected=last.rejected)
 
 
-def resolve_digest(image: DigestReference | TaggedReference, registry: Registry) -> str:
-    """The digest of the document that `image` names, of an index its own; raises OciFault.
-
-    It is computed from the document's bytes, so that a wrong `Docker-Content-Digest` is told, not pinned.
-    """
-    wanted = Descriptor(image.digest) if isinstance(image, DigestReference) else Tag(image.tag)
-    received = registry.fetch_document(wanted)
-    _check_digest_header(received)
-    parse_document(received.data, None, received.media_type)
-    return _compute_digest(received.data)
-
-
-def _check_digest_header(received: Download) -> None:
-    claimed = received.digest
+def _check_digest_header(download: Download) -> None:
+    claimed = download.digest
     if claimed is None:
         return
     known = _DIGEST_HEADER.fullmatch(claimed)
-    if not known or claimed != _compute_digest(received.data, known[1]):
+    if not known or claimed != _compute_digest(download.data, known[1]):
         raise OciError(
             Reason.ARTIFACT_DIGEST_MISMATCH,
-            f"`{received.host}` calls `{sanitize_text(claimed)}` what is `{_compute_digest(received.data)}`",
+            f"`{download.host}` calls `{sanitize_text(claimed)}` what is `{_compute_digest(download.data)}`",
             "check the registry: what it answers does not agree with itself",
         )
 

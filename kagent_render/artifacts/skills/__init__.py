@@ -1,1 +1,1 @@
-"""Agent Skills and Agent Plugins: what of an artifact is a skill that may be used."""
+"""Validate artifact content against the Agent Skills and Agent Plugins specifications."""

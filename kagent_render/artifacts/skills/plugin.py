@@ -1,6 +1,7 @@
-"""A skills-only Agent Plugins 1.0.0 client: the selected skills of a plugin, and nothing else of it.
+"""Load `plugin.json` and the selected skills from an Agent Plugins 1.0.0 package.
 
-The manifest of an Agent Plugins 1.0.0 package: `plugin.json` at the plugin's root.
+All other components are ignored. In particular, loading `mcp.json` would let a plugin give an agent new tools
+and network access without review.
 """
 
 from __future__ import annotations
@@ -9,7 +10,9 @@ import re
 import unicodedata
 from dataclasses import dataclass
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, Literal
+
+from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from kagent_render.artifacts.package import tree_digest
 from kagent_render.artifacts.skills.skill import (
@@ -35,7 +38,7 @@ if TYPE_CHECKING:
 
 _SKILLS: Final = "skills"
 _MCP_FILE: Final = "mcp.json"
-_MAX_UNSELECTED_CHECKED: Final = 100  # unselected skills that are looked at: a report, not a check
+_MAX_UNSELECTED_CHECKED: Final = 100  # problems in unselected skills are only informational
 _EXTENSION_NAMESPACE: Final = re.compile(r"[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+")
 
 MANIFEST_FILE: Final = "plugin.json"
@@ -43,15 +46,34 @@ SCHEMA: Final = "https://agent-plugins.org/schemas/1.0.0/plugin.schema.json"
 _SCHEMA_VERSION: Final = re.compile(
     r"https://agent-plugins\.org/schemas/([0-9A-Za-z][0-9A-Za-z.+-]{0,31})/plugin\.schema\.json"
 )
-_NAME: Final = re.compile(r"(?!.*(--|\.\.))[a-z0-9](?:[a-z0-9.-]{0,62}[a-z0-9])?")
-_TEXTS: Final = ("version", "description", "homepage", "repository", "license")
-_AUTHOR_MEMBERS: Final = frozenset({"name", "email", "url"})
+_NAME: Final = re.compile(r"\A(?!.*(--|\.\.))[a-z0-9](?:[a-z0-9.-]{0,62}[a-z0-9])?\Z")
 _MAX_MANIFEST_BYTES: Final = 1 << 20
+_EXPECTED_VALUES: Final = {
+    "name": "1 to 64 lowercase letters, digits, `-` or `.`, starting and ending with a letter or digit, "
+    "without `--` or `..`",
+    "keywords": "a list of strings",
+    "author": "an object with only the string fields `name`, `email` and `url`",
+}
+
+
+class _ManifestSchema(BaseModel):
+    """The validated fields of `plugin.json`. `$schema` and `extensions` are checked separately."""
+
+    model_config = ConfigDict(strict=True, defer_build=True)
+
+    name: str = Field(pattern=_NAME)
+    version: str = ""
+    description: str = ""
+    homepage: str = ""
+    repository: str = ""
+    license: str = ""
+    keywords: list[str] = Field(default=[], fail_fast=True)
+    author: dict[Literal["name", "email", "url"], str] = {}
 
 
 @dataclass(frozen=True, slots=True)
 class PluginManifest:
-    """What a lock pins of a manifest; `version` is None where the plugin names none."""
+    """The fields of `plugin.json` that a lock records."""
 
     name: str
     version: str | None
@@ -59,7 +81,7 @@ class PluginManifest:
 
 @dataclass(frozen=True, slots=True)
 class PluginContent:
-    """What was selected of a plugin: `plugin.json` and the skills, with the tree digest over just these."""
+    """A plugin's manifest and selected skills. `package` and `tree_digest` cover only those files."""
 
     manifest: PluginManifest
     skills: tuple[SkillContent, ...]
@@ -69,14 +91,14 @@ class PluginContent:
 
 @dataclass(frozen=True, slots=True)
 class PluginResult:
-    """What a plugin's artifact gave; `content` is None when a finding is an error."""
+    """The result of loading a plugin. `content` is None if any finding is an error."""
 
     content: PluginContent | None
     findings: tuple[ContentFinding, ...]
 
 
 def read_plugin(package: Package, selected: Sequence[str]) -> PluginResult:
-    """Load the plugin at the root of `package` and the skills that are `selected`, in that order."""
+    """Validate the plugin at the root of `package` and load the `selected` skills in order."""
     manifest, findings = _load_manifest(package)
     if manifest is None:
         return PluginResult(None, findings)
@@ -92,7 +114,7 @@ def read_plugin(package: Package, selected: Sequence[str]) -> PluginResult:
 
 
 def select_plugin_files(package: Package, selected: Iterable[str]) -> Package:
-    """What a lock pins of a plugin: its manifest and the folders of the selected skills."""
+    """Return the files that a lock pins: the manifest and the selected skill directories."""
     return package.select(MANIFEST_FILE, *(skill_directory(name) for name in selected))
 
 
@@ -101,10 +123,9 @@ def _load_manifest(package: Package) -> tuple[PluginManifest | None, tuple[Conte
     if file is not None:
         return read_manifest(file.data)
     outside = MANIFEST_FILE in package.outside
-    message = f"`{MANIFEST_FILE}` is a link that leaves the plugin" if outside else f"no `{MANIFEST_FILE}`"
-    hint = "set `source.path` to the directory that holds `plugin.json`"
+    problem = "links to a file outside the plugin" if outside else "is missing from the plugin's root"
     return None, (
-        ContentFinding(Reason.PLUGIN_MANIFEST_INVALID, f"{message} at the plugin's root", hint=hint),
+        _invalid_finding(problem, "set `source.path` to the directory that contains `plugin.json`"),
     )
 
 
@@ -115,7 +136,7 @@ def _build_content(package: Package, manifest: PluginManifest, selected: Sequenc
 
 
 def skill_directory(name: str) -> str:
-    """Where a plugin has the skill of a name."""
+    """Return a skill's directory, relative to the plugin root."""
     return f"{_SKILLS}/{unicodedata.normalize('NFC', name)}"
 
 
@@ -148,7 +169,7 @@ def _check_skills_directory(package: Package) -> Iterator[ContentFinding]:
     elif not package.has_directory(_SKILLS) and any(_in_skills(path) for path in package.outside):
         yield ContentFinding(
             Reason.SKILL_INVALID,
-            "`skills` is a link that leaves the plugin, so no skill is loaded",
+            "`skills` links to a path outside the plugin, so no skill is loaded",
             severity=Severity.WARNING,
         )
 
@@ -157,7 +178,7 @@ def _check_selected_skills(package: Package, selected: Sequence[str]) -> Iterato
     if not selected:
         yield ContentFinding(
             Reason.PLUGIN_UNUSED,
-            "no skill is selected, so the plugin is pinned and nothing of it is used",
+            "the plugin is unused because no skills are selected",
             hint="select skills under `skills`, or remove the plugin",
             severity=Severity.INFO,
         )
@@ -176,35 +197,35 @@ def _check_selected_skills(package: Package, selected: Sequence[str]) -> Iterato
 
 def _report_missing_skill(package: Package, name: str, index: int) -> ContentFinding:
     if f"{skill_directory(name)}/{SKILL_FILE}" in package.outside:
-        message = f"skill `{sanitize_text(name)}`: `{SKILL_FILE}` is a link that leaves the plugin"
+        message = f"skill `{sanitize_text(name)}`: `{SKILL_FILE}` links to a path outside the plugin"
         return ContentFinding(
             Reason.SKILL_INVALID, message, hint="replace it with a regular file", skill_index=index
         )
     present = [child for child in package.children(_SKILLS) if _is_skill(package, child)]
-    listed = ", ".join(f"`{sanitize_text(child)}`" for child in present[:10]) or "no skill"
+    listed = ", ".join(f"`{sanitize_text(child)}`" for child in present[:10])
     return ContentFinding(
         Reason.SKILL_NOT_FOUND,
         f"the plugin has no skill `{sanitize_text(name)}`",
-        hint=f"select one of the plugin's skills: {listed}" if present else "the plugin has no skill at all",
+        hint=f"select one of the plugin's skills: {listed}" if present else "add a skill to the plugin",
         skill_index=index,
     )
 
 
 def _check_unselected_skills(package: Package, selected: Sequence[str]) -> Iterator[ContentFinding]:
-    """Broken skills that nobody selected: reported and otherwise without effect."""
+    """Report invalid skills that are not selected. These findings never fail a render."""
     chosen = {unicodedata.normalize("NFC", name) for name in selected}
     problems = islice(_first_problem_per_skill(package, chosen), _MAX_UNSELECTED_CHECKED)
     for name, problem in problems:
         if problem:
             yield ContentFinding(
                 Reason.SKILL_INVALID,
-                f"skill `{sanitize_text(name)}` is skipped and not selected: {problem}",
+                f"unselected skill `{sanitize_text(name)}` is invalid: {problem}",
                 severity=Severity.INFO,
             )
 
 
 def _first_problem_per_skill(package: Package, chosen: set[str]) -> Iterator[tuple[str, str | None]]:
-    """Each skill that is not `chosen`, with its first fault."""
+    """Yield each unselected skill with its first problem, or None if it is valid."""
     for name in package.children(_SKILLS):
         if name not in chosen and _is_skill(package, name):
             data = package.files[f"{skill_directory(name)}/{SKILL_FILE}"].data
@@ -212,7 +233,7 @@ def _first_problem_per_skill(package: Package, chosen: set[str]) -> Iterator[tup
     for path in package.outside:
         parent, _, name = path.removesuffix(f"/{SKILL_FILE}").rpartition("/")
         if path.endswith(f"/{SKILL_FILE}") and parent == _SKILLS and name not in chosen:
-            yield name, f"`{SKILL_FILE}` is a link that leaves the plugin"
+            yield name, f"`{SKILL_FILE}` links to a path outside the plugin"
 
 
 def _in_skills(path: str) -> bool:
@@ -223,18 +244,15 @@ def _is_skill(package: Package, name: str) -> bool:
     return bool(name) and "/" not in name and f"{skill_directory(name)}/{SKILL_FILE}" in package.files
 
 
-_MEMBERS: Final = frozenset({"$schema", "name", "author", "keywords", "extensions", *_TEXTS})
-
-
 def read_manifest(data: bytes) -> tuple[PluginManifest | None, tuple[ContentFinding, ...]]:
-    """The manifest, None where the plugin has to be rejected, and every finding about it."""
+    """Parse `plugin.json`. Return the manifest, or None if it is invalid, and all findings."""
     fields = _parse_json(data)
     if isinstance(fields, ContentFinding):
         return None, (fields,)
     schema = _check_schema(fields)
     if schema is not None:
         return None, (schema,)
-    problems = tuple(_invalid_finding(problem) for problem in _faults(fields))
+    problems = _validate_fields(fields)
     ignored = tuple(_report_ignored_fields(fields))
     if problems:
         return None, problems + ignored
@@ -243,7 +261,7 @@ def read_manifest(data: bytes) -> tuple[PluginManifest | None, tuple[ContentFind
 
 def _parse_json(data: bytes) -> dict[str, Any] | ContentFinding:
     if is_lfs_pointer(data):
-        return _invalid_finding("is a Git LFS pointer, not its content", LFS_POINTER_HINT)
+        return _invalid_finding("is a Git LFS pointer", LFS_POINTER_HINT)
     if len(data) > _MAX_MANIFEST_BYTES:
         return _invalid_finding("is larger than 1 MiB")
     try:
@@ -263,45 +281,35 @@ def _check_schema(fields: dict[str, Any]) -> ContentFinding | None:
     found = f"version `{version[1]}`" if version else f"the schema `{sanitize_text(schema)}`"
     return ContentFinding(
         Reason.PLUGIN_SCHEMA_UNSUPPORTED,
-        f"`{MANIFEST_FILE}` is written for {found} of Agent Plugins, and only version `1.0.0` is supported",
+        f"`{MANIFEST_FILE}` uses {found}, but only Agent Plugins `1.0.0` is supported",
         hint=f"publish the plugin with `$schema` set to `{SCHEMA}`",
     )
 
 
-def _faults(fields: dict[str, Any]) -> Iterator[str]:
-    name = fields.get("name")
-    if not isinstance(name, str) or not _NAME.fullmatch(name):
-        yield (
-            "has no `name` of 1 to 64 characters `a-z`, `0-9`, `-` and `.`, alphanumeric at both ends, "
-            "without `--` or `..`"
+def _validate_fields(fields: dict[str, Any]) -> tuple[ContentFinding, ...]:
+    try:
+        _ManifestSchema.model_validate(fields)
+    except ValidationError as error:
+        names = dict.fromkeys(str(detail["loc"][0]) for detail in error.errors())
+        return tuple(
+            _invalid_finding(f"field `{name}` must be {_EXPECTED_VALUES.get(name, 'a string')}")
+            for name in names
         )
-    for member in _TEXTS:
-        if not isinstance(fields.get(member, ""), str):
-            yield f"has a `{member}` that is not a string"
-    keywords = fields.get("keywords", [])
-    if not isinstance(keywords, list) or not all(isinstance(word, str) for word in keywords):
-        yield "has `keywords` that are not a list of strings"
-    author = fields.get("author", {})
-    if not isinstance(author, dict) or not author.keys() <= _AUTHOR_MEMBERS:
-        yield "has an `author` that is not an object of `name`, `email` and `url`"
-    elif not all(isinstance(value, str) for value in author.values()):
-        yield "has an `author` with a member that is not a string"
+    return ()
 
 
 def _report_ignored_fields(fields: dict[str, Any]) -> Iterator[ContentFinding]:
-    for member in sorted(fields.keys() - _MEMBERS):
-        yield _ignored_finding(
-            f"has a member `{sanitize_text(member)}` that Agent Plugins 1.0.0 does not know; it is ignored"
-        )
+    for name in sorted(fields.keys() - {"$schema", "extensions", *_ManifestSchema.model_fields}):
+        yield _ignored_finding(f"has an unknown field `{sanitize_text(name)}`, which is ignored")
     extensions = fields.get("extensions", {})
     if not isinstance(extensions, dict):
-        yield _ignored_finding("has `extensions` that are not an object; they are ignored")
+        yield _ignored_finding("field `extensions` is not an object and is ignored")
     elif extensions:
         yield _ignored_finding("has client `extensions`; they are ignored", Severity.INFO)
 
 
 def _invalid_finding(
-    problem: str, hint: str = "publish the plugin with a manifest that Agent Plugins 1.0.0 accepts"
+    problem: str, hint: str = "publish the plugin with a valid Agent Plugins 1.0.0 manifest"
 ) -> ContentFinding:
     return ContentFinding(Reason.PLUGIN_MANIFEST_INVALID, f"`{MANIFEST_FILE}` {problem}", hint=hint)
 

@@ -1,9 +1,4 @@
-"""What reading a plugin or skill found, before the caller ties it to a manifest's field.
-
-Agent Skills: whether a directory is a skill that may be used under a name.
-
-Git LFS pointers: small files that stand in a repository for content that is kept elsewhere.
-"""
+"""Validate a skill directory against the Agent Skills specification (https://agentskills.io)."""
 
 from __future__ import annotations
 
@@ -31,16 +26,16 @@ _MAX_NAME_LENGTH: Final = 64
 _MAX_DESCRIPTION_LENGTH: Final = 1_024
 _MAX_COMPATIBILITY_LENGTH: Final = 500
 
-LFS_POINTER_HINT: Final = "commit the file itself: `git lfs migrate export` takes it out of Git LFS"
+LFS_POINTER_HINT: Final = "move the file out of Git LFS with `git lfs migrate export`"
 _LFS_FIRST_LINE: Final = b"version https://git-lfs.github.com/spec/v1\n"
 _MAX_LFS_POINTER_BYTES: Final = 1_024
 
 
 @dataclass(frozen=True, slots=True)
 class ContentFinding:
-    """One fault in an artifact's content.
+    """A problem in an artifact's content. The caller turns it into a diagnostic for a manifest field.
 
-    `selection` is the index of the selected skill that it concerns; None where it concerns the source.
+    `skill_index` is the position in the list of selected skills, or None if the whole source is affected.
     """
 
     reason: Reason
@@ -51,13 +46,13 @@ class ContentFinding:
 
     @property
     def is_error(self) -> bool:
-        """Whether this keeps the content from being used."""
+        """Whether the finding makes the content unusable."""
         return self.severity is Severity.ERROR
 
 
 @dataclass(frozen=True, slots=True)
 class SkillContent:
-    """A valid skill: its files rooted at its own directory, and their tree digest."""
+    """A valid skill's files, relative to its directory, and their tree digest."""
 
     name: str
     package: Package
@@ -66,14 +61,14 @@ class SkillContent:
 
 @dataclass(frozen=True, slots=True)
 class SkillResult:
-    """What a standalone skill's artifact gave; `content` is None when a finding is an error."""
+    """The result of loading a standalone skill. `content` is None if any finding is an error."""
 
     content: SkillContent | None
     findings: tuple[ContentFinding, ...]
 
 
 def read_skill(package: Package, name: str) -> SkillResult:
-    """The skill whose SKILL.md is at the root of `package`, declared under `name`."""
+    """Validate and load the skill at the root of `package`, which must be called `name`."""
     if SKILL_FILE not in package.files:
         return SkillResult(
             None,
@@ -81,7 +76,7 @@ def read_skill(package: Package, name: str) -> SkillResult:
                 ContentFinding(
                     Reason.SKILL_NOT_FOUND,
                     f"the artifact has no `{SKILL_FILE}` for skill `{sanitize_text(name)}`",
-                    hint="set `source.path` to the directory that holds `SKILL.md`",
+                    hint="set `source.path` to the directory that contains `SKILL.md`",
                 ),
             ),
         )
@@ -93,30 +88,30 @@ def read_skill(package: Package, name: str) -> SkillResult:
 
 
 def skill_content(package: Package, name: str) -> SkillContent:
-    """The skill in `package` under `name`, with its digest."""
+    """Bundle a validated skill's files with their digest."""
     return SkillContent(name, package, tree_digest(package))
 
 
 def validate_skill(package: Package, name: str) -> Iterator[tuple[str, str | None]]:
-    """Every way in which the skill at the root of `package` breaks the Agent Skills rules, with a hint."""
+    """Yield (problem, hint) for each problem in the skill at the root of `package`."""
     for path in package.outside:
         yield (
-            f"`{sanitize_text(path)}` is a link that leaves the plugin or skill",
+            f"`{sanitize_text(path)}` links to a path outside the plugin or skill",
             "replace it with a regular file",
         )
     pointers = [path for path, file in package.files.items() if is_lfs_pointer(file.data)]
     for path in pointers:
-        yield f"`{sanitize_text(path)}` is a Git LFS pointer, not its content", LFS_POINTER_HINT
+        yield f"`{sanitize_text(path)}` is a Git LFS pointer", LFS_POINTER_HINT
     if SKILL_FILE not in pointers:
         yield from validate_skill_file(package.files[SKILL_FILE].data, name)
 
 
 def validate_skill_file(data: bytes, name: str) -> Iterator[tuple[str, str | None]]:
-    """Every way in which a SKILL.md of skill `name` breaks the Agent Skills rules, with a hint."""
+    """Yield (problem, hint) for each problem in the SKILL.md file of the skill `name`."""
     try:
         fields = parse_front_matter(data)
     except FrontMatterError as error:
-        yield f"`{SKILL_FILE}` {error}", f"start `{SKILL_FILE}` with `---`, YAML front matter and `---`"
+        yield f"`{SKILL_FILE}` {error}", f"start `{SKILL_FILE}` with valid YAML between two `---` lines"
         return
     yield from _check_unknown_fields(fields)
     yield from _check_name(fields, name)
@@ -129,7 +124,7 @@ def _check_unknown_fields(fields: FrontMatter) -> Iterator[tuple[str, str | None
     if unknown:
         listed = ", ".join(f"`{sanitize_text(key)}`" for key in unknown[:5])
         yield (
-            f"front matter has members that Agent Skills do not know: {listed}",
+            f"front matter has unknown fields: {listed}",
             "move them under `metadata`",
         )
 
@@ -140,24 +135,24 @@ def _check_name(fields: FrontMatter, expected: str) -> Iterator[tuple[str, str |
         yield "front matter has no `name`", f"add `name: {sanitize_text(expected)}`"
         return
     name = unicodedata.normalize("NFKC", name.strip())
-    hint = "use lower case letters and digits, with single hyphens between them"
+    hint = "use lowercase letters and digits, with single hyphens between them"
     if len(name) > _MAX_NAME_LENGTH:
         yield "`name` is longer than 64 characters", "give the skill a shorter name"
     if name != name.lower() or not all(char.isalnum() or char == "-" for char in name):
-        yield "`name` holds characters other than lower case letters, digits and hyphens", hint
+        yield "`name` must contain only lowercase letters, digits and hyphens", hint
     if name.startswith("-") or name.endswith("-") or "--" in name:
-        yield "`name` starts or ends with a hyphen or has two in a row", hint
+        yield "`name` starts or ends with a hyphen or contains `--`", hint
     if name != unicodedata.normalize("NFKC", expected):
         yield (
-            f"`name` is `{sanitize_text(name)}` and not the name of its directory or declaration",
-            f"make `name` in `{SKILL_FILE}` and `{sanitize_text(expected)}` the same",
+            f"`name` is `{sanitize_text(name)}`, which does not match the skill's directory or declared name",
+            f"set `name: {sanitize_text(expected)}` in `{SKILL_FILE}`, or rename the skill",
         )
 
 
 def _check_description(fields: FrontMatter) -> Iterator[tuple[str, str | None]]:
     description = fields.get("description")
     if not isinstance(description, str) or not description.strip():
-        yield "front matter has no `description`", "say what the skill does and when to use it"
+        yield "front matter has no `description`", "describe what the skill does and when to use it"
     elif len(description) > _MAX_DESCRIPTION_LENGTH:
         yield "`description` is longer than 1,024 characters", "move the details below the front matter"
 
@@ -165,11 +160,14 @@ def _check_description(fields: FrontMatter) -> Iterator[tuple[str, str | None]]:
 def _check_optional_fields(fields: FrontMatter) -> Iterator[tuple[str, str | None]]:
     compatibility = fields.get("compatibility", "")
     if not isinstance(compatibility, str) or len(compatibility) > _MAX_COMPATIBILITY_LENGTH:
-        yield "`compatibility` is not text of at most 500 characters", "say in one sentence what it needs"
+        yield (
+            "`compatibility` must be a string of at most 500 characters",
+            "summarize the skill's requirements",
+        )
     if not isinstance(fields.get("metadata", {}), dict):
         yield "`metadata` is not a mapping", "write it as `key: value` lines, or remove it"
 
 
 def is_lfs_pointer(data: bytes) -> bool:
-    """Whether `data` is a pointer and not content (Git LFS specification: its first line, and its size)."""
+    """Return whether `data` is a Git LFS pointer file."""
     return len(data) < _MAX_LFS_POINTER_BYTES and data.startswith(_LFS_FIRST_LINE)
