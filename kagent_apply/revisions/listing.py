@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import itertools
 import posixpath
+import stat
 from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
@@ -18,7 +19,7 @@ from kagent_render.api.renderconfig import is_valid_output
 from kagent_render.diagnostics.model import PairRef
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.git.errors import ObjectError
-from kagent_render.git.objects import _DIRECTORY, TreeEntry, read_tree
+from kagent_render.git.objects import TreeEntry, read_tree
 from kagent_render.net import sanitize_text
 from kagent_render.output.layout import AGENT_PLUGINS, KUSTOMIZATION, LOCK, has_valid_path
 from kagent_render.source.config import CONFIG_API_VERSION, CONFIG_FILE, CONFIG_KIND, output_path
@@ -324,7 +325,7 @@ class TreeCache:
 
     def directory(self, tree: str, path: str) -> str | None:
         """The id of a folder's tree; None where no folder is. Raises ObjectError."""
-        found = self.entry(tree, path) if path else TreeEntry(_DIRECTORY, tree)
+        found = self.entry(tree, path) if path else TreeEntry(stat.S_IFDIR, tree)
         return found.id if found is not None and found.is_directory else None
 
     def file(self, tree: str, path: str) -> str | None:

@@ -186,7 +186,7 @@ def _offline_errors(sources: Iterable[ArtifactSource]) -> dict[ArtifactSource, O
         source: ArtifactError(
             Reason.ARTIFACT_UNAVAILABLE_OFFLINE,
             f"{format_source(source)} is not vendored or cached, and network access is disabled",
-            hint="run `kagent-render render` or `kagent-render vendor` with network access and commit the result",
+            hint="run `kagent-render render` or `kagent-render vendor` online and commit the result",
         )
         for source in sources
     }

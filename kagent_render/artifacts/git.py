@@ -207,7 +207,7 @@ class _CommitObjects:
         raise self._missing_object_error(object_id, kind)
 
     def _missing_object_error(self, object_id: str, kind: str) -> GitFetchError:
-        """Report a digest mismatch if an unreferenced object of the same type arrived, or else an omission."""
+        """Report a missing object, as a digest mismatch if the server sent another in its place."""
         unexpected = {found for pack in self._packs for found, object_kind in pack if object_kind == kind}
         unexpected.difference_update(self._referenced_ids(kind))
         if unexpected:

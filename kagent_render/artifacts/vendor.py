@@ -247,7 +247,7 @@ def check_vendorable(source: ArtifactSource, package: Package) -> None:
         if line is not None:
             raise _not_vendorable_error(
                 source,
-                f"line {line} of `{sanitize_text(path)}` lets Git convert files, so clones could differ",
+                f"line {line} of `{sanitize_text(path)}` lets Git convert files on checkout",
                 "remove that file from the artifact, or choose a `source.path` that excludes it",
             )
 

@@ -147,7 +147,7 @@ def _no_auth(request: Any) -> Any:
     return request
 
 
-def _no_redirect(response: object) -> None:
+def _no_redirect(_response: object) -> None:
     return None
 
 
