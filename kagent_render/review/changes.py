@@ -1,13 +1,6 @@
-"""One difference between two sides, judged.
+"""Compare two sets of facts and classify each difference.
 
-Compares the facts of two sides by identity alone, and judges each difference by the table of rules.
-
-Which edit of a manifest every change has to explain: an edit that none explains is told by itself.
-
-Each field below is wholly taken apart into facts, so that an edit of it without any of its changes has no
-effect on the agent: the order of tools, a comment in a template. An edit of any other field cannot be judged.
-
-The difference of two skills, file by file.
+As a safeguard, the field digests in the locks are compared too. This reports edits that no fact reflects.
 """
 
 from __future__ import annotations
@@ -25,39 +18,36 @@ from kagent_render.review.textdiff import REDACTED_LINE, unified_diff
 from kagent_render.review.topics import BINDING, CREDENTIAL, LIMIT, PROMPT, RANK, Effect
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from kagent_render.artifacts.package import Package, PackageFile
-    from kagent_render.review.topics import Topic
-
-
-if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping
 
+    from kagent_render.agentplugin.lock import AgentLock
+    from kagent_render.artifacts.package import Package, PackageFile
+    from kagent_render.lock.model import Lock
     from kagent_render.review.facts import Fact
     from kagent_render.review.topics import Topic
 
     FactsByKey = Mapping[tuple[str, str, str], Fact]
-
-MAX_VALUE_CHARS: Final = 300
-"""Characters of one value that are shown."""
-
-REDACTED_ADDITION_NOTE: Final = "nobody can read what was added"
-"""Why a text widens: what looks like a credential is not shown, whatever it tells a model."""
-
-HIDDEN_CHANGE_NOTE: Final = "what changed of it is not shown"
-"""Why a change shows the same on both sides."""
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping
-
-    from kagent_render.agentplugin.lock import AgentLock
-    from kagent_render.lock.model import Lock
-    from kagent_render.review.topics import Topic
-
     TopicsByField = Mapping[str, Collection[Topic]]
 
-_VARIANTS: Final = ("python", "kagent", "claude", "codex")
+MAX_VALUE_CHARS: Final = 300
+"""Longer values are truncated for display."""
+
+MAX_TEXT_FILE_BYTES: Final = 256 * 1024
+"""Larger skill files are compared only by digest."""
+
+REDACTED_ADDITION_NOTE: Final = "the added text is redacted and cannot be reviewed"
+HIDDEN_CHANGE_NOTE: Final = "the part that changed is not shown"
+CONTENT_UNAVAILABLE_NOTE: Final = "content is not cached or vendored; compared by digest"
+
+# The topics that fully describe each manifest field. If a listed field changes but none of its topics do,
+# the edit has no effect. An edit to an unlisted field has an unknown effect.
+_HARNESS_TOPICS: Final[TopicsByField] = {
+    "workload": (topics.IMAGE,),
+    "env": (topics.VARIABLE, topics.CREDENTIAL),
+    "substrate": (topics.SUBSTRATE,),
+    "allowedAgentTemplates": (),
+    **dict.fromkeys(("python", "kagent", "claude", "codex"), (topics.VARIANT,)),
+}
 _TEMPLATE_TOPICS: Final[TopicsByField] = {
     "description": (topics.DESCRIPTION,),
     "modelConfig": (topics.MODEL, topics.ENDPOINT, topics.SETTING),
@@ -69,22 +59,16 @@ _TEMPLATE_TOPICS: Final[TopicsByField] = {
     "plugins": (topics.SKILL, topics.SOURCE, topics.PACKAGE),
     "harnesses": (),
 }
-_SERVER_TOPICS: Final = (
-    topics.SERVER,
-    topics.HEADER,
-    topics.TLS,
-    topics.LIMIT,
-    topics.SETTING,
-    topics.DESCRIPTION,
-)
-_MODEL_TOPICS: Final = (
-    topics.MODEL,
-    topics.ENDPOINT,
-    topics.TLS,
-    topics.LIMIT,
-    topics.TUNING,
-    topics.SETTING,
-)
+_CONNECTION_TOPICS: Final = (topics.TLS, topics.LIMIT, topics.SETTING, topics.CREDENTIAL)
+_SERVER_TOPICS: Final = (*_CONNECTION_TOPICS, topics.SERVER, topics.HEADER, topics.DESCRIPTION)
+_INPUT_TOPICS: Final[TopicsByField] = {
+    "ModelConfig": (*_CONNECTION_TOPICS, topics.MODEL, topics.ENDPOINT, topics.TUNING),
+    "RemoteMCPServer": _SERVER_TOPICS,
+    "MCPServer": _SERVER_TOPICS,
+    "ConfigMap": (topics.PROMPT, topics.HEADER, topics.ENDPOINT),
+    **dict.fromkeys(("Secret", "SealedSecret", "ExternalSecret"), (topics.CREDENTIAL,)),
+    "RenderConfig": (topics.ADDRESS, topics.SUBSTRATE, topics.IMAGE, topics.HOST, topics.SOURCE),
+}
 _AGENT_TOPICS: Final = (topics.SETTING, topics.LIMIT)
 _PLUGIN_TOPICS: Final[TopicsByField] = {
     "agentRef": (topics.PLUGIN,),
@@ -95,15 +79,9 @@ _PLUGIN_TOPICS: Final[TopicsByField] = {
     "config": (topics.CONFIG_KEY,),
 }
 
-MAX_TEXT_FILE_BYTES: Final = 256 * 1024
-"""Bytes of a file up to which its lines are compared."""
-
-CONTENT_UNAVAILABLE_NOTE: Final = "its content is not at hand, so digests alone are compared"
-"""Why a skill's files are not told."""
-
 
 class ChangeKind(StrEnum):
-    """How something differs."""
+    """Whether something was added, removed or changed."""
 
     ADDED = "added"
     REMOVED = "removed"
@@ -112,9 +90,9 @@ class ChangeKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Patch:
-    """The difference of one text; `path` is a file's in a skill, and empty for a text of a manifest.
+    """A line diff of a prompt, description or skill file.
 
-    `note` says why there are no lines.
+    `path` is set only for skill files. `note` describes a mode change, or a file that cannot be diffed.
     """
 
     path: str
@@ -125,10 +103,15 @@ class Patch:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """What became of one fact; `before` and `after` may be shown, and are None where there was none.
+    """A classified difference in one fact.
 
-    `committed`: only the committed locks differ so, and the manifests do not. `note` says what of it cannot
-    be shown, `detail` what belongs to it: a text of manifests, like the values.
+    Attributes:
+        path: The binding path of the agent, or the name of the plugin.
+        before: The old value, redacted if necessary. None if it is absent or shown in `patches`.
+        after: The new value, in the same form.
+        note: Explains why part of the change cannot be shown.
+        lock_only: The committed locks differ in this way, but the source manifests do not.
+        detail: Extra context from the manifests. Like the values, it must be escaped for display.
     """
 
     topic: Topic
@@ -145,15 +128,15 @@ class Change:
 
     @property
     def widens(self) -> bool:
-        """Whether the agent may do or reach more."""
+        """Whether the change gives the agent more access."""
         return self.effect == "widens"
 
 
 def compare_facts(before: Iterable[Fact], after: Iterable[Fact]) -> tuple[Change, ...]:
-    """Every difference: what widens first, then in the order of binding paths, and at each place by weight.
+    """Return the classified differences between two sets of facts, widening changes first.
 
-    What goes away with its server, boundary or agent can only narrow, and what comes with one only widen:
-    the limit of a tool that is gone is no limit that was lifted.
+    Removing a whole server, boundary or agent never widens access, and adding one never narrows it. For
+    example, a timeout that is removed along with its server does not count as a lifted limit.
     """
     old, new = _index_facts(before), _index_facts(after)
     old_scopes = {fact.scope for fact in old.values()}
@@ -171,7 +154,7 @@ def compare_facts(before: Iterable[Fact], after: Iterable[Fact]) -> tuple[Change
 
 
 def _index_facts(facts: Iterable[Fact]) -> dict[tuple[str, str, str], Fact]:
-    """The facts by what they are of; several of one thing are one, and none of them is lost."""
+    """Index facts by key. Values that share a key are joined, so that a change to any of them is seen."""
     by_key: dict[tuple[str, str, str], Fact] = {}
     for fact in facts:
         other = by_key.setdefault(fact.key, fact)
@@ -185,19 +168,19 @@ def _index_facts(facts: Iterable[Fact]) -> dict[tuple[str, str, str], Fact]:
 
 
 def _unmatched_facts(facts: FactsByKey, others: FactsByKey, scopes: set[str]) -> Iterator[Fact]:
-    """The facts of one side alone, without those that merely follow."""
+    """Yield facts that are missing from `others`, unless their missing scope already implies that."""
     for key, fact in facts.items():
         if key not in others and not (fact.topic.implied_by_scope and fact.scope not in scopes):
             yield fact
 
 
 def change_sort_key(change: Change) -> tuple[object, ...]:
-    """Where a change stands among those of one subject: what widens first."""
+    """Sort widening changes first, then by path, topic and name."""
     return change.effect is not Effect.WIDENS, change.path, RANK[change.topic.name], change.name
 
 
 def _classify_added(fact: Fact, old_scopes: set[str], credentials: Collection[tuple[str, str]]) -> Change:
-    """What is new; a header for one of the `credentials` that the process had before gives it nothing."""
+    """Classify a new fact. Injecting a credential that the runtime could already read is neutral."""
     effect = fact.topic.rule.added.classify("", fact.value)
     if fact.topic == BINDING and any(
         path == fact.path and value and fact.value.endswith(value) for path, value in credentials
@@ -217,25 +200,21 @@ def _classify_removed(fact: Fact, new_scopes: set[str]) -> Change:
 
 def _classify_changed(old: FactsByKey, new: FactsByKey) -> Iterator[Change]:
     for key in old.keys() & new.keys():
-        old_item, new_item = old[key], new[key]
-        if (old_item.value, old_item.fingerprint) != (new_item.value, new_item.fingerprint):
-            yield _make_change(
-                old_item,
-                new_item,
-                ChangeKind.CHANGED,
-                old_item.topic.rule.changed.classify(old_item.value, new_item.value),
-            )
+        before, after = old[key], new[key]
+        if (before.value, before.fingerprint) != (after.value, after.fingerprint):
+            effect = before.topic.rule.changed.classify(before.value, after.value)
+            yield _make_change(before, after, ChangeKind.CHANGED, effect)
 
 
-def _make_change(old_item: Fact | None, new_item: Fact | None, kind: ChangeKind, effect: Effect) -> Change:
-    fact = new_item or old_item
+def _make_change(old: Fact | None, new: Fact | None, kind: ChangeKind, effect: Effect) -> Change:
+    fact = new or old
     assert fact is not None
-    before, after = _display_value(old_item), _display_value(new_item)
+    before, after = _display_value(old), _display_value(new)
     same = kind is ChangeKind.CHANGED and before == after
     patches: tuple[Patch, ...] = ()
     adds_redacted_text = fact.topic.is_text and after == REDACTED
-    if _needs_line_diff(fact.topic, old_item, new_item):
-        lines = unified_diff(old_item.value if old_item else "", new_item.value if new_item else "")
+    if _needs_line_diff(fact.topic, old, new):
+        lines = unified_diff(old.value if old else "", new.value if new else "")
         patches = (Patch("", kind, lines),) if lines else ()
         before, after, same = None, None, False
         adds_redacted_text = f"+{REDACTED_LINE}" in lines
@@ -248,7 +227,6 @@ def _make_change(old_item: Fact | None, new_item: Fact | None, kind: ChangeKind,
 
 
 def _needs_line_diff(topic: Topic, *facts: Fact | None) -> bool:
-    """A description of one line that can be shown whole is told as it is."""
     values = [fact.value for fact in facts if fact is not None]
     is_long = any("\n" in value or len(value) > MAX_VALUE_CHARS for value in values)
     return topic.is_text and (is_long or topic == PROMPT)
@@ -260,33 +238,16 @@ def _display_value(fact: Fact | None) -> str | None:
     return REDACTED if looks_like_credential("", fact.value) else fact.value
 
 
-_HARNESS_TOPICS: Final[TopicsByField] = {
-    "workload": (topics.IMAGE,),
-    "env": (topics.VARIABLE, topics.CREDENTIAL),
-    "substrate": (topics.SUBSTRATE,),
-    "allowedAgentTemplates": (),
-    **dict.fromkeys(_VARIANTS, (topics.VARIANT,)),
-}
-_INPUT_TOPICS: Final[TopicsByField] = {
-    "ModelConfig": (*_MODEL_TOPICS, topics.CREDENTIAL),
-    "RemoteMCPServer": (*_SERVER_TOPICS, topics.CREDENTIAL),
-    "MCPServer": (*_SERVER_TOPICS, topics.CREDENTIAL),
-    "ConfigMap": (topics.PROMPT, topics.HEADER, topics.ENDPOINT),
-    **dict.fromkeys(("Secret", "SealedSecret", "ExternalSecret"), (topics.CREDENTIAL,)),
-    "RenderConfig": (topics.ADDRESS, topics.SUBSTRATE, topics.IMAGE, topics.HOST, topics.SOURCE),
-}
-
-
 @dataclass(frozen=True, slots=True)
 class TrackedField:
-    """One part of a manifest: its digest, and the topics that tell it; None where no facts do."""
+    """A manifest field's digest and the topics that describe it, or None if no topic does."""
 
     digest: str
     covered_by: Collection[Topic] | None
 
 
 def lock_fields(lock: Lock) -> dict[str, TrackedField]:
-    """Every field and input that a pair's lock has a digest of, by a name for people."""
+    """Return the fields and inputs that have digests in a pair's lock, keyed by display name."""
     harness = lock.harness
     fields = {
         f"spec.{name} of Harness {harness.name}": TrackedField(digest, _HARNESS_TOPICS.get(name))
@@ -304,7 +265,7 @@ def lock_fields(lock: Lock) -> dict[str, TrackedField]:
 
 
 def agent_fields(lock: AgentLock) -> dict[str, TrackedField]:
-    """Every field that a PlatformAgent's lock has a digest of, by a name for people."""
+    """Return the fields that have digests in a PlatformAgent's lock, keyed by display name."""
     fields = {
         f"spec.{name} of PlatformAgent {lock.agent.name}": TrackedField(digest, _AGENT_TOPICS)
         for name, digest in lock.agent.fields.items()
@@ -320,7 +281,7 @@ def agent_fields(lock: AgentLock) -> dict[str, TrackedField]:
 def find_unexplained_edits(
     before: Mapping[str, TrackedField], after: Mapping[str, TrackedField], changes: Collection[Change]
 ) -> Iterator[Change]:
-    """A change for each field that was edited without any change that tells it."""
+    """Yield a change for each edited field that none of `changes` accounts for."""
     reported = {change.topic for change in changes}
     for name in sorted(before.keys() & after.keys()):
         field = after[name]
@@ -332,7 +293,7 @@ def find_unexplained_edits(
 
 
 def compare_skill_files(before: Package | None, after: Package | None) -> tuple[Patch, ...]:
-    """Every file that differs; a side without the skill has none."""
+    """Return a patch for each file that differs. None means that the side does not have the skill."""
     old, new = (package.files if package is not None else {} for package in (before, after))
     return tuple(
         _diff_file(path, old.get(path), new.get(path))
@@ -341,24 +302,18 @@ def compare_skill_files(before: Package | None, after: Package | None) -> tuple[
     )
 
 
-def _diff_file(path: str, old_item: PackageFile | None, new_item: PackageFile | None) -> Patch:
-    kind = (
-        ChangeKind.CHANGED if old_item and new_item else ChangeKind.ADDED if new_item else ChangeKind.REMOVED
-    )
-    texts = [_decode_text(file) for file in (old_item, new_item)]
-    note = "; ".join(
-        (
-            *_describe_mode_change(old_item, new_item),
-            *(() if None not in texts else _describe_digests(old_item, new_item)),
-        )
-    )
+def _diff_file(path: str, old: PackageFile | None, new: PackageFile | None) -> Patch:
+    kind = ChangeKind.CHANGED if old and new else ChangeKind.ADDED if new else ChangeKind.REMOVED
+    texts = [_decode_text(file) for file in (old, new)]
+    digests = _describe_digests(old, new) if None in texts else ()
+    note = "; ".join((*_describe_mode_change(old, new), *digests))
     before, after = texts
     lines = unified_diff(before, after) if before is not None and after is not None else ()
     return Patch(path, kind, lines, note)
 
 
 def _decode_text(file: PackageFile | None) -> str | None:
-    """A file's text; None where it is none, or too long."""
+    """Return a file's text, "" if it is absent, or None if it is binary or too large."""
     if file is None:
         return ""
     if len(file.data) > MAX_TEXT_FILE_BYTES or b"\0" in file.data:
@@ -369,15 +324,15 @@ def _decode_text(file: PackageFile | None) -> str | None:
         return None
 
 
-def _describe_mode_change(old_item: PackageFile | None, new_item: PackageFile | None) -> Iterator[str]:
-    if new_item is not None and new_item.executable and (old_item is None or not old_item.executable):
-        yield "can be executed"
-    if old_item is not None and old_item.executable and new_item is not None and not new_item.executable:
-        yield "can be executed no longer"
+def _describe_mode_change(old: PackageFile | None, new: PackageFile | None) -> Iterator[str]:
+    if new is not None and new.executable and (old is None or not old.executable):
+        yield "now executable"
+    if old is not None and old.executable and new is not None and not new.executable:
+        yield "no longer executable"
 
 
-def _describe_digests(old_item: PackageFile | None, new_item: PackageFile | None) -> Iterator[str]:
-    for side, file in (("before", old_item), ("after", new_item)):
+def _describe_digests(old: PackageFile | None, new: PackageFile | None) -> Iterator[str]:
+    for side, file in (("before", old), ("after", new)):
         if file is not None:
             digest = hashlib.sha256(file.data).hexdigest()[:12]
             yield f"{side}: {format_size(len(file.data))}, sha256:{digest}"

@@ -1,12 +1,6 @@
-"""One side of a review: what it says of each agent, and whether its committed locks say so too.
+"""The result of a review, its one-line verdict and its JSON form.
 
-The agents of both sides in one tree, each with its mark.
-
-A pair, a PlatformAgent or a root with all that changed of it, and why one cannot be sure of that.
-
-A whole review: both sides, every subject that differs, and what it comes to.
-
-A review for programs: one JSON object, every key always present.
+A subject is the unit of comparison: a pair, a PlatformAgent, or a project root's own configuration.
 """
 
 from __future__ import annotations
@@ -17,6 +11,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Any, Final
 
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.wording import plural
 from kagent_render.review import topics
 from kagent_render.review.changes import (
     Change,
@@ -28,17 +23,11 @@ from kagent_render.review.changes import (
 from kagent_render.review.topics import Effect
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-
-    from kagent_render.review.changes import Patch
-    from kagent_render.review.facts import Fact
-
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
     from kagent_render.diagnostics.model import Diagnostic
-    from kagent_render.review.changes import TrackedField
+    from kagent_render.pipeline.roots import Root
+    from kagent_render.review.changes import Patch, TrackedField
     from kagent_render.review.facts import Fact
 
     FactLoader = Callable[[], tuple[Fact, ...]]
@@ -52,19 +41,12 @@ HEAD: Final = "head"
 
 
 _UNEXPLAINED_DIFFERENCE: Final = Change(
-    topics.OTHER, "", "", ChangeKind.CHANGED, Effect.WIDENS, None, None, note="its files differ otherwise"
+    topics.OTHER, "", "", ChangeKind.CHANGED, Effect.WIDENS, None, None, note="the rendered files differ"
 )
-
-NO_CHANGES: Final = "No agent changed"
-"""How a review begins that found nothing."""
-
-
-_IT: Final = " it"
-_REACH: Final = " what an agent may do or reach"
 
 
 class LockState(StrEnum):
-    """How a committed lock stands to the manifests of its side."""
+    """Whether a committed lock matches its source manifests. The values appear in JSON output."""
 
     CURRENT = "current"
     MISSING = "missing"
@@ -76,25 +58,28 @@ class LockState(StrEnum):
 
 
 STATE_DESCRIPTIONS: Final[Mapping[LockState, str]] = {
-    LockState.CURRENT: "its lock is what the manifests give",
-    LockState.MISSING: "it has no lock, so nothing of it runs yet",
-    LockState.STALE: "its lock is stale, and the lock is what runs",
-    LockState.DAMAGED: "its lock or a file beside it is not as kagent-render wrote it",
-    LockState.OTHER_RELEASE: "another release of kagent-render wrote its lock, the same inputs otherwise",
-    LockState.FAILED: "it cannot be prepared, so its lock alone is compared",
-    LockState.ORPHANED: "nothing asks for it, and its lock is still there and runs",
+    LockState.CURRENT: "the lock is up to date",
+    LockState.MISSING: "the lock is missing, so the agent is not deployed",
+    LockState.STALE: "the lock is stale, so the deployed agent differs from the manifests",
+    LockState.DAMAGED: "the lock or a rendered file is invalid or was edited",
+    LockState.OTHER_RELEASE: "the lock was written by a different release of kagent-render",
+    LockState.FAILED: "the agent does not compile, so only its lock is compared",
+    LockState.ORPHANED: "the agent was removed from the manifests, but its output is still committed",
 }
-"""What each state says, as a clause about the agent."""
 
 
 @dataclass(frozen=True, slots=True)
 class SubjectSnapshot:
-    """One pair or PlatformAgent on one side.
+    """A subject on one side of the comparison. Facts are loaded lazily, because most subjects are unchanged.
 
-    `prepared` gives the facts of the manifests, None where they cannot be prepared; `committed` those that
-    the committed lock tells by itself, None where there is no lock that can be read. `files` is what
-    preparing writes, `retained` the manifests of earlier revisions among it, `fields` the digests of all that
-    it is made of, `meaning` says what the state does in place of the usual words.
+    Attributes:
+        messages: The errors that explain `state`.
+        files: The files that rendering would produce.
+        prepared: Loads facts from the source manifests. None if they do not compile.
+        committed: Loads facts from the committed lock. None if it is missing or unreadable.
+        description: Overrides the default description of `state`.
+        fields: Loads the digests of the subject's manifest fields.
+        retained: The entries of `files` that belong to earlier revisions.
     """
 
     state: LockState
@@ -109,12 +94,12 @@ class SubjectSnapshot:
 
     @property
     def is_current(self) -> bool:
-        """Whether the committed lock is what the manifests give."""
+        """Whether the committed lock matches the source manifests."""
         return self.state is LockState.CURRENT
 
 
 def classify_lock(diagnostics: Iterable[Diagnostic]) -> LockState:
-    """The state of a prepared pair or PlatformAgent, by what `check` finds about its output."""
+    """Derive a lock's state from the diagnostics that `check` reports about it."""
     reasons = {diagnostic.reason for diagnostic in diagnostics if diagnostic.is_error}
     if reasons & _DAMAGE_REASONS:
         return LockState.DAMAGED
@@ -125,9 +110,12 @@ def classify_lock(diagnostics: Iterable[Diagnostic]) -> LockState:
 
 @dataclass(frozen=True, slots=True)
 class DiffNode:
-    """One agent or plugin below the root, parents first; `kind` None where nothing of it changed.
+    """A sub-agent or plugin in a subject's tree.
 
-    `note` is its isolation, or the profile of a plugin; `template` is empty for a plugin.
+    Attributes:
+        template: The AgentTemplate name. Empty for a plugin.
+        note: The agent's isolation mode, or the plugin's profile.
+        kind: How the node changed, or None if it did not.
     """
 
     path: str
@@ -138,7 +126,7 @@ class DiffNode:
 
     @property
     def depth(self) -> int:
-        """Bindings from the root; 1 for those that the root holds."""
+        """The nesting level, starting at 1 for direct children of the root agent."""
         return self.path.count("/") + 1
 
     @property
@@ -150,7 +138,7 @@ class DiffNode:
 def build_diff_tree(
     before: Iterable[Fact], after: Iterable[Fact], changes: Iterable[Change]
 ) -> tuple[DiffNode, ...]:
-    """Every agent of either side."""
+    """Return the sub-agents and plugins of both sides as one tree, in depth-first order."""
     old, new = _index_nodes(before), _index_nodes(after)
     touched: dict[str, bool] = {}
     for change in changes:
@@ -173,7 +161,7 @@ def _make_node(
 
 
 def _index_nodes(facts: Iterable[Fact]) -> dict[str, tuple[str, str]]:
-    """Template and note of each agent by its path."""
+    """Map each node's path to its template and note."""
     values = {fact.key: fact.value for fact in facts}
     agents = {
         path: (value, values.get((topics.ISOLATION.name, path, ""), ""))
@@ -189,7 +177,7 @@ def _index_nodes(facts: Iterable[Fact]) -> dict[str, tuple[str, str]]:
 
 
 class SubjectType(StrEnum):
-    """What is reviewed."""
+    """The kinds of things that a review compares."""
 
     PAIR = "pair"
     AGENT = "platform agent"
@@ -198,10 +186,7 @@ class SubjectType(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Caveat:
-    """Why one cannot be sure of a comparison; `side` is `base` or `head`.
-
-    What is doubtful widens, but for a lock of the base that another release wrote: the head's replaces it.
-    """
+    """A reason why the review may not match what is deployed. `side` is `BASE` or `HEAD`."""
 
     side: str
     state: LockState
@@ -210,20 +195,23 @@ class Caveat:
 
     @property
     def widens(self) -> bool:
-        """Whether it has to be taken for the worst."""
+        """Whether this counts as widening. A base lock from another release is normal after an upgrade."""
         return not (self.side == BASE and self.state is LockState.OTHER_RELEASE)
 
     @property
     def label(self) -> str:
-        """What it begins with."""
+        """The prefix shown before the caveat's text."""
         return "Uncertain" if self.widens else "Note"
 
 
 @dataclass(frozen=True, slots=True)
 class Subject:
-    """One subject that differs, or of which one cannot be sure; `kind` None where nothing differs.
+    """A pair, PlatformAgent or root that changed or has caveats.
 
-    `root` is the folder of its root, empty at the top. `revisions` are those of the locks on both sides.
+    Attributes:
+        root: The project root's path in the repository. Empty for the top level.
+        kind: How the subject changed, or None if it has only caveats.
+        revisions: The lock revision in the base and in the head.
     """
 
     type: SubjectType
@@ -237,7 +225,7 @@ class Subject:
 
     @property
     def effect(self) -> Effect:
-        """The worst of it: a new subject widens, and so does what is doubtful."""
+        """The overall effect. New agents and uncertain subjects count as widening."""
         if self.is_uncertain or self._is_new or any(change.widens for change in self.changes):
             return Effect.WIDENS
         narrowing = any(change.effect is Effect.NARROWS for change in self.changes)
@@ -245,7 +233,7 @@ class Subject:
 
     @property
     def is_uncertain(self) -> bool:
-        """Whether one cannot be sure of it."""
+        """Whether any caveat counts as widening."""
         return any(caveat.widens for caveat in self.caveats)
 
     @property
@@ -260,7 +248,7 @@ def compare_subject(
     before: SubjectSnapshot | None,
     after: SubjectSnapshot | None,
 ) -> Subject | None:
-    """Compare one subject that at least one side has; None where it is the same and nothing is doubtful."""
+    """Compare two snapshots of a subject. Return None if there are no changes or caveats."""
     if before and after and before.is_current and after.is_current and before.files == after.files:
         return None
     caveats = (*_collect_caveats(BASE, before), *_collect_caveats(HEAD, after))
@@ -285,7 +273,7 @@ def compare_subject(
 def _unexplained_changes(
     before: SubjectSnapshot | None, after: SubjectSnapshot | None, changes: tuple[Change, ...]
 ) -> tuple[Change, ...]:
-    """Edits that no change tells; where there is not even an edit, that the files differ."""
+    """Report edits that `changes` does not cover, or a generic change if only the files differ."""
     if before is None or after is None or before.prepared is None or after.prepared is None:
         return ()
     extra: tuple[Change, ...] = ()
@@ -297,7 +285,7 @@ def _unexplained_changes(
 def _retained_manifest_changes(
     before: SubjectSnapshot | None, after: SubjectSnapshot | None
 ) -> Iterator[Change]:
-    """Retained manifests that are not as the base has them: nobody saw what they let an agent do."""
+    """Report retained ActorTemplates that the base lacks, because they would be deployed unreviewed."""
     if before is None or after is None or before.prepared is None:
         return
     for name, content in sorted(after.retained.items()):
@@ -308,9 +296,9 @@ def _retained_manifest_changes(
 def _change_kind(
     before: SubjectSnapshot | None, after: SubjectSnapshot | None, changes: Iterable[Change]
 ) -> ChangeKind | None:
-    old_item, new_item = _is_declared(before), _is_declared(after)
-    if old_item != new_item:
-        return ChangeKind.ADDED if new_item else ChangeKind.REMOVED
+    in_base, in_head = _is_declared(before), _is_declared(after)
+    if in_base != in_head:
+        return ChangeKind.ADDED if in_head else ChangeKind.REMOVED
     return ChangeKind.CHANGED if tuple(changes) else None
 
 
@@ -325,7 +313,7 @@ def _collect_caveats(name: str, side: SubjectSnapshot | None) -> tuple[Caveat, .
 
 
 def _source_facts(side: SubjectSnapshot | None) -> tuple[Fact, ...] | None:
-    """What a side's manifests say; nothing where they do not ask for the subject."""
+    """Return facts from the manifests: empty if the subject is not declared, None if it does not compile."""
     if not _is_declared(side):
         return ()
     assert side is not None
@@ -337,21 +325,21 @@ def _committed_facts(side: SubjectSnapshot | None) -> tuple[Fact, ...]:
 
 
 def _lock_only_changes(
-    before: SubjectSnapshot | None, after: SubjectSnapshot | None, known: Iterable[Change]
+    before: SubjectSnapshot | None, after: SubjectSnapshot | None, source_changes: Iterable[Change]
 ) -> tuple[Change, ...]:
-    """What changes between the locks and not between the manifests: a lock that was stale becomes current."""
+    """Return changes that appear only in the locks, such as when a stale lock is rendered again."""
     sides = [side for side in (before, after) if side is not None]
     unsure = any(side.state not in (LockState.CURRENT, LockState.OTHER_RELEASE) for side in sides)
     if not unsure or any(side.committed is None and side.state is not LockState.MISSING for side in sides):
         return ()
-    reported = set(known)
+    reported = set(source_changes)
     extra = compare_facts(_committed_facts(before), _committed_facts(after))
     return tuple(replace(change, lock_only=True) for change in extra if change not in reported)
 
 
 @dataclass(frozen=True, slots=True)
 class SideRef:
-    """One side as it was asked for; `commit` is None for the work tree and the index."""
+    """The display name and commit ID of one side. `commit` is None for the working tree and the index."""
 
     name: str
     commit: str | None = None
@@ -364,40 +352,55 @@ class SideRef:
 
 
 @dataclass(frozen=True, slots=True)
-class RootReview:
-    """What one root contributes."""
+class SideErrors:
+    """The errors found while compiling one root on one side."""
 
-    subjects: tuple[Subject, ...] = ()
-    unchanged: Mapping[SubjectType, int] = field(default_factory=dict)
+    side: SideRef
+    root: Root
+    errors: Sequence[Diagnostic]
 
 
 @dataclass(frozen=True, slots=True)
 class Review:
-    """What changed from base to head; `same` counts the subjects that are the same on both sides."""
+    """The differences between two versions of a repository.
+
+    Attributes:
+        base: The older side.
+        head: The newer side.
+        subjects: The pairs, PlatformAgents and roots that changed or have caveats.
+        unchanged: The number of remaining subjects of each type.
+        errors: Compilation errors, grouped by side and root.
+    """
 
     base: SideRef
     head: SideRef
     subjects: tuple[Subject, ...] = ()
     unchanged: Mapping[SubjectType, int] = field(default_factory=dict)
+    errors: tuple[SideErrors, ...] = ()
+
+    @property
+    def changes(self) -> list[Change]:
+        """The changes to all subjects."""
+        return [change for subject in self.subjects for change in subject.changes]
 
     @property
     def differs(self) -> bool:
-        """Whether anything changed, or nobody can say that nothing did."""
+        """Whether any subject changed or has a caveat."""
         return bool(self.subjects)
 
     @property
     def widens(self) -> bool:
-        """Whether anything widens, doubts included."""
+        """Whether any agent gains access, or might gain it."""
         return any(subject.effect is Effect.WIDENS for subject in self.subjects)
 
     @property
     def uncertain(self) -> Sequence[Subject]:
-        """The subjects of which one cannot be sure."""
+        """The subjects that do not compile or whose committed output does not match their manifests."""
         return [subject for subject in self.subjects if subject.is_uncertain]
 
     @property
     def needs_render(self) -> bool:
-        """Whether rendering what is not committed yet would end a doubt."""
+        """Whether the head is the working tree or index and has missing or stale locks."""
         caveats = (caveat for subject in self.subjects for caveat in subject.caveats)
         return self.head.commit is None and any(
             caveat.side == HEAD and caveat.state in (LockState.MISSING, LockState.STALE) for caveat in caveats
@@ -405,74 +408,50 @@ class Review:
 
     @property
     def from_other_release(self) -> Sequence[Subject]:
-        """The subjects whose locks in the base another release wrote."""
+        """The subjects whose base lock was written by a different release."""
         caveats = ((subject, caveat) for subject in self.subjects for caveat in subject.caveats)
         return [subject for subject, caveat in caveats if not caveat.widens]
 
 
-def merge_reviews(review: Review, parts: Iterable[RootReview]) -> Review:
-    """The review with what each root contributes, roots in their order."""
-    subjects, unchanged = list(review.subjects), Counter(review.unchanged)
-    for part in parts:
-        subjects += part.subjects
-        unchanged.update(part.unchanged)
-    return replace(review, subjects=tuple(subjects), unchanged=dict(unchanged))
-
-
-def format_verdict(review: Review) -> str:
-    """One sentence on all of it, without any name."""
-    if not review.subjects:
-        return f"{NO_CHANGES}: {_format_unchanged(review) or 'neither side has any'}"
-    counts = Counter(subject.effect for subject in review.subjects)
-    parts = [
-        f"{_count_subjects(counts[effect], review)} {verb if counts[effect] == 1 else verbs}"
-        for effect, verb, verbs in _VERBS
-        if counts[effect]
-    ]
-    parts[0] = parts[0].replace(_IT, _REACH)
-    notes = [
-        _format_uncertain(len(review.uncertain)),
-        _format_other_release(len(review.from_other_release)),
-        _format_unchanged(review),
-    ]
-    return "; ".join([", ".join(parts), *filter(None, notes)])
-
-
 _VERBS: Final = (
-    (Effect.WIDENS, f"widens{_IT}", f"widen{_IT}"),
-    (Effect.NARROWS, f"narrows{_IT}", f"narrow{_IT}"),
-    (Effect.NEUTRAL, "changes and widens nothing", "change and widen nothing"),
+    (Effect.WIDENS, "widens access", "widen access"),
+    (Effect.NARROWS, "narrows access", "narrow access"),
+    (Effect.NEUTRAL, "changes without affecting access", "change without affecting access"),
 )
 
 
-def _format_uncertain(number: int) -> str:
-    return f"{number} {'is' if number == 1 else 'are'} uncertain, which counts as widening" if number else ""
-
-
-def _format_other_release(number: int) -> str:
-    of = "the lock of 1 was" if number == 1 else f"the locks of {number} were"
-    return f"{of} written by another release" if number else ""
-
-
-def _count_subjects(number: int, review: Review) -> str:
-    kinds = {subject.type for subject in review.subjects}
-    noun = next(iter(kinds)).value if len(kinds) == 1 else "subject"
-    return f"{number} {noun}{'s' if number != 1 else ''}"
+def format_verdict(review: Review) -> str:
+    """Summarize a review in one line. The result has no text from manifests, so it needs no escaping."""
+    unchanged = _format_unchanged(review)
+    if not review.subjects:
+        return f"No agent changed: {unchanged or 'no agents found'}"
+    types = {subject.type for subject in review.subjects}
+    noun = types.pop().value if len(types) == 1 else "item"
+    counts = Counter(subject.effect for subject in review.subjects)
+    parts = [
+        ", ".join(
+            plural(counts[effect], f"{noun} {singular_verb}", f"{noun}s {plural_verb}")
+            for effect, singular_verb, plural_verb in _VERBS
+            if counts[effect]
+        )
+    ]
+    if review.uncertain:
+        parts.append(f"{len(review.uncertain)} uncertain (counted as widening)")
+    if review.from_other_release:
+        parts.append(f"{plural(len(review.from_other_release), 'lock')} written by a different release")
+    return "; ".join(filter(None, (*parts, unchanged)))
 
 
 def _format_unchanged(review: Review) -> str:
-    shown = (SubjectType.PAIR, SubjectType.AGENT)
     parts = [
-        f"{number} {kind.value}{'s' if number != 1 else ''}"
-        for kind in shown
-        if (number := review.unchanged.get(kind, 0))
+        plural(count, subject_type.value)
+        for subject_type in (SubjectType.PAIR, SubjectType.AGENT)
+        if (count := review.unchanged.get(subject_type, 0))
     ]
-    total = sum(review.unchanged.get(kind, 0) for kind in shown)
-    return f"{' and '.join(parts)} {'is' if total == 1 else 'are'} the same" if parts else ""
+    return f"{' and '.join(parts)} unchanged" if parts else ""
 
 
 _JSON_KEYS = {SubjectType.ROOT: "roots", SubjectType.PAIR: "pairs", SubjectType.AGENT: "platformAgents"}
-"""Under which key the subjects of each kind are."""
 
 _JSON_NAME_KEYS = {
     SubjectType.ROOT: ("root",),
@@ -482,7 +461,7 @@ _JSON_NAME_KEYS = {
 
 
 def review_to_json(review: Review) -> dict[str, Any]:
-    """The whole review as plain data; subjects that are the same on both sides are only counted."""
+    """Convert a review to JSON data. Unchanged subjects appear only as counts."""
     subjects = {
         key: [_subject_to_json(subject) for subject in review.subjects if subject.type is kind]
         for kind, key in _JSON_KEYS.items()

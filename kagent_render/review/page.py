@@ -1,9 +1,11 @@
-"""A review as one page of HTML that asks for nothing: no script, no font, no picture from anywhere."""
+"""Format a review as a self-contained HTML page with no scripts or external resources."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
+
+from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from kagent_render.explain.svg import STYLE, Mark, PictureNode, draw_tree
 from kagent_render.review.changes import ChangeKind
@@ -19,7 +21,7 @@ from kagent_render.review.text import (
     patch_title,
     summarize_changes,
 )
-from kagent_render.review.topics import DEDICATED, Effect
+from kagent_render.review.topics import DEDICATED
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -35,27 +37,25 @@ _MARKS: Final = {
     ChangeKind.REMOVED: Mark.REMOVED,
     ChangeKind.CHANGED: Mark.CHANGED,
 }
-_CLASSES: Final = {"+": "added", "-": "removed", "@": "place"}
+_CLASSES: Final = {"+": "added", "-": "removed", "@": "hunk"}
 
 
 @dataclass(frozen=True, slots=True)
 class _Section:
-    """One subject with what the template cannot work out by itself."""
+    """The template's data for one subject."""
 
     subject: Subject
     anchor: str
     name: str
     root: str
-    what: str
+    summary: str
     caveats: tuple[tuple[Caveat, str], ...]
     picture: str
-    places: tuple[tuple[str, tuple[Change, ...]], ...]
+    changes_by_path: tuple[tuple[str, tuple[Change, ...]], ...]
 
 
 def format_html(review: Review) -> str:
-    """The whole page; the same review gives the same bytes."""
-    from jinja2 import Environment, PackageLoader, StrictUndefined
-
+    """Render the review page. The output is deterministic."""
     environment = Environment(
         loader=PackageLoader("kagent_render.review"),
         autoescape=True,
@@ -70,7 +70,7 @@ def format_html(review: Review) -> str:
         values=display_values,
         title=patch_title,
         lines=_patch_lines,
-        cut=_count_omitted_lines,
+        omitted_lines=_count_omitted_lines,
         effects=count_effects,
     )
     return environment.get_template(_TEMPLATE).render(
@@ -78,7 +78,6 @@ def format_html(review: Review) -> str:
         verdict=format_verdict(review),
         entries=[_build_section(index, subject, review) for index, subject in enumerate(review.subjects)],
         signs=SIGNS,
-        widens=Effect.WIDENS,
         style=STYLE,
     )
 
@@ -100,7 +99,6 @@ def _build_section(index: int, subject: Subject, review: Review) -> _Section:
 
 
 def _group_by_path(subject: Subject) -> tuple[tuple[str, tuple[Change, ...]], ...]:
-    """The changes of each agent together."""
     by_path: dict[str, list[Change]] = {}
     for change in subject.changes:
         by_path.setdefault(change.path, []).append(change)
@@ -108,7 +106,7 @@ def _group_by_path(subject: Subject) -> tuple[tuple[str, tuple[Change, ...]], ..
 
 
 def _draw_subject(index: int, subject: Subject) -> str:
-    """The tree of a pair or platform agent; a root has none."""
+    """Draw a subject's agent tree as SVG, or return "" for a project root."""
     if subject.type is SubjectType.ROOT:
         return ""
     root_changed = any(not change.path for change in subject.changes)
@@ -138,23 +136,10 @@ def _child_nodes(nodes: Sequence[DiffNode], parent: str) -> tuple[PictureNode, .
 
 
 def _patch_lines(patch: Patch) -> list[tuple[str, str]]:
-    """Each line that is shown, with the class of its kind."""
+    """Return the CSS class and text of each displayed line."""
     lines, _ = patch_lines(patch, _MAX_PATCH_LINES)
     return [(_CLASSES.get(line[:1], "same"), line) for line in lines]
 
 
 def _count_omitted_lines(patch: Patch) -> int:
-    """How many lines are not shown."""
     return patch_lines(patch, _MAX_PATCH_LINES)[1]
-
-
-_FILTERS: Final = {
-    "line": one_line,
-    "name": display_name,
-    "values": display_values,
-    "title": patch_title,
-    "lines": _patch_lines,
-    "cut": _count_omitted_lines,
-    "effects": count_effects,
-}
-"""What the template calls; every text of a manifest goes through one of them."""
