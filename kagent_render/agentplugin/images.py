@@ -26,19 +26,12 @@ from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.net import sanitize_text
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Iterator, Mapping, Sequence
 
-    from kagent_render.artifacts.package import Package
-
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
+    from kagent_render.agentplugin.model import ImageOutcome
     from kagent_render.artifacts.fetch import FetchOptions
     from kagent_render.artifacts.package import Package
     from kagent_render.net import FetchContext
-
-    Outcome = PluginImage | PullFailure | ArtifactError
 
 _UNINSPECTED_NOTE: Final = "it was not looked at when it was pinned"
 _NO_NETWORK: Final = "network access is disabled"
@@ -65,7 +58,7 @@ def resolve_images(
     resources: FetchOptions,
     *,
     require_contents: bool = False,
-) -> dict[str, Outcome]:
+) -> dict[str, ImageOutcome]:
     """Resolve each image reference, reusing the `pinned` results when possible.
 
     If `require_contents` is true, an offline run also needs each unpinned image to be in the cache.
@@ -96,7 +89,7 @@ def _matches_reference(image: PluginImage, reference: str) -> bool:
 
 def _resolve_offline(
     references: Sequence[str], resources: FetchOptions, *, require_contents: bool
-) -> dict[str, Outcome]:
+) -> dict[str, ImageOutcome]:
     """Resolve images using only the digests in their references and the local cache."""
     fetched = {name: _pin_from_reference(name) for name in references}
     pins = [pin for pin in fetched.values() if isinstance(pin, PluginImage)]
@@ -123,7 +116,7 @@ def is_uninspected(image: PluginImage) -> bool:
     return image.note == _UNINSPECTED_NOTE
 
 
-def _pin_from_reference(reference: str) -> Outcome:
+def _pin_from_reference(reference: str) -> ImageOutcome:
     try:
         image = parse_image(reference)
     except OciError as error:
@@ -152,7 +145,7 @@ def _not_pinned_error(reference: str) -> ArtifactError:
     )
 
 
-def _resolve_online(references: Sequence[str], resources: FetchOptions) -> dict[str, Outcome]:
+def _resolve_online(references: Sequence[str], resources: FetchOptions) -> dict[str, ImageOutcome]:
     """Fetch all digests in parallel, then download and inspect the images."""
     if not references:
         return {}
@@ -175,7 +168,7 @@ def _resolve_online(references: Sequence[str], resources: FetchOptions) -> dict[
 
 def _fetch_digest(
     reference: str, fetcher: OciFetcher, context: FetchContext, progress: FetchProgress
-) -> Outcome:
+) -> ImageOutcome:
     origin = OciSource(reference)
     progress.begin(origin)
     try:
@@ -194,7 +187,9 @@ def _artifact_source(image: PluginImage) -> ArtifactSource:
     return ArtifactSource(OciSource(pin_reference(parse_image(image.reference), image.digest)))
 
 
-def _inspect_image(image: PluginImage, source: ArtifactSource, fetched: Package | ArtifactError) -> Outcome:
+def _inspect_image(
+    image: PluginImage, source: ArtifactSource, fetched: Package | ArtifactError
+) -> ImageOutcome:
     if not isinstance(fetched, ArtifactError):
         manifest, note = read_image(fetched)
         return dataclasses.replace(image, manifest=manifest, note=note)

@@ -11,7 +11,9 @@ from typing import TYPE_CHECKING, Any, Final
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kagent_render.api.hub import AgentPlugin, PlatformAgent, PluginEnvVar
+    from kagent_render.api.hub import AgentPlugin, Inventory, PlatformAgent, PluginEnvVar
+    from kagent_render.artifacts.errors import ArtifactError
+    from kagent_render.diagnostics.model import Diagnostic, PlatformAgentRef
 
 
 DEFAULT_PROFILE: Final = "default"
@@ -191,12 +193,6 @@ class CompiledAgent:
 
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from kagent_render.api.hub import Inventory
-    from kagent_render.artifacts.errors import ArtifactError
-    from kagent_render.diagnostics.model import Diagnostic, PlatformAgentRef
-
     ImageOutcome = PluginImage | PullFailure | ArtifactError
 
 

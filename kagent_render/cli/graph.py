@@ -1,11 +1,4 @@
-"""`kagent-render graph`: draws agents with their runtimes and what they use, or what an object reaches.
-
-What is drawn of each root, and what is left of it where somebody asks for a part.
-
-Writes what was surveyed: as text, as JSON, or as a drawing.
-
-Draws overviews with box characters: trees with their runtimes, and what each agent uses.
-"""
+"""The `graph` command, which shows agents and their dependencies."""
 
 from __future__ import annotations
 
@@ -20,21 +13,35 @@ import click
 
 from kagent_render.api.hub import Isolation
 from kagent_render.api.source_identity import abbreviate_hashes
+from kagent_render.cli.explain import NAME_HINT, print_errors
 from kagent_render.cli.options import CliOptions, shared_options
-from kagent_render.cli.report import describe_binding
+from kagent_render.cli.progress import show_progress
+from kagent_render.cli.report import (
+    describe_binding,
+    format_subject_counts,
+    print_diagnostics,
+    print_document,
+)
 from kagent_render.console import ExitCode, use_color
-from kagent_render.diagnostics.text import printable
+from kagent_render.diagnostics.model import deduplicate
+from kagent_render.diagnostics.text import Style, printable
+from kagent_render.diagnostics.wording import suggest_sorted_name
 from kagent_render.errors import RenderError
+from kagent_render.explain.diagram import build_diagram, format_dot, format_mermaid
+from kagent_render.explain.document import impact_document, overview_document
+from kagent_render.explain.overview import build_overview
+from kagent_render.explain.svg import draw_sheet
+from kagent_render.pipeline.check import prepare_root
+from kagent_render.pipeline.results import RootReport, exit_code_for
+from kagent_render.pipeline.roots import open_roots
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
     from kagent_render.diagnostics.model import Diagnostic
-    from kagent_render.diagnostics.text import Style
     from kagent_render.explain.impact import Impact
     from kagent_render.explain.overview import AgentView, Dependency, Overview, PairView, PlatformView
     from kagent_render.pipeline.prepare import Preparation
-    from kagent_render.pipeline.results import RootReport
     from kagent_render.pipeline.roots import Root
 
 
@@ -47,92 +54,71 @@ _KIND_WIDTH = len("RemoteMCPServer")
 @click.argument("arguments", nargs=-1, metavar="[PAIR]... [PATH]...")
 @shared_options(FORMATS, takes_path=False)
 @click.option(
-    "--impact", "query", metavar="WHAT", help="Say what an object, file, artifact or image reaches."
+    "--impact", "query", metavar="OBJECT", help="List the agents that a change to OBJECT would affect."
 )
-@click.option("--brief", is_flag=True, help="Leave out what agents use.")
-def command(settings: CliOptions, arguments: tuple[str, ...], query: str | None, brief: bool) -> None:
-    """Draw the trees of pairs with their runtimes, and platform agents with their plugins.
+@click.option("--brief", is_flag=True, help="Hide dependencies.")
+def command(options: CliOptions, arguments: tuple[str, ...], query: str | None, brief: bool) -> None:
+    """Show agents, their runtimes and their dependencies.
 
-    PAIR is namespace/harness/template, or namespace/name for a platform agent; without any, all are drawn. An
-    argument that is a folder is a PATH. Pairs that cannot be prepared are drawn as far as they are known, and
-    the status is 1.
+    PAIR is namespace/harness/template, or namespace/name for a PlatformAgent. By default, all are shown. An
+    argument that names a directory is treated as a PATH. If a pair fails to compile, it is shown partially
+    and the exit status is 1.
 
     \b
-    --impact WHAT is one of
-      [NAMESPACE/]KIND/NAME, such as ModelConfig/default or team/ConfigMap/texts
-      [NAMESPACE/]ConfigMap/NAME/KEY, or a Secret's key
+    For --impact, OBJECT is one of:
+      [NAMESPACE/]KIND/NAME, such as ModelConfig/default
+      [NAMESPACE/]KIND/NAME/KEY, for a ConfigMap or Secret key
       the path of a manifest
-      an artifact or image: with or without its digest, tag, commit or version
+      an artifact or image, with or without its digest, tag or commit
     """
-    paths = [Path(text) for text in arguments if Path(text).is_dir()] or [settings.path]
+    paths = [Path(text) for text in arguments if Path(text).is_dir()] or [options.path]
     names = [text for text in arguments if not Path(text).is_dir()]
-    sys.exit(graph(settings, paths, names, query, brief=brief))
+    sys.exit(graph(options, paths, names, query, brief=brief))
 
 
 def graph(
-    settings: CliOptions, paths: Sequence[Path], names: Sequence[str], query: str | None, *, brief: bool
+    options: CliOptions, paths: Sequence[Path], names: Sequence[str], query: str | None, *, brief: bool
 ) -> ExitCode:
-    """Draw every root that the paths mean; the status is what the program exits with."""
-
-    from kagent_render.cli.report import print_diagnostics
-    from kagent_render.pipeline.results import exit_code_for
-
-    graphs = _load_graphs(settings, paths)
+    """Print the graph of each project at `paths`, and return the exit code."""
+    graphs = _load_graphs(options, paths)
     if graphs is None:
         return ExitCode.USAGE
     if names:
         graphs = _select_subjects(graphs, names)
     if query is not None:
         graphs = _query_impact(graphs, query)
-    if settings.format != "json":
+    if options.format != "json":
         for item in graphs:
-            print_diagnostics(item.report, settings)
-    _print_graphs(graphs, settings, query, brief=brief)
+            print_diagnostics(item.report, options)
+    _print_graphs(graphs, options, query, brief=brief)
     return exit_code_for(diagnostic for item in graphs for diagnostic in item.report.diagnostics)
 
 
-def _load_graphs(settings: CliOptions, paths: Sequence[Path]) -> list[_ProjectGraph] | None:
-    """Every root that the paths mean, once; None where one has no valid configuration, which is then told."""
-
-    from kagent_render.cli.progress import show_progress
-    from kagent_render.explain.overview import build_overview
-    from kagent_render.pipeline.check import prepare_root
-    from kagent_render.pipeline.results import RootReport
-    from kagent_render.pipeline.roots import open_roots
-
-    opened = [root for path in paths for root in open_roots(dataclasses.replace(settings, path=path))]
+def _load_graphs(options: CliOptions, paths: Sequence[Path]) -> list[_ProjectGraph] | None:
+    """Compile each project once. If a RenderConfig is invalid, print its errors and return None."""
+    opened = [root for path in paths for root in open_roots(dataclasses.replace(options, path=path))]
     roots = list({root.directory: root for root in opened}.values())
     broken = [
         RootReport(root, (), root.diagnostics, (), aborted=True) for root in roots if root.config is None
     ]
     if broken:
-        _print_errors(broken, settings)
+        print_errors(broken, options)
         return None
     graphs = []
-    with show_progress(settings) as progress:
+    with show_progress(options) as progress:
         for root in roots:
             assert root.config is not None
-            preparation = prepare_root(root, root.config, settings, progress)
-            # What only `render` has to say is left to it.
+            preparation = prepare_root(root, root.config, options, progress)
+            # Warnings are left to `render` and `check`.
             errors = [diagnostic for diagnostic in preparation.all_diagnostics if diagnostic.is_error]
             report = RootReport(root, (), [*root.diagnostics, *errors], ())
             graphs.append(_ProjectGraph(root, build_overview(preparation, root.config), preparation, report))
     return graphs
 
 
-def _print_errors(reports: Sequence[RootReport], settings: CliOptions) -> None:
-    from kagent_render.cli.report import print_diagnostics, print_json
-
-    if settings.format == "json":
-        print_json(reports)
-        return
-    for report in reports:
-        print_diagnostics(report, settings)
-
-
 @dataclass(frozen=True, slots=True)
 class _ProjectGraph:
-    """One root with what is drawn of it; `impact` where it was asked for."""
+    """A compiled project and the part of it to show. `impact` is set only for `--impact`."""
 
     root: Root
     overview: Overview
@@ -142,7 +128,7 @@ class _ProjectGraph:
 
 
 def _select_subjects(graphs: Sequence[_ProjectGraph], names: Sequence[str]) -> list[_ProjectGraph]:
-    """What has one of the names, which all have to be known, with the faults that are about it."""
+    """Keep only the named pairs and PlatformAgents. Raise RenderError if a name is unknown."""
     known = {str(pair.pair) for item in graphs for pair in item.overview.pairs}
     known |= {str(view.agent) for item in graphs for view in item.overview.agents}
     for name in names:
@@ -161,9 +147,7 @@ def _filter_graph(item: _ProjectGraph, names: Sequence[str]) -> _ProjectGraph:
 
 
 def _diagnostics_for(item: _ProjectGraph, names: Sequence[str]) -> list[Diagnostic]:
-    """What is about the chosen, or about no pair: a fault that several pairs share is told as one's."""
-    from kagent_render.diagnostics.model import deduplicate
-
+    """Return the errors of the named pairs, plus the diagnostics that belong to no pair."""
     selected = [
         diagnostic
         for pair in item.preparation.pairs
@@ -175,18 +159,14 @@ def _diagnostics_for(item: _ProjectGraph, names: Sequence[str]) -> list[Diagnost
 
 
 def _unknown_name_error(name: str, known: Iterable[str]) -> RenderError:
-    from kagent_render.diagnostics.text import printable
-    from kagent_render.diagnostics.wording import suggest_sorted_name
-
-    near = suggest_sorted_name(name, sorted(known))
-    written = "write a pair as `namespace/harness/template`, a platform agent as `namespace/name`"
-    hint = f"did you mean `{near}`?" if near else written
-    return RenderError(f"`{printable(name)}` is neither a pair, a platform agent nor a folder", hint)
+    suggestion = suggest_sorted_name(name, sorted(known))
+    hint = f"did you mean `{suggestion}`?" if suggestion else NAME_HINT
+    return RenderError(f"`{printable(name)}` is not a pair, PlatformAgent or directory", hint)
 
 
 def _query_impact(graphs: Sequence[_ProjectGraph], query: str) -> list[_ProjectGraph]:
-    """Every root with what the question's object reaches, and only that to draw."""
-    from kagent_render.explain.impact import DependencyGraph
+    """Keep only the pairs and PlatformAgents that depend on the queried object."""
+    from kagent_render.explain.impact import DependencyGraph  # networkx is slow to import.
 
     matches, known = [], set()
     for item in graphs:
@@ -206,7 +186,7 @@ def _filter_to_impact(item: _ProjectGraph, impact: Impact) -> _ProjectGraph:
 
 
 def _relative_to_root(path: str, root: Root) -> str:
-    """A path as it is typed, from a root; links on the way to its folder count as where they lead."""
+    """Make a command-line path relative to the project, resolving symlinks in its parent directories."""
     typed = Path(path)
     try:
         real = typed.parent.resolve() / typed.name
@@ -216,29 +196,25 @@ def _relative_to_root(path: str, root: Root) -> str:
 
 
 def _unknown_object_error(query: str, known: Iterable[str]) -> RenderError:
-    from kagent_render.diagnostics.text import printable
-    from kagent_render.diagnostics.wording import suggest_sorted_name
-
-    near = suggest_sorted_name(query, sorted(known))
-    written = "write `[NAMESPACE/]KIND/NAME`, the path of a manifest, an artifact or an image"
-    hint = f"did you mean `{near}`?" if near else written
-    return RenderError(f"no manifest has or uses `{printable(query)}`", hint)
+    suggestion = suggest_sorted_name(query, sorted(known))
+    usage = "use `[NAMESPACE/]KIND/NAME`, the path of a manifest, an artifact or an image"
+    hint = f"did you mean `{suggestion}`?" if suggestion else usage
+    return RenderError(f"no manifest defines or uses `{printable(query)}`", hint)
 
 
 def _print_graphs(
-    graphs: Sequence[_ProjectGraph], settings: CliOptions, query: str | None, *, brief: bool
+    graphs: Sequence[_ProjectGraph], options: CliOptions, query: str | None, *, brief: bool
 ) -> None:
-    """Write every root in the format that was asked for; `query` is the question that was answered."""
-    if settings.format == "json":
+    if options.format == "json":
         _print_json(graphs, query)
-    elif settings.format == "text":
-        _print_text(graphs, settings, query, brief=brief)
+    elif options.format == "text":
+        _print_text(graphs, options, query, brief=brief)
     else:
-        click.echo(_draw(_overviews(graphs), settings.format, query, brief=brief), nl=False)
+        click.echo(_draw(_overviews(graphs), options.format, query, brief=brief), nl=False)
 
 
 def _overviews(graphs: Sequence[_ProjectGraph]) -> list[Overview]:
-    """All roots for one drawing, named where there are several."""
+    """Add highlights to the overviews, and project names if there are several projects."""
     named = len(graphs) > 1
     return [
         dataclasses.replace(
@@ -252,55 +228,43 @@ def _overviews(graphs: Sequence[_ProjectGraph]) -> list[Overview]:
 
 def _draw(overviews: Sequence[Overview], output_format: str, query: str | None, *, brief: bool) -> str:
     if output_format == "html":
-        from kagent_render.explain.page import render_page
+        from kagent_render.explain.page import render_page  # jinja2 is slow to import.
 
-        return render_page(overviews, f"What {query} reaches" if query else "Agents")
+        return render_page(overviews, f"Impact of {query}" if query else "Agents")
     if output_format == "svg":
-        from kagent_render.explain.svg import draw_sheet
-
         return draw_sheet(overviews)
-    from kagent_render.explain.diagram import build_diagram, format_dot, format_mermaid
-
     diagram = build_diagram(overviews, brief=brief)
     return format_dot(diagram) if output_format == "dot" else format_mermaid(diagram)
 
 
 def _print_text(
-    graphs: Sequence[_ProjectGraph], settings: CliOptions, query: str | None, *, brief: bool
+    graphs: Sequence[_ProjectGraph], options: CliOptions, query: str | None, *, brief: bool
 ) -> None:
 
-    from kagent_render.diagnostics.text import Style, printable
-
-    colour = use_color(settings.color_mode, sys.stdout)
-    style = Style(colour)
+    color = use_color(options.color_mode, sys.stdout)
+    style = Style(color)
     for item in graphs:
         if len(graphs) > 1:
-            click.echo(style.bold(f"# {printable(os.path.relpath(item.root.directory))}"), color=colour)
+            click.echo(style.bold(f"# {printable(os.path.relpath(item.root.directory))}"), color=color)
         lines = (
             impact_lines(item.impact, style)
             if item.impact is not None
             else overview_lines(item.overview, style, brief=brief)
         )
         for line in lines:
-            click.echo(line, color=colour)
+            click.echo(line, color=color)
     if query is not None:
         _summarize(graphs, query)
 
 
 def _summarize(graphs: Sequence[_ProjectGraph], query: str) -> None:
-    from kagent_render.cli.report import format_subject_counts
-    from kagent_render.diagnostics.text import printable
-
     pairs = sum(len(item.overview.pairs) for item in graphs)
     agents = sum(len(item.overview.agents) for item in graphs)
     affected = format_subject_counts(pairs, agents) if pairs or agents else "nothing"
-    click.echo(f"{printable(query)} reaches {affected}", err=True)
+    click.echo(f"{printable(query)} affects {affected}", err=True)
 
 
 def _print_json(graphs: Sequence[_ProjectGraph], query: str | None) -> None:
-    from kagent_render.cli.report import print_document
-    from kagent_render.explain.document import impact_document, overview_document
-
     if query is not None:
         impacts = [item.impact for item in graphs if item.impact is not None]
         subject = impact_document(impacts)
@@ -310,7 +274,7 @@ def _print_json(graphs: Sequence[_ProjectGraph], query: str | None) -> None:
 
 
 def overview_lines(overview: Overview, style: Style, *, brief: bool) -> Iterator[str]:
-    """Every pair and PlatformAgent; `brief` leaves out what they use."""
+    """Format each pair and PlatformAgent as a text tree. If `brief` is true, omit dependencies."""
     drawn = [_pair_lines(pair, style, brief=brief) for pair in overview.pairs]
     drawn += [_platform_lines(agent, style, brief=brief) for agent in overview.agents]
     for index, lines in enumerate(drawn):
@@ -320,7 +284,7 @@ def overview_lines(overview: Overview, style: Style, *, brief: bool) -> Iterator
 
 
 def impact_lines(impact: Impact, style: Style) -> Iterator[str]:
-    """Each subject that is reached with the ways to it."""
+    """Format each affected pair or PlatformAgent with its dependency chains."""
     for dependent in impact.dependents:
         yield style.bold(printable(dependent.subject))
         for index, chain in enumerate(dependent.chains):
@@ -354,7 +318,7 @@ def _heading(name: str, problem: str, style: Style) -> str:
 def _child_lines(
     agent: AgentView, pair: PairView, indent: str, style: Style, *, brief: bool
 ) -> Iterator[str]:
-    """The agents that one binds, each with what it uses and with what it binds itself."""
+    """Format an agent's sub-agents recursively."""
     children = pair.children_of(agent.path)
     width = max((len(printable(child.name)) for child in children), default=0)
     for index, child in enumerate(children):
@@ -375,7 +339,7 @@ def _platform_lines(view: PlatformView, style: Style, *, brief: bool) -> Iterato
     width = max((len(printable(plugin.name)) for plugin in view.plugins), default=0)
     for index, plugin in enumerate(view.plugins):
         last = index == len(view.plugins) - 1
-        state = (style.dim if plugin.ready else style.bad)(plugin.status or "not known")
+        state = (style.dim if plugin.ready else style.bad)(plugin.status or "unknown")
         profile = style.dim(f"profile {plugin.profile}")
         yield f"{'└─' if last else '├─'} {printable(plugin.name):<{width}}  {state}  {profile}"
         for line in () if brief else _dependency_lines(plugin.uses):
@@ -383,7 +347,7 @@ def _platform_lines(view: PlatformView, style: Style, *, brief: bool) -> Iterato
 
 
 def _runtime_lines(pair: PairView, path: str) -> Iterator[str]:
-    """The ActorTemplate of a boundary, where it may connect, and which headers get credentials there."""
+    """Format a boundary's ActorTemplate, allowed origins and injected credentials."""
     runtime = pair.runtime(path)
     if runtime.actor_template:
         yield _row("ActorTemplate", runtime.actor_template)
@@ -394,7 +358,7 @@ def _runtime_lines(pair: PairView, path: str) -> Iterator[str]:
 
 
 def _dependency_lines(uses: Iterable[Dependency]) -> Iterator[str]:
-    """A row for each use; what is used through another object stands below that, further in."""
+    """Format one row per dependency, indenting indirect ones."""
     for use in uses:
         keys = f" [{', '.join(use.keys)}]" if use.keys else ""
         details = f" ({abbreviate_hashes(', '.join(use.details))})" if use.details else ""

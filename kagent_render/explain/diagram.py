@@ -1,9 +1,4 @@
-"""An overview as boxes, vertices and arrows: what Mermaid and Graphviz draw in their own ways.
-
-A diagram in the language of Graphviz.
-
-A diagram as a Mermaid flowchart, as GitHub and GitLab draw it in Markdown.
-"""
+"""Convert overviews to Mermaid and Graphviz diagrams."""
 
 from __future__ import annotations
 
@@ -24,6 +19,12 @@ if TYPE_CHECKING:
 USES: Final = "uses"
 
 _DOT_SHAPES: Final = {"agent": "box", "plugin": "component", "object": "note"}
+
+_DOT_ARROWS: Final = {
+    Isolation.SHARED: "dir=none",
+    Isolation.DEDICATED: 'style=dashed, label="Dedicated"',
+    USES: 'color="#57606a"',
+}
 _DOT_HEADER: Final = (
     "rankdir=LR",
     'graph [fontname="monospace", fontsize=11, style=rounded]',
@@ -32,6 +33,8 @@ _DOT_HEADER: Final = (
 )
 
 _MERMAID_SHAPES: Final = {"agent": ('["', '"]'), "plugin": ('[["', '"]]'), "object": ('(["', '"])')}
+
+_MERMAID_ARROWS: Final = {Isolation.SHARED: "---", Isolation.DEDICATED: "-. Dedicated .->", USES: "-->"}
 _MERMAID_SPECIAL: Final = re.compile(r"[^\w ./:,@()=?-]")
 _MERMAID_STYLES: Final = (
     "classDef object stroke-dasharray:2 2",
@@ -41,7 +44,7 @@ _MERMAID_STYLES: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Box:
-    """An outline with a label; `parent` is the id of the one around it."""
+    """A labelled group of vertices. `parent` is the id of the enclosing box."""
 
     id: str
     label: str
@@ -50,7 +53,7 @@ class Box:
 
 @dataclass(frozen=True, slots=True)
 class Vertex:
-    """A node with its lines of text; `kind` is `agent`, `plugin` or `object`, `box` the id of its outline."""
+    """A diagram node. `kind` is `agent`, `plugin` or `object`, and `box` is the id of the enclosing box."""
 
     id: str
     lines: tuple[str, ...]
@@ -61,7 +64,7 @@ class Vertex:
 
 @dataclass(frozen=True, slots=True)
 class Arrow:
-    """A line between two vertices; `kind` is the isolation of a binding, or `uses`."""
+    """An edge between two vertices. `kind` is a binding's isolation mode, or `uses`."""
 
     source: str
     target: str
@@ -70,7 +73,7 @@ class Arrow:
 
 @dataclass
 class Diagram:
-    """Boxes with outer ones first, vertices and arrows, each with an id that is plain text."""
+    """A format-independent diagram. Its ids are generated, so they never need escaping."""
 
     boxes: list[Box] = field(default_factory=list)
     vertices: list[Vertex] = field(default_factory=list)
@@ -78,7 +81,7 @@ class Diagram:
 
 
 def build_diagram(overviews: Iterable[Overview], *, brief: bool = False) -> Diagram:
-    """Every pair and agent; what they use is one vertex for each object, unless `brief` leaves it out."""
+    """Build a diagram of all pairs and PlatformAgents. If `brief` is true, omit their dependencies."""
     diagram = Diagram()
     for overview in overviews:
         builder = _DiagramBuilder(diagram, overview, brief=brief)
@@ -86,13 +89,13 @@ def build_diagram(overviews: Iterable[Overview], *, brief: bool = False) -> Diag
             builder.add_pair(pair)
         for agent in overview.agents:
             builder.add_platform(agent)
-    # What a ModelConfig leads to is met again with each agent that uses the model.
+    # A ModelConfig's own edges were added once per agent that uses it, so remove the duplicates.
     diagram.arrows = list(dict.fromkeys(diagram.arrows))
     return diagram
 
 
 class _DiagramBuilder:
-    """One root's part of a diagram in the making; its objects are vertices by namespace and label."""
+    """Adds one project to a diagram, with a single vertex for each shared object."""
 
     def __init__(self, diagram: Diagram, overview: Overview, *, brief: bool) -> None:
         self.diagram = diagram
@@ -101,7 +104,7 @@ class _DiagramBuilder:
         self._brief = brief
 
     def add_pair(self, pair: PairView) -> None:
-        """A box for the pair, one for each runtime in it, and a vertex for each agent."""
+        """Add a box for the pair, a nested box per runtime, and a vertex per agent."""
         outer = self._add_box(
             self._overview.display_name(pair) + (f" ({pair.problem})" if pair.problem else "")
         )
@@ -123,7 +126,7 @@ class _DiagramBuilder:
             self._add_uses(ids[""], pair.pair.namespace, pair.harness.uses)
 
     def add_platform(self, agent: PlatformView) -> None:
-        """A box for the PlatformAgent with a vertex for it and for each of its plugins."""
+        """Add a box that contains the PlatformAgent and its plugins."""
         box = self._add_box(
             self._overview.display_name(agent) + (f" ({agent.problem})" if agent.problem else "")
         )
@@ -162,15 +165,8 @@ class _DiagramBuilder:
         return vertex.id
 
 
-_DOT_ARROWS: Final = {
-    Isolation.SHARED: "dir=none",
-    Isolation.DEDICATED: 'style=dashed, label="Dedicated"',
-    USES: 'color="#57606a"',
-}
-
-
 def format_dot(diagram: Diagram) -> str:
-    """The graph; every label is a quoted string in which nothing is markup."""
+    """Format a diagram in Graphviz's DOT language."""
     lines = ["digraph agents {", *(f"  {line}" for line in _DOT_HEADER), *_dot_subgraphs(diagram, None, "  ")]
     lines += [f"  {_dot_vertex(vertex)}" for vertex in diagram.vertices if vertex.box is None]
     lines += [f"  {arrow.source} -> {arrow.target} [{_DOT_ARROWS[arrow.kind]}]" for arrow in diagram.arrows]
@@ -195,7 +191,7 @@ def _dot_vertex(vertex: Vertex) -> str:
 
 
 def _dot_label(*lines: str) -> str:
-    """A label; Graphviz reads backslashes, quotes and HTML's entities in it, so none is left as it is."""
+    """Quote a label, escaping the backslashes, quotes and HTML entities that Graphviz interprets."""
     return '"' + "\\n".join(map(_escape_dot, lines)) + '"'
 
 
@@ -203,11 +199,8 @@ def _escape_dot(text: str) -> str:
     return printable(text).replace("\\", "\\\\").replace('"', '\\"').replace("&", "&amp;")
 
 
-_MERMAID_ARROWS: Final = {Isolation.SHARED: "---", Isolation.DEDICATED: "-. Dedicated .->", USES: "-->"}
-
-
 def format_mermaid(diagram: Diagram) -> str:
-    """The flowchart; labels are texts of Mermaid with everything that it could read as markup encoded."""
+    """Format a diagram as a Mermaid flowchart."""
     lines = ["flowchart LR", *_mermaid_subgraphs(diagram, None, "  ")]
     lines += [f"  {_mermaid_vertex(vertex)}" for vertex in diagram.vertices if vertex.box is None]
     lines += [f"  {arrow.source} {_MERMAID_ARROWS[arrow.kind]} {arrow.target}" for arrow in diagram.arrows]
@@ -232,7 +225,7 @@ def _mermaid_vertex(vertex: Vertex) -> str:
 
 
 def _escape_mermaid(text: str) -> str:
-    """A text with each character that Mermaid or HTML could take for markup as a number."""
-    # Mermaid makes a new line of a backslash before an `n`, written as a number or not.
+    """Replace characters that Mermaid or HTML treat as markup with numeric entities."""
+    # Mermaid treats a backslash followed by `n` as a newline even when escaped, so use a lookalike.
     shown = printable(text).replace("\\", "\N{FULLWIDTH REVERSE SOLIDUS}")
     return _MERMAID_SPECIAL.sub(lambda match: f"#{ord(match[0])};", shown)

@@ -1,4 +1,4 @@
-"""Overviews and impacts for programs."""
+"""Build the JSON output of `kagent-render graph`."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def overview_document(overviews: Sequence[Overview]) -> dict[str, Any]:
-    """Every pair with its agents and runtimes, and every PlatformAgent with its plugins."""
+    """Serialize all pairs and PlatformAgents with their dependencies."""
     return {
         "pairs": [_pair_json(pair) for overview in overviews for pair in overview.pairs],
         "platformAgents": [_platform_json(view) for overview in overviews for view in overview.agents],
@@ -20,7 +20,7 @@ def overview_document(overviews: Sequence[Overview]) -> dict[str, Any]:
 
 
 def impact_document(impacts: Sequence[Impact]) -> dict[str, Any]:
-    """What was asked for, and each pair and PlatformAgent that it reaches, with the ways."""
+    """Serialize the queried objects, their dependents, and the chains that connect them."""
     return {
         "of": [origin for impact in impacts for origin in impact.origins],
         "reaches": [

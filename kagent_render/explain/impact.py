@@ -1,7 +1,7 @@
-"""What an object reaches: which pairs and PlatformAgents depend on it, and on what way.
+"""Find the pairs and PlatformAgents that a change to an object would affect.
 
-Edges lead from what is used to who uses it. Keys of ConfigMaps stand between the object and those who read
-them, so that a question about one key is not answered with the readers of another.
+Edges point from a dependency to its user. Each ConfigMap or Secret key has its own vertex, so a query for one
+key returns only the users of that key. A "subject" is a pair or a PlatformAgent.
 """
 
 from __future__ import annotations
@@ -27,16 +27,16 @@ _ALIAS: Final = "spelling"
 _AGENT: Final = "agent"
 _SUBJECT: Final = "subject"
 _NO_NAMESPACE: Final = ""
-"""The namespace of what has none."""
 
 _MAX_CHAINS: Final = 64
 
 
 @dataclass(frozen=True, slots=True)
 class DependencyChain:
-    """One way to a subject: labels from what was asked for to the last object, and the agent that uses it.
+    """A chain of references from the queried object to a pair or PlatformAgent.
 
-    `agent` is a binding path or a plugin's name, None where the way leads to the subject as a whole.
+    `agent` is the binding path or plugin name at the end of the chain. It is None if the whole pair or
+    PlatformAgent is affected.
     """
 
     steps: tuple[str, ...]
@@ -45,7 +45,7 @@ class DependencyChain:
 
 @dataclass(frozen=True, slots=True)
 class Dependent:
-    """One pair or PlatformAgent that is reached; `subject` is its name."""
+    """An affected pair or PlatformAgent, named by `subject`."""
 
     subject: str
     chains: tuple[DependencyChain, ...]
@@ -53,14 +53,14 @@ class Dependent:
 
 @dataclass(frozen=True, slots=True)
 class Impact:
-    """What was asked for, as `NAMESPACE/KIND/NAME`, and all that it reaches, in the order of the overview."""
+    """The result of a query: the matching objects, as `NAMESPACE/KIND/NAME`, and their dependents."""
 
     origins: tuple[str, ...]
     dependents: tuple[Dependent, ...]
 
     @property
     def marked(self) -> frozenset[tuple[str, str]]:
-        """The agents and plugins that are reached, as `make_diagram` takes them."""
+        """The affected agents and plugins, in the format of `Overview.marked`."""
         return frozenset(
             (dependent.subject, chain.agent or "")
             for dependent in self.dependents
@@ -69,15 +69,15 @@ class Impact:
 
 
 class DependencyGraph:
-    """The graph of one root's dependencies."""
+    """The dependency graph of one project."""
 
     def __init__(self, overview: Overview) -> None:
         self._graph: Graph = nx.DiGraph()
         self._subjects: list[str] = []
         self._config = (_OBJECT, _NO_NAMESPACE, "RenderConfig", "kagent-render")
         self._add_object(self._config, overview.config)
-        for known in overview.objects:
-            self._add_object((_OBJECT, known.namespace, known.kind, known.name), known.path)
+        for declared in overview.objects:
+            self._add_object((_OBJECT, declared.namespace, declared.kind, declared.name), declared.path)
         for use in overview.settings:
             self._add_dependency(use, self._config, _NO_NAMESPACE)
         for pair in overview.pairs:
@@ -86,49 +86,49 @@ class DependencyGraph:
             self._add_platform(view)
 
     def find(self, query: str) -> list[Vertex]:
-        """What a question is about: `[NAMESPACE/]KIND/NAME[/KEY]`, an artifact, an image, or one's digest."""
-        found = self._find_objects(query)
+        """Find the vertices that match `[NAMESPACE/]KIND/NAME[/KEY]`, an artifact, an image or a digest."""
+        matches = self._find_objects(query)
         alias = (_ALIAS, query)
-        return found or [vertex for vertex in (alias,) if vertex in self._graph]
+        return matches or [vertex for vertex in (alias,) if vertex in self._graph]
 
     def find_file(self, path: str) -> list[Vertex]:
-        """A source file, by its path from the root."""
+        """Find the vertex for a source file, given its path relative to the project."""
         return [vertex for vertex in ((_FILE, path),) if vertex in self._graph]
 
     def object_labels(self) -> list[str]:
-        """The label of every object."""
+        """Return every object's `KIND/NAME`, sorted."""
         return sorted({"/".join(vertex[2:]) for vertex in self._graph if vertex[0] == _OBJECT})
 
     def impact(self, origins: Collection[Vertex]) -> Impact:
-        """What a change of any of the origins reaches."""
+        """Return everything that depends on any of the given vertices."""
         chains: dict[str, list[DependencyChain]] = {}
         for origin in origins:
             for subject, chain in self._find_chains(origin):
-                known = chains.setdefault(subject, [])
-                if chain not in known and len(known) < _MAX_CHAINS:
-                    known.append(chain)
+                recorded = chains.setdefault(subject, [])
+                if chain not in recorded and len(recorded) < _MAX_CHAINS:
+                    recorded.append(chain)
         dependents = (Dependent(name, tuple(chains[name])) for name in self._subjects if name in chains)
         return Impact(tuple(dict.fromkeys(map(_qualified_name, origins))), tuple(dependents))
 
     def _find_chains(self, origin: Vertex) -> Iterator[tuple[str, DependencyChain]]:
-        """Every simple way to an agent, or to a subject without one."""
+        """Yield (subject, chain) for every simple path from `origin` to an agent or subject."""
         descendants = nx.descendants(self._graph, origin)
         targets = {vertex for vertex in descendants if vertex[0] in (_AGENT, _SUBJECT)}
         subgraph = self._graph.subgraph({origin, *descendants})
-        found: dict[Vertex, list[DependencyChain]] = {}
+        matches: dict[Vertex, list[DependencyChain]] = {}
         for path in nx.all_simple_paths(subgraph, origin, targets) if targets else ():
             steps = tuple(dict.fromkeys(filter(None, map(_label, path[:-1]))))
             agent = path[-1][2] if path[-1][0] == _AGENT else None
-            found.setdefault(path[-1], []).append(DependencyChain(steps, agent))
+            matches.setdefault(path[-1], []).append(DependencyChain(steps, agent))
         for target in self._graph:
-            yield from ((target[1], chain) for chain in found.get(target, ()))
+            yield from ((target[1], chain) for chain in matches.get(target, ()))
 
     def _find_objects(self, query: str) -> list[Vertex]:
         parts = query.split("/")
         for start, namespace in ((0, None), (1, parts[0])):
             kind, rest = "".join(parts[start : start + 1]), parts[start + 1 :]
-            if len(rest) >= 1 and (found := self._find_by_kind(kind, rest, namespace)):
-                return found
+            if len(rest) >= 1 and (matches := self._find_by_kind(kind, rest, namespace)):
+                return matches
         return []
 
     def _find_by_kind(self, kind: str, rest: list[str], namespace: str | None) -> list[Vertex]:
@@ -204,7 +204,7 @@ class DependencyGraph:
 
 
 def _label(vertex: Vertex) -> str:
-    """An object or a key as it is written in a way; empty for what only leads to one."""
+    """Return the display name of an object or key vertex, or "" for any other vertex."""
     if vertex[0] in (_OBJECT, _KEY):
         return "/".join(vertex[2:])
     return ""

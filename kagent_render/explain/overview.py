@@ -1,8 +1,6 @@
-"""What a root's agents are made of, as values for every drawing: trees, runtimes, and what each uses.
+"""Summarize a project's agents, runtimes and dependencies for the `graph` command.
 
-From a preparation to the overview of it, what could not be prepared included.
-
-What a template, a Harness or a plugin uses: declared references, and keys as far as they were followed.
+Every output format is drawn from an Overview. It includes pairs that failed to compile.
 """
 
 from __future__ import annotations
@@ -25,7 +23,6 @@ if TYPE_CHECKING:
         ArtifactSource,
         Harness,
         Inventory,
-        ManifestObject,
         ModelConfig,
         Origin,
     )
@@ -37,17 +34,20 @@ if TYPE_CHECKING:
 
 
 Marked = frozenset[tuple[str, str]]
-"""Agents by pair and binding path, and plugins by PlatformAgent and name."""
+"""Nodes to highlight, as (pair, binding path) or (PlatformAgent, plugin name)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Dependency:
-    """One thing that an agent, a Harness or a plugin uses.
+    """An object, artifact or image that an agent, Harness or plugin uses.
 
-    `kind` is Kubernetes' kind, or `Artifact` or `Image`. `through` names, as `KIND/NAME`, what leads to it
-    where it is not used directly. `keys` are those of a ConfigMap or Secret, None where they are not known;
-    `details` is what is selected: tools, skills, the model. `path` is its source file, None where no manifest
-    is known. `spellings` are other names of an artifact or an image.
+    Attributes:
+        kind: A Kubernetes kind, `Artifact` or `Image`.
+        details: The selected tools, skills or model.
+        keys: The ConfigMap or Secret keys that are read, or None if they are unknown.
+        through: For an indirect dependency, the `KIND/NAME` of the object that references it.
+        path: The source file, or None if the repository has no manifest for it.
+        aliases: Other names by which an artifact or image can be queried.
     """
 
     kind: str
@@ -60,17 +60,17 @@ class Dependency:
 
     @property
     def label(self) -> str:
-        """`KIND/NAME`."""
+        """The dependency as `KIND/NAME`."""
         return f"{self.kind}/{self.name}"
 
     def resolve_namespace(self, namespace: str) -> str:
-        """The namespace of what is used by an object of `namespace`; artifacts and images have none."""
+        """Return the dependency's namespace, given its user's. Artifacts and images have none."""
         return "" if self.kind in ("Artifact", "Image") else namespace
 
 
 @dataclass(frozen=True, slots=True)
 class AgentView:
-    """One agent of a pair's tree: `path` and `parent` are binding paths, `boundary` that of its runtime."""
+    """An agent in a pair's tree. `path`, `parent` and `boundary` are binding paths."""
 
     path: str
     name: str
@@ -84,9 +84,9 @@ class AgentView:
 
 @dataclass(frozen=True, slots=True)
 class RuntimeView:
-    """One boundary; `actor_template` is empty and `egress` too where it could not be compiled.
+    """The runtime of one boundary. Only `path` is set if the pair failed to compile.
 
-    `bindings` are the headers of hosts where the egress gateway puts credentials in.
+    `bindings` describes the headers into which the egress gateway injects credentials.
     """
 
     path: str
@@ -97,7 +97,7 @@ class RuntimeView:
 
 @dataclass(frozen=True, slots=True)
 class HarnessView:
-    """What runs a pair; `variant` is empty where the Harness is not there or not valid."""
+    """A pair's Harness. `variant` is empty if the Harness is missing or invalid."""
 
     name: str
     variant: str = ""
@@ -106,16 +106,13 @@ class HarnessView:
 
     @property
     def label(self) -> str:
-        """The name, with the variant in brackets where it is known."""
+        """The name, followed by the variant if it is known."""
         return f"{self.name} ({self.variant})" if self.variant else self.name
 
 
 @dataclass(frozen=True, slots=True)
 class PairView:
-    """One pair; `problem` is the reason that keeps it from being prepared, empty where nothing does.
-
-    `agents` are in tree order, as far as the tree is known, and `runtimes` too.
-    """
+    """A pair with its agents and runtimes in tree order. `problem` is a reason code if it failed."""
 
     pair: PairRef
     problem: str
@@ -124,17 +121,17 @@ class PairView:
     runtimes: tuple[RuntimeView, ...]
 
     def children_of(self, path: str) -> tuple[AgentView, ...]:
-        """The agents that the one at a binding path binds."""
+        """Return the direct sub-agents of the agent at a binding path."""
         return tuple(agent for agent in self.agents if agent.parent == path)
 
     def runtime(self, path: str) -> RuntimeView:
-        """The runtime of a boundary."""
+        """Return the runtime of the boundary at a binding path."""
         return next((runtime for runtime in self.runtimes if runtime.path == path), RuntimeView(path))
 
 
 @dataclass(frozen=True, slots=True)
 class PluginView:
-    """One AgentPlugin of a PlatformAgent; `status` is the reason of its condition, empty where unknown."""
+    """An AgentPlugin. `status` is the reason of its Ready condition, or empty if that is unknown."""
 
     name: str
     profile: str
@@ -147,7 +144,7 @@ class PluginView:
 
 @dataclass(frozen=True, slots=True)
 class PlatformView:
-    """One PlatformAgent with its plugins, by name."""
+    """A PlatformAgent and its plugins, sorted by name."""
 
     agent: PlatformAgentRef
     problem: str
@@ -157,7 +154,7 @@ class PlatformView:
 
 @dataclass(frozen=True, slots=True)
 class DeclaredObject:
-    """An object of the repository and its file, whether or not anything uses it."""
+    """An object that is defined in the repository, whether or not it is used."""
 
     namespace: str
     kind: str
@@ -167,10 +164,14 @@ class DeclaredObject:
 
 @dataclass(frozen=True, slots=True)
 class Overview:
-    """Everything of one root; `config` is the path of its RenderConfig, `settings` what all pairs take of it.
+    """The pairs and PlatformAgents of one project.
 
-    `objects` are all that the repository has. `root` names it where there are several. `marked` are agents
-    that stand out, by pair and binding path, and plugins, by PlatformAgent and name.
+    Attributes:
+        config: The path of the RenderConfig.
+        settings: Dependencies of the RenderConfig, such as the pause image.
+        objects: Every object defined in the project.
+        root: The project's display name. It is set only when several projects are drawn together.
+        marked: The agents and plugins to highlight.
     """
 
     pairs: tuple[PairView, ...] = ()
@@ -182,13 +183,13 @@ class Overview:
     marked: Marked = frozenset()
 
     def display_name(self, view: PairView | PlatformView) -> str:
-        """The name of one of the views, with the root where there are several."""
+        """Return a pair's or PlatformAgent's name, prefixed with `root` if that is set."""
         name = str(view.pair if isinstance(view, PairView) else view.agent)
         return f"{self.root}: {name}" if self.root else name
 
 
 def build_overview(preparation: Preparation, config: RenderConfig) -> Overview:
-    """Every pair and PlatformAgent of a root with all that it uses."""
+    """Build the overview of a compiled project."""
     return Overview(
         tuple(_pair_view(outcome, preparation) for outcome in preparation.pairs),
         tuple(_platform_view(outcome, preparation) for outcome in preparation.agents.outcomes),
@@ -216,7 +217,7 @@ def _declared_objects(inventory: Inventory) -> Iterator[DeclaredObject]:
         for item in group.values():
             yield DeclaredObject(item.namespace, item.ref.kind, item.name, item.document.path)
     for secret in inventory.secrets.values():
-        # An ExternalSecret or a SealedSecret is asked for by the name of the Secret that it makes, too.
+        # An ExternalSecret or SealedSecret can also be queried as the Secret that it creates.
         for kind in dict.fromkeys(("Secret", secret.ref.kind)):
             yield DeclaredObject(secret.namespace, kind, secret.name, secret.document.path)
 
@@ -305,7 +306,7 @@ def _plugin_view(plugin: AgentPlugin, compiled: CompiledAgent | None, preparatio
 
 
 def _failure_reason(diagnostics: Iterable[Diagnostic], *, blocked: bool) -> str:
-    """The reason of the first condition that is False."""
+    """Return the reason of the first false condition."""
     conditions = derive_conditions(diagnostics, blocked=blocked)
     return next((condition.reason for condition in conditions if not condition.status), "Blocked")
 
@@ -313,7 +314,7 @@ def _failure_reason(diagnostics: Iterable[Diagnostic], *, blocked: bool) -> str:
 def template_dependencies(
     template: AgentTemplate, inventory: Inventory, resolved: ResolvedTemplate | None
 ) -> tuple[Dependency, ...]:
-    """What one template uses; without `resolved`, keys that only a rendered prompt knows are left out."""
+    """List a template's dependencies. Without `resolved`, the keys that its prompt includes are unknown."""
     dependencies = [
         *_model_dependencies(template, inventory, resolved),
         *_server_dependencies(template, inventory),
@@ -324,14 +325,14 @@ def template_dependencies(
 
 
 def harness_dependencies(harness: Harness, image: str, inventory: Inventory) -> tuple[Dependency, ...]:
-    """The image of a Harness and the Secrets of its environment."""
+    """List a Harness's image and the Secrets in its environment."""
     secrets = (entry.credential for entry in harness.env if entry.credential is not None)
     direct = (_secret(reference, harness.namespace, inventory) for reference in secrets)
     return _merge_duplicates([*image_dependency(image), *direct])
 
 
 def plugin_dependencies(plugin: AgentPlugin, digest: str, inventory: Inventory) -> tuple[Dependency, ...]:
-    """The image of a plugin, and the Secrets and ConfigMaps of its environment."""
+    """List a plugin's image, and the Secrets and ConfigMaps in its environment."""
     dependencies = list(image_dependency(plugin.image, digest))
     for variable in plugin.env:
         source = variable.source or {}
@@ -343,7 +344,7 @@ def plugin_dependencies(plugin: AgentPlugin, digest: str, inventory: Inventory) 
 
 
 def image_dependency(reference: str, digest: str = "") -> Iterator[Dependency]:
-    """An image by its reference, with the digest behind it where that is known; nothing without a name."""
+    """Yield the dependency on an image, unless the reference is empty."""
     if reference:
         aliases = _image_aliases(reference)
         details = () if not digest or reference.endswith(digest) else (digest,)
@@ -357,7 +358,7 @@ def _model_dependencies(
     if model is None:
         yield Dependency("ModelConfig", template.model_config)
         return
-    direct = Dependency("ModelConfig", model.name, (model.model, model.provider), path=_path(model))
+    direct = Dependency("ModelConfig", model.name, (model.model, model.provider), path=model.document.path)
     yield direct
     for reference in _model_secrets(model, resolved):
         yield _secret(reference, model.namespace, inventory, direct.label)
@@ -383,7 +384,7 @@ def _server_dependencies(template: AgentTemplate, inventory: Inventory) -> Itera
             continue
         key = (binding.server_kind, template.namespace, binding.server_name)
         server = inventory.mcp_servers.get(key)
-        path = _path(server) if server is not None else None
+        path = server.document.path if server is not None else None
         direct = Dependency(binding.server_kind, binding.server_name, binding.tools, path=path)
         yield direct
         for header in server.headers if server is not None else ():
@@ -423,7 +424,7 @@ def _artifact(source: ArtifactSource, skills: tuple[str, ...]) -> Dependency:
 
 
 def _origin_aliases(origin: Origin) -> tuple[str, ...]:
-    """The names of an origin, the whole one first; no URL has user information or a query."""
+    """Return an artifact's full name followed by shorter forms, with URL credentials removed."""
     if isinstance(origin, OciSource):
         reference = origin.reference.rpartition("://")[2]
         return (reference, *_image_aliases(reference))
@@ -435,7 +436,7 @@ def _origin_aliases(origin: Origin) -> tuple[str, ...]:
 
 
 def _image_aliases(reference: str) -> tuple[str, ...]:
-    """An image without its digest, without its tag, and the digest alone."""
+    """Return the reference without its digest, the repository alone, and the digest alone."""
     location, _, digest = reference.partition("@")
     directory, separator, last = location.rpartition("/")
     untagged = f"{directory}{separator}{last.partition(':')[0]}"
@@ -444,34 +445,29 @@ def _image_aliases(reference: str) -> tuple[str, ...]:
 
 def _secret(reference: SecretKeyRef, namespace: str, inventory: Inventory, through: str = "") -> Dependency:
     secret = inventory.secrets.get((namespace, reference.name))
-    path = _path(secret) if secret is not None else None
+    path = secret.document.path if secret is not None else None
     return Dependency("Secret", reference.name, (), _keys(reference.key), through, path)
 
 
 def _config_map(name: str, key: str, namespace: str, inventory: Inventory, through: str = "") -> Dependency:
     config_map = inventory.config_maps.get((namespace, name))
-    path = _path(config_map) if config_map is not None else None
+    path = config_map.document.path if config_map is not None else None
     return Dependency("ConfigMap", name, (), _keys(key), through, path)
 
 
 def _keys(key: str) -> tuple[str, ...] | None:
-    """The keys that a reference means; None where it names none, so that they are not known."""
     return (key,) if key else None
 
 
 def _parse_key_ref(reference: Mapping[str, object] | None) -> tuple[str, str] | None:
-    """Name and key of a reference in a manifest; None where it is none."""
+    """Return (name, key) from a key reference, or None if it has no name."""
     if not isinstance(reference, dict) or not reference.get("name"):
         return None
     return str(reference["name"]), str(reference.get("key") or "")
 
 
-def _path(resource: ManifestObject) -> str:
-    return resource.document.path
-
-
 def _merge_duplicates(dependencies: Iterable[Dependency]) -> tuple[Dependency, ...]:
-    """Each thing once for each way to it, with the keys and details of all its uses in their order."""
+    """Merge repeated dependencies, combining their keys and details."""
     merged: dict[tuple[str, str, str], Dependency] = {}
     for use in dependencies:
         existing = merged.setdefault((use.kind, use.name, use.through), use)

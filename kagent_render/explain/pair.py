@@ -1,13 +1,4 @@
-"""Where each value of a pair's output comes from: the field of a manifest, or a rule of the program.
-
-The walk over one boundary that says of each value in its ActorTemplate what it comes from.
-
-Which fields make a boundary contact an origin.
-
-What the egress gateway puts into which requests, with the fields that ask for it.
-
-A pair's capability record in full: every value, what showed it, and which fields of the pair need it.
-"""
+"""Trace each value in a pair's ActorTemplates to the source field or built-in rule that set it."""
 
 from __future__ import annotations
 
@@ -55,7 +46,7 @@ _ENV_INDEX = re.compile(r"env\[(\d+)\]")
 
 
 CREDENTIALS: Final = "credentials"
-"""Asks for what a boundary has of Secrets, wherever its target has that; so is the lock's field called."""
+"""A special field name that selects every value that comes from a Secret."""
 
 _FIXED_NOTE = "the same for every boundary of this target"
 _MAX_VALUE_LENGTH = 100
@@ -69,16 +60,19 @@ _SETTINGS: Mapping[str, FieldPath] = {
 _HIDDEN_CREDENTIAL = "a literal that looks like a credential, not shown"
 _HIDDEN_LITERAL = "a literal, not shown"
 _MODEL_HEADERS: FieldPath = ("spec", "defaultHeaders")
-_FILES_NOTE = "the files of the runtime's own CLI, made of the same values"
+_FILES_NOTE = "configuration files for the runtime's CLI, generated from the same values"
 
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """One value: the boundary and field where it stands, what it is, and what it comes from.
+    """One rendered value and its origin.
 
-    The boundary is None, and `manifest` a file, in the Component of a PlatformAgent. `sources` are fields of
-    documents; `note` names the rule where no document decides. `credential` is set where the value is a
-    Secret's, or stands for one.
+    Attributes:
+        boundary: The boundary's binding path, or None for a PlatformAgent.
+        manifest: The ActorTemplate name, or the file name for a PlatformAgent.
+        sources: The source fields that determine the value.
+        note: The built-in rule that applies, if any.
+        credential: Whether the value refers to a Secret or is a placeholder for one.
     """
 
     boundary: str | None
@@ -93,10 +87,10 @@ class Explanation:
 def filter_explanations(
     explanations: Sequence[Explanation], fields: Mapping[str | None, str]
 ) -> list[Explanation]:
-    """Those at or below a boundary's field; else what it is a part of; else those whose field mentions it.
+    """Select the explanations for a field. `fields` maps each boundary path to the field requested.
 
-    `fields` has the wanted field by the boundary's path, with environment entries by name; `CREDENTIALS`
-    names no field.
+    Matches at or below the field are preferred. Failing that, this returns the closest enclosing field, or
+    else any field that contains the text.
     """
     wanted = {path: field.strip().strip(".") for path, field in fields.items()}
     if CREDENTIALS in wanted.values() and (secret := [e for e in explanations if e.credential]):
@@ -113,7 +107,7 @@ def _is_within(field: str, outer: str) -> bool:
 
 
 def resolve_env_indexes(boundary: CompiledBoundary, field: str) -> str:
-    """`env[3]` as `env[NAME]`, which is how explanations write it."""
+    """Replace `env[3]` with `env[NAME]`, which is the form that explanations use."""
 
     def name(match: re.Match[str]) -> str:
         index = int(match[1])
@@ -122,10 +116,25 @@ def resolve_env_indexes(boundary: CompiledBoundary, field: str) -> str:
     return _ENV_INDEX.sub(name, field)
 
 
+def explain_field(
+    compiled: CompiledPair, policy: Policy, config: RenderConfig, inventory: Inventory, field: str
+) -> list[Explanation]:
+    """Explain the values that match a field path typed by the user, or all values if it is empty."""
+    explanations = explain_pair(compiled, policy, config, inventory)
+    if not field:
+        return explanations
+    if not get_target(compiled.target).IS_RESOURCE:
+        field = field.removeprefix("spec.")  # Only Kubernetes objects have a `spec`.
+    fields: dict[str | None, str] = {
+        boundary.bundle.path: resolve_env_indexes(boundary, field) for boundary, _ in compiled.boundaries
+    }
+    return filter_explanations(explanations, fields)
+
+
 def explain_pair(
     compiled: CompiledPair, policy: Policy, config: RenderConfig, inventory: Inventory
 ) -> list[Explanation]:
-    """Every explained value of a pair, boundary by boundary; what several agents share stands once."""
+    """Explain every value of a pair, in boundary order and without duplicates."""
     explanations = (
         explanation
         for boundary, manifest in compiled.boundaries
@@ -137,7 +146,7 @@ def explain_pair(
 
 
 class _BoundaryExplainer:
-    """One boundary's values."""
+    """Explains the ActorTemplate of one boundary."""
 
     def __init__(
         self,
@@ -160,7 +169,7 @@ class _BoundaryExplainer:
         self._nodes = {node.path: node for node in compiled.nodes}
 
     def explain(self) -> Iterator[Explanation]:
-        """Identity, policy, environment, configuration, then what the lock derives."""
+        """Explain the metadata, infrastructure, variables, agents, egress and requirements."""
         yield from self._metadata()
         yield from self._infrastructure(self._bundle.harness)
         for variable in self._boundary.env:
@@ -174,18 +183,18 @@ class _BoundaryExplainer:
         yield from self._requirements()
 
     def _requirements(self) -> Iterator[Explanation]:
-        """What the boundary needs, what the record says of it, and every field that needs it."""
+        """Explain each required capability with its recorded value and the fields that need it."""
         record = self._compiled.record
         by_name: defaultdict[str, list[Requirement]] = defaultdict(list)
         for requirement in self._bundle.requirements:
             by_name[str(requirement)].append(requirement)
         for name in sorted(by_name):
-            found = record.capability(by_name[name][0].capability)
-            value = f"{format_capability(found)} by record {record.name} {record.version}"
+            capability = record.capability(by_name[name][0].capability)
+            value = f"{format_capability(capability)} by record {record.name} {record.version}"
             yield self._entry(f"requirements[{name}]", value, *(need.provenance for need in by_name[name]))
 
     def _infrastructure(self, harness: Harness) -> Iterator[Explanation]:
-        """What somebody chose of where and in what it runs, then what nobody can choose."""
+        """Explain the images, worker pool and snapshot location, then the target's fixed values."""
         policy, fields = self._policy, self._target.SETTINGS
         pool, location = ("workerPoolRef", "name"), ("snapshotPolicy", "location")
         chosen = {
@@ -213,11 +222,10 @@ class _BoundaryExplainer:
             )
 
     def _metadata(self) -> Iterator[Explanation]:
-        """The object's identity, and the labels and annotations that go with it."""
         template = self._compiled.nodes[0].template
         name_source = Provenance(template.document, ("metadata", "name"))
         harness_source = Provenance(self._bundle.harness.document, ("metadata", "name"))
-        name_note = "template, harness, binding path, and a digest over these and the spec"
+        name_note = "built from the template, Harness and binding path, plus a hash that covers the spec"
         namespace = Provenance(template.document, ("metadata", "namespace"))
         sources = {
             "metadata.namespace": (namespace,),
@@ -242,13 +250,13 @@ class _BoundaryExplainer:
         if annotation == BINDING_PATH:
             return self._entry(field, value, self._identity(self._bundle.agent)[0])
         if annotation == NO_SUBSTITUTION:
-            return self._entry(field, value, note="a text of this boundary holds `${`")
+            return self._entry(field, value, note="a value in this boundary contains `${`")
         return self._config_entry(field, value, ("spec", "retention", "protect"))
 
     def _harness_or_config(
         self, harness: Harness, harness_field: FieldPath, setting: FieldPath
     ) -> Provenance:
-        """The Harness's field where it has one, else RenderConfig's."""
+        """Return the Harness field if it is set, otherwise the RenderConfig field."""
         value: object = harness.document.value
         for step in harness_field:
             value = value.get(step) if isinstance(value, dict) else None
@@ -257,11 +265,11 @@ class _BoundaryExplainer:
         return Provenance(self._config.document, setting)
 
     def _config_entry(self, field: str, value: str, setting: FieldPath) -> Explanation:
-        """A value of RenderConfig, or its default where the file leaves it out."""
-        found: object = self._config.document.value
+        """Explain a value that comes from a RenderConfig field or its default."""
+        configured: object = self._config.document.value
         for step in setting:
-            found = found.get(step) if isinstance(found, dict) else None
-        if found is None:
+            configured = configured.get(step) if isinstance(configured, dict) else None
+        if configured is None:
             return self._entry(field, value, note=f"the default of RenderConfig's {format_field(setting)}")
         return self._entry(field, value, Provenance(self._config.document, setting))
 
@@ -287,12 +295,14 @@ class _BoundaryExplainer:
             files = ", ".join(json.loads(text))
             return self._entry(field, f"{len(text.encode())} bytes: {files}", note=_FILES_NOTE)
         if variable.name == CONFIG_VARIABLE:
-            # It may hold literal headers, of which nothing says that they are no credentials.
-            return self._entry(field, f"{len(text.encode())} bytes of JSON", note="the values below it")
+            # Show only the size, because the JSON may contain literal headers with credentials.
+            return self._entry(
+                field, f"{len(text.encode())} bytes of JSON", note="its fields are explained separately"
+            )
         return self._entry(field, text, variable.origin, credential=not isinstance(value, str))
 
     def _agent(self, agent: AgentConfiguration, paths: ConfigPaths) -> Iterator[Explanation]:
-        """One agent's configuration, as far as its runtime has a place for it."""
+        """Explain the parts of an agent's configuration that its runtime uses."""
         model, chosen = agent.provider.model_name
         name_source, description_source = self._identity(agent)
         yield from self._container_entry(paths.name, paths.runtime_name, name_source)
@@ -312,7 +322,7 @@ class _BoundaryExplainer:
 
     def _tool(self, tool: McpTool | DedicatedTool, path: str, headers: str) -> Iterator[Explanation]:
         if isinstance(tool, DedicatedTool):
-            yield from self._container_entry(path, f"invoke of {tool.name}", tool.provenance)
+            yield from self._container_entry(path, f"invokes {tool.name}", tool.provenance)
             return
         server = tool.server.server
         summary = f"{', '.join(tool.tools)} of {server.name}"
@@ -325,7 +335,7 @@ class _BoundaryExplainer:
             yield from self._container_entry(f"{path}.{headers}.{name}", text, source)
 
     def _identity(self, agent: AgentConfiguration) -> tuple[Provenance, Provenance]:
-        """Where an agent's name and description stand: in its binding, or in the root template."""
+        """Return the sources of an agent's name and description: its binding, or the root template."""
         node = self._nodes[agent.path]
         if node.parent is None or node.tool is None:
             document = agent.template.document
@@ -335,16 +345,16 @@ class _BoundaryExplainer:
         return Provenance(document, (*binding, "name")), Provenance(document, (*binding, "description"))
 
     def _prompt(self, agent: AgentConfiguration) -> list[Provenance]:
-        """The prompt's own field, and the ConfigMap keys that it includes."""
+        """Return the prompt's source field and the ConfigMap keys that it includes."""
         template = agent.template
         inline = not isinstance(template.system_prompt, ConfigMapKeyRef)
         field: FieldPath = ("spec", "systemPrompt" if inline else "systemPromptFrom")
-        found = [Provenance(template.document, field)]
+        sources = [Provenance(template.document, field)]
         prompt = self._compiled.resolved[template.name].prompt
         for name, key in prompt.used:
             config_map = self._inventory.config_maps[template.namespace, name]
-            found.append(Provenance(config_map.document, ("data", key)))
-        return found
+            sources.append(Provenance(config_map.document, ("data", key)))
+        return sources
 
     def _egress(self) -> Iterator[Explanation]:
         for origin in self._bundle.egress:
@@ -358,11 +368,11 @@ class _BoundaryExplainer:
                 yield self._config_entry(field, value, egress_setting(self._policy, origin))
 
     def _bindings(self) -> Iterator[Explanation]:
-        """Each header that the egress gateway puts a Secret into, and the variable that has none for it."""
+        """Explain each header into which the egress gateway injects a credential."""
         for binding, sources in binding_sources(self._boundary, self._adapter):
             field = f"bindings[{binding.header} of {binding.hostname}]"
             variables = (f"{self._target.CONTAINER}.env[{name}]" for name in binding.variables)
-            note = f"in place of what stands in {' and '.join(variables)}"
+            note = f"replaces the placeholder in {' and '.join(variables)}"
             yield self._entry(field, _describe_injection(binding), *sources, note=note, credential=True)
 
     def _entry(
@@ -374,14 +384,14 @@ class _BoundaryExplainer:
         credential: bool = False,
         untruncated: bool = False,
     ) -> Explanation:
-        """A value on one line, of which the beginning is enough unless it is wanted `whole`: a digest is."""
+        """Build an explanation whose value fits on one line."""
         shown = value if untruncated or len(value) <= _MAX_VALUE_LENGTH else f"{value[:_MAX_VALUE_LENGTH]}…"
         text = shown.replace("\n", "⏎")
         return Explanation(self._bundle.path, self._manifest.name, field, text, sources, note, credential)
 
 
 def egress_sources(bundle: Bundle, adapter: Adapter, policy: Policy, origin: str) -> Iterator[Provenance]:
-    """What of the manifests makes it; nothing where RenderConfig alone does."""
+    """Yield the manifest fields that make a boundary connect to `origin`."""
     for member in bundle.agent.members():
         if origin in adapter.origins(member.provider):
             yield Provenance(member.provider.model.document, ("spec", "provider"))
@@ -397,7 +407,7 @@ def egress_sources(bundle: Bundle, adapter: Adapter, policy: Policy, origin: str
 
 
 def egress_setting(policy: Policy, origin: str) -> FieldPath:
-    """The field of RenderConfig that makes it, where no manifest does."""
+    """Return the RenderConfig field that allows an origin that no manifest refers to."""
     settings: dict[str | None, FieldPath] = {
         url_origin(policy.controller_url): ("spec", "controller"),
         url_origin(f"http://{policy.controller_grpc}"): ("spec", "controller"),
@@ -407,7 +417,7 @@ def egress_setting(policy: Policy, origin: str) -> FieldPath:
 
 
 def server_address(server: McpServer) -> Provenance:
-    """The field that says where a server is: an MCPServer has only the port of its Service (facts 2.2)."""
+    """Return the field that sets a server's address: its URL, or the port of an MCPServer."""
     field: FieldPath = ("spec", "url") if "url" in server.spec else ("spec", "deployment", "port")
     return Provenance(server.document, field)
 
@@ -415,7 +425,7 @@ def server_address(server: McpServer) -> Provenance:
 def binding_sources(
     boundary: CompiledBoundary, adapter: Adapter
 ) -> list[tuple[CredentialBinding, tuple[Provenance, ...]]]:
-    """Each binding of a boundary, with the fields that name its Secret: several agents may share one."""
+    """Return each credential binding with the source fields that reference its Secret."""
     sources: dict[tuple[str, str], dict[Provenance, None]] = {}
     for use in secret_headers(boundary.bundle, adapter, _env_by_name(boundary)):
         sources.setdefault((use.destination.host, use.header), {})[use.origin] = None
@@ -425,12 +435,11 @@ def binding_sources(
 
 
 def _describe_injection(binding: CredentialBinding) -> str:
-    """What a header gets, a Secret's value by its name and key."""
     return f"{binding.prefix}{_describe_secret(binding.secret)}"
 
 
 def placeholder_note(boundary: CompiledBoundary, adapter: Adapter, name: str, secret: SecretKeyRef) -> str:
-    """Why a variable has no value of its own, and where the value goes instead."""
+    """Describe where the egress gateway injects the Secret that a placeholder variable represents."""
     uses = secret_headers(boundary.bundle, adapter, _env_by_name(boundary))
     headers = dict.fromkeys(
         f"header {use.header} of {use.destination.host}" for use in uses if use.variable == name
@@ -444,9 +453,8 @@ def placeholder_note(boundary: CompiledBoundary, adapter: Adapter, name: str, se
 
 
 def _describe_egress(boundary: CompiledBoundary, host: str) -> str:
-    """What the policy does with requests to a host."""
     headers = ", ".join(binding.header for binding in boundary.bindings if binding.hostname == host)
-    return f"allowed, with {headers} put in" if headers else "allowed"
+    return f"allowed, with {headers} injected" if headers else "allowed"
 
 
 def _env_by_name(boundary: CompiledBoundary) -> dict[str, EnvVar]:
@@ -459,7 +467,7 @@ def _describe_secret(secret: SecretKeyRef) -> str:
 
 @dataclass(frozen=True, slots=True)
 class CapabilityNeed:
-    """One requirement as a lock writes it; `met` is None where nobody has proven that the runtime has it."""
+    """A capability requirement in lock notation. `met` is None if runtime support is unproven."""
 
     requirement: str
     met: bool | None
@@ -467,7 +475,7 @@ class CapabilityNeed:
 
 @dataclass(frozen=True, slots=True)
 class CapabilityLine:
-    """One capability: the record's value and evidence, what of the pair needs it, and at which fields."""
+    """A capability's recorded value, the pair's requirements for it, and the fields that cause them."""
 
     name: str
     capability: Capability
@@ -476,17 +484,17 @@ class CapabilityLine:
 
     @property
     def is_denied(self) -> bool:
-        """Whether the pair needs something that the record denies."""
+        """Whether the pair needs something that the runtime does not support."""
         return any(need.met is False for need in self.needs)
 
     @property
     def is_unproven(self) -> bool:
-        """Whether the pair needs something that nobody has proven."""
+        """Whether the pair needs something that the runtime has not been shown to support."""
         return any(need.met is None for need in self.needs)
 
 
 def report_capabilities(compiled: CompiledPair) -> list[CapabilityLine]:
-    """Every capability that there is, in the order of the vocabulary."""
+    """Compare a pair's requirements with its capability record, for every known capability."""
     requirements: defaultdict[str, list[Requirement]] = defaultdict(list)
     for boundary, _ in compiled.boundaries:
         for requirement in boundary.bundle.requirements:

@@ -1,7 +1,4 @@
-"""Where each value of a PlatformAgent's Component comes from: a plugin, the agent, or the operator itself.
-
-Which fields the values of an agent's ConfigMap come from: of plugins' configs, or of the agent itself.
-"""
+"""Trace each rendered value of a PlatformAgent to a plugin, the agent, or an operator default."""
 
 from __future__ import annotations
 
@@ -34,27 +31,22 @@ from kagent_render.explain.pair import Explanation
 from kagent_render.output.layout import LOCK
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from kagent_render.agentplugin.model import CompiledAgent
-    from kagent_render.api.hub import AgentPlugin, PlatformAgent
-    from kagent_render.diagnostics.model import FieldPath, SourcePosition
-
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
+    from collections.abc import Callable, Iterable, Iterator, Mapping
 
     from kagent_render.agentplugin.model import CompiledAgent, PluginStatus, PluginVariable, PluginVolume
-    from kagent_render.api.hub import PlatformAgent
+    from kagent_render.api.hub import AgentPlugin, PlatformAgent
+    from kagent_render.diagnostics.model import FieldPath, SourcePosition
     from kagent_render.source.config import RenderConfig
 
     Order = Callable[[Iterable[str]], Iterable[str]]
 
-_OPERATOR_NOTE: Final = f"the operator's own, as of {UPSTREAM}"
+_OPERATOR_NOTE: Final = f"set by the operator, as of {UPSTREAM}"
 _HIDDEN_LITERAL: Final = "a literal, not shown here"
 _CONTAINER: Final = "spec.template.spec.containers[platform-agent]"
 
 _HARNESS: Final = ("spec", "harness")
+
+_FRONT_DOOR: Final = (*_HARNESS, "experimental", "platformFrontDoor")
 _CHAT: Final = ("spec", "integration", "googleChat")
 _SLACK: Final = ("spec", "integration", "slack")
 _TUNING_KEYS: Final = {
@@ -62,10 +54,26 @@ _TUNING_KEYS: Final = {
     overlay_key(PLATFORM_PROFILE): "platform",
     CLUSTER_CLASS_KEY: "cluster",
 }
+_OPERATOR_FIELDS: Final[tuple[tuple[str, tuple[str, ...], FieldPath], ...]] = (
+    (MANAGED_CONFIG_KEY, ("display",), _CHAT),
+    (MANAGED_CONFIG_KEY, ("platforms", "google_chat"), _CHAT),
+    (MANAGED_CONFIG_KEY, ("platforms", "slack"), _SLACK),
+    (MANAGED_CONFIG_KEY, ("model", "base_url"), ("metadata", "namespace")),
+    (overlay_key(PLATFORM_PROFILE), ("memory",), (*_HARNESS, "memory", "provider")),
+    (overlay_key(PLATFORM_PROFILE), ("kanban", "max_in_progress"), (*_HARNESS, "tuning", "maxInProgress")),
+    (overlay_key(DEFAULT_PROFILE), ("kanban",), (*_HARNESS, "tuning", "maxInProgress")),
+    (overlay_key(PLATFORM_PROFILE), ("kanban",), _FRONT_DOOR),
+    (overlay_key(PLATFORM_PROFILE), ("platform_toolsets",), _FRONT_DOOR),
+    (overlay_key(PLATFORM_PROFILE), ("plugins",), _FRONT_DOOR),
+    *((key, ("agent",), (*_HARNESS, "tuning", name)) for key, name in _TUNING_KEYS.items()),
+)
+"""Maps operator-generated values to their source: (ConfigMap key, path prefix, PlatformAgent field)."""
+
+_VARIABLES: Final = {"GOOGLE_CHAT_": _CHAT, "SLACK_": _SLACK}
 
 
 def explain_agent(compiled: CompiledAgent, config: RenderConfig) -> list[Explanation]:
-    """Every value of the Component, the ConfigMap's key by key."""
+    """Explain every value in a PlatformAgent's rendered files."""
     return [
         *_explain_config_map(compiled),
         *_explain_config_hash(compiled),
@@ -91,7 +99,7 @@ def _explain_config_map(compiled: CompiledAgent) -> Iterator[Explanation]:
         for path, value in _leaves(values[key], (), order):
             sources = list(plugin_sources(compiled, configs, key, path))
             from_agent = agent_source(compiled.agent, key, path)
-            # A list has what the operator puts in and what plugins add; anything else is one writer's.
+            # Lists combine items from the operator and from plugins. Other values have a single source.
             if from_agent is not None and (not sources or isinstance(value, list)):
                 sources.insert(0, from_agent)
             field = ".".join((f"data[{key}]", *path))
@@ -100,7 +108,7 @@ def _explain_config_map(compiled: CompiledAgent) -> Iterator[Explanation]:
 
 
 def _leaves(value: Any, path: tuple[str, ...], order: Order) -> Iterator[tuple[tuple[str, ...], Any]]:
-    """Everything in a value that is no mapping with entries."""
+    """Yield (path, value) for every scalar, list and empty mapping."""
     if isinstance(value, dict) and value:
         for key in order(value):
             yield from _leaves(value[key], (*path, key), order)
@@ -129,7 +137,7 @@ def _explain_volume(volume: PluginVolume, agent: PlatformAgent) -> Iterator[Expl
 def _explain_config_hash(compiled: CompiledAgent) -> Iterator[Explanation]:
     field = f"spec.template.metadata.annotations[{CONFIG_HASH_ANNOTATION}]"
     if CONFIG_HASH_ANNOTATION not in compiled.agent.pod_annotations:
-        yield _entry(GATEWAY_FILE, field, compiled.config_hash, note="over the data of configmap.yaml")
+        yield _entry(GATEWAY_FILE, field, compiled.config_hash, note="hash of the data in configmap.yaml")
 
 
 def _explain_variable(variable: PluginVariable) -> Explanation:
@@ -162,65 +170,46 @@ def _format_value(path: tuple[str, ...], value: Any) -> str:
     return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
 
 
-_FRONT_DOOR: Final = (*_HARNESS, "experimental", "platformFrontDoor")
-_OPERATOR_FIELDS: Final[tuple[tuple[str, tuple[str, ...], FieldPath], ...]] = (
-    (MANAGED_CONFIG_KEY, ("display",), _CHAT),
-    (MANAGED_CONFIG_KEY, ("platforms", "google_chat"), _CHAT),
-    (MANAGED_CONFIG_KEY, ("platforms", "slack"), _SLACK),
-    (MANAGED_CONFIG_KEY, ("model", "base_url"), ("metadata", "namespace")),
-    (overlay_key(PLATFORM_PROFILE), ("memory",), (*_HARNESS, "memory", "provider")),
-    (overlay_key(PLATFORM_PROFILE), ("kanban", "max_in_progress"), (*_HARNESS, "tuning", "maxInProgress")),
-    (overlay_key(DEFAULT_PROFILE), ("kanban",), (*_HARNESS, "tuning", "maxInProgress")),
-    (overlay_key(PLATFORM_PROFILE), ("kanban",), _FRONT_DOOR),
-    (overlay_key(PLATFORM_PROFILE), ("platform_toolsets",), _FRONT_DOOR),
-    (overlay_key(PLATFORM_PROFILE), ("plugins",), _FRONT_DOOR),
-    *((key, ("agent",), (*_HARNESS, "tuning", name)) for key, name in _TUNING_KEYS.items()),
-)
-"""The fields of a PlatformAgent behind what the operator writes: ConfigMap key, path in it, field."""
-
-_VARIABLES: Final = {"GOOGLE_CHAT_": _CHAT, "SLACK_": _SLACK}
-
-
 @dataclass(frozen=True, slots=True)
 class ConfigProvenance(Provenance):
-    """A key inside a plugin's `spec.config`, which is text of its own."""
+    """A source key inside the YAML string of a plugin's `spec.config`."""
 
     plugin: AgentPlugin
     path: FieldPath
 
     @property
     def position(self) -> SourcePosition:
-        """Where the key is written."""
+        """The key's position in the source file."""
         return config_position(self.plugin, self.path)
 
 
 def plugin_sources(
     compiled: CompiledAgent, configs: Mapping[str, Mapping[str, Any]], key: str, path: tuple[str, ...]
 ) -> Iterator[Provenance]:
-    """The plugins that a leaf comes from: all that add to a list, the last that sets anything else."""
+    """Yield the plugins that set a value: all contributors to a list, otherwise only the last."""
     contributors = [plugin for plugin in compiled.rendered if _contributes_to(plugin, key, path)]
     if path == ("plugins", "enabled"):
         yield from (Provenance(plugin.document, ("metadata", "name")) for plugin in contributors)
         return
-    found = [
+    sources = [
         ConfigProvenance(plugin.document, CONFIG_FIELD, plugin, key_path)
         for plugin in contributors
         if (key_path := _find_config_key(configs[plugin.name], path)) is not None
     ]
-    values = [_value_at(configs[source.plugin.name], source.path) for source in found]
+    values = [_value_at(configs[source.plugin.name], source.path) for source in sources]
     lists = all(isinstance(value, list) for value in values)
-    yield from found if lists else found[-1:]
+    yield from sources if lists else sources[-1:]
 
 
 def agent_source(agent: PlatformAgent, key: str, path: tuple[str, ...]) -> Provenance | None:
-    """The field of the agent that the operator makes a leaf from; None where it is not written."""
+    """Return the PlatformAgent field that a value derives from, or None if that field is unset."""
     fields = (
         field for known, start, field in _OPERATOR_FIELDS if known == key and path[: len(start)] == start
     )
     if key == MANAGED_ENV_KEY:
         fields = (field for start, field in _VARIABLES.items() if path and path[0].startswith(start))
-    found = next((field for field in fields if _has_field(agent.document.value, field)), None)
-    return Provenance(agent.document, found) if found is not None else None
+    source_field = next((field for field in fields if _has_field(agent.document.value, field)), None)
+    return Provenance(agent.document, source_field) if source_field is not None else None
 
 
 def _has_field(value: Any, field: FieldPath) -> bool:
@@ -232,14 +221,13 @@ def _has_field(value: Any, field: FieldPath) -> bool:
 
 
 def _contributes_to(plugin: AgentPlugin, key: str, path: tuple[str, ...]) -> bool:
-    """Whether a plugin has a say in a part of the ConfigMap."""
     if key == MANAGED_CONFIG_KEY:
         return path[:1] == ("platforms",)
     return key == overlay_key(plugin.profile or "default")
 
 
 def _find_config_key(config: Mapping[str, Any], path: tuple[str, ...]) -> FieldPath | None:
-    """The deepest key of a config on the way to a leaf that replaces whatever was there; None without one."""
+    """Return the config key that sets `path` or replaces one of its parents, if any."""
     value: Any = config
     for depth, step in enumerate(path):
         if not isinstance(value, dict) or step not in value:

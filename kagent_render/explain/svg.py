@@ -1,18 +1,10 @@
-"""What a drawing of a tree is made from: agents, and how each differs from what it was.
+"""Lay out agent trees and draw them as SVG.
 
-Where everything stands in the drawing of a tree: one column of boxes, a box for each runtime.
+Each runtime is a box that contains its first agent (the "head") and that agent's Shared sub-agents. Dedicated
+sub-agents get their own boxes, below and indented. Edges to those boxes run in vertical lanes on the left.
+The rightmost lane's boxes are placed first, so that edges never cross.
 
-A box holds its head and the nodes that share the head's runtime; what any of them binds as Dedicated stands
-in boxes of its own below, further to the right. Lines to those boxes run in lanes at the left of the box, one
-for each node with such bindings. The boxes of the rightmost lane come first, so that no two lines cross.
-
-Draws a tree of agents with its runtimes as a piece of SVG that a page can hold and give colours.
-
-The bytes depend on the values alone. Every text is escaped and cut to what its node can show; the whole of it
-is then the node's title. `STYLE` has the colours for light and dark; a page that has it once, or another one
-with the same classes, serves any number of pictures. A picture by itself is drawn with `embed_style`.
-
-The views of pairs and PlatformAgents as trees that `picture` draws, and a sheet of several of them.
+All lengths are in pixels. Long text is truncated and shown in full in a tooltip.
 """
 
 from __future__ import annotations
@@ -26,6 +18,7 @@ from typing import TYPE_CHECKING, Final
 
 from kagent_render.api.hub import Isolation
 from kagent_render.diagnostics.text import printable
+from kagent_render.diagnostics.wording import plural
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -34,7 +27,7 @@ if TYPE_CHECKING:
 
 
 MIN_NODE_WIDTH: Final = 170.0
-"""The width that a node keeps, however deep the tree is."""
+"""Indentation shrinks in deep trees so that nodes stay at least this wide."""
 
 MARGIN: Final = 8.0
 PADDING: Final = 9.0
@@ -47,10 +40,10 @@ _LANE_WIDTH: Final = 9.0
 _SHARED_INDENT: Final = 20.0
 
 WIDTH: Final = 368
-"""The width of a picture in pixels unless told: what a page of 400 pixels has room for."""
+"""The default picture width, which fits a 400-pixel screen."""
 
 _EM: Final = 0.61
-"""The width of one character of a monospaced font, as part of its size; the widest in use have 0.61."""
+"""The ratio of character width to font size in the widest of the monospaced fonts used."""
 
 _FONT_SIZES: Final = (13.0, 11.0, 11.0)
 _LINE_CLASSES: Final = ("name", "sub", "sub")
@@ -79,14 +72,14 @@ font-size:11px;fill:var(--kr-muted)}
 .kr-reached>rect{stroke:var(--kr-reached);stroke-width:2}.kr-reached>.kr-sign{fill:var(--kr-reached)}
 .kr-picture .kr-sign{font-size:14px;font-weight:700}
 """
-"""The style sheet of pictures; every colour is a custom property of `.kr-picture`."""
+"""The CSS for light and dark themes. A page needs it only once for all its pictures."""
 
 _HEADING_HEIGHT = 26
 _TREE_GAP = 14
 
 
 class Mark(StrEnum):
-    """How something differs from what it was, or that a change of something else reaches it."""
+    """How a node is highlighted. REACHED means that a change to something else affects it."""
 
     ADDED = "added"
     REMOVED = "removed"
@@ -94,12 +87,19 @@ class Mark(StrEnum):
     REACHED = "reached"
 
 
+_SIGNS: Final = {
+    Mark.ADDED: "+",
+    Mark.REMOVED: "\N{MINUS SIGN}",
+    Mark.CHANGED: "~",
+    Mark.REACHED: "\N{BLACK CIRCLE}",
+}
+
+
 @dataclass(frozen=True, slots=True)
 class PictureNode:
-    """One agent: its name, its template, one line of facts, and what it binds.
+    """An agent to draw, with its sub-agents.
 
-    `dedicated` tells that it has a runtime of its own, as a root has in any case; `caption` then names that
-    runtime and `boundary_mark` says how it differs.
+    A `dedicated` node starts a new runtime box. `caption` labels that box and `boundary_mark` highlights it.
     """
 
     name: str
@@ -113,13 +113,13 @@ class PictureNode:
 
     @property
     def lines(self) -> tuple[str, ...]:
-        """What is written in the node, one text a line."""
+        """The lines of text shown in the node."""
         return (self.name, *filter(None, (self.template, " · ".join(self.details))))
 
 
 @dataclass(frozen=True, slots=True)
 class Rectangle:
-    """An area; lengths are pixels of the drawing, from its top left corner."""
+    """An area measured from the top left corner of the picture."""
 
     x: float
     y: float
@@ -129,7 +129,7 @@ class Rectangle:
 
 @dataclass(frozen=True, slots=True)
 class Edge:
-    """A line from a node down to one that it binds: its corners, from the first to the last."""
+    """A polyline from an agent to its sub-agent `node`."""
 
     dedicated: bool
     node: PictureNode
@@ -138,7 +138,7 @@ class Edge:
 
 @dataclass(frozen=True, slots=True)
 class TreeLayout:
-    """All that is drawn, in reading order, and the height that it needs."""
+    """The positioned boxes, nodes and edges of a tree, in reading order."""
 
     height: float
     boxes: tuple[tuple[PictureNode, Rectangle], ...]
@@ -147,7 +147,7 @@ class TreeLayout:
 
 
 def lay_out_tree(root: PictureNode, width: float) -> TreeLayout:
-    """Place a tree; deeper trees have smaller steps, so that each node keeps a width that can be read."""
+    """Position a tree within `width`, reducing the indentation if the tree is deep."""
     needed = _max_indent(root)
     available = width - 2 * (MARGIN + PADDING) - MIN_NODE_WIDTH
     builder = _LayoutBuilder(width, min(1.0, max(available, 0.0) / needed) if needed else 1.0)
@@ -156,7 +156,7 @@ def lay_out_tree(root: PictureNode, width: float) -> TreeLayout:
 
 
 def box_members(head: PictureNode) -> Iterator[tuple[PictureNode, int]]:
-    """The nodes of a box, the head first, each with its depth in the box."""
+    """Yield (node, depth) for each agent in a runtime box, starting with its head."""
     stack = [(head, 0)]
     while stack:
         node, depth = stack.pop()
@@ -165,7 +165,7 @@ def box_members(head: PictureNode) -> Iterator[tuple[PictureNode, int]]:
 
 
 def _max_indent(head: PictureNode) -> float:
-    """How far to the right the innermost node stands where no step is made smaller."""
+    """Return the indentation of the deepest node, before scaling."""
     deepest, stack = 0.0, [(head, 0.0)]
     while stack:
         node, start = stack.pop()
@@ -193,7 +193,7 @@ def _has_dedicated_child(node: PictureNode) -> bool:
 
 @dataclass
 class _LayoutBuilder:
-    """A drawing in the making; `scale` is that of steps to the right."""
+    """Accumulates a layout. `scale` multiplies all indentation."""
 
     width: float
     scale: float
@@ -202,7 +202,7 @@ class _LayoutBuilder:
     edges: list[Edge] = field(default_factory=list)
 
     def place_box(self, head: PictureNode, x: float, y: float) -> float:
-        """Place a box with all that is below it; gives where it ends."""
+        """Place a box and its Dedicated descendants, and return the bottom y coordinate."""
         inside = list(box_members(head))
         lanes = sum(_has_dedicated_child(node) for node, _ in inside)
         left = x + PADDING + lanes * _LANE_WIDTH * self.scale
@@ -223,7 +223,7 @@ class _LayoutBuilder:
     def _place_members(
         self, inside: Sequence[tuple[PictureNode, int]], left: float, y: float
     ) -> tuple[list[tuple[PictureNode, Rectangle]], float]:
-        """Place the nodes of one box, each below the one before; gives where the last one ends, too."""
+        """Stack the nodes of one box. Return their areas and the bottom y coordinate."""
         placed: list[tuple[PictureNode, Rectangle]] = []
         ancestors: list[Rectangle] = []
         for node, depth in inside:
@@ -246,7 +246,7 @@ class _LayoutBuilder:
     def _place_dedicated(
         self, parent: Rectangle, child: PictureNode, lane_x: float, x: float, y: float
     ) -> float:
-        """Place the box of a Dedicated binding, and the line to it."""
+        """Place a Dedicated sub-agent's box and the edge that leads to it."""
         first = len(self.nodes)
         bottom = self.place_box(child, x, y)
         area, start = self.nodes[first][1], parent.y + parent.height / 2
@@ -255,16 +255,12 @@ class _LayoutBuilder:
         return bottom
 
 
-_SIGNS: Final = {
-    Mark.ADDED: "+",
-    Mark.REMOVED: "\N{MINUS SIGN}",
-    Mark.CHANGED: "~",
-    Mark.REACHED: "\N{BLACK CIRCLE}",
-}
-
-
 def draw_tree(root: PictureNode, title: str, *, width: int = WIDTH, embed_style: bool = False) -> str:
-    """A tree as one `<svg>` element; `title` says what it shows, and has to differ within one page."""
+    """Draw a tree as an `<svg>` element.
+
+    `title` must be unique within a page, because element ids are derived from it. Set `embed_style` if the
+    page does not include STYLE.
+    """
     drawing = lay_out_tree(root, width)
     identity = hashlib.sha256(title.encode(errors="replace")).hexdigest()[:12]
     head = (
@@ -282,7 +278,7 @@ def draw_tree(root: PictureNode, title: str, *, width: int = WIDTH, embed_style:
 
 
 def describe_tree(root: PictureNode) -> str:
-    """A tree in words, one sentence for each runtime."""
+    """Describe a tree in words for screen readers."""
     sentences, heads = [], [root]
     while heads:
         head = heads.pop(0)
@@ -294,7 +290,9 @@ def describe_tree(root: PictureNode) -> str:
             below = [child for child in parent.children if child.dedicated]
             if below:
                 verb = f"{parent.name} calls {', '.join(child.name for child in below)}"
-                sentences.append(f"{verb} in {'a runtime of its own' if len(below) == 1 else 'their own'}.")
+                sentences.append(
+                    f"{verb} in {'a separate runtime' if len(below) == 1 else 'separate runtimes'}."
+                )
             heads += below
     return " ".join(sentences)
 
@@ -342,7 +340,8 @@ def _draw_edge(edge: Edge) -> Iterator[str]:
     if edge.dedicated:
         x, y = edge.points[-1]
         back = f"L{_format_number(x - 6)} "
-        tip = f"M{_format_number(x)} {_format_number(y)}{back}{_format_number(y - 4)}{back}{_format_number(y + 4)}Z"
+        point = f"M{_format_number(x)} {_format_number(y)}"
+        tip = f"{point}{back}{_format_number(y - 4)}{back}{_format_number(y + 4)}Z"
         yield f'<path class="kr-arrow" d="{tip}"/>'
 
 
@@ -360,7 +359,8 @@ def _draw_rectangle(area: Rectangle, radius: int, kind: str) -> str:
 
 def _draw_text(text: str, x: float, y: float, max_width: float, size: float, kind: str) -> str:
     shown = truncate_text(text, int(max_width / (size * _EM)))
-    return f'<text class="kr-{kind}" x="{_format_number(x)}" y="{_format_number(y)}">{_escape_text(shown)}</text>'
+    position = f'x="{_format_number(x)}" y="{_format_number(y)}"'
+    return f'<text class="kr-{kind}" {position}>{_escape_text(shown)}</text>'
 
 
 def _draw_sign(mark: Mark | None, area: Rectangle, y: float) -> Iterator[str]:
@@ -370,7 +370,7 @@ def _draw_sign(mark: Mark | None, area: Rectangle, y: float) -> Iterator[str]:
 
 
 def truncate_text(text: str, cells: int) -> str:
-    """A text cut to so many columns of a monospaced font, an ellipsis at the end where it was longer."""
+    """Truncate text to a number of monospaced columns, ending with an ellipsis if it was cut."""
     clean = printable(text)
     if sum(map(_character_width, clean)) <= cells:
         return clean
@@ -392,12 +392,12 @@ def _escape_text(text: str) -> str:
 
 
 def _format_number(value: float) -> str:
-    """A length with at most one decimal, the same on every machine."""
+    """Format a length with at most one decimal place."""
     return f"{value:.1f}".removesuffix(".0")
 
 
 def pair_picture(pair: PairView, marked: Marked = frozenset()) -> PictureNode | None:
-    """The tree of a pair; None where not even its root is known."""
+    """Convert a pair to a drawable tree, or return None if its root agent is unknown."""
     root = next((agent for agent in pair.agents if agent.parent is None), None)
     return _agent_picture(root, pair, marked) if root is not None else None
 
@@ -416,22 +416,18 @@ def _agent_picture(agent: AgentView, pair: PairView, marked: Marked) -> PictureN
 
 
 def _summarize_dependencies(uses: Iterable[Dependency]) -> tuple[str, ...]:
-    """The model, and how many tools and skills."""
+    """Return the model name and the numbers of tools and skills."""
     dependencies = list(uses)
     models = [
         use.details[0] if use.details else use.name for use in dependencies if use.kind == "ModelConfig"
     ]
     tools = sum(len(use.details) for use in dependencies if use.kind in ("RemoteMCPServer", "MCPServer"))
     skills = sum(len(use.details) for use in dependencies if use.kind == "Artifact")
-    return (*models, *_counted(tools, "tool"), *_counted(skills, "skill"))
-
-
-def _counted(count: int, noun: str) -> tuple[str, ...]:
-    return (f"{count} {noun}{'s' if count != 1 else ''}",) if count else ()
+    return (*models, *(plural(count, noun) for count, noun in ((tools, "tool"), (skills, "skill")) if count))
 
 
 def platform_picture(agent: PlatformView, marked: Marked = frozenset()) -> PictureNode:
-    """A PlatformAgent with its plugins, which run in its pod."""
+    """Convert a PlatformAgent and its plugins to a drawable tree."""
     name = str(agent.agent)
     plugins = (
         PictureNode(
@@ -447,17 +443,17 @@ def platform_picture(agent: PlatformView, marked: Marked = frozenset()) -> Pictu
 
 
 def _short_image_name(use: Dependency) -> str:
-    """The last part of an image's name with its tag; empty for anything else."""
+    """Return an image's last path segment and tag, or "" for other dependencies."""
     return use.name.partition("@")[0].rpartition("/")[2] if use.kind == "Image" else ""
 
 
 def draw_sheet(overviews: Iterable[Overview], width: int = WIDTH) -> str:
-    """One SVG with a heading and a tree for each pair and PlatformAgent, one below the other."""
+    """Draw all pairs and PlatformAgents in one standalone SVG, stacked vertically."""
     parts, y = [], 0.0
     for name, problem, tree in _list_trees(overviews):
         heading = printable(f"{name} ({problem})" if problem else name)
         parts.append(
-            f'<text class="kr-name" x="8" y="{y + 18:g}">{_escaped(truncate_text(heading, width // 8))}</text>'
+            f'<text class="kr-name" x="8" y="{y + 18:g}">{escape(truncate_text(heading, width // 8))}</text>'
         )
         y += _HEADING_HEIGHT
         if tree is not None:
@@ -477,9 +473,3 @@ def _list_trees(overviews: Iterable[Overview]) -> Iterator[tuple[str, str, Pictu
             yield overview.display_name(pair), pair.problem, pair_picture(pair, overview.marked)
         for view in overview.agents:
             yield overview.display_name(view), view.problem, platform_picture(view, overview.marked)
-
-
-def _escaped(text: str) -> str:
-    from html import escape
-
-    return escape(text)
