@@ -10,20 +10,35 @@ if TYPE_CHECKING:
     from kagent_render.diagnostics.model import Diagnostic
     from kagent_render.errors import RenderError
     from kagent_render.pipeline.options import Options
+    from kagent_render.pipeline.revision import InvalidRevisionError, Revision, load_revision
     from kagent_render.project import CheckResult, Plan, Project
     from kagent_render.review.model import Review
 
 __version__ = "0.1.0"
-__all__ = ["CheckResult", "Diagnostic", "Options", "Plan", "Project", "RenderError", "Review"]
+__all__ = [
+    "CheckResult",
+    "Diagnostic",
+    "InvalidRevisionError",
+    "Options",
+    "Plan",
+    "Project",
+    "RenderError",
+    "Review",
+    "Revision",
+    "load_revision",
+]
 
 _MODULES = {
     "CheckResult": "project",
     "Diagnostic": "diagnostics.model",
+    "InvalidRevisionError": "pipeline.revision",
     "Options": "pipeline.options",
     "Plan": "project",
     "Project": "project",
     "RenderError": "errors",
     "Review": "review.model",
+    "Revision": "pipeline.revision",
+    "load_revision": "pipeline.revision",
 }
 
 

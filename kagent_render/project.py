@@ -24,6 +24,7 @@ from kagent_render.pipeline.roots import (
 )
 
 if TYPE_CHECKING:
+    from kagent_render.pipeline.summary import ProjectSummary
     from kagent_render.review.model import Review
 
 
@@ -192,6 +193,12 @@ class CheckResult:
     def changed(self) -> Sequence[str]:
         """The files that rendering would write or delete, relative to the project directory."""
         return self.report.changed
+
+    def summarize(self) -> ProjectSummary:
+        """Return the Harness statuses, spec digests and ActorTemplates in use, as a controller needs them."""
+        from kagent_render.pipeline.summary import summarize_root  # Imports pydantic, which is slow.
+
+        return summarize_root(self.report, self.run)
 
 
 class Plan:

@@ -1,51 +1,29 @@
-"""What a commit says that a cluster is told of, or that keeps an ActorTemplate there.
-
-What the status of a Harness says of its runtime, out of the capability record (facts 1.1).
-"""
+"""The data from a commit that the controller uses for status updates and garbage collection."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
-from kagent_render.compile.capabilities import CAPABILITY_TYPES, COUNT, FLAG
+from kagent_apply.errors import ApplyError
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from kagent_apply.model.instance import AgentName
-    from kagent_render.compile.capabilities import CapabilityRecord
 
 
 ObjectName = tuple[str, str, str]
 """Kind, namespace and name."""
 
-_MAX_LIST_ITEMS: Final = 16
 
-STATUS_CAPABILITIES: Final = (
-    "nativeAgentTools",
-    "maxNativeAgentDepth",
-    "dedicatedAgentTools",
-    "mcpInjection",
-    "streaming",
-    "interruption",
-    "inputRequired",
-    "approvals",
-    "inputModalities",
-    "outputModalities",
-    "resume",
-    "checkpoint",
-)
-"""The capabilities that the status has a field for."""
-
-
-class CommitUnreadableError(Exception):
-    """The ref cannot be read; the message is fit for logs."""
+class CommitUnreadableError(ApplyError):
+    """The commit cannot be read. The message is safe to log."""
 
 
 @dataclass(frozen=True, slots=True)
 class StatusCondition:
-    """One condition as it is to be published; `status` is `True`, `False` or `Unknown`."""
+    """A Kubernetes status condition. `status` is `True`, `False` or `Unknown`."""
 
     type: str
     status: str
@@ -55,7 +33,7 @@ class StatusCondition:
 
 @dataclass(frozen=True, slots=True)
 class CommittedPair:
-    """A pair with the conditions of `kagent-render check --frozen`; `revision` is empty where it has none."""
+    """A pair's conditions from `kagent-render check --frozen`. `revision` is empty if it has none."""
 
     agent: AgentName
     revision: str
@@ -64,10 +42,7 @@ class CommittedPair:
 
 @dataclass(frozen=True, slots=True)
 class CommittedHarness:
-    """What the manifests, the RenderConfig and the capability records of a commit make of a Harness.
-
-    `fault` is a reason and a sentence, where something keeps every pair of it from being prepared.
-    """
+    """The status of a Harness. `error` is the reason code and message of its first error, if any."""
 
     namespace: str
     name: str
@@ -78,12 +53,13 @@ class CommittedHarness:
 
 @dataclass(frozen=True, slots=True)
 class CommitStatus:
-    """One commit, read as a whole.
+    """The combined check results of all projects in a commit.
 
-    `spec_digests` has every Harness and AgentTemplate with the digest of its spec, empty where that is not
-    valid. `actor_templates` are by namespace the names that locks, manifests and InUse documents hold, and
-    `known` the pairs that have a lock or a manifest. `problem` says why there may be more; empty if there is
-    not.
+    Attributes:
+        spec_digests: The spec digest of each Harness and AgentTemplate, or empty for an invalid object.
+        actor_templates: The ActorTemplates named by locks, manifests and InUse documents, by namespace.
+        rendered_agents: The pairs that have a lock or a manifest.
+        problem: Why these results may be incomplete, or empty if they are complete.
     """
 
     commit: str
@@ -96,24 +72,8 @@ class CommitStatus:
 
 
 class CommitStatusReader(Protocol):
-    """Reads the newest commit of the ref, at once where it was read before; raises CommitUnreadableError."""
+    """Provides the cached or newly computed status of the ref's latest commit."""
 
     def __call__(self) -> CommitStatus:
-        """What the newest commit says."""
+        """Return the status, or raise CommitUnreadableError."""
         ...
-
-
-def status_capabilities(record: CapabilityRecord) -> dict[str, Any]:
-    """`status.capabilities`: what no run has shown is published as if it were not there (DESIGN 11)."""
-    return {"version": record.version, **{name: _status_value(record, name) for name in STATUS_CAPABILITIES}}
-
-
-def _status_value(record: CapabilityRecord, name: str) -> bool | int | list[str]:
-    value = record.capability(name).value
-    match CAPABILITY_TYPES[name]:
-        case kind if kind == FLAG:
-            return value is True
-        case kind if kind == COUNT:
-            return value if isinstance(value, int) and not isinstance(value, bool) else 0
-        case _:
-            return list(value)[:_MAX_LIST_ITEMS] if isinstance(value, tuple) else []

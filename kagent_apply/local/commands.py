@@ -8,6 +8,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
+from kagent_apply.errors import ApplyError
+
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
     from pathlib import Path
@@ -54,7 +56,7 @@ _SAFE_VARIABLES: Final = frozenset(
 )
 
 
-class InvalidCommandsError(Exception):
+class InvalidCommandsError(ApplyError):
     """The commands file is invalid."""
 
 

@@ -48,6 +48,9 @@ _RESUMABLE: Final = (ACTOR_STATE_SUSPENDED, ACTOR_STATE_PAUSED, ACTOR_STATE_RESU
 _DELETABLE: Final = (ACTOR_STATE_SUSPENDED, ACTOR_STATE_CRASHED, ACTOR_STATE_DELETING)
 
 
+_SUSPENDABLE: Final = (*_RESUMABLE, ACTOR_STATE_SUSPENDING, ACTOR_STATE_PAUSING)
+
+
 @dataclass(frozen=True, slots=True)
 class Endpoint:
     """The gRPC target and `:authority` for reaching an actor."""
@@ -116,9 +119,6 @@ class Runner(Protocol):
     def close(self) -> None:
         """Stop all actors."""
         ...
-
-
-_SUSPENDABLE: Final = (*_RESUMABLE, ACTOR_STATE_SUSPENDING, ACTOR_STATE_PAUSING)
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
+from kagent_apply.errors import ApplyError
+
 
 class Reason(StrEnum):
     """Machine-readable cause of a failed RPC, sent as `ErrorInfo.reason`.
@@ -69,13 +71,13 @@ class StatusCode(StrEnum):
     INTERNAL = "INTERNAL"
 
 
-class DriverError(Exception):
+class DriverError(ApplyError):
     """Base class for `ActorDriver` errors. The message and hint are safe to show to API clients."""
 
+    hint: str
+
     def __init__(self, message: str, hint: str) -> None:
-        super().__init__(message)
-        self.message = message
-        self.hint = hint
+        super().__init__(message, hint)
 
 
 class DriverUnavailableError(DriverError):

@@ -24,6 +24,23 @@ _TOKEN_BYTES: Final = 32
 _TOKEN_PATTERN: Final = re.compile("[-0-9A-Za-z_]{43}")
 
 
+@dataclass(frozen=True, slots=True)
+class AgentName:
+    """Identifies a pair by its namespace, Harness and AgentTemplate."""
+
+    namespace: str
+    harness: str
+    agent_template: str
+
+
+@dataclass(frozen=True, slots=True)
+class InstanceName:
+    """The namespace and ID of an instance."""
+
+    namespace: str
+    id: str
+
+
 class State(IntEnum):
     """The lifecycle state of an instance. Values match the `AgentInstanceState` protobuf enum."""
 
@@ -234,20 +251,3 @@ def share_digest(presented: str) -> bytes | None:
 def _hash_token(text: str) -> bytes:
     """Hash the encoded text rather than the raw bytes, for compatibility with kagent."""
     return hashlib.sha256(text.encode("ascii")).digest()
-
-
-@dataclass(frozen=True, slots=True)
-class InstanceName:
-    """The namespace and ID of an instance."""
-
-    namespace: str
-    id: str
-
-
-@dataclass(frozen=True, slots=True)
-class AgentName:
-    """Identifies a pair by its namespace, Harness and AgentTemplate."""
-
-    namespace: str
-    harness: str
-    agent_template: str

@@ -54,6 +54,10 @@ INITIAL_STATUS: Final = LifecycleStatus(State.CREATING, Operation.CREATE, claim=
 
 _WAIT_HINT: Final = "wait for the operation to finish"
 
+_WAIT_TO_DELETE_HINT: Final = (
+    f"{_WAIT_HINT}; if it is stuck, retry the deletion in a few seconds to interrupt it"
+)
+
 _NEW_REQUEST_HINT: Final = "create an instance with a new `request_id`"
 
 
@@ -97,8 +101,13 @@ INSTANCE_NOT_FOUND: Final = Rejected(
     "list the instances in the namespace to check the ID",
 )
 """Used for unknown, deleted and other users' instances alike, so that clients cannot probe for IDs."""
-_WAIT_TO_DELETE_HINT: Final = (
-    f"{_WAIT_HINT}; if it is stuck, retry the deletion in a few seconds to interrupt it"
+
+
+_SUPERSEDED: Final = Rejected(
+    StatusCode.ABORTED,
+    Reason.OPERATION_SUPERSEDED,
+    "the operation was superseded by another request",
+    "get the instance to check its current state",
 )
 
 
@@ -203,14 +212,6 @@ def is_in_progress(current: LifecycleStatus, claimed: LifecycleStatus) -> bool:
         claimed.operation,
         claimed.claim,
     )
-
-
-_SUPERSEDED: Final = Rejected(
-    StatusCode.ABORTED,
-    Reason.OPERATION_SUPERSEDED,
-    "the operation was superseded by another request",
-    "get the instance to check its current state",
-)
 
 
 def _repeat_creation(status: LifecycleStatus) -> Outcome:

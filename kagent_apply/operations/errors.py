@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from kagent_apply.errors import ApplyError
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, Reason, StatusCode
 from kagent_apply.model.instance import FailureReason
 
@@ -18,15 +19,16 @@ if TYPE_CHECKING:
 _RETRY_HINT: Final = "retry the request"
 
 
-class OperationError(Exception):
+class OperationError(ApplyError):
     """A failed operation, with the gRPC status and reason code to send to the client."""
 
+    hint: str
+
     def __init__(self, status: StatusCode, reason: Reason | FailureReason, message: str, hint: str) -> None:
-        super().__init__(status, reason, message, hint)
+        super().__init__(message, hint)
+        self.args = (status, reason, message, hint)  # `copy.copy` passes these to the constructor.
         self.status = status
         self.reason = reason
-        self.message = message
-        self.hint = hint
 
     def __str__(self) -> str:
         return self.message

@@ -29,6 +29,7 @@ from kagent_apply.operations.steps import (
     leased_operation,
 )
 from kagent_apply.store.interface import LeaseRequest, StoreError
+from kagent_render.net import Backoff
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -312,7 +313,7 @@ class RetrySchedule:
         self._clock = clock
         self._max_delay = max_delay
         self._lock = Lock()
-        self._waiting: dict[InstanceName, tuple[int, float]] = {}
+        self._waiting: dict[InstanceName, tuple[Backoff, float]] = {}
 
     def __len__(self) -> int:
         return len(self._waiting)
@@ -320,10 +321,11 @@ class RetrySchedule:
     def record_failure(self, name: InstanceName) -> None:
         """Schedule the next attempt with exponential backoff and jitter."""
         with self._lock:
-            failures = self._waiting.get(name, (0, 0.0))[0] + 1
-            seconds = min(self._max_delay, _INITIAL_RETRY_SECONDS * 2 ** min(failures - 1, 30))
-            due = self._clock.monotonic() + seconds * (1 + self._clock.jitter()) / 2
-            self._waiting[name] = (failures, due)
+            if name in self._waiting:
+                backoff = self._waiting[name][0]
+            else:
+                backoff = Backoff(_INITIAL_RETRY_SECONDS, self._max_delay, (0.5, 1.0), self._clock.jitter)
+            self._waiting[name] = (backoff, self._clock.monotonic() + backoff.next_delay())
 
     def forget(self, name: InstanceName) -> None:
         """Clear an instance's backoff."""
@@ -339,15 +341,15 @@ class RetrySchedule:
         with self._lock:
             now = self._clock.monotonic()
             self._waiting = {
-                name: (failures, due)
-                for name, (failures, due) in self._waiting.items()
+                name: (backoff, due)
+                for name, (backoff, due) in self._waiting.items()
                 if name in pending or now < due + lease
             }
 
     def is_due(self, name: InstanceName) -> bool:
         """Return whether the instance's operation may be retried now."""
         with self._lock:
-            return self._clock.monotonic() >= self._waiting.get(name, (0, 0.0))[1]
+            return name not in self._waiting or self._clock.monotonic() >= self._waiting[name][1]
 
 
 class BackgroundLoops:

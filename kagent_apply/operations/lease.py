@@ -6,14 +6,15 @@ See docs/design/decisions/rpc-timeouts-within-leases.md.
 from __future__ import annotations
 
 import random
-import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from threading import Event, Lock
 from typing import TYPE_CHECKING, Final
 
+from kagent_apply.errors import ApplyError
 from kagent_apply.store.interface import StoreError
+from kagent_apply.substrate.calls import SystemClock
 
 if TYPE_CHECKING:
     from kagent_apply.model.instance import Instance, LifecycleStatus, Member
@@ -82,28 +83,22 @@ def system_clock() -> Clock:
     """Return a clock backed by the operating system."""
     return Clock(
         utc=lambda: datetime.now(UTC),
-        monotonic=_boot_time,
+        monotonic=SystemClock().now,
         wait=lambda event, seconds: event.wait(max(0.0, seconds)),
         jitter=random.random,
     )
 
 
-def _boot_time() -> float:
-    """Return monotonic seconds, including system sleep where supported, since leases expire during it."""
-    boot = getattr(time, "CLOCK_BOOTTIME", None)
-    return time.monotonic() if boot is None else time.clock_gettime(boot)
-
-
-class LeaseLostError(Exception):
+class LeaseLostError(ApplyError):
     """The lease is no longer held, so this replica must stop executing the operation."""
 
 
-class ServerStoppingError(Exception):
+class ServerStoppingError(ApplyError):
     """The server is shutting down. The operation remains in the store for recovery."""
 
 
 class HeldLease:
-    """This replica's lease on one operation, with the last stored version of the instance.
+    """A lease held by this replica, with the last stored version of the instance.
 
     `started` is the monotonic time just before the lease was requested. The local expiry time is therefore
     never later than the one in the store.

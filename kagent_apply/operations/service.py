@@ -42,6 +42,7 @@ from kagent_apply.operations.steps import instance_name
 from kagent_apply.revisions.status import NotServed
 from kagent_apply.store.interface import StoreError
 from kagent_apply.substrate.driver import RevisionCheck
+from kagent_render.net import Backoff, Deadline
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -284,14 +285,14 @@ def _convert_errors() -> Iterator[None]:
 
 @dataclass(frozen=True, slots=True)
 class _Waiter:
-    """Waits on behalf of a request and raises DEADLINE_EXCEEDED at the monotonic time `until`."""
+    """Waits on behalf of a request and raises DEADLINE_EXCEEDED when its deadline passes."""
 
     clock: Clock
-    until: float
+    deadline: Deadline
 
     def wait(self, event: Event, max_seconds: float | None = None) -> None:
         """Wait for `event`, returning early after `max_seconds` if that is given."""
-        remaining = self.until - self.clock.monotonic()
+        remaining = self.deadline.remaining()
         if remaining <= 0 and not event.is_set():
             raise deadline_exceeded_error()
         if (
@@ -302,17 +303,17 @@ class _Waiter:
 
     def check(self) -> None:
         """Raise if the request's deadline has passed."""
-        if self.clock.monotonic() >= self.until:
+        if self.deadline.is_expired():
             raise deadline_exceeded_error()
 
     def sleep(self, seconds: float) -> None:
         """Sleep for `seconds`, but not past the deadline."""
         self.check()
-        self.clock.sleep(min(seconds, self.until - self.clock.monotonic()))
+        self.clock.sleep(min(seconds, self.deadline.remaining()))
 
 
 def _start_waiter(clock: Clock, timeout: float) -> _Waiter:
-    return _Waiter(clock, clock.monotonic() + timeout)
+    return _Waiter(clock, Deadline.after(timeout, clock.monotonic))
 
 
 def _await_operation(
@@ -323,7 +324,8 @@ def _await_operation(
     run: Run | None = None,
 ) -> Instance:
     """Wait for an operation on any replica, taking it over if its lease expires."""
-    current, pause = instance, _MIN_POLL_SECONDS
+    current = instance
+    backoff = Backoff(_MIN_POLL_SECONDS, _MAX_POLL_SECONDS, (0.5, 1.0), executor.clock.jitter)
     while run is not None or is_in_progress(current.status, claimed):
         run = run or executor.runs.find(instance_name(current)) or executor.take_over(current)
         if run is not None:
@@ -335,8 +337,7 @@ def _await_operation(
         elif executor.stop.is_set():
             raise server_stopping_error()
         else:
-            waiter.sleep(pause * (1 + executor.clock.jitter()) / 2)
-            pause = min(pause * 2, _MAX_POLL_SECONDS)
+            waiter.sleep(backoff.next_delay())
         current = executor.store.instance(instance_name(current)) or current
     return _result_or_raise(current, claimed)
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Final, TypeVar
 
+from kagent_apply.errors import ApplyError
 from kagent_apply.model import lifecycle
 from kagent_apply.model.errors import (
     ActorGoneError,
@@ -130,86 +131,6 @@ def delete(context: StepContext) -> Instance:
     return context.finish(MemberProgress.DELETED)
 
 
-def _require_alive(member: Member, actor: Actor | None) -> Actor:
-    if actor is None or actor.state is ActorState.DELETING:
-        raise _member_failure(member, FailureReason.ACTOR_MISSING)
-    if actor.state is ActorState.CRASHED:
-        raise _member_failure(member, FailureReason.ACTOR_CRASHED)
-    return actor
-
-
-def _with_progress(
-    context: StepContext, progress: MemberProgress, actors: Mapping[str, Actor]
-) -> tuple[Member, ...]:
-    """Return the members with their progress updated and any missing UIDs filled in."""
-    return tuple(
-        replace(
-            member,
-            progress=progress,
-            uid=member.uid or (actors[member.path].uid if member.path in actors else ""),
-        )
-        for member in context.instance.members
-    )
-
-
-def _require_actors(context: StepContext) -> Actors:
-    return {
-        member.path: _require_alive(member, _get_actor(context, member))
-        for member in context.instance.members
-    }
-
-
-def _call_existing(context: StepContext, member: Member, phase: Phase, call: Callable[[float], T]) -> T:
-    """Call the driver and fail the instance if the member's actor is gone."""
-    try:
-        return context.call_driver(phase, call)
-    except ActorGoneError:
-        raise _member_failure(member, FailureReason.ACTOR_MISSING) from None
-
-
-def _require_state(member: Member, actor: Actor, state: ActorState) -> None:
-    if _require_alive(member, actor).state is not state:
-        message = f"the Actor for {_describe_member(member)} is `{actor.state}`, expected `{state}`"
-        raise DriverUnavailableError(message, "retry the request")
-
-
-def _get_actor(context: StepContext, member: Member) -> Actor | None:
-    name = _actor_name(context, member)
-    actor = context.call_driver(Phase.READ, lambda timeout: context.driver.actor(name, timeout))
-    return None if actor is None else _check_identity(context, member, actor)
-
-
-def _member_failure(member: Member, reason: FailureReason) -> MemberFailedError:
-    return MemberFailedError(
-        Failure(reason, f"the Actor for {_describe_member(member)} {_FAILURE_TEXT[reason]}")
-    )
-
-
-def _describe_member(member: Member) -> str:
-    return f"`{member.path}`" if member.path else "the root agent"
-
-
-def _actor_name(context: StepContext, member: Member) -> ActorName:
-    return ActorName(context.instance.agent.namespace, member.actor)
-
-
-def _check_identity(context: StepContext, member: Member, actor: Actor) -> Actor:
-    """Return the actor if its template and UID match the member; otherwise fail the instance."""
-    template = (actor.template_namespace, actor.actor_template)
-    expected = (context.instance.agent.namespace, member.actor_template)
-    if template != expected or (member.uid and actor.uid != member.uid):
-        raise _member_failure(member, FailureReason.ACTOR_MISMATCH)
-    return actor
-
-
-class MemberFailedError(Exception):
-    """An actor is missing, replaced or crashed, so the instance must become FAILED."""
-
-    def __init__(self, failure: Failure) -> None:
-        super().__init__(failure.message)
-        self.failure = failure
-
-
 STEPS: Final[dict[Operation, Callable[[StepContext], Instance]]] = {
     Operation.CREATE: create,
     Operation.SUSPEND: suspend,
@@ -218,56 +139,12 @@ STEPS: Final[dict[Operation, Callable[[StepContext], Instance]]] = {
 }
 
 
-def _has_unconfirmed_actors(context: StepContext) -> bool:
-    return any(member.progress is MemberProgress.PLANNED for member in context.instance.members)
+class MemberFailedError(ApplyError):
+    """An actor is missing, replaced or crashed, so the instance must become FAILED."""
 
-
-def _leaves_first(context: StepContext) -> list[Member]:
-    """Order children before parents. Members are stored sorted by path, which puts parents first."""
-    return list(reversed(context.instance.members))
-
-
-def _ensure_actor(context: StepContext, member: Member) -> Actor | None:
-    """Create the actor, or only read it if it was created earlier. A lost actor is never recreated."""
-    if member.progress is not MemberProgress.PLANNED:
-        return _get_actor(context, member)
-    call = partial(context.driver.create, _actor_name(context, member), context.prepared_member(member))
-    return _check_identity(context, member, context.call_driver(Phase.CREATE, call))
-
-
-def _start_actors(context: StepContext, actors: Actors) -> None:
-    for member in _leaves_first(context):
-        call = partial(context.driver.restrict, actors[member.path], context.prepared_member(member))
-        actors[member.path] = _call_existing(context, member, Phase.RESTRICT, call)
-    for member in _leaves_first(context):
-        running = _call_existing(
-            context, member, Phase.RESUME, partial(context.driver.resume, actors[member.path])
-        )
-        _require_state(member, running, ActorState.RUNNING)
-
-
-def _suspend_for_deletion(
-    context: StepContext, member: Member, actors: Actors, stuck: dict[str, DriverUnavailableError]
-) -> None:
-    started = context.clock.monotonic()
-    try:
-        context.call_driver(Phase.SUSPEND, partial(context.driver.suspend, actors[member.path]))
-    except ActorGoneError:
-        del actors[member.path]
-    except DriverUnavailableError as error:
-        if context.clock.monotonic() - started < context.limits.step_timeout:
-            raise
-        stuck[member.path] = error
-
-
-def _delete_actor(context: StepContext, actor: Actor, stuck: DriverUnavailableError | None) -> None:
-    """Delete an actor. If a forced deletion fails, raise the original suspend error `stuck`."""
-    try:
-        context.call_driver(Phase.DELETE, partial(context.driver.delete, actor, any_state=stuck is not None))
-    except (DriverUnavailableError, DriverRejectedError):
-        if stuck is None:
-            raise
-        raise stuck from None
+    def __init__(self, failure: Failure) -> None:
+        super().__init__(failure.message)
+        self.failure = failure
 
 
 @dataclass(frozen=True, slots=True)
@@ -384,6 +261,130 @@ def leased_operation(lease: HeldLease) -> Operation:
     if held is None:
         raise ValueError("no operation is in progress")
     return held
+
+
+def _require_alive(member: Member, actor: Actor | None) -> Actor:
+    if actor is None or actor.state is ActorState.DELETING:
+        raise _member_failure(member, FailureReason.ACTOR_MISSING)
+    if actor.state is ActorState.CRASHED:
+        raise _member_failure(member, FailureReason.ACTOR_CRASHED)
+    return actor
+
+
+def _with_progress(
+    context: StepContext, progress: MemberProgress, actors: Mapping[str, Actor]
+) -> tuple[Member, ...]:
+    """Return the members with their progress updated and any missing UIDs filled in."""
+    return tuple(
+        replace(
+            member,
+            progress=progress,
+            uid=member.uid or (actors[member.path].uid if member.path in actors else ""),
+        )
+        for member in context.instance.members
+    )
+
+
+def _require_actors(context: StepContext) -> Actors:
+    return {
+        member.path: _require_alive(member, _get_actor(context, member))
+        for member in context.instance.members
+    }
+
+
+def _call_existing(context: StepContext, member: Member, phase: Phase, call: Callable[[float], T]) -> T:
+    """Call the driver and fail the instance if the member's actor is gone."""
+    try:
+        return context.call_driver(phase, call)
+    except ActorGoneError:
+        raise _member_failure(member, FailureReason.ACTOR_MISSING) from None
+
+
+def _require_state(member: Member, actor: Actor, state: ActorState) -> None:
+    if _require_alive(member, actor).state is not state:
+        message = f"the Actor for {_describe_member(member)} is `{actor.state}`, expected `{state}`"
+        raise DriverUnavailableError(message, "retry the request")
+
+
+def _get_actor(context: StepContext, member: Member) -> Actor | None:
+    name = _actor_name(context, member)
+    actor = context.call_driver(Phase.READ, lambda timeout: context.driver.actor(name, timeout))
+    return None if actor is None else _check_identity(context, member, actor)
+
+
+def _member_failure(member: Member, reason: FailureReason) -> MemberFailedError:
+    return MemberFailedError(
+        Failure(reason, f"the Actor for {_describe_member(member)} {_FAILURE_TEXT[reason]}")
+    )
+
+
+def _describe_member(member: Member) -> str:
+    return f"`{member.path}`" if member.path else "the root agent"
+
+
+def _actor_name(context: StepContext, member: Member) -> ActorName:
+    return ActorName(context.instance.agent.namespace, member.actor)
+
+
+def _check_identity(context: StepContext, member: Member, actor: Actor) -> Actor:
+    """Return the actor if its template and UID match the member; otherwise fail the instance."""
+    template = (actor.template_namespace, actor.actor_template)
+    expected = (context.instance.agent.namespace, member.actor_template)
+    if template != expected or (member.uid and actor.uid != member.uid):
+        raise _member_failure(member, FailureReason.ACTOR_MISMATCH)
+    return actor
+
+
+def _has_unconfirmed_actors(context: StepContext) -> bool:
+    return any(member.progress is MemberProgress.PLANNED for member in context.instance.members)
+
+
+def _leaves_first(context: StepContext) -> list[Member]:
+    """Order children before parents. Members are stored sorted by path, which puts parents first."""
+    return list(reversed(context.instance.members))
+
+
+def _ensure_actor(context: StepContext, member: Member) -> Actor | None:
+    """Create the actor, or only read it if it was created earlier. A lost actor is never recreated."""
+    if member.progress is not MemberProgress.PLANNED:
+        return _get_actor(context, member)
+    call = partial(context.driver.create, _actor_name(context, member), context.prepared_member(member))
+    return _check_identity(context, member, context.call_driver(Phase.CREATE, call))
+
+
+def _start_actors(context: StepContext, actors: Actors) -> None:
+    for member in _leaves_first(context):
+        call = partial(context.driver.restrict, actors[member.path], context.prepared_member(member))
+        actors[member.path] = _call_existing(context, member, Phase.RESTRICT, call)
+    for member in _leaves_first(context):
+        running = _call_existing(
+            context, member, Phase.RESUME, partial(context.driver.resume, actors[member.path])
+        )
+        _require_state(member, running, ActorState.RUNNING)
+
+
+def _suspend_for_deletion(
+    context: StepContext, member: Member, actors: Actors, stuck: dict[str, DriverUnavailableError]
+) -> None:
+    started = context.clock.monotonic()
+    try:
+        context.call_driver(Phase.SUSPEND, partial(context.driver.suspend, actors[member.path]))
+    except ActorGoneError:
+        del actors[member.path]
+    except DriverUnavailableError as error:
+        if context.clock.monotonic() - started < context.limits.step_timeout:
+            raise
+        stuck[member.path] = error
+
+
+def _delete_actor(context: StepContext, actor: Actor, stuck: DriverUnavailableError | None) -> None:
+    """Delete an actor. If a forced deletion fails, raise the original suspend error `stuck`."""
+    try:
+        context.call_driver(Phase.DELETE, partial(context.driver.delete, actor, any_state=stuck is not None))
+    except (DriverUnavailableError, DriverRejectedError):
+        if stuck is None:
+            raise
+        raise stuck from None
 
 
 def _require_status(outcome: LifecycleStatus | Rejected) -> LifecycleStatus:

@@ -9,7 +9,7 @@ import re
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, Protocol
@@ -32,7 +32,9 @@ from kagent_apply.revisions.status import (
 )
 from kagent_apply.revisions.verified import ServedRevision
 from kagent_render.git.errors import RefError
-from kagent_render.net import redact_url
+from kagent_render.git.local import LocalRepository
+from kagent_render.git.remote import RemoteRepository
+from kagent_render.net import Backoff, redact_url
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -297,13 +299,17 @@ class RevisionPreparer(Protocol):
         ...
 
 
+def _new_backoff() -> Backoff:
+    return Backoff(INITIAL_RETRY_SECONDS, MAX_RETRY_SECONDS, jitter=(1.0, 1.0))
+
+
 @dataclass(frozen=True, slots=True)
 class Attempt:
     """The result of the last attempt to prepare a revision. `due` is the monotonic time of the next."""
 
     revision: str
     commit: str
-    tries: int = 0
+    backoff: Backoff = field(default_factory=_new_backoff)
     due: float = 0.0
     ready: bool = False
     rejected: bool = False
@@ -319,7 +325,7 @@ class ReadinessTracker:
         self._timeout = timeout
         self._attempts: dict[AgentName, Attempt] = {}
         self._paused_until = 0.0
-        self._outages = 0
+        self._outage_backoff = _new_backoff()
 
     def attempt(self, agent: AgentName, revision: str) -> Attempt | None:
         """Return the last attempt for this revision of the pair, if any."""
@@ -374,15 +380,15 @@ class ReadinessTracker:
         failures = 0
         for start in range(0, len(waiting), PREPARE_WORKERS):
             batch = waiting[start : start + PREPARE_WORKERS]
-            outcomes = pool.map(partial(self._try_prepare), [revision for _, revision, _ in batch])
+            outcomes = pool.map(self._try_prepare, [revision for _, revision, _ in batch])
             for (agent, _, before), (outcome, unreachable) in zip(batch, outcomes, strict=True):
                 self._attempts[agent] = self._next_attempt(before, outcome)
                 failures = failures + 1 if unreachable else 0
                 yield agent
             if failures >= OUTAGE_THRESHOLD:
-                self._pause_for_outage()
+                self._paused_until = self._clock() + self._outage_backoff.next_delay()
                 return
-        self._outages = 0
+        self._outage_backoff.reset()
 
     def _try_prepare(self, revision: PreparedRevision) -> tuple[bool | DriverError, bool]:
         """Return the driver's result or error, and whether Substrate was unavailable."""
@@ -403,13 +409,9 @@ class ReadinessTracker:
             problem = f"Substrate rejected the revision: {outcome.message}"
             return Attempt(before.revision, before.commit, rejected=True, problem=problem)
         message = _describe_error(outcome) if isinstance(outcome, DriverError) else None
-        due = self._clock() + retry_delay(before.tries)
+        due = self._clock() + before.backoff.next_delay()
         problem = message or "the ActorTemplates are not ready yet"
-        return Attempt(before.revision, before.commit, before.tries + 1, due, problem=problem)
-
-    def _pause_for_outage(self) -> None:
-        self._paused_until = self._clock() + retry_delay(self._outages)
-        self._outages += 1
+        return Attempt(before.revision, before.commit, before.backoff, due, problem=problem)
 
 
 def _describe_error(error: DriverError) -> str:
@@ -417,27 +419,20 @@ def _describe_error(error: DriverError) -> str:
     return f"Substrate {verb}: {error.message}"
 
 
-def retry_delay(tries: int) -> float:
-    """Return the delay in seconds before the next attempt."""
-    return min(MAX_RETRY_SECONDS, INITIAL_RETRY_SECONDS * 2.0 ** min(tries, 10))
-
-
 def open_repository(location: str, ref: str) -> Repository:
     """Open a repository from a path or URL. Raise ValueError if the location is unsupported."""
     if _SSH_OR_HELPER_URL.match(location) and not Path(location).is_dir():
         raise ValueError(f"the repository is neither a local directory nor a URL: {_LOCATION_HINT}")
     if "://" not in location:
-        return _local(Path(location), ref)
+        return LocalRepository(Path(location), ref)
     try:
         parts = urlsplit(location)
     except ValueError:  # The original message may quote a password.
         raise ValueError(f"the repository URL is invalid: {_LOCATION_HINT}") from None
     if _is_file_url(parts):
-        return _local(Path(unquote(parts.path)), ref)
+        return LocalRepository(Path(unquote(parts.path)), ref)
     if parts.scheme not in _HTTP_SCHEMES:
         raise ValueError(f"`{redact_url(location)}` has an unsupported URL scheme: {_LOCATION_HINT}")
-    from kagent_render.git.remote import RemoteRepository
-
     return RemoteRepository(location, ref)
 
 
@@ -456,9 +451,3 @@ def local_path(location: str) -> Path | None:
 
 def _is_file_url(parts: SplitResult) -> bool:
     return parts.scheme == "file" and parts.netloc in ("", "localhost")
-
-
-def _local(path: Path, ref: str) -> Repository:
-    from kagent_render.git.local import LocalRepository
-
-    return LocalRepository(path, ref)

@@ -6,6 +6,7 @@ import itertools
 import posixpath
 import stat
 from collections import defaultdict
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
@@ -58,6 +59,53 @@ class GenerationalCache(Generic[Key, Value]):
     def evict_unused(self) -> None:
         """Drop the entries that were not used since the previous call."""
         self._previous, self._current = self._current, {}
+
+
+class TreeCache:
+    """Looks up paths in Git trees and caches the parsed trees. Links are never followed."""
+
+    def __init__(self, repository: Repository) -> None:
+        self._repository = repository
+        self._entries: GenerationalCache[str, Mapping[str, TreeEntry]] = GenerationalCache()
+
+    def entries(self, tree: str) -> Mapping[str, TreeEntry]:
+        """Return a tree's entries by name."""
+        return self._entries.get(tree, lambda: read_tree(tree, self._repository.tree(tree)))
+
+    def entry(self, tree: str, path: str) -> TreeEntry | None:
+        """Return the entry at a relative path, or None if it does not exist."""
+        *directories, name = path.split("/")
+        for directory in directories:
+            found = self.entries(tree).get(directory)
+            if found is None or not found.is_directory:
+                return None
+            tree = found.id
+        return self.entries(tree).get(name)
+
+    def directory(self, tree: str, path: str) -> str | None:
+        """Return the tree ID at a path, or None if it is not a directory."""
+        found = self.entry(tree, path) if path else TreeEntry(stat.S_IFDIR, tree)
+        return found.id if found is not None and found.is_directory else None
+
+    def file(self, tree: str, path: str) -> str | None:
+        """Return the blob ID at a path, or None if it is missing. Raise ValueError for other entry types."""
+        found = self.entry(tree, path)
+        if found is not None and not found.is_file:
+            raise ValueError(f"`{path}` is not a regular file")
+        return None if found is None else found.id
+
+    def prefetch(self, blobs: Collection[str]) -> None:
+        """Fetch several blobs in one request."""
+        if blobs:
+            self._repository.prefetch(blobs)
+
+    def blob(self, name: str) -> bytes:
+        """Return the content of a blob."""
+        return self._repository.blob(name)
+
+    def evict_unused(self) -> None:
+        """Drop cached trees that were not used since the previous call."""
+        self._entries.evict_unused()
 
 
 @dataclass(frozen=True, slots=True)
@@ -235,20 +283,14 @@ class PairLister:
         self._trees.prefetch(wanted)
 
 
-class _record_errors:  # noqa: N801  (reads as the statement that it is)
-    def __init__(self, listing: Listing, scope: Scope) -> None:
-        self._listing = listing
-        self._scope = scope
-
-    def __enter__(self) -> None:
-        return None
-
-    def __exit__(self, kind: object, error: BaseException | None, trace: object) -> bool:
-        if not isinstance(error, ObjectError | ValueError):
-            return False
-        self._listing.broken.setdefault(self._scope, str(error))
-        self._listing.transient |= isinstance(error, ObjectError)
-        return True
+@contextmanager
+def _record_errors(listing: Listing, scope: Scope) -> Iterator[None]:
+    """Record an error against `scope` so that the rest of the commit can still be listed."""
+    try:
+        yield
+    except (ObjectError, ValueError) as error:
+        listing.broken.setdefault(scope, str(error))
+        listing.transient |= isinstance(error, ObjectError)
 
 
 def _not_a_directory(path: str) -> str:
@@ -289,50 +331,3 @@ def _parse_mapping(path: str, data: bytes) -> dict[str, Any]:
     if len(documents) != 1 or not isinstance(documents[0], dict):
         raise ValueError(f"`{path}` must contain exactly one YAML mapping")
     return documents[0]
-
-
-class TreeCache:
-    """Looks up paths in Git trees and caches the parsed trees. Links are never followed."""
-
-    def __init__(self, repository: Repository) -> None:
-        self._repository = repository
-        self._entries: GenerationalCache[str, Mapping[str, TreeEntry]] = GenerationalCache()
-
-    def entries(self, tree: str) -> Mapping[str, TreeEntry]:
-        """Return a tree's entries by name."""
-        return self._entries.get(tree, lambda: read_tree(tree, self._repository.tree(tree)))
-
-    def entry(self, tree: str, path: str) -> TreeEntry | None:
-        """Return the entry at a relative path, or None if it does not exist."""
-        *directories, name = path.split("/")
-        for directory in directories:
-            found = self.entries(tree).get(directory)
-            if found is None or not found.is_directory:
-                return None
-            tree = found.id
-        return self.entries(tree).get(name)
-
-    def directory(self, tree: str, path: str) -> str | None:
-        """Return the tree ID at a path, or None if it is not a directory."""
-        found = self.entry(tree, path) if path else TreeEntry(stat.S_IFDIR, tree)
-        return found.id if found is not None and found.is_directory else None
-
-    def file(self, tree: str, path: str) -> str | None:
-        """Return the blob ID at a path, or None if it is missing. Raise ValueError for other entry types."""
-        found = self.entry(tree, path)
-        if found is not None and not found.is_file:
-            raise ValueError(f"`{path}` is not a regular file")
-        return None if found is None else found.id
-
-    def prefetch(self, blobs: Collection[str]) -> None:
-        """Fetch several blobs in one request."""
-        if blobs:
-            self._repository.prefetch(blobs)
-
-    def blob(self, name: str) -> bytes:
-        """Return the content of a blob."""
-        return self._repository.blob(name)
-
-    def evict_unused(self) -> None:
-        """Drop cached trees that were not used since the previous call."""
-        self._entries.evict_unused()

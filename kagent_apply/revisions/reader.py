@@ -6,7 +6,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from kagent_apply.revisions.listing import GenerationalCache, PairLister, PairLocation, TreeCache
-from kagent_apply.revisions.verified import UnusableError, VerifiedRevision, verify_pair
+from kagent_apply.revisions.verified import VerifiedRevision, verify_pair
+from kagent_render import InvalidRevisionError
 from kagent_render.git.errors import ObjectError
 from kagent_render.git.objects import MAX_HISTORY_DEPTH
 from kagent_render.net import sanitize_text
@@ -153,7 +154,7 @@ class CommitReader:
             return self._reuse_verified(location.agent, data, tree) or verify_pair(
                 location.agent, data, lambda path: self._file(tree, path)
             )
-        except (UnusableError, ValueError) as error:
+        except (InvalidRevisionError, ValueError) as error:
             return InvalidPair(f"`{sanitize_text(location.directory)}`: {error}")
         except RecursionError:
             return InvalidPair(f"`{sanitize_text(location.directory)}` has a file that is nested too deeply")

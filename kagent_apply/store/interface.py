@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
+from kagent_apply.errors import ApplyError
+
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
@@ -12,8 +14,17 @@ if TYPE_CHECKING:
     from kagent_apply.model.requests import Page, ShareName
 
 
-class StoreError(Exception):
+class StoreError(ApplyError):
     """A store call failed or its outcome is unknown. The message is safe to show to API clients."""
+
+
+class StoreOpenError(StoreError):
+    """The store cannot be opened."""
+
+    hint: str
+
+    def __init__(self, message: str, hint: str) -> None:
+        super().__init__(message, hint)
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,12 +124,3 @@ class Store(Protocol):
     def close(self) -> None:
         """Close all files and connections. The store cannot be used afterwards."""
         ...
-
-
-class StoreOpenError(StoreError):
-    """The store cannot be opened."""
-
-    def __init__(self, message: str, hint: str) -> None:
-        super().__init__(message)
-        self.message = message
-        self.hint = hint

@@ -48,6 +48,28 @@ if TYPE_CHECKING:
     from kagent_apply.store.interface import LeaseRequest
 
 
+class InsertIfAbsent:
+    """An `INSERT ... ON CONFLICT DO NOTHING` statement for both databases.
+
+    `computed` maps column names to SQL expressions.
+    """
+
+    def __init__(
+        self, table: Table, unique: Column[bytes], computed: Mapping[str, Any] | None = None
+    ) -> None:
+        values = dict(computed or {})
+        for_postgresql = postgresql.insert(table).on_conflict_do_nothing(index_elements=[unique])
+        for_sqlite = sqlite.insert(table).on_conflict_do_nothing(index_elements=[unique])
+        self._statements = {
+            "postgresql": (for_postgresql.values(values) if values else for_postgresql).returning(unique),
+            "sqlite": (for_sqlite.values(values) if values else for_sqlite).returning(unique),
+        }
+
+    def execute(self, connection: Connection, values: dict[str, Any]) -> bool:
+        """Insert one row. Return False if it already exists."""
+        return connection.execute(self._statements[connection.dialect.name], values).first() is not None
+
+
 _LEASE_COLUMNS: Final[dict[str, Any]] = {
     "holder": bindparam("holder"),
     "held_until": Now() + bindparam("seconds", type_=SECONDS),
@@ -78,66 +100,6 @@ _COUNTS: Final = (
 
 SELECT_INSTANCE: Final = select(INSTANCE, (INSTANCE.c.held_until <= Now()).label("expired"))
 """Selects the columns that `read_instance` expects."""
-
-_SHORT_LIST_SIZE: Final = 1000
-"""A list with at most this many remaining entries is cheap to scan in full."""
-
-_DELETE_LISTING: Final = delete(LISTING).where(
-    LISTING.c.instance == bindparam("owner"), LISTING.c.key.in_(bindparam("keys", expanding=True))
-)
-
-_REVISION_BY_KEY: Final = PREPARED_REVISION.c.key == bindparam("target_key")
-_INSERT_MEMBERS: Final = insert(PREPARED_MEMBER)
-_ACTOR_TEMPLATES: Final = (
-    select(PREPARED_REVISION.c.namespace, PREPARED_MEMBER.c.actor_template)
-    .join(PREPARED_MEMBER)
-    .distinct()
-    .order_by(PREPARED_REVISION.c.namespace, PREPARED_MEMBER.c.actor_template)
-)
-
-_LOCK_LIVE_INSTANCE: Final = (
-    select(INSTANCE.c.id)
-    .where(INSTANCE.c.id == bindparam("instance"), INSTANCE.c.namespace == bindparam("namespace"))
-    .where(INSTANCE.c.state != State.DELETED.value)
-    .with_for_update(read=True)
-)
-_INSERT_SHARE: Final = insert(SHARE)
-_SHARE_PAGE: Final = (
-    select(SHARE)
-    .where(SHARE.c.instance == bindparam("instance"), SHARE.c.namespace == bindparam("namespace"))
-    .where(SHARE.c.id > bindparam("after"))
-    .order_by(SHARE.c.id)
-    .limit(bindparam("limit"))
-)
-_SHARE_BY_DIGEST: Final = select(SHARE).where(SHARE.c.digest == bindparam("digest"))
-_DELETE_SHARE: Final = delete(SHARE).where(
-    SHARE.c.id == bindparam("target_key"),
-    SHARE.c.namespace == bindparam("of_namespace"),
-    SHARE.c.creator == bindparam("of_creator"),
-)
-_DELETE_INSTANCE_SHARES: Final = delete(SHARE).where(SHARE.c.instance == bindparam("of_instance"))
-
-
-class InsertIfAbsent:
-    """An `INSERT ... ON CONFLICT DO NOTHING` statement for both databases.
-
-    `computed` maps column names to SQL expressions.
-    """
-
-    def __init__(
-        self, table: Table, unique: Column[bytes], computed: Mapping[str, Any] | None = None
-    ) -> None:
-        values = dict(computed or {})
-        for_postgresql = postgresql.insert(table).on_conflict_do_nothing(index_elements=[unique])
-        for_sqlite = sqlite.insert(table).on_conflict_do_nothing(index_elements=[unique])
-        self._statements = {
-            "postgresql": (for_postgresql.values(values) if values else for_postgresql).returning(unique),
-            "sqlite": (for_sqlite.values(values) if values else for_sqlite).returning(unique),
-        }
-
-    def execute(self, connection: Connection, values: dict[str, Any]) -> bool:
-        """Insert one row. Return False if it already exists."""
-        return connection.execute(self._statements[connection.dialect.name], values).first() is not None
 
 
 _INSERT_INSTANCE: Final = InsertIfAbsent(INSTANCE, INSTANCE.c.request_key, _LEASE_COLUMNS)
@@ -257,6 +219,13 @@ def _lease_values(lease_request: LeaseRequest | None) -> dict[str, Any]:
     return {"holder": lease_request.holder, "seconds": lease_request.seconds}
 
 
+_SHORT_LIST_SIZE: Final = 1000
+"""A list with at most this many remaining entries is cheap to scan in full."""
+
+_DELETE_LISTING: Final = delete(LISTING).where(
+    LISTING.c.instance == bindparam("owner"), LISTING.c.key.in_(bindparam("keys", expanding=True))
+)
+
 _PROBE_LIST_LENGTH: Final = (
     select(LISTING.c.instance)
     .where(LISTING.c.key == bindparam("in_key"), LISTING.c.instance > bindparam("after"))
@@ -335,6 +304,17 @@ def _is_in(key: str, instance: ColumnElement[str]) -> ColumnElement[bool]:
     return row.limit(1).scalar_subquery().is_not(None)
 
 
+_REVISION_BY_KEY: Final = PREPARED_REVISION.c.key == bindparam("target_key")
+
+_INSERT_MEMBERS: Final = insert(PREPARED_MEMBER)
+
+_ACTOR_TEMPLATES: Final = (
+    select(PREPARED_REVISION.c.namespace, PREPARED_MEMBER.c.actor_template)
+    .join(PREPARED_MEMBER)
+    .distinct()
+    .order_by(PREPARED_REVISION.c.namespace, PREPARED_MEMBER.c.actor_template)
+)
+
 _INSERT_REVISION: Final = InsertIfAbsent(PREPARED_REVISION, PREPARED_REVISION.c.key)
 _LOCK_REVISION_SHARED: Final = (
     select(PREPARED_REVISION.c.key).where(_REVISION_BY_KEY).with_for_update(read=True, key_share=True)
@@ -387,6 +367,34 @@ def list_actor_templates(connection: Connection) -> Mapping[str, Sequence[str]]:
     for namespace, name in connection.execute(_ACTOR_TEMPLATES):
         found.setdefault(namespace, []).append(name)
     return found
+
+
+_LOCK_LIVE_INSTANCE: Final = (
+    select(INSTANCE.c.id)
+    .where(INSTANCE.c.id == bindparam("instance"), INSTANCE.c.namespace == bindparam("namespace"))
+    .where(INSTANCE.c.state != State.DELETED.value)
+    .with_for_update(read=True)
+)
+
+_INSERT_SHARE: Final = insert(SHARE)
+
+_SHARE_PAGE: Final = (
+    select(SHARE)
+    .where(SHARE.c.instance == bindparam("instance"), SHARE.c.namespace == bindparam("namespace"))
+    .where(SHARE.c.id > bindparam("after"))
+    .order_by(SHARE.c.id)
+    .limit(bindparam("limit"))
+)
+
+_SHARE_BY_DIGEST: Final = select(SHARE).where(SHARE.c.digest == bindparam("digest"))
+
+_DELETE_SHARE: Final = delete(SHARE).where(
+    SHARE.c.id == bindparam("target_key"),
+    SHARE.c.namespace == bindparam("of_namespace"),
+    SHARE.c.creator == bindparam("of_creator"),
+)
+
+_DELETE_INSTANCE_SHARES: Final = delete(SHARE).where(SHARE.c.instance == bindparam("of_instance"))
 
 
 def insert_share(connection: Connection, share: Share) -> bool:

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from kagent_apply.model.instance import AgentName, Instance, InstanceName, PreparedRevision, Share
     from kagent_apply.model.requests import Page, ShareName
     from kagent_apply.store.database import Database
-    from kagent_apply.store.interface import LeaseRequest, Store
+    from kagent_apply.store.interface import LeaseRequest
 
 
 _SQLITE: Final = "sqlite:///"
@@ -183,7 +183,3 @@ def _immutable_fields(instance: Instance) -> tuple[object, ...]:
         *(instance.id, instance.agent, instance.creator, instance.request_id),
         *(instance.revision, instance.labels, instance.created_at),
     )
-
-
-def _implements(store: SqlStore) -> Store:
-    return store

@@ -11,12 +11,12 @@ from kagent_apply.model.errors import ActorGoneError, DriverDeniedError, DriverU
 from kagent_apply.substrate.calls import (
     AMBIGUOUS_CODES,
     Call,
+    RetryBudget,
     SystemClock,
     call_once,
     call_with_retry,
     is_safe_name,
     read_resource,
-    start_budget,
     to_driver_error,
     unconfirmed_error,
 )
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
     from kagent_apply.model.errors import DriverError
     from kagent_apply.model.instance import PreparedMember
-    from kagent_apply.substrate.calls import DriverClock, RetryBudget
+    from kagent_apply.substrate.calls import DriverClock
     from kagent_apply.substrate.driver import ActorName
     from kagent_apply.substrate.transport import Transport
 
@@ -215,14 +215,14 @@ class ControlDriver:
 
     def ping(self, timeout: float) -> None:
         """Check that Substrate responds and serves the expected API version."""
-        self._version_check.probe(start_budget(self._clock, timeout))
+        self._version_check.probe(RetryBudget(self._clock, timeout))
 
     def close(self) -> None:
         """Close the transport."""
         self._transport.close()
 
     def _begin(self, timeout: float) -> RetryBudget:
-        deadline = start_budget(self._clock, timeout)
+        deadline = RetryBudget(self._clock, timeout)
         self._version_check.ensure(deadline)
         return deadline
 

@@ -10,12 +10,13 @@ import json
 import random
 import re
 import time
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, Generic, Protocol
 
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
 from kagent_apply.substrate.transport import ReplyT, StatusError
 from kagent_render.api.credentials import looks_like_credential
+from kagent_render.net import Backoff, Deadline
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -92,18 +93,17 @@ class SystemClock:
         time.sleep(seconds)
 
 
-@dataclass(slots=True)
 class RetryBudget:
     """The deadline and retry backoff shared by all RPCs of one driver method."""
 
-    clock: DriverClock
-    end: float
-    jitter: Callable[[], float] = random.random
-    _next: float = field(default=_INITIAL_DELAY_SECONDS, init=False)
+    def __init__(self, clock: DriverClock, seconds: float, rng: Callable[[], float] = random.random) -> None:
+        self._clock = clock
+        self._deadline = Deadline.after(seconds, clock.now)
+        self._backoff = Backoff(_INITIAL_DELAY_SECONDS, _MAX_DELAY_SECONDS, (0.5, 1.5), rng)
 
     def remaining(self) -> float:
         """Return the seconds left, but at least 1 ms so that the value is a valid timeout."""
-        return max(self.end - self.clock.now(), 0.001)
+        return max(self._deadline.remaining(), 0.001)
 
     def mutation_timeout(self) -> float:
         """Return a timeout, in seconds, that leaves time to read the state back."""
@@ -111,22 +111,15 @@ class RetryBudget:
 
     def is_expired(self) -> bool:
         """Return whether the deadline has passed."""
-        return self.clock.now() >= self.end
+        return self._deadline.is_expired()
 
     def pause(self) -> bool:
         """Back off for at most half of the remaining time. Return False if too little time remains."""
-        rest = self.end - self.clock.now()
+        rest = self._deadline.remaining()
         if rest < _MIN_REMAINING_SECONDS:
             return False
-        wanted = self._next * (0.5 + self.jitter())
-        self._next = min(self._next * 2, _MAX_DELAY_SECONDS)
-        self.clock.wait(min(wanted, rest / 2))
+        self._clock.wait(min(self._backoff.next_delay(), rest / 2))
         return True
-
-
-def start_budget(clock: DriverClock, seconds: float) -> RetryBudget:
-    """Create a budget that expires after `seconds`."""
-    return RetryBudget(clock, clock.now() + seconds)
 
 
 @dataclass(frozen=True, slots=True)

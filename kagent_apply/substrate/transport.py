@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
 import grpc
 
+from kagent_apply.errors import ApplyError
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.settings.loopback import is_loopback_host
 from kagent_render.target.messages import call_path
@@ -43,14 +44,35 @@ MAX_MESSAGE_BYTES: Final = 4 << 20
 """Maximum size of a request or response. The largest valid ActorTemplate fits."""
 
 
-class StatusError(Exception):
+_CHANNEL_OPTIONS: Final[Sequence[tuple[str, int]]] = (
+    ("grpc.max_send_message_length", MAX_MESSAGE_BYTES),
+    ("grpc.max_receive_message_length", MAX_MESSAGE_BYTES),
+    # Despite its name, this option is the connection timeout.
+    ("grpc.min_reconnect_backoff_ms", 10_000),
+    ("grpc.initial_reconnect_backoff_ms", 200),
+    ("grpc.max_reconnect_backoff_ms", 2_000),
+    # Send keepalives only during calls. Servers close connections that ping while idle.
+    ("grpc.keepalive_time_ms", 30_000),
+    ("grpc.keepalive_timeout_ms", 10_000),
+    ("grpc.keepalive_permit_without_calls", 0),
+    # The driver controls retries. Ignore proxy variables and service configuration from DNS.
+    ("grpc.enable_retries", 0),
+    ("grpc.enable_http_proxy", 0),
+    ("grpc.service_config_disable_resolution", 1),
+    # Do not share connections between transports, which may use different certificates.
+    ("grpc.use_local_subchannel_pool", 1),
+)
+
+
+class StatusError(ApplyError):
     """An RPC failed with the gRPC status named `code`.
 
     `text` comes from the server and must be sanitized before it is shown.
     """
 
     def __init__(self, code: str, text: str = "") -> None:
-        super().__init__(code, text)
+        super().__init__(code)
+        self.args = (code, text)
         self.code = code
         self.text = text
 
@@ -145,26 +167,6 @@ def _read_pem(path: Path) -> bytes:
     if len(content) > _MAX_PEM_BYTES or b"-----BEGIN " not in content:
         raise DriverRejectedError(f"`{path}` is not a PEM file", "use PEM-encoded certificates and keys")
     return content
-
-
-_CHANNEL_OPTIONS: Final[Sequence[tuple[str, int]]] = (
-    ("grpc.max_send_message_length", MAX_MESSAGE_BYTES),
-    ("grpc.max_receive_message_length", MAX_MESSAGE_BYTES),
-    # Despite its name, this option is the connection timeout.
-    ("grpc.min_reconnect_backoff_ms", 10_000),
-    ("grpc.initial_reconnect_backoff_ms", 200),
-    ("grpc.max_reconnect_backoff_ms", 2_000),
-    # Send keepalives only during calls. Servers close connections that ping while idle.
-    ("grpc.keepalive_time_ms", 30_000),
-    ("grpc.keepalive_timeout_ms", 10_000),
-    ("grpc.keepalive_permit_without_calls", 0),
-    # The driver controls retries. Ignore proxy variables and service configuration from DNS.
-    ("grpc.enable_retries", 0),
-    ("grpc.enable_http_proxy", 0),
-    ("grpc.service_config_disable_resolution", 1),
-    # Do not share connections between transports, which may use different certificates.
-    ("grpc.use_local_subchannel_pool", 1),
-)
 
 
 class GrpcTransport:

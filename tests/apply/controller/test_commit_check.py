@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 
 from kagent_apply.controller.commit_check import CommitCheck
-from kagent_apply.controller.commit_status import STATUS_CAPABILITIES, CommitStatus, CommitUnreadableError
+from kagent_apply.controller.commit_status import CommitStatus, CommitUnreadableError
 from kagent_apply.model.instance import AgentName
+from kagent_render.pipeline.summary import STATUS_CAPABILITIES
 from tests.apply.controller.objects import COORDINATOR, NAMESPACE
 from tests.running import copy_example, run
 from tests.source.git_repositories import git

@@ -20,7 +20,8 @@ from kagent_apply.revisions.status import (
     PairWithdrawn,
     RevisionPromoted,
 )
-from kagent_apply.revisions.verified import UnusableError, VerifiedRevision
+from kagent_apply.revisions.verified import VerifiedRevision
+from kagent_render import InvalidRevisionError
 from kagent_render.git.objects import MAX_HISTORY_DEPTH
 from tests.apply.revisions.memory import MemoryRepository
 from tests.apply.revisions.world import OUTPUT, PAIRS, Served, agent, edition, lock_of, revision
@@ -250,7 +251,7 @@ def test_what_is_the_same_byte_for_byte_is_not_parsed_again(
 
     def note(agent: AgentName, *_: object) -> VerifiedRevision:
         parsed.append(agent.agent_template)
-        raise UnusableError("noted")
+        raise InvalidRevisionError("noted")
 
     monkeypatch.setattr(reader, "verify_pair", note)
     assert restarted.refresh().serving(edition(1)) == EVERY

@@ -14,7 +14,6 @@ from kagent_apply.revisions.index import (
     PREPARE_WORKERS,
     ReadinessTracker,
     RevisionIndex,
-    retry_delay,
 )
 from kagent_apply.revisions.status import NotServed
 from kagent_apply.revisions.verified import RevisionCache
@@ -99,11 +98,10 @@ def test_it_is_tried_again_after_longer_and_longer_pauses(answer: bool | Excepti
     for tries in range(10):
         asked = running.substrate.asked.count(newest)
         assert asked == tries + 1
-        running.clock.now += retry_delay(tries) * 0.9
+        running.clock.now += min(2**tries, MAX_RETRY_SECONDS) * 0.9
         assert running.refresh().substrate.asked.count(newest) == asked
-        running.clock.now += retry_delay(tries) * 0.2
+        running.clock.now += min(2**tries, MAX_RETRY_SECONDS) * 0.2
         running.refresh()
-    assert retry_delay(100) == MAX_RETRY_SECONDS
     running.substrate.answers.clear()
     running.clock.now += MAX_RETRY_SECONDS
     assert running.refresh().serving(edition(1), edition(2)) == dict.fromkeys(PAIRS, 1)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as some
 
-from kagent_apply.substrate.calls import RetryBudget, SystemClock, start_budget
+from kagent_apply.substrate.calls import RetryBudget, SystemClock
 from tests.apply.substrate.fake_control import FakeClock
 
 
@@ -36,11 +36,11 @@ def test_pauses_grow_and_are_not_the_same_for_all() -> None:
 
 
 def test_a_call_has_some_time_even_after_the_end() -> None:
-    assert start_budget(FakeClock(), -5).remaining() > 0
+    assert RetryBudget(FakeClock(), -5).remaining() > 0
 
 
 def test_a_change_leaves_time_for_a_look() -> None:
-    assert start_budget(FakeClock(), 10).mutation_timeout() == 9
+    assert RetryBudget(FakeClock(), 10).mutation_timeout() == 9
 
 
 def test_the_clock_of_the_machine_goes_on() -> None:

@@ -1,0 +1,166 @@
+"""Load a rendered revision and verify it without compiling its sources.
+
+Anyone who can commit can write a lock with matching digests, so the content is validated as well.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from kagent_render.errors import RenderError
+from kagent_render.formats.json import CanonicalFormError, canonical_json, json_digest
+from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.lock.io import LockProblem, read_lock
+from kagent_render.lock.model import Lock, LockedBoundary
+from kagent_render.net import sanitize_text
+from kagent_render.output.layout import LOCK
+from kagent_render.source.config import TARGETS
+from kagent_render.target.ate_v1alpha1 import validate_resource
+from kagent_render.target.ateapi_validation import read_rules, read_template
+from kagent_render.target.base import identity_hash
+from kagent_render.target.registry import get_target
+
+MAX_BOUNDARIES: Final = 64
+"""An agent tree has at most this many nodes, and therefore no more boundaries."""
+
+MAX_LABELS: Final = 256
+"""Maximum number of labels per AgentTemplate. kagent-apply indexes every instance by each label."""
+
+_CREDENTIAL_PREFIX: Final = "ate-secret://k8s.io/default/"
+
+
+class InvalidRevisionError(RenderError):
+    """A pair's rendered files are missing, modified or invalid. The message names the file."""
+
+
+@dataclass(frozen=True, slots=True)
+class Revision:
+    """The result of `load_revision`.
+
+    Attributes:
+        lock: The parsed lock. `lock.revision` is the revision digest.
+        manifests: The content of each ActorTemplate manifest, by ActorTemplate name.
+    """
+
+    lock: Lock
+    manifests: Mapping[str, bytes]
+
+
+def load_revision(reader: Callable[[str], bytes | None], pair: str) -> Revision:
+    """Read and verify the lock and manifests of one pair.
+
+    Args:
+        reader: Returns the content of a file, given its path relative to the output directory, or None
+            if the file does not exist.
+        pair: The pair to load, as `namespace/harness/template`.
+
+    Raises:
+        InvalidRevisionError: A file is missing, does not match the lock or is not valid for the target.
+    """
+
+    def read(path: str) -> bytes:
+        content = reader(f"{pair}/{path}")
+        if content is None:
+            raise InvalidRevisionError(f"`{path}` is missing")
+        return content
+
+    lock = read_lock(read(LOCK), LOCK)
+    if isinstance(lock, LockProblem):
+        raise InvalidRevisionError(f"`{LOCK}`: {lock.diagnostic.message}")
+    if problem := _check_lock(lock, pair):
+        raise InvalidRevisionError(f"`{LOCK}`: {problem}")
+    egress = {entry.boundary: entry.rules for entry in lock.egress}
+    manifests = {}
+    for boundary in sorted(lock.boundaries, key=lambda boundary: boundary.path):
+        content = manifests[boundary.actor_template] = read(boundary.manifest)
+        if problem := _check_manifest(content, lock, boundary):
+            raise InvalidRevisionError(f"`{boundary.manifest}` {problem}")
+        if problem := _check_egress(egress.get(boundary.path), lock):
+            raise InvalidRevisionError(f"`{LOCK}`: the egress rules of boundary `{boundary.path}` {problem}")
+    return Revision(lock, manifests)
+
+
+def _check_lock(lock: Lock, pair: str) -> str | None:
+    if [lock.pair.namespace, lock.pair.harness, lock.pair.template] != pair.split("/"):
+        return f"the lock belongs to `{sanitize_text(str(lock.pair))}`"
+    if lock.target not in TARGETS:
+        return f"the target `{sanitize_text(lock.target)}` is not supported by this version"
+    paths = [boundary.path for boundary in lock.boundaries]
+    if "" not in paths or len(set(paths)) < len(paths) or len(paths) > MAX_BOUNDARIES:
+        return f"expected a root boundary and at most {MAX_BOUNDARIES - 1} others, without duplicates"
+    if any(len(template.labels) > MAX_LABELS for template in lock.templates):
+        return f"an AgentTemplate has more than {MAX_LABELS} labels"
+    return None
+
+
+def _check_manifest(content: bytes, lock: Lock, boundary: LockedBoundary) -> str | None:
+    try:
+        documents = read_yaml(content)
+    except YAMLInvalidError as error:
+        return f"is not valid YAML: {error.message}"
+    if len(documents) != 1 or not isinstance(documents[0].value, dict):
+        return "must contain exactly one YAML mapping"
+    value = documents[0].value
+    try:
+        return _check_integrity(content, value, lock, boundary) or _check_schema(value, lock.target)
+    except CanonicalFormError:
+        return "contains a value that cannot be encoded as canonical JSON"
+
+
+def _check_integrity(
+    content: bytes, value: dict[str, Any], lock: Lock, boundary: LockedBoundary
+) -> str | None:
+    target = get_target(lock.target)
+    spec = (
+        value.get("spec") if target.IS_RESOURCE else {key: value[key] for key in value if key != "metadata"}
+    )
+    if json_digest(spec) != boundary.spec_digest:
+        return "does not match the spec digest in the lock"
+    pair = (lock.pair.namespace, lock.pair.harness, lock.pair.template)
+    if not boundary.actor_template.endswith(f"-{identity_hash(*pair, boundary.path, canonical_json(spec))}"):
+        return "has a name that does not match its content hash"
+    if not target.is_intact(content, value, boundary.actor_template, *pair):
+        return "was modified after rendering"
+    return None
+
+
+def _check_schema(value: dict[str, Any], target: str) -> str | None:
+    result = validate_resource(value) if get_target(target).IS_RESOURCE else read_template(value)
+    if not isinstance(result, list) or not result:
+        return None
+    location = f"`{result[0].path}`: " if result[0].path else ""
+    return f"is not a valid `{target}` ActorTemplate: {location}{result[0].message}"
+
+
+def _check_egress(rules: tuple[Mapping[str, Any], ...] | None, lock: Lock) -> str | None:
+    if (rules is not None) != get_target(lock.target).INJECTS_CREDENTIALS:
+        return "are missing" if rules is None else f"are not supported by `{lock.target}`"
+    if rules is None:
+        return None
+    result = read_rules(list(rules))
+    if isinstance(result, list):
+        return f"are invalid: `{result[0].path}`: {result[0].message}"
+    if not all(_is_in_namespace(uri, lock.pair.namespace) for uri in _credential_uris(rules)):
+        return "refer to a credential in another namespace"
+    return None
+
+
+def _is_in_namespace(uri: str, namespace: str) -> bool:
+    """Return whether a credential URI names a key of a Secret in `namespace`."""
+    prefix = f"{_CREDENTIAL_PREFIX}{namespace}/"
+    names = uri.removeprefix(prefix).split("/")
+    return uri.startswith(prefix) and len(names) == 2 and not {"", ".", ".."}.intersection(names)
+
+
+def _credential_uris(value: object) -> Iterator[str]:
+    if isinstance(value, dict):
+        for name, inner in value.items():
+            if name == "credentialUri":
+                yield str(inner)
+            else:
+                yield from _credential_uris(inner)
+    elif isinstance(value, list | tuple):
+        for inner in value:
+            yield from _credential_uris(inner)

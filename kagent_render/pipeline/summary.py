@@ -1,0 +1,148 @@
+"""Summarize a checked project for controllers that publish status or garbage-collect ActorTemplates."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from kagent_render.api.hub import Harness
+from kagent_render.compile.adapters import get_adapter
+from kagent_render.compile.capabilities import CAPABILITY_TYPES, COUNT, FLAG, CapabilityRecord, choose_record
+from kagent_render.diagnostics.model import PairRef
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.lock.io import read_lock
+from kagent_render.lock.model import Lock
+from kagent_render.output.layout import FileRole, classify_path
+from kagent_render.pipeline.check import RootRun
+from kagent_render.pipeline.policy import effective_image, effective_worker_pool
+from kagent_render.pipeline.results import RootReport
+from kagent_render.pipeline.roots import GitOutputReader
+from kagent_render.pipeline.usage import in_use_documents_valid, names_in_use
+
+_MAX_LOCK_BYTES: Final = 64 * 1024 * 1024
+_MAX_LIST_ITEMS: Final = 16
+
+STATUS_CAPABILITIES: Final = (
+    "nativeAgentTools",
+    "maxNativeAgentDepth",
+    "dedicatedAgentTools",
+    "mcpInjection",
+    "streaming",
+    "interruption",
+    "inputRequired",
+    "approvals",
+    "inputModalities",
+    "outputModalities",
+    "resume",
+    "checkpoint",
+)
+"""The capabilities that have a field in the Harness status."""
+
+
+@dataclass(frozen=True, slots=True)
+class HarnessSummary:
+    """The status of a Harness. `error` is the reason code and message of its first error, if any."""
+
+    namespace: str
+    name: str
+    capabilities: Mapping[str, Any]
+    worker_pool: str
+    error: tuple[str, str] | None = None
+
+
+@dataclass(slots=True)
+class ProjectSummary:
+    """The result of `CheckResult.summarize`.
+
+    Attributes:
+        harnesses: The status of each valid Harness.
+        spec_digests: The spec digest of each Harness and AgentTemplate, by kind, namespace and name.
+            Invalid objects have an empty digest.
+        actor_templates: The ActorTemplates named by locks, manifests and InUse documents, by namespace.
+        rendered_pairs: The pairs that have a lock or a manifest in the output directory.
+        problems: Reasons why the summary may be incomplete. Garbage collection is unsafe if there are any.
+    """
+
+    harnesses: list[HarnessSummary] = field(default_factory=list)
+    spec_digests: dict[tuple[str, str, str], str] = field(default_factory=dict)
+    actor_templates: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+    rendered_pairs: set[PairRef] = field(default_factory=set)
+    problems: list[str] = field(default_factory=list)
+
+
+def summarize_root(report: RootReport, run: RootRun | None) -> ProjectSummary:
+    """Summarize the result of checking one project."""
+    location = report.root.repo_path or "."
+    if run is None:
+        return ProjectSummary(problems=[f"the configuration of `{location}` is not valid"])
+    inventory, digests = run.preparation.inventory, run.preparation.digested.digests.by_ref
+    summary = ProjectSummary([_summarize_harness(harness, run) for harness in inventory.harnesses.values()])
+    for resource in (*inventory.harnesses.values(), *inventory.templates.values()):
+        summary.spec_digests[resource.ref.kind, resource.namespace, resource.name] = digests[resource.ref]
+    summary.spec_digests.update(dict.fromkeys(inventory.broken, ""))
+    if any(diagnostic.reason is Reason.YAML_INVALID for diagnostic in run.diagnostics):
+        summary.problems.append("a file cannot be read as YAML")
+    if not in_use_documents_valid(report.diagnostics):
+        summary.problems.append(f"an InUse document of `{location}` cannot be read")
+    for namespace, names in names_in_use(run.preparation.documents).items():
+        summary.actor_templates[namespace] |= names
+    _add_output(summary, GitOutputReader(report.root.output_files, run.config.output))
+    return summary
+
+
+def _add_output(summary: ProjectSummary, output: GitOutputReader) -> None:
+    """Add the ActorTemplates in the output directory, including those retained for removed pairs."""
+    for entry in output.entries():
+        location = classify_path(entry.path)
+        if location is None or location.pair is None:
+            continue
+        names = []
+        if location.role is FileRole.MANIFEST:
+            names = [entry.path.rpartition("/")[2].removesuffix(".yaml")]
+        elif location.role is FileRole.LOCK:
+            lock = read_lock(output.read(entry.path, _MAX_LOCK_BYTES), entry.path)
+            if isinstance(lock, Lock):
+                retained = [name for revision in lock.retained for name in revision.actor_templates]
+                names = [*lock.actor_templates, *retained]
+            else:
+                summary.problems.append(f"the lock of `{location.pair}` cannot be read")
+        if names:
+            summary.actor_templates[location.pair.namespace].update(names)
+            summary.rendered_pairs.add(location.pair)
+
+
+def _summarize_harness(harness: Harness, run: RootRun) -> HarnessSummary:
+    policy = run.preparation.policy
+    records = run.preparation.records.known
+    record = choose_record(records, get_adapter(harness.variant).NAME, effective_image(harness, policy))
+    errors = (
+        diagnostic
+        for diagnostic in run.preparation.all_diagnostics
+        if diagnostic.is_error and diagnostic.object == harness.ref
+    )
+    error = next(((str(diagnostic.reason), diagnostic.message) for diagnostic in errors), None)
+    return HarnessSummary(
+        harness.namespace,
+        harness.name,
+        _status_capabilities(record) if record is not None else {},
+        effective_worker_pool(harness, policy),
+        error,
+    )
+
+
+def _status_capabilities(record: CapabilityRecord) -> dict[str, Any]:
+    """Build `status.capabilities`. Unverified capabilities are reported as unsupported."""
+    return {"version": record.version, **{name: _status_value(record, name) for name in STATUS_CAPABILITIES}}
+
+
+def _status_value(record: CapabilityRecord, name: str) -> bool | int | list[str]:
+    value = record.capability(name).value
+    match CAPABILITY_TYPES[name]:
+        case kind if kind == FLAG:
+            return value is True
+        case kind if kind == COUNT:
+            return value if isinstance(value, int) and not isinstance(value, bool) else 0
+        case _:
+            return list(value)[:_MAX_LIST_ITEMS] if isinstance(value, tuple) else []
