@@ -1,290 +1,300 @@
-"""Which server is asked, and how it is reached and trusted.
-
-A server as the commands ask it: a request in, its reply or one message out.
-
-Why a server does not answer, as gRPC's words for it tell, and what to do about it.
-
-Lists, read page by page into one reply.
-"""
+"""A Python client for the kagent-apply gRPC API."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from dataclasses import dataclass
+import time
+import uuid
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
 
-from kagent_apply.api.v1alpha1.common_pb2 import PageRequest
-from kagent_apply.cli.failure import RefusedFailure
+import grpc
+from google.protobuf.message import DecodeError, Message
+from google.rpc import error_details_pb2, status_pb2
+
+from kagent_apply.api.gitops.v1alpha1 import revisions_pb2
+from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
+from kagent_apply.errors import ConfigError, RequestError, ServerUnreachableError, describe_os_error
 from kagent_apply.settings.loopback import is_loopback_address
 from kagent_render.diagnostics.text import printable
-from kagent_render.errors import RenderError
+from kagent_render.net import Backoff, Deadline
 
 if TYPE_CHECKING:
-    import grpc  # type: ignore[import-untyped, unused-ignore]
+    from collections.abc import Callable, Mapping
 
+ResponseT = TypeVar("ResponseT", bound=Message)
 
 _MAX_TOKEN_BYTES: Final = 64 << 10
 _MAX_RESPONSE_BYTES: Final = 64 << 20
-
-if TYPE_CHECKING:
-    from google.protobuf.message import Message
-
-    ReplyT = TypeVar("ReplyT", bound=Message)
-
+_PAGE_SIZE: Final = 100
 _SERVICES: Final = {
     "kagent.api.v1alpha1": "AgentInstanceService",
     "kagent.gitops.v1alpha1": "RevisionService",
 }
-"""The service of each package's requests."""
 
-_DETAILS: Final = "grpc-status-details-bin"
+_RETRYABLE_CODES: Final = frozenset({"UNAVAILABLE", "CANCELLED"})
+"""Includes CANCELLED because a gRPC server cancels requests that arrive during its shutdown."""
 
-if TYPE_CHECKING:
-    Ask = Callable[[PageRequest], Any]
-
-_PAGE: Final = 100
-
-
-@dataclass(frozen=True, slots=True)
-class Connection:
-    """A server's address, and the files of its TLS; `tls` without `ca` trusts the system's authorities."""
-
-    address: str
-    tls: bool = False
-    ca: Path | None = None
-    certificate: Path | None = None
-    key: Path | None = None
-    token_file: Path | None = None
-
-    @property
-    def is_local(self) -> bool:
-        """Whether nothing leaves this machine."""
-        return is_loopback_address(self.address.removeprefix("dns:///"))
+_CONNECTION_ERRORS: Final = {
+    "Connection refused": ("connection refused", "start `kagent-apply serve`, or check `--server`", True),
+    "errors resolving": ("unknown host", "check the host name in `--server`", True),
+    "CERTIFICATE_VERIFY_FAILED": ("untrusted certificate", "pass the server's CA to `--tls-ca`", False),
+    "Hostname Verification": ("host name mismatch", "use a name from the server's certificate", False),
+    "Failed to create security handshaker": ("invalid TLS files", "check that they are in PEM format", False),
+    "WRONG_VERSION_NUMBER": ("the server does not use TLS", "remove the `--tls` options", False),
+    "CERTIFICATE_REQUIRED": ("client certificate required", "set `--tls-cert` and `--tls-key`", False),
+    "Failed parsing HTTP/2": ("not a gRPC server", "use the gRPC port, not the metrics port", False),
+    "Socket closed": ("connection closed", "set `--tls` if the server uses TLS, or check its log", True),
+}
+"""Maps a fragment of gRPC's error text to a cause, a hint, and whether to retry. The first match wins."""
 
 
-@contextmanager
-def connected(connection: Connection) -> Iterator[Server]:
-    """A server to ask; raises EnvironmentFailure for files that cannot be read."""
-    import grpc  # type: ignore[import-untyped, unused-ignore]
+class Client:
+    """A connection to a kagent-apply server.
 
-    token = _token(connection)
-    local = connection.is_local
-    options = [
-        ("grpc.enable_http_proxy", 0 if local else 1),
-        ("grpc.max_receive_message_length", _MAX_RESPONSE_BYTES),
-    ]
-    if _secure(connection):
-        channel = grpc.secure_channel(connection.address, _credentials(connection), options)
-    else:
-        channel = grpc.insecure_channel(connection.address, options)
-    with channel:
-        yield Server(channel, connection.address, (("authorization", f"Bearer {token}"),) if token else ())
+    ```python
+    with Client("localhost:8084") as client:
+        instance = client.create("team", harness="python", template="assistant")
+        client.suspend("team", instance.id)
+    ```
 
+    Methods return protobuf messages and raise `RequestError` on failure. List methods merge all pages into
+    one response. If a nonzero `limit` truncates the list, the response has a `page.next_page_token`.
 
-def _secure(connection: Connection) -> bool:
-    return connection.tls or connection.ca is not None or connection.certificate is not None
+    Args:
+        address: The server's `HOST:PORT`, or another gRPC target name.
+        timeout: The timeout of each request, in seconds.
+        tls: Use TLS with the system trust store. Implied by `tls_ca` and `tls_cert`.
+        tls_ca: A CA bundle for verifying the server.
+        tls_cert: A client certificate for mutual TLS.
+        tls_key: The private key for `tls_cert`.
+        token_file: A file that contains a bearer token. Requires TLS unless `address` is a loopback address.
 
+    Raises:
+        ConfigError: A file cannot be read, or the options are incomplete or insecure.
+    """
 
-def _credentials(connection: Connection) -> grpc.ChannelCredentials:
-    import grpc  # type: ignore[import-untyped, unused-ignore]
+    def __init__(
+        self,
+        address: str,
+        *,
+        timeout: float = 120,
+        tls: bool = False,
+        tls_ca: str | Path | None = None,
+        tls_cert: str | Path | None = None,
+        tls_key: str | Path | None = None,
+        token_file: str | Path | None = None,
+    ) -> None:
+        self._address = address
+        self._timeout = timeout
+        secure = tls or tls_ca is not None or tls_cert is not None
+        local = is_loopback_address(address.removeprefix("dns:///"))
+        self._metadata: list[tuple[str, str]] = []
+        if token_file is not None:
+            if not secure and not local:
+                raise ConfigError(
+                    "cannot send a token to a remote server without TLS", "set `--tls` or `--tls-ca`"
+                )
+            self._metadata.append(("authorization", f"Bearer {_read_token(token_file)}"))
+        options = [
+            ("grpc.enable_http_proxy", 0 if local else 1),
+            ("grpc.max_receive_message_length", _MAX_RESPONSE_BYTES),
+        ]
+        if secure:
+            if (tls_cert is None) != (tls_key is None):
+                raise ConfigError("`--tls-cert` and `--tls-key` must be used together")
+            files = (_read_file(path) if path else None for path in (tls_ca, tls_key, tls_cert))
+            self._channel = grpc.secure_channel(address, grpc.ssl_channel_credentials(*files), options)
+        else:
+            self._channel = grpc.insecure_channel(address, options)
 
-    if (connection.certificate is None) != (connection.key is None):
-        raise RenderError("a client certificate needs its key", "give `--tls-cert` and `--tls-key`")
-    return grpc.ssl_channel_credentials(
-        *(_read(path) for path in (connection.ca, connection.key, connection.certificate))
-    )
+    def __enter__(self) -> Self:
+        return self
 
+    def __exit__(self, *_exception: object) -> None:
+        self.close()
 
-def _token(connection: Connection) -> str:
-    """The bearer token, which never leaves this machine in the clear."""
-    if connection.token_file is None:
-        return ""
-    if not _secure(connection) and not connection.is_local:
-        raise RenderError("the token would be sent in the clear", "give `--tls` or `--tls-ca`")
-    text = (_read(connection.token_file) or b"")[:_MAX_TOKEN_BYTES].decode("latin-1").strip()
-    if not text or not text.isascii() or not text.isprintable() or " " in text:
-        raise RenderError(f"`{connection.token_file}` holds no token", "write the token alone into it")
-    return text
+    def close(self) -> None:
+        """Close the connection."""
+        self._channel.close()
 
+    def create(
+        self,
+        namespace: str,
+        *,
+        harness: str,
+        template: str,
+        request_id: str | None = None,
+        on_retry: Callable[[RequestError], None] | None = None,
+    ) -> api.AgentInstance:
+        """Create an instance and wait until it is ready. Temporary failures are retried until the timeout.
 
-def _read(path: Path | None) -> bytes | None:
-    try:
-        return path.read_bytes() if path else None
-    except OSError as error:
-        cause = (error.strerror or "it failed").lower()
-        raise RenderError(f"`{path}` cannot be read: {cause}") from None
+        Args:
+            namespace: The agent's namespace.
+            harness: The name of the Harness.
+            template: The name of the AgentTemplate.
+            request_id: An idempotency key. Repeating it returns the same instance. Defaults to a random ID.
+            on_retry: Called with the error before each retry.
+        """
+        request = api.CreateAgentInstanceRequest(
+            namespace=namespace,
+            harness=harness,
+            agent_template=template,
+            request_id=str(uuid.uuid4()) if request_id is None else request_id,
+        )
+        deadline, backoff = Deadline.after(self._timeout), Backoff(0.25, 5.0, jitter=(1, 1))
+        while True:
+            try:
+                timeout = max(0.001, deadline.remaining())
+                return self._call(request, api.CreateAgentInstanceResponse, timeout).agent_instance
+            except RequestError as error:
+                delay = backoff.next_delay()
+                if not error.retryable or delay >= deadline.remaining():
+                    raise
+                if on_retry:
+                    on_retry(error)
+            time.sleep(delay)
 
+    def get(self, namespace: str, instance_id: str) -> api.AgentInstance:
+        """Return one of the caller's instances."""
+        request = api.GetAgentInstanceRequest(namespace=namespace, agent_instance_id=instance_id)
+        return self._call(request, api.GetAgentInstanceResponse).agent_instance
 
-def connection_of(taken: dict[str, Any]) -> Connection:
-    """The connection of the flags, taken out of them."""
-    return Connection(
-        taken.pop("server"),
-        taken.pop("tls"),
-        *(taken.pop(name) for name in ("tls_ca", "tls_cert", "tls_key", "token_file")),
-    )
+    def suspend(self, namespace: str, instance_id: str) -> api.AgentInstance:
+        """Suspend a ready instance and wait until it has stopped."""
+        request = api.SuspendAgentInstanceRequest(namespace=namespace, agent_instance_id=instance_id)
+        return self._call(request, api.SuspendAgentInstanceResponse).agent_instance
 
+    def resume(self, namespace: str, instance_id: str) -> api.AgentInstance:
+        """Resume a suspended instance and wait until it is ready."""
+        request = api.ResumeAgentInstanceRequest(namespace=namespace, agent_instance_id=instance_id)
+        return self._call(request, api.ResumeAgentInstanceResponse).agent_instance
 
-@dataclass(frozen=True, slots=True)
-class Answer:
-    """What a server said in place of a reply; `told` says whether it was one of ours that did."""
+    def delete(self, namespace: str, instance_id: str) -> api.AgentInstance:
+        """Delete an instance and its actors, and return its final state."""
+        request = api.DeleteAgentInstanceRequest(namespace=namespace, agent_instance_id=instance_id)
+        return self._call(request, api.DeleteAgentInstanceResponse).agent_instance
 
-    code: str
-    message: str
-    hint: str
-    told: bool
+    def list_instances(
+        self,
+        namespace: str,
+        *,
+        labels: Mapping[str, str] | None = None,
+        all_creators: bool = False,
+        limit: int = 0,
+    ) -> api.ListAgentInstancesResponse:
+        """List the caller's instances that have all `labels`. `all_creators` includes other callers'."""
+        request = api.ListAgentInstancesRequest(
+            namespace=namespace, match_labels=labels, all_creators=all_creators
+        )
+        return self._list(request, api.ListAgentInstancesResponse, "agent_instances", limit)
 
-    @property
-    def is_lasting(self) -> bool:
-        """Whether there is no server to reach, however often it is asked."""
-        return not self.told and unanswered(self.message).lasting
+    def create_share(
+        self, namespace: str, instance_id: str, *, writable: bool = False
+    ) -> api.CreateAgentInstanceShareResponse:
+        """Share an instance's conversation. The token in the response cannot be retrieved again."""
+        permission = f"AGENT_INSTANCE_SHARE_PERMISSION_{'READ_WRITE' if writable else 'READ_ONLY'}"
+        request = api.CreateAgentInstanceShareRequest(
+            namespace=namespace, agent_instance_id=instance_id, permission=permission
+        )
+        return self._call(request, api.CreateAgentInstanceShareResponse)
 
+    def list_shares(
+        self, namespace: str, instance_id: str, *, limit: int = 0
+    ) -> api.ListAgentInstanceSharesResponse:
+        """List the shares of an instance."""
+        request = api.ListAgentInstanceSharesRequest(namespace=namespace, agent_instance_id=instance_id)
+        return self._list(request, api.ListAgentInstanceSharesResponse, "shares", limit)
 
-class AnswerError(Exception):
-    """A call that has no reply."""
+    def revoke_share(self, namespace: str, share_id: str) -> api.RevokeAgentInstanceShareResponse:
+        """Revoke a share, which invalidates its token."""
+        request = api.RevokeAgentInstanceShareRequest(namespace=namespace, share_id=share_id)
+        return self._call(request, api.RevokeAgentInstanceShareResponse)
 
-    def __init__(self, answer: Answer) -> None:
-        super().__init__(answer.message)
-        self.answer = answer
+    def list_revisions(self, namespace: str = "", *, limit: int = 0) -> revisions_pb2.ListRevisionsResponse:
+        """List the committed and serving revision of each pair, by default in all permitted namespaces."""
+        request = revisions_pb2.ListRevisionsRequest(namespace=namespace)
+        return self._list(request, revisions_pb2.ListRevisionsResponse, "pairs", limit)
 
+    def list_templates_in_use(self, namespace: str) -> list[str]:
+        """Return the names of the ActorTemplates that any caller's instances use."""
+        request = revisions_pb2.ListActorTemplatesInUseRequest(namespace=namespace)
+        return list(self._call(request, revisions_pb2.ListActorTemplatesInUseResponse).actor_templates)
 
-@dataclass(frozen=True, slots=True)
-class Server:
-    """A channel to a server, and what goes along with each call."""
+    def _list(self, request: Any, response_type: type[ResponseT], field: str, limit: int) -> ResponseT:
+        """Fetch pages and append the items in their `field` to the first response."""
+        request.page.limit = min(_PAGE_SIZE, limit or _PAGE_SIZE)
+        response = self._call(request, response_type)
+        merged: Any = response
+        items, seen = getattr(merged, field), set()
+        while (token := merged.page.next_page_token) and (not limit or len(items) < limit):
+            if token in seen:
+                raise RequestError("the server returned the same page twice", "please report this bug")
+            seen.add(token)
+            request.page.page_token = token
+            request.page.limit = min(_PAGE_SIZE, limit - len(items)) if limit else _PAGE_SIZE
+            following: Any = self._call(request, response_type)
+            merged.page.CopyFrom(following.page)
+            items.extend(getattr(following, field))
+        return response
 
-    channel: Any
-    address: str
-    metadata: tuple[tuple[str, str], ...] = ()
-
-    def ask(self, request: Message, reply: type[ReplyT], timeout: float) -> ReplyT:
-        """The reply to a request; raises RefusedFailure, and EnvironmentFailure where there is no server."""
-        try:
-            return self.call(request, reply, timeout)
-        except AnswerError as error:
-            raise failure(error.answer, self.address) from None
-
-    def call(self, request: Message, reply: type[ReplyT], timeout: float) -> ReplyT:
-        """The same, and AnswerError where there is no reply."""
-        import grpc  # type: ignore[import-untyped, unused-ignore]
-
-        descriptor = request.DESCRIPTOR
-        package = descriptor.file.package
-        path = f"/{package}.{_SERVICES[package]}/{descriptor.name.removesuffix('Request')}"
-        call = self.channel.unary_unary(
-            path,
+    def _call(
+        self, request: Message, response_type: type[ResponseT], timeout: float | None = None
+    ) -> ResponseT:
+        package, name = request.DESCRIPTOR.file.package, request.DESCRIPTOR.name.removesuffix("Request")
+        method = self._channel.unary_unary(
+            f"/{package}.{_SERVICES[package]}/{name}",
             request_serializer=type(request).SerializeToString,
-            response_deserializer=reply.FromString,
+            response_deserializer=response_type.FromString,
         )
         try:
-            found: ReplyT = call(request, timeout=timeout, metadata=self.metadata)
+            response: ResponseT = method(request, timeout=timeout or self._timeout, metadata=self._metadata)
         except grpc.RpcError as error:
-            raise AnswerError(_answer(error)) from None
-        return found
+            raise _convert_error(error, self._address) from None
+        return response
 
 
-def failure(answer: Answer, address: str) -> RenderError:
-    """How a command ends that has no reply."""
-    if answer.code == "UNAVAILABLE" and not answer.told:
-        found = unanswered(answer.message)
-        cause = f": {found.cause}" if found.cause else ""
-        return RenderError(f"`{printable(address)}` does not answer{cause}", found.hint)
-    if answer.code == "DEADLINE_EXCEEDED" and not answer.told:
-        return RefusedFailure(
-            "the time is over, and the server goes on", "ask again, or give a longer `--timeout`"
-        )
-    return RefusedFailure(f"{printable(answer.message)} ({answer.code})", printable(answer.hint) or None)
+def _read_file(path: str | Path) -> bytes:
+    try:
+        return Path(path).read_bytes()
+    except OSError as error:
+        raise ConfigError(f"cannot read `{path}`: {describe_os_error(error)}") from None
 
 
-def _answer(error: Any) -> Answer:
-    code, text = error.code().name, error.details() or "the server says nothing more"
-    hint = _hint(error.trailing_metadata() or ())
-    if hint is None:
-        return Answer(code, text, "", told=False)
-    return Answer(code, text.removesuffix(f"; {hint}") if hint else text, hint, told=True)
+def _read_token(path: str | Path) -> str:
+    token = _read_file(path)[:_MAX_TOKEN_BYTES].decode("latin-1").strip()
+    if not token or not token.isascii() or not token.isprintable() or " " in token:
+        raise ConfigError(f"`{path}` does not contain a valid token", "put only the token in the file")
+    return token
 
 
-def _hint(metadata: Any) -> str | None:
-    """The hint among the details of a status; None where none of them is ours."""
-    from google.protobuf.message import DecodeError
-    from google.rpc import error_details_pb2, status_pb2
+def _convert_error(error: Any, address: str) -> RequestError:
+    """Convert a gRPC error, replacing control characters so that its text is safe to print."""
+    code, text = error.code().name, error.details() or "no details"
+    info = _read_error_info(error.trailing_metadata() or ())
+    # kagent-apply always sends ErrorInfo, so an error without it comes from gRPC or a proxy.
+    if info is None and code == "UNAVAILABLE":
+        return _connection_error(text, address)
+    if info is None and code == "DEADLINE_EXCEEDED":
+        message = "the request timed out, but the operation may still be running"
+        return RequestError(message, "retry, or increase `--timeout`", code=code)
+    reason, hint = (info.reason, info.metadata.get("hint", "")) if info else ("", "")
+    message = f"{printable(text.removesuffix(f'; {hint}'))} ({code})"
+    return RequestError(
+        message, printable(hint) or None, code=code, reason=reason, retryable=code in _RETRYABLE_CODES
+    )
 
+
+def _connection_error(details: str, address: str) -> ServerUnreachableError:
+    matches = (entry for fragment, entry in _CONNECTION_ERRORS.items() if fragment in details)
+    cause, hint, retryable = next(matches, ("", "check that the server is running at this address", True))
+    message = f"cannot connect to `{printable(address)}`" + (f": {cause}" if cause else "")
+    return ServerUnreachableError(message, hint, code="UNAVAILABLE", retryable=retryable)
+
+
+def _read_error_info(metadata: Any) -> error_details_pb2.ErrorInfo | None:
     info = error_details_pb2.ErrorInfo()
     try:
-        for key, value in metadata:
-            if key == _DETAILS:
-                for detail in status_pb2.Status.FromString(value).details:
-                    if detail.Unpack(info):
-                        return str(info.metadata.get("hint", ""))
+        status = status_pb2.Status.FromString(dict(metadata).get("grpc-status-details-bin", b""))
+        return info if any(detail.Unpack(info) for detail in status.details) else None
     except DecodeError:
         return None
-    return None
-
-
-@dataclass(frozen=True, slots=True)
-class Unanswered:
-    """A cause and what to do; `lasting` where asking again does not help."""
-
-    cause: str
-    hint: str
-    lasting: bool = False
-
-
-_CAUSES: Final = {
-    "Connection refused": Unanswered(
-        "nothing listens there", "start `kagent-apply serve`, or give the address of a server in `--server`"
-    ),
-    "errors resolving": Unanswered("its host has no address", "correct the host in `--server`"),
-    "CERTIFICATE_VERIFY_FAILED": Unanswered(
-        "its certificate is not trusted", "give who vouches for it in `--tls-ca`", lasting=True
-    ),
-    "Hostname Verification": Unanswered(
-        "its certificate is for another host", "give a name that is in it in `--server`", lasting=True
-    ),
-    "Failed to create security handshaker": Unanswered(
-        "the files of TLS cannot be used",
-        "give certificates in `--tls-ca` and `--tls-cert`, the key in `--tls-key`, and PEM in all",
-        lasting=True,
-    ),
-    "WRONG_VERSION_NUMBER": Unanswered(
-        "it does not speak TLS", "leave `--tls`, `--tls-ca` and `--tls-cert` out", lasting=True
-    ),
-    "CERTIFICATE_REQUIRED": Unanswered(
-        "it asks for a client certificate", "give `--tls-cert` and `--tls-key`", lasting=True
-    ),
-    "Failed parsing HTTP/2": Unanswered(
-        "it does not speak gRPC", "give where calls are taken, not where metrics are", lasting=True
-    ),
-    "Socket closed": Unanswered(
-        "it ends the connection", "give `--tls` or `--tls-ca` where it speaks TLS, else see its log"
-    ),
-}
-"""By a part of what gRPC says; the first that is in it counts, so that those of TLS go before the rest."""
-
-_OTHER: Final = Unanswered("", "see whether it runs, and `--server` is its address")
-
-
-def unanswered(details: str) -> Unanswered:
-    """What is behind gRPC's words; without a cause where they are not known."""
-    return next((found for part, found in _CAUSES.items() if part in details), _OTHER)
-
-
-def read_pages(ask: Ask, items: str, limit: int) -> Any:
-    """Every page that `ask` gives, as one reply; with `limit`, at most so many of its `items`.
-
-    Where there are more, the reply still has the token of the next page.
-    """
-    whole = ask(PageRequest(limit=_next(limit, 0)))
-    seen = set()
-    while (token := whole.page.next_page_token) and (not limit or len(getattr(whole, items)) < limit):
-        if token in seen:
-            raise RefusedFailure("the server gives the same page again and again", "report this")
-        seen.add(token)
-        page = ask(PageRequest(limit=_next(limit, len(getattr(whole, items))), page_token=token))
-        whole.page.CopyFrom(page.page)
-        getattr(whole, items).extend(getattr(page, items))
-    return whole
-
-
-def _next(limit: int, have: int) -> int:
-    return min(_PAGE, limit - have) if limit else _PAGE

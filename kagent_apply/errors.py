@@ -1,4 +1,4 @@
-"""The base class of the exceptions that kagent-apply raises."""
+"""The exceptions of the public API."""
 
 
 class ApplyError(Exception):
@@ -13,3 +13,46 @@ class ApplyError(Exception):
         super().__init__(message)
         self.message = message
         self.hint = hint
+
+
+class ConfigError(ApplyError):
+    """A setting is invalid, or a file, address or database that it names cannot be used."""
+
+    exit_code = 2
+
+
+class RequestError(ApplyError):
+    """A request to the server failed.
+
+    Attributes:
+        code: The name of the gRPC status code, such as `NOT_FOUND`.
+        reason: The server's reason code, such as `INSTANCE_NOT_FOUND`. Empty if the server sent none.
+        retryable: Whether the failure may be temporary, as when the server is restarting.
+    """
+
+    exit_code = 1
+
+    def __init__(
+        self,
+        message: str,
+        hint: str | None = None,
+        *,
+        code: str = "UNKNOWN",
+        reason: str = "",
+        retryable: bool = False,
+    ) -> None:
+        super().__init__(message, hint)
+        self.code = code
+        self.reason = reason
+        self.retryable = retryable
+
+
+class ServerUnreachableError(RequestError):
+    """The client could not connect to the server."""
+
+    exit_code = 2
+
+
+def describe_os_error(error: OSError) -> str:
+    """Return the cause of an OS error in lowercase, for use at the end of a message."""
+    return (error.strerror or "unknown error").lower()

@@ -101,12 +101,21 @@ class LazyGroup(click.Group):
     Args:
         package: The package with one module per command. Each module defines `command`.
         summaries: The one-line help of each command, in display order.
+        locations: The `module:attribute` of each command that does not follow that convention.
     """
 
-    def __init__(self, *, package: str, summaries: Mapping[str, str], **options: Any) -> None:
+    def __init__(
+        self,
+        *,
+        package: str,
+        summaries: Mapping[str, str],
+        locations: Mapping[str, str] | None = None,
+        **options: Any,
+    ) -> None:
         super().__init__(**options)
         self._package = package
         self._summaries = summaries
+        self._locations = locations or {}
 
     def list_commands(self, ctx: click.Context) -> list[str]:  # noqa: ARG002
         """Return the command names in display order."""
@@ -116,8 +125,8 @@ class LazyGroup(click.Group):
         """Import and return a command, or return None if the name is unknown."""
         if cmd_name not in self._summaries:
             return None
-        module = import_module(f"{self._package}.{cmd_name.replace('-', '_')}")
-        command: click.Command = module.command
+        module, attribute = self._locations.get(cmd_name, f"{cmd_name.replace('-', '_')}:command").split(":")
+        command: click.Command = getattr(import_module(f"{self._package}.{module}"), attribute)
         return command
 
     def invoke(self, ctx: click.Context) -> Any:

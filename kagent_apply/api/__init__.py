@@ -1,1 +1,1 @@
-"""The messages of the gRPC services, as protoc writes them out of `proto`."""
+"""Protobuf messages, generated from `proto/` by `make proto`."""

@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 from kagent_apply.auth.model import AuthenticationUnavailableError
 from kagent_apply.errors import ApplyError
 from kagent_apply.settings.loopback import is_loopback_host
+from kagent_render.net import read_limited
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -334,9 +335,8 @@ def _exchange(connection: HTTPConnection, parts: SplitResult, limits: HttpLimits
     response = connection.getresponse()
     if response.status != _OK:
         raise KeyFetchError(f"the issuer returned HTTP status {response.status}; redirects are not followed")
-    data = response.read(limits.size + 1)
-    if len(data) > limits.size:
-        raise KeyFetchError(f"the document is larger than {limits.size // 1024} KiB")
+    too_large = KeyFetchError(f"the document is larger than {limits.size // 1024} KiB")
+    data = read_limited(response.read, limits.size, too_large)
     if response.length:
         raise KeyFetchError("the response is truncated")
     return data

@@ -30,6 +30,7 @@ from kagent_apply.auth.jwks import (
 )
 from kagent_apply.auth.model import Caller, is_valid_name
 from kagent_apply.model.errors import FieldViolation
+from kagent_render.net import create_tls_context
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -298,13 +299,6 @@ class KeyFetcher:
         return url
 
 
-def trust_of(ca_file: str) -> ssl.SSLContext:
-    """What vouches for servers: the authorities of a file, or the system's; raises OSError."""
-    context = ssl.create_default_context(cafile=ca_file or None)
-    context.minimum_version = ssl.TLSVersion.TLSv1_2
-    return context
-
-
 def open_issuer(
     issuer: Issuer, warn: Warn, clock: Clock
 ) -> tuple[OidcAuth, KeyCache | WatchedFile[tuple[VerificationKey, ...]]]:
@@ -335,7 +329,7 @@ def _read_keys(path: str, data: bytes) -> tuple[VerificationKey, ...]:
 
 def _load_ca_bundle(ca_file: str) -> ssl.SSLContext:
     try:
-        return trust_of(ca_file)
+        return create_tls_context(ca_file)
     except (OSError, ValueError):
         message = "cannot read a certificate from the file"
         raise InvalidFileError(FileProblem(ca_file, 1, message, "use a CA bundle in PEM format")) from None

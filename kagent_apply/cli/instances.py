@@ -1,36 +1,175 @@
-"""Commands about one instance, which differ in the request alone."""
+"""The commands that manage instances and their shares."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import uuid
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any
+from functools import partial
+from typing import TYPE_CHECKING
 
 import click
 
-from kagent_apply.cli.options import client_options, namespace_option
+from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance, GetAgentInstanceResponse
+from kagent_apply.cli.options import ClientOptions, client_options, limit_option, namespace_option
+from kagent_apply.cli.output import format_instance, format_instances, format_share, format_shares
 
 if TYPE_CHECKING:
-    from kagent_apply.cli.options import ClientOptions
+    from kagent_apply.errors import RequestError
+
+_instance_argument = click.argument("instance_id", metavar="ID")
 
 
-Messages = Callable[[], tuple[Any, Any]]
-"""The types of a request and its reply, which take a while to import."""
+@click.command()
+@namespace_option
+@click.option("--harness", required=True, metavar="NAME", help="Name of the Harness.")
+@click.option("--template", required=True, metavar="NAME", help="Name of the AgentTemplate.")
+@click.option("--request-id", metavar="ID", help="Idempotency key. By default, one is generated and printed.")
+@client_options
+def create(
+    options: ClientOptions, namespace: str, harness: str, template: str, request_id: str | None
+) -> None:
+    """Create an instance of an agent and wait until it is ready.
+
+    Repeating the command with the same --request-id returns the same instance. If the server is
+    unavailable, the command retries until --timeout expires.
+    """
+    last_message = ""
+
+    def report_retry(error: RequestError) -> None:
+        nonlocal last_message
+        if error.message != last_message:
+            click.echo(f"{error.message}; retrying", err=True)
+        last_message = error.message
+
+    with options.connect() as client:
+        if request_id is None:
+            request_id = str(uuid.uuid4())
+            click.echo(f"request id: {request_id}", err=True)
+        instance = client.create(
+            namespace, harness=harness, template=template, request_id=request_id, on_retry=report_retry
+        )
+    _print_instance(options, instance)
 
 
-def instance_command(told: str, messages: Messages) -> click.Command:
-    """A command that asks for something to be done to an instance, and shows it."""
+@click.command()
+@_instance_argument
+@namespace_option
+@client_options
+def get(options: ClientOptions, namespace: str, instance_id: str) -> None:
+    """Show an instance."""
+    with options.connect() as client:
+        _print_instance(options, client.get(namespace, instance_id))
 
-    def ask(asked: ClientOptions, namespace: str, instance: str) -> None:
-        from kagent_apply.cli.options import print_reply
-        from kagent_apply.cli.output import format_instance
-        from kagent_apply.client import connected
 
-        request, reply = messages()
-        with connected(asked.connection) as server:
-            found = server.ask(request(namespace=namespace, agent_instance_id=instance), reply, asked.timeout)
-        now = datetime.now(UTC)
-        print_reply(found, asked, lambda: format_instance(found.agent_instance, now, asked.screen))
+@click.command()
+@_instance_argument
+@namespace_option
+@client_options
+def suspend(options: ClientOptions, namespace: str, instance_id: str) -> None:
+    """Suspend an instance and wait until it has stopped."""
+    with options.connect() as client:
+        _print_instance(options, client.suspend(namespace, instance_id))
 
-    command = client_options(namespace_option(ask))
-    return click.command(help=told)(click.argument("instance", metavar="ID")(command))
+
+@click.command()
+@_instance_argument
+@namespace_option
+@client_options
+def resume(options: ClientOptions, namespace: str, instance_id: str) -> None:
+    """Resume an instance and wait until it is ready."""
+    with options.connect() as client:
+        _print_instance(options, client.resume(namespace, instance_id))
+
+
+@click.command()
+@_instance_argument
+@namespace_option
+@client_options
+def delete(options: ClientOptions, namespace: str, instance_id: str) -> None:
+    """Delete an instance and all its actors."""
+    with options.connect() as client:
+        _print_instance(options, client.delete(namespace, instance_id))
+
+
+def _print_instance(options: ClientOptions, instance: AgentInstance) -> None:
+    # All responses that contain a single instance have the same JSON form.
+    response = GetAgentInstanceResponse(agent_instance=instance)
+    options.print_response(response, partial(format_instance, instance, datetime.now(UTC)))
+
+
+@click.command("list")
+@namespace_option
+@click.option("-l", "--label", "labels", multiple=True, metavar="KEY=VALUE,…", help="Filter by labels.")
+@click.option("--all-creators", is_flag=True, help="Include instances that other callers created.")
+@limit_option
+@client_options
+def list_instances(
+    options: ClientOptions, namespace: str, labels: tuple[str, ...], all_creators: bool, limit: int
+) -> None:
+    """List your instances in a namespace, sorted by ID."""
+    selector = _parse_labels(labels)
+    with options.connect() as client:
+        response = client.list_instances(namespace, labels=selector, all_creators=all_creators, limit=limit)
+    instances, now = response.agent_instances, datetime.now(UTC)
+    options.print_response(response, partial(format_instances, instances, now, creators=all_creators))
+    empty_message = "no instances found" if all_creators else "you have no matching instances"
+    options.print_list_notes(instances, response.page, empty_message)
+
+
+def _parse_labels(arguments: tuple[str, ...]) -> dict[str, str]:
+    labels: dict[str, str] = {}
+    for label in (part for argument in arguments for part in argument.split(",")):
+        key, equals, value = label.partition("=")
+        if not key or not equals:
+            raise click.UsageError(f"`{label}` in `--label` is not `KEY=VALUE`")
+        if key in labels:
+            raise click.UsageError(f"`--label` has the key `{key}` twice")
+        labels[key] = value
+    return labels
+
+
+@click.group()
+def share() -> None:
+    """Manage shared access to an instance's conversation."""
+
+
+@share.command("create")
+@namespace_option
+@_instance_argument
+@click.option(
+    "--permission",
+    type=click.Choice(["read-only", "read-write"]),
+    default="read-only",
+    show_default=True,
+    help="Access to grant. read-write also allows sending messages and cancelling tasks.",
+)
+@client_options
+def create_share(options: ClientOptions, namespace: str, instance_id: str, permission: str) -> None:
+    """Share an instance and print the token. The token is shown only once."""
+    with options.connect() as client:
+        response = client.create_share(namespace, instance_id, writable=permission == "read-write")
+    options.print_response(response, partial(format_share, response.share, response.token, datetime.now(UTC)))
+
+
+@share.command("list")
+@namespace_option
+@_instance_argument
+@limit_option
+@client_options
+def list_shares(options: ClientOptions, namespace: str, instance_id: str, limit: int) -> None:
+    """List the shares of an instance."""
+    with options.connect() as client:
+        response = client.list_shares(namespace, instance_id, limit=limit)
+    options.print_response(response, partial(format_shares, response.shares, datetime.now(UTC)))
+    options.print_list_notes(response.shares, response.page, "no shares found")
+
+
+@share.command("revoke")
+@namespace_option
+@click.argument("share_id", metavar="SHARE")
+@client_options
+def revoke_share(options: ClientOptions, namespace: str, share_id: str) -> None:
+    """Revoke a share and invalidate its token."""
+    with options.connect() as client:
+        response = client.revoke_share(namespace, share_id)
+    options.print_response(response, lambda _screen: f"revoked {share_id}")

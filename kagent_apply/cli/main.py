@@ -1,55 +1,101 @@
-"""The program."""
+"""The `kagent-apply` entry point. It imports only click, so that `--help` and `--version` are fast."""
 
 from __future__ import annotations
 
 import os
 import sys
+from typing import Final
 
 import click
 
-from kagent_apply.cli.failure import reporting_failures
+from kagent_apply.errors import ConfigError
 from kagent_render import __version__
-from kagent_render.console import LazyGroup
+from kagent_render.console import LazyGroup, completion_command, handle_errors
 
-COMMANDS = {
-    "serve": "Serve instances of the agents that a Git ref has committed",
+COMMANDS: Final = {
+    "serve": "Run the server for the agents in a Git repository",
     "create": "Create an instance of an agent",
     "get": "Show an instance",
     "list": "List instances",
     "suspend": "Suspend an instance",
     "resume": "Resume an instance",
     "delete": "Delete an instance",
-    "share": "Let others read or write an instance's conversation",
-    "revisions": "List committed agents, and which of their revisions serve",
-    "in-use": "Note which ActorTemplates instances need, for kagent-render to keep",
-    "completion": "Print the completion script of a shell",
+    "share": "Manage shared access to an instance's conversation",
+    "revisions": "List agents and their revisions",
+    "in-use": "Record the ActorTemplates that instances still use",
+    "completion": "Print the tab completion script for a shell",
 }
-"""Each command with its line of help."""
+
+_LOCATIONS: Final = {
+    "create": "instances:create",
+    "get": "instances:get",
+    "list": "instances:list_instances",
+    "suspend": "instances:suspend",
+    "resume": "instances:resume",
+    "delete": "instances:delete",
+    "share": "instances:share",
+    "revisions": "revisions:revisions",
+    "in-use": "revisions:in_use",
+    "completion": "main:completion",
+}
+
+_EXTRA_PACKAGES: Final = (
+    "a2a",
+    "alembic",
+    "google.rpc",
+    "grpc",
+    "grpc_health",
+    "grpc_reflection",
+    "jwt",
+    "kubernetes",
+    "opentelemetry",
+    "prometheus_client",
+    "psycopg",
+    "sqlalchemy",
+)
+
+completion = completion_command("kagent-apply")
 
 
 @click.group(
     cls=LazyGroup,
     package="kagent_apply.cli",
     summaries=COMMANDS,
+    locations=_LOCATIONS,
     context_settings={"help_option_names": ["-h", "--help"]},
 )
 @click.version_option(__version__, "--version", prog_name="kagent-apply", message="%(prog)s %(version)s")
 def program() -> None:
-    """Serve instances of committed agents, and ask a server for them.
+    """Run and manage instances of the agents in a Git repository.
 
     \b
-    Exit status: 0 done, 1 the server refused, 2 usage or environment, 3 a bug.
-    """  # noqa: D301  (click reads the backspace character as "do not wrap")
+    Exit codes:
+      0  success
+      1  the request failed
+      2  usage, configuration or connection error
+      3  internal error
+    """  # noqa: D301
 
 
 def main() -> None:
-    """Run the program."""
-    # What is valid must not depend on plugins that happen to be installed; looking for them takes time, too.
+    """Run the command line and exit."""
+    # Pydantic plugins could change validation, and searching for them slows startup.
     os.environ["PYDANTIC_DISABLE_PLUGINS"] = "__all__"
-    # gRPC's own lines on stderr say in many words what the commands say in one.
+    # gRPC's native log would repeat errors that the commands already report.
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
-    with reporting_failures():
-        sys.exit(program(prog_name="kagent-apply", standalone_mode=False))
+    with handle_errors("kagent-apply", "any operation that has started continues on the server"):
+        try:
+            sys.exit(program(prog_name="kagent-apply", standalone_mode=False))
+        except ModuleNotFoundError as error:
+            if not is_extra_module(error.name or ""):
+                raise
+            message = f"this command requires `{error.name}`, which is part of the `apply` extra"
+            raise ConfigError(message, "run `pip install 'kagent-gitops[apply]'`") from None
+
+
+def is_extra_module(module: str) -> bool:
+    """Return whether a module is installed by the `apply` extra."""
+    return any(module == name or module.startswith(f"{name}.") for name in _EXTRA_PACKAGES)
 
 
 if __name__ == "__main__":

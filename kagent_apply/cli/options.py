@@ -1,148 +1,138 @@
-"""The flags that every command which asks a server has."""
+"""The connection and output options that all client commands share."""
 
 from __future__ import annotations
 
 import functools
 import re
-from collections.abc import Callable
+import shutil
+import sys
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from kagent_apply.cli.output import serialize_response
+from kagent_apply.cli.output import Screen, serialize_response
+from kagent_render.console import use_color
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Sized
+
     from google.protobuf.message import Message
 
-    from kagent_apply.cli.output import Screen
-    from kagent_apply.client import Connection
-
+    from kagent_apply.api.v1alpha1.common_pb2 import PageResponse
+    from kagent_apply.client import Client
 
 DEFAULT_SERVER: Final = "127.0.0.1:8084"
-"""Where `serve` listens unless it is told."""
 
 _ADDRESS: Final = re.compile(
     r"(?:\[[0-9A-Fa-f:.%]+\]|[A-Za-z0-9._-]+):[0-9]{1,5}|(?:dns|ipv4|ipv6|unix|unix-abstract):.+"
 )
-"""A host and a port, or one of gRPC's other names for a place."""
-
-
 _FILE: Final = click.Path(path_type=Path, dir_okay=False)
+_CLIENT_ARGUMENTS: Final = ("timeout", "tls", "tls_ca", "tls_cert", "tls_key", "token_file")
 
 
 class _Seconds(click.FloatRange):
-    """With a name that a message can use."""
-
-    name = "number of seconds"
+    name = "number of seconds"  # Appears in click's error messages.
 
 
 def _validate_address(_context: click.Context, _parameter: click.Parameter, value: str) -> str:
     if not _ADDRESS.fullmatch(value):
-        raise click.BadParameter(f"it is not `HOST:PORT`, such as `{DEFAULT_SERVER}`")
+        raise click.BadParameter(f"expected `HOST:PORT`, such as `{DEFAULT_SERVER}`")
     return value
 
 
-_OPTIONS: Final[tuple[tuple[tuple[str, ...], dict[str, Any]], ...]] = (
-    (
-        ("--server",),
-        {
-            "metavar": "HOST:PORT",
-            "default": DEFAULT_SERVER,
-            "callback": _validate_address,
-            "envvar": "KAGENT_APPLY_SERVER",
-            "show_default": True,
-            "show_envvar": True,
-            "help": "The server to ask.",
-        },
+_OPTIONS: Final = (
+    click.option(
+        "--server",
+        metavar="HOST:PORT",
+        default=DEFAULT_SERVER,
+        callback=_validate_address,
+        envvar="KAGENT_APPLY_SERVER",
+        show_default=True,
+        show_envvar=True,
+        help="Address of the server.",
     ),
-    (("--tls",), {"is_flag": True, "help": "Use TLS, and trust the system's authorities."}),
-    (("--tls-ca",), {"type": _FILE, "metavar": "FILE", "help": "Use TLS, and trust a file's authorities."}),
-    (("--tls-cert",), {"type": _FILE, "metavar": "FILE", "help": "The certificate to show to the server."}),
-    (("--tls-key",), {"type": _FILE, "metavar": "FILE", "help": "The key of that certificate."}),
-    (
-        ("--token-file",),
-        {
-            "type": _FILE,
-            "metavar": "FILE",
-            "envvar": "KAGENT_APPLY_TOKEN_FILE",
-            "show_envvar": True,
-            "help": "A file that holds a bearer token.",
-        },
+    click.option("--tls", is_flag=True, help="Use TLS with the system trust store."),
+    click.option("--tls-ca", type=_FILE, help="CA bundle for verifying the server. Enables TLS."),
+    click.option("--tls-cert", type=_FILE, help="Client certificate for mutual TLS."),
+    click.option("--tls-key", type=_FILE, help="Private key for --tls-cert."),
+    click.option(
+        "--token-file",
+        type=_FILE,
+        envvar="KAGENT_APPLY_TOKEN_FILE",
+        show_envvar=True,
+        help="File that contains a bearer token.",
     ),
-    (
-        ("--timeout",),
-        {
-            "type": _Seconds(0.001, 86_400),
-            "default": 120,
-            "metavar": "SECONDS",
-            "help": "How long to wait for the server.  [default: 120]",
-        },
+    click.option(
+        "--timeout",
+        type=_Seconds(0.001, 86_400),
+        default=120,
+        show_default=True,
+        metavar="SECONDS",
+        help="How long to wait for the server.",
     ),
-    (
-        ("-o", "--output"),
-        {
-            "type": click.Choice(["table", "json", "yaml"]),
-            "default": "table",
-            "show_default": True,
-            "help": "How to print the reply.",
-        },
+    click.option(
+        "-o",
+        "--output",
+        type=click.Choice(["table", "json", "yaml"]),
+        default="table",
+        show_default=True,
+        help="Output format.",
     ),
-    (
-        ("--color", "colour"),
-        {
-            "type": click.Choice(["auto", "always", "never"]),
-            "default": "auto",
-            "help": "Whether to colour tables.",
-        },
+    click.option(
+        "--color", type=click.Choice(["auto", "always", "never"]), default="auto", help="When to use color."
     ),
+)
+
+namespace_option = click.option(
+    "-n", "--namespace", required=True, metavar="NAME", help="Namespace of the agent."
+)
+limit_option = click.option(
+    "--limit", type=click.IntRange(0), default=0, metavar="NUMBER", help="Maximum results. 0 lists all."
 )
 
 
 @dataclass(frozen=True, slots=True)
 class ClientOptions:
-    """Where to ask, for how many seconds, and how what comes back is printed."""
+    """The parsed connection and output options."""
 
-    connection: Connection
-    timeout: float
+    server: str
+    client_arguments: dict[str, Any]
     output: str
     screen: Screen
 
+    def connect(self) -> Client:
+        """Create a client for the server."""
+        from kagent_apply.client import Client  # Imported late so that --help works without grpcio.
+
+        return Client(self.server, **self.client_arguments)
+
+    def print_response(self, response: Message, format_table: Callable[[Screen], str]) -> None:
+        """Print a response in the selected output format."""
+        is_table = self.output == "table"
+        text = format_table(self.screen) if is_table else serialize_response(response, self.output)
+        click.echo(text, color=self.screen.color)
+
+    def print_list_notes(self, items: Sized, page: PageResponse, empty_message: str) -> None:
+        """Report on stderr if a table is empty or a list was truncated."""
+        if not items and self.output == "table":
+            click.echo(empty_message, err=True)
+        if page.next_page_token:
+            click.echo("more results are available; increase `--limit` to see them", err=True)
+
 
 def client_options(function: Callable[..., None]) -> Callable[..., None]:
-    """A command's function with the flags above, which it gets as its first argument."""
+    """Add the shared options to a command, which receives them as its first argument."""
 
     @functools.wraps(function)
-    def wrapped(**taken: Any) -> None:
-        import shutil
-        import sys
-
-        from kagent_apply.cli.output import Screen
-        from kagent_apply.client import connection_of
-        from kagent_render.console import use_color
-
-        connection = connection_of(taken)
+    def wrapper(server: str, output: str, color: str, **arguments: Any) -> None:
+        client_arguments = {name: arguments.pop(name) for name in _CLIENT_ARGUMENTS}
         width = shutil.get_terminal_size().columns if sys.stdout.isatty() else None
-        screen = Screen(width, use_color(taken.pop("colour"), sys.stdout))
-        function(ClientOptions(connection, taken.pop("timeout"), taken.pop("output"), screen), **taken)
+        screen = Screen(width, use_color(color, sys.stdout))
+        function(ClientOptions(server, client_arguments, output, screen), **arguments)
 
-    for names, settings in reversed(_OPTIONS):
-        wrapped = click.option(*names, **settings)(wrapped)
-    return wrapped
-
-
-def namespace_option(function: Callable[..., None]) -> Callable[..., None]:
-    """A command's function with `--namespace`."""
-    return click.option(
-        "-n", "--namespace", required=True, metavar="NAME", help="The namespace of the agent."
-    )(function)
-
-
-def print_reply(reply: Message, asked: ClientOptions, shown: Callable[[], str]) -> None:
-    """A reply as it was asked for; `shown` makes the table."""
-    # Without being told, click takes colours out of what goes into a pipe.
-    click.echo(
-        shown() if asked.output == "table" else serialize_response(reply, asked.output),
-        color=asked.screen.colour,
-    )
+    command: Callable[..., None] = wrapper
+    for option in reversed(_OPTIONS):
+        command = option(command)
+    return command

@@ -1,20 +1,19 @@
-"""Instances, shares and pairs as rows and fields.
+"""Format responses as tables, JSON or YAML.
 
-Tables for people: columns that line up, coloured on a terminal, and nothing in them that moves it.
-
-Times as people read them.
-
-Prints replies: tables for people, protojson and YAML of it for programs.
+Text from the server is untrusted, so control characters are replaced before they reach the terminal.
 """
 
 from __future__ import annotations
 
 import json
-import unicodedata
 from dataclasses import dataclass
 from datetime import UTC
 from textwrap import wrap
 from typing import TYPE_CHECKING, Final
+
+from google.protobuf.json_format import MessageToDict
+from rich.cells import cell_len
+from rich.style import Style
 
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
 from kagent_render.diagnostics.text import printable
@@ -29,11 +28,10 @@ if TYPE_CHECKING:
     from kagent_apply.api.gitops.v1alpha1 import revisions_pb2
 
 
-_STATE_STYLES: Final = {"READY": "good", "FAILED": "bad", "CREATING": "busy", "DELETING": "busy"}
+_STATE_STYLES: Final = {"READY": "green", "FAILED": "red", "CREATING": "yellow", "DELETING": "yellow"}
 _UNKNOWN: Final = "?"
 
 _GAP: Final = "  "
-_COLOURS: Final = {"good": "32", "bad": "31", "busy": "33", "dim": "2", "head": "1"}
 
 _UNITS: Final = ((86_400, "d"), (3_600, "h"), (60, "m"))
 
@@ -41,7 +39,7 @@ _UNITS: Final = ((86_400, "d"), (3_600, "h"), (60, "m"))
 def format_instances(
     instances: Sequence[api.AgentInstance], now: datetime, screen: Screen, *, creators: bool
 ) -> str:
-    """Instances as a table, with the revisions that they are of, and their creators where these differ."""
+    """Format a table of instances, with a CREATOR column if `creators` is set."""
     headers = ["ID", "HARNESS", "TEMPLATE", "REVISION", "STATE", *(["CREATOR"] if creators else []), "AGE"]
     rows = [_instance_row(instance, now, creators=creators) for instance in instances]
     return format_table(headers, rows, screen, ("HARNESS", "REVISION", "AGE"))
@@ -60,14 +58,14 @@ def _instance_row(instance: api.AgentInstance, now: datetime, *, creators: bool)
 
 
 def format_instance(instance: api.AgentInstance, now: datetime, screen: Screen) -> str:
-    """One instance with all that is told of it."""
+    """Format the details of one instance."""
     labels = [f"{key}={instance.labels[key]}" for key in sorted(instance.labels)]
-    return format_fields(
+    return _format_fields(
         [
             ("id", Cell(instance.id)),
             ("agent", Cell(f"{instance.namespace}/{instance.harness.name}/{instance.agent_template.name}")),
             ("state", _state_cell(instance)),
-            ("failure", Cell(_format_failure(instance), "bad")),
+            ("failure", Cell(_format_failure(instance), "red")),
             ("creator", Cell(instance.creator)),
             ("revision", Cell(instance.prepared_revision)),
             ("address", Cell(instance.a2a_authority)),
@@ -80,7 +78,7 @@ def format_instance(instance: api.AgentInstance, now: datetime, screen: Screen) 
 
 
 def format_shares(shares: Sequence[api.AgentInstanceShare], now: datetime, screen: Screen) -> str:
-    """Shares as a table."""
+    """Format a table of shares."""
     rows = [
         [
             Cell(share.id),
@@ -93,35 +91,32 @@ def format_shares(shares: Sequence[api.AgentInstanceShare], now: datetime, scree
 
 
 def format_share(share: api.AgentInstanceShare, token: str, now: datetime, screen: Screen) -> str:
-    """A new share with its token."""
-    return format_fields(
+    """Format a newly created share and its token."""
+    return _format_fields(
         [
             ("id", Cell(share.id)),
             ("instance", Cell(share.agent_instance_id)),
             ("permission", Cell(_format_permission(share.permission))),
             ("created", Cell(format_time(_to_datetime(share.created_at), now))),
-            ("token", Cell(token, "busy")),
+            ("token", Cell(token, "yellow")),
         ],
         screen,
     )
 
 
 def format_pairs(pairs: Sequence[revisions_pb2.Pair], screen: Screen) -> str:
-    """Pairs as a table: what serves, what is committed, and why that is not the same.
-
-    On a screen, problems are below the table: each of them is a sentence.
-    """
+    """Format a table of pairs. On a terminal, problems go below the table because they can be long."""
     headers = ["NAMESPACE", "HARNESS", "TEMPLATE", "SERVING", "COMMITTED", "COMMIT", "PROBLEM"]
     rows = [_pair_row(pair) for pair in pairs]
     if screen.width is None:
         return format_table(headers, rows, screen)
-    shown = format_table(headers[:-1], [row[:-1] for row in rows], screen, ("COMMIT", "COMMITTED"))
-    return "\n".join([shown, *(_format_problem(pair, screen) for pair in pairs if pair.problem)])
+    table = format_table(headers[:-1], [row[:-1] for row in rows], screen, ("COMMIT", "COMMITTED"))
+    return "\n".join([table, *(_format_problem(pair, screen) for pair in pairs if pair.problem)])
 
 
 def _format_problem(pair: revisions_pb2.Pair, screen: Screen) -> str:
     name = f"{pair.namespace}/{pair.harness}/{pair.agent_template}"
-    return f"\n{format_cell(Cell(name, 'bad'), screen)}\n{format_paragraph(Cell(pair.problem), screen)}"
+    return f"\n{_format_cell(Cell(name, 'red'), screen)}\n{_format_paragraph(Cell(pair.problem), screen)}"
 
 
 def _pair_row(pair: revisions_pb2.Pair) -> list[Cell]:
@@ -132,28 +127,27 @@ def _pair_row(pair: revisions_pb2.Pair) -> list[Cell]:
         Cell(pair.agent_template),
         Cell(
             _shorten_revision(pair.serving) or "none",
-            "good" if current else "busy" if pair.serving else "bad",
+            "green" if current else "yellow" if pair.serving else "red",
         ),
         Cell(_shorten_revision(pair.committed) or "none"),
         Cell(pair.commit[:12], "dim"),
-        Cell(pair.problem, "bad"),
+        Cell(pair.problem, "red"),
     ]
 
 
 def _shorten_revision(revision: str) -> str:
-    """Enough of an id to tell it from others: what names of ActorTemplates end with."""
+    """Return the 12 digits that also appear at the end of ActorTemplate names."""
     return revision.removeprefix("sha256:")[:12]
 
 
 def _state_cell(instance: api.AgentInstance) -> Cell:
-    """The state, and the operation that is under way."""
     states, operations = api.AgentInstanceState, api.AgentInstanceOperation
     state = states.Name(instance.state) if instance.state in states.values() else _UNKNOWN
     name = state.removeprefix("AGENT_INSTANCE_STATE_")
     if not instance.operation:
         return Cell(name, _STATE_STYLES.get(name, ""))
     operation = operations.Name(instance.operation) if instance.operation in operations.values() else _UNKNOWN
-    return Cell(f"{name} ({operation.removeprefix('AGENT_INSTANCE_OPERATION_')})", "busy")
+    return Cell(f"{name} ({operation.removeprefix('AGENT_INSTANCE_OPERATION_')})", "yellow")
 
 
 def _format_failure(instance: api.AgentInstance) -> str:
@@ -174,7 +168,7 @@ def _to_datetime(stamp: Timestamp) -> datetime:
 
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """A text, and what it means: `good`, `bad`, `busy`, `dim` or nothing."""
+    """Text with an optional rich style, such as `green`."""
 
     text: str
     style: str = ""
@@ -182,93 +176,68 @@ class Cell:
 
 @dataclass(frozen=True, slots=True)
 class Screen:
-    """What a table is for: its columns, None where nobody looks at it, and whether it may be coloured."""
+    """The output device. `width` is in columns, or None if output is not a terminal."""
 
     width: int | None
-    colour: bool
+    color: bool
 
 
 def format_table(
-    head: Sequence[str], rows: Sequence[Sequence[Cell]], screen: Screen, dispensable: Sequence[str] = ()
+    headers: Sequence[str], rows: Sequence[Sequence[Cell]], screen: Screen, optional: Sequence[str] = ()
 ) -> str:
-    """Rows below their heads, each column as wide as its widest text.
+    """Format aligned columns, dropping the `optional` ones in order until the table fits.
 
-    While that is wider than the screen, the next of the `dispensable` columns is left out.
+    Unlike `rich.table`, this never wraps or truncates a cell, so IDs can always be copied.
     """
-    lines = [[Cell(text, "head") for text in head], *rows]
-    widths = _widths(lines)
-    if screen.width is not None and sum(widths) + len(_GAP) * (len(head) - 1) > screen.width and dispensable:
-        left = [column for column, text in enumerate(head) if text != dispensable[0]]
-        chosen = [[row[column] for column in left] for row in rows]
-        return format_table([head[column] for column in left], chosen, screen, dispensable[1:])
-    return "\n".join(_line(line, widths, screen) for line in lines)
-
-
-def _widths(lines: Sequence[Sequence[Cell]]) -> list[int]:
-    return [max(_width(line[column].text) for line in lines) for column in range(len(lines[0]))]
-
-
-def format_fields(pairs: Sequence[tuple[str, Cell]], screen: Screen) -> str:
-    """One thing, a field on each line; fields without a text are left out.
-
-    A sentence that is wider than the screen goes on below itself. A word that is, such as an address, is
-    below its name in one piece, so that it can be copied.
-    """
-    shown = [(name, cell) for name, cell in pairs if cell.text]
-    widths = [max((len(name) for name, _ in shown), default=0), 0]
-    room = None if screen.width is None else screen.width - widths[0] - len(_GAP)
+    lines = [[Cell(text, "bold") for text in headers], *rows]
+    widths = {index: max(_width(line[index]) for line in lines) for index in range(len(headers))}
+    for header in optional:
+        if screen.width is not None and sum(widths.values()) + len(_GAP) * (len(widths) - 1) > screen.width:
+            del widths[headers.index(header)]
     return "\n".join(
-        line for name, cell in shown for line in _field(Cell(name, "head"), cell, widths, room, screen)
+        _GAP.join(_format_cell(line[index], screen, width) for index, width in widths.items()).rstrip()
+        for line in lines
     )
 
 
-def _field(name: Cell, cell: Cell, widths: Sequence[int], room: int | None, screen: Screen) -> list[str]:
-    lines = _lines(cell, room)
-    if room is not None and any(_width(line.text) > room for line in lines):
-        return [*([format_cell(name, screen)] if name.text else []), format_paragraph(cell, screen)]
-    names = [name, *[Cell("")] * (len(lines) - 1)]
-    return [_line(pair, widths, screen) for pair in zip(names, lines, strict=True)]
+def _format_fields(fields: Sequence[tuple[str, Cell]], screen: Screen) -> str:
+    """Format `name  value` lines, omitting empty values. A word that does not fit moves below its name."""
+    fields = [(name, cell) for name, cell in fields if cell.text]
+    indent = max((len(name) for name, _ in fields), default=0) + len(_GAP)
+    output = []
+    for name, cell in fields:
+        label, lines = _format_cell(Cell(name, "bold"), screen, indent), _wrap_cell(cell, screen, indent)
+        if screen.width is not None and any(indent + _width(line) > screen.width for line in lines):
+            output += [label.rstrip(), _format_paragraph(cell, screen)]
+        else:
+            output.append(label + f"\n{' ' * indent}".join(_format_cell(line, screen) for line in lines))
+    return "\n".join(line.rstrip() for line in output if line)
 
 
-def format_paragraph(cell: Cell, screen: Screen) -> str:
-    """A sentence below a heading, wrapped between its words."""
-    room = None if screen.width is None else screen.width - len(_GAP)
-    return "\n".join(_GAP + format_cell(line, screen) for line in _lines(cell, room))
+def _format_paragraph(cell: Cell, screen: Screen) -> str:
+    return "\n".join(_GAP + _format_cell(line, screen) for line in _wrap_cell(cell, screen, len(_GAP)))
 
 
-def _lines(cell: Cell, room: int | None) -> list[Cell]:
-    """The words of a text in lines of a width; one that is wider has a line of its own."""
-    text = printable(cell.text)
-    if room is None or _width(text) <= room:
-        return [Cell(text, cell.style)]
-    lines = wrap(text, max(room, 1), break_long_words=False, break_on_hyphens=False)
+def _wrap_cell(cell: Cell, screen: Screen, indent: int) -> list[Cell]:
+    if screen.width is None or indent + _width(cell) <= screen.width:
+        return [cell]
+    width = max(screen.width - indent, 1)
+    lines = wrap(printable(cell.text), width, break_long_words=False, break_on_hyphens=False)
     return [Cell(line, cell.style) for line in lines]
 
 
-def _line(cells: Sequence[Cell], widths: Sequence[int], screen: Screen) -> str:
-    texts = [format_cell(cell, screen) for cell in cells]
-    padded = [
-        text + " " * (width - _width(cell.text))
-        for text, cell, width in zip(texts[:-1], cells[:-1], widths[:-1], strict=True)
-    ]
-    return _GAP.join([*padded, texts[-1]]).rstrip()
-
-
-def format_cell(cell: Cell, screen: Screen) -> str:
-    """A text as it is printed."""
+def _format_cell(cell: Cell, screen: Screen, width: int = 0) -> str:
     text = printable(cell.text)
-    return f"\033[{_COLOURS[cell.style]}m{text}\033[0m" if screen.colour and cell.style and text else text
+    styled = Style.parse(cell.style).render(text) if screen.color else text
+    return styled + " " * (width - cell_len(text))
 
 
-def _width(text: str) -> int:
-    """Columns of a terminal: letters of East Asia take two."""
-    if text.isascii():
-        return len(text)
-    return sum(2 if unicodedata.east_asian_width(letter) in "WF" else 1 for letter in printable(text))
+def _width(cell: Cell) -> int:
+    return cell_len(printable(cell.text))
 
 
 def format_age(then: datetime, now: datetime) -> str:
-    """How long ago something was, in its largest unit: `45s`, `3m`, `2h`, `5d`."""
+    """Format the elapsed time in its largest unit, such as `45s`, `3m`, `2h` or `5d`."""
     seconds = max(0, int((now - then).total_seconds()))
     for size, unit in _UNITS:
         if seconds >= size:
@@ -277,17 +246,15 @@ def format_age(then: datetime, now: datetime) -> str:
 
 
 def format_time(then: datetime, now: datetime) -> str:
-    """A time in UTC, and how long ago it was."""
+    """Format a UTC time followed by its age."""
     return f"{then:%Y-%m-%d %H:%M:%S} UTC, {format_age(then, now)} ago"
 
 
-def serialize_response(reply: Message, output: str) -> str:
-    """A reply in protojson, or that as YAML."""
-    from google.protobuf.json_format import MessageToDict
-
-    values = MessageToDict(reply)
+def serialize_response(response: Message, output: str) -> str:
+    """Serialize a response as `json` or `yaml`, using the protobuf JSON mapping."""
+    values = MessageToDict(response)
     if output == "json":
         return json.dumps(values, indent=2, ensure_ascii=True)
-    import yaml
+    import yaml  # Only needed for this format, and slow to import.
 
     return yaml.safe_dump(values, sort_keys=False, allow_unicode=False).rstrip("\n")

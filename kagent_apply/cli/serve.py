@@ -1,27 +1,26 @@
-"""`kagent-apply serve`: settings in, a server until a signal ends it.
-
-What a server says before anything else: what it serves, where, to whom, and what it stands on.
-"""
+"""The `serve` command: load settings, set up logging and signals, and run the server."""
 
 from __future__ import annotations
 
 import logging
 import os
+import signal
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from kagent_apply.errors import ConfigError, describe_os_error
+from kagent_apply.server.signals import SignalQueue, capture_signals
 from kagent_apply.settings.loader import ENV_PREFIX, ConfigFile, SettingsError, flag_name, load_settings
-from kagent_apply.settings.model import Settings
-from kagent_render.console import ExitCode, print_error
-from kagent_render.errors import RenderError
+from kagent_apply.settings.model import Settings, state_directory
+from kagent_render.console import ExitCode, print_error, use_color
+from kagent_render.diagnostics.text import printable
+from kagent_render.net import redact_url
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
-
-    from kagent_apply.server.app import SignalQueue
 
 
 _MAX_CONFIG_BYTES: Final = 1 << 20
@@ -29,18 +28,17 @@ _MAX_CONFIG_BYTES: Final = 1 << 20
 _LOGGER: Final = logging.getLogger(__name__)
 
 _CLUSTER_MODES: Final = {
-    "all": "watched; status is written, and ActorTemplates that nothing needs are deleted",
-    "status": "watched; status is written",
-    "nothing": "watched",
+    "all": "watching, writing status and deleting unused ActorTemplates",
+    "status": "watching and writing status",
+    "nothing": "watching only",
 }
 
 
 def _setting_options(function: Callable[..., None]) -> Callable[..., None]:
-    """A flag for every setting, without a default: what is not given is left to the other sources."""
+    """Add a flag for each setting. Flags default to None, so that variables and the file can apply."""
     for name, field in reversed(Settings.model_fields.items()):
         extra = field.json_schema_extra if isinstance(field.json_schema_extra, dict) else {}
-        told = str(field.description)
-        help_text = f"{told[0].upper()}{told[1:]}." + _format_default(field.default)
+        help_text = f"{field.description}{_format_default(field.default)}"
         if field.annotation is bool:
             option = click.option(
                 f"{flag_name(name)}/--no-{flag_name(name)[2:]}", name, default=None, help=help_text
@@ -58,55 +56,65 @@ def _format_default(value: object) -> str:
 
 
 @click.command(context_settings={"max_content_width": 110})
-@click.option("--config", type=click.Path(path_type=Path), metavar="FILE", help="A YAML file with settings.")
+@click.option(
+    "--config",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="YAML settings file. Can also be set with KAGENT_APPLY_CONFIG.",
+)
 @_setting_options
 def command(config: Path | None, **flags: Any) -> None:
-    """Serve instances of the agents that a Git ref has committed.
+    """Run the server for the agents in a Git repository.
 
-    Each setting may also be a key of the file, without the dashes in front, or a variable: `--tls-cert` is
-    `tls-cert` there, and KAGENT_APPLY_TLS_CERT. Flags win over variables, and these over the file.
+    Each flag is also a key in the --config file and an environment variable: `--tls-cert` is `tls-cert` and
+    KAGENT_APPLY_TLS_CERT. Flags override variables, and variables override the file.
 
     \b
-    SIGTERM or SIGINT   takes no more calls, lets those under way end, and ends
-    SIGHUP              reads everything again that may have changed
+    SIGTERM, SIGINT   Finish running requests and exit.
+    SIGHUP            Poll Git, reload tokens, keys and policy, and reopen the audit log.
     """  # noqa: D301
-    from kagent_apply.server.app import capture_signals
-
-    with capture_signals() as told:
-        ended = _serve(config, flags, told)
-    if not ended:
+    try:
+        with capture_signals() as signals:
+            drained = _run(_load_settings(config, flags), signals)
+    except SettingsError as error:
+        for problem in error.problems:
+            print_error(problem.message, problem.hint)
+        raise click.exceptions.Exit(ExitCode.USAGE) from None
+    if not drained:
+        # Everything is closed, but a normal exit would wait for the threads of unfinished requests.
         sys.stderr.flush()
-        os._exit(ExitCode.CLEAN)  # everything is closed, and Python would wait for threads that were cut off
+        os._exit(ExitCode.CLEAN)
 
 
-def _serve(config: Path | None, flags: dict[str, Any], told: SignalQueue) -> bool:
-    """Serve by the settings; False where Python would wait for threads that were cut off."""
-
+def _run(settings: Settings, signals: SignalQueue) -> bool:
+    """Serve until a stop signal arrives, and return whether all work finished."""
+    # Imported late so that signals are already handled, and --help works without the `apply` extra.
     from kagent_apply.server.app import serve
-    from kagent_apply.server.components import open_components
-    from kagent_apply.settings.model import state_directory
     from kagent_apply.telemetry.logs import LogFormat, is_interactive, logging_to
-    from kagent_render.console import use_color
 
-    settings = _load_settings(config, flags)
     directory = state_directory(settings, os.environ, Path.home(), Path.cwd())
-    style, colour = LogFormat(settings.log_format), use_color("auto", sys.stderr)
-    with logging_to(sys.stderr, settings.log_level, style, colour=colour):
+    style, had_terminal = LogFormat(settings.log_format), sys.stderr.isatty()
+    with logging_to(sys.stderr, settings.log_level, style, color=use_color("auto", sys.stderr)):
         print_banner(settings, directory, interactive=is_interactive(sys.stderr, style))
-        return serve(settings, directory, open_components, told)
+        with serve(settings, on_start=signals.mark_serving) as server:
+            _LOGGER.info("ready on %s", server.address)
+            while (number := signals.next()) == signal.SIGHUP:
+                if had_terminal and not sys.stderr.isatty():
+                    break  # This SIGHUP means that the terminal was closed.
+                _LOGGER.info("SIGHUP: reloading")
+                server.reload()
+            _LOGGER.info("%s: draining requests; press Ctrl-C again to exit now", signal.Signals(number).name)
+            drained = server.drain()
+            outcome = "all requests finished" if drained else "unfinished operations will resume on restart"
+            _LOGGER.info("stopped: %s", outcome)
+            return drained
 
 
 def _load_settings(config: Path | None, flags: dict[str, Any]) -> Settings:
-    """The settings; ends the command with every fault of them."""
-    named = config or (Path(path) if (path := os.environ.get(f"{ENV_PREFIX}CONFIG")) else None)
-    try:
-        settings, odd = load_settings(flags, os.environ, _read_config_file(named) if named else None)
-    except SettingsError as error:
-        for fault in error.problems:
-            print_error(fault.message, fault.hint)
-        raise click.exceptions.Exit(ExitCode.USAGE) from None
-    for fault in odd:
-        click.echo(f"warning: {fault.message}\n  hint: {fault.hint}", err=True)
+    path = config or os.environ.get(f"{ENV_PREFIX}CONFIG")
+    settings, warnings = load_settings(flags, os.environ, _read_config_file(Path(path)) if path else None)
+    for warning in warnings:
+        click.echo(f"warning: {warning.message}\n  hint: {warning.hint}", err=True)
     return settings
 
 
@@ -115,38 +123,35 @@ def _read_config_file(path: Path) -> ConfigFile:
         with path.open("rb") as file:
             data = file.read(_MAX_CONFIG_BYTES + 1)
     except OSError as error:
-        cause = (error.strerror or "it failed").lower()
-        raise RenderError(f"`{path}` cannot be read: {cause}", "give a file in `--config`") from None
+        raise ConfigError(f"cannot read `{path}`: {describe_os_error(error)}", "check `--config`") from None
     if len(data) > _MAX_CONFIG_BYTES:
-        raise RenderError(f"`{path}` is larger than 1 MiB", "give a file of settings in `--config`")
+        raise ConfigError(f"`{path}` is larger than 1 MiB", "check that `--config` names the right file")
     try:
         return ConfigFile(str(path), data.decode())
     except UnicodeDecodeError:
-        raise RenderError(f"`{path}` is not UTF-8", "write it as text") from None
+        raise ConfigError(f"`{path}` is not UTF-8", "save the file as UTF-8") from None
 
 
 def print_banner(settings: Settings, directory: Path, *, interactive: bool) -> None:
-    """Say what will be served: to people in lines of their own, else as one line of the log."""
+    """Summarize the configuration, as a block on a terminal and as one log line otherwise."""
     summary = summarize_settings(settings, directory)
     if not interactive:
         _LOGGER.info("serving", extra=dict(summary))
         return
-    click.echo(f"kagent-apply serves `{summary['ref']}` of `{summary['repository']}`", err=True)
+    click.echo(f"kagent-apply is serving `{summary['ref']}` from `{summary['repository']}`", err=True)
     for name in ("commits", "calls", "callers", "actors", "store", "cluster"):
         if name in summary:
             click.echo(f"  {name:<7}  {summary[name]}", err=True)
 
 
 def summarize_settings(settings: Settings, directory: Path) -> Mapping[str, str]:
-    """What there is to know of a server, without a value that may be secret."""
-    from kagent_render.diagnostics.text import printable
-
+    """Describe the main settings without revealing credentials."""
     summary = {
-        "repository": _redact_repository(settings.repo),
+        "repository": redact_url(settings.repo) if "://" in settings.repo else settings.repo,
         "ref": settings.ref,
-        "commits": f"read every {settings.poll:g} s, and at SIGHUP",
-        "calls": f"{settings.listen}, {_describe_tls(settings)}",
-        "callers": "known by what they show" if settings.authenticated else "everybody is `local`",
+        "commits": f"polled every {settings.poll:g} s and on SIGHUP",
+        "calls": f"{settings.listen}, {'with TLS' if settings.tls_cert else 'without TLS (loopback only)'}",
+        "callers": "must authenticate" if settings.authenticated else "not authenticated; all act as `local`",
         "actors": _describe_actors(settings),
         "store": _describe_store(settings, directory),
     }
@@ -155,27 +160,17 @@ def summarize_settings(settings: Settings, directory: Path) -> Mapping[str, str]
     return {name: printable(text) for name, text in summary.items()}
 
 
-def _describe_tls(settings: Settings) -> str:
-    return "with TLS" if settings.tls_cert else "without TLS: this machine alone"
-
-
 def _describe_actors(settings: Settings) -> str:
     if not settings.embedded:
         return settings.substrate
     if settings.echo:
-        return "echoes in this process"
+        return "built-in echo agents"
     if settings.commands is None:
-        return "none: neither `--commands` nor `--echo` is given"
-    return f"processes of this machine, by `{settings.commands}`"
+        return "none; set `--commands` or `--echo` to run agents"
+    return f"local processes, configured in `{settings.commands}`"
 
 
 def _describe_store(settings: Settings, directory: Path) -> str:
     if settings.store.startswith("postgresql:"):
         return "PostgreSQL"
     return settings.store or f"{directory}/store.sqlite"
-
-
-def _redact_repository(repo: str) -> str:
-    from kagent_render.net import redact_url
-
-    return redact_url(repo) if "://" in repo else repo

@@ -1,4 +1,1 @@
-"""The gRPC services: requests in, replies and statuses out.
-
-What `serve` puts together and lives by.
-"""
+"""The gRPC server. `app` starts it, `components` wires it together, and `rpc` dispatches requests."""

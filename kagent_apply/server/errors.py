@@ -1,7 +1,4 @@
-"""Everything that a call is refused for, as one value: the whole error policy of the services.
-
-Refusals as gRPC sends them: a code, a text, and the details of `google.rpc` for programs.
-"""
+"""Convert exceptions to gRPC statuses with `google.rpc` error details."""
 
 from __future__ import annotations
 
@@ -12,7 +9,9 @@ import grpc
 from google.protobuf.duration_pb2 import Duration
 from google.rpc import error_details_pb2, status_pb2
 
+from kagent_apply.auth.limits import LimitExceededError
 from kagent_apply.auth.model import AuthenticationUnavailableError, UnauthenticatedError, Verb
+from kagent_apply.errors import ApplyError
 from kagent_apply.model.errors import Reason
 from kagent_apply.model.lifecycle import INSTANCE_NOT_FOUND
 from kagent_apply.operations.errors import OperationError
@@ -28,28 +27,32 @@ if TYPE_CHECKING:
     from kagent_apply.model.instance import FailureReason
 
 
-_INCIDENT_HINT: Final = "give this id to who runs the server: its log says more"
+_INCIDENT_HINT: Final = "ask the server's operator to search the log for this ID"
 
 ERROR_DOMAIN: Final = "kagent.dev"
-"""Whose reasons ErrorInfo has, as kagent's own errors say."""
+"""The ErrorInfo domain, which is the same as kagent's."""
 
 _DETAILS_HEADER: Final = "grpc-status-details-bin"
 _MAX_MESSAGE_CHARS: Final = 2_000
-"""Characters of a text: it travels in a header, percent-encoded, and a client takes 8 KiB of those."""
+"""Messages travel percent-encoded in headers, which clients limit to 8 KiB."""
 
 
 @dataclass(frozen=True, slots=True)
 class RpcFailure:
-    """A gRPC status by its name, its reason, one sentence, and what to do.
+    """A description of a failed RPC.
 
-    `faults` are the fields of a request that are not as they should be. `incident` is the id of an internal
-    error, and `fault` what the log says of it. `retry_after` is in seconds, where there is a reason to wait.
+    Attributes:
+        status: The name of the gRPC status code.
+        violations: The invalid fields of the request.
+        incident: For an internal error, an ID that appears in both the response and the log.
+        cause: For an internal error, the exception's type and location. It is logged but not sent.
+        retry_after: The suggested retry delay in seconds, or 0.
     """
 
     status: str
     reason: Reason | FailureReason
     message: str
-    hint: str
+    hint: str | None
     violations: tuple[FieldViolation, ...] = ()
     incident: str = ""
     cause: str = ""
@@ -57,12 +60,12 @@ class RpcFailure:
 
     @property
     def text(self) -> str:
-        """The message and the hint, as the status of a call has them."""
+        """The status message, in the form `message; hint`."""
         return f"{self.message}; {self.hint}" if self.hint else self.message
 
 
-class RpcError(Exception):
-    """A call that is refused; raised by the calls themselves."""
+class RpcError(ApplyError):
+    """Raised by a handler to fail the RPC with a specific status."""
 
     def __init__(self, failure: RpcFailure) -> None:
         super().__init__(failure.text)
@@ -70,48 +73,47 @@ class RpcError(Exception):
 
 
 def invalid_argument(violations: Sequence[FieldViolation]) -> RpcError:
-    """For a request with faults, all of which are told."""
-    first, *more = violations
+    """Build an error that lists every invalid field."""
     message = "; and ".join([*(str(violation) for violation in violations[:-1]), violations[-1].message])
-    hint = more[-1].hint if more else first.hint
+    hint = violations[-1].hint
     return RpcError(RpcFailure("INVALID_ARGUMENT", Reason.INVALID_REQUEST, message, hint, tuple(violations)))
 
 
 def malformed_request() -> RpcError:
-    """For bytes that are not the message of a call."""
-    message, hint = "the request is not a message of this call", "compare the client's `.proto` files"
+    """Build the error for a request that is not a valid protobuf message."""
+    message, hint = "cannot decode the request", "check that the client uses matching `.proto` files"
     return RpcError(RpcFailure("INVALID_ARGUMENT", Reason.MALFORMED_REQUEST, message, hint))
 
 
 def permission_denied(verb: str, namespace: str) -> RpcError:
-    """For a caller whom the policy does not allow what they ask for."""
-    message = f"the server's policy does not allow you `{verb}` in the namespace `{namespace}`"
-    hint = "ask who keeps the policy, or name another namespace"
-    if verb == Verb.ALL_CREATORS:  # which nobody has where there is no policy to ask for
-        hint = f"list your own, or have a rule of the server's `--policy` name `{verb}`"
+    """Build the error for a request that the access policy denies."""
+    message = f"you do not have the `{verb}` permission in namespace `{namespace}`"
+    hint = "ask the server's operator for access, or use another namespace"
+    if verb == Verb.ALL_CREATORS:  # Also denied by default, when there is no policy file.
+        hint = f"list only your own instances, or grant `{verb}` in the server's `--policy` file"
     return RpcError(RpcFailure("PERMISSION_DENIED", Reason.NOT_ALLOWED, message, hint))
 
 
 def instance_not_found() -> RpcError:
-    """For an instance that never was, is deleted, or is somebody else's: nobody can tell which."""
+    """Build the error for a missing instance. Another caller's instance gets the same error."""
     rejection = INSTANCE_NOT_FOUND
     return RpcError(RpcFailure(rejection.code, rejection.reason, rejection.message, rejection.hint))
 
 
 def share_not_found() -> RpcError:
-    """For a share that never was, is revoked, or is somebody else's."""
-    message, hint = "there is no such AgentInstanceShare", "list those of the instance"
+    """Build the error for a missing share. Another caller's share gets the same error."""
+    message, hint = "AgentInstanceShare not found", "list the instance's shares to check the ID"
     return RpcError(RpcFailure("NOT_FOUND", Reason.SHARE_NOT_FOUND, message, hint))
 
 
 def deadline_exceeded() -> RpcError:
-    """For a call whose time was over before anything was done."""
-    message, hint = "the deadline was over before the call began", "allow more time, and try again"
+    """Build the error for a request that timed out before any work started."""
+    message, hint = "the deadline expired before the request was handled", "retry with a longer deadline"
     return RpcError(RpcFailure("DEADLINE_EXCEEDED", Reason.DEADLINE_EXCEEDED, message, hint))
 
 
 def classify_error(error: Exception, incident: str) -> RpcFailure:
-    """What a caller is told of any exception; what is not known here is an internal error of that id."""
+    """Map an exception to a failure. An unexpected one becomes `INTERNAL`, identified by `incident`."""
     match error:
         case RpcError():
             return error.failure
@@ -119,12 +121,22 @@ def classify_error(error: Exception, incident: str) -> RpcFailure:
             return RpcFailure("UNAUTHENTICATED", Reason.UNAUTHENTICATED, error.message, error.hint)
         case AuthenticationUnavailableError():
             return RpcFailure("UNAVAILABLE", Reason.AUTHENTICATION_UNAVAILABLE, error.message, error.hint)
+        case LimitExceededError():
+            return RpcFailure(
+                "RESOURCE_EXHAUSTED",
+                Reason.LIMIT_EXCEEDED,
+                error.message,
+                error.hint,
+                retry_after=error.retry_after,
+            )
         case OperationError() if error.reason is not Reason.INTERNAL:
             return RpcFailure(error.status, error.reason, error.message, error.hint)
         case StoreError():
-            return RpcFailure("INTERNAL", Reason.STORE_FAILED, str(error), "try again when the store answers")
+            return RpcFailure(
+                "INTERNAL", Reason.STORE_FAILED, str(error), "retry when the store is available"
+            )
         case _:
-            message = f"the server failed with the id `{incident}`"
+            message = f"internal server error with incident ID `{incident}`"
             return RpcFailure(
                 "INTERNAL",
                 Reason.INTERNAL,
@@ -136,13 +148,12 @@ def classify_error(error: Exception, incident: str) -> RpcFailure:
 
 
 def _describe_origin(error: Exception) -> str:
-    """Which error it is and where it came from."""
     return " at ".join([type(error).__name__, *project_frames(error.__traceback__)[:1]])
 
 
 @dataclass(frozen=True, slots=True)
 class GrpcStatus:
-    """What `abort_with_status` takes (`grpc.Status`)."""
+    """An implementation of `grpc.Status`, for `abort_with_status()`."""
 
     code: grpc.StatusCode
     details: str
@@ -150,7 +161,7 @@ class GrpcStatus:
 
 
 def to_status(failure: RpcFailure) -> GrpcStatus:
-    """A refusal for the wire; ValueError where its status has no code."""
+    """Encode a failure as a gRPC status. Raise `ValueError` if its status name is unknown."""
     try:
         code = grpc.StatusCode[failure.status]
     except KeyError:

@@ -1,7 +1,4 @@
-"""Health as probes and load balancers ask for it: of the server, and of each service.
-
-Server reflection, in both versions: which services there are, and what their messages look like.
-"""
+"""The standard gRPC health and reflection services."""
 
 from __future__ import annotations
 
@@ -23,7 +20,6 @@ if TYPE_CHECKING:
 
 
 HEALTH_SERVICE = "grpc.health.v1.Health"
-"""The service's name."""
 
 _REFLECTION: Final = "ServerReflection"
 _V1ALPHA: Final = "grpc.reflection.v1alpha"
@@ -31,7 +27,7 @@ _V1: Final = "grpc.reflection.v1"
 
 
 class HealthService:
-    """Says SERVING while `probe` does, looked at every so many seconds, and never again once it drains."""
+    """Reports SERVING while `probe` succeeds. The probe runs every `interval` seconds."""
 
     def __init__(self, services: Sequence[str], probe: Callable[[], bool], interval: float) -> None:
         self._servicer = HealthServicer()
@@ -42,24 +38,24 @@ class HealthService:
         self._thread = threading.Thread(target=self._watch, name="health", daemon=True)
 
     def start(self) -> None:
-        """Look once, then go on looking beside everything else."""
+        """Set the initial status and start polling in the background."""
         self._update()
         self._thread.start()
 
     def drain(self) -> None:
-        """Say NOT_SERVING from now on."""
+        """Report NOT_SERVING permanently."""
         self._stopped.set()
         self._servicer.enter_graceful_shutdown()
 
     def handler(self) -> Any:
-        """The service, which waits at no gate."""
+        """Return the gRPC handler. Health checks do not queue behind other RPCs."""
         check = grpc.unary_unary_rpc_method_handler(
             self._servicer.Check,
             request_deserializer=health_pb2.HealthCheckRequest.FromString,
             response_serializer=health_pb2.HealthCheckResponse.SerializeToString,
         )
         watch = grpc.unary_stream_rpc_method_handler(
-            self._servicer.Watch,  # which gRPC runs without a thread for each that watches
+            self._servicer.Watch,  # Non-blocking, so watchers do not occupy threads.
             request_deserializer=health_pb2.HealthCheckRequest.FromString,
             response_serializer=health_pb2.HealthCheckResponse.SerializeToString,
         )
@@ -78,11 +74,11 @@ class HealthService:
 
 
 REFLECTION_SERVICES: Final = (f"{_V1}.{_REFLECTION}", f"{_V1ALPHA}.{_REFLECTION}")
-"""The services' names: the messages are the same, and only the package differs."""
+"""The two versions of the reflection service, which differ only in their package name."""
 
 
 class _Descriptors:
-    """The descriptors of this process, and beside them those of the newer version, which no package has."""
+    """The default descriptor pool plus reflection v1, which grpcio-reflection does not ship."""
 
     def __init__(self) -> None:
         self._default = descriptor_pool.Default()
@@ -90,14 +86,12 @@ class _Descriptors:
         self._v1.AddSerializedFile(_convert_to_v1(reflection_pb2.DESCRIPTOR))
 
     def FindFileByName(self, name: str) -> FileDescriptor:  # noqa: N802
-        """A file, in whichever pool has it; KeyError where none does."""
         try:
             return self._v1.FindFileByName(name)
         except KeyError:
             return self._default.FindFileByName(name)
 
     def FindFileContainingSymbol(self, symbol: str) -> FileDescriptor:  # noqa: N802
-        """The file of a message, an enum or a service; KeyError where none has it."""
         try:
             return self._v1.FindFileContainingSymbol(symbol)
         except KeyError:
@@ -108,7 +102,7 @@ class _Descriptors:
 
 
 def reflection_handlers(services: Sequence[str]) -> list[Any]:
-    """Both versions."""
+    """Return handlers for reflection v1 and v1alpha."""
     servicer = ReflectionServicer((*services, *REFLECTION_SERVICES), pool=_Descriptors())
     method = grpc.stream_stream_rpc_method_handler(
         servicer.ServerReflectionInfo,
@@ -122,7 +116,6 @@ def reflection_handlers(services: Sequence[str]) -> list[Any]:
 
 
 def _convert_to_v1(descriptor: FileDescriptor) -> bytes:
-    """The file of the older version under the newer one's names."""
     file = FileDescriptorProto.FromString(descriptor.serialized_pb)
     file.name, file.package = file.name.replace("v1alpha", "v1"), _V1
     for message in file.message_type:

@@ -1,16 +1,12 @@
-"""AgentInstanceService: each call, from its request to its reply.
+"""The handlers of AgentInstanceService.
 
-What a request has to be comes before who the caller is, and that before whose the instance is (facts 8.2).
-
-Fields of later versions of kagent, where leaving one out would give more than was asked for.
-
-What is stored, as the messages of kagent's API have it.
+As in kagent, each handler validates the request, then authorizes the caller, then checks ownership.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, TypeVar
 
 from google.protobuf.timestamp_pb2 import Timestamp
 from google.protobuf.unknown_fields import UnknownFieldSet
@@ -34,39 +30,35 @@ from kagent_apply.server.errors import instance_not_found, share_not_found
 from kagent_apply.server.rpc import RpcMethod, require_valid, unary_method
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from datetime import datetime
+
     from kagent_apply.api.v1alpha1.agent_instances_pb2 import ListAgentInstancesRequest
     from kagent_apply.model.instance import Instance, InstanceName
     from kagent_apply.server.rpc import Dependencies, RpcContext
 
 
 _UNSUPPORTED_FILTERS: Final = {5: "agent_template", 6: "harness"}
-"""What ListAgentInstancesRequest has under these numbers in later versions (docs/instance-api.md)."""
+"""Filters that later kagent versions added to ListAgentInstancesRequest, by field number."""
 
-_FILTER_HINT: Final = "leave it out, and choose among the items of the reply"
+_FILTER_HINT: Final = "remove the filter and apply it on the client"
 
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from datetime import datetime
-    from typing import TypeVar
-
-    from kagent_apply.model.instance import Instance, Share
-
-    Item = TypeVar("Item", Instance, Share)
+Item = TypeVar("Item", "Instance", Share)
 
 _ADDRESSABLE_STATES: Final = frozenset({State.READY, State.SUSPENDED})
-"""States in which there is an agent to send requests to, now or once it is resumed."""
+"""The states in which responses include the agent's address."""
 
 _NO_OPERATION: Final = "UNSPECIFIED"
 
 
 @dataclass(frozen=True, slots=True)
 class InstanceHandlers:
-    """The calls of AgentInstanceService."""
+    """Implements the instance and share RPCs."""
 
     dependencies: Dependencies
 
     def methods(self) -> tuple[RpcMethod, ...]:
-        """All of them; those that wait for actors are told apart."""
+        """Return the service's methods."""
         return (
             unary_method(api.CreateAgentInstanceRequest, self.create, waits=True),
             unary_method(api.GetAgentInstanceRequest, self.get),
@@ -82,7 +74,7 @@ class InstanceHandlers:
     def create(
         self, request: api.CreateAgentInstanceRequest, call: RpcContext
     ) -> api.CreateAgentInstanceResponse:
-        """Create an instance, or go on with that of the same `request_id`."""
+        """Create an instance, or return the existing one with the same `request_id`."""
         creation = require_valid(
             parse_create(request.namespace, request.harness, request.agent_template, request.request_id)
         )
@@ -92,7 +84,7 @@ class InstanceHandlers:
         return api.CreateAgentInstanceResponse(agent_instance=instance_message(instance))
 
     def get(self, request: api.GetAgentInstanceRequest, call: RpcContext) -> api.GetAgentInstanceResponse:
-        """Tell of the caller's own instance."""
+        """Return one of the caller's instances."""
         name = require_valid(parse_instance_name(request.namespace, request.agent_instance_id))
         caller = call.authorize(Verb.GET, name.namespace, name.id)
         return api.GetAgentInstanceResponse(
@@ -102,7 +94,7 @@ class InstanceHandlers:
     def list(
         self, request: api.ListAgentInstancesRequest, call: RpcContext
     ) -> api.ListAgentInstancesResponse:
-        """A page of the caller's own instances, or of all where they may see those."""
+        """Return a page of the caller's instances, or of everyone's if `all_creators` is set."""
         checked = require_valid(check_filters(request))
         parsed = require_valid(
             parse_list_instances(
@@ -153,7 +145,7 @@ class InstanceHandlers:
     def create_share(
         self, request: api.CreateAgentInstanceShareRequest, call: RpcContext
     ) -> api.CreateAgentInstanceShareResponse:
-        """Make a share of the caller's own instance; the reply alone has its token."""
+        """Share one of the caller's instances. Only the token's digest is stored."""
         parsed = require_valid(
             parse_create_share(request.namespace, request.agent_instance_id, request.permission)
         )
@@ -177,7 +169,7 @@ class InstanceHandlers:
     def list_shares(
         self, request: api.ListAgentInstanceSharesRequest, call: RpcContext
     ) -> api.ListAgentInstanceSharesResponse:
-        """A page of the shares of the caller's own instance."""
+        """Return a page of the shares of one of the caller's instances."""
         page = request.page
         parsed = require_valid(
             parse_list_shares(
@@ -195,7 +187,7 @@ class InstanceHandlers:
     def revoke_share(
         self, request: api.RevokeAgentInstanceShareRequest, call: RpcContext
     ) -> api.RevokeAgentInstanceShareResponse:
-        """Drop a share of the caller's own."""
+        """Revoke one of the caller's shares."""
         name = require_valid(parse_share_name(request.namespace, request.share_id))
         caller = call.authorize(Verb.SHARE, name.namespace, f"shares/{name.id}")
         if not self.dependencies.store.revoke_share(name, caller.subject):
@@ -210,11 +202,11 @@ class InstanceHandlers:
 
 
 def check_filters(request: ListAgentInstancesRequest) -> ListAgentInstancesRequest | list[FieldViolation]:
-    """The request, or a fault for each filter that this server does not know: the list would be too long."""
+    """Reject unsupported filters, because ignoring them would return instances that do not match."""
     unknown = UnknownFieldSet(request)
     sent = {unknown[index].field_number for index in range(len(unknown))}
     violations = [
-        FieldViolation(name, f"`{name}` is no filter here", _FILTER_HINT)
+        FieldViolation(name, f"filtering by `{name}` is not supported", _FILTER_HINT)
         for number, name in _UNSUPPORTED_FILTERS.items()
         if number in sent
     ]
@@ -222,7 +214,7 @@ def check_filters(request: ListAgentInstancesRequest) -> ListAgentInstancesReque
 
 
 def instance_message(instance: Instance) -> AgentInstance:
-    """An instance; what a deleted one needed is no longer told (facts 8.4)."""
+    """Convert an instance to its API message. As in kagent, a deleted instance has no revision."""
     agent, status = instance.agent, instance.status
     message = AgentInstance(
         id=instance.id,
@@ -244,7 +236,7 @@ def instance_message(instance: Instance) -> AgentInstance:
 
 
 def share_message(share: Share) -> AgentInstanceShare:
-    """A share, without its token, which nobody has any more."""
+    """Convert a share to its API message, which does not include the token."""
     return AgentInstanceShare(
         id=share.id,
         namespace=share.namespace,
@@ -256,7 +248,7 @@ def share_message(share: Share) -> AgentInstanceShare:
 
 
 def paginate(found: Sequence[Item], limit: int) -> tuple[Sequence[Item], PageResponse]:
-    """The items of a page, of which the store gave one more where there is another."""
+    """Return up to `limit` items and the next page token. An extra item in `found` signals another page."""
     items = found[:limit]
     return items, PageResponse(next_page_token=encode_page_token(items[-1].id) if len(found) > limit else "")
 

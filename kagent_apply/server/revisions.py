@@ -1,7 +1,4 @@
-"""RevisionService: what is committed, and which ActorTemplates instances need.
-
-Pages of pairs: their order, and the tokens that say where a list goes on.
-"""
+"""The handlers of RevisionService."""
 
 from __future__ import annotations
 
@@ -31,28 +28,27 @@ if TYPE_CHECKING:
 
 
 PairKey = tuple[str, ...]
-"""A pair's namespace, Harness and AgentTemplate, by which pairs are in order."""
+"""The sort key of a pair: namespace, Harness and AgentTemplate."""
 
 _KEY_PARTS: Final = 3
 _MAX_TOKEN_CHARS: Final = 1_024
-"""Characters; no three names need as many in base64."""
 
 
 @dataclass(frozen=True, slots=True)
 class RevisionHandlers:
-    """The calls of RevisionService."""
+    """Implements the RPCs that list revisions and ActorTemplates in use."""
 
     dependencies: Dependencies
 
     def methods(self) -> tuple[RpcMethod, ...]:
-        """All of them."""
+        """Return the service's methods."""
         return (
             unary_method(api.ListRevisionsRequest, self.list),
             unary_method(api.ListActorTemplatesInUseRequest, self.in_use),
         )
 
     def list(self, request: api.ListRevisionsRequest, call: RpcContext) -> api.ListRevisionsResponse:
-        """A page of the pairs of one namespace, or of all that the caller may list."""
+        """Return a page of pairs from one namespace, or from all that the caller may list."""
         violations = [
             *(validate_namespace(request.namespace) if request.namespace else ()),
             *_validate_pair_page(request.page),
@@ -73,22 +69,22 @@ class RevisionHandlers:
     def in_use(
         self, request: api.ListActorTemplatesInUseRequest, call: RpcContext
     ) -> api.ListActorTemplatesInUseResponse:
-        """The ActorTemplates of a namespace that instances need, whoever created them."""
+        """Return the ActorTemplates that any caller's instances use in a namespace."""
         namespace = require_valid([*validate_namespace(request.namespace)] or request).namespace
-        call.authorize(Verb.LIST, namespace)  # whose instances need them is not told
+        call.authorize(Verb.LIST, namespace)  # No `all-creators` needed: owners are not revealed.
         names = self.dependencies.store.actor_templates().get(namespace, ())
         return api.ListActorTemplatesInUseResponse(actor_templates=sorted(names))
 
     def _may_see_ref_problem(self, namespace: str, call: RpcContext) -> bool:
-        """Whether the problem of the ref, which says where that is, is for a caller who is told no pair."""
-        return bool(namespace) or call.is_allowed(Verb.LIST, "")  # the namespace of a rule for all of them
+        """Require some list permission to see Git errors, which reveal the repository's location."""
+        return bool(namespace) or call.is_allowed(Verb.LIST, "")  # Only a `*` rule matches "".
 
     def _visible_pairs(self, namespace: str, call: RpcContext) -> Sequence[PairStatus]:
         if namespace:
             call.authorize(Verb.LIST, namespace)
             return self.dependencies.revisions.pairs(namespace)
         pairs = self.dependencies.revisions.pairs()
-        call.authenticate_for(Verb.LIST)  # also where there is nothing to tell
+        call.authenticate_for(Verb.LIST)  # Authenticate even if there are no pairs.
         visible = {
             name for name in {pair.agent.namespace for pair in pairs} if call.is_allowed(Verb.LIST, name)
         }
@@ -108,17 +104,15 @@ def _pair_message(pair: PairStatus) -> api.Pair:
 
 
 def _sort_key(pair: PairStatus) -> PairKey:
-    """What a pair comes after in a list."""
     return (pair.agent.namespace, pair.agent.harness, pair.agent.agent_template)
 
 
 def _encode_page_token(last: PairStatus) -> str:
-    """What says that a list goes on after a pair."""
     return base64.urlsafe_b64encode("/".join(_sort_key(last)).encode()).rstrip(b"=").decode()
 
 
 def _decode_page_token(token: str) -> PairKey | None:
-    """The pair that a list goes on after; None where `token` is none of ours."""
+    """Return the key of the previous page's last pair, or None if the token is invalid."""
     if not token or len(token) > _MAX_TOKEN_CHARS:
         return None
     try:
@@ -130,7 +124,6 @@ def _decode_page_token(token: str) -> PairKey | None:
 
 
 def _validate_pair_page(page: PageRequest) -> Iterator[FieldViolation]:
-    """Unless the limit is from 0 to 100, and the token one that a reply had or empty."""
     yield from validate_page(page.limit, "")
     if page.page_token and _decode_page_token(page.page_token) is None:
         yield INVALID_PAGE_TOKEN

@@ -1,16 +1,7 @@
-"""What the services ask of the operations, and what they tell of each call.
+"""Dispatch unary RPCs: decode the request, apply the deadline, run the handler and record the result.
 
-What the services stand on.
-
-One call while it is handled: how much time it has, who makes it, and what they may do.
-
-One call of a service: which message it takes, and what handles it.
-
-How many calls are being handled, for whoever waits until there are none.
-
-What happens around every call: its message, its time, its caller, its refusal, and its record.
-
-Services as gRPC finds them: by the path of a call, handled so that none waits for those that wait.
+Authentication is not an interceptor, because kagent validates a request before it authenticates the caller.
+Every handler must therefore call `RpcContext.authorize()` or `authenticate_for()` after validation.
 """
 
 from __future__ import annotations
@@ -26,7 +17,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
 import grpc
-from google.protobuf.message import DecodeError
+from google.protobuf.message import DecodeError, Message
 
 from kagent_apply.auth.authn import read_credentials
 from kagent_apply.model.errors import Reason
@@ -44,7 +35,6 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from threading import Semaphore
 
-    import grpc  # type: ignore[import-untyped, unused-ignore]
     from google.protobuf.descriptor import ServiceDescriptor
 
     from kagent_apply.auth.model import Authenticator, Authorizer, Caller, Verb
@@ -56,67 +46,62 @@ if TYPE_CHECKING:
 
 
 Admit = Callable[[str], AbstractContextManager[None]]
-"""Counts a call of a subject while it lasts; raises RefusedError where it is one too many."""
+"""Counts a request against a subject's limits while it runs. Raises `LimitExceededError`."""
 
 Valid = TypeVar("Valid")
+Request = TypeVar("Request", bound=Message)
 
-if TYPE_CHECKING:
-    from google.protobuf.message import Message
-
-    Request = TypeVar("Request", bound=Message)
-
-Behaviour = Any
-"""A function that gRPC calls; which arguments it has depends on what streams."""
+Behavior = Any
+"""A grpcio handler function. Its signature depends on whether the RPC streams."""
 
 
 UNIMPLEMENTED: Final = {
     "kagent.api.v1alpha1.CheckpointService": RpcFailure(
         "UNIMPLEMENTED",
         Reason.CHECKPOINTS_NOT_SERVED,
-        "this server makes no checkpoints and no forks",
+        "checkpoints and forks are not supported",
         "create a new AgentInstance instead",
     ),
     "kagent.api.v1alpha1.AgentInstanceService": RpcFailure(
         "UNIMPLEMENTED",
         Reason.CALL_NOT_SERVED,
-        "AgentInstanceService has no such call here",
-        "use a client of kagent's API as of August 2026; reflection lists the calls",
+        "this AgentInstanceService method is not supported",
+        "use a client for kagent's API of August 2026",
     ),
 }
-"""Services of which some calls or all are not served, with what their callers are told."""
+"""The error to return for unimplemented methods, by service."""
 
 
 class LifecycleOperations(Protocol):
-    """Operations on the instances of a creator, carried out within `timeout` seconds.
+    """Thread-safe operations on a creator's instances.
 
-    Each raises OperationError and StoreError; all may be called from several threads at once.
+    Each method waits up to `timeout` seconds, and can raise `OperationError` or `StoreError`.
     """
 
     def create(self, creator: str, request: CreateRequest, timeout: float) -> Instance:
-        """A READY instance, new or of the same `request_id`."""
+        """Create an instance, or find the one with the same request ID, and return it once READY."""
         ...
 
     def suspend(self, creator: str, name: InstanceName, timeout: float) -> Instance:
-        """The instance, SUSPENDED."""
+        """Suspend an instance and return it."""
         ...
 
     def resume(self, creator: str, name: InstanceName, timeout: float) -> Instance:
-        """The instance, READY again."""
+        """Resume an instance and return it."""
         ...
 
     def delete(self, creator: str, name: InstanceName, timeout: float) -> Instance:
-        """The instance as it was, DELETED."""
+        """Delete an instance and return its final state."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class RpcRecord:
-    """One call that has ended, for logs and the audit.
+    """A completed RPC, for the server log and the audit log.
 
-    `method` is `<service>/<call>`, `status` the name of the gRPC status, `began` in UTC. The caller, the verb
-    and what it was asked for are missing where the call did not come that far. `incident` and `fault` are of
-    an internal error alone: the id that the client was told, and which error it was and where, without its
-    text.
+    `method` has the form `Service/Method`. Optional fields are empty if the RPC failed before they were
+    known.
+    See `RpcFailure` for `status`, `incident` and `cause`.
     """
 
     method: str
@@ -134,7 +119,7 @@ class RpcRecord:
 
 
 Observe = Callable[[RpcRecord], None]
-"""Is told of each call when it has ended; from several threads at once, and raises nothing."""
+"""A callback for completed RPCs. It must be thread-safe and must not raise."""
 
 
 def _admit_all(_subject: str) -> AbstractContextManager[None]:
@@ -151,7 +136,7 @@ def _new_id() -> str:
 
 @dataclass(frozen=True, slots=True)
 class Dependencies:
-    """The rooms behind the services, and their sources of time, ids and chance."""
+    """The components that handlers use. Tests can replace the clock and the random sources."""
 
     store: Store
     revisions: Revisions
@@ -167,10 +152,7 @@ class Dependencies:
 
 @dataclass(slots=True)
 class RpcContext:
-    """What a call knows of itself; it begins to know its caller when its request was found valid.
-
-    `remaining` gives the seconds that are left, `identify` who calls; the last four are what was asked for.
-    """
+    """The deadline and caller of one RPC. It also collects the request's details for the audit log."""
 
     remaining: Callable[[], float]
     identify: Callable[[], Caller]
@@ -182,14 +164,14 @@ class RpcContext:
     request_id: str = ""
 
     def timeout(self) -> float:
-        """The seconds that an operation may take; refuses a call whose time is over."""
+        """Return the seconds until the deadline, or raise `RpcError` if it has passed."""
         left = self.remaining()
         if left <= 0:
             raise deadline_exceeded()
         return left
 
     def authorize(self, verb: Verb, namespace: str, name: str = "") -> Caller:
-        """The caller, where they may do this; refuses them otherwise."""
+        """Authenticate and return the caller. Raise `RpcError` if the policy denies the request."""
         caller = self.authenticate()
         self.verb, self.namespace, self.name = verb, namespace, name
         if not self.authorizer.allows(caller, verb, namespace, name):
@@ -197,24 +179,24 @@ class RpcContext:
         return caller
 
     def authenticate_for(self, verb: Verb) -> Caller:
-        """The caller, who asks for this of whatever namespaces they may: `may` says of which."""
+        """Authenticate a request that spans namespaces. Filter its results with `is_allowed()`."""
         caller = self.authenticate()
         self.verb = verb
         return caller
 
     def is_allowed(self, verb: Verb, namespace: str) -> bool:
-        """Whether the caller may do something in a namespace."""
+        """Return whether the policy lets the caller perform `verb` in a namespace."""
         return self.authorizer.allows(self.authenticate(), verb, namespace)
 
     def authenticate(self) -> Caller:
-        """The caller, asked for once."""
+        """Return the caller, authenticating on first use."""
         if self.caller is None:
             self.caller = self.identify()
         return self.caller
 
 
 def require_valid(result: Valid | list[FieldViolation]) -> Valid:
-    """What a request was read as; refuses one with faults."""
+    """Return a parsed request, or raise `RpcError` if parsing produced violations."""
     if isinstance(result, list):
         raise invalid_argument(result)
     return result
@@ -222,7 +204,7 @@ def require_valid(result: Valid | list[FieldViolation]) -> Valid:
 
 @dataclass(frozen=True, slots=True)
 class RpcMethod:
-    """A call by its name in the service; `waits` for one that may take as long as its deadline."""
+    """A unary method and its handler. `waits` is true if the handler waits for actors."""
 
     name: str
     request: type[Message]
@@ -233,26 +215,26 @@ class RpcMethod:
 def unary_method(
     request: type[Request], handle: Callable[[Request, RpcContext], Message], *, waits: bool = False
 ) -> RpcMethod:
-    """The call that is named like its request, as all of kagent's are."""
+    """Declare a method whose name is that of its request type without the `Request` suffix."""
     return RpcMethod(request.DESCRIPTOR.name.removesuffix("Request"), request, handle, waits)
 
 
 class InFlightCounter:
-    """Counts calls from their beginning until their reply has left."""
+    """Counts running RPCs, so that shutdown can wait for them."""
 
     def __init__(self) -> None:
         self._changed = threading.Condition()
         self._count = 0
 
     def enter(self, context: grpc.ServicerContext) -> None:
-        """Count a call in, and out when gRPC is done with it."""
+        """Count an RPC until gRPC has sent its response."""
         with self._changed:
             self._count += 1
         if not context.add_callback(self._leave):
             self._leave()
 
     def wait_idle(self, timeout: float) -> bool:
-        """Wait until no call is being handled; False where some still are after so many seconds."""
+        """Wait up to `timeout` seconds for all RPCs to finish, and return whether they did."""
         with self._changed:
             return self._changed.wait_for(lambda: not self._count, timeout)
 
@@ -265,29 +247,27 @@ class InFlightCounter:
 
 @dataclass(frozen=True, slots=True)
 class Dispatcher:
-    """Handles calls of any method; `longest` is how many seconds one may take whose client says nothing."""
+    """Runs handlers. `max_timeout` caps every deadline, in seconds."""
 
     dependencies: Dependencies
     in_flight: InFlightCounter
     max_timeout: float
 
     def handle(self, service: str, method: RpcMethod, data: bytes, context: grpc.ServicerContext) -> bytes:
-        """The bytes of the reply; ends the call with a status where it is refused."""
+        """Return the serialized response, or abort the RPC with an error status."""
         self.in_flight.enter(context)
-        started, peer = (
-            (self.dependencies.now(), time.monotonic()),
-            context.peer(),
-        )  # gRPC forgets who has left
+        started_at, started = self.dependencies.now(), time.monotonic()
+        peer = context.peer()  # Read it now: it is unavailable after the client disconnects.
         with ExitStack() as admission:
             call = RpcContext(
-                remaining=lambda: self._remaining(context, started[1]),
+                remaining=lambda: self._remaining(context, started),
                 identify=lambda: self._authenticate(context, admission),
                 authorizer=self.dependencies.authorizer,
             )
             failure, reply = self._invoke(method, data, call)
-        seconds = time.monotonic() - started[1]
+        seconds = time.monotonic() - started
         self.dependencies.observe(
-            _make_record(f"{service}/{method.name}", call, failure, started[0], seconds, peer)
+            _make_record(f"{service}/{method.name}", call, failure, started_at, seconds, peer)
         )
         if failure is not None:
             context.abort_with_status(to_status(failure))
@@ -301,14 +281,14 @@ class Dispatcher:
             return classify_error(error, self.dependencies.new_id()), b""
 
     def _remaining(self, context: grpc.ServicerContext, started: float) -> float:
-        if not context.is_active():  # the client left while the call waited for a thread
+        if not context.is_active():  # The client disconnected while the RPC was queued.
             return 0
         left = self.max_timeout - (time.monotonic() - started)
         requested: float | None = context.time_remaining()
         return left if requested is None else min(left, requested)
 
     def _authenticate(self, context: grpc.ServicerContext, admission: ExitStack) -> Caller:
-        """Who calls, once they are let in; they are counted until the call has ended."""
+        """Identify the caller, and count the RPC against its limits until `admission` closes."""
         credentials = read_credentials(context.invocation_metadata(), context.auth_context(), context.peer())
         caller = self.dependencies.authenticator.authenticate(credentials)
         admission.enter_context(self.dependencies.admit(caller.subject))
@@ -341,19 +321,9 @@ def _parse_request(method: RpcMethod, data: bytes) -> object:
         raise malformed_request() from None
 
 
-def _limit_concurrency(behaviour: Behaviour, semaphore: Semaphore) -> Behaviour:
-    """A function of the same arguments that as many calls run at once as the gate lets in."""
-
-    def gated(*arguments: Any) -> Any:
-        with semaphore:
-            return behaviour(*arguments)
-
-    return gated
-
-
 @dataclass(frozen=True, slots=True)
 class HandlerSlots:
-    """How many calls are handled at once: those that wait for actors, and the others."""
+    """Separate concurrency limits, so that slow lifecycle RPCs do not block quick ones such as Get."""
 
     quick: Semaphore
     lifecycle: Semaphore
@@ -362,10 +332,10 @@ class HandlerSlots:
 def service_handler(
     descriptor: ServiceDescriptor, methods: Sequence[RpcMethod], dispatcher: Dispatcher, slots: HandlerSlots
 ) -> Any:
-    """A service, every call of which has to be there; those that wait have a gate of their own."""
+    """Build a service's gRPC handler. `methods` must match the methods in its descriptor."""
     missing = {method.name for method in descriptor.methods} ^ {method.name for method in methods}
     if missing:
-        raise ValueError(f"{descriptor.full_name} and its calls differ in {', '.join(sorted(missing))}")
+        raise ValueError(f"handlers do not match {descriptor.full_name}: {', '.join(sorted(missing))}")
     handlers = {
         method.name: _method_handler(descriptor.name, method, dispatcher, slots) for method in methods
     }
@@ -373,31 +343,30 @@ def service_handler(
 
 
 def _method_handler(service: str, method: RpcMethod, dispatcher: Dispatcher, slots: HandlerSlots) -> Any:
-    def behaviour(data: bytes, context: grpc.ServicerContext) -> bytes:
-        return dispatcher.handle(service, method, data, context)
+    def behavior(data: bytes, context: grpc.ServicerContext) -> bytes:
+        with slots.lifecycle if method.waits else slots.quick:
+            return dispatcher.handle(service, method, data, context)
 
-    # Without a deserializer gRPC gives the bytes, and what cannot be read is refused like any other fault.
-    return grpc.unary_unary_rpc_method_handler(
-        _limit_concurrency(behaviour, slots.lifecycle if method.waits else slots.quick)
-    )
+    # Take raw bytes, because gRPC would report a decoding failure as INTERNAL instead of INVALID_ARGUMENT.
+    return grpc.unary_unary_rpc_method_handler(behavior)
 
 
 @dataclass(frozen=True, slots=True)
 class UnimplementedHandler:
-    """Answers calls that no other handler takes, where more can be said than that they are not there."""
+    """A fallback that replaces gRPC's "Method not found" with a more helpful error."""
 
     failures: Mapping[str, RpcFailure]
 
     def service(self, details: grpc.HandlerCallDetails) -> Any:
-        """The handler of a call by its path, as gRPC asks for one."""
+        """Return a handler that fails the RPC, or None if the service is unknown."""
         service = str(details.method).strip("/").partition("/")[0]
         failure = self.failures.get(service)
         return grpc.unary_unary_rpc_method_handler(_abort_with(failure)) if failure else None
 
 
 def _abort_with(failure: RpcFailure) -> Callable[[bytes, grpc.ServicerContext], bytes]:
-    def behaviour(_data: bytes, context: grpc.ServicerContext) -> bytes:
+    def behavior(_data: bytes, context: grpc.ServicerContext) -> bytes:
         context.abort_with_status(to_status(failure))
         return b""
 
-    return behaviour
+    return behavior

@@ -8,15 +8,15 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any, Final
 
 import yaml
 from pydantic import ValidationError
 
-from kagent_apply.errors import ApplyError
+from kagent_apply.errors import ConfigError
 from kagent_apply.settings.loopback import is_loopback_address
 from kagent_apply.settings.model import Settings
+from kagent_render.diagnostics.wording import suggest
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping
@@ -41,7 +41,7 @@ class SettingProblem:
     hint: str
 
 
-class SettingsError(ApplyError):
+class SettingsError(ConfigError):
     """The settings are invalid. `problems` lists every error found."""
 
     def __init__(self, problems: tuple[SettingProblem, ...]) -> None:
@@ -186,9 +186,9 @@ def _find_misspelled_variables(
         rest = variable.removeprefix(ENV_PREFIX)
         if rest == variable or rest in known or _SERVICE_LINK.fullmatch(rest):
             continue
-        if near := get_close_matches(rest[:_MAX_QUOTED_CHARS], known, n=1, cutoff=0.8):
+        if near := suggest(rest[:_MAX_QUOTED_CHARS], known, cutoff=0.8):
             message = f"unknown setting `{ENV_PREFIX}{rest[:_MAX_QUOTED_CHARS]}`"
-            yield SettingProblem(message, f"did you mean `{ENV_PREFIX}{near[0]}`?")
+            yield SettingProblem(message, f"did you mean `{ENV_PREFIX}{near}`?")
 
 
 def _read_config_file(text: str, path: str, names: Collection[str]) -> tuple[Layer, list[SettingProblem]]:
@@ -232,8 +232,8 @@ def _read_entries(
 def _describe_unknown_key(key_node: yaml.Node, origin: str, by_key: Mapping[str, str]) -> SettingProblem:
     text = str(key_node.value)[:_MAX_QUOTED_CHARS] if isinstance(key_node, yaml.ScalarNode) else ""
     quoted = f" `{text}`" if text.isascii() and text.isprintable() and text else ""
-    near = get_close_matches(text.replace("_", "-"), by_key, n=1)
-    hint = f"did you mean `{near[0]}`?" if near else "run `kagent-apply serve --help` to list the settings"
+    near = suggest(text.replace("_", "-"), by_key)
+    hint = f"did you mean `{near}`?" if near else "run `kagent-apply serve --help` to list the settings"
     return SettingProblem(f"unknown setting{quoted} at {origin}", hint)
 
 

@@ -1,9 +1,4 @@
-"""What every RPC is measured by: the first of a server's interceptors, so that it sees what others refuse.
-
-Calls to Substrate, measured where the driver hands them over.
-
-The parts that others call, measured from outside: each looks as it did, and knows nothing of it.
-"""
+"""Wrappers that add metrics and spans to RPCs, Substrate calls and store calls."""
 
 from __future__ import annotations
 
@@ -11,12 +6,13 @@ import time
 from contextlib import contextmanager
 from contextvars import copy_context
 from functools import wraps
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 import grpc
+from opentelemetry.trace import NoOpTracer, Span, SpanKind, Tracer
 
 from kagent_apply.telemetry.metrics import OTHER
-from kagent_apply.telemetry.tracing import PassingTracing, Side, inside, read_headers
+from kagent_apply.telemetry.tracing import continue_trace, mark_failed, start_span
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator
@@ -25,21 +21,21 @@ if TYPE_CHECKING:
     from google.protobuf.descriptor import ServiceDescriptor
     from google.protobuf.message import Message
 
+    from kagent_apply.substrate.transport import Transport
     from kagent_apply.telemetry.metrics import Metrics
-    from kagent_apply.telemetry.tracing import Span, Tracing
 
 
 _UNTRACED: Final = ("/grpc.health.", "/grpc.reflection.")
-"""Services whose calls are counted, and are no spans: probes and tools make them all day."""
+"""Services that are counted but not traced, because probes and tools call them constantly."""
 
 _SERVER_ERROR_CODES: Final = frozenset(
     {"UNKNOWN", "DEADLINE_EXCEEDED", "UNIMPLEMENTED", "INTERNAL", "UNAVAILABLE", "DATA_LOSS"}
 )
-"""Statuses that are the server's fault (OpenTelemetry, semantic conventions of gRPC)."""
+"""Statuses that mark a server span as failed, per OpenTelemetry's semantic conventions for gRPC."""
 
 _POOL: Final = "experimental_thread_pool"
 _NON_BLOCKING: Final = "experimental_non_blocking"
-"""What gRPC looks for on a function that handles calls."""
+"""Attributes that grpcio reads from a handler function to decide how to run it."""
 
 ReplyT = TypeVar("ReplyT", bound="Message")
 
@@ -47,51 +43,50 @@ T = TypeVar("T")
 
 
 def method_paths(*services: ServiceDescriptor) -> frozenset[str]:
-    """The methods of services, as `/package.Service/Method`."""
+    """Return the `/package.Service/Method` path of every method of the services."""
     return frozenset(
         f"/{service.full_name}/{method.name}" for service in services for method in service.methods
     )
 
 
 class RpcInterceptor(grpc.ServerInterceptor):  # type: ignore[misc]
-    """Counts and times RPCs, and makes each a span below its caller's.
+    """Counts, times and traces RPCs.
 
-    `methods` are those that are served, as `/package.Service/Method`; whatever else is called has one name
-    for all.
+    Paths that are not in `methods` are labeled `other`, so that clients cannot create new metric series.
     """
 
-    def __init__(self, metrics: Metrics, tracing: Tracing, methods: Collection[str]) -> None:
+    def __init__(self, metrics: Metrics, tracer: Tracer, methods: Collection[str]) -> None:
         self._metrics = metrics
-        self._tracing = tracing
+        self._tracer = tracer
         self._methods = frozenset(methods)
 
     def intercept_service(self, continuation: Callable[[Any], Any], details: Any) -> Any:
-        """The handler of a call, measured; one that has no thread to itself is left as it is."""
+        """Wrap the RPC's handler. Non-blocking handlers, such as Health/Watch, are not measured."""
         handler = continuation(details)
         if handler is None:
             return None
         kind = _handler_kind(handler)
-        behaviour = getattr(handler, kind)
-        if getattr(behaviour, _NON_BLOCKING, False):
+        behavior = getattr(handler, kind)
+        if getattr(behavior, _NON_BLOCKING, False):
             return handler
         path = details.method if details.method in self._methods else f"/{OTHER}/{OTHER}"
         measure = self._wrap_stream if handler.response_streaming else self._wrap_unary
         make = getattr(grpc, f"{kind}_rpc_method_handler")
-        return make(measure(behaviour, path), handler.request_deserializer, handler.response_serializer)
+        return make(measure(behavior, path), handler.request_deserializer, handler.response_serializer)
 
-    def _wrap_unary(self, behaviour: Callable[[Any, Any], Any], path: str) -> Callable[[Any, Any], Any]:
+    def _wrap_unary(self, behavior: Callable[[Any, Any], Any], path: str) -> Callable[[Any, Any], Any]:
         def call(request: Any, context: Any) -> Any:
             with self._measure(path, context):
-                return behaviour(request, context)
+                return behavior(request, context)
 
-        return _copy_thread_pool(behaviour, call)
+        return _copy_thread_pool(behavior, call)
 
-    def _wrap_stream(self, behaviour: Callable[[Any, Any], Any], path: str) -> Callable[[Any, Any], Any]:
+    def _wrap_stream(self, behavior: Callable[[Any, Any], Any], path: str) -> Callable[[Any, Any], Any]:
         def call(request: Any, context: Any) -> Iterator[Any]:
             with self._measure(path, context):
-                yield from behaviour(request, context)
+                yield from behavior(request, context)
 
-        return _copy_thread_pool(behaviour, lambda request, context: _isolate_context(call(request, context)))
+        return _copy_thread_pool(behavior, lambda request, context: _isolate_context(call(request, context)))
 
     @contextmanager
     def _measure(self, path: str, context: Any) -> Iterator[None]:
@@ -105,7 +100,7 @@ class RpcInterceptor(grpc.ServerInterceptor):  # type: ignore[misc]
                 except GeneratorExit:
                     code = _disconnect_code(context)
                     raise
-                except BaseException:  # also of a stream of requests whose client is gone
+                except BaseException:  # This includes a client that disconnects while streaming.
                     code = _status_code(context, "UNKNOWN")
                     raise
                 finally:
@@ -115,11 +110,13 @@ class RpcInterceptor(grpc.ServerInterceptor):  # type: ignore[misc]
 
     @contextmanager
     def _span(self, path: str, context: Any) -> Iterator[Span]:
-        caller = read_headers(context.invocation_metadata())
-        tracing = PassingTracing() if path.startswith(_UNTRACED) else self._tracing
+        tracer = NoOpTracer() if path.startswith(_UNTRACED) else self._tracer
         name = path.lstrip("/")
-        attributes: dict[str, str | int] = {"rpc.system.name": "grpc", "rpc.method": name}
-        with inside(caller), tracing.span(name, Side.SERVER, attributes) as span:
+        attributes = {"rpc.system.name": "grpc", "rpc.method": name}
+        with (
+            continue_trace(context.invocation_metadata()),
+            start_span(tracer, name, SpanKind.SERVER, attributes) as span,
+        ):
             yield span
 
 
@@ -128,105 +125,91 @@ def _handler_kind(handler: Any) -> str:
     return "_".join("stream" if streams else "unary" for streams in sides)
 
 
-def _copy_thread_pool(behaviour: Callable[..., Any], measured: Callable[..., Any]) -> Callable[..., Any]:
-    """Run in the pool that the handler asks for, too."""
-    if pool := getattr(behaviour, _POOL, None):
+def _copy_thread_pool(behavior: Callable[..., Any], measured: Callable[..., Any]) -> Callable[..., Any]:
+    if pool := getattr(behavior, _POOL, None):
         setattr(measured, _POOL, pool)
     return measured
 
 
 def _isolate_context(stream: Iterator[Any]) -> Iterator[Any]:
-    """A stream whose context variables are its own, whichever thread goes on with it or ends it."""
-    own = copy_context()
+    """Run a generator in a private `contextvars` context, because another thread may close it."""
+    isolated = copy_context()
     try:
         while True:
             try:
-                item = own.run(next, stream)
+                item = isolated.run(next, stream)
             except StopIteration:
                 return
             yield item
     finally:
-        own.run(stream.close)  # type: ignore[attr-defined]
+        isolated.run(stream.close)  # type: ignore[attr-defined]
 
 
 def _record_status(span: Span, code: str) -> None:
-    span.set("rpc.response.status_code", code)
+    span.set_attribute("rpc.response.status_code", code)
     if code in _SERVER_ERROR_CODES:
-        span.fail(code)
+        mark_failed(span, code)
 
 
 def _disconnect_code(context: Any) -> str:
-    """Why nobody waits for the reply any more."""
+    """Return the status of an RPC whose client is no longer waiting."""
     remaining = context.time_remaining()
     return "DEADLINE_EXCEEDED" if remaining is not None and remaining <= 0 else "CANCELLED"
 
 
 def _status_code(context: Any, default: str) -> str:
-    """The status that a handler set, or aborted with; else why nobody waits, or `otherwise`."""
+    """Return the status that the handler set, the status for a disconnect, or `default`."""
     code = context.code()
     if isinstance(code, grpc.StatusCode):
         return str(code.name)
     return default if context.is_active() else _disconnect_code(context)
 
 
-class Transport(Protocol):
-    """What a driver's calls go through; an error of it has the name of a gRPC status as `code`."""
-
-    def call(self, method: str, request: Message, reply_type: type[ReplyT], timeout: float) -> ReplyT:
-        """Call a method by its name, and wait `timeout` seconds at most."""
-        ...
-
-    def close(self) -> None:
-        """Let go of connections."""
-        ...
-
-
 class InstrumentedTransport:
-    """A transport whose calls are counted, timed, and spans below the caller's."""
+    """A Substrate transport that counts, times and traces each call."""
 
-    def __init__(self, transport: Transport, metrics: Metrics, tracing: Tracing) -> None:
+    def __init__(self, transport: Transport, metrics: Metrics, tracer: Tracer) -> None:
         self._transport = transport
         self._metrics = metrics
-        self._tracing = tracing
+        self._tracer = tracer
 
     def call(self, method: str, request: Message, reply_type: type[ReplyT], timeout: float) -> ReplyT:
-        """As the transport does, which is inside of the span."""
+        """Forward a call to the wrapped transport."""
         name = f"ateapi.Control/{method}"
         started, code = time.monotonic(), "OK"
         try:
-            with self._tracing.span(
-                name, Side.CLIENT, {"rpc.system.name": "grpc", "rpc.method": name}
+            with start_span(
+                self._tracer, name, SpanKind.CLIENT, {"rpc.system.name": "grpc", "rpc.method": name}
             ) as span:
                 try:
                     return self._transport.call(method, request, reply_type, timeout)
                 except Exception as error:
                     code = _error_code(error)
-                    span.fail(code)
+                    mark_failed(span, code)
                     raise
                 finally:
-                    span.set("rpc.response.status_code", code)
+                    span.set_attribute("rpc.response.status_code", code)
         finally:
             self._metrics.record_substrate_call(method, code, time.monotonic() - started)
 
     def close(self) -> None:
-        """Let go of connections."""
+        """Close the wrapped transport."""
         self._transport.close()
 
 
 def _error_code(error: Exception) -> str:
-    """The name of a gRPC status; INTERNAL where it is an exception of another sort."""
     code = getattr(error, "code", None)
     return code if isinstance(code, str) and code else "INTERNAL"
 
 
-def instrument_store(store: T, metrics: Metrics, tracing: Tracing) -> T:
-    """A store each of whose calls is timed and a span, and whose failures are counted."""
+def instrument_store(store: T, metrics: Metrics, tracer: Tracer) -> T:
+    """Return a proxy for the store that times and traces each call and counts failures."""
 
     @contextmanager
     def around(call: str) -> Iterator[None]:
         started, failed = time.monotonic(), True
         try:
-            with tracing.span(f"store {call}", Side.CLIENT):
+            with start_span(tracer, f"store {call}", SpanKind.CLIENT):
                 yield
             failed = False
         finally:
@@ -235,18 +218,15 @@ def instrument_store(store: T, metrics: Metrics, tracing: Tracing) -> T:
     return _wrap_methods(store, around)
 
 
-def trace_methods(component: T, name: str, tracing: Tracing) -> T:
-    """A part each of whose calls is a span, `<name> <call>`: the operations, or the port to Substrate.
-
-    It is the part itself where nobody collects spans.
-    """
-    if isinstance(tracing, PassingTracing):
+def trace_methods(component: T, name: str, tracer: Tracer) -> T:
+    """Return a proxy that runs each method in a span called `<name> <method>`, if tracing is enabled."""
+    if isinstance(tracer, NoOpTracer):
         return component
-    return _wrap_methods(component, lambda call: tracing.span(f"{name} {call}"))
+    return _wrap_methods(component, lambda call: start_span(tracer, f"{name} {call}"))
 
 
 def _wrap_methods(component: T, around: Callable[[str], AbstractContextManager[object]]) -> T:
-    """Something like `part`, whose public methods are each called inside of `around(its name)`."""
+    """Return a proxy that calls each public method inside `around(method_name)`."""
     names = [
         name
         for name in dir(type(component))

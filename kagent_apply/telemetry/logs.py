@@ -1,14 +1,7 @@
-"""Where log lines go: one handler for this program and for the libraries that it uses.
+"""Log setup, formatting, redaction and deduplication.
 
-Log lines as JSON for machines, as text for files, and in short for who sits at a terminal.
-
-What a log line says, whatever form it has: bounded, without credentials, and all of it plain values.
-
-Text without credentials, however it came into a log: the one place that takes them out.
-
-Where an exception passed through our own modules: its text may quote anything, and is never told.
-
-What goes on being wrong is told once, again when it changes, and otherwise every hour.
+Every record, including those from libraries, passes through `sanitize_record`, which removes credentials and
+limits its size. Exception messages are never logged, because they can quote requests.
 """
 
 from __future__ import annotations
@@ -29,7 +22,8 @@ from enum import StrEnum
 from functools import partial
 from typing import IO, TYPE_CHECKING, Final
 
-from kagent_apply.telemetry.tracing import current
+from opentelemetry.trace import format_span_id, format_trace_id, get_current_span
+
 from kagent_render.api.credentials import looks_like_credential, redact_credentials
 from kagent_render.diagnostics.text import printable
 from kagent_render.git.command import strip_credentials_in_text
@@ -39,16 +33,13 @@ if TYPE_CHECKING:
     from types import TracebackType
 
 
-LEVELS: Final = ("debug", "info", "warning", "error")
-"""What may be asked for, each with all that come after it."""
-
 APP_LOGGER: Final = "kagent_apply"
-"""The logger above all of this program's; that of a module has the module's name."""
+"""The parent of all loggers in this package."""
 
 _DIGEST: Final = re.compile(r"(?:sha256:)?\b([0-9a-f]{12})[0-9a-f]{28,52}\b")
 _PAIR_FIELDS: Final = ("namespace", "harness", "agent_template")
 _INDENT: Final = "\n" + " " * len("12:34:56  ")
-_COLOURS: Final = {"debug": "2", "info": "36", "warning": "33", "error": "31", "critical": "1;31"}
+_COLORS: Final = {"debug": "2", "info": "36", "warning": "33", "error": "31", "critical": "1;31"}
 
 _MAX_MESSAGE_CHARS: Final = 4096
 _MAX_VALUE_CHARS: Final = 1024
@@ -72,13 +63,12 @@ _PROJECT_PACKAGES: Final = ("kagent_apply.", "kagent_render.")
 _MAX_FRAMES: Final = 8
 
 REPEAT_AFTER_SECONDS: Final = 3600.0
-"""Seconds."""
 
 _MAX_SUBJECTS: Final = 2048
 
 
 class LogFormat(StrEnum):
-    """How lines are written; `auto` is text on a terminal and JSON elsewhere, and text is short there."""
+    """The values of `--log-format`. `auto` selects text on a terminal and JSON otherwise."""
 
     AUTO = "auto"
     JSON = "json"
@@ -86,10 +76,10 @@ class LogFormat(StrEnum):
 
 
 @contextmanager
-def logging_to(stream: IO[str], level: str, style: LogFormat, *, colour: bool = True) -> Iterator[None]:
-    """Write the lines of a block to `stream`: ours from `level` on, those of libraries from warnings on."""
+def logging_to(stream: IO[str], level: str, style: LogFormat, *, color: bool = True) -> Iterator[None]:
+    """Send logs to `stream` during the block. Libraries log only warnings and errors."""
     handler = _Handler(stream)
-    handler.setFormatter(_choose_formatter(stream, style, colour=colour))
+    handler.setFormatter(_choose_formatter(stream, style, color=color))
     handler.addFilter(LibraryRepeatFilter(APP_LOGGER))
     root, app = logging.getLogger(), logging.getLogger(APP_LOGGER)
     previous = root.level, app.level
@@ -108,39 +98,37 @@ def logging_to(stream: IO[str], level: str, style: LogFormat, *, colour: bool = 
 
 
 class _Handler(logging.StreamHandler[IO[str]]):
-    """Without the traceback that the library prints in place of a line that cannot be written."""
-
     def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802
-        """Nothing: nobody is there to be told."""
+        """Ignore write errors instead of printing an unredacted traceback."""
 
 
 def _log_thread_exception(args: threading.ExceptHookArgs) -> None:
-    """In place of a traceback on stderr, which would be no line of the log."""
+    """Log an uncaught exception as a structured record instead of a raw traceback."""
     if args.exc_value is None or issubclass(args.exc_type, SystemExit):
         return
     name = args.thread.name if args.thread else ""
     info = (args.exc_type, args.exc_value, args.exc_traceback)
     logging.getLogger(APP_LOGGER).error(
-        "a thread ended by an error", exc_info=info, extra={"of_thread": name}
+        "uncaught exception in thread", exc_info=info, extra={"of_thread": name}
     )
 
 
 def is_interactive(stream: IO[str], style: LogFormat) -> bool:
-    """Whether lines go to a terminal, for somebody who looks on."""
+    """Return whether logs are shown as text on a terminal."""
     return stream.isatty() and style is not LogFormat.JSON
 
 
-def _choose_formatter(stream: IO[str], style: LogFormat, *, colour: bool) -> logging.Formatter:
+def _choose_formatter(stream: IO[str], style: LogFormat, *, color: bool) -> logging.Formatter:
     if is_interactive(stream, style):
-        return TerminalFormatter(lambda: shutil.get_terminal_size().columns, colour=colour)
+        return TerminalFormatter(lambda: shutil.get_terminal_size().columns, color=color)
     return TextFormatter() if style is LogFormat.TEXT else JsonFormatter()
 
 
 class JsonFormatter(logging.Formatter):
-    """One JSON object on one line of ASCII; `trace_id` and `span_id` where there are some."""
+    """Formats a record as one line of ASCII JSON."""
 
     def format(self, record: logging.LogRecord) -> str:
-        """The line of a record, without its end."""
+        """Return the line without a trailing newline."""
         line = sanitize_record(record)
         document: dict[str, object] = {
             "time": line.time,
@@ -156,10 +144,10 @@ class JsonFormatter(logging.Formatter):
 
 
 class TextFormatter(logging.Formatter):
-    """Time, level, message and `name=value`."""
+    """Formats a record as time, level, message and `name=value` fields."""
 
     def format(self, record: logging.LogRecord) -> str:
-        """The line of a record, without its end and without a character that moves a cursor."""
+        """Return the line with control characters replaced."""
         line = sanitize_record(record)
         fields = [f"{printable(name)}={_quote_value(value)}" for name, value in line.fields.items()]
         trace = [f"trace_id={line.trace_id}"] if line.trace_id else []
@@ -168,18 +156,15 @@ class TextFormatter(logging.Formatter):
 
 
 class TerminalFormatter(logging.Formatter):
-    """The time of day, the level where it is not `info`, the message and its fields, as wide as the terminal.
+    """Formats a record compactly for a terminal, with local time and 12-digit digests."""
 
-    Digests have the 12 digits by which tables show them.
-    """
-
-    def __init__(self, width: Callable[[], int], *, colour: bool) -> None:
+    def __init__(self, width: Callable[[], int], *, color: bool) -> None:
         super().__init__()
         self._width = width
-        self._colour = colour
+        self._color = color
 
     def format(self, record: logging.LogRecord) -> str:
-        """The lines of a record: each after the first begins with a whole word, below the message."""
+        """Return the record wrapped to the terminal's width."""
         line = sanitize_record(record)
         fields = [
             f"{printable(name)}={_quote_value(value)}"
@@ -192,11 +177,11 @@ class TerminalFormatter(logging.Formatter):
         return f"{datetime.fromtimestamp(record.created):%H:%M:%S}  {styled}"
 
     def _style_level(self, text: str, level: str) -> str:
-        return f"\x1b[{_COLOURS.get(level, '0')}m{text}\x1b[0m" if self._colour and text else text
+        return f"\x1b[{_COLORS.get(level, '0')}m{text}\x1b[0m" if self._color and text else text
 
 
 def _abbreviate_fields(fields: Mapping[str, FieldValue]) -> dict[str, FieldValue]:
-    """Fields with short digests, and a pair as one of them."""
+    """Shorten digests, and merge namespace, Harness and AgentTemplate into one `pair` field."""
     short = {
         name: _abbreviate_digests(value) if isinstance(value, str) else value
         for name, value in fields.items()
@@ -212,7 +197,6 @@ def _abbreviate_digests(text: str) -> str:
 
 
 def _wrap_words(words: list[str], width: int) -> str:
-    """Words in lines of a width, as far as each of them fits."""
     text = line = words[0]
     for word in words[1:]:
         fits = len(line) + 1 + len(word) <= width
@@ -222,14 +206,14 @@ def _wrap_words(words: list[str], width: int) -> str:
 
 
 def _quote_value(value: FieldValue) -> str:
-    """A value that cannot be taken for the next field."""
+    """Quote a value if it could be mistaken for several fields."""
     plain = isinstance(value, str) and value and not set(value) & set(' "=')
     return printable(str(value) if plain else json.dumps(value, ensure_ascii=False))
 
 
 @dataclass(frozen=True, slots=True)
 class LogLine:
-    """One record; `fields` has the `extra` of a call, and of an exception its type and places in our code."""
+    """A sanitized record. `fields` has the `extra` values and any exception's type and location."""
 
     time: str
     level: str
@@ -241,15 +225,15 @@ class LogLine:
 
 
 def sanitize_record(record: logging.LogRecord) -> LogLine:
-    """What a record says; never raises, whatever it was given."""
-    context = current()
+    """Redact and truncate a record, and add the current trace IDs. Never raises."""
+    span = get_current_span().get_span_context()
     return LogLine(
         time=_format_time(record.created),
         level=record.levelname.lower(),
         logger=record.name,
         message=_redact_and_truncate(_format_message(record), _MAX_MESSAGE_CHARS, redact_text),
-        trace_id=context.trace_id if context else "",
-        span_id=context.span_id if context else "",
+        trace_id=format_trace_id(span.trace_id) if span.is_valid else "",
+        span_id=format_span_id(span.span_id) if span.is_valid else "",
         fields={**_extra_fields(record), **_exception_fields(record)},
     )
 
@@ -268,12 +252,12 @@ def _format_message(record: logging.LogRecord) -> str:
             if arguments
             else message
         )
-    except Exception:  # arguments that do not fit, or an object whose text cannot be had
+    except Exception:  # The arguments do not match the format, or their `__str__` failed.
         return message
 
 
 def _hide_exception_text(value: object) -> object:
-    """An exception as its type: its text may quote what was sent, and libraries log it as an argument."""
+    """Replace an exception with its type name. Libraries often pass exceptions as log arguments."""
     return type(value).__qualname__ if isinstance(value, BaseException) else value
 
 
@@ -288,7 +272,7 @@ def _extra_fields(record: logging.LogRecord) -> dict[str, FieldValue]:
 def _sanitize_value(name: str, value: object) -> FieldValue:
     if value is None or isinstance(value, bool):
         return value
-    if isinstance(value, int) and abs(value) < 1 << 53:  # what a reader in another language can hold
+    if isinstance(value, int) and abs(value) < 1 << 53:  # Many JSON parsers round larger integers.
         return int(value)
     if isinstance(value, float) and abs(value) < float("inf"):
         return float(value)
@@ -296,7 +280,6 @@ def _sanitize_value(name: str, value: object) -> FieldValue:
 
 
 def _exception_fields(record: logging.LogRecord) -> dict[str, FieldValue]:
-    """Neither its text, which may quote what was sent, nor lines of source."""
     if not record.exc_info or record.exc_info[0] is None:
         return {}
     kind, _, trace = record.exc_info
@@ -304,7 +287,7 @@ def _exception_fields(record: logging.LogRecord) -> dict[str, FieldValue]:
 
 
 def _safe_str(value: object) -> str:
-    """The text of anything, without halves of characters that no UTF-8 can carry."""
+    """Convert any value to a string that can be encoded as UTF-8."""
     try:
         return str(_hide_exception_text(value)).encode(errors="replace").decode()
     except Exception:
@@ -312,10 +295,10 @@ def _safe_str(value: object) -> str:
 
 
 def _redact_and_truncate(text: str, max_chars: int, mask: Callable[[str], str]) -> str:
-    """Text without credentials, and with a bound on how much is looked at."""
+    """Redact and truncate text. Only a prefix is scanned, so that huge values stay cheap."""
     window = text[: 2 * max_chars]
     if len(window) < len(text):
-        # A word that was cut may be a credential without the end that tells of it.
+        # Drop the last word: a truncated credential might no longer match its pattern.
         window = f"{window.rpartition(' ')[0]}…"
     return _truncate(mask(window), max_chars)
 
@@ -325,19 +308,19 @@ def _truncate(text: str, length: int) -> str:
 
 
 def redact_text(text: str) -> str:
-    """Text in which known shapes of credentials, and the user information of addresses, are replaced."""
+    """Remove credentials in known formats, including those in URLs."""
     text = redact_credentials(strip_credentials_in_text(text), REDACTED)
     return _AUTH_HEADER.sub(rf"\1 {REDACTED}", _SECRET_ASSIGNMENT.sub(rf"\1={REDACTED}", text))
 
 
 def redact_field(name: str, value: str) -> str:
-    """The value of a field, wholly replaced where the field's name says that it is a credential."""
+    """Redact a field's value. Hide all of it if the field's name suggests a credential."""
     sensitive = _SECRET_NAME.search(name) is not None
     return REDACTED if sensitive or looks_like_credential(name, value) else redact_text(value)
 
 
 def project_frames(trace: TracebackType | None) -> list[str]:
-    """`module:line` of each of our own frames, the innermost first, and at most 8."""
+    """Return `module:line` for up to eight of this project's frames, innermost first."""
     frames = ((frame.f_globals.get("__name__"), line) for frame, line in traceback.walk_tb(trace))
     found = [f"{name}:{line}" for name, line in frames if str(name).startswith(_PROJECT_PACKAGES)]
     return found[::-1][:_MAX_FRAMES]
@@ -350,7 +333,7 @@ class _LastLogged:
 
 
 class Deduplicator:
-    """Which problem of each subject was told when; the one told longest ago is forgotten first."""
+    """Suppresses repeated reports of the same problem. Remembers at most `max_subjects` subjects."""
 
     def __init__(
         self, clock: Callable[[], float] = time.monotonic, max_subjects: int = _MAX_SUBJECTS
@@ -361,7 +344,10 @@ class Deduplicator:
         self._lock = threading.Lock()
 
     def should_log(self, subject: str, problem: str) -> bool:
-        """Whether to tell of `problem`, which is empty where all is well; asking counts as telling."""
+        """Return whether a subject's problem is new, changed, resolved or due for its hourly reminder.
+
+        An empty `problem` means that the subject is healthy. A true result is recorded as logged.
+        """
         with self._lock:
             last = self._logged.get(subject)
             if not problem:
@@ -377,7 +363,7 @@ class Deduplicator:
 
 
 class LibraryRepeatFilter(logging.Filter):
-    """Drops what a library repeats; what this program logs passes, as it knows by itself what it told."""
+    """Allows each message from a third-party library once an hour."""
 
     def __init__(self, app_logger: str, clock: Callable[[], float] = time.monotonic) -> None:
         super().__init__()
@@ -385,10 +371,10 @@ class LibraryRepeatFilter(logging.Filter):
         self._deduplicator = Deduplicator(clock)
 
     def filter(self, record: logging.LogRecord) -> bool:
-        """Whether a record is written."""
+        """Return whether to emit the record."""
         if record.name == self._app_logger or record.name.startswith(f"{self._app_logger}."):
             return True
-        # The text before its arguments are put in, so that a counter or an address does not make it another.
+        # Compare the format string, so that changing arguments do not defeat the filter.
         return self._deduplicator.should_log(
-            f"{record.name} {record.levelno} {str(record.msg)[:512]}", "told"
+            f"{record.name} {record.levelno} {str(record.msg)[:512]}", "seen"
         )

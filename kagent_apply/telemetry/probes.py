@@ -1,9 +1,4 @@
-"""Whether this process should be sent calls, and what is wrong even if it should.
-
-The pages of the probe server.
-
-A small HTTP server for Prometheus and for the probes of Kubernetes: `/metrics`, `/livez`, `/readyz`.
-"""
+"""Readiness checks, and the HTTP server for `/livez`, `/readyz` and `/metrics`."""
 
 from __future__ import annotations
 
@@ -36,24 +31,22 @@ if TYPE_CHECKING:
 _LOGGER: Final = logging.getLogger(__name__)
 
 CHECK_TIMEOUT_SECONDS: Final = 2.0
-"""Seconds that all checks have together; a probe waits longer."""
+"""The total time allowed for all checks. It must be shorter than the Kubernetes probe timeout."""
 
 MAX_REPORTED_PAIRS: Final = 100
-"""Pairs with a problem that `/readyz` tells of."""
 
 MAX_CONNECTIONS: Final = 16
 MAX_CONNECTION_SECONDS: Final = 10.0
 _POLL_SECONDS: Final = 0.25
-"""Seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class ReadinessCheck:
-    """One thing that is needed.
+    """A check of one dependency.
 
-    `ask` gives one sentence about what is wrong, empty where nothing is; it may take its time, and may
-    raise. Without `required` the answer is told and changes nothing: what every replica lacks at once is no
-    reason to take every replica away.
+    Attributes:
+        run: Returns a description of the problem, or an empty string. It may block or raise.
+        required: Whether a failure makes the replica unready, instead of only being reported.
     """
 
     name: str
@@ -63,20 +56,20 @@ class ReadinessCheck:
 
 @dataclass(frozen=True, slots=True)
 class ReadinessReport:
-    """What a moment's look gave; `problems` are those that do not count."""
+    """Failures by check name: `missing` for required checks and `problems` for optional ones."""
 
     missing: Mapping[str, str]
     problems: Mapping[str, str]
 
     @property
     def ready(self) -> bool:
-        """Whether all that is required is there."""
+        """Whether all required checks passed."""
         return not self.missing
 
 
 @dataclass(slots=True)
 class ReadinessChecker:
-    """Asks all checks at once, and none again before it answered: one that hangs costs one thread."""
+    """Runs checks in parallel. A check that hangs is not restarted, so it uses only one thread."""
 
     checks: Sequence[ReadinessCheck]
     timeout: float = CHECK_TIMEOUT_SECONDS
@@ -85,7 +78,7 @@ class ReadinessChecker:
     _lock: threading.Lock = field(default_factory=threading.Lock, init=False)
 
     def run(self) -> ReadinessReport:
-        """What is wrong just now; a check without an answer in time is."""
+        """Run all checks. One that exceeds the timeout counts as failed."""
         deadline = time.monotonic() + self.timeout
         started = [(check, self._start(check)) for check in self.checks]
         results = [(check, self._wait(future, deadline)) for check, future in started]
@@ -97,9 +90,8 @@ class ReadinessChecker:
         )
 
     def _log(self, check: ReadinessCheck, problem: str) -> None:
-        """Once, however often somebody looks."""
         if self._deduplicator.should_log(check.name, problem):
-            message = "a check found something wrong" if problem else "a check finds nothing wrong any more"
+            message = "readiness check failed" if problem else "readiness check recovered"
             level = logging.WARNING if problem else logging.INFO
             _LOGGER.log(
                 level, message, extra={"check": check.name, "problem": problem, "required": check.required}
@@ -120,20 +112,20 @@ class ReadinessChecker:
         try:
             return future.result(max(0.0, deadline - time.monotonic()))
         except TimeoutError:
-            return f"no answer within {self.timeout:g} s"
+            return f"timed out after {self.timeout:g} s"
 
 
 def _run_check(future: Future[str], check: ReadinessCheck) -> None:
     try:
         future.set_result(redact_text(check.run()))
     except Exception as error:
-        # Its text is for callers of the part that raised it, and may name what a probe should not show.
-        _LOGGER.debug("a check failed", extra={"check": check.name}, exc_info=True)
+        # Probes are unauthenticated, so report only the exception's type.
+        _LOGGER.debug("readiness check raised an exception", extra={"check": check.name}, exc_info=True)
         future.set_result(f"the check failed with `{type(error).__name__}`")
 
 
 def probe_pages(registry: CollectorRegistry, checks: ReadinessChecker, revisions: Revisions | None) -> Routes:
-    """What answers on each path; each looks anew."""
+    """Return the handler for each probe path."""
     return {
         "/metrics": lambda accept: _metrics_page(registry, accept),
         "/livez": lambda _: ProbeResponse(b"ok\n", "text/plain; charset=utf-8"),
@@ -161,7 +153,6 @@ def _readiness_page(checks: ReadinessChecker, revisions: Revisions | None) -> Pr
 
 
 def _pair_problems(revisions: Revisions) -> Mapping[str, str]:
-    """The problem of each pair that has one; the service goes on without it."""
     return {
         f"{pair.agent.namespace}/{pair.agent.harness}/{pair.agent.agent_template}": pair.problem
         for pair in revisions.pairs()
@@ -171,7 +162,7 @@ def _pair_problems(revisions: Revisions) -> Mapping[str, str]:
 
 @dataclass(frozen=True, slots=True)
 class ProbeResponse:
-    """What a path answers with."""
+    """An HTTP response from the probe server."""
 
     body: bytes
     media_type: str
@@ -179,11 +170,11 @@ class ProbeResponse:
 
 
 Routes = Mapping[str, Callable[[str], ProbeResponse]]
-"""By path, what makes the page of an `Accept` header."""
+"""Handlers by path. Each receives the request's `Accept` header."""
 
 
 class ProbeServer:
-    """Serves its pages from threads of its own until it is closed; OSError where it cannot listen."""
+    """An HTTP server on background threads. The constructor starts it, or raises `OSError`."""
 
     def __init__(self, host: str, port: int, pages: Routes) -> None:
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
@@ -195,11 +186,11 @@ class ProbeServer:
 
     @property
     def port(self) -> int:
-        """Where it listens, also where any port was asked for."""
+        """The port that the server is bound to."""
         return int(self._server.server_address[1])
 
     def close(self) -> None:
-        """Stop listening; answers under way are not waited for."""
+        """Stop listening without waiting for open requests."""
         self._server.shutdown()
         self._server.server_close()
         self._thread.join()
@@ -217,7 +208,7 @@ class _Server(ThreadingHTTPServer):
         super().__init__(address, _Handler)
 
     def verify_request(self, request: Any, client_address: Any) -> bool:  # noqa: ARG002
-        """Whether one more connection is answered; the oldest makes room, so that a probe gets through."""
+        """Accept a connection. At the limit, drop the oldest, so that idle clients cannot block probes."""
         with self._lock:
             if len(self._open) >= MAX_CONNECTIONS:
                 self._disconnect(min(self._open, key=self._open.__getitem__))
@@ -225,21 +216,20 @@ class _Server(ThreadingHTTPServer):
         return True
 
     def service_actions(self) -> None:
-        """End connections whose time is over: their own time-outs begin again with every byte."""
+        """Close old connections. A client can evade socket timeouts by sending one byte at a time."""
         with self._lock:
             cutoff = time.monotonic() - MAX_CONNECTION_SECONDS
             for request in [found for found, since in self._open.items() if since < cutoff]:
                 self._disconnect(request)
 
     def close_request(self, request: Any) -> None:
-        """A connection is over."""
         with self._lock:
             self._open.pop(request, None)
         super().close_request(request)
 
     def handle_error(self, request: Any, client_address: Any) -> None:  # noqa: ARG002
-        """What a client does to its own connection is no news."""
-        _LOGGER.debug("a request for metrics or a probe was not answered", exc_info=True)
+        """Log connection errors at debug level instead of printing them."""
+        _LOGGER.debug("probe connection failed", exc_info=True)
 
     def _disconnect(self, request: socket.socket) -> None:
         self._open.pop(request, None)
@@ -252,7 +242,7 @@ def _server_class(family: socket.AddressFamily) -> type[_Server]:
 
 
 class _Handler(BaseHTTPRequestHandler):
-    """Answers one GET of a known path; the base answers everything else with 501 and closes."""
+    """Handles GET requests. The base class responds to other methods with status 501."""
 
     timeout = 5
     server: _Server
@@ -262,7 +252,6 @@ class _Handler(BaseHTTPRequestHandler):
     error_content_type = "text/plain; charset=utf-8"
 
     def do_GET(self) -> None:
-        """The page of the path, without its query."""
         make = self.server.pages.get(self._path())
         if make is None:
             self.send_error(HTTPStatus.NOT_FOUND)
@@ -270,7 +259,7 @@ class _Handler(BaseHTTPRequestHandler):
         try:
             page = make(self.headers.get("Accept", ""))
         except Exception:
-            _LOGGER.exception("a page could not be made", extra={"path": self._path()})
+            _LOGGER.exception("probe handler failed", extra={"path": self._path()})
             self.send_error(HTTPStatus.INTERNAL_SERVER_ERROR)
             return
         self._send(page)
@@ -294,4 +283,4 @@ class _Handler(BaseHTTPRequestHandler):
         yield "X-Content-Type-Options", "nosniff"
 
     def log_message(self, format: str, *args: object) -> None:  # noqa: A002
-        """Nothing: a line for every probe would be most of the log."""
+        """Disable access logging, because probes would flood the log."""

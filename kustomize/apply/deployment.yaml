@@ -16,7 +16,7 @@ spec:
       serviceAccountName: kagent-apply
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # The pause before the end, `drain` of settings.yaml, and time to let go of what is left.
+      # Covers the preStop sleep, the `drain` time in settings.yaml, and final cleanup.
       terminationGracePeriodSeconds: 45
       securityContext:
         runAsNonRoot: true
@@ -52,7 +52,7 @@ spec:
               key: url
         - name: HOME
           value: /var/lib/kagent-apply
-        # Where Git asks for credentials: a netrc file in the optional Secret `kagent-apply-git`.
+        # Git credentials, from the optional Secret `kagent-apply-git`.
         - name: NETRC
           value: /etc/kagent-apply/git/netrc
         ports:
@@ -60,7 +60,7 @@ spec:
           containerPort: 8084
         - name: metrics
           containerPort: 8086
-        # Opening the store may take its time where its tables have to change.
+        # Allow five minutes for database migrations.
         startupProbe:
           httpGet:
             path: /livez
@@ -68,7 +68,7 @@ spec:
           periodSeconds: 5
           timeoutSeconds: 5
           failureThreshold: 60
-        # By HTTP, since the kubelet speaks gRPC without TLS alone.
+        # Use HTTP because the kubelet's gRPC probe does not support TLS.
         readinessProbe:
           httpGet:
             path: /readyz
@@ -85,7 +85,7 @@ spec:
           failureThreshold: 6
         lifecycle:
           preStop:
-            # Until every client and proxy has heard that this Pod is no longer an endpoint.
+            # Give clients and proxies time to notice that the endpoint was removed.
             sleep:
               seconds: 10
         securityContext:
@@ -136,7 +136,7 @@ spec:
           secretName: kagent-apply-git
           defaultMode: 0440
           optional: true
-      # What is read of Git, and nothing that must last: that is in the store.
+      # A cache of Git data. All durable state is in the database.
       - name: state
         emptyDir:
           sizeLimit: 1Gi

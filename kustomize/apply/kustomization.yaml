@@ -1,5 +1,5 @@
-# kagent-apply in a cluster: name this folder under `resources` of a kustomization of your own, which sets the
-# image and patches settings.yaml (docs/operating.md).
+# Deploys kagent-apply. Add this directory to `resources` in your kustomization, then set the image and
+# replace settings.yaml. See docs/guides/operating.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: kagent
@@ -15,7 +15,7 @@ resources:
 - service.yaml
 - poddisruptionbudget.yaml
 - networkpolicy.yaml
-# The name ends in a digest of the content, so that another setting is another roll-out.
+# The generated name includes a content hash, so changing a setting triggers a rollout.
 configMapGenerator:
 - name: kagent-apply
   files:

@@ -8,13 +8,13 @@ spec:
       app.kubernetes.io/name: kagent-apply
   policyTypes: [Ingress, Egress]
   ingress:
-  # Callers, who show who they are. Name the namespaces of yours.
+  # Clients, which must authenticate. Narrow this to the namespaces that your clients run in.
   - from:
     - namespaceSelector: {}
     ports:
     - port: 8084
       protocol: TCP
-  # Prometheus: metrics and `/readyz` name pairs and what is wrong with them, to anybody who can ask.
+  # Prometheus only: this port is unauthenticated and reveals agent names and errors.
   - from:
     - namespaceSelector:
         matchLabels:
@@ -33,7 +33,7 @@ spec:
       protocol: UDP
     - port: 53
       protocol: TCP
-  # The Git server and the OIDC issuer. Name their addresses where they are fixed.
+  # The Git server and the OIDC issuer. Narrow this if their addresses are fixed.
   - to:
     - ipBlock:
         cidr: 0.0.0.0/0
@@ -44,11 +44,11 @@ spec:
     ports:
     - port: 443
       protocol: TCP
-  # PostgreSQL, wherever it is
+  # PostgreSQL, at any address
   - ports:
     - port: 5432
       protocol: TCP
-  # Substrate: a policy is about the ports of Pods, which its Service does not tell.
+  # Substrate, on all ports, because its Pod ports can differ from its Service ports.
   - to:
     - namespaceSelector:
         matchLabels:

@@ -4,7 +4,7 @@ metadata:
   name: kagent-apply
 spec:
   maxUnavailable: 1
-  # A Pod that is not ready serves nobody: it does not keep a node from being drained.
+  # An unready Pod serves no traffic, so it should not block a node drain.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:

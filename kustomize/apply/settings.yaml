@@ -1,4 +1,4 @@
-# What `kagent-apply serve --config` reads; the store's URL comes from a Secret, by the environment.
+# Settings for `kagent-apply serve`. The store URL comes from a Secret; see deployment.yaml.
 repo: https://git.example.com/agents.git
 ref: main
 listen: 0.0.0.0:8084

@@ -1,1 +1,1 @@
-"""Messages of our own services, by package."""
+"""Messages of the services that this project adds to kagent's API."""

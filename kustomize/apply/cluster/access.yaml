@@ -29,7 +29,7 @@ subjects:
   name: kagent-apply
   namespace: kagent
 ---
-# One replica at a time writes status and deletes: who does holds this Lease.
+# Leader election: only the replica that holds the Lease writes to the cluster.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -58,7 +58,7 @@ subjects:
   name: kagent-apply
   namespace: kagent
 ---
-# Which the base's NetworkPolicy does not let through: the API server, by the ports that it usually has.
+# Allow egress to the API server on its usual ports.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

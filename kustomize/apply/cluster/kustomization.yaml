@@ -1,5 +1,5 @@
-# Lets kagent-apply watch a cluster's Harnesses, AgentTemplates, ActorTemplates and WorkerPools, write status, and
-# delete ActorTemplates that nothing needs: name this folder under `components`, beside the base.
+# Enables the controller, which writes status and deletes unused ActorTemplates.
+# Add this directory to `components` in the kustomization that uses the base.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

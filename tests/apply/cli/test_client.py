@@ -313,14 +313,14 @@ def test_what_a_server_says_cannot_move_the_terminal(world: World) -> None:
     assert not set(shown) & set("\x1b\x07\N{RIGHT-TO-LEFT OVERRIDE}")
 
 
-def test_tables_are_coloured_when_asked(world: World) -> None:
+def test_tables_are_colored_when_asked(world: World) -> None:
     keep(world, instance(1), instance(2, State.FAILED))
-    plain, coloured = call("list", *IN).out, call("list", *IN, "--color", "always").out
-    assert "\033[32mREADY\033[0m" in coloured
-    assert "\033[31mFAILED\033[0m" in coloured
+    plain, colored = call("list", *IN).out, call("list", *IN, "--color", "always").out
+    assert "\033[32mREADY\033[0m" in colored
+    assert "\033[31mFAILED\033[0m" in colored
     import re
 
-    assert re.sub(r"\033\[[0-9]*m", "", coloured) == plain
+    assert re.sub(r"\033\[[0-9]*m", "", colored) == plain
 
 
 def test_json_is_ascii(world: World) -> None:

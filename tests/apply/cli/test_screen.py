@@ -23,7 +23,7 @@ AGENT = {"namespace": "agent-team", "harness": "python-runtime", "agent_template
 
 
 def screen(width: int | None) -> Screen:
-    return Screen(width, colour=False)
+    return Screen(width, color=False)
 
 
 @pytest.mark.parametrize(

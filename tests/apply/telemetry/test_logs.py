@@ -243,7 +243,7 @@ def test_a_library_that_repeats_itself_is_heard_once() -> None:
 
 
 @pytest.mark.parametrize(
-    ("style", "terminal", "coloured", "json_lines"),
+    ("style", "terminal", "colored", "json_lines"),
     [
         (LogFormat.AUTO, True, True, False),
         (LogFormat.AUTO, False, False, True),
@@ -252,10 +252,10 @@ def test_a_library_that_repeats_itself_is_heard_once() -> None:
         (LogFormat.JSON, True, False, True),
     ],
 )
-def test_colour_is_for_terminals(style: LogFormat, terminal: bool, coloured: bool, json_lines: bool) -> None:
+def test_color_is_for_terminals(style: LogFormat, terminal: bool, colored: bool, json_lines: bool) -> None:
     with written(style, stream=Terminal() if terminal else io.StringIO()) as text:
         LOGGER.warning("told")
-        assert ("\x1b[33m" in text()) is coloured
+        assert ("\x1b[33m" in text()) is colored
         assert text().startswith("{") is json_lines
 
 

@@ -44,7 +44,7 @@ def _call(channel: Any, kind: str, path: str, wait: float = 30, **options: Any) 
     return list(reply) if kind.endswith("stream") else reply
 
 
-def _behaviour(kind: str, unary: Callable[[Any, Any], bytes]) -> Callable[[Any, Any], Any]:
+def _behavior(kind: str, unary: Callable[[Any, Any], bytes]) -> Callable[[Any, Any], Any]:
     def streaming(request: Any, context: Any) -> Iterator[bytes]:
         yield b"first"
         yield unary(request, context)
@@ -76,7 +76,7 @@ def test_an_rpc_is_counted_as_its_client_sees_it(
 ) -> None:
     metrics = new_metrics()
     path = f"/{SERVICE}/Call"
-    with serving({path: (kind, _behaviour(kind, unary))}, metrics, PassingTracing()) as channel:
+    with serving({path: (kind, _behavior(kind, unary))}, metrics, PassingTracing()) as channel:
         if code == "OK":
             _call(channel, kind, path)
         else:
@@ -136,7 +136,7 @@ def test_an_rpc_that_takes_longer_than_its_client_waits_is_too_late(kind: str) -
         return b""
 
     path = f"/{SERVICE}/Call"
-    with serving({path: (kind, _behaviour(kind, wait))}, metrics, PassingTracing()) as channel:
+    with serving({path: (kind, _behavior(kind, wait))}, metrics, PassingTracing()) as channel:
         with pytest.raises(grpc.RpcError):
             _call(channel, kind, path, wait=0.2)
         assert left.wait(30)
@@ -243,7 +243,7 @@ def test_the_callers_trace_reaches_the_handler_and_whomever_it_calls(kind: str) 
             _call(inner, "unary_unary", path, metadata=outgoing_headers())
             return context_now.trace_id.encode()
 
-        methods = {path: (kind, _behaviour(kind, call_on))}
+        methods = {path: (kind, _behavior(kind, call_on))}
         with serving(methods, new_metrics(), PassingTracing()) as channel:
             sent = [("traceparent", _PARENT), ("tracestate", "a=1")]
             reply = _call(channel, kind, path, metadata=sent)

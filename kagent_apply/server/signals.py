@@ -1,0 +1,116 @@
+"""Signal handling for `kagent-apply serve`.
+
+During startup, SIGTERM and SIGINT exit immediately, because the main thread may be blocked in a library call
+and there are no requests to drain. Afterwards, the first signal starts a drain and a second one exits.
+Exiting abruptly is safe because all stored state must survive SIGKILL anyway.
+
+Keep this module's imports light: the handlers are installed before the rest of the server is loaded.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+import queue
+import signal
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Final, NoReturn
+
+from kagent_render.console import ExitCode
+
+if TYPE_CHECKING:
+    from types import FrameType
+
+
+_LOGGER: Final = logging.getLogger(__name__)
+
+_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
+
+_DUPLICATE_SIGNAL_SECONDS: Final = 1.0
+"""Signals this close together count as one, since some supervisors signal both a process and its group."""
+
+_EXIT_GRACE_SECONDS: Final = 0.5
+
+
+@dataclass(frozen=True, slots=True)
+class SignalQueue:
+    """Delivers signals to the main thread in the order of arrival."""
+
+    _received: queue.SimpleQueue[int] = field(default_factory=queue.SimpleQueue)
+    _serving: threading.Event = field(default_factory=threading.Event)
+    _stop_times: list[float] = field(default_factory=list)
+
+    def mark_serving(self) -> None:
+        """Mark the end of startup, so that stop signals are queued instead of exiting the process."""
+        self._serving.set()
+
+    def next(self) -> int:
+        """Wait for the next signal."""
+        return self._received.get()
+
+    def handle(self, number: int, _frame: FrameType | None) -> None:
+        """Apply the default action to a repeated stop signal. Runs in the main thread."""
+        if self._is_repeated(number):
+            signal.signal(number, signal.SIG_DFL)
+            os.kill(os.getpid(), number)
+
+    def receive(self, number: int) -> None:
+        """Queue a signal or exit. Runs in a helper thread, so it works while the main thread is blocked.
+
+        A Python signal handler cannot do the queueing: a `get()` that is just starting would miss it.
+        """
+        if number != signal.SIGHUP:
+            if not self._serving.is_set():
+                _exit_now(ExitCode.CLEAN, f"{signal.Signals(number).name}: stopped during startup")
+            self._stop_times.append(time.monotonic())
+        self._received.put(number)
+        if self._is_repeated(number):
+            # The default action does nothing to PID 1 in a container, so exit if we are still running.
+            time.sleep(_EXIT_GRACE_SECONDS)
+            _exit_now(128 + number, "")
+
+    def _is_repeated(self, number: int) -> bool:
+        stopping = number != signal.SIGHUP and self._stop_times
+        return bool(stopping) and time.monotonic() - self._stop_times[0] > _DUPLICATE_SIGNAL_SECONDS
+
+
+@contextmanager
+def capture_signals() -> Iterator[SignalQueue]:
+    """Capture SIGTERM, SIGINT and SIGHUP during the block. Must be called from the main thread.
+
+    This uses a wakeup pipe instead of a signal mask, which local actor processes would inherit.
+    """
+    signals = SignalQueue()
+    reader, writer = os.pipe()
+    os.set_blocking(writer, False)
+    previous = {number: signal.signal(number, signals.handle) for number in _SIGNALS}
+    wakeup = signal.set_wakeup_fd(writer, warn_on_full_buffer=False)
+    threading.Thread(target=_forward_signals, args=(reader, signals), name="signals", daemon=True).start()
+    try:
+        yield signals
+    finally:
+        for number, handler in previous.items():
+            signal.signal(number, handler)
+        signal.set_wakeup_fd(wakeup)
+        os.close(writer)
+
+
+def _forward_signals(reader: int, signals: SignalQueue) -> None:
+    with open(reader, "rb", buffering=0) as stream:
+        while numbers := stream.read(16):
+            for number in numbers:
+                if number in _SIGNALS:
+                    signals.receive(number)
+
+
+def _exit_now(status: int, text: str) -> NoReturn:
+    """Log a message and exit without cleanup, even if the log stream is blocked."""
+    if text:
+        thread = threading.Thread(target=_LOGGER.info, args=(text,), daemon=True)
+        thread.start()
+        thread.join(_EXIT_GRACE_SECONDS)
+    os._exit(status)
