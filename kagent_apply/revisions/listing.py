@@ -11,14 +11,22 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 from kagent_apply.model.instance import AgentName
+from kagent_render.api.paths import (
+    AGENT_PLUGINS,
+    CONFIG_API_VERSION,
+    CONFIG_FILE,
+    CONFIG_KIND,
+    KUSTOMIZATION,
+    LOCK,
+    has_valid_path,
+)
 from kagent_render.api.renderconfig import is_valid_output
 from kagent_render.diagnostics.model import PairRef
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.git.errors import ObjectError
 from kagent_render.git.objects import TreeEntry, read_tree
 from kagent_render.net import sanitize_text
-from kagent_render.output.layout import AGENT_PLUGINS, KUSTOMIZATION, LOCK, has_valid_path
-from kagent_render.source.config import CONFIG_API_VERSION, CONFIG_FILE, CONFIG_KIND, output_path
+from kagent_render.source.config import output_path
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Final
 
 from kagent_apply.revisions.listing import GenerationalCache, PairLister, PairLocation, TreeCache
 from kagent_apply.revisions.verified import VerifiedRevision, verify_pair
-from kagent_render import InvalidRevisionError
+from kagent_render.api.paths import LOCK
 from kagent_render.git.errors import ObjectError
 from kagent_render.git.objects import MAX_HISTORY_DEPTH
 from kagent_render.net import sanitize_text
-from kagent_render.output.layout import LOCK
+from kagent_render.pipeline.revision import InvalidRevisionError
 from kagent_render.target.base import manifest_path
 
 if TYPE_CHECKING:

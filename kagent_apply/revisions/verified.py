@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
-from kagent_render import InvalidRevisionError, load_revision
+from kagent_render.api.paths import LOCK, has_valid_path
 from kagent_render.diagnostics.model import PairRef
-from kagent_render.output.layout import LOCK, has_valid_path
+from kagent_render.pipeline.revision import InvalidRevisionError, load_revision
 from kagent_render.target.base import manifest_path
 
 if TYPE_CHECKING:

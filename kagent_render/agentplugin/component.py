@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any, Final
 from kagent_render.agentplugin.configmap import CONFIG_HASH_ANNOTATION
 from kagent_render.agentplugin.lock import dump_agent_lock, pin_agent
 from kagent_render.agentplugin.model import UPSTREAM
+from kagent_render.api.paths import KUSTOMIZATION, LOCK
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.lock.io import API_VERSION
-from kagent_render.output.layout import KUSTOMIZATION, LOCK
 from kagent_render.output.plan import HEADER, AgentOutput
 from kagent_render.target.base import flux_annotations
 

@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Any, Final
 from kagent_render.api.crd import MAX_PLUGIN_NAME_LENGTH, PLUGIN_NAME
 from kagent_render.api.decoding import KIND_VERSIONS, METADATA_FIELDS
 from kagent_render.api.model_schema import PRESERVE_UNKNOWN_FIELDS, Schema, build_model_schema, map_subschemas
+from kagent_render.api.paths import CONFIG_API_VERSION, CONFIG_KIND
 from kagent_render.api.renderconfig import InUseSpec, RenderConfigSpec
 from kagent_render.api.syntax import DNS_LABEL, DNS_SUBDOMAIN, LABEL_KEY, LABEL_VALUE, MAX_LABEL_KEY_LENGTH
-from kagent_render.source.config import CONFIG_API_VERSION, CONFIG_KIND
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping

@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 from pydantic import Field
 
 from kagent_render.api.base import NoUserinfo, OpenModel, StrictModel, StringCheck
+from kagent_render.api.paths import CONFIG_FILE
 from kagent_render.api.shape import apply_defaults
 from kagent_render.api.syntax import DNS_LABEL
 from kagent_render.api.validation import SPEC, FieldProblem, validate_spec
@@ -22,7 +23,6 @@ from kagent_render.formats.document import Document
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.fs import ReadError
 from kagent_render.source.config import (
-    CONFIG_FILE,
     DEFAULT_OUTPUT,
     DEFAULT_TOOLS_URL,
     TARGETS,
@@ -37,6 +37,7 @@ from kagent_render.source.globs import DEFAULT_SOURCES
 
 if TYPE_CHECKING:
     from kagent_render.fs import Reader
+
 
 _MAX_ENTRIES: Final = 1000
 _MAX_GLOB_LENGTH: Final = 1000

@@ -13,21 +13,15 @@ from typing import TYPE_CHECKING, NoReturn
 
 import click
 
+from kagent_render.api.paths import CONFIG_FILE
 from kagent_render.cli.check import check_roots, format_check_summary
 from kagent_render.cli.options import SOURCE_FLAGS, CliOptions, shared_options, update_images_option
 from kagent_render.cli.render import format_render_summary, render_roots
 from kagent_render.cli.report import print_diagnostics
-from kagent_render.cli.watcher import (
-    FileWatcher,
-    PathKind,
-    RootFilter,
-    is_relevant,
-    wait_for_changes,
-)
+from kagent_render.cli.watcher import FileWatcher, PathKind, RootFilter, is_relevant, wait_for_changes
 from kagent_render.console import report_error
 from kagent_render.diagnostics.text import Style, format_counts, printable
 from kagent_render.errors import RenderError
-from kagent_render.source.config import CONFIG_FILE
 from kagent_render.source.discovery import list_source_files
 from kagent_render.source.globs import DEFAULT_SOURCES, compile_filter
 

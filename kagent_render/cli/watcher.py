@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 import watchfiles
 
+from kagent_render.api.paths import CONFIG_FILE
 from kagent_render.errors import RenderError
-from kagent_render.source.config import CONFIG_FILE
 from kagent_render.source.discovery import is_kustomization
 
 if TYPE_CHECKING:

@@ -26,9 +26,9 @@ from kagent_render.agentplugin.model import (
 )
 from kagent_render.api.credentials import contains_credential
 from kagent_render.api.hub import DEFAULT_HOME, IMAGE_VOLUMES_ANNOTATION
+from kagent_render.api.paths import LOCK
 from kagent_render.compile.env import Provenance
 from kagent_render.explain.pair import Explanation
-from kagent_render.output.layout import LOCK
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from kagent_render.api.paths import CONFIG_API_VERSION, CONFIG_FILE, CONFIG_KIND
 from kagent_render.api.renderconfig import read_config
 from kagent_render.diagnostics.model import Diagnostic, ObjectRef, deduplicate
 from kagent_render.diagnostics.reasons import Reason
@@ -40,7 +41,6 @@ from kagent_render.output.plan import CONFIG_MAP
 from kagent_render.pipeline.check import plan_and_compare, prepare_root
 from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_render.pipeline.roots import Root, open_output, translate_output_errors
-from kagent_render.source.config import CONFIG_API_VERSION, CONFIG_FILE, CONFIG_KIND
 from kagent_render.source.globs import DEFAULT_SOURCES
 from kagent_render.source.objects import PRIMARY_KINDS, SUPPORTING_KINDS
 from kagent_render.source.readers import WorkTree

@@ -15,6 +15,7 @@ from urllib.parse import quote
 
 from kagent_render import __version__
 from kagent_render.api.hub import GitSource, OciSource, S3Source
+from kagent_render.api.paths import CONFIG_FILE
 from kagent_render.api.source_identity import parse_identity
 from kagent_render.errors import RenderError
 from kagent_render.fs import ReadError
@@ -22,7 +23,6 @@ from kagent_render.git.repository import RepositoryError, head_commit
 from kagent_render.net import redact_url
 from kagent_render.pipeline.records import find_record_files
 from kagent_render.pipeline.roots import open_existing_roots
-from kagent_render.source.config import CONFIG_FILE
 from kagent_render.source.discovery import list_source_files
 from kagent_render.source.readers import GitRevision
 

@@ -10,9 +10,9 @@ import hashlib
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
+from kagent_render.api.paths import LOCK
 from kagent_render.formats.json import canonical_json
 from kagent_render.formats.yaml_writer import dump_yaml
-from kagent_render.output.layout import LOCK
 from kagent_render.target.base import NO_SUBSTITUTION, flux_annotations, manifest_path
 
 if TYPE_CHECKING:

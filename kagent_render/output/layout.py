@@ -11,23 +11,24 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
+from kagent_render.api.paths import (
+    AGENT_PLUGINS,
+    KUSTOMIZATION,
+    LOCK,
+    NAME_PATTERN,
+    NAMESPACE_PATTERN,
+    has_valid_path,
+)
 from kagent_render.diagnostics.model import PairRef, PlatformAgentRef
 from kagent_render.target import base as target
 
 ATTRIBUTES: Final = ".gitattributes"
-KUSTOMIZATION: Final = "kustomization.yaml"
-LOCK: Final = "revision.lock.yaml"
-AGENT_PLUGINS: Final = "_agentplugins"
-"""The per-namespace directory for PlatformAgents. The underscore avoids a clash with any Harness name."""
 
 COMPONENT_FILES: Final = ("configmap.yaml", "gateway.yaml", "status.yaml")
 """A PlatformAgent's files, apart from its lock and kustomization."""
 
 MAX_OUTPUT_DEPTH: Final = 5
 """The number of segments in the deepest output path, which is an ActorTemplate manifest."""
-
-_NAMESPACE: Final = re.compile(r"[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?")
-_NAME: Final = re.compile(r"[a-z0-9](?:[-a-z0-9.]{0,251}[a-z0-9])?")
 _HASH: Final = re.compile(r"-[0-9a-f]{12}")
 _TEMPORARY: Final = re.compile(r"((?:.*/)?)\.([^/]+)\.kagent-render~")
 _MAX_PREFIX_LENGTH: Final = 50
@@ -62,15 +63,6 @@ class PathInfo:
 _SHARED: Final = {ATTRIBUTES: PathInfo(FileRole.ATTRIBUTES), KUSTOMIZATION: PathInfo(FileRole.KUSTOMIZATION)}
 
 
-def has_valid_path(pair: PairRef) -> bool:
-    """Return whether a pair's names can be used as directory names without clashing with a file."""
-    return (
-        _NAMESPACE.fullmatch(pair.namespace) is not None
-        and all(_NAME.fullmatch(name) for name in (pair.harness, pair.template))
-        and pair.harness != KUSTOMIZATION
-    )
-
-
 @functools.lru_cache(maxsize=65_536)
 def pair_directory(pair: PairRef) -> str:
     """Return a pair's directory, or raise ValueError if its names cannot form a path."""
@@ -81,7 +73,7 @@ def pair_directory(pair: PairRef) -> str:
 
 def agent_directory(agent: PlatformAgentRef) -> str:
     """Return a PlatformAgent's directory, or raise ValueError if its names cannot form a path."""
-    if not _NAMESPACE.fullmatch(agent.namespace) or not _NAME.fullmatch(agent.name):
+    if not NAMESPACE_PATTERN.fullmatch(agent.namespace) or not NAME_PATTERN.fullmatch(agent.name):
         raise ValueError(f"`{agent}` cannot be used as a directory path")
     return f"{agent.namespace}/{AGENT_PLUGINS}/{agent.name}"
 
@@ -98,7 +90,7 @@ def lock_path(owner: Owner) -> str:
 
 def manifest_path(pair: PairRef, actor_template: str) -> str:
     """Return the path of an ActorTemplate manifest, or raise ValueError if the name is invalid."""
-    if not _NAME.fullmatch(actor_template):
+    if not NAME_PATTERN.fullmatch(actor_template):
         raise ValueError(f"`{actor_template}` is not a valid object name")
     return f"{pair_directory(pair)}/{target.manifest_path(actor_template)}"
 
@@ -129,7 +121,9 @@ def classify_path(path: str) -> PathInfo | None:
         return _SHARED.get(path)
     if len(parts) == 2:
         return (
-            _SHARED[KUSTOMIZATION] if _NAMESPACE.fullmatch(parts[0]) and parts[1] == KUSTOMIZATION else None
+            _SHARED[KUSTOMIZATION]
+            if NAMESPACE_PATTERN.fullmatch(parts[0]) and parts[1] == KUSTOMIZATION
+            else None
         )
     if len(parts) < 4:
         return None
@@ -148,7 +142,7 @@ _AGENT_ROLES: Final = {
 
 
 def _classify_agent_file(agent: PlatformAgentRef, name: str) -> PathInfo | None:
-    valid = _NAMESPACE.fullmatch(agent.namespace) and _NAME.fullmatch(agent.name)
+    valid = NAMESPACE_PATTERN.fullmatch(agent.namespace) and NAME_PATTERN.fullmatch(agent.name)
     return PathInfo(_AGENT_ROLES[name], agent) if valid and name in _AGENT_ROLES else None
 
 

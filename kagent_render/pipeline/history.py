@@ -6,6 +6,7 @@ import functools
 from functools import cached_property
 from typing import TYPE_CHECKING, Protocol
 
+from kagent_render.api.paths import AGENT_PLUGINS, LOCK
 from kagent_render.api.renderconfig import read_config
 from kagent_render.errors import RenderError
 from kagent_render.fs import MovedDirectory, ReadError, Subdirectory
@@ -17,7 +18,6 @@ from kagent_render.lock.retention import (
     merge_histories,
     read_history,
 )
-from kagent_render.output.layout import AGENT_PLUGINS, LOCK
 from kagent_render.pipeline.cache import cache_key, program_fingerprint
 from kagent_render.pipeline.roots import find_merge_heads, open_commit
 from kagent_render.source.config import config_path, output_path, rank_previous_outputs, roots_among

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 
 from kagent_render.agentplugin.model import PlatformAgents, has_platform_agents
 from kagent_render.api.decoding import decode_document, decode_documents
+from kagent_render.api.paths import has_valid_path
 from kagent_render.compile.adapters import get_adapter
 from kagent_render.compile.assemble import assemble_bundle
 from kagent_render.compile.capabilities import choose_record
@@ -25,7 +26,6 @@ from kagent_render.diagnostics.model import Severity, deduplicate, escalate_warn
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.graph.attachment import resolve_pairs
 from kagent_render.lock.inputs import CompiledPair, DigestedInventory, digest_specs
-from kagent_render.output.layout import has_valid_path
 from kagent_render.pipeline.policy import (
     build_policy,
     check_config,

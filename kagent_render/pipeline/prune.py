@@ -7,6 +7,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from kagent_render.api.paths import KUSTOMIZATION
 from kagent_render.diagnostics.model import Diagnostic, PairRef, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.errors import RenderError
@@ -25,14 +26,7 @@ from kagent_render.lock.retention import (
     select_retained,
 )
 from kagent_render.output.disk import DiskOutput, lock_output
-from kagent_render.output.layout import (
-    KUSTOMIZATION,
-    FileRole,
-    classify_path,
-    lock_path,
-    manifest_path,
-    pair_directory,
-)
+from kagent_render.output.layout import FileRole, classify_path, lock_path, manifest_path, pair_directory
 from kagent_render.output.plan import OutputPlan, PairOutput, pair_kustomization, plan_output
 from kagent_render.output.sync import compare_output, write_plan
 from kagent_render.pipeline.cache import InMemoryRenderCache, read_sources

@@ -6,10 +6,10 @@ import dataclasses
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from kagent_render.api.paths import LOCK
 from kagent_render.diagnostics.model import Diagnostic, PairRef, deduplicate, escalate_warnings
 from kagent_render.errors import RenderError
 from kagent_render.output.disk import DiskOutput, TrackedOutput, lock_output
-from kagent_render.output.layout import LOCK
 from kagent_render.output.sync import write_plan
 from kagent_render.pipeline.check import (
     RootRun,

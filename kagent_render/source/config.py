@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from itertools import takewhile
 from typing import TYPE_CHECKING, Final
 
+from kagent_render.api.paths import CONFIG_FILE
 from kagent_render.source.globs import DEFAULT_SOURCES
 
 if TYPE_CHECKING:
@@ -17,12 +18,6 @@ if TYPE_CHECKING:
     from kagent_render.formats.document import Document
     from kagent_render.fs import Reader
 
-
-CONFIG_FILE: Final = "kagent-render.yaml"
-"""Name of the file that marks a project root."""
-
-CONFIG_API_VERSION: Final = "render.kagent.dev/v1alpha1"
-CONFIG_KIND: Final = "RenderConfig"
 DEFAULT_OUTPUT: Final = "rendered"
 DEFAULT_TOOLS_URL: Final = "https://kagent-apply.kagent:8085"
 

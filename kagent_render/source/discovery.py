@@ -6,11 +6,12 @@ import posixpath
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
+from kagent_render.api.paths import CONFIG_FILE
 from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.fs import STANDARD_INPUT, Listing, Reader, ReadError
-from kagent_render.source.config import CONFIG_FILE, RenderConfig, roots_among
+from kagent_render.source.config import RenderConfig, roots_among
 from kagent_render.source.globs import compile_filter
 from kagent_render.source.objects import SUPPORTING_KINDS, read_objects
 

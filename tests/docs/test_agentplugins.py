@@ -12,8 +12,9 @@ from kagent_render.agentplugin.config import MANAGED_SUBTREES, OVERLAY_SUBTREES,
 from kagent_render.agentplugin.environment import RESERVED_VARIABLES
 from kagent_render.agentplugin.model import UPSTREAM
 from kagent_render.agentplugin.status import APPLIED, BUILT_IN_PLUGINS
+from kagent_render.api.paths import KUSTOMIZATION, LOCK
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.output.layout import COMPONENT_FILES, KUSTOMIZATION, LOCK
+from kagent_render.output.layout import COMPONENT_FILES
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import run

@@ -10,13 +10,14 @@ import yaml
 
 from kagent_render.agentplugin.component import agent_files, component_files
 from kagent_render.agentplugin.lock import pin_agent
+from kagent_render.api.paths import KUSTOMIZATION
 from kagent_render.diagnostics.model import PairRef, PlatformAgentRef
 from kagent_render.formats.json import json_digest
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.fs import OutputEntry, OutputEntryKind, OutputError
 from kagent_render.lock.io import dump_lock, seal_lock
 from kagent_render.lock.retention import RetainedRevision
-from kagent_render.output.layout import KUSTOMIZATION, FileRole, classify_path
+from kagent_render.output.layout import FileRole, classify_path
 from kagent_render.output.plan import AgentOutput, OutputPlan, PairOutput, plan_output
 from tests.agentplugin.builders import agent_plugin, compiled_agent, platform_agent, spec_digests
 from tests.lock.locks import boundary, full_lock, template

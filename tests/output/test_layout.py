@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from kagent_render.api.paths import has_valid_path
 from kagent_render.diagnostics.model import PairRef, PlatformAgentRef
 from kagent_render.output.layout import (
     FileRole,
     PathInfo,
     agent_directory,
     classify_path,
-    has_valid_path,
     lock_path,
     manifest_path,
     owner_directory,

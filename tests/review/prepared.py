@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from kagent_render.agentplugin.component import lock_agents
 from kagent_render.agentplugin.model import PluginImage, ResolvedImages
 from kagent_render.api.hub import ArtifactSource
+from kagent_render.api.paths import CONFIG_FILE
 from kagent_render.api.renderconfig import read_config
 from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.compile.capabilities.loader import load_catalog
@@ -25,7 +26,7 @@ from kagent_render.review.facts import (
     lock_facts,
     pair_facts,
 )
-from kagent_render.source.config import CONFIG_FILE, RenderConfig
+from kagent_render.source.config import RenderConfig
 from kagent_render.source.discovery import discover_sources
 
 Edit = tuple[str, str, str]

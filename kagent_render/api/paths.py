@@ -1,0 +1,32 @@
+"""The file names and path rules of a project, which both kagent-render and kagent-apply rely on."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from kagent_render.diagnostics.model import PairRef
+
+KUSTOMIZATION: Final = "kustomization.yaml"
+LOCK: Final = "revision.lock.yaml"
+AGENT_PLUGINS: Final = "_agentplugins"
+"""The per-namespace directory for PlatformAgents. The underscore avoids a clash with any Harness name."""
+
+NAMESPACE_PATTERN: Final = re.compile(r"[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?")
+NAME_PATTERN: Final = re.compile(r"[a-z0-9](?:[-a-z0-9.]{0,251}[a-z0-9])?")
+
+
+CONFIG_FILE: Final = "kagent-render.yaml"
+"""Name of the file that marks a project root."""
+
+CONFIG_API_VERSION: Final = "render.kagent.dev/v1alpha1"
+CONFIG_KIND: Final = "RenderConfig"
+
+
+def has_valid_path(pair: PairRef) -> bool:
+    """Return whether a pair's names can be used as directory names without clashing with a file."""
+    return (
+        NAMESPACE_PATTERN.fullmatch(pair.namespace) is not None
+        and all(NAME_PATTERN.fullmatch(name) for name in (pair.harness, pair.template))
+        and pair.harness != KUSTOMIZATION
+    )
