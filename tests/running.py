@@ -1,4 +1,4 @@
-"""The program as a user calls it, in this process: arguments in, exit status and both streams out."""
+"""Run `kagent-render` in the test process and capture its exit code and output."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ from tests.support import REPOSITORY
 EXAMPLE = REPOSITORY / "examples" / "incident"
 _KEEP = os.environ.get("RENDERED_TEMPLATES_DIR")
 RENDERED_TEMPLATES_DIR = REPOSITORY / _KEEP if _KEEP else None
-"""Where `run` keeps a copy of each ActorTemplate that a test had written, for the oracle tests to judge."""
+"""If set, `run` copies each rendered ActorTemplate here, for the oracle tests to validate."""
 
 
 @dataclass(frozen=True)
 class Run:
-    """How one call ended; `out` is stdout, `err` stderr."""
+    """The exit code, stdout and stderr of one command."""
 
     status: int
     out: str
@@ -35,17 +35,17 @@ class Run:
 
     @property
     def json(self) -> Any:
-        """What `-o json` printed."""
+        """The parsed output of `-o json`."""
         return json.loads(self.out)
 
     @property
     def errors(self) -> list[dict[str, Any]]:
-        """The errors that `-o json` printed."""
-        return [found for found in self.json["diagnostics"] if found["severity"] == "error"]
+        """The diagnostics with severity `error` in the JSON output."""
+        return [item for item in self.json["diagnostics"] if item["severity"] == "error"]
 
 
 def run(*args: str, cwd: Path, stdin: bytes | None = None, env: Mapping[str, str] | None = None) -> Run:
-    """Call the program in `cwd`; a bug in it fails the test with its traceback."""
+    """Run a command in `cwd`. Unexpected exceptions propagate to the test."""
     with _chdir(cwd), _collect_actor_templates():
         result = CliRunner().invoke(program, args, input=stdin, env=env, prog_name="kagent-render")
     if result.exception is not None and not isinstance(result.exception, SystemExit):
@@ -83,14 +83,14 @@ def _collect_actor_templates() -> Iterator[None]:
 
 
 def copy_example(target: Path, *, rendered: bool = True) -> Path:
-    """The incident example by itself, outside of any Git repository that `target` is not in."""
+    """Copy the incident example to `target`, with or without its rendered files."""
     ignored = None if rendered else shutil.ignore_patterns("rendered")
     shutil.copytree(EXAMPLE, target, ignore=ignored)
     return target
 
 
 def tree(directory: Path) -> dict[str, bytes]:
-    """Every file below a folder by relative path."""
+    """Read all files in a directory recursively, keyed by relative path."""
     return {
         path.relative_to(directory).as_posix(): path.read_bytes()
         for path in sorted(directory.rglob("*"))

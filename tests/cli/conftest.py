@@ -13,22 +13,22 @@ from tests.source.git_repositories import git
 
 @pytest.fixture(scope="session")
 def rendered_team(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The root of `team`, rendered once; tests copy it."""
+    """Render the sample team once per session. Tests must copy it before changing it."""
     directory = write_team(tmp_path_factory.mktemp("rendered") / "team")
-    done = run("render", cwd=directory)
-    assert done.status == 0, done.err
+    result = run("render", cwd=directory)
+    assert result.status == 0, result.err
     return directory
 
 
 @pytest.fixture
 def team(rendered_team: Path, tmp_path: Path) -> Path:
-    """A rendered root of one's own, outside of any Git repository."""
+    """Return a copy of the rendered team, outside Git."""
     return shutil.copytree(rendered_team, tmp_path / "team")
 
 
 @pytest.fixture
 def committed(team: Path) -> Path:
-    """A rendered root at the top of a Git repository, all of it committed."""
+    """Return a copy of the rendered team, committed to a new Git repository."""
     git(team, "init", "--quiet", "--initial-branch=main", ".")
     git(team, "add", "--all", "--force", ".")
     git(team, "commit", "--quiet", "--message", "start")
@@ -37,31 +37,31 @@ def committed(team: Path) -> Path:
 
 @pytest.fixture
 def incident(tmp_path: Path) -> Path:
-    """The incident example, rendered: the one with a vendored plugin."""
+    """Return a copy of the incident example, which has a vendored plugin."""
     return copy_example(tmp_path / "incident")
 
 
 @pytest.fixture(scope="session")
 def rendered_platform(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The root of `platform`, rendered once; tests copy it."""
+    """Render the sample PlatformAgents once per session. Tests must copy them before changing them."""
     directory = write_platform(tmp_path_factory.mktemp("rendered") / "platform")
-    done = run("render", "--offline", cwd=directory)
-    assert done.status == 0, done.err
+    result = run("render", "--offline", cwd=directory)
+    assert result.status == 0, result.err
     return directory
 
 
 @pytest.fixture
 def platform(rendered_platform: Path, tmp_path: Path) -> Path:
-    """A rendered root with PlatformAgents alone, outside of any Git repository."""
+    """Return a rendered root that has only PlatformAgents, outside Git."""
     return shutil.copytree(rendered_platform, tmp_path / "platform")
 
 
 @pytest.fixture
 def mixed(team: Path) -> Path:
-    """A rendered root with pairs and PlatformAgents."""
+    """Return a rendered root that has both pairs and PlatformAgents."""
     for name, text in AGENT_FILES.items():
         (team / name).write_text(text)
     edit(team / "kagent-render.yaml", "spec:\n", 'spec:\n  kubeVersion: "1.35"\n')
-    done = run("render", "--offline", cwd=team)
-    assert done.status == 0, done.err
+    result = run("render", "--offline", cwd=team)
+    assert result.status == 0, result.err
     return team

@@ -1,4 +1,4 @@
-"""A root whose templates use skills, and a bucket in memory that serves them."""
+"""A sample root that uses skills, and a fake S3 bucket that serves them."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ ATTRIBUTES = f"{STORE}/.gitattributes"
 
 
 def skill(name: str, more: str = "") -> Package:
-    """A valid skill with a program and, at the end of its instructions, `more`."""
+    """Build a valid skill with one executable. `more` is appended to its instructions."""
     text = f"---\nname: {name}\ndescription: Says how.\n---\n\nDo it.\r\n{more}"
     return Package(
         {"SKILL.md": PackageFile(text.encode()), "bin/run": PackageFile(b"#!/bin/sh\n", executable=True)}
@@ -29,12 +29,12 @@ def skill(name: str, more: str = "") -> Package:
 
 
 def source(name: str) -> ArtifactSource:
-    """Where the skill comes from."""
+    """Return the S3 source of a skill."""
     return ArtifactSource(S3Source("agent-content", f"skills/{name}.zip", "v1"))
 
 
 def template(name: str, *skills: str) -> str:
-    """A template of the team that uses skills."""
+    """Return an AgentTemplate manifest that uses the given skills."""
     lines = "".join(
         f"  - name: {used}\n"
         "    source:\n"
@@ -45,7 +45,7 @@ def template(name: str, *skills: str) -> str:
 
 
 def write_root(directory: Path, *, helper: Sequence[str] = ("triage",), critic: Sequence[str] = ()) -> Path:
-    """The team with skills for its two members; what is not given anew is as it was."""
+    """Write the sample team, assigning the given skills to its two sub-agents."""
     write_team(directory)
     (directory / "helper.yaml").write_text(template("helper", *helper))
     (directory / "critic.yaml").write_text(template("critic", *critic))
@@ -53,16 +53,16 @@ def write_root(directory: Path, *, helper: Sequence[str] = ("triage",), critic: 
 
 
 def serve(patch: pytest.MonkeyPatch, packages: Mapping[str, Package]) -> list[str]:
-    """Serve skills by name from now on; gives the names that were asked for."""
-    asked: list[str] = []
+    """Replace S3 with a fake that serves `packages`. Return a list that records each requested name."""
+    requests: list[str] = []
 
     def fetch(_: S3Fetcher, origin: Origin, paths: Sequence[str], context: FetchContext) -> Package:
         assert isinstance(origin, S3Source)
         name = origin.key.removeprefix("skills/").removesuffix(".zip")
-        asked.append(name)
+        requests.append(name)
         if name not in packages:
             raise ArtifactError(Reason.ARTIFACT_NOT_FOUND, f"no version of `{name}`", hint="look for it")
         return packages[name]
 
     patch.setattr(S3Fetcher, "fetch", fetch)
-    return asked
+    return requests

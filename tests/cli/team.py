@@ -1,4 +1,4 @@
-"""A root that uses every kind of input, for tests that change one thing of it."""
+"""A sample root that uses every kind of input, and helpers to edit and inspect it."""
 
 from __future__ import annotations
 
@@ -137,7 +137,7 @@ FILES = {
 
 
 def write_team(directory: Path) -> Path:
-    """The manifests of the root, not rendered."""
+    """Write the manifests of the sample team without rendering them."""
     directory.mkdir(parents=True, exist_ok=True)
     for name, text in FILES.items():
         (directory / name).write_text(text)
@@ -145,24 +145,24 @@ def write_team(directory: Path) -> Path:
 
 
 def of_ateapi(directory: Path) -> Path:
-    """The manifests of the root for `ateapi/v0.4`, which needs a key of another kind; not rendered."""
+    """Switch the team to the `ateapi/v0.4` target, which needs a Bedrock bearer token."""
     edit(directory / "kagent-render.yaml", "ate.dev/v1alpha1", "ateapi/v0.4")
     edit(directory / "inputs.yaml", "AWS_ACCESS_KEY_ID", "AWS_BEARER_TOKEN_BEDROCK")
     return directory
 
 
 def edit(path: Path, old: str, new: str) -> None:
-    """Replace the one occurrence of a text in a file."""
+    """Replace text that occurs exactly once in a file."""
     text = path.read_text()
-    assert text.count(old) == 1, f"{old!r} is there {text.count(old)} times"
+    assert text.count(old) == 1, f"{old!r} occurs {text.count(old)} times"
     path.write_text(text.replace(old, new))
 
 
 def lock_spec(directory: Path, path: str = LOCK) -> Any:
-    """The spec of a lock file."""
+    """Read the `spec` of a lock."""
     return read_yaml((directory / path).read_bytes())[0].value["spec"]
 
 
 def actor_templates(directory: Path, pair: str = PAIR_DIRECTORY) -> set[str]:
-    """The names of the ActorTemplates that a pair's folder holds."""
+    """Return the names of the ActorTemplates in a pair's directory."""
     return {path.stem for path in (directory / pair / "actortemplates").glob("*.yaml")}

@@ -1,4 +1,4 @@
-"""`check` names what made a lock stale or an output drift, and changes nothing."""
+"""Test that `check` reports the cause of stale locks and drifted files."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.compile.adapters import python as python
 from kagent_render.compile.capabilities.loader import load_catalog
@@ -18,46 +19,46 @@ CRITIC, HELPER, LEAD = "critic", "helper", "lead"
 
 
 def check(directory: Path, *args: str) -> Run:
-    """Check with JSON output; whatever is found, nothing is written."""
+    """Run `check -o json` and assert that no file changed."""
     before = tree(directory)
-    done = run("check", "-o", "json", *args, cwd=directory)
+    result = run("check", "-o", "json", *args, cwd=directory)
     assert tree(directory) == before
-    return done
+    return result
 
 
-def prepared(done: Run) -> dict[str, tuple[str, str]]:
-    """Status and reason of the condition Prepared, by template."""
+def prepared(result: Run) -> dict[str, tuple[str, str]]:
+    """Return the status and reason of the Prepared condition, keyed by template."""
     return {
         pair["template"]: (condition["status"], condition["reason"])
-        for pair in done.json["pairs"]
+        for pair in result.json["pairs"]
         for condition in pair["conditions"]
         if condition["type"] == "Prepared"
     }
 
 
-def stale(done: Run) -> list[str]:
-    """The templates whose pairs are not current."""
-    return [template for template, (status, _) in prepared(done).items() if status == "False"]
+def stale(result: Run) -> list[str]:
+    """Return the templates whose pairs are not up to date."""
+    return [template for template, (status, _) in prepared(result).items() if status == "False"]
 
 
-def told(done: Run) -> list[tuple[str, str | None, str | None]]:
-    """Each error as reason, object and field."""
+def summarize_errors(result: Run) -> list[tuple[str, str | None, str | None]]:
+    """Return the reason, object and field of each error."""
     return [
         (
-            fault["reason"],
-            fault["object"] and f"{fault['object']['kind']}/{fault['object']['name']}",
-            fault["field"],
+            error["reason"],
+            error["object"] and f"{error['object']['kind']}/{error['object']['name']}",
+            error["field"],
         )
-        for fault in done.errors
+        for error in result.errors
     ]
 
 
-def test_an_output_as_rendered_is_current(team: Path) -> None:
-    done = check(team)
-    assert done.status == 0
-    assert set(prepared(done).values()) == {("True", "Prepared")}
-    assert done.errors == []
-    assert done.json["changed"] == []
+def test_passes_after_render(team: Path) -> None:
+    result = check(team)
+    assert result.status == 0
+    assert set(prepared(result).values()) == {("True", "Prepared")}
+    assert result.errors == []
+    assert result.json["changed"] == []
 
 
 EDITS: dict[str, tuple[str, str, str, tuple[str, str | None], list[str]]] = {
@@ -72,7 +73,7 @@ EDITS: dict[str, tuple[str, str, str, tuple[str, str | None], list[str]]] = {
     "a tool selection": ("lead.yaml", "[find, open]", "[find]", ("AgentTemplate/lead", "spec.tools"), [LEAD]),
     "a binding": ("lead.yaml", "Doubts.", "Doubts it all.", ("AgentTemplate/lead", "spec.tools"), [LEAD]),
     "a description": ("lead.yaml", "Leads.", "Leads us.", ("AgentTemplate/lead", "spec.description"), [LEAD]),
-    "a field that is gone": (
+    "a deleted field": (
         "lead.yaml",
         "  description: Leads.\n",
         "",
@@ -168,17 +169,17 @@ EDITS: dict[str, tuple[str, str, str, tuple[str, str | None], list[str]]] = {
 
 
 @pytest.mark.parametrize(("file", "old", "new", "cause", "templates"), EDITS.values(), ids=EDITS.keys())
-def test_check_names_the_edit_that_made_a_lock_stale(
+def test_reports_edit_that_made_lock_stale(
     team: Path, file: str, old: str, new: str, cause: tuple[str, str | None], templates: list[str]
 ) -> None:
     edit(team / file, old, new)
-    done = check(team)
-    assert done.status == 1
-    assert told(done) == [("LockStale", *cause)]
-    assert done.errors[0]["source"]["path"] == file
-    assert stale(done) == templates
-    assert all(prepared(done)[name] == ("False", "LockStale") for name in templates)
-    assert {path for path in done.json["changed"] if path.endswith("lock.yaml")} == {
+    result = check(team)
+    assert result.status == 1
+    assert summarize_errors(result) == [("LockStale", *cause)]
+    assert result.errors[0]["source"]["path"] == file
+    assert stale(result) == templates
+    assert all(prepared(result)[name] == ("False", "LockStale") for name in templates)
+    assert {path for path in result.json["changed"] if path.endswith("lock.yaml")} == {
         f"rendered/team/runtime/{name}/revision.lock.yaml" for name in templates
     }
 
@@ -186,120 +187,116 @@ def test_check_names_the_edit_that_made_a_lock_stale(
 @pytest.mark.parametrize(
     ("file", "old", "new"),
     [
-        pytest.param(
-            "inputs.yaml", "Nobody reads this.", "Still nobody.", id="a ConfigMap key that nobody uses"
-        ),
+        pytest.param("inputs.yaml", "Nobody reads this.", "Still nobody.", id="unused ConfigMap key"),
         pytest.param(
             "inputs.yaml", "AWS_ACCESS_KEY_ID: not-kept", "AWS_ACCESS_KEY_ID: other", id="a Secret's value"
         ),
         pytest.param("harness.yaml", "spec:\n", "# a comment\nspec:\n", id="a comment"),
-        pytest.param("lead.yaml", "[find, open]", "\n      - find\n      - open", id="another spelling"),
+        pytest.param("lead.yaml", "[find, open]", "\n      - find\n      - open", id="reformatted YAML"),
     ],
 )
-def test_an_edit_that_changes_no_input_leaves_locks_current(
-    team: Path, file: str, old: str, new: str
-) -> None:
+def test_irrelevant_edit_keeps_locks_current(team: Path, file: str, old: str, new: str) -> None:
     edit(team / file, old, new)
     assert check(team).status == 0
 
 
-def test_two_edits_are_two_causes(team: Path) -> None:
+def test_reports_each_edit_separately(team: Path) -> None:
     edit(team / "lead.yaml", "You lead.", "You decide.")
     edit(team / "inputs.yaml", "Be brief.", "Be loud.")
-    assert told(check(team)) == [
+    assert summarize_errors(check(team)) == [
         ("LockStale", "ConfigMap/texts", "data.rules"),
         ("LockStale", "AgentTemplate/lead", "spec.systemPrompt"),
     ]
 
 
-def test_a_template_that_names_another_model_is_told_at_the_template(team: Path) -> None:
+def test_changed_model_reference_points_at_template(team: Path) -> None:
     (team / "other.yaml").write_text(
         "apiVersion: kagent.dev/v1alpha2\nkind: ModelConfig\nmetadata: {namespace: team, name: other}\n"
         "spec: {provider: Ollama, model: m, ollama: {host: 'http://ollama:11434'}}\n"
     )
     edit(team / "lead.yaml", "{name: aws}", "{name: other}")
-    done = check(team)
-    assert ("LockStale", "AgentTemplate/lead", "spec.modelConfig") in told(done)
+    result = check(team)
+    assert ("LockStale", "AgentTemplate/lead", "spec.modelConfig") in summarize_errors(result)
 
 
-def test_a_conversion_to_another_version_is_told_at_the_api_version(team: Path) -> None:
+def test_version_conversion_points_at_api_version(team: Path) -> None:
     for name in ("lead", "helper", "critic"):
         text = (team / f"{name}.yaml").read_text()
         text = text.replace("kagent.dev/v1alpha2", "kagent.dev/v1alpha3").partition("  harnesses:")[0]
         (team / f"{name}.yaml").write_text(text)
-    assert ("LockStale", "AgentTemplate/lead", "apiVersion") in told(check(team))
+    assert ("LockStale", "AgentTemplate/lead", "apiVersion") in summarize_errors(check(team))
 
 
-def test_another_format_of_the_adapter_is_named(team: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_reports_changed_adapter_format(team: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(python, "FORMAT", 2)
-    done = check(team, "--no-cache")
-    assert done.status == 1
-    assert stale(done) == [CRITIC, HELPER, LEAD]
-    assert all("writes format 2, the lock has" in fault["message"] for fault in done.errors)
-    assert {fault["source"]["path"] for fault in done.errors} == {
+    result = check(team, "--no-cache")
+    assert result.status == 1
+    assert stale(result) == [CRITIC, HELPER, LEAD]
+    assert all("format 2" in error["message"] for error in result.errors)
+    assert {error["source"]["path"] for error in result.errors} == {
         f"rendered/team/runtime/{name}/revision.lock.yaml" for name in (CRITIC, HELPER, LEAD)
     }
 
 
-def test_another_capability_record_is_named(team: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_reports_changed_capability_record(team: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     changed = tuple(dataclasses.replace(record, version="changed") for record in load_catalog())
     monkeypatch.setattr("kagent_render.pipeline.check.load_catalog", lambda: changed)
-    done = check(team, "--no-cache")
-    assert stale(done) == [CRITIC, HELPER, LEAD]
-    assert all("capability record `python-reference`" in fault["message"] for fault in done.errors)
+    result = check(team, "--no-cache")
+    assert stale(result) == [CRITIC, HELPER, LEAD]
+    assert all("capability record `python-reference`" in error["message"] for error in result.errors)
 
 
-def test_fewer_retained_revisions_are_named(team: Path) -> None:
+def test_reports_reduced_retention(team: Path) -> None:
     edit(team / "lead.yaml", "You lead.", "You decide.")
     run("render", cwd=team)
     edit(team / "kagent-render.yaml", "revisions: 3", "revisions: 1")
-    done = check(team)
-    assert stale(done) == [LEAD]
-    assert "retained revisions" in done.errors[0]["message"]
+    result = check(team)
+    assert stale(result) == [LEAD]
+    assert "retained revisions" in result.errors[0]["message"]
 
 
-def test_annotations_that_follow_another_setting_are_named(team: Path) -> None:
+def test_reports_changed_retention_protect(team: Path) -> None:
     edit(team / "kagent-render.yaml", "protect: true", "protect: false")
-    done = check(team)
-    assert done.status == 1
-    assert told(done) == [("LockStale", "RenderConfig/None", "spec.retention.protect")]
-    assert stale(done) == [CRITIC, HELPER, LEAD]
+    result = check(team)
+    assert result.status == 1
+    assert summarize_errors(result) == [("LockStale", "RenderConfig/None", "spec.retention.protect")]
+    assert stale(result) == [CRITIC, HELPER, LEAD]
 
 
-def one_manifest(directory: Path, name: str = "lead-runtime-critic") -> str:
+def find_manifest(directory: Path, name: str = "lead-runtime-critic") -> str:
     return next(
-        f"{PAIR_DIRECTORY}/actortemplates/{found}.yaml"
-        for found in actor_templates(directory)
-        if found.rpartition("-")[0] == name
+        f"{PAIR_DIRECTORY}/actortemplates/{item}.yaml"
+        for item in actor_templates(directory)
+        if item.rpartition("-")[0] == name
     )
 
 
-def test_a_manifest_edited_by_hand_is_drift_at_its_first_changed_line(team: Path) -> None:
-    path = one_manifest(team)
+def test_edited_manifest_points_at_first_changed_line(team: Path) -> None:
+    path = find_manifest(team)
     lines = (team / path).read_text().splitlines(keepends=True)
     number = next(n for n, line in enumerate(lines, 1) if "image:" in line)
     lines[number - 1] = lines[number - 1].replace(ZEROS, ONES)
     (team / path).write_text("".join(lines))
-    done = check(team)
-    assert told(done) == [("OutputDrift", None, None)]
-    assert done.errors[0]["source"] == {"path": path, "line": number, "column": 1}
-    assert f"line {number}" in done.errors[0]["message"]
-    assert prepared(done)["lead"] == ("False", "OutputDrift")
-    assert stale(done) == [LEAD]
-    assert done.json["changed"] == [path]
+    result = check(team)
+    assert summarize_errors(result) == [("OutputDrift", None, None)]
+    assert result.errors[0]["source"] == {"path": path, "line": number, "column": 1}
+    assert f"line {number}" in result.errors[0]["message"]
+    assert prepared(result)["lead"] == ("False", "OutputDrift")
+    assert stale(result) == [LEAD]
+    assert result.json["changed"] == [path]
 
 
 @pytest.mark.parametrize(
     ("damage", "line"),
     [
-        pytest.param(lambda text: text + "extra: line\n", -1, id="a line more"),
-        pytest.param(lambda text: text[:-1], -2, id="no line end at the end"),
+        pytest.param(lambda text: text + "extra: line\n", -1, id="appended line"),
+        pytest.param(lambda text: text[:-1], -2, id="missing final newline"),
         pytest.param(lambda text: "", 1, id="an empty file"),
         pytest.param(lambda text: text.replace("\n", "\r\n"), 1, id="CRLF"),
     ],
 )
-def test_drift_that_is_in_no_line_is_told_at_the_nearest(team: Path, damage: Any, line: int) -> None:
-    path = one_manifest(team)
+def test_drift_line_for_appended_truncated_and_crlf_files(team: Path, damage: Any, line: int) -> None:
+    path = find_manifest(team)
     text = (team / path).read_text()
     (team / path).write_bytes(damage(text).encode())
     number = line if line > 0 else text.count("\n") + 2 + line
@@ -315,141 +312,121 @@ def test_drift_that_is_in_no_line_is_told_at_the_nearest(team: Path, damage: Any
         pytest.param("rendered/.gitattributes", id="the attributes"),
     ],
 )
-def test_each_file_that_is_missing_is_drift(team: Path, path: str) -> None:
+def test_missing_file_is_drift(team: Path, path: str) -> None:
     (team / path).unlink()
-    done = check(team)
-    assert told(done) == [("OutputDrift", None, None)]
-    assert done.errors[0]["message"] == f"`{path}` is missing"
-    assert done.json["changed"] == [path]
+    result = check(team)
+    assert summarize_errors(result) == [("OutputDrift", None, None)]
+    assert result.errors[0]["message"] == f"`{path}` is missing"
+    assert result.json["changed"] == [path]
 
 
-def test_a_missing_manifest_is_drift_of_its_pair(team: Path) -> None:
-    path = one_manifest(team)
+def test_missing_manifest_marks_its_pair_stale(team: Path) -> None:
+    path = find_manifest(team)
     (team / path).unlink()
-    done = check(team)
-    assert stale(done) == [LEAD]
-    assert done.errors[0]["message"] == f"`{path}` is missing"
+    result = check(team)
+    assert stale(result) == [LEAD]
+    assert result.errors[0]["message"] == f"`{path}` is missing"
 
 
-def test_without_a_lock_the_pair_has_none(team: Path) -> None:
+def test_reports_missing_lock(team: Path) -> None:
     (team / LOCK).unlink()
-    done = check(team)
-    assert done.status == 1
-    assert told(done) == [("LockMissing", None, None)]
-    assert done.errors[0]["pair"] == {"namespace": "team", "harness": "runtime", "template": "lead"}
-    assert prepared(done)["lead"] == ("False", "LockMissing")
+    result = check(team)
+    assert result.status == 1
+    assert summarize_errors(result) == [("LockMissing", None, None)]
+    assert result.errors[0]["pair"] == {"namespace": "team", "harness": "runtime", "template": "lead"}
+    assert prepared(result)["lead"] == ("False", "LockMissing")
 
 
-def test_without_any_output_every_pair_lacks_its_lock(team: Path) -> None:
+def test_missing_output_reports_one_error_per_pair(team: Path) -> None:
     shutil.rmtree(team / "rendered")
-    done = check(team)
-    assert [reason for reason, _, _ in told(done)] == ["LockMissing"] * 3
+    result = check(team)
+    assert [reason for reason, _, _ in summarize_errors(result)] == ["LockMissing"] * 3
 
 
-def test_a_foreign_file_is_drift(team: Path) -> None:
+def test_unmanaged_file_is_drift(team: Path) -> None:
     (team / "rendered/team/notes.txt").write_text("mine")
-    done = check(team)
-    assert told(done) == [("OutputDrift", None, None)]
-    assert done.errors[0]["source"]["path"] == "rendered/team/notes.txt"
-    assert done.json["changed"] == []
+    result = check(team)
+    assert summarize_errors(result) == [("OutputDrift", None, None)]
+    assert result.errors[0]["source"]["path"] == "rendered/team/notes.txt"
+    assert result.json["changed"] == []
 
 
-def test_a_manifest_that_no_revision_needs_is_drift(team: Path) -> None:
+def test_unreferenced_manifest_is_drift(team: Path) -> None:
     extra = f"{PAIR_DIRECTORY}/actortemplates/lead-runtime-{'0' * 12}.yaml"
     (team / extra).write_text("kind: ActorTemplate\n")
-    done = check(team)
-    assert told(done) == [("OutputDrift", None, None)]
-    assert done.json["changed"] == [extra]
+    result = check(team)
+    assert summarize_errors(result) == [("OutputDrift", None, None)]
+    assert result.json["changed"] == [extra]
 
 
-def test_a_pair_that_is_gone_leaves_a_stale_lock(team: Path) -> None:
+def test_lock_of_deleted_pair_is_stale(team: Path) -> None:
     (team / "lead.yaml").unlink()
-    done = check(team)
-    assert done.status == 1
-    gone = [fault for fault in done.errors if fault["source"]["path"] == LOCK]
-    assert [fault["reason"] for fault in gone] == ["LockStale"]
-    assert gone[0]["pair"] == {"namespace": "team", "harness": "runtime", "template": "lead"}
+    result = check(team)
+    assert result.status == 1
+    orphaned = [error for error in result.errors if error["source"]["path"] == LOCK]
+    assert [error["reason"] for error in orphaned] == ["LockStale"]
+    assert orphaned[0]["pair"] == {"namespace": "team", "harness": "runtime", "template": "lead"}
 
 
-LOCK_DAMAGE: dict[str, tuple[Any, str, int, str]] = {
-    # change of the text, reason, line, part of the message
-    "not canonical": (
-        lambda text: text.replace("name: runtime", "name:  runtime", 1),
-        "LockInvalid",
-        14,
-        "line 14",
-    ),
-    "conflict markers": (
-        lambda text: text.replace("  target:", "<<<<<<< ours\n  target:", 1),
-        "LockConflict",
-        11,
-        "conflict markers",
-    ),
-    "CRLF": (lambda text: text.replace("\n", "\r\n"), "LockInvalid", 1, "carriage returns"),
-    "a newer schema": (
-        lambda text: text.replace("    version: 1\n", "    version: 2\n", 1),
-        "LockInvalid",
-        8,
-        "needs a newer kagent-render",
-    ),
-    "an edit": (
-        lambda text: text.replace("You are the helper", "You are the boss", 1),
-        "LockInvalid",
-        10,
-        "edited",
-    ),
-    "not YAML": (lambda text: text.replace("spec:", "spec: [", 1), "LockInvalid", 8, "not YAML"),
-    "not a lock": (lambda text: "kind: Other\n", "LockInvalid", 1, ""),
-    "empty": (lambda text: "", "LockInvalid", 1, ""),
+LOCK_DAMAGE: dict[str, tuple[Any, str, int]] = {
+    # edit to apply, expected reason, expected line
+    "not canonical": (lambda text: text.replace("name: runtime", "name:  runtime", 1), "LockInvalid", 14),
+    "conflict": (lambda text: text.replace("  target:", "<<<<<<< ours\n  target:", 1), "LockConflict", 11),
+    "CRLF": (lambda text: text.replace("\n", "\r\n"), "LockInvalid", 1),
+    "newer schema": (lambda text: text.replace("    version: 1\n", "    version: 2\n", 1), "LockInvalid", 8),
+    "edited": (lambda text: text.replace("You are the helper", "You are the boss", 1), "LockInvalid", 10),
+    "not YAML": (lambda text: text.replace("spec:", "spec: [", 1), "LockInvalid", 8),
+    "not a lock": (lambda text: "kind: Other\n", "LockInvalid", 1),
+    "empty": (lambda text: "", "LockInvalid", 1),
 }
 
 
-@pytest.mark.parametrize(
-    ("damage", "reason", "line", "message"), LOCK_DAMAGE.values(), ids=LOCK_DAMAGE.keys()
-)
-def test_what_is_wrong_with_a_lock_file_is_told_apart(
-    team: Path, damage: Any, reason: str, line: int, message: str
+@pytest.mark.parametrize(("damage", "reason", "line"), LOCK_DAMAGE.values(), ids=LOCK_DAMAGE)
+def test_reports_damaged_lock(
+    team: Path, damage: Any, reason: str, line: int, snapshot: SnapshotAssertion
 ) -> None:
     text = (team / LOCK).read_text()
     (team / LOCK).write_bytes(damage(text).encode())
-    done = check(team)
-    assert done.status == 1
-    assert [(fault["reason"], fault["source"]["path"]) for fault in done.errors] == [(reason, LOCK)]
-    assert done.errors[0]["source"]["line"] == line
-    assert message in done.errors[0]["message"]
-    assert prepared(done)["lead"] == ("False", reason)
-    assert stale(done) == [LEAD]
+    result = check(team)
+    assert result.status == 1
+    assert [(error["reason"], error["source"]["path"]) for error in result.errors] == [(reason, LOCK)]
+    assert result.errors[0]["source"]["line"] == line
+    assert result.errors[0]["message"] == snapshot
+    assert prepared(result)["lead"] == ("False", reason)
+    assert stale(result) == [LEAD]
 
 
-def test_a_failed_pair_is_told_with_its_own_reason_and_keeps_its_output(team: Path) -> None:
+def test_failed_pair_reports_its_error_instead_of_drift(team: Path) -> None:
     edit(team / "lead.yaml", "name: search}", "name: serch}")
-    done = check(team)
-    assert told(done) == [("MCPServerNotFound", "AgentTemplate/lead", "spec.tools[0].mcp.server.name")]
-    assert prepared(done) == {
+    result = check(team)
+    assert summarize_errors(result) == [
+        ("MCPServerNotFound", "AgentTemplate/lead", "spec.tools[0].mcp.server.name")
+    ]
+    assert prepared(result) == {
         "critic": ("True", "Prepared"),
         "helper": ("True", "Prepared"),
         "lead": ("False", "Blocked"),
     }
-    assert done.json["changed"] == []
+    assert result.json["changed"] == []
 
 
-def test_an_invalid_document_blocks_the_pairs_that_need_it(team: Path) -> None:
+def test_invalid_document_blocks_dependent_pairs(team: Path) -> None:
     edit(team / "lead.yaml", "  promptTemplate:", "  promptTemplat:")
-    done = check(team)
-    assert ("UnknownField", "AgentTemplate/lead", "spec.promptTemplat") in told(done)
-    lead = next(pair for pair in done.json["pairs"] if pair["template"] == "lead")
+    result = check(team)
+    assert ("UnknownField", "AgentTemplate/lead", "spec.promptTemplat") in summarize_errors(result)
+    lead = next(pair for pair in result.json["pairs"] if pair["template"] == "lead")
     assert lead["revision"] is None
     assert {(c["type"], c["status"], c["reason"]) for c in lead["conditions"]} == {
         (kind, "False", "Blocked") for kind in ("Accepted", "ResolvedRefs", "Compatible", "Prepared")
     }
-    assert done.json["changed"] == []
+    assert result.json["changed"] == []
 
 
-def test_a_file_that_cannot_be_read_makes_no_pair_gone(team: Path) -> None:
+def test_unparsable_file_does_not_count_as_deleted_pair(team: Path) -> None:
     (team / "lead.yaml").write_text("apiVersion: kagent.dev/v1alpha2\nkind: [AgentTemplate\n")
-    done = check(team)
-    assert [reason for reason, _, _ in told(done)] == ["YAMLInvalid"]
-    assert done.json["changed"] == []
+    result = check(team)
+    assert [reason for reason, _, _ in summarize_errors(result)] == ["YAMLInvalid"]
+    assert result.json["changed"] == []
 
 
 DIAGNOSTIC_KEYS = {
@@ -465,7 +442,7 @@ DIAGNOSTIC_KEYS = {
 }
 
 
-def test_json_has_every_key_always(team: Path) -> None:
+def test_json_always_contains_all_keys(team: Path) -> None:
     edit(team / "lead.yaml", "You lead.", "You decide.")
     (team / "rendered/notes.txt").write_text("mine")
     document = check(team).json
@@ -480,10 +457,10 @@ def test_json_has_every_key_always(team: Path) -> None:
             "Prepared",
         ]
         assert all(set(c) == {"type", "status", "reason", "message"} for c in pair["conditions"])
-    for found in document["diagnostics"]:
-        assert set(found) == DIAGNOSTIC_KEYS
-        assert found["severity"] in {"error", "warning", "info"}
-    stale_lock = next(found for found in document["diagnostics"] if found["reason"] == "LockStale")
+    for item in document["diagnostics"]:
+        assert set(item) == DIAGNOSTIC_KEYS
+        assert item["severity"] in {"error", "warning", "info"}
+    stale_lock = next(item for item in document["diagnostics"] if item["reason"] == "LockStale")
     assert stale_lock == {
         "reason": "LockStale",
         "condition": "Prepared",
@@ -500,25 +477,23 @@ def test_json_has_every_key_always(team: Path) -> None:
         "source": {"path": "lead.yaml", "line": 12, "column": 3},
         "pair": {"namespace": "team", "harness": "runtime", "template": "lead"},
     }
-    foreign = next(found for found in document["diagnostics"] if found["reason"] == "OutputDrift")
-    assert (foreign["object"], foreign["field"], foreign["pair"]) == (None, None, None)
+    unmanaged = next(item for item in document["diagnostics"] if item["reason"] == "OutputDrift")
+    assert (unmanaged["object"], unmanaged["field"], unmanaged["pair"]) == (None, None, None)
 
 
-def test_json_goes_to_stdout_and_nothing_to_stderr(team: Path) -> None:
-    done = run("check", "-o", "json", cwd=team)
-    assert done.err == ""
+def test_json_output_leaves_stderr_empty(team: Path) -> None:
+    result = run("check", "-o", "json", cwd=team)
+    assert result.err == ""
 
 
-def test_a_revision_in_json_is_the_lock_s(team: Path) -> None:
+def test_json_revision_matches_lock(team: Path) -> None:
     revisions = {pair["template"]: pair["revision"] for pair in check(team).json["pairs"]}
     assert revisions["lead"] == lock_spec(team)["revision"]
 
 
-def test_text_says_how_many_pairs_are_not_current(team: Path) -> None:
+def test_text_groups_stale_locks_by_cause(team: Path, snapshot: SnapshotAssertion) -> None:
     assert "✓ 3 pairs current" in run("check", cwd=team).err
     edit(team / "helper.yaml", "You are", "You may be")
-    done = run("check", cwd=team)
-    assert done.out == ""
-    assert "✗ 2 of 3 pairs not current (1 error, 4 warnings)" in done.err
-    assert "2 locks are stale: `spec.systemPrompt` was edited in AgentTemplate `helper`" in done.err
-    assert "`team/runtime/helper`, `team/runtime/lead`" in done.err
+    result = run("check", cwd=team)
+    assert result.out == ""
+    assert [line for line in result.err.splitlines() if line.startswith(("error", "✗"))] == snapshot

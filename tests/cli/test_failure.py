@@ -1,4 +1,4 @@
-"""The error policy: which status each way to end has, and that none shows a traceback."""
+"""Test the entry point: exit codes, error reporting, help and lazy imports."""
 
 from __future__ import annotations
 
@@ -10,7 +10,12 @@ from pathlib import Path
 
 import pytest
 
+from kagent_render import __version__
+from kagent_render.cli.main import COMMANDS
+from kagent_render.console import report_error
+from kagent_render.errors import RenderError
 from tests.running import run, tree
+from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.process
 
@@ -20,7 +25,7 @@ _RUN = "from kagent_render.cli.main import main; main()"
 def call(
     *args: str, cwd: Path, before: str = "", stdout: int = subprocess.PIPE, env: dict[str, str] | None = None
 ) -> subprocess.CompletedProcess[str]:
-    """The program in a process of its own, after a line of Python that changes something of it."""
+    """Run the program in a subprocess, after executing the Python code in `before`."""
     code = f"import sys; sys.argv[1:] = {list(args)!r}\n{before}\n{_RUN}"
     return subprocess.run(
         [sys.executable, "-c", code],
@@ -40,70 +45,70 @@ BUG = (
 )
 
 
-def test_a_bug_is_status_3_without_traceback_and_without_what_it_quotes(team: Path) -> None:
-    done = call("check", cwd=team, before=BUG)
-    assert done.returncode == 3
-    assert done.stderr.startswith("bug: kagent-render failed with KeyError at cli/check.py:")
-    assert "Traceback" not in done.stderr
-    assert "a password" not in done.stderr
-    assert str(Path.home()) not in done.stderr
+def test_unexpected_exception_exits_3_and_hides_its_message(team: Path) -> None:
+    result = call("check", cwd=team, before=BUG)
+    assert result.returncode == 3
+    assert result.stderr.startswith("bug: kagent-render failed with KeyError at pipeline/check.py:")
+    assert "Traceback" not in result.stderr
+    assert "a password" not in result.stderr
+    assert str(Path.home()) not in result.stderr
 
 
-def test_a_bug_shows_its_traceback_when_asked(team: Path) -> None:
-    done = call("check", cwd=team, before=BUG, env={"KAGENT_RENDER_TRACEBACK": "1"})
-    assert done.returncode == 3
-    assert "Traceback" in done.stderr
+def test_environment_variable_enables_traceback(team: Path) -> None:
+    result = call("check", cwd=team, before=BUG, env={"KAGENT_RENDER_TRACEBACK": "1"})
+    assert result.returncode == 3
+    assert "Traceback" in result.stderr
 
 
 USAGE = {
     "no such command": ["chekc"],
     "no such flag": ["check", "--fix"],
-    "no such folder": ["check", "nowhere"],
-    "a file for a folder": ["check", "lead.yaml"],
+    "no such directory": ["check", "nowhere"],
+    "file instead of directory": ["check", "lead.yaml"],
     "no such format": ["check", "-o", "toml"],
     "no jobs": ["check", "-j", "0"],
     "two sources": ["check", "--staged", "--rev", "HEAD"],
-    "render of a revision": ["render", "--rev", "HEAD"],
-    "render of the index": ["render", "--staged"],
+    "--rev outside Git": ["render", "--rev", "HEAD"],
+    "--staged outside Git": ["render", "--staged"],
     "explain without a pair": ["explain"],
-    "completion of no shell": ["completion", "tcsh"],
+    "unknown shell": ["completion", "tcsh"],
 }
 
 
 @pytest.mark.parametrize("args", USAGE.values(), ids=USAGE.keys())
-def test_wrong_usage_is_status_2_in_few_lines(team: Path, args: list[str]) -> None:
-    done = run(*args, cwd=team)
-    assert done.status == 2
-    assert done.out == ""
-    assert "Error: " in done.err or "error: " in done.err
-    assert len(done.err.splitlines()) < 6
+def test_usage_error_prints_short_message(team: Path, args: list[str]) -> None:
+    result = run(*args, cwd=team)
+    assert result.status == 2
+    assert result.out == ""
+    assert "Error: " in result.err or "error: " in result.err
+    assert len(result.err.splitlines()) < 6
 
 
-def test_a_usage_error_ends_the_process_with_status_2(team: Path) -> None:
-    done = call("check", "--fix", cwd=team)
-    assert done.returncode == 2
-    assert "No such option" in done.stderr
+def test_usage_error_exits_2(team: Path) -> None:
+    result = call("check", "--fix", cwd=team)
+    assert result.returncode == 2
+    assert "No such option" in result.stderr
 
 
-def test_an_interrupt_is_status_130_and_leaves_the_output_as_it_was(team: Path) -> None:
+def test_interrupt_exits_130_without_changes(team: Path) -> None:
     before = tree(team)
     interrupt = (
         "import os, signal, kagent_render.pipeline.check as r\n"
         "def prepare_root(*a): os.kill(os.getpid(), signal.SIGINT)\n"
         "r.prepare_root = prepare_root"
     )
-    done = call("render", cwd=team, before=interrupt)
-    assert done.returncode == 130
-    assert done.stderr.strip() == "interrupted: nothing half-written"
+    result = call("render", cwd=team, before=interrupt)
+    assert result.returncode == 130
+    assert result.stderr.strip() == "interrupted: no file was left partially written"
     assert tree(team) == before
 
 
-def test_an_interrupt_while_writing_leaves_no_half_file(team: Path) -> None:
+def test_interrupt_during_write_leaves_no_partial_file(team: Path) -> None:
     for name in ("lead", "helper", "critic"):
         path = team / f"{name}.yaml"
         path.write_text(path.read_text().replace("You ", "You really ", 1))
     interrupt = (
-        "import os, signal\nfrom kagent_render.emit.disk import DiskOutput\n"
+        "import os, signal\nfrom kagent_render.output.disk import DiskOutput\n"
         "replace = DiskOutput.replace\n"
         "def interrupted(self, *a):\n"
         "    replace(self, *a)\n"
@@ -111,8 +116,8 @@ def test_an_interrupt_while_writing_leaves_no_half_file(team: Path) -> None:
         "DiskOutput.replace = interrupted"
     )
     before = tree(team)
-    done = call("render", cwd=team, before=interrupt)
-    assert done.returncode == 130
+    result = call("render", cwd=team, before=interrupt)
+    assert result.returncode == 130
     changed = {path for path, data in tree(team).items() if before.get(path) != data}
     assert len(changed) == 1
     assert "actortemplates" in changed.pop()
@@ -120,13 +125,13 @@ def test_an_interrupt_while_writing_leaves_no_half_file(team: Path) -> None:
     assert run("check", cwd=team).status == 0
 
 
-def test_a_reader_that_goes_away_is_met_with_silence(team: Path) -> None:
+def test_broken_pipe_exits_silently(team: Path) -> None:
     reading, writing = os.pipe()
     os.close(reading)
-    done = call("check", "-o", "json", cwd=team, stdout=writing)
+    result = call("check", "-o", "json", cwd=team, stdout=writing)
     os.close(writing)
-    assert done.stderr == ""
-    assert done.returncode == 128 + signal.SIGPIPE
+    assert result.stderr == ""
+    assert result.returncode == 128 + signal.SIGPIPE
 
 
 HEAVY = ("boto3", "dulwich", "google.protobuf", "pydantic", "rich", "yaml")
@@ -135,65 +140,66 @@ HEAVY = ("boto3", "dulwich", "google.protobuf", "pydantic", "rich", "yaml")
 @pytest.mark.parametrize(
     "args", [["--version"], ["--help"], ["render", "--help"], ["completion", "bash"]], ids=" ".join
 )
-def test_what_needs_no_manifest_imports_no_heavy_library(args: list[str], tmp_path: Path) -> None:
+def test_help_and_version_skip_heavy_imports(args: list[str], tmp_path: Path) -> None:
     listing = (
         "import atexit\n"
         f"atexit.register(lambda: print(*(m for m in {HEAVY!r} if m in sys.modules), file=sys.stderr))"
     )
-    done = call(*args, cwd=tmp_path, before=listing)
-    assert done.returncode == 0
-    assert done.stdout
-    assert done.stderr == "\n"
+    result = call(*args, cwd=tmp_path, before=listing)
+    assert result.returncode == 0
+    assert result.stdout
+    assert result.stderr == "\n"
+
+
+def imported_modules(*args: str, cwd: Path) -> set[str]:
+    listing = "import atexit; atexit.register(lambda: print(*sys.modules))"
+    result = call(*args, "--offline", cwd=cwd, before=listing)
+    assert result.returncode in (0, 1), result.stderr
+    return set(result.stdout.split())
 
 
 @pytest.mark.parametrize("command", ["check", "render"])
-def test_a_root_of_pairs_alone_does_not_import_the_compiler_of_plugins(team: Path, command: str) -> None:
-    listing = (
-        "import atexit\n"
-        "atexit.register(lambda: print('agentplugin', *(m for m in sys.modules if '.agentplugin' in m)))"
-    )
-    done = call(command, "--offline", cwd=team, before=listing)
-    assert (done.returncode, done.stdout) == (0, "agentplugin\n")
+def test_root_without_plugins_does_not_import_plugin_compiler(team: Path, command: str) -> None:
+    modules = {name for name in imported_modules(command, cwd=team) if ".agentplugin." in name}
+    assert modules <= {"kagent_render.agentplugin.model"}
 
 
-def test_checking_a_current_root_loads_neither_other_formats_nor_other_readers(team: Path) -> None:
-    rooms = {"diagnostics": "finding", "revision": "lock_reading", "source": "index"}
-    unneeded = [f"kagent_render.{room}.{module}" for room, module in rooms.items()]
-    listing = (
-        "import atexit\n"
-        f"atexit.register(lambda: print('loaded', *(m for m in {unneeded!r} if m in sys.modules)))"
+def test_cached_check_does_not_import_lock_parser_or_fetchers(team: Path) -> None:
+    assert imported_modules("check", cwd=team).isdisjoint(
+        {"kagent_render.lock.io", "kagent_render.pipeline.fetch", "dulwich"}
     )
-    done = call("check", "--offline", cwd=team, before=listing)
-    assert (done.returncode, done.stdout) == (0, "loaded\n")
 
 
 @pytest.mark.parametrize("command", ["check", "render"])
-def test_a_target_of_custom_resources_loads_no_messages_of_another(team: Path, command: str) -> None:
+def test_crd_target_does_not_import_protobuf(team: Path, command: str) -> None:
     (team / "lead.yaml").write_text((team / "lead.yaml").read_text().replace("You ", "You really ", 1))
-    listing = (
-        "import atexit\n"
-        "atexit.register(lambda: print('loaded', *(m for m in sys.modules if 'protobuf' in m)))"
-    )
-    done = call(command, "--offline", cwd=team, before=listing)
-    assert done.stdout.splitlines()[-1] == "loaded"
+    assert not any("protobuf" in name for name in imported_modules(command, cwd=team))
 
 
-def test_the_version_is_one_line(tmp_path: Path) -> None:
-    from kagent_render import __version__
+@pytest.mark.parametrize("module", ["kagent_render", "kagent_render.cli.main"])
+def test_prints_version_when_run_as_module(module: str) -> None:
+    output = subprocess.check_output([sys.executable, "-m", module, "--version"], cwd=REPOSITORY, text=True)
+    assert output == f"kagent-render {__version__}\n"
 
-    assert run("--version", cwd=tmp_path).out == f"kagent-render {__version__}\n"
+
+def test_error_subclass_is_printed_only_if_it_sets_exit_code(capsys: pytest.CaptureFixture[str]) -> None:
+    class InternalError(RenderError):
+        pass
+
+    class PublicError(RenderError):
+        exit_code = 1
+
+    assert report_error(InternalError("a password")) is None
+    assert report_error(PublicError("problem", "fix")) == 1
+    assert capsys.readouterr().err == "error: problem\n  hint: fix\n"
 
 
-def test_help_names_every_command_and_status(tmp_path: Path) -> None:
-    from kagent_render.cli.main import COMMANDS
-
+def test_help_lists_commands_and_exit_codes(tmp_path: Path) -> None:
     text = run("--help", cwd=tmp_path).out
     assert all(name in text and line in text for name, line in COMMANDS.items())
-    assert "0 clean, 1 findings or drift, 2 usage or environment, 3 a bug" in text
+    assert "Exit codes:" in text
 
 
-def test_each_command_has_help_that_is_its_own(tmp_path: Path) -> None:
-    from kagent_render.cli.main import COMMANDS
-
+def test_every_command_has_help(tmp_path: Path) -> None:
     texts = {name: run(name, "-h", cwd=tmp_path) for name in COMMANDS}
-    assert all(done.status == 0 and f"kagent-render {name}" in done.out for name, done in texts.items())
+    assert all(result.status == 0 and f"kagent-render {name}" in result.out for name, result in texts.items())

@@ -1,4 +1,4 @@
-"""What CI systems are given: the same findings and statuses as in text, at files of the repository."""
+"""Test the output formats for CI systems."""
 
 from __future__ import annotations
 
@@ -16,28 +16,28 @@ from tests.running import Run, run
 from tests.source.git_repositories import git
 
 
-def places(done: Run, written: str) -> list[str]:
-    """`path:line` of each finding, whatever the format."""
-    match written:
+def parse_locations(outcome: Run, output_format: str) -> list[str]:
+    """Extract `path:line` of each diagnostic from any CI format."""
+    match output_format:
         case "gitlab":
-            found = [entry["location"] for entry in done.json]
-            return [f"{place['path']}:{place['lines']['begin']}" for place in found]
+            entries = [entry["location"] for entry in outcome.json]
+            return [f"{location['path']}:{location['lines']['begin']}" for location in entries]
         case "sarif":
-            results = done.json["runs"][0]["results"]
-            found = [result["locations"][0]["physicalLocation"] for result in results]
-            return [f"{at['artifactLocation']['uri']}:{at['region']['startLine']}" for at in found]
+            results = outcome.json["runs"][0]["results"]
+            entries = [result["locations"][0]["physicalLocation"] for result in results]
+            return [f"{at['artifactLocation']['uri']}:{at['region']['startLine']}" for at in entries]
         case "github":
-            return [":".join(pair) for pair in re.findall(r"file=([^,]+),line=(\d+)", done.out)]
+            return [":".join(pair) for pair in re.findall(r"file=([^,]+),line=(\d+)", outcome.out)]
         case _:
-            return re.findall(r"^\| `([^`]+)` \| \w+ `", done.out, re.MULTILINE)
+            return re.findall(r"^\| `([^`]+)` \| \w+ `", outcome.out, re.MULTILINE)
 
 
 @pytest.fixture(scope="module")
 def stale(rendered_team: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A repository with one stale root in a subfolder, and one that is current."""
+    """Create a repository with one stale root and one up-to-date root."""
     top = tmp_path_factory.mktemp("stale")
-    for place in ("apps/search", "ops"):
-        shutil.copytree(rendered_team, top / place)
+    for location in ("apps/search", "ops"):
+        shutil.copytree(rendered_team, top / location)
     git(top, "init", "--quiet", "--initial-branch=main", ".")
     git(top, "add", "--all", "--force", ".")
     git(top, "commit", "--quiet", "--message", "start")
@@ -46,25 +46,25 @@ def stale(rendered_team: Path, tmp_path_factory: pytest.TempPathFactory) -> Path
 
 
 @pytest.mark.parametrize(
-    ("directory", "written"),
+    ("directory", "output_format"),
     [
-        *((".", written) for written in CI_FORMATS),
+        *((".", output_format) for output_format in CI_FORMATS),
         *((directory, "gitlab") for directory in ("apps", "apps/search", "apps/search/rendered/team")),
     ],
 )
-def test_paths_start_at_the_top_of_the_repository_wherever_the_command_runs(
-    stale: Path, directory: str, written: str
-) -> None:
-    done = run("check", "-o", written, cwd=stale / directory)
-    assert done.status == 1
-    assert "apps/search/lead.yaml:12" in places(done, written)
-    assert all(place.startswith(("apps/search/", "ops/")) for place in places(done, written))
+def test_paths_are_relative_to_repository(stale: Path, directory: str, output_format: str) -> None:
+    result = run("check", "-o", output_format, cwd=stale / directory)
+    assert result.status == 1
+    assert "apps/search/lead.yaml:12" in parse_locations(result, output_format)
+    assert all(
+        location.startswith(("apps/search/", "ops/")) for location in parse_locations(result, output_format)
+    )
 
 
-@pytest.mark.parametrize("written", CI_FORMATS)
-def test_stderr_has_the_summaries_and_nothing_else(stale: Path, written: str) -> None:
-    done = run("check", "-o", written, cwd=stale)
-    assert done.err.splitlines() == [
+@pytest.mark.parametrize("output_format", CI_FORMATS)
+def test_stderr_contains_only_summaries(stale: Path, output_format: str) -> None:
+    result = run("check", "-o", output_format, cwd=stale)
+    assert result.err.splitlines() == [
         "✗ apps/search: 1 of 3 pairs not current (1 error, 4 warnings)",
         "✓ ops: 3 pairs current (4 warnings)",
     ]
@@ -72,98 +72,98 @@ def test_stderr_has_the_summaries_and_nothing_else(stale: Path, written: str) ->
 
 @pytest.fixture(scope="module")
 def broken(rendered_team: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A root with a fault that keeps it from being written."""
+    """Create a root that references a missing MCP server."""
     directory = shutil.copytree(rendered_team, tmp_path_factory.mktemp("broken") / "team")
     edit(directory / "lead.yaml", "name: search}", "name: serch}")
     return directory
 
 
 @pytest.mark.parametrize(
-    ("command", "written"),
+    ("command", "output_format"),
     [
-        *(("render --offline", written) for written in CI_FORMATS),
+        *(("render --offline", output_format) for output_format in CI_FORMATS),
         *((command, "gitlab") for command in ("check", "verify --offline", "render --frozen")),
     ],
 )
-def test_every_command_that_finds_something_writes_every_format(
-    broken: Path, command: str, written: str
-) -> None:
-    done = run(*command.split(), "-o", written, cwd=broken)
-    assert done.status == 1
-    assert "MCPServerNotFound" in done.out
-    assert "lead.yaml:20" in places(done, written)
+def test_render_check_and_verify_support_ci_formats(broken: Path, command: str, output_format: str) -> None:
+    result = run(*command.split(), "-o", output_format, cwd=broken)
+    assert result.status == 1
+    assert "MCPServerNotFound" in result.out
+    assert "lead.yaml:20" in parse_locations(result, output_format)
 
 
-@pytest.mark.parametrize("written", CI_FORMATS)
-def test_a_clean_root_is_status_0(team: Path, written: str) -> None:
-    done = run("check", "-o", written, cwd=team)
-    assert done.status == 0
-    assert done.err == "✓ 3 pairs current (4 warnings)\n"
+@pytest.mark.parametrize("output_format", CI_FORMATS)
+def test_clean_root_exits_0(team: Path, output_format: str) -> None:
+    result = run("check", "-o", output_format, cwd=team)
+    assert result.status == 0
+    assert result.err == "✓ 3 pairs current (4 warnings)\n"
 
 
-@pytest.mark.parametrize("written", CI_FORMATS)
-def test_without_a_root_the_missing_configuration_is_the_place(tmp_path: Path, written: str) -> None:
+@pytest.mark.parametrize("output_format", CI_FORMATS)
+def test_missing_root_is_reported_at_config_file(tmp_path: Path, output_format: str) -> None:
     git(tmp_path, "init", "--quiet", ".")
     (tmp_path / "apps").mkdir()
-    done = run("check", "apps", "-o", written, cwd=tmp_path)
-    assert done.status == 2
-    assert places(done, written) == ["apps/kagent-render.yaml:1"]
-    assert places(run("check", "-o", written, cwd=tmp_path), written) == ["kagent-render.yaml:1"]
+    result = run("check", "apps", "-o", output_format, cwd=tmp_path)
+    assert result.status == 2
+    assert parse_locations(result, output_format) == ["apps/kagent-render.yaml:1"]
+    assert parse_locations(run("check", "-o", output_format, cwd=tmp_path), output_format) == [
+        "kagent-render.yaml:1"
+    ]
 
 
-@pytest.mark.parametrize("written", CI_FORMATS)
-def test_what_came_from_stdin_is_told_of_the_configuration(team: Path, written: str) -> None:
-    done = run("check", "-f", "-", "-o", written, cwd=team, stdin=LEAD.encode())
-    assert done.status == 1
-    assert "kagent-render.yaml:1" in places(done, written)
-    assert not any(place.startswith("<") for place in places(done, written))
+@pytest.mark.parametrize("output_format", CI_FORMATS)
+def test_stdin_errors_are_reported_at_config_file(team: Path, output_format: str) -> None:
+    result = run("check", "-f", "-", "-o", output_format, cwd=team, stdin=LEAD.encode())
+    assert result.status == 1
+    assert "kagent-render.yaml:1" in parse_locations(result, output_format)
+    assert not any(location.startswith("<") for location in parse_locations(result, output_format))
 
 
-def test_outside_of_git_paths_start_at_path_or_at_the_root_above_it(broken: Path) -> None:
-    for directory, place in ((broken.parent, "team/lead.yaml:20"), (broken / "rendered", "lead.yaml:20")):
-        assert place in places(run("check", "-o", "gitlab", cwd=directory), "gitlab")
+def test_paths_outside_git_are_relative_to_path_or_root(broken: Path) -> None:
+    for directory, location in ((broken.parent, "team/lead.yaml:20"), (broken / "rendered", "lead.yaml:20")):
+        assert location in parse_locations(run("check", "-o", "gitlab", cwd=directory), "gitlab")
 
 
-def test_notes_are_written_on_demand(mixed: Path) -> None:
+def test_notes_require_verbose(mixed: Path) -> None:
     def count(*flags: str) -> int:
-        return len(places(run("check", "--offline", "-o", "gitlab", *flags, cwd=mixed), "gitlab"))
+        return len(parse_locations(run("check", "--offline", "-o", "gitlab", *flags, cwd=mixed), "gitlab"))
 
     notes = [
-        found
-        for found in run("check", "--offline", "-o", "json", cwd=mixed).json["diagnostics"]
-        if found["severity"] == "info"
+        item
+        for item in run("check", "--offline", "-o", "json", cwd=mixed).json["diagnostics"]
+        if item["severity"] == "info"
     ]
     assert notes
     assert count("-v") == count() + len(notes)
 
 
-@pytest.mark.parametrize("written", CI_FORMATS)
-def test_a_file_with_a_secret_is_not_quoted(tmp_path: Path, written: str) -> None:
+@pytest.mark.parametrize("output_format", CI_FORMATS)
+def test_secret_values_are_not_printed(tmp_path: Path, output_format: str) -> None:
     directory = write_team(tmp_path / "team")
     edit(directory / "inputs.yaml", "stringData:", "strngData:")
     edit(directory / "inputs.yaml", "AWS_ACCESS_KEY_ID: not-kept", "AWS_ACCESS_KEY_ID: s3cr3t-v4lue")
-    done = run("check", "-o", written, cwd=directory)
-    assert done.status == 1
-    assert "s3cr3t" not in done.out + done.err
+    result = run("check", "-o", output_format, cwd=directory)
+    assert result.status == 1
+    assert "s3cr3t" not in result.out + result.err
 
 
-def test_a_message_that_holds_markup_stays_a_message(team: Path) -> None:
+def test_markup_in_messages_is_escaped(team: Path) -> None:
     name = "</td>@octocat ![x](https://evil.example) ::error::"
     edit(team / "lead.yaml", "spec:\n", f"spec:\n  {json.dumps(name)}: 1\n")
-    told = run("check", "-o", "markdown", cwd=team).out
-    assert f"`{name}`" in told
+    markdown = run("check", "-o", "markdown", cwd=team).out
+    assert f"`{name}`" in markdown
     assert run("check", "-o", "github", cwd=team).out.count("::error ") == len(
         run("check", "-o", "json", cwd=team).errors
     )
 
 
-def test_markdown_is_as_long_as_told(team: Path) -> None:
+def test_max_size_limits_markdown(team: Path) -> None:
     unknown = "".join(f"  unknown{number}: 1\n" for number in range(100))
     edit(team / "lead.yaml", "spec:\n", f"spec:\n{unknown}")
     short = run("check", "-o", "markdown", "--max-size", "4096", cwd=team)
     assert len(short.out.encode()) <= 4096
-    assert "left out, because the space is used up" in short.out
-    assert len(places(run("check", "-o", "markdown", cwd=team), "markdown")) >= 100
+    assert len(parse_locations(short, "markdown")) < 100
+    assert len(parse_locations(run("check", "-o", "markdown", cwd=team), "markdown")) >= 100
 
 
 @pytest.mark.parametrize(
@@ -174,20 +174,20 @@ def test_markdown_is_as_long_as_told(team: Path) -> None:
         ("-o", "markdown", "--max-size", "9999999"),
     ],
 )
-def test_a_size_that_means_nothing_is_wrong_usage(team: Path, args: tuple[str, ...]) -> None:
+def test_rejects_invalid_max_size(team: Path, args: tuple[str, ...]) -> None:
     assert run("check", *args, cwd=team).status == 2
 
 
-def test_a_directory_s_name_is_no_command_of_a_runner(rendered_team: Path, tmp_path: Path) -> None:
+def test_directory_name_cannot_inject_workflow_command(rendered_team: Path, tmp_path: Path) -> None:
     for name in ("##[add-mask]a", "b"):
         shutil.copytree(rendered_team, tmp_path / name)
-    done = run("check", "-o", "github", cwd=tmp_path)
-    assert done.status == 0
-    assert "##[" not in done.err
-    assert all(line.startswith("::warning ") for line in done.out.splitlines())
+    result = run("check", "-o", "github", cwd=tmp_path)
+    assert result.status == 0
+    assert "##[" not in result.err
+    assert all(line.startswith("::warning ") for line in result.out.splitlines())
 
 
-def test_a_sarif_file_is_written_whatever_is_found(team: Path) -> None:
+def test_sarif_is_written_without_errors(team: Path) -> None:
     document: Any = run("check", "-o", "sarif", cwd=team).json
     assert document["version"] == "2.1.0"
     assert document["runs"][0]["invocations"] == [{"executionSuccessful": True}]

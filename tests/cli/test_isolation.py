@@ -1,4 +1,4 @@
-"""`--offline` is a wall, not a promise."""
+"""Test the network guard that enforces `--offline`."""
 
 from __future__ import annotations
 
@@ -16,42 +16,42 @@ from kagent_render.pipeline.options import NetworkForbiddenError, network_guard
 from tests.running import copy_example, run
 from tests.support import find_program
 
-WAYS: dict[str, Callable[[], object]] = {
+OPERATIONS: dict[str, Callable[[], object]] = {
     "socket": socket.socket,
     "unix-socket": lambda: socket.socket(socket.AF_UNIX),
     "pair": socket.socketpair,
     "connection": lambda: socket.create_connection(("127.0.0.1", 9)),
-    "name": lambda: socket.getaddrinfo("localhost", 80),
-    "old-name": lambda: socket.gethostbyname("localhost"),
+    "getaddrinfo": lambda: socket.getaddrinfo("localhost", 80),
+    "gethostbyname": lambda: socket.gethostbyname("localhost"),
     "program": lambda: subprocess.run(["true"], check=False),
     "shell": lambda: os.system("true"),
     "spawn": lambda: os.posix_spawn("/bin/true", ["true"], {}),
 }
 
 
-@pytest.mark.parametrize("way", WAYS.values(), ids=WAYS)
-def test_no_way_leads_out(way: Callable[[], object]) -> None:
+@pytest.mark.parametrize("operation", OPERATIONS.values(), ids=OPERATIONS)
+def test_blocks_sockets_and_subprocesses(operation: Callable[[], object]) -> None:
     with network_guard(enabled=True), pytest.raises(NetworkForbiddenError):
-        way()
+        operation()
 
 
-def test_the_wall_stands_for_every_thread() -> None:
+def test_applies_to_all_threads() -> None:
     caught: list[BaseException] = []
 
-    def leave() -> None:
+    def open_socket() -> None:
         try:
             socket.socket()
         except NetworkForbiddenError as error:
             caught.append(error)
 
     with network_guard(enabled=True):
-        thread = threading.Thread(target=leave)
+        thread = threading.Thread(target=open_socket)
         thread.start()
         thread.join()
     assert len(caught) == 1
 
 
-def test_without_the_flag_and_afterwards_there_is_no_wall() -> None:
+def test_allows_sockets_when_disabled_or_exited() -> None:
     with network_guard(enabled=False):
         socket.socket().close()
     with network_guard(enabled=True), network_guard(enabled=True):
@@ -60,20 +60,20 @@ def test_without_the_flag_and_afterwards_there_is_no_wall() -> None:
 
 
 @pytest.mark.parametrize("flag", ["--offline", "--frozen"])
-def test_a_fetcher_that_ignores_the_flag_gets_no_socket(
+def test_blocks_fetcher_that_ignores_offline(
     flag: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A planted bug: the flag is lost on its way to the fetchers."""
+    """Simulate a bug that downloads artifacts despite the flag."""
     from kagent_render.artifacts import fetch
 
     root = copy_example(tmp_path / "incident", rendered=False)
     (root / ".kagent/artifacts/index.yaml").unlink()
-    monkeypatch.setattr(fetch, "_offline_errors", lambda missing: _fetch_all_the_same(missing))
+    monkeypatch.setattr(fetch, "_offline_errors", lambda missing: _fetch_anyway(missing))
     with pytest.raises(NetworkForbiddenError):
         run("check", flag, cwd=root)
 
 
-def _fetch_all_the_same(missing: object) -> dict[object, object]:
+def _fetch_anyway(missing: object) -> dict[object, object]:
     assert missing
     S3Fetcher()
     socket.create_connection(("127.0.0.1", 9))
@@ -82,31 +82,31 @@ def _fetch_all_the_same(missing: object) -> dict[object, object]:
 
 @pytest.mark.server
 @pytest.mark.parametrize("command", [["check", "--offline"], ["check", "--frozen"], ["render", "--offline"]])
-def test_offline_makes_no_call_to_the_network_in_the_kernels_eyes(command: list[str], tmp_path: Path) -> None:
+def test_offline_makes_no_network_system_calls(command: list[str], tmp_path: Path) -> None:
     root = copy_example(tmp_path / "incident")
     log = tmp_path / "calls"
     traced = [find_program("strace"), "-f", "-e", "trace=network", "-o", str(log)]
-    done = subprocess.run(
+    result = subprocess.run(
         [*traced, find_program("kagent-render"), *command, str(root)],
         capture_output=True,
         text=True,
         check=False,
         env={**os.environ, "XDG_CACHE_HOME": str(tmp_path / "cache")},
     )
-    assert done.returncode == 0, done.stderr
+    assert result.returncode == 0, result.stderr
     calls = [line for line in log.read_text().splitlines() if "+++ exited" not in line]
     assert calls == []
 
 
 @pytest.mark.server
-def test_offline_works_where_there_is_no_interface(tmp_path: Path) -> None:
+def test_offline_works_in_empty_network_namespace(tmp_path: Path) -> None:
     root = copy_example(tmp_path / "incident")
     if os.geteuid() != 0:
         pytest.skip("making a network namespace needs root")
-    done = subprocess.run(
+    result = subprocess.run(
         [find_program("unshare"), "--net", find_program("kagent-render"), "check", "--frozen", str(root)],
         capture_output=True,
         text=True,
         check=False,
     )
-    assert done.returncode == 0, done.stderr
+    assert result.returncode == 0, result.stderr

@@ -1,4 +1,4 @@
-"""What the program remembers changes nothing but speed, holds no Secret, and is nobody else's."""
+"""Test that the render cache never changes results and never stores secrets."""
 
 from __future__ import annotations
 
@@ -20,30 +20,28 @@ from hypothesis import strategies as st
 from tests.cli.team import FILES, edit, write_team
 from tests.running import copy_example, run, tree
 
-pytestmark = pytest.mark.process
-
-_MEMO = "kagent-render/memo.sqlite"
+_DATABASE = "kagent-render/memo.sqlite"
 
 
 @pytest.fixture
 def cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A cache folder of one's own, empty."""
+    """Point `XDG_CACHE_HOME` at a directory that does not exist yet."""
     directory = tmp_path / "cache"
     monkeypatch.setenv("XDG_CACHE_HOME", str(directory))
     return directory
 
 
-def seen(directory: Path, *flags: str) -> tuple[int, Any]:
-    """All that `check` tells."""
-    done = run("check", "--offline", "-o", "json", *flags, cwd=directory)
-    return done.status, done.json
+def check(directory: Path, *flags: str) -> tuple[int, Any]:
+    """Return the exit code and JSON output of `check`."""
+    result = run("check", "--offline", "-o", "json", *flags, cwd=directory)
+    return result.status, result.json
 
 
-def assert_memory_changes_nothing(directory: Path) -> None:
-    """That a run tells the same without memory, with what earlier runs left, and with what that one left."""
-    without = seen(directory, "--no-cache")
-    assert seen(directory) == without
-    assert seen(directory) == without
+def assert_cache_is_transparent(directory: Path) -> None:
+    """Assert that an uncached check and two consecutive cached checks have the same result."""
+    uncached = check(directory, "--no-cache")
+    assert check(directory) == uncached
+    assert check(directory) == uncached
 
 
 _PLUGIN = (
@@ -60,15 +58,15 @@ EDITS: dict[str, Callable[[Path], object]] = {
     "nothing": lambda root: None,
     "another prompt": lambda root: edit(root / "lead.yaml", "You lead.", "You follow."),
     "an unknown field": lambda root: edit(root / "lead.yaml", "description: Leads.", "descripton: Leads."),
-    "no YAML": lambda root: edit(root / "lead.yaml", "spec:", "spec: ["),
-    "a missing ConfigMap, told at an unchanged file": lambda root: edit(
+    "invalid YAML": lambda root: edit(root / "lead.yaml", "spec:", "spec: ["),
+    "a missing ConfigMap referenced by an unchanged file": lambda root: edit(
         root / "inputs.yaml", "name: texts}", "name: other}"
     ),
-    "a missing template, told at an unchanged file": lambda root: (root / "critic.yaml").unlink(),
-    "an object twice, one of them unchanged": lambda root: shutil.copy(root / "critic.yaml", root / "a.yaml"),
+    "a missing template referenced by an unchanged file": lambda root: (root / "critic.yaml").unlink(),
+    "a duplicate of a cached object": lambda root: shutil.copy(root / "critic.yaml", root / "a.yaml"),
     "an unchanged file at another path": lambda root: (root / "lead.yaml").rename(root / "other.yaml"),
     "objects in another order": lambda root: (root / "helper.yaml").rename(root / "a.yaml"),
-    "an unchanged file with other lines before": lambda root: edit(
+    "shifted line numbers": lambda root: edit(
         root / "lead.yaml", "apiVersion: kagent.dev/v1alpha2", "# a\n# b\napiVersion: kagent.dev/v1alpha2"
     ),
     "another version of the API": lambda root: edit(root / "harness.yaml", "v1alpha2", "v1alpha9"),
@@ -98,16 +96,16 @@ def _write(path: Path, text: str) -> None:
 
 
 @pytest.mark.parametrize("change", EDITS.values(), ids=EDITS)
-def test_what_is_told_after_an_edit_is_the_same_with_and_without_memory(
+def test_cached_check_matches_uncached_after_edit(
     change: Callable[[Path], object], team: Path, cache: Path
 ) -> None:
-    seen(team)
+    check(team)
     change(team)
-    assert_memory_changes_nothing(team)
-    assert (cache / _MEMO).exists()
+    assert_cache_is_transparent(team)
+    assert (cache / _DATABASE).exists()
 
 
-def _edited(files: dict[str, str], data: st.DataObject) -> None:
+def _apply_random_edit(files: dict[str, str], data: st.DataObject) -> None:
     """Remove, repeat or move a line, or swap the content of two files."""
     first, second = (data.draw(st.sampled_from(sorted(files))) for _ in range(2))
     lines = files[first].splitlines(keepends=True)
@@ -125,22 +123,23 @@ def _edited(files: dict[str, str], data: st.DataObject) -> None:
     files[first] = "".join(lines)
 
 
+@pytest.mark.process
 @settings(max_examples=20, derandomize=True, deadline=None, database=None)
 @given(st.data())
-def test_memory_changes_nothing_over_any_edits(data: st.DataObject) -> None:
+def test_cached_check_matches_uncached_after_random_edits(data: st.DataObject) -> None:
     files = {name: text for name, text in FILES.items() if name != "kagent-render.yaml"}
     with tempfile.TemporaryDirectory() as directory, pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_CACHE_HOME", f"{directory}/cache")
         root = write_team(Path(directory) / "team")
         run("render", "--offline", cwd=root)
         for _ in range(4):
-            _edited(files, data)
+            _apply_random_edit(files, data)
             for name, text in files.items():
                 (root / name).write_text(text)
-            assert_memory_changes_nothing(root)
+            assert_cache_is_transparent(root)
 
 
-def test_output_is_the_same_with_and_without_memory(team: Path, cache: Path) -> None:
+def test_cached_render_matches_uncached(team: Path, cache: Path) -> None:
     for number, flags in enumerate(["--no-cache", "--cache", "--cache"]):
         shutil.rmtree(team / "rendered")
         assert run("render", "--offline", flags, cwd=team).status == 0
@@ -153,23 +152,23 @@ def test_output_is_the_same_with_and_without_memory(team: Path, cache: Path) -> 
 def test_unchanged_files_are_neither_parsed_nor_validated(
     incident: Path, cache: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    before = seen(incident)
+    before = check(incident)
 
-    def refuse(*_: object) -> None:
-        raise AssertionError("a known file was read again")
+    def fail(*_: object) -> None:
+        raise AssertionError("a cached file was parsed again")
 
-    monkeypatch.setattr("kagent_render.source.discovery.read_objects", refuse)
-    monkeypatch.setattr("kagent_render.api.decoding._decode_primary", refuse)
-    assert seen(incident) == before
+    monkeypatch.setattr("kagent_render.source.discovery.read_objects", fail)
+    monkeypatch.setattr("kagent_render.api.decoding._decode_primary", fail)
+    assert check(incident) == before
 
 
 def _damage(change: Callable[[bytes], bytes]) -> Callable[[Path], object]:
-    return lambda memo: memo.write_bytes(change(memo.read_bytes()))
+    return lambda database: database.write_bytes(change(database.read_bytes()))
 
 
 def _sql(*statements: str) -> Callable[[Path], None]:
-    def execute(memo: Path) -> None:
-        with sqlite3.connect(memo) as connection:
+    def execute(database: Path) -> None:
+        with sqlite3.connect(database) as connection:
             for statement in statements:
                 connection.execute(statement)
         connection.close()
@@ -177,29 +176,29 @@ def _sql(*statements: str) -> Callable[[Path], None]:
     return execute
 
 
-def _shuffle(memo: Path) -> None:
-    """Give every content, whole as it is, to another key."""
-    with sqlite3.connect(memo) as connection:
+def _shuffle(database: Path) -> None:
+    """Move each value to a different key."""
+    with sqlite3.connect(database) as connection:
         rows = connection.execute("SELECT key, content FROM memo ORDER BY key").fetchall()
         moved = [(content, key) for (key, _), (_, content) in zip(rows, rows[1:] + rows[:1], strict=True)]
         connection.executemany("UPDATE memo SET content = ? WHERE key = ?", moved)
     connection.close()
 
 
-def _replace_by_directory(memo: Path) -> None:
-    memo.unlink()
-    memo.mkdir()
+def _replace_by_directory(database: Path) -> None:
+    database.unlink()
+    database.mkdir()
 
 
-def _replace_by_link(memo: Path) -> None:
-    memo.unlink()
-    memo.symlink_to("/nowhere/at/all")
+def _replace_by_link(database: Path) -> None:
+    database.unlink()
+    database.symlink_to("/nowhere/at/all")
 
 
 DAMAGES: dict[str, Callable[[Path], object]] = {
     "empty": _damage(lambda _: b""),
-    "cut short": _damage(lambda data: data[: len(data) // 2]),
-    "no database": _damage(lambda _: b"not a database" * 1000),
+    "truncated": _damage(lambda data: data[: len(data) // 2]),
+    "not a database": _damage(lambda _: b"not a database" * 1000),
     "a flipped byte in every page": _damage(
         lambda data: b"".join(
             data[at : at + 2000] + bytes([data[at + 2000] ^ 1]) + data[at + 2001 : at + 4096]
@@ -211,58 +210,56 @@ DAMAGES: dict[str, Callable[[Path], object]] = {
     "bytes that are too short": _sql("UPDATE memo SET content = x'00'"),
     "other content": _sql("UPDATE memo SET content = content || x'00'"),
     "content of another key": _shuffle,
-    "a folder": _replace_by_directory,
-    "removed": lambda memo: memo.unlink(),
-    "a link to nowhere": _replace_by_link,
-    "writable for others": lambda memo: memo.parent.chmod(0o777),
+    "a directory": _replace_by_directory,
+    "removed": lambda database: database.unlink(),
+    "dangling symlink": _replace_by_link,
+    "writable for others": lambda database: database.parent.chmod(0o777),
 }
 
 
 @pytest.mark.parametrize("damage", DAMAGES.values(), ids=DAMAGES)
-def test_a_damaged_memo_changes_nothing(
+def test_corrupt_cache_does_not_change_results(
     damage: Callable[[Path], object], incident: Path, cache: Path
 ) -> None:
-    before = seen(incident)
-    damage(cache / _MEMO)
-    assert seen(incident) == before
-    assert seen(incident) == before
+    before = check(incident)
+    damage(cache / _DATABASE)
+    assert check(incident) == before
+    assert check(incident) == before
 
 
-@pytest.mark.parametrize("damage", [DAMAGES["empty"], DAMAGES["no database"]], ids=["empty", "no database"])
-def test_a_memo_that_is_none_is_begun_anew(
-    damage: Callable[[Path], object], incident: Path, cache: Path
-) -> None:
-    seen(incident)
-    damage(cache / _MEMO)
-    seen(incident)
-    seen(incident)
-    with sqlite3.connect(cache / _MEMO) as connection:
+@pytest.mark.parametrize(
+    "damage", [DAMAGES["empty"], DAMAGES["not a database"]], ids=["empty", "not a database"]
+)
+def test_invalid_database_is_recreated(damage: Callable[[Path], object], incident: Path, cache: Path) -> None:
+    check(incident)
+    damage(cache / _DATABASE)
+    check(incident)
+    check(incident)
+    with sqlite3.connect(cache / _DATABASE) as connection:
         assert connection.execute("SELECT count(*) FROM memo").fetchone()[0] > 0
     connection.close()
 
 
-def test_a_memo_that_has_grown_too_large_is_begun_anew(
+def test_oversized_database_does_not_change_results(
     incident: Path, cache: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    before = seen(incident)
+    before = check(incident)
     monkeypatch.setattr("kagent_render.pipeline.cache._MAX_DATABASE_BYTES", 1)
-    assert seen(incident) == before
+    assert check(incident) == before
 
 
-def test_a_cache_directory_that_cannot_be_made_changes_nothing(
-    team: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_works_if_cache_directory_cannot_be_created(team: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", "/proc/nowhere")
-    assert_memory_changes_nothing(team)
+    assert_cache_is_transparent(team)
 
 
-def test_the_cache_directory_is_the_users_alone(team: Path, cache: Path) -> None:
-    seen(team)
-    assert stat.S_IMODE((cache / _MEMO).parent.stat().st_mode) == 0o700
+def test_cache_directory_is_private(team: Path, cache: Path) -> None:
+    check(team)
+    assert stat.S_IMODE((cache / _DATABASE).parent.stat().st_mode) == 0o700
 
 
-def test_without_cache_nothing_is_read_or_written(team: Path, cache: Path) -> None:
-    seen(team, "--no-cache")
+def test_no_cache_does_not_create_directory(team: Path, cache: Path) -> None:
+    check(team, "--no-cache")
     assert not cache.exists()
 
 
@@ -291,17 +288,18 @@ data: {{text: next to {0}}}
 
 
 @pytest.mark.parametrize("text", SECRETS.values(), ids=SECRETS)
-def test_no_file_with_a_secret_is_remembered(text: str, team: Path, cache: Path) -> None:
+def test_files_with_secrets_are_not_cached(text: str, team: Path, cache: Path) -> None:
     (team / "secret.yaml").write_text(f"{text}---\n{NEIGHBOUR.format('a secret')}")
     (team / "none.yaml").write_text(NEIGHBOUR.format("none"))
-    seen(team)
-    contents = b"".join(path.read_bytes() for path in (cache / _MEMO).parent.iterdir())
+    check(team)
+    contents = b"".join(path.read_bytes() for path in (cache / _DATABASE).parent.iterdir())
     assert b"next to none" in contents
     for hidden in (b"next to a secret", b"planted", b"cGxhbnRlZA"):
         assert hidden not in contents
 
 
-def test_processes_may_share_a_memo(tmp_path: Path, cache: Path) -> None:
+@pytest.mark.process
+def test_concurrent_processes_share_cache(tmp_path: Path, cache: Path) -> None:
     roots = [copy_example(tmp_path / f"root-{number}", rendered=False) for number in range(4)]
     command = [sys.executable, "-c", "from kagent_render.cli.main import main; main()", "render", "--offline"]
     running = [
@@ -310,4 +308,4 @@ def test_processes_may_share_a_memo(tmp_path: Path, cache: Path) -> None:
     assert [process.communicate()[1] and process.returncode for process in running] == [0] * len(roots)
     outputs = [tree(root / "rendered") for root in roots]
     assert outputs == [outputs[0]] * len(roots)
-    assert_memory_changes_nothing(roots[0])
+    assert_cache_is_transparent(roots[0])

@@ -1,7 +1,4 @@
-"""The hooks that this repository ships, run by the real pre-commit at real commits.
-
-pre-commit builds their environment as it does for a user: from a clone of this checkout, with pip.
-"""
+"""Test the hooks with the real pre-commit, which installs this checkout with pip as it would for a user."""
 
 from __future__ import annotations
 
@@ -34,14 +31,14 @@ NEW_LOCK = "rendered/team/runtime/scribe/revision.lock.yaml"
 
 @dataclass(frozen=True)
 class Hooks:
-    """This checkout as a repository of hooks, and the environment of everything that uses it."""
+    """A copy of this checkout that serves as a hook repository, and the environment to use it in."""
 
     repository: Path
     revision: str
     environment: Mapping[str, str]
 
     def install(self, directory: Path, hook: str) -> None:
-        """Let Git call one hook at every commit in `folder`; the configuration itself is committed."""
+        """Commit a pre-commit configuration with one hook, and install the hook."""
         config = CONFIG.format(repository=self.repository, revision=self.revision, hook=hook)
         (directory / ".pre-commit-config.yaml").write_text(config)
         git(directory, "add", ".pre-commit-config.yaml")
@@ -49,7 +46,7 @@ class Hooks:
         self.call(directory, find_program("pre-commit"), "install")
 
     def call(self, directory: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
-        """Run a program in `folder`; its streams are put together."""
+        """Run a command, merging stderr into stdout."""
         return subprocess.run(
             arguments,
             cwd=directory,
@@ -60,19 +57,19 @@ class Hooks:
         )
 
     def render(self, directory: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
-        """Render by the program that pre-commit installed."""
+        """Run `render` with the executable that pre-commit installed."""
         return self.call(directory, self.program, "render", *arguments)
 
     @property
     def program(self) -> str:
         """The program that pre-commit installed."""
-        (found,) = Path(self.environment["PRE_COMMIT_HOME"]).glob("repo*/py_env*/bin/kagent-render")
-        return str(found)
+        (path,) = Path(self.environment["PRE_COMMIT_HOME"]).glob("repo*/py_env*/bin/kagent-render")
+        return str(path)
 
     def commit(self, directory: Path, *arguments: str) -> tuple[bool, str]:
-        """Commit, and say whether that went through, and what was told."""
-        done = self.call(directory, "git", "commit", "--message", "change", *arguments)
-        return done.returncode == 0, done.stdout
+        """Run `git commit` and return whether it succeeded, with its output."""
+        result = self.call(directory, "git", "commit", "--message", "change", *arguments)
+        return result.returncode == 0, result.stdout
 
 
 @pytest.fixture(scope="module")
@@ -93,26 +90,26 @@ def hooks(tmp_path_factory: pytest.TempPathFactory) -> Hooks:
         "PRE_COMMIT_HOME": str(tmp_path_factory.mktemp("pre-commit")),
         "XDG_CACHE_HOME": str(tmp_path_factory.mktemp("cache")),
     }
-    found = Hooks(repository, git(repository, "rev-parse", "HEAD"), environment)
+    installed = Hooks(repository, git(repository, "rev-parse", "HEAD"), environment)
     trial = tmp_path_factory.mktemp("trial")
     git(trial, "init", "--quiet", ".")
-    text = CONFIG.format(repository=repository, revision=found.revision, hook="kagent-render-check")
+    text = CONFIG.format(repository=repository, revision=installed.revision, hook="kagent-render-check")
     (trial / ".pre-commit-config.yaml").write_text(text)
     git(trial, "add", ".")
-    done = found.call(trial, find_program("pre-commit"), "install-hooks")
-    if done.returncode:
-        skip_or_fail(f"pre-commit could not build the environment of the hooks: {done.stdout[-1000:]}")
-    return found
+    result = installed.call(trial, find_program("pre-commit"), "install-hooks")
+    if result.returncode:
+        skip_or_fail(f"pre-commit could not build the environment of the hooks: {result.stdout[-1000:]}")
+    return installed
 
 
 @pytest.fixture
-def writing(hooks: Hooks, committed: Path) -> Path:
+def render_repo(hooks: Hooks, committed: Path) -> Path:
     hooks.install(committed, "kagent-render")
     return committed
 
 
 @pytest.fixture
-def checking(hooks: Hooks, committed: Path) -> Path:
+def check_repo(hooks: Hooks, committed: Path) -> Path:
     hooks.install(committed, "kagent-render-check")
     return committed
 
@@ -127,134 +124,132 @@ def files_at_head(directory: Path) -> set[str]:
 
 
 def is_current(hooks: Hooks, directory: Path) -> bool:
-    """Whether HEAD is what the check of a pull request wants."""
+    """Return True if HEAD passes `check --frozen`."""
     return hooks.call(directory, hooks.program, "check", "--rev", "HEAD", "--frozen").returncode == 0
 
 
-def test_the_first_commit_writes_and_fails_and_the_second_passes(hooks: Hooks, writing: Path) -> None:
-    stage_edit(writing)
-    passed, told = hooks.commit(writing)
+def test_commit_fails_until_output_is_staged(hooks: Hooks, render_repo: Path) -> None:
+    stage_edit(render_repo)
+    passed, output = hooks.commit(render_repo)
     assert not passed
-    assert "3 files rewritten: git add them" in told
-    assert f"  rewritten   {LOCK}" in told
-    git(writing, "add", "rendered")
-    assert hooks.commit(writing)[0]
-    assert is_current(hooks, writing)
+    assert "3 files rewritten: git add them" in output
+    assert f"  rewritten   {LOCK}" in output
+    git(render_repo, "add", "rendered")
+    assert hooks.commit(render_repo)[0]
+    assert is_current(hooks, render_repo)
 
 
-def test_an_edit_staged_in_part_is_committed_in_part(hooks: Hooks, writing: Path) -> None:
-    stage_edit(writing)
-    edit(writing / "lead.yaml", "Leads.", "Not staged.")
-    assert not hooks.commit(writing)[0]
-    git(writing, "add", "rendered")
-    assert hooks.commit(writing)[0]
-    assert "Not staged." in (writing / "lead.yaml").read_text()
-    assert "Not staged." not in git(writing, "show", f"HEAD:{LOCK}")
-    assert is_current(hooks, writing)
+def test_partially_staged_edit_commits_only_staged_part(hooks: Hooks, render_repo: Path) -> None:
+    stage_edit(render_repo)
+    edit(render_repo / "lead.yaml", "Leads.", "Not staged.")
+    assert not hooks.commit(render_repo)[0]
+    git(render_repo, "add", "rendered")
+    assert hooks.commit(render_repo)[0]
+    assert "Not staged." in (render_repo / "lead.yaml").read_text()
+    assert "Not staged." not in git(render_repo, "show", f"HEAD:{LOCK}")
+    assert is_current(hooks, render_repo)
 
 
-def test_output_of_what_is_not_staged_keeps_a_commit_back_until_the_index_is_rendered(
-    hooks: Hooks, writing: Path
+def test_output_of_unstaged_edit_blocks_commit_until_index_is_rendered(
+    hooks: Hooks, render_repo: Path
 ) -> None:
-    """pre-commit takes unstaged output away, and gives it back in the place of what the hook wrote."""
-    stage_edit(writing)
-    edit(writing / "lead.yaml", "Leads.", "Not staged.")
-    assert hooks.render(writing).returncode == 0
-    passed, told = hooks.commit(writing)
+    """pre-commit stashes unstaged output and restores it over the files that the hook wrote."""
+    stage_edit(render_repo)
+    edit(render_repo / "lead.yaml", "Leads.", "Not staged.")
+    assert hooks.render(render_repo).returncode == 0
+    passed, output = hooks.commit(render_repo)
     assert not passed
-    assert "Rolling back fixes" in told
-    *_, hint = hooks.render(writing, "--staged").stdout.splitlines()
-    git(writing, *shlex.split(hint.partition("`git ")[2].removesuffix("`")))
-    assert hooks.commit(writing)[0]
-    assert is_current(hooks, writing)
+    assert "Rolling back fixes" in output
+    *_, hint = hooks.render(render_repo, "--staged").stdout.splitlines()
+    git(render_repo, *shlex.split(hint.partition("`git ")[2].removesuffix("`")))
+    assert hooks.commit(render_repo)[0]
+    assert is_current(hooks, render_repo)
 
 
-def test_a_new_lock_that_nobody_added_is_not_missed(hooks: Hooks, writing: Path) -> None:
-    (writing / "scribe.yaml").write_text(MEMBER.format("scribe"))
-    git(writing, "add", "scribe.yaml")
-    assert not hooks.commit(writing)[0]
-    git(writing, "add", "--update")
-    passed, told = hooks.commit(writing)
+def test_untracked_new_lock_blocks_commit(hooks: Hooks, render_repo: Path) -> None:
+    (render_repo / "scribe.yaml").write_text(MEMBER.format("scribe"))
+    git(render_repo, "add", "scribe.yaml")
+    assert not hooks.commit(render_repo)[0]
+    git(render_repo, "add", "--update")
+    passed, output = hooks.commit(render_repo)
     assert not passed
-    assert f"  not staged  {NEW_LOCK}" in told
-    git(writing, "add", "rendered")
-    assert hooks.commit(writing)[0]
-    assert NEW_LOCK in files_at_head(writing)
-    assert is_current(hooks, writing)
+    assert f"  not staged  {NEW_LOCK}" in output
+    git(render_repo, "add", "rendered")
+    assert hooks.commit(render_repo)[0]
+    assert NEW_LOCK in files_at_head(render_repo)
+    assert is_current(hooks, render_repo)
 
 
-def test_an_untracked_manifest_does_not_leak(hooks: Hooks, writing: Path) -> None:
-    (writing / "scribe.yaml").write_text(MEMBER.format("scribe"))
-    (writing / "broken.yaml").write_text("apiVersion: kagent.dev/v1alpha2\nkind: [\n")
-    (writing / "notes.txt").write_text("unrelated\n")
-    git(writing, "add", "notes.txt")
-    passed, told = hooks.commit(writing)
-    assert passed, told
-    assert not (writing / NEW_LOCK).exists()
+def test_untracked_manifest_is_ignored(hooks: Hooks, render_repo: Path) -> None:
+    (render_repo / "scribe.yaml").write_text(MEMBER.format("scribe"))
+    (render_repo / "broken.yaml").write_text("apiVersion: kagent.dev/v1alpha2\nkind: [\n")
+    (render_repo / "notes.txt").write_text("unrelated\n")
+    git(render_repo, "add", "notes.txt")
+    passed, output = hooks.commit(render_repo)
+    assert passed, output
+    assert not (render_repo / NEW_LOCK).exists()
 
 
-def test_a_deleted_manifest_takes_its_output_along(hooks: Hooks, writing: Path) -> None:
-    git(writing, "rm", "--quiet", "lead.yaml")
-    passed, told = hooks.commit(writing)
+def test_deleting_manifest_removes_its_output(hooks: Hooks, render_repo: Path) -> None:
+    git(render_repo, "rm", "--quiet", "lead.yaml")
+    passed, output = hooks.commit(render_repo)
     assert not passed
-    assert "git add rendered" in told
-    git(writing, "add", "rendered")
-    assert hooks.commit(writing)[0]
-    assert not any(path.startswith(PAIR_DIRECTORY) for path in files_at_head(writing))
+    assert "git add rendered" in output
+    git(render_repo, "add", "rendered")
+    assert hooks.commit(render_repo)[0]
+    assert not any(path.startswith(PAIR_DIRECTORY) for path in files_at_head(render_repo))
 
 
-def test_a_broken_manifest_is_one_error_at_its_line(hooks: Hooks, writing: Path) -> None:
-    edit(writing / "lead.yaml", "modelConfig: {name: aws}", "modelConfg: {name: aws}")
-    git(writing, "add", ".")
-    before = tree(writing / "rendered")
-    passed, told = hooks.commit(writing)
+def test_invalid_manifest_reports_one_error(hooks: Hooks, render_repo: Path) -> None:
+    edit(render_repo / "lead.yaml", "modelConfig: {name: aws}", "modelConfg: {name: aws}")
+    git(render_repo, "add", ".")
+    before = tree(render_repo / "rendered")
+    passed, output = hooks.commit(render_repo)
     assert not passed
-    assert told.count("error[UnknownField]") == 1
-    assert "--> lead.yaml:11:3 " in told
-    assert "Traceback" not in told
-    assert tree(writing / "rendered") == before
+    assert output.count("error[UnknownField]") == 1
+    assert "--> lead.yaml:11:3 " in output
+    assert "Traceback" not in output
+    assert tree(render_repo / "rendered") == before
 
 
-def test_commit_all_needs_new_files_to_be_added(hooks: Hooks, writing: Path) -> None:
-    edit(writing / "lead.yaml", "You lead.", "You decide.")
-    assert not hooks.commit(writing, "--all")[0]
-    passed, told = hooks.commit(writing, "--all")
+def test_commit_all_needs_new_files_to_be_added(hooks: Hooks, render_repo: Path) -> None:
+    edit(render_repo / "lead.yaml", "You lead.", "You decide.")
+    assert not hooks.commit(render_repo, "--all")[0]
+    passed, output = hooks.commit(render_repo, "--all")
     assert not passed
-    assert "1 file not staged" in told
-    git(writing, "add", "rendered")
-    assert hooks.commit(writing, "--all")[0]
-    assert is_current(hooks, writing)
+    assert "1 file not staged" in output
+    git(render_repo, "add", "rendered")
+    assert hooks.commit(render_repo, "--all")[0]
+    assert is_current(hooks, render_repo)
 
 
-def test_a_commit_of_one_path_needs_the_output_in_it(hooks: Hooks, writing: Path) -> None:
-    edit(writing / "lead.yaml", "You lead.", "You decide.")
-    assert not hooks.commit(writing, "lead.yaml")[0]
-    git(writing, "add", "rendered")
-    passed, told = hooks.commit(writing, "lead.yaml")
+def test_partial_commit_must_include_output(hooks: Hooks, render_repo: Path) -> None:
+    edit(render_repo / "lead.yaml", "You lead.", "You decide.")
+    assert not hooks.commit(render_repo, "lead.yaml")[0]
+    git(render_repo, "add", "rendered")
+    passed, output = hooks.commit(render_repo, "lead.yaml")
     assert not passed
-    assert "commit without naming paths" in told
-    assert hooks.commit(writing, "lead.yaml", "rendered")[0]
-    assert is_current(hooks, writing)
+    assert "commit without paths" in output
+    assert hooks.commit(render_repo, "lead.yaml", "rendered")[0]
+    assert is_current(hooks, render_repo)
 
 
-def test_a_merge_is_looked_at(hooks: Hooks, writing: Path) -> None:
+def test_hook_runs_on_merge(hooks: Hooks, render_repo: Path) -> None:
     for name in ("scribe", "scout"):
-        git(writing, "checkout", "--quiet", "-b", name, "main")
-        (writing / f"{name}.yaml").write_text(MEMBER.format(name))
-        git(writing, "add", ".")
-        assert not hooks.commit(writing)[0]
-        git(writing, "add", "rendered")
-        assert hooks.commit(writing)[0]
-    merged = hooks.call(writing, "git", "merge", "--no-edit", "scribe")
+        git(render_repo, "checkout", "--quiet", "-b", name, "main")
+        (render_repo / f"{name}.yaml").write_text(MEMBER.format(name))
+        git(render_repo, "add", ".")
+        assert not hooks.commit(render_repo)[0]
+        git(render_repo, "add", "rendered")
+        assert hooks.commit(render_repo)[0]
+    merged = hooks.call(render_repo, "git", "merge", "--no-edit", "scribe")
     assert merged.returncode == 0, merged.stdout
     assert "kagent-render" in merged.stdout
-    assert is_current(hooks, writing)
+    assert is_current(hooks, render_repo)
 
 
 @pytest.mark.parametrize("driver_first", [True, False])
-def test_a_merge_of_one_pair_is_rendered_beside_the_hooks_of_pre_commit(
-    hooks: Hooks, committed: Path, driver_first: bool
-) -> None:
+def test_merge_driver_works_with_pre_commit_hooks(hooks: Hooks, committed: Path, driver_first: bool) -> None:
     path = f"{Path(hooks.program).parent}{os.pathsep}{os.environ['PATH']}"
     hooks = replace(hooks, environment={**hooks.environment, "PATH": path})
     if not driver_first:
@@ -277,34 +272,34 @@ def test_a_merge_of_one_pair_is_rendered_beside_the_hooks_of_pre_commit(
     assert is_current(hooks, committed)
 
 
-def test_a_linked_work_tree_is_its_own(hooks: Hooks, writing: Path, tmp_path: Path) -> None:
+def test_linked_worktree_is_rendered_separately(hooks: Hooks, render_repo: Path, tmp_path: Path) -> None:
     linked = tmp_path / "linked"
-    git(writing, "worktree", "add", "--quiet", "-b", "other", str(linked))
+    git(render_repo, "worktree", "add", "--quiet", "-b", "other", str(linked))
     stage_edit(linked)
-    before = tree(writing / "rendered")
+    before = tree(render_repo / "rendered")
     assert not hooks.commit(linked)[0]
     git(linked, "add", "rendered")
     assert hooks.commit(linked)[0]
-    assert tree(writing / "rendered") == before
+    assert tree(render_repo / "rendered") == before
     assert is_current(hooks, linked)
 
 
-def test_the_checking_hook_never_writes(hooks: Hooks, checking: Path) -> None:
-    stage_edit(checking)
-    before = tree(checking / "rendered")
-    passed, told = hooks.commit(checking)
+def test_check_hook_never_writes(hooks: Hooks, check_repo: Path) -> None:
+    stage_edit(check_repo)
+    before = tree(check_repo / "rendered")
+    passed, output = hooks.commit(check_repo)
     assert not passed
-    assert "error[LockStale]" in told
-    assert tree(checking / "rendered") == before
-    git(checking, "reset", "--quiet", "--hard")
-    (checking / "notes.txt").write_text("unrelated\n")
-    git(checking, "add", "notes.txt")
-    assert hooks.commit(checking)[0]
+    assert "error[LockStale]" in output
+    assert tree(check_repo / "rendered") == before
+    git(check_repo, "reset", "--quiet", "--hard")
+    (check_repo / "notes.txt").write_text("unrelated\n")
+    git(check_repo, "add", "notes.txt")
+    assert hooks.commit(check_repo)[0]
 
 
 def test_try_repo_runs_both_hooks_in_a_repository_without_commits(hooks: Hooks, team: Path) -> None:
     git(team, "init", "--quiet", "--initial-branch=main", ".")
     git(team, "add", ".")
-    done = hooks.call(team, find_program("pre-commit"), "try-repo", str(hooks.repository), "--all-files")
-    assert done.returncode == 0, done.stdout
-    assert done.stdout.count("Passed") == 2
+    result = hooks.call(team, find_program("pre-commit"), "try-repo", str(hooks.repository), "--all-files")
+    assert result.returncode == 0, result.stdout
+    assert result.stdout.count("Passed") == 2

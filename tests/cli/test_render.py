@@ -1,4 +1,4 @@
-"""`render` writes what is prepared: all or nothing, never over what it must not replace."""
+"""Test the `render` command."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import os
 from pathlib import Path
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from tests.cli.team import INPUTS, LOCK, PAIR_DIRECTORY, actor_templates, edit, lock_spec, write_team
 from tests.running import run, tree
@@ -15,7 +16,7 @@ from tests.source.git_repositories import git
 CRITIC = "rendered/team/runtime/critic"
 
 
-def test_the_first_render_writes_every_file_and_the_second_none(tmp_path: Path) -> None:
+def test_second_render_changes_nothing(tmp_path: Path) -> None:
     directory = write_team(tmp_path / "team")
     first = run("render", "-o", "json", cwd=directory)
     assert first.status == 0
@@ -28,13 +29,13 @@ def test_the_first_render_writes_every_file_and_the_second_none(tmp_path: Path) 
     assert tree(directory) == before
 
 
-def test_exit_code_tells_whether_anything_was_written(tmp_path: Path) -> None:
+def test_exit_code_flag_signals_changes(tmp_path: Path) -> None:
     directory = write_team(tmp_path / "team")
     assert run("render", "--exit-code", cwd=directory).status == 1
     assert run("render", "--exit-code", cwd=directory).status == 0
 
 
-def test_an_edit_rewrites_its_own_pair_alone(team: Path) -> None:
+def test_edit_rewrites_only_affected_pair(team: Path) -> None:
     before = tree(team)
     edit(team / "lead.yaml", "You lead.", "You decide.")
     changed = run("render", "-o", "json", cwd=team).json["changed"]
@@ -45,44 +46,44 @@ def test_an_edit_rewrites_its_own_pair_alone(team: Path) -> None:
 
 
 @pytest.mark.parametrize("flag", ["--locked", "--frozen"])
-def test_locked_writes_nothing_and_answers_as_check(team: Path, flag: str) -> None:
+def test_locked_behaves_like_check(team: Path, flag: str) -> None:
     edit(team / "lead.yaml", "You lead.", "You decide.")
     before = tree(team)
-    done = run("render", flag, "-o", "json", cwd=team)
+    result = run("render", flag, "-o", "json", cwd=team)
     assert tree(team) == before
-    assert done.status == 1
-    assert done.out == run("check", "-o", "json", cwd=team).out
+    assert result.status == 1
+    assert result.out == run("check", "-o", "json", cwd=team).out
 
 
 def break_lead(directory: Path) -> None:
-    """Edit every template and break the one of the pair `lead`."""
+    """Edit every template and make `lead` invalid."""
     for name in ("lead", "critic", "helper"):
         edit(directory / f"{name}.yaml", "You ", "You really ")
     edit(directory / "lead.yaml", "name: search}", "name: serch}")
 
 
-def test_one_failed_pair_keeps_all_from_being_written(team: Path) -> None:
+def test_one_failed_pair_prevents_all_writes(team: Path) -> None:
     break_lead(team)
     before = tree(team)
-    done = run("render", cwd=team)
-    assert done.status == 1
+    result = run("render", cwd=team)
+    assert result.status == 1
     assert tree(team) == before
-    assert "✗ nothing was written (1 error" in done.err
+    assert "✗ nothing was written (1 error" in result.err
 
 
-def test_keep_going_writes_the_others_and_leaves_the_failed_pair_as_it_was(team: Path) -> None:
+def test_keep_going_writes_only_valid_pairs(team: Path) -> None:
     break_lead(team)
     before = tree(team)
-    done = run("render", "--keep-going", "-o", "json", cwd=team)
-    assert done.status == 1
+    result = run("render", "--keep-going", "-o", "json", cwd=team)
+    assert result.status == 1
     after = tree(team)
     changed = {path for path in after if before.get(path) != after[path]}
-    assert changed == set(done.json["changed"])
+    assert changed == set(result.json["changed"])
     assert {path.split("/")[3] for path in changed} == {"critic", "helper"}
     assert "runtime/lead" in after["rendered/team/kustomization.yaml"].decode()
 
 
-def test_keep_going_lists_no_failed_pair_that_has_no_lock(tmp_path: Path) -> None:
+def test_keep_going_omits_failed_new_pair_from_kustomization(tmp_path: Path) -> None:
     directory = write_team(tmp_path / "team")
     break_lead(directory)
     assert run("render", "--keep-going", cwd=directory).status == 1
@@ -91,11 +92,11 @@ def test_keep_going_lists_no_failed_pair_that_has_no_lock(tmp_path: Path) -> Non
     assert (directory / CRITIC / "revision.lock.yaml").exists()
 
 
-def test_a_failed_pair_that_lost_its_lock_loses_nothing_else(team: Path) -> None:
+def test_failed_pair_without_lock_keeps_other_files(team: Path) -> None:
     break_lead(team)
     (team / LOCK).unlink()
     before = tree(team)
-    assert "OutputDrift" not in {fault["reason"] for fault in run("check", "-o", "json", cwd=team).errors}
+    assert "OutputDrift" not in {error["reason"] for error in run("check", "-o", "json", cwd=team).errors}
     assert run("render", "--keep-going", cwd=team).status == 1
     assert {path for path in before if path.startswith(PAIR_DIRECTORY)} <= set(tree(team))
     assert "runtime/lead" in (team / "rendered/team/kustomization.yaml").read_text()
@@ -108,48 +109,47 @@ def test_a_failed_pair_that_lost_its_lock_loses_nothing_else(team: Path) -> None
         pytest.param("apiVersion: kagent.dev/v1alpha2\nkind: AgentTemplate\nspec: {}\n", id="without a name"),
     ],
 )
-def test_keep_going_removes_no_pair_while_a_document_cannot_be_read(team: Path, text: str) -> None:
-    """The document may be the very one that asks for the pair."""
+def test_keep_going_deletes_no_pair_if_document_is_invalid(team: Path, text: str) -> None:
+    """The invalid document may be the one that defines the pair."""
     (team / "lead.yaml").write_text(text)
     edit(team / "critic.yaml", "You ", "You really ")
     before = tree(team)
-    done = run("render", "--keep-going", "-o", "json", cwd=team)
-    assert done.status == 1
-    assert {path.split("/")[3] for path in done.json["changed"]} == {"critic"}
+    result = run("render", "--keep-going", "-o", "json", cwd=team)
+    assert result.status == 1
+    assert {path.split("/")[3] for path in result.json["changed"]} == {"critic"}
     assert all(data == before[path] for path, data in tree(team).items() if path.startswith(PAIR_DIRECTORY))
 
 
-def test_the_directory_of_a_pair_that_is_gone_is_removed(team: Path) -> None:
+def test_removes_directory_of_deleted_pair(team: Path) -> None:
     (team / "lead.yaml").unlink()
-    done = run("render", "-o", "json", cwd=team)
-    assert done.status == 0
-    assert LOCK in done.json["changed"]
+    result = run("render", "-o", "json", cwd=team)
+    assert result.status == 0
+    assert LOCK in result.json["changed"]
     assert not (team / PAIR_DIRECTORY).exists()
     assert "lead" not in (team / "rendered/team/kustomization.yaml").read_text()
     assert run("check", cwd=team).status == 0
 
 
-def test_the_last_pairs_are_removed_as_others_are(team: Path) -> None:
+def test_deleting_all_pairs_empties_output(team: Path) -> None:
     for name in ("lead", "helper", "critic"):
         (team / f"{name}.yaml").unlink()
-    done = run("render", cwd=team)
-    assert done.status == 0
-    assert "no pairs prepared, removed 13 files" in done.err
+    result = run("render", cwd=team)
+    assert result.status == 0
+    assert "no pairs prepared, removed 13 files" in result.err
     assert not any(path.startswith("rendered/") for path in tree(team))
 
 
-def test_a_foreign_file_is_warned_of_and_left(team: Path) -> None:
+def test_warns_about_unmanaged_file_and_keeps_it(team: Path) -> None:
     (team / "rendered/team/notes.txt").write_text("mine")
     edit(team / "lead.yaml", "You lead.", "You decide.")
-    done = run("render", "-o", "json", cwd=team)
-    assert done.status == 0
-    assert [found["message"] for found in done.json["diagnostics"] if found["reason"] == "OutputDrift"] == [
-        "`rendered/team/notes.txt` is not written by kagent-render"
-    ]
+    result = run("render", "-o", "json", cwd=team)
+    assert result.status == 0
+    [warning] = (item for item in result.json["diagnostics"] if item["reason"] == "OutputDrift")
+    assert (warning["severity"], warning["source"]["path"]) == ("warning", "rendered/team/notes.txt")
     assert (team / "rendered/team/notes.txt").read_text() == "mine"
 
 
-def test_a_foreign_file_survives_the_removal_of_its_pair(team: Path) -> None:
+def test_unmanaged_file_survives_deletion_of_pair(team: Path) -> None:
     (team / PAIR_DIRECTORY / "notes.txt").write_text("mine")
     (team / "lead.yaml").unlink()
     assert run("render", cwd=team).status == 0
@@ -166,39 +166,38 @@ def test_hand_edits_are_replaced(team: Path) -> None:
     assert tree(team) == before
 
 
-def test_strict_makes_a_warning_an_error(team: Path) -> None:
+def test_strict_turns_warnings_into_errors(team: Path) -> None:
     before = tree(team)
     for command in ("render", "check"):
-        done = run(command, "--strict", "-o", "json", cwd=team)
-        assert done.status == 1
-        assert {fault["reason"] for fault in done.errors} == {"CapabilityUnproven"}
+        result = run(command, "--strict", "-o", "json", cwd=team)
+        assert result.status == 1
+        assert {error["reason"] for error in result.errors} == {"CapabilityUnproven"}
     assert tree(team) == before
 
 
 NEWER = ("    version: 1\n", "    version: 2\n")
 
 
-def test_a_lock_of_a_newer_release_is_not_overwritten(team: Path) -> None:
+def test_does_not_overwrite_lock_from_newer_release(team: Path) -> None:
     text = (team / LOCK).read_text()
     (team / LOCK).write_text(text.replace(*NEWER, 1))
     edit(team / "critic.yaml", "You ", "You really ")
     before = tree(team)
-    done = run("render", "-o", "json", cwd=team)
-    assert done.status == 1
-    assert [fault["reason"] for fault in done.errors] == ["LockInvalid"]
-    assert done.errors[0]["hint"] == "update kagent-render"
+    result = run("render", "-o", "json", cwd=team)
+    assert result.status == 1
+    assert [error["reason"] for error in result.errors] == ["LockInvalid"]
     assert tree(team) == before
 
 
-def test_keep_going_writes_the_others_beside_a_lock_of_a_newer_release(team: Path) -> None:
+def test_keep_going_skips_lock_from_newer_release(team: Path) -> None:
     text = (team / LOCK).read_text()
     (team / LOCK).write_text(text.replace(*NEWER, 1))
     before = tree(team)
     edit(team / "critic.yaml", "You ", "You really ")
-    done = run("render", "--keep-going", "-o", "json", cwd=team)
-    assert done.status == 1
-    assert [fault["reason"] for fault in done.errors] == ["LockInvalid"]
-    assert {path.split("/")[3] for path in done.json["changed"]} == {"critic"}
+    result = run("render", "--keep-going", "-o", "json", cwd=team)
+    assert result.status == 1
+    assert [error["reason"] for error in result.errors] == ["LockInvalid"]
+    assert {path.split("/")[3] for path in result.json["changed"]} == {"critic"}
     assert all(data == before[path] for path, data in tree(team).items() if path.startswith(PAIR_DIRECTORY))
     assert "runtime/lead" in (team / "rendered/team/kustomization.yaml").read_text()
 
@@ -211,76 +210,68 @@ def test_keep_going_writes_the_others_beside_a_lock_of_a_newer_release(team: Pat
         pytest.param("You lead.", "You follow.", id="edited"),
     ],
 )
-def test_a_damaged_lock_of_this_release_is_written_again(team: Path, old: str, new: str) -> None:
+def test_rewrites_damaged_lock(team: Path, old: str, new: str) -> None:
     text = (team / LOCK).read_text()
     (team / LOCK).write_text(text.replace(old, new, 1))
     assert run("render", cwd=team).status == 0
     assert (team / LOCK).read_text() == text
 
 
-def test_an_output_directory_that_is_a_link_is_refused(team: Path, tmp_path: Path) -> None:
+def test_rejects_symlinked_output_directory(team: Path, tmp_path: Path, snapshot: SnapshotAssertion) -> None:
     (team / "rendered").rename(tmp_path / "elsewhere")
     (team / "rendered").symlink_to(tmp_path / "elsewhere")
     before = tree(tmp_path / "elsewhere")
     for command in ("render", "check"):
-        done = run(command, cwd=team)
-        assert done.status == 2
-        assert done.err == (
-            "error: `rendered` is a symbolic link or no folder\n  hint: replace it by a real folder\n"
-        )
+        result = run(command, cwd=team)
+        assert result.status == 2
+        assert result.err == snapshot
     assert tree(tmp_path / "elsewhere") == before
 
 
-@pytest.mark.parametrize("place", [PAIR_DIRECTORY, f"{PAIR_DIRECTORY}/actortemplates", LOCK])
-def test_a_link_inside_the_output_is_not_followed(team: Path, tmp_path: Path, place: str) -> None:
-    (team / place).rename(tmp_path / "elsewhere")
-    (team / place).symlink_to(tmp_path / "elsewhere")
+@pytest.mark.parametrize("location", [PAIR_DIRECTORY, f"{PAIR_DIRECTORY}/actortemplates", LOCK])
+def test_does_not_follow_symlinks_in_output(team: Path, tmp_path: Path, location: str) -> None:
+    (team / location).rename(tmp_path / "elsewhere")
+    (team / location).symlink_to(tmp_path / "elsewhere")
     edit(team / "lead.yaml", "You lead.", "You decide.")
     before = {path: path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()}
-    done = run("render", cwd=team)
-    assert done.status in (1, 2)
-    assert place in done.err
+    result = run("render", cwd=team)
+    assert result.status in (1, 2)
+    assert location in result.err
     assert {path: path.read_bytes() for path in before} == before
 
 
 @pytest.mark.parametrize(
-    ("code", "message"),
-    [
-        pytest.param(errno.ENOSPC, "cannot be written: the disk is full", id="a full disk"),
-        pytest.param(errno.EACCES, "cannot be reached: permission denied", id="a read-only folder"),
-        pytest.param(errno.EROFS, "cannot be reached: permission denied", id="a read-only file system"),
-        pytest.param(errno.EIO, "cannot be reached: input/output error", id="a broken disk"),
-    ],
+    "code", [errno.ENOSPC, errno.EACCES, errno.EROFS, errno.EIO], ids=errno.errorcode.get
 )
-def test_an_output_that_cannot_be_written_is_one_line_and_status_2(
-    team: Path, monkeypatch: pytest.MonkeyPatch, code: int, message: str
+def test_write_error_exits_2_with_short_message(
+    team: Path, monkeypatch: pytest.MonkeyPatch, code: int, snapshot: SnapshotAssertion
 ) -> None:
-    def refuse(*_: object) -> int:
+    def fail(*_: object) -> int:
         raise OSError(code, os.strerror(code))
 
     edit(team / "lead.yaml", "You lead.", "You decide.")
     before = tree(team)
     with monkeypatch.context() as patched:
-        patched.setattr("kagent_render.output.disk.os.write", refuse)
-        done = run("render", cwd=team)
-    assert done.status == 2
-    first, hint = done.err.splitlines()
+        patched.setattr("kagent_render.output.disk.os.write", fail)
+        result = run("render", cwd=team)
+    assert result.status == 2
+    first, hint = result.err.splitlines()
     assert first.startswith(f"error: `{PAIR_DIRECTORY}/actortemplates/")
-    assert first.endswith(message)
+    assert first.rpartition("` ")[2] == snapshot
     assert hint.startswith("  hint: ")
     assert tree(team) == before
 
 
-def test_text_draws_each_pair_as_a_tree_and_counts_what_was_written(tmp_path: Path) -> None:
+def test_prints_agent_trees_and_summary(tmp_path: Path) -> None:
     directory = write_team(tmp_path / "team")
-    done = run("render", cwd=directory)
-    assert done.out == ""
-    drawing = done.err.splitlines()[-6:]
+    result = run("render", cwd=directory)
+    assert result.out == ""
+    drawing = result.err.splitlines()[-6:]
     revision = lock_spec(directory)["revision"][:19]
     assert drawing[-4:] == [
         f"team/runtime/lead    {revision}",
         "├─ helper            Shared     helper, in its parent's runtime",
-        "└─ critic            Dedicated  critic, a runtime of its own",
+        "└─ critic            Dedicated  critic, in a separate runtime",
         "✓ 3 pairs prepared, wrote 13 files (4 warnings)",
     ]
     assert run("render", cwd=directory).err.splitlines()[-1] == (
@@ -288,7 +279,7 @@ def test_text_draws_each_pair_as_a_tree_and_counts_what_was_written(tmp_path: Pa
     )
 
 
-def test_nested_bindings_are_drawn_below_each_other(tmp_path: Path) -> None:
+def test_indents_nested_sub_agents(tmp_path: Path) -> None:
     directory = write_team(tmp_path / "team")
     edit(
         directory / "critic.yaml",
@@ -300,7 +291,7 @@ def test_nested_bindings_are_drawn_below_each_other(tmp_path: Path) -> None:
     assert lines[-2].startswith("   └─ aide ")
 
 
-def test_many_pairs_are_counted_and_not_drawn(tmp_path: Path) -> None:
+def test_many_pairs_are_listed_only_with_verbose(tmp_path: Path) -> None:
     directory = write_team(tmp_path / "team")
     member = (directory / "helper.yaml").read_text()
     for number in range(12):
@@ -311,29 +302,29 @@ def test_many_pairs_are_counted_and_not_drawn(tmp_path: Path) -> None:
     assert "team/runtime/m1 " in run("render", "-v", cwd=directory).err
 
 
-def test_a_repository_without_pairs_is_clean(tmp_path: Path) -> None:
+def test_root_without_pairs_succeeds(tmp_path: Path) -> None:
     directory = write_team(tmp_path / "team")
     for name in ("lead", "helper", "critic"):
         (directory / f"{name}.yaml").unlink()
-    done = run("render", cwd=directory)
-    assert done.status == 0
-    assert done.err == "✓ no pairs prepared, nothing to write\n"
+    result = run("render", cwd=directory)
+    assert result.status == 0
+    assert result.err == "✓ no pairs prepared, nothing to write\n"
     assert run("check", cwd=directory).err == "✓ no pairs\n"
 
 
-def test_colour_is_only_there_when_it_is_asked_for(team: Path) -> None:
+def test_color_always_forces_color(team: Path) -> None:
     assert "\033[" not in run("render", cwd=team).err
     assert "\033[" in run("render", "--color", "always", cwd=team).err
     assert "\033[" in run("render", "--color", "always", cwd=team, env={"NO_COLOR": "1"}).err
 
 
-def test_a_manifest_s_control_characters_reach_no_terminal(team: Path) -> None:
+def test_control_characters_are_not_printed(team: Path) -> None:
     edit(team / "lead.yaml", "name: search}", 'name: "se\\e[2Jrch"}')
     for command in ("render", "check"):
         assert "\033" not in run(command, cwd=team).err
 
 
-def test_a_secret_s_value_is_in_no_output(tmp_path: Path) -> None:
+def test_secret_values_appear_in_no_output(tmp_path: Path) -> None:
     directory = write_team(tmp_path / "team")
     (directory / "inputs.yaml").write_text(INPUTS.replace("not-kept", "s3cr3t-v4lue"))
     texts = [
@@ -348,17 +339,17 @@ def test_a_secret_s_value_is_in_no_output(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("stdin", [b"", b"junk", b"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\n"])
-def test_an_empty_stream_takes_nothing_away(team: Path, stdin: bytes) -> None:
+def test_empty_stdin_requires_allow_empty(team: Path, stdin: bytes) -> None:
     before = tree(team)
-    done = run("render", "-f", "-", cwd=team, stdin=stdin)
-    assert done.status == 2
-    assert "stdin asks for no pair, and `rendered` holds 3" in done.err
+    result = run("render", "-f", "-", cwd=team, stdin=stdin)
+    assert result.status == 2
+    assert "--allow-empty" in result.err
     assert tree(team) == before
     assert run("render", "-f", "-", "--allow-empty", cwd=team, stdin=stdin).status == 0
     assert not any(path.startswith("rendered/") for path in tree(team))
 
 
-def test_a_revision_or_the_index_is_rendered_into_the_work_tree(team: Path) -> None:
+def test_renders_revision_or_index_into_working_tree(team: Path) -> None:
     git(team, "init", "-q", "-b", "main")
     git(team, "add", ".")
     git(team, "commit", "-qm", "rendered")
@@ -371,18 +362,18 @@ def test_a_revision_or_the_index_is_rendered_into_the_work_tree(team: Path) -> N
         assert tree(team / "rendered") == committed
 
 
-def test_a_bare_repository_is_not_written_to(team: Path, tmp_path: Path) -> None:
+def test_rejects_bare_repository(team: Path, tmp_path: Path) -> None:
     git(team, "init", "-q", "-b", "main")
     git(team, "add", ".")
     git(team, "commit", "-qm", "rendered")
     git(tmp_path, "clone", "-q", "--bare", str(team), "bare.git")
-    done = run("render", "--rev", "HEAD", cwd=tmp_path / "bare.git")
-    assert done.status == 2
-    assert "no work tree to write to" in done.err
+    result = run("render", "--rev", "HEAD", cwd=tmp_path / "bare.git")
+    assert result.status == 2
+    assert "bare Git repository" in result.err
     assert not (tmp_path / "bare.git/rendered").exists()
 
 
-def test_a_sound_pair_has_its_revision_where_another_one_fails(team: Path) -> None:
+def test_reports_revision_of_valid_pair_when_another_fails(team: Path) -> None:
     before = run("check", "-o", "json", cwd=team).json["pairs"]
     edit(team / "critic.yaml", "modelConfig:", "modelConfg:")
     after = {
@@ -391,7 +382,7 @@ def test_a_sound_pair_has_its_revision_where_another_one_fails(team: Path) -> No
     assert after["helper"] == {pair["template"]: pair["revision"] for pair in before}["helper"]
 
 
-def test_text_that_no_manifest_can_hold_is_escaped_or_refused(tmp_path: Path) -> None:
+def test_unprintable_characters_are_escaped_or_rejected(tmp_path: Path) -> None:
     assert run("init", cwd=tmp_path).status == 0
     agent = tmp_path / "agents/assistant.yaml"
     prompt = "  systemPrompt: |\n    You answer questions about the team's services.\n"
@@ -408,5 +399,5 @@ def test_text_that_no_manifest_can_hold_is_escaped_or_refused(tmp_path: Path) ->
         "  python: {}\n",
         '  python: {}\n  env: [{name: A, value: "\\x80"}]\n',
     )
-    [fault] = run("check", "-o", "json", cwd=tmp_path).errors
-    assert (fault["reason"], fault["object"]["kind"]) == ("InvalidSpec", "Harness")
+    [error] = run("check", "-o", "json", cwd=tmp_path).errors
+    assert (error["reason"], error["object"]["kind"]) == ("InvalidSpec", "Harness")

@@ -1,4 +1,4 @@
-"""Earlier revisions' ActorTemplates stay for as long as retention says (DESIGN 12)."""
+"""Test which ActorTemplates of earlier revisions `render` retains."""
 
 from __future__ import annotations
 
@@ -13,18 +13,16 @@ from tests.cli.team import LOCK, PAIR_DIRECTORY, actor_templates, edit, lock_spe
 from tests.running import run, tree
 from tests.source.git_repositories import git
 
-CURRENT = "You lead."
-
 
 def prompt(directory: Path, text: str) -> None:
-    """Give the pair's root another prompt, and so both of its revision's first ActorTemplate."""
+    """Change the lead's prompt, which gives it a new ActorTemplate."""
     path = directory / "lead.yaml"
     path.write_text(re.sub(r"    You .*\n", f"    You {text}.\n", path.read_text(), count=1))
 
 
 def render(directory: Path) -> None:
-    done = run("render", cwd=directory)
-    assert done.status == 0, done.err
+    result = run("render", cwd=directory)
+    assert result.status == 0, result.err
 
 
 def commit(directory: Path) -> None:
@@ -33,7 +31,7 @@ def commit(directory: Path) -> None:
 
 
 def revise(directory: Path, text: str) -> str:
-    """One committed revision; gives the name of the root's ActorTemplate."""
+    """Render and commit a new revision. Return the name of its top-level ActorTemplate."""
     prompt(directory, text)
     render(directory)
     commit(directory)
@@ -41,17 +39,17 @@ def revise(directory: Path, text: str) -> str:
 
 
 def own(directory: Path) -> str:
-    """The name of the current revision's root ActorTemplate."""
+    """Return the name of the current top-level ActorTemplate."""
     return str(lock_spec(directory)["boundaries"][0]["actorTemplate"])
 
 
 def retained(directory: Path) -> list[list[str]]:
-    """The retained ActorTemplates by revision, newest first."""
+    """Return the retained ActorTemplate names of each revision, newest first."""
     return [entry["actorTemplates"] for entry in lock_spec(directory)["retained"]]
 
 
 def listed(directory: Path) -> set[str]:
-    """What the pair's kustomization lists."""
+    """Return the ActorTemplates in the pair's kustomization."""
     value = read_yaml((directory / PAIR_DIRECTORY / "kustomization.yaml").read_bytes())[0].value
     return {Path(path).stem for path in value["resources"]}
 
@@ -63,26 +61,26 @@ def set_revisions(directory: Path, count: int) -> None:
 
 
 @pytest.mark.parametrize("count", [1, 2, 3, 4])
-def test_revisions_counts_the_current_one(committed: Path, count: int) -> None:
+def test_revision_limit_includes_current_revision(committed: Path, count: int) -> None:
     if count != 3:
         set_revisions(committed, count)
     names = [own(committed), *(revise(committed, text) for text in ("rule", "reign", "steer"))]
     earlier = list(reversed(names[:-1]))[: count - 1]
     assert retained(committed) == [[name] for name in earlier]
     assert set(earlier) | {names[-1]} <= actor_templates(committed)
-    assert len(actor_templates(committed)) == count + 1  # the Dedicated boundary's is the same throughout
+    assert len(actor_templates(committed)) == count + 1  # plus the Dedicated agent, which never changes
     assert listed(committed) == actor_templates(committed)
     assert run("check", cwd=committed).status == 0
 
 
-def test_retained_manifests_stay_as_they_were(committed: Path) -> None:
+def test_retained_manifests_are_unchanged(committed: Path) -> None:
     before = tree(committed / PAIR_DIRECTORY / "actortemplates")
     revise(committed, "rule")
     after = tree(committed / PAIR_DIRECTORY / "actortemplates")
     assert before.items() <= after.items()
 
 
-def test_renders_between_commits_do_not_count(committed: Path) -> None:
+def test_uncommitted_revisions_are_not_retained(committed: Path) -> None:
     first = own(committed)
     for text in ("rule", "reign", "steer"):
         prompt(committed, text)
@@ -93,7 +91,7 @@ def test_renders_between_commits_do_not_count(committed: Path) -> None:
     assert run("check", cwd=committed).status == 0
 
 
-def test_an_edit_that_is_taken_back_before_the_commit_loses_nothing(committed: Path) -> None:
+def test_undoing_uncommitted_edit_restores_history(committed: Path) -> None:
     for text in ("rule", "reign"):
         revise(committed, text)
     before = tree(committed / "rendered")
@@ -105,7 +103,7 @@ def test_an_edit_that_is_taken_back_before_the_commit_loses_nothing(committed: P
 
 
 @pytest.mark.parametrize("staged", [False, True])
-def test_an_output_directory_with_another_name_keeps_what_is_retained(committed: Path, staged: bool) -> None:
+def test_renaming_output_directory_keeps_history(committed: Path, staged: bool) -> None:
     names = [own(committed), revise(committed, "rule"), revise(committed, "reign")]
     edit(committed / "kagent-render.yaml", "spec:\n", "spec:\n  output: manifests\n")
     git(committed, "mv", "rendered", "manifests")
@@ -122,7 +120,7 @@ def test_an_output_directory_with_another_name_keeps_what_is_retained(committed:
     assert run("check", cwd=committed).status == 0
 
 
-def test_a_root_in_another_directory_keeps_what_is_retained(rendered_team: Path, tmp_path: Path) -> None:
+def test_moving_root_keeps_history(rendered_team: Path, tmp_path: Path) -> None:
     directory = shutil.copytree(rendered_team, tmp_path / "a" / "team")
     shutil.copytree(rendered_team, tmp_path / "b" / "other")
     git(tmp_path, "init", "--quiet", "--initial-branch=main", ".")
@@ -130,7 +128,7 @@ def test_a_root_in_another_directory_keeps_what_is_retained(rendered_team: Path,
     for text in ("rule", "reign"):
         revise(directory, text)
     before = tree(directory / "rendered")
-    assert run("check", cwd=tmp_path).status == 0  # what is remembered of this commit has to be of this place
+    assert run("check", cwd=tmp_path).status == 0  # fills the cache before the move
     git(tmp_path, "mv", "a", "c")
     git(tmp_path, "mv", "b", "d")
     moved = tmp_path / "c" / "team"
@@ -141,7 +139,7 @@ def test_a_root_in_another_directory_keeps_what_is_retained(rendered_team: Path,
     assert run("check", cwd=tmp_path).status == 0
 
 
-def test_without_git_what_is_on_disk_is_the_history(team: Path) -> None:
+def test_uses_existing_output_as_history_outside_git(team: Path) -> None:
     names = [own(team)]
     for text in ("rule", "reign", "steer"):
         prompt(team, text)
@@ -151,7 +149,7 @@ def test_without_git_what_is_on_disk_is_the_history(team: Path) -> None:
     assert run("check", cwd=team).status == 0
 
 
-def test_the_commit_of_a_render_changes_nothing(committed: Path) -> None:
+def test_committing_does_not_change_output(committed: Path) -> None:
     prompt(committed, "rule")
     render(committed)
     before = tree(committed / "rendered")
@@ -161,7 +159,7 @@ def test_the_commit_of_a_render_changes_nothing(committed: Path) -> None:
     assert run("check", "--rev", "HEAD", cwd=committed).status == 0
 
 
-def test_an_earlier_revision_that_is_current_again_is_not_retained(committed: Path) -> None:
+def test_restored_revision_is_not_also_retained(committed: Path) -> None:
     first = own(committed)
     second = revise(committed, "rule")
     prompt(committed, "lead")
@@ -173,16 +171,16 @@ def test_an_earlier_revision_that_is_current_again_is_not_retained(committed: Pa
     assert run("check", cwd=committed).status == 0
 
 
-def test_a_revert_of_the_commit_is_current(committed: Path) -> None:
+def test_reverted_commit_passes_check(committed: Path) -> None:
     before = tree(committed / "rendered")
     revise(committed, "rule")
     git(committed, "revert", "--no-edit", "HEAD")
     assert tree(committed / "rendered") == before
-    done = run("check", "-o", "json", cwd=committed)
-    assert done.status == 0, done.errors
+    result = run("check", "-o", "json", cwd=committed)
+    assert result.status == 0, result.errors
 
 
-def test_an_edit_that_changes_no_actor_template_retains_none(committed: Path) -> None:
+def test_label_edit_retains_nothing(committed: Path) -> None:
     edit(committed / "lead.yaml", "tier: gold", "tier: lead")
     render(committed)
     assert retained(committed) == []
@@ -197,7 +195,7 @@ def in_use(directory: Path, *names: str, text: str | None = None) -> None:
     )
 
 
-def test_what_is_in_use_stays_beyond_the_number_of_revisions(committed: Path) -> None:
+def test_in_use_revision_is_kept_beyond_limit(committed: Path) -> None:
     set_revisions(committed, 1)
     first = own(committed)
     in_use(committed, first)
@@ -209,20 +207,20 @@ def test_what_is_in_use_stays_beyond_the_number_of_revisions(committed: Path) ->
     assert run("check", "--rev", "HEAD", cwd=committed).status == 0
 
 
-def test_what_is_no_longer_in_use_goes(committed: Path) -> None:
+def test_revision_is_dropped_once_unused(committed: Path) -> None:
     set_revisions(committed, 1)
     first = own(committed)
     in_use(committed, first)
     revise(committed, "rule")
     in_use(committed)
-    done = run("check", "-o", "json", cwd=committed)
-    assert [fault["reason"] for fault in done.errors] == ["LockStale"]
-    assert "retained revisions" in done.errors[0]["message"]
+    result = run("check", "-o", "json", cwd=committed)
+    assert [error["reason"] for error in result.errors] == ["LockStale"]
+    assert "retained revisions" in result.errors[0]["message"]
     render(committed)
     assert first not in actor_templates(committed)
 
 
-def test_a_name_in_use_that_no_revision_had_is_ignored(committed: Path) -> None:
+def test_unknown_in_use_name_is_ignored(committed: Path) -> None:
     in_use(committed, "someone-else-000000000000")
     assert run("check", cwd=committed).status == 0
 
@@ -238,22 +236,22 @@ def test_a_name_in_use_that_no_revision_had_is_ignored(committed: Path) -> None:
         "spec:\n  actorTemplates: [{a: b}, 7]\n",
     ],
 )
-def test_an_in_use_file_that_is_not_valid_is_told_and_removes_nothing(committed: Path, text: str) -> None:
+def test_invalid_in_use_file_prevents_writing(committed: Path, text: str) -> None:
     set_revisions(committed, 1)
     first = own(committed)
     in_use(committed, first)
     revise(committed, "rule")
     in_use(committed, text=text)
     before = tree(committed)
-    done = run("render", "-o", "json", cwd=committed)
-    assert done.status == 1
-    assert [(fault["reason"], fault["source"]["path"]) for fault in done.errors] == [
+    result = run("render", "-o", "json", cwd=committed)
+    assert result.status == 1
+    assert [(error["reason"], error["source"]["path"]) for error in result.errors] == [
         ("InvalidSpec", ".kagent/in-use/team.yaml")
     ]
     assert tree(committed) == before
 
 
-def test_what_is_in_use_stays_when_its_pair_is_gone(committed: Path) -> None:
+def test_in_use_manifest_outlives_deleted_pair(committed: Path) -> None:
     name = own(committed)
     in_use(committed, name)
     (committed / "lead.yaml").unlink()
@@ -269,16 +267,16 @@ def test_what_is_in_use_stays_when_its_pair_is_gone(committed: Path) -> None:
     assert not (committed / PAIR_DIRECTORY).exists()
 
 
-def test_keep_going_writes_nothing_while_it_is_unknown_what_is_in_use(committed: Path) -> None:
+def test_keep_going_does_not_override_invalid_in_use_file(committed: Path) -> None:
     in_use(committed, text="spec: [\n")
     prompt(committed, "rule")
     before = tree(committed)
-    done = run("render", "--keep-going", "-o", "json", cwd=committed)
-    assert [fault["reason"] for fault in done.errors] == ["YAMLInvalid"]
+    result = run("render", "--keep-going", "-o", "json", cwd=committed)
+    assert [error["reason"] for error in result.errors] == ["YAMLInvalid"]
     assert tree(committed) == before
 
 
-def test_a_manifest_of_a_pair_that_is_gone_is_held_to_its_bytes(committed: Path) -> None:
+def test_edited_manifest_of_deleted_pair_is_drift(committed: Path) -> None:
     name = own(committed)
     in_use(committed, name)
     (committed / "lead.yaml").unlink()
@@ -286,38 +284,38 @@ def test_a_manifest_of_a_pair_that_is_gone_is_held_to_its_bytes(committed: Path)
     commit(committed)
     path = f"{PAIR_DIRECTORY}/actortemplates/{name}.yaml"
     edit(committed / path, "sandboxClass: gvisor", "sandboxClass: other")
-    done = run("check", "-o", "json", cwd=committed)
-    assert [(fault["reason"], fault["source"]["path"]) for fault in done.errors] == [("OutputDrift", path)]
+    result = run("check", "-o", "json", cwd=committed)
+    assert [(error["reason"], error["source"]["path"]) for error in result.errors] == [("OutputDrift", path)]
 
 
-def test_a_retained_manifest_that_is_edited_by_hand_is_drift(committed: Path) -> None:
+def test_render_restores_edited_retained_manifest(committed: Path) -> None:
     first = own(committed)
     revise(committed, "rule")
     path = f"{PAIR_DIRECTORY}/actortemplates/{first}.yaml"
     edit(committed / path, "sandboxClass: gvisor", "sandboxClass: other")
-    done = run("check", "-o", "json", cwd=committed)
-    assert [(fault["reason"], fault["source"]["path"]) for fault in done.errors] == [("OutputDrift", path)]
+    result = run("check", "-o", "json", cwd=committed)
+    assert [(error["reason"], error["source"]["path"]) for error in result.errors] == [("OutputDrift", path)]
     render(committed)
     assert "sandboxClass: gvisor" in (committed / path).read_text()
 
 
-def test_a_retained_manifest_that_is_lost_is_told_with_what_to_restore(committed: Path) -> None:
+def test_missing_retained_manifest_has_restore_hint(committed: Path) -> None:
     first = own(committed)
     revise(committed, "rule")
     path = f"{PAIR_DIRECTORY}/actortemplates/{first}.yaml"
     (committed / path).unlink()
     commit(committed)
     for command in ("check", "render"):
-        done = run(command, "-o", "json", cwd=committed)
-        assert done.status == 1
-        assert "is gone" in done.errors[0]["message"]
-        assert path in done.errors[0]["hint"]
+        result = run(command, "-o", "json", cwd=committed)
+        assert result.status == 1
+        assert "is missing" in result.errors[0]["message"]
+        assert path in result.errors[0]["hint"]
 
 
 def annotations_of(directory: Path, name: str) -> dict[str, str]:
     text = (directory / PAIR_DIRECTORY / "actortemplates" / f"{name}.yaml").read_bytes()
-    found: dict[str, str] = read_yaml(text)[0].value["metadata"].get("annotations", {})
-    return found
+    item: dict[str, str] = read_yaml(text)[0].value["metadata"].get("annotations", {})
+    return item
 
 
 PROTECTION = {
@@ -328,7 +326,7 @@ PROTECTION = {
 NO_SUBSTITUTION = {"kustomize.toolkit.fluxcd.io/substitute": "disabled"}
 
 
-def test_protected_actor_templates_are_pruned_by_no_tool(team: Path) -> None:
+def test_protect_adds_argocd_and_flux_annotations(team: Path) -> None:
     assert annotations_of(team, own(team)) == PROTECTION
     edit(team / "kagent-render.yaml", "protect: true", "protect: false")
     name = own(team)
@@ -338,7 +336,7 @@ def test_protected_actor_templates_are_pruned_by_no_tool(team: Path) -> None:
 
 
 @pytest.mark.parametrize("protect", [True, False])
-def test_text_that_flux_would_replace_is_marked(team: Path, protect: bool) -> None:
+def test_disables_flux_substitution_if_text_contains_variables(team: Path, protect: bool) -> None:
     edit(team / "kagent-render.yaml", "protect: true", f"protect: {str(protect).lower()}")
     edit(team / "harness.yaml", "value: info", "value: ${LEVEL}")
     render(team)

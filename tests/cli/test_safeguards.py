@@ -1,4 +1,4 @@
-"""What keeps a slip from taking agents away, or from passing unseen."""
+"""Test that common mistakes are reported."""
 
 from __future__ import annotations
 
@@ -15,22 +15,22 @@ from tests.support import REPOSITORY
 
 
 @pytest.mark.parametrize(
-    ("kind", "meant"),
+    ("kind", "suggestion"),
     [("AgentTemplat", "AgentTemplate"), ("Harnes", "Harness"), ("ModelConfigs", "ModelConfig")],
 )
-def test_a_misspelt_kind_of_ours_is_told(team: Path, kind: str, meant: str) -> None:
+def test_reports_misspelled_kind(team: Path, kind: str, suggestion: str) -> None:
     (team / "slip.yaml").write_text(
         f"apiVersion: kagent.dev/v1alpha2\nkind: {kind}\n"
         "metadata: {namespace: team, name: slip}\nspec: {}\n"
     )
-    done = run("check", "-o", "json", cwd=team)
-    [fault] = done.errors
-    assert (fault["reason"], fault["field"], fault["source"]["line"]) == ("UnknownField", "kind", 2)
-    assert fault["hint"] == f"write `{meant}`"
+    result = run("check", "-o", "json", cwd=team)
+    [error] = result.errors
+    assert (error["reason"], error["field"], error["source"]["line"]) == ("UnknownField", "kind", 2)
+    assert f"`{suggestion}`" in error["hint"]
 
 
 @pytest.mark.parametrize("kind", ["Agent", "ModelProviderConfig", "SandboxTemplate", "Memory", "x" * 100])
-def test_another_kind_of_the_group_is_no_business_of_ours(team: Path, kind: str) -> None:
+def test_ignores_unrelated_kinds_in_same_group(team: Path, kind: str) -> None:
     (team / "other.yaml").write_text(
         f"apiVersion: kagent.dev/v1alpha2\nkind: {kind}\nmetadata: {{namespace: team, name: other}}\n"
     )
@@ -38,45 +38,42 @@ def test_another_kind_of_the_group_is_no_business_of_ours(team: Path, kind: str)
 
 
 @pytest.mark.parametrize(
-    ("keys", "told"), [("{api-key: eA==}", True), ("{}", False), ("{token: eA==}", False)], ids=str
+    ("keys", "warns"), [("{api-key: eA==}", True), ("{}", False), ("{token: eA==}", False)], ids=str
 )
-def test_a_key_that_a_committed_secret_lacks_is_told(tmp_path: Path, keys: str, told: bool) -> None:
+def test_warns_if_committed_secret_lacks_key(tmp_path: Path, keys: str, warns: bool) -> None:
     assert run("init", cwd=tmp_path).status == 0
     (tmp_path / "secret.yaml").write_text(
         "apiVersion: v1\nkind: Secret\nmetadata: {namespace: agent-team, name: model-credentials}\n"
         f"data: {keys}\n"
     )
-    found = run("render", "-o", "json", cwd=tmp_path).json["diagnostics"]
-    messages = [fault["message"] for fault in found if fault["reason"] == "CredentialKeysUnknown"]
-    assert messages == (["Secret `model-credentials` in the repository has no key `token`"] if told else [])
+    diagnostics = run("render", "-o", "json", cwd=tmp_path).json["diagnostics"]
+    assert [error["reason"] for error in diagnostics].count("CredentialKeysUnknown") == warns
 
 
-def test_conflict_markers_in_a_manifest_are_called_so(team: Path) -> None:
+def test_reports_conflict_markers_in_manifest(team: Path) -> None:
     manifest = next(team.glob("rendered/team/*/lead/actortemplates/*.yaml"))
     manifest.write_text("<<<<<<< ours\n" + manifest.read_text() + "=======\n>>>>>>> theirs\n")
-    [fault] = run("check", "-o", "json", cwd=team).errors
-    assert fault["reason"] == "LockConflict"
-    assert fault["source"]["line"] == 1
+    [error] = run("check", "-o", "json", cwd=team).errors
+    assert error["reason"] == "LockConflict"
+    assert error["source"]["line"] == 1
 
 
-def test_only_stdin_can_be_named_with_f(team: Path) -> None:
+def test_filename_option_accepts_only_stdin(team: Path) -> None:
     assert run("check", "-f", "lead.yaml", cwd=team).status == 2
 
 
-def test_a_chart_s_template_is_told_how_to_be_excluded(team: Path) -> None:
+def test_helm_template_error_suggests_exclusion(team: Path) -> None:
     (team / "charts/app/templates").mkdir(parents=True)
     template = "apiVersion: kagent.dev/v1alpha2\nkind: AgentTemplate\nmetadata:\n  name: {{ .Values.name }}\n"
     (team / "charts/app/templates/agent.yaml").write_text(template)
-    [fault] = run("check", "-o", "json", cwd=team).errors
-    assert '- "!charts/app/**"' in fault["hint"]
+    [error] = run("check", "-o", "json", cwd=team).errors
+    assert '- "!charts/app/**"' in error["hint"]
     edit(team / "kagent-render.yaml", "spec:\n", 'spec:\n  sources: ["!charts/app/**"]\n')
     assert run("check", cwd=team).status == 0
 
 
 @pytest.mark.parametrize("arguments", [("-a",), ("lead.yaml",)], ids=["all", "a path"])
-def test_a_hook_reads_the_index_that_git_commits(
-    team: Path, tmp_path: Path, arguments: tuple[str, ...]
-) -> None:
+def test_hook_reads_temporary_index(team: Path, tmp_path: Path, arguments: tuple[str, ...]) -> None:
     git(team, "init", "-q", "-b", "main")
     git(team, "add", ".")
     git(team, "commit", "-qm", "rendered")

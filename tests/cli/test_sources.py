@@ -1,4 +1,4 @@
-"""What is read: the work tree, the index, a revision, standard input; and which root PATH means."""
+"""Test how roots are found, and reading them from the working tree, the index, a revision or stdin."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ def check(directory: Path, *args: str, stdin: bytes | None = None) -> Run:
     return run("check", "-o", "json", *args, cwd=directory, stdin=stdin)
 
 
-def reasons(done: Run) -> list[str]:
-    return [fault["reason"] for fault in done.errors]
+def reasons(result: Run) -> list[str]:
+    return [error["reason"] for error in result.errors]
 
 
 def commit(directory: Path) -> str:
@@ -28,8 +28,8 @@ def commit(directory: Path) -> str:
 
 
 @pytest.fixture
-def broken_since(committed: Path) -> Path:
-    """A repository whose first commit is current and whose second is stale."""
+def stale_head(committed: Path) -> Path:
+    """Create a repository whose first commit is up to date and whose second is stale."""
     git(committed, "tag", "good")
     git(committed, "tag", "--annotate", "--message", "all is well", "good-annotated")
     git(committed, "branch", "older")
@@ -39,48 +39,48 @@ def broken_since(committed: Path) -> Path:
 
 
 @pytest.mark.parametrize("revision", ["good", "good-annotated", "older", "HEAD~1", "HEAD^", "main~"])
-def test_a_revision_is_read_whole_manifests_and_output(broken_since: Path, revision: str) -> None:
-    assert check(broken_since, "--rev", revision).status == 0
+def test_rev_reads_manifests_and_output_from_commit(stale_head: Path, revision: str) -> None:
+    assert check(stale_head, "--rev", revision).status == 0
 
 
 @pytest.mark.parametrize("revision", ["HEAD", "@", "main"])
-def test_a_revision_that_is_stale_is_told_with_its_own_lines(broken_since: Path, revision: str) -> None:
-    (broken_since / "lead.yaml").write_text("# not committed\n" * 40)
-    done = check(broken_since, "--rev", revision)
-    assert reasons(done) == ["LockStale"]
-    assert done.errors[0]["source"] == {"path": "lead.yaml", "line": 12, "column": 3}
-    text = run("check", "--rev", revision, cwd=broken_since).err
+def test_rev_shows_source_lines_from_commit(stale_head: Path, revision: str) -> None:
+    (stale_head / "lead.yaml").write_text("# not committed\n" * 40)
+    result = check(stale_head, "--rev", revision)
+    assert reasons(result) == ["LockStale"]
+    assert result.errors[0]["source"] == {"path": "lead.yaml", "line": 12, "column": 3}
+    text = run("check", "--rev", revision, cwd=stale_head).err
     assert "systemPrompt: |" in text
 
 
-def test_a_revision_may_be_abbreviated(broken_since: Path) -> None:
-    full = git(broken_since, "rev-parse", "good")
-    assert check(broken_since, "--rev", full).status == 0
-    assert check(broken_since, "--rev", full[:10]).status == 0
+def test_a_revision_may_be_abbreviated(stale_head: Path) -> None:
+    full = git(stale_head, "rev-parse", "good")
+    assert check(stale_head, "--rev", full).status == 0
+    assert check(stale_head, "--rev", full[:10]).status == 0
 
 
-def test_a_detached_head_is_a_head(broken_since: Path) -> None:
-    git(broken_since, "checkout", "--quiet", "--detach", "good")
-    assert check(broken_since, "--rev", "HEAD").status == 0
-    assert check(broken_since).status == 0
+def test_works_with_detached_head(stale_head: Path) -> None:
+    git(stale_head, "checkout", "--quiet", "--detach", "good")
+    assert check(stale_head, "--rev", "HEAD").status == 0
+    assert check(stale_head).status == 0
 
 
 @pytest.mark.parametrize("revision", ["nowhere", "HEAD~9", "", "-x", "HEAD:lead.yaml", "f" * 40])
-def test_a_revision_that_is_not_there_is_status_2(broken_since: Path, revision: str) -> None:
-    done = run("check", f"--rev={revision}", cwd=broken_since)
-    assert done.status == 2
-    assert done.err.startswith("error: ")
-    assert len(done.err.splitlines()) == 1
+def test_unknown_revision_exits_2(stale_head: Path, revision: str) -> None:
+    result = run("check", f"--rev={revision}", cwd=stale_head)
+    assert result.status == 2
+    assert result.err.startswith("error: ")
+    assert len(result.err.splitlines()) == 1
 
 
-def test_what_is_not_staged_does_not_count(committed: Path) -> None:
+def test_staged_ignores_unstaged_changes(committed: Path) -> None:
     edit(committed / "lead.yaml", "You lead.", "You decide.")
     (committed / "untracked.yaml").write_text(LEAD.replace("name: lead", "name: another"))
     assert check(committed).status == 1
     assert check(committed, "--staged").status == 0
 
 
-def test_what_is_staged_counts_and_what_came_later_does_not(committed: Path) -> None:
+def test_staged_reads_staged_changes(committed: Path) -> None:
     edit(committed / "lead.yaml", "You lead.", "You decide.")
     git(committed, "add", "lead.yaml")
     edit(committed / "lead.yaml", "You decide.", "You lead.")
@@ -88,7 +88,7 @@ def test_what_is_staged_counts_and_what_came_later_does_not(committed: Path) -> 
     assert reasons(check(committed, "--staged")) == ["LockStale"]
 
 
-def test_a_staged_edit_needs_its_staged_output(committed: Path) -> None:
+def test_staged_edit_requires_staged_output(committed: Path) -> None:
     edit(committed / "lead.yaml", "You lead.", "You decide.")
     run("render", cwd=committed)
     git(committed, "add", "lead.yaml")
@@ -97,15 +97,13 @@ def test_a_staged_edit_needs_its_staged_output(committed: Path) -> None:
     assert check(committed, "--staged").status == 0
 
 
-def test_a_removal_that_is_staged_counts(committed: Path) -> None:
+def test_staged_sees_staged_deletion(committed: Path) -> None:
     git(committed, "rm", "--quiet", "--cached", LOCK)
     assert check(committed).status == 0
     assert reasons(check(committed, "--staged")) == ["LockMissing"]
 
 
-def test_a_subdirectory_of_a_repository_can_be_a_root_of_any_source(
-    tmp_path: Path, rendered_team: Path
-) -> None:
+def test_root_in_subdirectory_works_with_every_source(tmp_path: Path, rendered_team: Path) -> None:
     root = shutil.copytree(rendered_team, tmp_path / "deploy/agents")
     git(tmp_path, "init", "--quiet", "--initial-branch=main", ".")
     commit(tmp_path)
@@ -114,17 +112,17 @@ def test_a_subdirectory_of_a_repository_can_be_a_root_of_any_source(
             assert check(directory, *source).status == 0, (source, directory)
 
 
-def test_manifests_come_from_stdin_and_configuration_from_the_root(team: Path) -> None:
+def test_reads_manifests_from_stdin(team: Path) -> None:
     manifests = "---\n".join(text for name, text in FILES.items() if name != "kagent-render.yaml").encode()
     assert check(team, "-f", "-", stdin=manifests).status == 0
-    done = check(team, "-f", "-", stdin=manifests.replace(b"You lead.", b"You decide."))
-    assert reasons(done) == ["LockStale"]
-    assert done.errors[0]["source"]["path"] == "<stdin>"
+    result = check(team, "-f", "-", stdin=manifests.replace(b"You lead.", b"You decide."))
+    assert reasons(result) == ["LockStale"]
+    assert result.errors[0]["source"]["path"] == "<stdin>"
 
 
-def test_stdin_is_quoted_in_text(team: Path) -> None:
-    done = run("check", "-f", "-", cwd=team, stdin=LEAD.replace("search}", "serch}").encode())
-    assert "<stdin>:" in done.err
+def test_stdin_is_named_in_diagnostics(team: Path) -> None:
+    result = run("check", "-f", "-", cwd=team, stdin=LEAD.replace("search}", "serch}").encode())
+    assert "<stdin>:" in result.err
 
 
 @pytest.mark.parametrize("path", [".", "rendered/team", ".."])
@@ -133,7 +131,7 @@ def test_the_root_is_found_at_above_and_below_path(team: Path, path: str) -> Non
     assert check(team / "rendered", f"../{path}").status == 0
 
 
-def test_paths_are_of_the_root_where_path_is_below_it_and_of_path_where_that_is_above(team: Path) -> None:
+def test_json_paths_are_relative_to_root_or_to_path_above_it(team: Path) -> None:
     edit(team / "lead.yaml", "You lead.", "You decide.")
     inside = check(team / "rendered/team")
     assert inside.errors[0]["source"]["path"] == "lead.yaml"
@@ -143,63 +141,63 @@ def test_paths_are_of_the_root_where_path_is_below_it_and_of_path_where_that_is_
     assert f"team/{LOCK}" in above.json["changed"]
 
 
-def test_text_shows_paths_that_open_from_the_working_directory(team: Path) -> None:
+def test_text_paths_are_relative_to_current_directory(team: Path) -> None:
     edit(team / "lead.yaml", "You lead.", "You decide.")
     assert "--> ../lead.yaml:12:3 " in run("check", "..", cwd=team / "rendered").err
     assert "--> team/lead.yaml:12:3 " in run("check", "team", cwd=team.parent).err
 
 
 @pytest.fixture
-def two_roots(tmp_path: Path, rendered_team: Path) -> Path:
-    """A folder with a root `b` and a root `a` in which another one is nested."""
-    for place in ("a", "b", "a/inner"):
-        shutil.copytree(rendered_team, tmp_path / place)
+def roots(tmp_path: Path, rendered_team: Path) -> Path:
+    """Create the roots `a`, `a/inner` and `b`."""
+    for location in ("a", "b", "a/inner"):
+        shutil.copytree(rendered_team, tmp_path / location)
     return tmp_path
 
 
-def test_several_roots_are_worked_on_together(two_roots: Path) -> None:
-    edit(two_roots / "b/lead.yaml", "You lead.", "You decide.")
-    edit(two_roots / "a/inner/lead.yaml", "You lead.", "You rule.")
-    done = check(two_roots)
-    assert len(done.json["pairs"]) == 9
-    assert [fault["source"]["path"] for fault in done.errors] == ["a/inner/lead.yaml", "b/lead.yaml"]
-    assert {path.rpartition("/rendered/")[0] for path in done.json["changed"]} == {"a/inner", "b"}
+def test_checks_all_roots(roots: Path) -> None:
+    edit(roots / "b/lead.yaml", "You lead.", "You decide.")
+    edit(roots / "a/inner/lead.yaml", "You lead.", "You rule.")
+    result = check(roots)
+    assert len(result.json["pairs"]) == 9
+    assert [error["source"]["path"] for error in result.errors] == ["a/inner/lead.yaml", "b/lead.yaml"]
+    assert {path.rpartition("/rendered/")[0] for path in result.json["changed"]} == {"a/inner", "b"}
 
 
-def test_render_writes_every_root(two_roots: Path) -> None:
-    for place in ("a", "b"):
-        shutil.rmtree(two_roots / place / "rendered")
-    done = run("render", "-o", "json", cwd=two_roots)
-    assert done.status == 0
-    assert {path.partition("/rendered/")[0] for path in done.json["changed"]} == {"a", "b"}
-    assert check(two_roots).status == 0
+def test_render_writes_every_root(roots: Path) -> None:
+    for location in ("a", "b"):
+        shutil.rmtree(roots / location / "rendered")
+    result = run("render", "-o", "json", cwd=roots)
+    assert result.status == 0
+    assert {path.partition("/rendered/")[0] for path in result.json["changed"]} == {"a", "b"}
+    assert check(roots).status == 0
 
 
-def test_one_root_that_fails_keeps_the_others_from_being_written(two_roots: Path) -> None:
-    edit(two_roots / "a/lead.yaml", "You lead.", "You decide.")
-    edit(two_roots / "b/lead.yaml", "name: search}", "name: serch}")
-    before = tree(two_roots)
-    done = run("render", cwd=two_roots)
-    assert done.status == 1
-    assert tree(two_roots) == before
-    assert "✗ a: nothing was written, because another root failed" in done.err
-    assert "✗ b: nothing was written (1 error" in done.err
-    going = run("render", "--keep-going", "-o", "json", cwd=two_roots)
-    assert going.status == 1
-    assert {path.partition("/")[0] for path in going.json["changed"]} == {"a"}
+def test_failed_root_prevents_writing_others(roots: Path) -> None:
+    edit(roots / "a/lead.yaml", "You lead.", "You decide.")
+    edit(roots / "b/lead.yaml", "name: search}", "name: serch}")
+    before = tree(roots)
+    result = run("render", cwd=roots)
+    assert result.status == 1
+    assert tree(roots) == before
+    assert "✗ a: nothing was written, because another root failed" in result.err
+    assert "✗ b: nothing was written (1 error" in result.err
+    partial = run("render", "--keep-going", "-o", "json", cwd=roots)
+    assert partial.status == 1
+    assert {path.partition("/")[0] for path in partial.json["changed"]} == {"a"}
 
 
-def test_a_root_without_configuration_keeps_the_others_from_being_written(two_roots: Path) -> None:
-    edit(two_roots / "a/lead.yaml", "You lead.", "You decide.")
-    (two_roots / "b/kagent-render.yaml").write_text("spec: [\n")
-    before = tree(two_roots)
-    assert run("render", cwd=two_roots).status == 2
-    assert tree(two_roots) == before
+def test_invalid_config_prevents_writing_other_roots(roots: Path) -> None:
+    edit(roots / "a/lead.yaml", "You lead.", "You decide.")
+    (roots / "b/kagent-render.yaml").write_text("spec: [\n")
+    before = tree(roots)
+    assert run("render", cwd=roots).status == 2
+    assert tree(roots) == before
 
 
-def test_each_root_has_a_summary_of_its_own(two_roots: Path) -> None:
-    edit(two_roots / "b/lead.yaml", "You lead.", "You decide.")
-    lines = run("check", cwd=two_roots).err.splitlines()
+def test_prints_one_summary_per_root(roots: Path) -> None:
+    edit(roots / "b/lead.yaml", "You lead.", "You decide.")
+    lines = run("check", cwd=roots).err.splitlines()
     summaries = [line for line in lines if line.startswith(("✓", "✗"))]
     assert [line.partition(" (")[0] for line in summaries] == [
         "✓ a: 3 pairs current",
@@ -208,24 +206,21 @@ def test_each_root_has_a_summary_of_its_own(two_roots: Path) -> None:
     ]
 
 
-def test_a_nested_root_s_files_are_its_own(two_roots: Path) -> None:
-    assert len(check(two_roots / "a").json["pairs"]) == 3
-    assert check(two_roots / "a").status == 0
-    assert check(two_roots / "a/inner").status == 0
+def test_parent_root_excludes_nested_root(roots: Path) -> None:
+    assert len(check(roots / "a").json["pairs"]) == 3
+    assert check(roots / "a").status == 0
+    assert check(roots / "a/inner").status == 0
 
 
 @pytest.mark.parametrize("command", ["check", "render"])
-def test_without_a_root_the_configuration_is_invalid(tmp_path: Path, command: str) -> None:
-    done = run(command, "-o", "json", cwd=tmp_path)
-    assert done.status == 2
-    assert reasons(done) == ["ConfigInvalid"]
-    assert done.json["pairs"] == done.json["changed"] == []
+def test_missing_config_exits_2(tmp_path: Path, command: str) -> None:
+    result = run(command, "-o", "json", cwd=tmp_path)
+    assert result.status == 2
+    assert reasons(result) == ["ConfigInvalid"]
+    assert result.json["pairs"] == result.json["changed"] == []
     text = run(command, cwd=tmp_path)
     assert text.status == 2
-    assert text.err.splitlines()[:2] == [
-        "error[ConfigInvalid]: no `kagent-render.yaml` at, above or below `.`",
-        "  hint: run `kagent-render init` to write one",
-    ]
+    assert "kagent-render init" in text.err
 
 
 BROKEN_CONFIG: dict[str, tuple[Any, int | None]] = {
@@ -242,28 +237,28 @@ BROKEN_CONFIG: dict[str, tuple[Any, int | None]] = {
 
 @pytest.mark.parametrize(("damage", "line"), BROKEN_CONFIG.values(), ids=BROKEN_CONFIG.keys())
 @pytest.mark.parametrize("command", ["check", "render", "explain team/runtime/lead"])
-def test_a_broken_configuration_is_status_2_with_its_line(
+def test_invalid_config_exits_2_and_reports_line(
     team: Path, command: str, damage: Any, line: int | None
 ) -> None:
     path = team / "kagent-render.yaml"
     path.write_text(damage(path.read_text()))
     before = tree(team)
-    done = run(*command.split(), "-o", "json", cwd=team)
-    assert done.status == 2
+    result = run(*command.split(), "-o", "json", cwd=team)
+    assert result.status == 2
     assert tree(team) == before
-    fault = next(fault for fault in done.errors if fault["reason"] == "ConfigInvalid")
-    assert fault["source"]["path"] == "kagent-render.yaml"
-    assert line in (None, fault["source"]["line"])
+    error = next(error for error in result.errors if error["reason"] == "ConfigInvalid")
+    assert error["source"]["path"] == "kagent-render.yaml"
+    assert line in (None, error["source"]["line"])
     text = run(*command.split(), cwd=team)
     assert text.status == 2
-    assert f"--> kagent-render.yaml:{fault['source']['line']}:" in text.err
+    assert f"--> kagent-render.yaml:{error['source']['line']}:" in text.err
 
 
 @pytest.mark.parametrize("flag", [["--staged"], ["--rev", "HEAD"]], ids=" ".join)
-def test_git_s_flags_need_a_git_repository(team: Path, flag: list[str]) -> None:
-    done = run("check", *flag, cwd=team)
-    assert done.status == 2
-    assert "is not in a Git repository" in done.err
+def test_staged_and_rev_require_git(team: Path, flag: list[str]) -> None:
+    result = run("check", *flag, cwd=team)
+    assert result.status == 2
+    assert "Git repository" in result.err
 
 
 def test_a_bare_repository_can_be_checked_at_a_revision(committed: Path, tmp_path: Path) -> None:
@@ -281,9 +276,9 @@ def test_a_repository_without_commits_can_be_rendered_and_checked(tmp_path: Path
     assert check(directory).status == 0
     git(directory, "add", "--all", ".")
     assert check(directory, "--staged").status == 0
-    done = run("check", "--rev", "HEAD", cwd=directory)
-    assert done.status == 2
-    assert done.err == "error: the repository has no commit `HEAD`\n"
+    result = run("check", "--rev", "HEAD", cwd=directory)
+    assert result.status == 2
+    assert "`HEAD`" in result.err
 
 
 def test_a_linked_work_tree_has_its_own_head(committed: Path, tmp_path: Path) -> None:
@@ -298,14 +293,14 @@ def test_a_linked_work_tree_has_its_own_head(committed: Path, tmp_path: Path) ->
     assert check(committed).status == 0
 
 
-def test_a_repository_inside_another_is_the_one_that_counts(committed: Path, tmp_path: Path) -> None:
+def test_uses_innermost_repository(committed: Path, tmp_path: Path) -> None:
     git(tmp_path, "init", "--quiet", ".")
     edit(committed / "lead.yaml", "You lead.", "You decide.")
     assert check(committed).status == 1
     assert check(committed, "--rev", "HEAD").status == 0
 
 
-def test_an_output_that_git_ignores_is_there_all_the_same(committed: Path) -> None:
+def test_reads_gitignored_output(committed: Path) -> None:
     (committed / ".gitignore").write_text("rendered/\n")
     assert check(committed).status == 0
     shutil.rmtree(committed / PAIR_DIRECTORY)

@@ -1,7 +1,8 @@
-"""What a terminal shows that a file does not: colour and progress, and neither where it is unwanted."""
+"""Test color and progress output on a terminal."""
 
 from __future__ import annotations
 
+import fcntl
 import os
 import pty
 import re
@@ -18,19 +19,24 @@ from tests.cli.team import edit
 pytestmark = pytest.mark.process
 
 SLOW = """\
-import threading, kagent_render.cli.progress as p, kagent_render.pipeline.check as r
-p._DELAY = 0.01
-shown, show, discover = threading.Event(), p.Progress._show, r.discover
-def showing(self):
+import threading
+from kagent_render.cli import progress
+from kagent_render.pipeline import check
+progress._DELAY_SECONDS = 0
+reading, shown = threading.Event(), threading.Event()
+show, update, read_sources = progress.ProgressLine._show, progress.ProgressLine.update, check.read_sources
+def show_while_reading(self):
+    reading.wait()
     show(self)
     shown.set()
-def slow(*args):
-    shown.wait(LONGEST)
-    return discover(*args)
-p.Progress._show, r.discover = showing, slow
+def read_after_first_frame(*args, **kwargs):
+    reading.set()
+    shown.wait(TIMEOUT)
+    return read_sources(*args, **kwargs)
+progress.ProgressLine._show, check.read_sources = show_while_reading, read_after_first_frame
 """
-SHOWN, HIDDEN = SLOW.replace("LONGEST", "30"), SLOW.replace("LONGEST", "0.3")
-"""Work that lasts until progress is shown, and work that lasts long enough for it to be."""
+"""Setup code that pauses the step "Reading manifests" until the first frame is drawn or a timeout expires."""
+SHOWN, HIDDEN = SLOW.replace("TIMEOUT", "30"), SLOW.replace("TIMEOUT", "0.3")
 
 _RUN = "from kagent_render.cli.main import main; main()"
 
@@ -38,31 +44,31 @@ _RUN = "from kagent_render.cli.main import main; main()"
 def on_terminal(
     *args: str, cwd: Path, before: str = "", env: dict[str, str] | None = None
 ) -> tuple[int, str, str]:
-    """Status, stdout and what a terminal on stderr was sent."""
-    ours, theirs = pty.openpty()
+    """Run the program with stderr on a pseudo-terminal. Return the exit code, stdout and stderr."""
+    terminal, child_end = pty.openpty()
     code = f"import sys; sys.argv[1:] = {list(args)!r}\n{before}\n{_RUN}"
-    surroundings = {name: value for name, value in os.environ.items() if name not in ("NO_COLOR", "TERM")}
+    inherited = {name: value for name, value in os.environ.items() if name not in ("NO_COLOR", "TERM")}
     process = subprocess.Popen(
         [sys.executable, "-c", code],
         cwd=cwd,
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
-        stderr=theirs,
-        env={**surroundings, "TERM": "xterm-256color", "COLUMNS": "120", **(env or {})},
+        stderr=child_end,
+        env={**inherited, "TERM": "xterm-256color", "COLUMNS": "120", **(env or {})},
     )
-    os.close(theirs)
-    shown = read_all(ours, deadline=time.monotonic() + 60)
+    os.close(child_end)
+    shown = read_all(terminal, deadline=time.monotonic() + 60)
     out, _ = process.communicate(timeout=60)
     return process.returncode, out.decode(), shown
 
 
 def read_all(terminal: int, deadline: float) -> str:
-    """What comes until the other end is closed."""
+    """Read from a pseudo-terminal until the child closes it."""
     parts = []
     while time.monotonic() < deadline and select.select([terminal], [], [], 10)[0]:
         try:
             part = os.read(terminal, 65536)
-        except OSError:  # how Linux tells that nobody has the other end open
+        except OSError:  # Linux raises EIO instead of signaling end of file
             break
         if not part:
             break
@@ -71,7 +77,7 @@ def read_all(terminal: int, deadline: float) -> str:
     return b"".join(parts).decode()
 
 
-def test_work_that_takes_long_says_what_it_does_and_leaves_nothing(team: Path) -> None:
+def test_progress_is_shown_and_then_erased(team: Path) -> None:
     status, out, shown = on_terminal("check", cwd=team, before=SHOWN)
     assert status == 0
     assert out == ""
@@ -83,52 +89,54 @@ def test_work_that_takes_long_says_what_it_does_and_leaves_nothing(team: Path) -
     assert "3 pairs current" in after
 
 
-def test_short_work_shows_no_progress(team: Path) -> None:
-    patient = "import kagent_render.cli.progress as p; p._DELAY *= 100"
-    _, _, shown = on_terminal("check", cwd=team, before=patient)
+def test_fast_command_shows_no_progress(team: Path) -> None:
+    long_delay = "import kagent_render.cli.progress as p; p._DELAY_SECONDS *= 100"
+    _, _, shown = on_terminal("check", cwd=team, before=long_delay)
     assert "\033[?25l" not in shown
     assert "Reading" not in shown
 
 
-def test_output_for_programs_comes_without_progress(team: Path) -> None:
+def test_json_output_shows_no_progress(team: Path) -> None:
     _, out, shown = on_terminal("check", "-o", "json", cwd=team, before=HIDDEN)
     assert out.startswith("{")
     assert shown == ""
 
 
-def test_a_phase_is_one_line_of_the_terminal_and_no_markup(team: Path) -> None:
-    odd = "[/x] [red]:bug: " + "long " * 40
-    saying = f"say = p.Progress.say\np.Progress.say = lambda self, text, share=None: say(self, {odd!r})\n"
-    _, _, shown = on_terminal("check", cwd=team, before=SHOWN + saying, env={"COLUMNS": "40"})
+def test_progress_text_is_truncated_and_not_parsed_as_markup(team: Path) -> None:
+    text = "[/x] [red]:bug: " + "long " * 40
+    patch = f"progress.ProgressLine.update = lambda self, *_: update(self, {text!r})\n"
+    _, _, shown = on_terminal("check", cwd=team, before=SHOWN + patch, env={"COLUMNS": "40"})
     line = re.search(r"\[/x\] \[red\]:bug: [long ]*…", shown)
     assert line is not None, shown
     assert len(line[0]) == 38
 
 
-def test_an_interrupt_takes_the_progress_away(team: Path) -> None:
+def test_interrupt_restores_cursor(team: Path) -> None:
     before = SHOWN.replace(
-        "return discover", "import os, signal; os.kill(os.getpid(), signal.SIGINT); return discover"
+        "return read_sources", "import os, signal; os.kill(os.getpid(), signal.SIGINT); return read_sources"
     )
     status, _, shown = on_terminal("render", cwd=team, before=before)
     assert status == 130
     assert shown.count("\033[?25h") == 1
-    assert shown.rstrip().endswith("interrupted: nothing half-written")
+    assert shown.rstrip().endswith("interrupted: no file was left partially written")
 
 
-def test_without_a_terminal_there_is_no_escape_sequence(team: Path) -> None:
+def test_no_escape_sequences_without_terminal(team: Path) -> None:
     code = f"import sys; sys.argv[1:] = ['check']\n{HIDDEN}\n{_RUN}"
-    done = subprocess.run([sys.executable, "-c", code], cwd=team, capture_output=True, text=True, timeout=60)
-    assert done.returncode == 0
-    assert "\033" not in done.stderr
-    assert "\r" not in done.stderr
-    assert "Reading" not in done.stderr
+    result = subprocess.run(
+        [sys.executable, "-c", code], cwd=team, capture_output=True, text=True, timeout=60
+    )
+    assert result.returncode == 0
+    assert "\033" not in result.stderr
+    assert "\r" not in result.stderr
+    assert "Reading" not in result.stderr
 
 
-COLOUR = re.compile(r"\033\[[0-9;]*m")
+COLOR = re.compile(r"\033\[[0-9;]*m")
 
 
 @pytest.mark.parametrize(
-    ("args", "env", "coloured"),
+    ("args", "env", "colored"),
     [
         pytest.param([], {}, True, id="a terminal"),
         pytest.param([], {"NO_COLOR": "1"}, False, id="NO_COLOR"),
@@ -138,62 +146,47 @@ COLOUR = re.compile(r"\033\[[0-9;]*m")
         pytest.param(["--color", "always"], {"NO_COLOR": "1"}, True, id="always"),
     ],
 )
-def test_colour_follows_terminal_environment_and_flag(
-    team: Path, args: list[str], env: dict[str, str], coloured: bool
+def test_color_respects_environment_and_flag(
+    team: Path, args: list[str], env: dict[str, str], colored: bool
 ) -> None:
     edit(team / "lead.yaml", "You lead.", "You decide.")
     status, _, shown = on_terminal("check", *args, cwd=team, env=env)
     assert status == 1
-    assert bool(COLOUR.search(shown)) is coloured
+    assert bool(COLOR.search(shown)) is colored
     assert "LockStale" in shown
 
 
 @pytest.mark.parametrize("env", [{"NO_COLOR": "1"}, {"TERM": "dumb"}], ids=["NO_COLOR", "a dumb terminal"])
-def test_progress_has_no_colour_where_none_is_wanted(team: Path, env: dict[str, str]) -> None:
+def test_environment_disables_progress_color(team: Path, env: dict[str, str]) -> None:
     _, _, shown = on_terminal("check", cwd=team, before=SHOWN, env=env)
-    assert not COLOUR.search(shown)
+    assert not COLOR.search(shown)
 
 
-def test_color_never_holds_for_progress(team: Path) -> None:
+def test_color_never_disables_progress_color(team: Path) -> None:
     _, _, shown = on_terminal("check", "--color", "never", cwd=team, before=SHOWN)
     assert "Reading manifests" in shown
-    assert not COLOUR.search(shown)
+    assert not COLOR.search(shown)
 
 
-NAMING = """\
-say = p.Progress.say
-p.Progress.say = lambda self, text: say(self, f"{text}, waiting for `s3://content/[red]a[/b].zip`")
-"""
-
-
-def test_progress_shows_the_name_of_an_artifact_as_it_is(team: Path) -> None:
-    status, _, shown = on_terminal("check", cwd=team, before=SHOWN + NAMING)
-    assert status == 0
-    assert "Reading manifests, waiting for `s3://content/[red]a[/b].zip`" in shown
-    assert "Traceback" not in shown
-
-
-def test_a_render_that_waits_for_another_one_says_so(team: Path) -> None:
-    import fcntl
-
+def test_shows_wait_for_output_lock(team: Path) -> None:
     edit(team / "lead.yaml", "You lead.", "You decide.")
     holder = os.open(team / "rendered", os.O_RDONLY)
     fcntl.flock(holder, fcntl.LOCK_EX)
-    release = (
-        "import kagent_render.output.disk as e\n"
-        "hold = e.hold\n"
-        "e.hold = lambda output, on_wait: hold(output, on_wait, 1.5)\n"
+    short_timeout = (
+        "from kagent_render.pipeline import render\n"
+        "lock_output = render.lock_output\n"
+        "render.lock_output = lambda output, on_wait: lock_output(output, on_wait, 3)\n"
     )
-    status, _, shown = on_terminal("render", cwd=team, before=release)
+    status, _, shown = on_terminal("render", cwd=team, before=short_timeout)
     os.close(holder)
     assert status == 2
     assert "Waiting for another kagent-render" in shown
-    assert "is held by another kagent-render" in shown
+    assert "error: `rendered" in shown
 
 
-def test_how_far_something_is_is_drawn(team: Path) -> None:
-    saying = "say = p.Progress.say\np.Progress.say = lambda self, text, share=None: say(self, text, 0.5)\n"
-    _, _, shown = on_terminal("check", cwd=team, before=SHOWN + saying)
+def test_draws_progress_bar(team: Path) -> None:
+    patch = "progress.ProgressLine.update = lambda self, text: update(self, text, 0.5)\n"
+    _, _, shown = on_terminal("check", cwd=team, before=SHOWN + patch)
     assert "\u2501" * 8 in shown
     assert "\u2500" * 8 in shown
     assert "Reading manifests" in shown

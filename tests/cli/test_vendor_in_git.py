@@ -1,4 +1,4 @@
-"""A vendored store in real Git: whatever the repository's own settings, a clean clone has every byte."""
+"""Test that Git's line ending, encoding and filter settings do not alter vendored files."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.cli.skills import STORE, serve, skill, write_root
 from tests.running import run, tree
 from tests.source.git_repositories import git
 
-HARD = Package(
+FRAGILE_PACKAGE = Package(
     {
         **skill("triage").files,
         ".gitignore": PackageFile(b"*\n"),
@@ -36,11 +36,11 @@ SETTINGS = {
 
 
 @pytest.mark.parametrize(("config", "attributes"), SETTINGS.values(), ids=SETTINGS)
-def test_a_clean_clone_has_what_was_vendored(
+def test_clone_contains_exact_vendored_bytes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, config: list[str], attributes: str
 ) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    serve(monkeypatch, {"triage": HARD})
+    serve(monkeypatch, {"triage": FRAGILE_PACKAGE})
     root = write_root(tmp_path / "root")
     (root / ".gitattributes").write_text(f"{attributes}/*.yaml -text -filter -working-tree-encoding -ident\n")
     (root / ".gitignore").write_text("*.log\nbin/\n.kagent\n")
@@ -57,6 +57,6 @@ def test_a_clean_clone_has_what_was_vendored(
     clone = tmp_path / "clone"
     assert tree(clone / STORE) == tree(root / STORE)
     for command in ("vendor --check", "vendor --check --rev HEAD", "render --offline", "check --frozen"):
-        done = run(*command.split(), cwd=clone)
-        assert done.status == 0, done.err
+        result = run(*command.split(), cwd=clone)
+        assert result.status == 0, result.err
     assert git(clone, *flags, "status", "--porcelain", "--", STORE) == ""

@@ -1,4 +1,4 @@
-"""A vendoring run that dies between any two writes, and several at once: no entry of the index ever lies."""
+"""Test that crashes and concurrent runs never leave an index entry without its content."""
 
 from __future__ import annotations
 
@@ -27,13 +27,13 @@ SERVED = {name: skill(name) for name in ("triage", "review", "report")}
 
 
 @pytest.fixture(autouse=True)
-def own_cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def empty_cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     serve(monkeypatch, SERVED)
 
 
-def edited(directory: Path) -> Path:
-    """A root with a vendored store, whose manifests now use one skill more and one less."""
+def create_outdated_store(directory: Path) -> Path:
+    """Vendor a root, then add one skill and remove another."""
     write_root(directory, helper=["triage"], critic=["review"])
     assert run("vendor", cwd=directory).status == 0
     return write_root(directory, helper=["triage", "report"], critic=[])
@@ -51,19 +51,19 @@ def expected(tmp_path_factory: pytest.TempPathFactory) -> dict[str, bytes]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_CACHE_HOME", str(tmp_path_factory.mktemp("cache")))
         serve(patch, SERVED)
-        root = edited(tmp_path_factory.mktemp("whole"))
+        root = create_outdated_store(tmp_path_factory.mktemp("whole"))
         assert run("vendor", cwd=root).status == 0
     return tree(root / STORE)
 
 
-def test_a_run_may_die_before_any_change(
+def test_recovers_from_crash_at_every_write(
     tmp_path: Path, expected: dict[str, bytes], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for moment in itertools.count():
-        root = edited(tmp_path / str(moment))
+    for step in itertools.count():
+        root = create_outdated_store(tmp_path / str(step))
         with monkeypatch.context() as patch:
             patch.setattr(vendor_write, "DiskOutput", Mortal)
-            Mortal.left = moment
+            Mortal.left = step
             try:
                 run("vendor", cwd=root)
             except DeathError:
@@ -74,66 +74,63 @@ def test_a_run_may_die_before_any_change(
         assert run("vendor", "--check", cwd=root).status == 1
         assert run("vendor", cwd=root).status == 0
         assert tree(root / STORE) == expected
-    assert moment >= 7
+    assert step >= 7
 
 
-PROGRAM = """
+SERVE_SKILLS = """
 import pytest
 from tests.cli.skills import serve, skill
 serve(pytest.MonkeyPatch(), {name: skill(name) for name in ("triage", "review", "report")})
 """
-KILLED = """
+KILL_AT_STEP = """
 import os, signal, sys
-from kagent_render.emit import disk
+from kagent_render.output import disk
 from tests.properties.test_interruption import Mortal
 Mortal.left = int(sys.argv.pop(1))
 Mortal.die = lambda self: os.kill(os.getpid(), signal.SIGKILL)
 disk.DiskOutput = Mortal
 """
-CALLED = "from kagent_render.cli.main import main; main()"
+RUN_MAIN = "from kagent_render.cli.main import main; main()"
 
 
-def started(root: Path, program: str, *args: str) -> subprocess.Popen[Any]:
+def start_vendor(root: Path, program: str, *args: str) -> subprocess.Popen[Any]:
     environment = {**os.environ, "PYTHONPATH": str(REPOSITORY)}
     command = [sys.executable, "-c", program, *args, "vendor"]
     return subprocess.Popen(command, cwd=root, env=environment, stderr=subprocess.PIPE)
 
 
-@pytest.mark.parametrize("moment", [1, 3, 6])
-def test_a_killed_process_leaves_what_the_next_run_repairs(
-    tmp_path: Path, expected: dict[str, bytes], moment: int
-) -> None:
-    root = edited(tmp_path / "root")
-    process = started(root, PROGRAM + KILLED + CALLED, str(moment))
-    _, said = process.communicate()
-    assert process.returncode == -signal.SIGKILL, said
+@pytest.mark.parametrize("step", [1, 3, 6])
+def test_recovers_from_sigkill(tmp_path: Path, expected: dict[str, bytes], step: int) -> None:
+    root = create_outdated_store(tmp_path / "root")
+    process = start_vendor(root, SERVE_SKILLS + KILL_AT_STEP + RUN_MAIN, str(step))
+    _, stderr = process.communicate()
+    assert process.returncode == -signal.SIGKILL, stderr
     assert_every_entry_has_its_content(root)
     assert run("vendor", cwd=root).status == 0
     assert tree(root / STORE) == expected
 
 
-def test_several_runs_at_once_give_what_one_gives(tmp_path: Path, expected: dict[str, bytes]) -> None:
-    root = edited(tmp_path / "root")
-    processes = [started(root, PROGRAM + CALLED) for _ in range(3)]
+def test_concurrent_runs_produce_same_store(tmp_path: Path, expected: dict[str, bytes]) -> None:
+    root = create_outdated_store(tmp_path / "root")
+    processes = [start_vendor(root, SERVE_SKILLS + RUN_MAIN) for _ in range(3)]
     for process in processes:
-        _, said = process.communicate()
-        assert process.returncode == 0, said
+        _, stderr = process.communicate()
+        assert process.returncode == 0, stderr
     assert tree(root / STORE) == expected
 
 
-def test_a_run_that_another_one_overtakes_writes_what_is_still_missing(
+def test_plans_again_if_another_run_wrote_first(
     tmp_path: Path, expected: dict[str, bytes], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The other run, of other manifests, writes between this one's reading and its writing."""
-    root = edited(tmp_path / "root")
+    root = create_outdated_store(tmp_path / "root")
     real = disk.DiskOutput.open_descriptor
 
     def overtaken(self: disk.DiskOutput) -> int:
-        monkeypatch.setattr(disk.DiskOutput, "handle", real)
+        monkeypatch.setattr(disk.DiskOutput, "open_descriptor", real)
         write_root(root, helper=["report"])
         assert run("vendor", cwd=root).status == 0
         return real(self)
 
-    monkeypatch.setattr(disk.DiskOutput, "handle", overtaken)
+    monkeypatch.setattr(disk.DiskOutput, "open_descriptor", overtaken)
     assert run("vendor", cwd=root).status == 0
     assert tree(root / STORE) == expected

@@ -1,4 +1,4 @@
-"""Keys that a repository's Secrets lack are told where a plugin's variable refers to them."""
+"""Test the check of Secret keys that plugins reference."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ spec:
 
 
 @pytest.mark.parametrize(
-    ("reference", "told"),
+    ("reference", "warns"),
     [
         ("slack, key: token", False),
         ("slack, key: tokn", True),
@@ -42,15 +42,15 @@ spec:
         ("elsewhere, key: tokn", False),
     ],
 )
-def test_a_key_is_told_that_a_secret_with_a_manifest_lacks(
-    tmp_path: Path, reference: str, told: bool
-) -> None:
+def test_warns_if_committed_secret_lacks_plugin_key(tmp_path: Path, reference: str, warns: bool) -> None:
     (tmp_path / "kagent-render.yaml").write_text(
         'apiVersion: render.kagent.dev/v1alpha1\nkind: RenderConfig\nspec: {kubeVersion: "1.35"}\n'
     )
     (tmp_path / "agent.yaml").write_text(AGENT % ("a" * 64, reference))
-    done = run("render", "--offline", "-o", "json", cwd=tmp_path)
-    found = [one for one in done.json["diagnostics"] if one["reason"] == Reason.CREDENTIAL_KEYS_UNKNOWN]
-    assert [one["field"] for one in found] == ["spec.env[0].valueFrom.secretKeyRef.key"] * told
-    assert [one["source"]["line"] for one in found] == [20] * told
-    assert "never-shown" not in done.out + done.err
+    result = run("render", "--offline", "-o", "json", cwd=tmp_path)
+    warnings = [
+        item for item in result.json["diagnostics"] if item["reason"] == Reason.CREDENTIAL_KEYS_UNKNOWN
+    ]
+    assert [item["field"] for item in warnings] == ["spec.env[0].valueFrom.secretKeyRef.key"] * warns
+    assert [item["source"]["line"] for item in warnings] == [20] * warns
+    assert "never-shown" not in result.out + result.err

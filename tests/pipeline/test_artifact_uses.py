@@ -1,4 +1,4 @@
-"""Which artifacts a root uses, at which fields, and which documents leave that in doubt."""
+"""Test finding the artifacts and ActorTemplates that a root uses."""
 
 from __future__ import annotations
 
@@ -32,16 +32,16 @@ def template(name: str, *paths: str, tools: str = "[]", includes: str = "[{name:
 
 
 def uses(*texts: str) -> list[tuple[str, str, str]]:
-    """Each use as template, field and path inside the artifact."""
-    found = find_artifact_uses(documents(*texts))
-    assert found.source_errors == ()
-    return [(use.template.name, format_field(use.field), use.source.path) for use in found.known]
+    """Return the template name, field and artifact path of each reference."""
+    result = find_artifact_uses(documents(*texts))
+    assert result.source_errors == ()
+    return [(use.template.name, format_field(use.field), use.source.path) for use in result.known]
 
 
 CHILD = "[{agent: {name: child, description: d, templateRef: {name: child}}}]"
 
 
-def test_every_template_of_a_pair_s_tree_is_one_that_uses() -> None:
+def test_includes_artifacts_of_sub_agents() -> None:
     lead, child = template("lead", "x", "y", tools=CHILD), template("child", "x", includes="[]")
     assert uses(HARNESS, model("{provider: OpenAI, model: m}"), lead, child) == [
         ("lead", "spec.skills[0].source", "x"),
@@ -50,11 +50,11 @@ def test_every_template_of_a_pair_s_tree_is_one_that_uses() -> None:
     ]
 
 
-def test_a_template_that_is_in_several_trees_is_one() -> None:
+def test_shared_template_is_counted_once() -> None:
     assert len(uses(HARNESS, template("lead", "x", tools=CHILD), template("child", "y"))) == 2
 
 
-def test_each_source_is_wanted_once_in_the_order_of_use() -> None:
+def test_sources_are_distinct_and_in_order_of_use() -> None:
     texts = (HARNESS, template("lead", "y", "x", "y"), template("other", "x", "z"))
     assert find_artifact_uses(documents(*texts)).sources == [source("y"), source("x"), source("z")]
 
@@ -66,16 +66,16 @@ def test_each_source_is_wanted_once_in_the_order_of_use() -> None:
         pytest.param([HARNESS, template("lead", "x")], id="no ModelConfig"),
         pytest.param([HARNESS, template("lead", "x", tools=CHILD)], id="no child"),
         pytest.param(
-            [HARNESS.replace("r: {}", "r: {matchLabels: {a: b}}"), template("lead", "x")], id="refused"
+            [HARNESS.replace("r: {}", "r: {matchLabels: {a: b}}"), template("lead", "x")], id="not admitted"
         ),
         pytest.param([HARNESS, model("{provider: X}"), template("lead", "x")], id="a broken ModelConfig"),
     ],
 )
-def test_another_fault_of_a_pair_hides_no_use(texts: list[str]) -> None:
+def test_includes_artifacts_of_invalid_pair(texts: list[str]) -> None:
     assert uses(*texts) == [("lead", "spec.skills[0].source", "x")]
 
 
-def test_a_template_of_no_pair_uses_nothing() -> None:
+def test_skips_template_without_pair() -> None:
     assert uses(HARNESS, template("lead", "x", includes="[]")) == []
 
 
@@ -89,15 +89,15 @@ def test_a_template_of_no_pair_uses_nothing() -> None:
         (HARNESS.replace("name: runtime", "name: other").replace("workload:", "workloads:"), "UnknownField"),
     ],
 )
-def test_a_document_that_may_use_more_is_a_doubt(text: str, reason: str) -> None:
-    found = find_artifact_uses(documents(HARNESS, template("lead", "x"), text))
-    assert {fault.reason.value for fault in found.source_errors} >= {reason}
+def test_invalid_template_or_harness_is_source_error(text: str, reason: str) -> None:
+    result = find_artifact_uses(documents(HARNESS, template("lead", "x"), text))
+    assert {error.reason.value for error in result.source_errors} >= {reason}
 
 
-def test_a_failure_is_told_at_the_field_in_its_own_words() -> None:
+def test_artifact_error_points_at_field() -> None:
     (use,) = find_artifact_uses(documents(HARNESS, template("lead", "x"))).known
-    fault = use.diagnostic(ArtifactError(Reason.ARTIFACT_NOT_FOUND, "it is gone", "look for it"))
-    assert told([fault]) == [("ArtifactNotFound", "spec.skills[0].source")]
-    assert (fault.message, fault.hint) == ("it is gone", "look for it")
-    assert fault.source is not None
-    assert (fault.source.path, fault.source.line) == ("1.yaml", 4)
+    error = use.diagnostic(ArtifactError(Reason.ARTIFACT_NOT_FOUND, "it is gone", "look for it"))
+    assert told([error]) == [("ArtifactNotFound", "spec.skills[0].source")]
+    assert (error.message, error.hint) == ("it is gone", "look for it")
+    assert error.source is not None
+    assert (error.source.path, error.source.line) == ("1.yaml", 4)

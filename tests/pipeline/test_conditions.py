@@ -1,4 +1,4 @@
-"""The conditions of a pair: true up to the first stage that failed, and blocked after it."""
+"""Test how status conditions are derived from diagnostics."""
 
 from __future__ import annotations
 
@@ -12,19 +12,19 @@ CLEAN = [("True", "Accepted"), ("True", "Resolved"), ("True", "Compatible"), ("T
 BLOCKED = ("False", "Blocked")
 
 
-def conditions(*faults: Diagnostic, blocked: bool = False) -> list[tuple[str, str]]:
-    found = derive_conditions(faults, blocked=blocked)
-    assert [condition.type.value for condition in found] == [
+def conditions(*errors: Diagnostic, blocked: bool = False) -> list[tuple[str, str]]:
+    result = derive_conditions(errors, blocked=blocked)
+    assert [condition.type.value for condition in result] == [
         "Accepted",
         "ResolvedRefs",
         "Compatible",
         "Prepared",
     ]
-    return [(str(condition.status), condition.reason) for condition in found]
+    return [(str(condition.status), condition.reason) for condition in result]
 
 
-def fault(reason: Reason, severity: Severity = Severity.ERROR) -> Diagnostic:
-    return Diagnostic(reason, f"{reason} it is", severity)
+def make_diagnostic(reason: Reason, severity: Severity = Severity.ERROR) -> Diagnostic:
+    return Diagnostic(reason, f"{reason} message", severity)
 
 
 @pytest.mark.parametrize(
@@ -51,29 +51,31 @@ def fault(reason: Reason, severity: Severity = Severity.ERROR) -> Diagnostic:
         pytest.param(
             [Reason.CYCLE_DETECTED, Reason.MODEL_CONFIG_NOT_FOUND],
             [CLEAN[0], ("False", "CycleDetected"), BLOCKED, BLOCKED],
-            id="the first fault of a stage names it",
+            id="first error sets the reason",
         ),
         pytest.param([Reason.INVALID_SPEC, Reason.LOCK_STALE], [BLOCKED] * 4, id="an invalid document"),
     ],
 )
-def test_the_earliest_failed_stage_decides(reasons: list[Reason], expected: list[tuple[str, str]]) -> None:
-    assert conditions(*map(fault, reasons)) == expected
+def test_first_failed_condition_blocks_later_ones(
+    reasons: list[Reason], expected: list[tuple[str, str]]
+) -> None:
+    assert conditions(*map(make_diagnostic, reasons)) == expected
 
 
 @pytest.mark.parametrize("severity", [Severity.WARNING, Severity.INFO])
-def test_what_is_no_error_fails_no_stage(severity: Severity) -> None:
-    assert conditions(fault(Reason.CAPABILITY_UNPROVEN, severity)) == CLEAN
+def test_warnings_and_notes_do_not_fail_conditions(severity: Severity) -> None:
+    assert conditions(make_diagnostic(Reason.CAPABILITY_UNPROVEN, severity)) == CLEAN
 
 
-def test_a_pair_that_needs_an_invalid_document_is_blocked_throughout() -> None:
+def test_invalid_document_blocks_all_conditions() -> None:
     assert conditions(blocked=True) == [BLOCKED] * 4
 
 
-def test_messages_say_why() -> None:
-    found = derive_conditions([fault(Reason.CYCLE_DETECTED)], blocked=False)
-    assert [condition.message for condition in found] == [
+def test_condition_messages() -> None:
+    result = derive_conditions([make_diagnostic(Reason.CYCLE_DETECTED)], blocked=False)
+    assert [condition.message for condition in result] == [
         "",
-        "CycleDetected it is",
+        "CycleDetected message",
         "blocked by ResolvedRefs",
         "blocked by ResolvedRefs",
     ]

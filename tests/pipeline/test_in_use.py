@@ -12,20 +12,20 @@ def in_use(names: str, namespace: str = "team") -> str:
     return f"{HEAD}metadata: {{namespace: {namespace}, name: x}}\nspec: {{actorTemplates: {names}}}\n"
 
 
-def test_names_are_gathered_by_namespace() -> None:
-    found = documents(in_use("[a, b]"), in_use("[b, c]"), in_use("[d]", "other"), in_use("[]", "none"))
-    assert names_in_use(found) == {
+def test_groups_in_use_names_by_namespace() -> None:
+    parsed = documents(in_use("[a, b]"), in_use("[b, c]"), in_use("[d]", "other"), in_use("[]", "none"))
+    assert names_in_use(parsed) == {
         "team": frozenset("abc"),
         "other": frozenset("d"),
         "none": frozenset(),
     }
-    assert list(check_in_use(found)) == []
+    assert list(check_in_use(parsed)) == []
 
 
-def test_a_document_of_another_group_is_no_note_of_ours() -> None:
-    found = documents(in_use("[a]").replace("render.kagent.dev", "other.example.com"))
-    assert names_in_use(found) == {}
-    assert list(check_in_use(found)) == []
+def test_ignores_in_use_kind_of_other_api_group() -> None:
+    parsed = documents(in_use("[a]").replace("render.kagent.dev", "other.example.com"))
+    assert names_in_use(parsed) == {}
+    assert list(check_in_use(parsed)) == []
 
 
 @pytest.mark.parametrize(
@@ -41,7 +41,7 @@ def test_a_document_of_another_group_is_no_note_of_ours() -> None:
         pytest.param(f"{HEAD}spec: {{actorTemplates: [a]}}\n", ["metadata.namespace"], id="no namespace"),
     ],
 )
-def test_a_note_that_cannot_be_understood_is_told(text: str, fields: list[str]) -> None:
-    found = documents(text)
-    assert names_in_use(found) == {}
-    assert told(list(check_in_use(found))) == [("InvalidSpec", field) for field in fields]
+def test_reports_invalid_in_use_document(text: str, fields: list[str]) -> None:
+    parsed = documents(text)
+    assert names_in_use(parsed) == {}
+    assert told(list(check_in_use(parsed))) == [("InvalidSpec", field) for field in fields]

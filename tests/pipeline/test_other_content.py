@@ -1,4 +1,4 @@
-"""Artifacts held against what locks pin of them, by what each lock selected."""
+"""Test verifying packages against the digests in locks."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def edited(path: str) -> Package:
 
 
 def pinned(*skills: str, plugin: bool = True) -> PinnedSelection:
-    """What a lock pins of the package as it is."""
+    """Return the lock entry for the given skills of the unmodified package."""
     content = PACKAGE.select("plugin.json", *(f"skills/{name}" for name in skills)) if plugin else PACKAGE
     manifest = ("practices", None) if plugin else None
     return PinnedSelection(tree_digest(content), dict.fromkeys(skills, "sha256:"), manifest)
@@ -35,13 +35,13 @@ def pinned(*skills: str, plugin: bool = True) -> PinnedSelection:
     ("locked", "package"),
     [
         pytest.param([], edited("plugin.json"), id="no lock"),
-        pytest.param([pinned("a")], PACKAGE, id="as it was"),
+        pytest.param([pinned("a")], PACKAGE, id="unchanged"),
         pytest.param([pinned("a")], edited("skills/b/SKILL.md"), id="another skill"),
-        pytest.param([pinned("a")], edited("README.md"), id="what is not selected"),
+        pytest.param([pinned("a")], edited("README.md"), id="unselected file"),
         pytest.param([pinned("a"), pinned("b", "a"), pinned("a", plugin=False)], PACKAGE, id="several locks"),
     ],
 )
-def test_content_that_a_lock_selected_as_it_is_passes(
+def test_accepts_package_if_selected_files_are_unchanged(
     locked: list[PinnedSelection], package: Package
 ) -> None:
     verify_against_locks(SOURCE, package, locked)
@@ -51,20 +51,18 @@ def test_content_that_a_lock_selected_as_it_is_passes(
     ("locked", "package"),
     [
         pytest.param([pinned("a")], edited("skills/a/SKILL.md"), id="the skill"),
-        pytest.param([pinned("a")], edited("skills/a/more.md"), id="a file more"),
+        pytest.param([pinned("a")], edited("skills/a/more.md"), id="added file"),
         pytest.param([pinned("a")], edited("plugin.json"), id="the manifest"),
         pytest.param([pinned("b"), pinned("a")], edited("skills/a/SKILL.md"), id="one of several locks"),
-        pytest.param([pinned("a", plugin=False)], edited("README.md"), id="anything of a skill"),
+        pytest.param([pinned("a", plugin=False)], edited("README.md"), id="any file of a standalone skill"),
         pytest.param([pinned("a")], Package({}), id="everything"),
     ],
 )
-def test_other_content_of_what_a_lock_selected_is_told_with_both_digests(
-    locked: list[PinnedSelection], package: Package
-) -> None:
+def test_rejects_package_if_selected_files_changed(locked: list[PinnedSelection], package: Package) -> None:
     with pytest.raises(ArtifactError) as caught:
         verify_against_locks(SOURCE, package, locked)
     assert caught.value.reason is Reason.ARTIFACT_DIGEST_MISMATCH
     assert "expected `sha256:" in caught.value.message
     assert "got `sha256:" in caught.value.message
     assert caught.value.message.endswith("from the source itself")
-    assert "tampered" in (caught.value.hint or "")
+    assert "tampering" in (caught.value.hint or "")

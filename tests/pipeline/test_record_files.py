@@ -1,4 +1,4 @@
-"""Which files hold a root's capability records, and folders of which nobody knows whether they hold some."""
+"""Test finding capability record files."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ spec: {target: ate.dev/v1alpha1, capabilities: ["records/**/*.yaml"]}
 
 @dataclass(frozen=True)
 class Unreadable(MemoryFiles):
-    """Files in memory, and a folder beside them that cannot be read."""
+    """In-memory files plus one unreadable directory."""
 
     directory: str = field(default="")
 
@@ -28,12 +28,12 @@ class Unreadable(MemoryFiles):
         return Listing(listing.paths, (ReadError(self.directory, "cannot be read: permission denied"),))
 
 
-def test_a_directory_that_cannot_be_read_is_told_since_it_may_hold_a_record() -> None:
+def test_reports_unreadable_directory() -> None:
     contents = {"kagent-render.yaml": _CONFIG, "records/ours.yaml": b""}
     reader = Unreadable(contents, directory="records/theirs")
-    config, faults = read_config(reader)
-    assert config is not None, faults
-    paths, faults = find_record_files(reader, config)
+    config, errors = read_config(reader)
+    assert config is not None, errors
+    paths, errors = find_record_files(reader, config)
     assert paths == ["records/ours.yaml"]
-    assert told(faults) == [("ConfigInvalid", None)]
-    assert "`records/theirs`" in faults[0].message
+    assert told(errors) == [("ConfigInvalid", None)]
+    assert "`records/theirs`" in errors[0].message

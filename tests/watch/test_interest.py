@@ -1,4 +1,4 @@
-"""Which changes matter: a path is passed over only where no run could tell the difference."""
+"""Test filtering and debouncing of file changes."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ FILES = [
 
 
 @pytest.mark.parametrize(("path", "expected"), FILES, ids=[path for path, _ in FILES])
-def test_a_file_matters_where_it_may_be_input(path: str, expected: bool) -> None:
+def test_only_input_files_are_relevant(path: str, expected: bool) -> None:
     assert is_relevant(path, [RENDERING, NESTED], lambda _: PathKind.FILE) is expected
 
 
@@ -64,13 +64,13 @@ OTHERS = [
 
 
 @pytest.mark.parametrize(("path", "kind", "expected"), OTHERS)
-def test_a_directory_that_comes_or_goes_matters_where_files_may_be_in_it(
+def test_directories_are_relevant_if_they_may_contain_input(
     path: str, kind: PathKind, expected: bool
 ) -> None:
     assert is_relevant(path, [RENDERING], lambda _: kind) is expected
 
 
-def test_a_hand_edit_of_the_output_matters_to_check_alone() -> None:
+def test_output_changes_are_relevant_only_when_checking() -> None:
     path = "/repo/rendered/kustomization.yaml"
     assert is_relevant(path, [CHECKING], lambda _: PathKind.FILE)
     assert not is_relevant(path, [RENDERING], lambda _: PathKind.FILE)

@@ -1,5 +1,3 @@
-"""A burst of changes is one run, and one that does not end does not keep a run away for ever."""
-
 from __future__ import annotations
 
 import pytest
@@ -10,7 +8,7 @@ from kagent_render.cli.watcher import DEBOUNCE_SECONDS, MAX_DEBOUNCE_SECONDS, wa
 
 
 class Timeline:
-    """The twin of watched files: what changes at which second, in a time of its own."""
+    """A fake event source that replays (time, path) events on a simulated clock."""
 
     def __init__(self, *changes: tuple[float, str]) -> None:
         self._changes = sorted(changes)
@@ -18,14 +16,14 @@ class Timeline:
 
     def wait(self, seconds: float | None) -> frozenset[str]:
         end = float("inf") if seconds is None else self._now + seconds
-        assert self._changes or seconds is not None, "nothing ever changes again"
+        assert self._changes or seconds is not None, "would wait forever"
         if not self._changes or self._changes[0][0] > end:
             self._now = end
             return frozenset()
         self._now = max(self._now, self._changes[0][0])
-        came = [change for change in self._changes if change[0] <= self._now]
-        self._changes = self._changes[len(came) :]
-        return frozenset(path for _, path in came)
+        due = [change for change in self._changes if change[0] <= self._now]
+        self._changes = self._changes[len(due) :]
+        return frozenset(path for _, path in due)
 
     def now(self) -> float:
         return self._now
@@ -47,24 +45,22 @@ CASES: list[tuple[str, list[tuple[float, str]], list[set[str]]]] = [
 
 
 @pytest.mark.parametrize(("_", "changes", "bursts"), CASES, ids=[case[0] for case in CASES])
-def test_changes_are_gathered_until_they_rest(
-    _: str, changes: list[tuple[float, str]], bursts: list[set[str]]
-) -> None:
+def test_debounces_changes(_: str, changes: list[tuple[float, str]], bursts: list[set[str]]) -> None:
     timeline = Timeline(*changes)
     assert [burst(timeline) for _ in bursts] == bursts
 
 
-def test_changes_without_end_are_worked_on_after_a_while() -> None:
+def test_continuous_changes_trigger_run_after_maximum_delay() -> None:
     timeline = Timeline(*((index / 20, str(index)) for index in range(1_000)))
     burst(timeline)
     assert MAX_DEBOUNCE_SECONDS <= timeline.now() < MAX_DEBOUNCE_SECONDS + DEBOUNCE_SECONDS
 
 
 @given(st.lists(st.tuples(st.floats(0, 60), st.sampled_from("abcdef")), min_size=1))
-def test_no_change_is_lost_and_none_is_told_twice(changes: list[tuple[float, str]]) -> None:
+def test_each_change_is_reported_exactly_once(changes: list[tuple[float, str]]) -> None:
     numbered = [(at, f"{path}{index}") for index, (at, path) in enumerate(changes)]
     timeline = Timeline(*numbered)
-    told: list[str] = []
-    while len(told) < len(numbered):
-        told += burst(timeline)
-    assert sorted(told) == sorted(path for _, path in numbered)
+    reported: list[str] = []
+    while len(reported) < len(numbered):
+        reported += burst(timeline)
+    assert sorted(reported) == sorted(path for _, path in numbered)

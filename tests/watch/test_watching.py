@@ -1,4 +1,4 @@
-"""The program itself, watching real files: what each kind of edit makes it do."""
+"""Test `watch` as a subprocess with real file changes."""
 
 from __future__ import annotations
 
@@ -16,19 +16,19 @@ from pathlib import Path
 import pytest
 
 from tests.cli.team import actor_templates, edit, write_team
-from tests.running import tree
+from tests.running import run, tree
 from tests.source.git_repositories import git
 from tests.support import REPOSITORY
 
-pytestmark = pytest.mark.server
+pytestmark = pytest.mark.process
 
-_PATIENCE = 20.0
-_REST = 1.0
-"""Seconds in which a run that should not come would have come."""
+_TIMEOUT_SECONDS = 20.0
+_SETTLE_SECONDS = 1.0
+"""How long to wait before concluding that a change triggered no run."""
 
 
-class Watching:
-    """A watch that runs: its lines on stderr as they come."""
+class WatchProcess:
+    """A running `watch` process whose stderr lines are collected in the background."""
 
     def __init__(self, directory: Path, *args: str) -> None:
         command = [sys.executable, "-m", "kagent_render", "watch", "--offline", *args]
@@ -40,16 +40,16 @@ class Watching:
         self._read = 0
         self._reader = threading.Thread(target=self._collect, daemon=True)
         self._reader.start()
-        self.until("watching; Ctrl-C ends it")
+        self.wait_for("watching for changes")
 
     def _collect(self) -> None:
         assert self.process.stderr is not None
         for line in self.process.stderr:
             self.lines.append(line.rstrip())
 
-    def until(self, text: str) -> list[str]:
-        """The lines up to the next one that has a text."""
-        deadline = time.monotonic() + _PATIENCE
+    def wait_for(self, text: str) -> list[str]:
+        """Wait for the next line that contains `text`, and return all new lines up to it."""
+        deadline = time.monotonic() + _TIMEOUT_SECONDS
         start = self._read
         while time.monotonic() < deadline and (self.process.poll() is None or self._reader.is_alive()):
             for index in range(self._read, len(self.lines)):
@@ -60,36 +60,36 @@ class Watching:
         raise AssertionError(f"no line with {text!r} after {self.lines[start:]}")
 
     @property
-    def said(self) -> list[str]:
-        """How each run went, without what it found."""
-        found = (line for line in self.lines if line.startswith(("✓", "✗")))
-        return [re.sub(r" \(\d+ warnings?\)", "", line) for line in found]
+    def summaries(self) -> list[str]:
+        """The status line of each run, without warning counts."""
+        lines = (line for line in self.lines if line.startswith(("✓", "✗")))
+        return [re.sub(r" \(\d+ warnings?\)", "", line) for line in lines]
 
-    def rest(self) -> list[str]:
-        """The lines that come although nothing should happen."""
-        time.sleep(_REST)
+    def drain(self) -> list[str]:
+        """Wait briefly and return any unread lines."""
+        time.sleep(_SETTLE_SECONDS)
         return self.lines[self._read :]
 
     def end(self, number: signal.Signals) -> int:
         self.process.send_signal(number)
-        return self.process.wait(_PATIENCE)
+        return self.process.wait(_TIMEOUT_SECONDS)
 
 
-Start = Callable[..., Watching]
+Start = Callable[..., WatchProcess]
 
 
 @pytest.fixture
 def start() -> Iterator[Start]:
-    started: list[Watching] = []
+    started: list[WatchProcess] = []
 
-    def begin(directory: Path, *args: str) -> Watching:
-        started.append(Watching(directory, *args))
+    def begin(directory: Path, *args: str) -> WatchProcess:
+        started.append(WatchProcess(directory, *args))
         return started[-1]
 
     yield begin
-    for watching in started:
-        watching.process.kill()
-        watching.process.wait()
+    for watch in started:
+        watch.process.kill()
+        watch.process.wait()
 
 
 @pytest.fixture
@@ -97,69 +97,69 @@ def directory(tmp_path: Path) -> Path:
     return write_team(tmp_path / "team")
 
 
-def save_over(path: Path, text: str) -> None:
-    """Save as most editors do: a new file that takes the old one's name."""
-    beside = path.with_name(f".{path.name}.tmp")
-    beside.write_text(text)
-    beside.replace(path)
+def save_atomically(path: Path, text: str) -> None:
+    """Write a temporary file and rename it over `path`, as most editors do."""
+    temporary = path.with_name(f".{path.name}.tmp")
+    temporary.write_text(text)
+    temporary.replace(path)
 
 
-def test_edits_are_rendered_and_broken_ones_keep_the_output(directory: Path, start: Start) -> None:
-    watching = start(directory)
-    assert watching.said[0].startswith("✓ 3 pairs prepared, wrote ")
+def test_renders_valid_edits_and_keeps_output_on_errors(directory: Path, start: Start) -> None:
+    watch = start(directory)
+    assert watch.summaries[0].startswith("✓ 3 pairs prepared, wrote ")
     first = tree(directory / "rendered")
-    assert watching.rest() == []
+    assert watch.drain() == []
     edit(directory / "lead.yaml", "You lead.", "You rule.")
-    watching.until("← lead.yaml")
+    watch.wait_for("← lead.yaml")
     second = tree(directory / "rendered")
     assert second != first
     good = (directory / "lead.yaml").read_text()
     (directory / "lead.yaml").write_text(good + "x: [\n")
-    lines = watching.until("✗ nothing was written (1 error")
+    lines = watch.wait_for("✗ nothing was written (1 error")
     assert lines[0].startswith("error[YAMLInvalid]")
     assert tree(directory / "rendered") == second
-    save_over(directory / "lead.yaml", good)
-    watching.until("✓ 3 pairs prepared, nothing to write")
+    save_atomically(directory / "lead.yaml", good)
+    watch.wait_for("✓ 3 pairs prepared, nothing to write")
     (directory / "notes.md").write_text("no source")
     (directory / "lead.yaml~").write_text("of an editor")
     (directory / "rendered/kustomization.yaml").touch()
-    assert watching.rest() == []
+    assert watch.drain() == []
 
 
-def test_an_edit_of_the_configuration_changes_what_is_watched(directory: Path, start: Start) -> None:
-    watching = start(directory)
+def test_config_edit_updates_watched_files(directory: Path, start: Start) -> None:
+    watch = start(directory)
     edit(
         directory / "kagent-render.yaml",
         "spec:\n",
         'spec:\n  output: out\n  sources: ["*.yaml", "!late.yaml"]\n',
     )
-    watching.until("← kagent-render.yaml")
+    watch.wait_for("← kagent-render.yaml")
     assert (directory / "out/kustomization.yaml").is_file()
-    assert watching.rest() == []
+    assert watch.drain() == []
     (directory / "late.yaml").write_text("kind: [")
-    assert watching.rest() == []
+    assert watch.drain() == []
     edit(directory / "kagent-render.yaml", ', "!late.yaml"', "")
-    watching.until("← kagent-render.yaml")
+    watch.wait_for("← kagent-render.yaml")
     (directory / "late.yaml").write_text("kind: {")
-    watching.until("← late.yaml")
+    watch.wait_for("← late.yaml")
 
 
-def test_a_root_that_vanishes_is_awaited(directory: Path, start: Start) -> None:
-    (directory.parent / "kagent-render.yaml").write_text("of the root above, which nobody asked for")
-    watching = start(directory)
+def test_waits_for_deleted_root_to_reappear(directory: Path, start: Start) -> None:
+    (directory.parent / "kagent-render.yaml").write_text("the parent root must not be rendered")
+    watch = start(directory)
     directory.rename(directory.with_name("away"))
-    watching.until("which is gone")
+    watch.wait_for("to reappear")
     shutil.copytree(directory.with_name("away"), directory)
-    watching.until("✓ 3 pairs prepared, nothing to write")
+    watch.wait_for("✓ 3 pairs prepared, nothing to write")
     edit(directory / "lead.yaml", "You lead.", "You rule.")
-    watching.until("← lead.yaml")
+    watch.wait_for("← lead.yaml")
     (directory / "kagent-render.yaml").rename(directory / "aside")
-    watching.until("waiting for `kagent-render.yaml`, which is gone")
+    watch.wait_for("waiting for `kagent-render.yaml` to reappear")
     (directory / "aside").rename(directory / "kagent-render.yaml")
-    watching.until("✓ 3 pairs prepared")
+    watch.wait_for("✓ 3 pairs prepared")
 
 
-def test_a_checkout_is_one_run(directory: Path, start: Start) -> None:
+def test_git_checkout_triggers_one_run(directory: Path, start: Start) -> None:
     git(directory, "init", "--quiet", "--initial-branch=main", ".")
     git(directory, "add", "--all")
     git(directory, "commit", "--quiet", "--message", "start")
@@ -168,68 +168,75 @@ def test_a_checkout_is_one_run(directory: Path, start: Start) -> None:
         path = directory / f"{name}.yaml"
         path.write_text(path.read_text().replace("You ", "You now "))
     git(directory, "commit", "--quiet", "--all", "--message", "other")
-    watching = start(directory)
+    watch = start(directory)
     other = actor_templates(directory)
     git(directory, "checkout", "--quiet", "main")
-    watching.until("← 3 changes")
-    assert watching.rest() == []
+    watch.wait_for("← 3 changes")
+    assert watch.drain() == []
     assert actor_templates(directory) != other
 
 
 def test_several_roots_and_new_ones_are_watched(tmp_path: Path, start: Start) -> None:
     for name in ("one", "two"):
         write_team(tmp_path / name)
-    watching = start(tmp_path)
-    assert [line.partition(":")[0] for line in watching.said] == ["✓ one", "✓ two"]
+    watch = start(tmp_path)
+    assert [line.partition(":")[0] for line in watch.summaries] == ["✓ one", "✓ two"]
     edit(tmp_path / "two/lead.yaml", "You lead.", "You rule.")
-    watching.until("✓ two: 3 pairs prepared, wrote")
+    watch.wait_for("✓ two: 3 pairs prepared, wrote")
     (tmp_path / "one/critic.yaml").touch()
-    watching.until("✓ 2 roots, nothing to do")
+    watch.wait_for("✓ 2 roots, nothing to do")
     write_team(tmp_path / "three")
-    watching.until("✓ three: 3 pairs prepared, wrote")
-    assert [line for line in watching.rest() if "wrote" in line] == []
+    watch.wait_for("✓ three: 3 pairs prepared, wrote")
+    assert [line for line in watch.drain() if "wrote" in line] == []
 
 
-def test_checking_writes_nothing_and_sees_hand_edits_of_the_output(directory: Path, start: Start) -> None:
-    watching = start(directory, "--check")
+def test_check_mode_reports_drift_without_writing(directory: Path, start: Start) -> None:
+    watch = start(directory, "--check")
     assert not (directory / "rendered").exists()
-    watching.process.kill()
+    watch.process.kill()
     start(directory).process.kill()
-    watching = start(directory, "--check")
-    assert watching.said == ["✓ 3 pairs current"]
+    watch = start(directory, "--check")
+    assert watch.summaries == ["✓ 3 pairs current"]
     edit(directory / "rendered/kustomization.yaml", "- team", "- other")
-    lines = watching.until("✗ ")
+    lines = watch.wait_for("✗ ")
     assert lines[0].startswith("error[OutputDrift]")
     before = tree(directory / "rendered")
     edit(directory / "lead.yaml", "You lead.", "You rule.")
-    watching.until("← lead.yaml")
+    watch.wait_for("← lead.yaml")
     assert tree(directory / "rendered") == before
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_a_signal_ends_it_without_a_word(directory: Path, start: Start, number: signal.Signals) -> None:
-    watching = start(directory)
-    assert watching.end(number) == 0
-    assert watching.rest() == []
-    assert watching.process.stdout is not None
-    assert watching.process.stdout.read() == ""
+def test_signal_exits_silently(directory: Path, start: Start, number: signal.Signals) -> None:
+    watch = start(directory)
+    assert watch.end(number) == 0
+    assert watch.drain() == []
+    assert watch.process.stdout is not None
+    assert watch.process.stdout.read() == ""
 
 
-def test_a_signal_in_the_middle_of_a_run_leaves_no_half_file(directory: Path, start: Start) -> None:
-    watching = start(directory)
+def test_signal_during_run_leaves_no_partial_file(directory: Path, start: Start) -> None:
+    watch = start(directory)
     for delay in (0.15, 0.2, 0.25, 0.3):
         edit(directory / "lead.yaml", "You ", "You  ")
         time.sleep(delay)
-        assert watching.end(signal.SIGTERM) == 0
+        assert watch.end(signal.SIGTERM) == 0
         assert [path for path in tree(directory / "rendered") if path.endswith("~")] == []
-        watching = start(directory)
-        assert watching.said[0].startswith("✓ 3 pairs prepared")
+        watch = start(directory)
+        assert watch.summaries[0].startswith("✓ 3 pairs prepared")
 
 
-def test_a_warning_is_told_once_while_it_lasts(directory: Path, start: Start) -> None:
-    watching = start(directory)
-    told = sum(line.startswith("warning[CapabilityUnproven]") for line in watching.lines)
-    assert told
+def test_warning_is_not_repeated(directory: Path, start: Start) -> None:
+    watch = start(directory)
+    count = sum(line.startswith("warning[CapabilityUnproven]") for line in watch.lines)
+    assert count
     edit(directory / "lead.yaml", "You lead.", "You rule.")
-    watching.until("warnings)  ← lead.yaml")
-    assert sum(line.startswith("warning") for line in watching.lines) == told
+    watch.wait_for("warnings)  ← lead.yaml")
+    assert sum(line.startswith("warning") for line in watch.lines) == count
+
+
+@pytest.mark.parametrize("flags", [("--staged",), ("--rev", "HEAD"), ("-f", "-"), ("-o", "json")])
+def test_rejects_other_sources_and_formats(tmp_path: Path, flags: tuple[str, ...]) -> None:
+    result = run("watch", *flags, cwd=tmp_path, stdin=b"")
+    assert result.status == 2
+    assert "Error: " in result.err
