@@ -13,7 +13,7 @@ from tests.source.git_repositories import git
 
 @pytest.fixture(scope="session")
 def pull_request(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A checkout of GitHub's test merge of a pull request; its parents are `main` and `topic`."""
+    """Create a repository in which GitHub's test merge of `topic` into `main` is checked out."""
     directory = write_team(tmp_path_factory.mktemp("pull") / "repository")
     assert run("render", cwd=directory).status == 0
     git(directory, "init", "--quiet", "--initial-branch=start", ".")
@@ -29,13 +29,13 @@ def pull_request(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def merge(directory: Path) -> None:
-    """Check out what GitHub makes of the two branches for a test."""
+    """Check out a detached merge commit, as actions/checkout does for a pull request."""
     git(directory, "checkout", "--quiet", "--detach", "main")
     git(directory, "merge", "--quiet", "--no-edit", "topic")
 
 
 def widen(job: Job) -> None:
-    """Let the pull request widen what an agent may do."""
+    """Add a commit to the pull request that gives an agent another tool."""
     directory = job.checkout
     git(directory, "checkout", "--quiet", "topic")
     edit(directory / "lead.yaml", "[find, open]", "[find, open, write]")
@@ -53,6 +53,6 @@ def commit(directory: Path, name: str) -> None:
 
 @pytest.fixture
 def job(pull_request: Path, tmp_path: Path) -> Job:
-    """A job in a checkout of its own."""
+    """Create a job with a private copy of the checkout."""
     checkout = shutil.copytree(pull_request, tmp_path / "checkout")
     return open_job(tmp_path / "job", checkout)

@@ -1,4 +1,4 @@
-"""`action.yml`: what it offers is used, and no expression is pasted into a script."""
+"""Check that `action.yml` matches its scripts and does not interpolate expressions into them."""
 
 from __future__ import annotations
 
@@ -14,30 +14,30 @@ METADATA: Any = yaml.safe_load(read_page("action.yml"))
 STEPS: list[dict[str, Any]] = METADATA["runs"]["steps"]
 
 
-def test_a_step_runs_one_script_of_the_action_and_no_action_of_others() -> None:
+def test_each_step_runs_one_bundled_script() -> None:
     for step in STEPS:
         assert re.fullmatch(r'"\$GITHUB_ACTION_PATH/action/(\w+)"', step["run"])
         assert step["shell"] == "bash"
         assert "uses" not in step
 
 
-def test_every_input_reaches_a_step_and_every_variable_a_script_reads_is_given() -> None:
+def test_inputs_match_variables_that_scripts_read() -> None:
     text = read_page("action.yml")
     assert all(f"inputs.{name} " in text for name in METADATA["inputs"])
     scripts = "".join(path.read_text() for path in sorted((REPOSITORY / "action").iterdir()))
-    given = {name for step in STEPS for name in step.get("env", {})}
+    provided = {name for step in STEPS for name in step.get("env", {})}
     read = set(re.findall(r"\$\{?((?:INPUT|COMMENT|BASE|HEAD|PULL)_\w+)", scripts)) | {"COMMENT_AUTHOR"}
-    assert read == given - {"GH_TOKEN"}
+    assert read == provided - {"GH_TOKEN"}
 
 
-def test_the_action_installs_the_versions_that_everything_is_tested_with() -> None:
+def test_action_pins_the_tested_dependency_versions() -> None:
     def pins(name: str) -> set[str]:
         return set(re.findall(r"^(\S+==\S+)", read_page(name), re.MULTILINE))
 
     runtime, everything = pins("action/requirements.lock"), pins("requirements.lock")
     assert runtime < everything
-    named = re.search(r"^dependencies = \[(.*?)^\]", read_page("pyproject.toml"), re.MULTILINE | re.DOTALL)
-    assert named
-    wanted = set(re.findall(r'^  "([\w-]+)', named[1], re.MULTILINE))
-    assert wanted <= {pin.partition("==")[0] for pin in runtime}
+    section = re.search(r"^dependencies = \[(.*?)^\]", read_page("pyproject.toml"), re.MULTILINE | re.DOTALL)
+    assert section
+    required = set(re.findall(r'^  "([\w-]+)', section[1], re.MULTILINE))
+    assert required <= {pin.partition("==")[0] for pin in runtime}
     assert not re.search(r"https?://|/\w+/", read_page("action/requirements.lock"))

@@ -1,7 +1,7 @@
-"""A job of GitHub Actions as the scripts of the action see it: its files, its environment, its `gh`.
+"""A simulated GitHub Actions job.
 
-`git`, `jq` and `kagent-render` are real. `gh` is not: it writes down what it is asked and answers from files.
-`kagent-render diff` writes down what it is asked as well, and can be made to fail.
+`git`, `jq` and `kagent-render` are real, and `gh` is a fake that serves comments from files. Calls to `gh`
+and `kagent-render diff` are recorded.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ ACTION = REPOSITORY / "action"
 
 _GH = """\
 #!/usr/bin/env bash
-# Writes down the arguments and the body of each call; lists comments as `gh` does, page after page.
+# Record the arguments and request body, and serve pages of comments.
 set -euo pipefail
 call=$(mktemp "$GH/call.XXXXXX")
 printf '%s\\0' "$@" > "$call"
@@ -35,7 +35,7 @@ for argument in "$@"; do
 done
 mv "$call" "$GH/$(printf '%03d' "$(ls "$GH" | grep -c '^[0-9]*$' || true)")"
 if [ -e "$call.body" ]; then mv "$call.body" "$GH/body"; fi
-if [[ " $* " == *" $GH_REFUSES "* ]]; then
+if [[ " $* " == *" $GH_REJECTS "* ]]; then
   echo "gh: Resource not accessible by integration (HTTP 403)" >&2
   exit 1
 fi
@@ -55,14 +55,14 @@ exec "$PYTHON" -m kagent_render "$@"
 
 @dataclass(frozen=True)
 class Job:
-    """One job; `folder` holds everything but the checkout."""
+    """A job's checkout and inputs. `directory` contains its outputs and the fake programs."""
 
     directory: Path
     checkout: Path
     inputs: dict[str, str] = field(default_factory=dict)
 
     def run(self, script: str, *arguments: str, **env: str) -> subprocess.CompletedProcess[str]:
-        """Run one script of the action as a step does."""
+        """Run one of the action's scripts."""
         return subprocess.run(
             [str(ACTION / script), *arguments],
             cwd=self.checkout,
@@ -85,13 +85,13 @@ class Job:
             "GITHUB_STEP_SUMMARY": str(self.directory / "summary"),
             "GITHUB_REPOSITORY": "owner/repository",
             "GH": str(self.directory / "gh"),
-            "GH_REFUSES": "nothing",
+            "GH_REJECTS": "nothing",
             "DIFF": str(self.directory / "diff"),
         }
 
     @property
     def summary(self) -> str:
-        """What the steps added to the job's summary."""
+        """The content of the job summary."""
         return (self.directory / "summary").read_text()
 
     @property
@@ -113,21 +113,21 @@ class Job:
 
     @property
     def body(self) -> str:
-        """The comment that was written last."""
+        """The body of the most recently posted comment."""
         return (self.directory / "gh/body").read_text()
 
     def comment(self, *pages: list[dict[str, Any]]) -> None:
-        """Let the pull request have these comments already."""
+        """Set the pull request's existing comments."""
         for number, page in enumerate(pages):
             (self.directory / f"pages/{number}.json").write_text(json.dumps(page))
 
     def fails(self, status: int) -> None:
-        """Let every `kagent-render diff` from now on end with a status, and say nothing."""
+        """Make `kagent-render diff` exit with `status`."""
         (self.directory / "diff/status").write_text(str(status))
 
 
 def open_job(directory: Path, checkout: Path) -> Job:
-    """A job that has not run any step yet."""
+    """Set up a job with default inputs."""
     for name in ("bin", "temp", "gh", "pages", "diff"):
         (directory / name).mkdir(parents=True)
     for name, text in (("gh", _GH), ("kagent-render", _KAGENT_RENDER)):

@@ -1,4 +1,4 @@
-"""A repository with pairs and platform agents, committed, and edits that widen, narrow and do neither."""
+"""A sample repository and edits for testing `diff`."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ _SKILLS = """\
 
 
 def skills(commit: str) -> str:
-    """The field of a template with one skill."""
+    """Return a `skills` field with one Git skill pinned to `commit`."""
     return _SKILLS.format(commit)
 
 
 def write_base(directory: Path) -> Path:
-    """Everything that the edits start from, rendered and committed."""
+    """Create a repository with rendered and committed pairs and PlatformAgents."""
     write_team(directory)
     for name, text in AGENT_FILES.items():
         (directory / name).write_text(text)
@@ -42,26 +42,26 @@ def write_base(directory: Path) -> Path:
 
 
 def vendor_skill(directory: Path, commit: str, text: str) -> None:
-    """Put a commit of the skill into the vendored store."""
+    """Vendor one version of the skill."""
     source = ArtifactSource(GitSource("https://git.example.com/skills.git", commit))
     vendor_package(directory, source, Package({"SKILL.md": PackageFile(text.encode())}))
 
 
 def render(directory: Path) -> None:
-    """Render without a network."""
-    done = run("render", "--offline", cwd=directory)
-    assert done.status == 0, done.err
+    """Render offline and assert that it succeeds."""
+    result = run("render", "--offline", cwd=directory)
+    assert result.status == 0, result.err
 
 
 def commit(directory: Path, message: str) -> str:
-    """Commit everything; gives the commit's id."""
+    """Commit all files and return the commit ID."""
     git(directory, "add", "--all", "--force", ".")
     git(directory, "commit", "--quiet", "--allow-empty", "--message", message)
     return git(directory, "rev-parse", "HEAD")
 
 
 def edit_everything(directory: Path) -> None:
-    """Edit a bit of everything, and render it."""
+    """Make a mix of widening, narrowing and neutral edits, then render."""
     edit(directory / "lead.yaml", "You lead.", "You lead the team.\n    Say what you are not sure of.")
     edit(directory / "lead.yaml", "tools: [find, open]", "tools: [find, write]")
     edit(directory / "lead.yaml", "isolation: Dedicated", "isolation: Shared")

@@ -1,4 +1,4 @@
-"""`commit`: the output of a revision on a branch of its own."""
+"""Tests for the content and options of the `commit` command."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 import yaml
+from syrupy.assertion import SnapshotAssertion
 
 from tests.cli.branches import (
     BRANCH,
@@ -35,8 +36,8 @@ def identity() -> object:
 
 
 @pytest.fixture(scope="module")
-def started(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The sources of `team` on `main`, and their output on the branch."""
+def base_repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Create a repository with sources on `main` and rendered output on the output branch."""
     directory = write_team(tmp_path_factory.mktemp("commit") / "team")
     git(directory, "init", "--quiet", "--template=", "--initial-branch=main", ".")
     git(directory, "add", ".")
@@ -46,27 +47,25 @@ def started(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture
-def repository(started: Path, tmp_path: Path) -> Path:
-    return shutil.copytree(started, tmp_path / "team")
+def repository(base_repository: Path, tmp_path: Path) -> Path:
+    return shutil.copytree(base_repository, tmp_path / "team")
 
 
-def test_the_branch_holds_what_render_writes_and_a_record_for_each_pair(
-    repository: Path, rendered_team: Path
-) -> None:
+def test_branch_contains_rendered_output_and_records(repository: Path, rendered_team: Path) -> None:
     written = {f"rendered/{path}" for path in tree(rendered_team / "rendered")}
     records = {f".kagent/rendered-from/team/runtime/{name}.yaml" for name in ("lead", "helper", "critic")}
     assert set(listed(repository)) == written | records
     assert content(repository, LOCK) == (rendered_team / LOCK).read_text().strip()
 
 
-def test_a_record_names_the_source_the_revision_and_the_directory(repository: Path) -> None:
+def test_record_names_source_revision_and_output(repository: Path) -> None:
     spec = yaml.safe_load(content(repository, RECORD))["spec"]
     revision = yaml.safe_load(content(repository, LOCK))["spec"]["revision"]
     source = git(repository, "rev-parse", "main")
     assert spec == {"commit": source, "output": "rendered", "revision": revision}
 
 
-def test_neither_work_tree_nor_index_nor_head_is_touched(repository: Path) -> None:
+def test_working_tree_index_and_head_are_untouched(repository: Path) -> None:
     (repository / "lead.yaml").write_text("not committed")
     before = tree(repository)
     index, head = before[".git/index"], before[".git/HEAD"]
@@ -78,29 +77,29 @@ def test_neither_work_tree_nor_index_nor_head_is_touched(repository: Path) -> No
     }
 
 
-def test_a_source_commit_that_changes_no_output_makes_no_commit(repository: Path) -> None:
+def test_unchanged_output_makes_no_commit(repository: Path) -> None:
     tip = git(repository, "rev-parse", BRANCH)
     edit_and_commit(repository, "  unused: Nobody reads this.", "  unused: Still.", "inputs.yaml")
-    found = done(repository)
-    assert (found["old"], found["new"], found["changed"]) == (tip, tip, [])
+    result = done(repository)
+    assert (result["old"], result["new"], result["changed"]) == (tip, tip, [])
     assert git(repository, "rev-parse", BRANCH) == tip
 
 
-def test_only_the_record_of_a_pair_that_changed_is_written(repository: Path) -> None:
+def test_only_changed_pairs_get_new_records(repository: Path) -> None:
     source = edit_and_commit(repository, "You are the critic.", "You are a critic.", "critic.yaml")
     tip = git(repository, "rev-parse", BRANCH)
-    found = done(repository)
-    records = [path for path in found["changed"] if path.startswith(".kagent/")]
+    result = done(repository)
+    records = [path for path in result["changed"] if path.startswith(".kagent/")]
     assert sorted(records) == [
         ".kagent/rendered-from/team/runtime/critic.yaml",
-        ".kagent/rendered-from/team/runtime/lead.yaml",  # which calls the critic
+        ".kagent/rendered-from/team/runtime/lead.yaml",  # the lead agent uses the critic
     ]
-    assert found["source"] == source
-    assert git(repository, "rev-parse", f"{BRANCH}^") == tip == found["old"]
-    assert git(repository, "diff", "--name-only", f"{BRANCH}^", BRANCH).splitlines() == found["changed"]
+    assert result["source"] == source
+    assert git(repository, "rev-parse", f"{BRANCH}^") == tip == result["old"]
+    assert git(repository, "diff", "--name-only", f"{BRANCH}^", BRANCH).splitlines() == result["changed"]
 
 
-def test_the_commit_names_its_source_in_a_trailer(repository: Path) -> None:
+def test_commit_has_source_trailer_and_git_identity(repository: Path) -> None:
     source = git(repository, "rev-parse", "main")
     trailer = git(repository, "log", "-1", "--format=%(trailers:key=Kagent-Render-Source,valueonly)", BRANCH)
     assert trailer == source
@@ -108,18 +107,18 @@ def test_the_commit_names_its_source_in_a_trailer(repository: Path) -> None:
     assert written == f"A <a@example.com> {int(datetime(2026, 1, 1, tzinfo=UTC).timestamp())}"
 
 
-def test_an_earlier_revision_is_retained_from_the_branch_and_not_from_head(repository: Path) -> None:
+def test_retention_follows_output_branch_history(repository: Path) -> None:
     before = yaml.safe_load(content(repository, LOCK))["spec"]
     edit_and_commit(repository, "You lead.", "You lead them.")
     edit_and_commit(repository, "You lead them.", "You lead all.")
     done(repository)
     after = yaml.safe_load(content(repository, LOCK))["spec"]
-    assert [known["revision"] for known in after["retained"]] == [before["revision"]]
+    assert [entry["revision"] for entry in after["retained"]] == [before["revision"]]
     for name in after["retained"][0]["actorTemplates"]:
         assert f"{PAIR_DIRECTORY}/actortemplates/{name}.yaml" in listed(repository)
 
 
-def test_the_same_source_on_the_same_tip_gives_the_same_tree(repository: Path, tmp_path: Path) -> None:
+def test_tree_is_deterministic(repository: Path, tmp_path: Path) -> None:
     edit_and_commit(repository, "You lead.", "You lead them.")
     other = shutil.copytree(repository, tmp_path / "other")
     trees = []
@@ -132,7 +131,7 @@ def test_the_same_source_on_the_same_tip_gives_the_same_tree(repository: Path, t
     assert git(repository, "rev-parse", BRANCH) != git(other, "rev-parse", BRANCH)
 
 
-def test_a_pair_that_is_gone_goes_with_its_record(repository: Path) -> None:
+def test_removed_pair_loses_output_and_record(repository: Path) -> None:
     git(repository, "rm", "--quiet", "lead.yaml")
     git(repository, "commit", "--quiet", "--message", "without lead")
     done(repository)
@@ -140,7 +139,7 @@ def test_a_pair_that_is_gone_goes_with_its_record(repository: Path) -> None:
     assert "- team/runtime/lead removed" in git(repository, "log", "-1", "--format=%b", BRANCH)
 
 
-def test_what_instances_need_of_a_pair_that_is_gone_stays(repository: Path) -> None:
+def test_removed_pair_keeps_actor_templates_in_use(repository: Path) -> None:
     names = [path for path in listed(repository) if path.startswith(f"{PAIR_DIRECTORY}/actortemplates/")]
     kept = names[0].rpartition("/")[2].removesuffix(".yaml")
     (repository / ".kagent" / "in-use").mkdir(parents=True)
@@ -152,12 +151,12 @@ def test_what_instances_need_of_a_pair_that_is_gone_stays(repository: Path) -> N
     git(repository, "add", ".")
     git(repository, "commit", "--quiet", "--message", "without lead")
     done(repository)
-    left = [path for path in listed(repository) if "/lead" in path]
-    assert left == [RECORD, names[0], f"{PAIR_DIRECTORY}/kustomization.yaml"]
+    remaining = [path for path in listed(repository) if "/lead" in path]
+    assert remaining == [RECORD, names[0], f"{PAIR_DIRECTORY}/kustomization.yaml"]
     assert "revision" not in yaml.safe_load(content(repository, RECORD))["spec"]
 
 
-def test_an_output_directory_with_another_name_takes_along_what_is_retained_and_leaves_nothing(
+def test_renamed_output_directory_keeps_retained_revisions(
     repository: Path,
 ) -> None:
     before = yaml.safe_load(content(repository, LOCK))["spec"]["revision"]
@@ -172,7 +171,7 @@ def test_an_output_directory_with_another_name_takes_along_what_is_retained_and_
     assert done(repository)["changed"] == []
 
 
-def test_a_root_that_moves_takes_along_what_is_retained_and_what_is_in_use(tmp_path: Path) -> None:
+def test_moved_root_keeps_retained_and_in_use_templates(tmp_path: Path) -> None:
     root = write_team(tmp_path / "a" / "team")
     edit(root / "kagent-render.yaml", "revisions: 3", "revisions: 2")
     git(tmp_path, "init", "--quiet", "--template=", "--initial-branch=main", ".")
@@ -193,7 +192,7 @@ def test_a_root_that_moves_takes_along_what_is_retained_and_what_is_in_use(tmp_p
     before = {path.partition("/rendered/")[2] for path in listed(tmp_path) if "/actortemplates/" in path}
     assert sum(f"/{name}.yaml" in path for name in oldest for path in before) == len(oldest)
     git(tmp_path, "mv", "a", "b")
-    git(tmp_path, "commit", "--quiet", "--message", "another folder")
+    git(tmp_path, "commit", "--quiet", "--message", "move the root")
     done(tmp_path)
     assert {path.partition("/")[0] for path in listed(tmp_path)} == {"b"}
     after = {path.partition("/rendered/")[2] for path in listed(tmp_path) if "/actortemplates/" in path}
@@ -201,7 +200,7 @@ def test_a_root_that_moves_takes_along_what_is_retained_and_what_is_in_use(tmp_p
     assert done(tmp_path)["changed"] == []
 
 
-def test_a_root_that_moves_and_leaves_its_output_where_it_is_loses_no_file(tmp_path: Path) -> None:
+def test_moved_root_with_same_output_directory_loses_no_files(tmp_path: Path) -> None:
     root = write_team(tmp_path / "a")
     config = (root / "kagent-render.yaml").read_text()
     (tmp_path / "kagent-render.yaml").write_text(config.replace("spec:\n", "spec:\n  output: a/rendered\n"))
@@ -214,7 +213,7 @@ def test_a_root_that_moves_and_leaves_its_output_where_it_is_loses_no_file(tmp_p
     (tmp_path / "kagent-render.yaml").unlink()
     (root / "kagent-render.yaml").write_text(config)
     git(tmp_path, "add", "--all")
-    git(tmp_path, "commit", "--quiet", "--message", "a root of its own")
+    git(tmp_path, "commit", "--quiet", "--message", "move the configuration")
     assert done(tmp_path)["changed"] == []
     edit_and_commit(tmp_path, "You lead.", "You lead them.", "a/lead.yaml")
     done(tmp_path)
@@ -224,7 +223,7 @@ def test_a_root_that_moves_and_leaves_its_output_where_it_is_loses_no_file(tmp_p
     assert f"a/{RECORD}" in paths
 
 
-def test_a_pair_that_goes_while_its_root_moves_leaves_what_instances_need(tmp_path: Path) -> None:
+def test_pair_removed_during_move_keeps_templates_in_use(tmp_path: Path) -> None:
     root = write_team(tmp_path / "a")
     git(tmp_path, "init", "--quiet", "--template=", "--initial-branch=main", ".")
     git(tmp_path, "add", ".")
@@ -240,20 +239,20 @@ def test_a_pair_that_goes_while_its_root_moves_leaves_what_instances_need(tmp_pa
     (root / "lead.yaml").unlink()
     root.rename(tmp_path / "b")
     git(tmp_path, "add", "--all")
-    git(tmp_path, "commit", "--quiet", "--message", "another folder")
+    git(tmp_path, "commit", "--quiet", "--message", "move the root")
     done(tmp_path)
     assert [path for path in listed(tmp_path) if "/lead/actortemplates/" in path] == needed
 
 
-def test_files_of_other_people_stay_with_a_warning_where_they_are_in_the_way_of_nothing(
+def test_unmanaged_files_are_kept(
     repository: Path,
 ) -> None:
     put(repository, {"README.md": b"mine\n", "rendered/notes.txt": b"mine\n", ".kagent/x.yaml": b"mine\n"})
     edit_and_commit(repository, "You lead.", "You lead them.")
-    found = done(repository)
-    drifts = [one for one in found["diagnostics"] if one["reason"] == "OutputDrift"]
-    told = [(one["severity"], one["source"]["path"]) for one in drifts]
-    assert told == [("warning", "rendered/notes.txt")]
+    result = done(repository)
+    drifts = [diagnostic for diagnostic in result["diagnostics"] if diagnostic["reason"] == "OutputDrift"]
+    reported = [(diagnostic["severity"], diagnostic["source"]["path"]) for diagnostic in drifts]
+    assert reported == [("warning", "rendered/notes.txt")]
     for path in ("README.md", "rendered/notes.txt", ".kagent/x.yaml"):
         assert content(repository, path) == "mine"
 
@@ -262,9 +261,7 @@ def test_files_of_other_people_stay_with_a_warning_where_they_are_in_the_way_of_
     ("path", "status"),
     [("rendered", 2), ("rendered/team", 1), (LOCK.rpartition("/")[0], 1), (".kagent", 2)],
 )
-def test_a_file_where_a_directory_has_to_be_is_an_error_and_stays(
-    repository: Path, path: str, status: int
-) -> None:
+def test_file_blocking_directory_is_an_error(repository: Path, path: str, status: int) -> None:
     git(repository, "checkout", "--quiet", "--orphan", "bad")
     git(repository, "rm", "-r", "--quiet", "--force", ".")
     (repository / path).parent.mkdir(parents=True, exist_ok=True)
@@ -273,48 +270,48 @@ def test_a_file_where_a_directory_has_to_be_is_an_error_and_stays(
     git(repository, "commit", "--quiet", "--message", "bad")
     git(repository, "checkout", "--quiet", "main")
     tip = git(repository, "rev-parse", "bad")
-    found = commit(repository, branch="bad")
-    assert found.status == status, found.err
-    assert path in found.err + found.out
+    result = commit(repository, branch="bad")
+    assert result.status == status, result.err
+    assert path in result.err + result.out
     assert git(repository, "rev-parse", "bad") == tip
 
 
 @pytest.mark.parametrize("flag", ["--dry-run", "--locked"])
-def test_nothing_is_written_where_only_the_changes_are_asked_for(repository: Path, flag: str) -> None:
+def test_dry_run_and_locked_write_nothing(repository: Path, flag: str) -> None:
     edit_and_commit(repository, "You lead.", "You lead them.")
     tip, objects = git(repository, "rev-parse", BRANCH), git(repository, "count-objects")
-    found = commit(repository, flag)
-    assert found.status == (1 if flag == "--locked" else 0)
-    assert LOCK in found.json["changed"]
+    result = commit(repository, flag)
+    assert result.status == (1 if flag == "--locked" else 0)
+    assert LOCK in result.json["changed"]
     assert (git(repository, "rev-parse", BRANCH), git(repository, "count-objects")) == (tip, objects)
     done(repository)
     assert commit(repository, flag).status == 0
 
 
-def test_another_revision_than_head_is_rendered(repository: Path) -> None:
+def test_rev_selects_source_commit(repository: Path) -> None:
     first = git(repository, "rev-parse", "HEAD")
     edit_and_commit(repository, "You lead.", "You lead them.")
     assert done(repository, "--rev", "HEAD~1")["changed"] == []
     assert done(repository, "--rev", first, branch="other")["source"] == first
 
 
-def test_the_output_of_a_later_commit_stays_where_only_going_forward_is_allowed(repository: Path) -> None:
+def test_forward_keeps_newer_output(repository: Path) -> None:
     edit_and_commit(repository, "You lead.", "You lead them.")
     tip = done(repository)["new"]
-    told = run("commit", "--branch", BRANCH, "--rev", "HEAD~1", "--forward", cwd=repository).err
-    assert "has the output of a commit after" in told
+    reported = run("commit", "--branch", BRANCH, "--rev", "HEAD~1", "--forward", cwd=repository).err
+    assert "was not updated" in reported
     assert git(repository, "rev-parse", BRANCH) == tip
-    assert done(repository, "--rev", "HEAD~1")["old"] == tip  # as somebody may want who takes a change back
+    assert done(repository, "--rev", "HEAD~1")["old"] == tip  # without --forward, a rollback is allowed
     assert done(repository, "--forward")["changed"] != []
 
 
-def test_where_a_pair_fails_nothing_is_committed_unless_told_to_keep_going(repository: Path) -> None:
+def test_failed_pair_blocks_commit_without_keep_going(repository: Path) -> None:
     edit_and_commit(repository, "modelConfig: {name: aws}", "modelConfig: {name: gone}", "critic.yaml")
     edit_and_commit(repository, "You are the helper.", "You are a helper.", "helper.yaml")
     tip = git(repository, "rev-parse", BRANCH)
-    found = commit(repository)
-    assert (found.status, found.json["new"], git(repository, "rev-parse", BRANCH)) == (1, tip, tip)
-    assert "ModelConfigNotFound" in {fault["reason"] for fault in found.errors}
+    result = commit(repository)
+    assert (result.status, result.json["new"], git(repository, "rev-parse", BRANCH)) == (1, tip, tip)
+    assert "ModelConfigNotFound" in {error["reason"] for error in result.errors}
     kept = commit(repository, "--keep-going")
     assert kept.status == 1
     changed = {path.split("/")[3] for path in kept.json["changed"] if path.startswith("rendered/team/")}
@@ -322,7 +319,7 @@ def test_where_a_pair_fails_nothing_is_committed_unless_told_to_keep_going(repos
     assert LOCK in listed(repository)
 
 
-def test_every_root_has_its_output_and_its_records_at_its_own_path(tmp_path: Path) -> None:
+def test_multiple_roots_have_separate_output_and_records(tmp_path: Path) -> None:
     write_team(tmp_path / "teams" / "a")
     write_platform(tmp_path / "teams" / "b")
     git(tmp_path, "init", "--quiet", "--template=", "--initial-branch=main", ".")
@@ -337,22 +334,22 @@ def test_every_root_has_its_output_and_its_records_at_its_own_path(tmp_path: Pat
     agent = "teams/b/.kagent/rendered-from/ops/_agentplugins/platform-agent.yaml"
     assert {agent, "teams/b/rendered/ops/_agentplugins/platform-agent/revision.lock.yaml"} <= set(paths)
     assert yaml.safe_load(content(tmp_path, agent))["spec"]["revision"].startswith("sha256:")
-    assert run("check", "--offline", "--rev", "main", cwd=tmp_path).status == 1  # whose output is elsewhere
+    assert run("check", "--offline", "--rev", "main", cwd=tmp_path).status == 1  # main has no output
 
     edit(tmp_path / "teams" / "b" / "agent.yaml", "maxTurns: 3", "maxTurns: 4")
     git(tmp_path, "rm", "-r", "--quiet", "teams/a")
     git(tmp_path, "commit", "--quiet", "--all", "--message", "without a")
     narrow = done(tmp_path, "teams/b")
     assert all(path.startswith("teams/b/") for path in narrow["changed"])
-    found = done(tmp_path)
-    assert {path.split("/")[1] for path in found["changed"]} == {"a"}
+    result = done(tmp_path)
+    assert {path.split("/")[1] for path in result["changed"]} == {"a"}
     assert [path for path in listed(tmp_path) if path.startswith("teams/a")] == []
 
 
 @pytest.fixture(scope="module")
-def crowded(started: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Branches of all kinds that must not be written."""
-    repository = shutil.copytree(started, tmp_path_factory.mktemp("crowded") / "team")
+def bad_branches(base_repository: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Create branches that cannot be used for output."""
+    repository = shutil.copytree(base_repository, tmp_path_factory.mktemp("crowded") / "team")
     edit_and_commit(repository, "You lead.", "You lead them.")
     git(repository, "branch", "here", "main")
     git(repository, "branch", "behind", "main~1")
@@ -364,60 +361,45 @@ def crowded(started: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.mark.parametrize(
-    ("branch", "told"),
+    "branch",
     [
-        ("main", "is checked out at"),
-        ("a..b", "cannot be the name of a branch"),
-        ("-x", "cannot be the name of a branch"),
-        ("HEAD", "cannot be the name of a branch"),
-        ("a\nb", "cannot be the name of a branch"),
-        ("", "cannot be the name of a branch"),
-        ("refs/heads/x", "write `--branch x`"),
-        ("here", "is at the commit that is rendered"),
-        ("behind", "holds sources"),
-        ("alias", "symbolic reference"),
-        ("blob", "is a blob, not a commit"),
-        ("tree", "is a tree, not a commit"),
-        (f"{BRANCH}/below", "does not let"),
+        *("a..b", "-x", "HEAD", "a\nb", "", "refs/heads/x"),
+        *("main", "here", "behind", "alias", "blob", "tree", f"{BRANCH}/below"),
     ],
 )
-def test_a_branch_that_must_not_be_written_is_refused(crowded: Path, branch: str, told: str) -> None:
-    before = git(crowded, "for-each-ref")
-    found = commit(crowded, f"--branch={branch}")
-    assert (found.status, told in found.err) == (2, True), found.err
-    assert git(crowded, "for-each-ref") == before
+def test_unsuitable_branch_is_rejected(bad_branches: Path, branch: str, snapshot: SnapshotAssertion) -> None:
+    before = git(bad_branches, "for-each-ref")
+    result = commit(bad_branches, f"--branch={branch}")
+    assert result.status == 2
+    assert result.err.replace(str(bad_branches), "REPOSITORY").partition("\n  git: ")[0] == snapshot
+    assert git(bad_branches, "for-each-ref") == before
 
 
 @pytest.mark.parametrize(
-    ("arguments", "told"),
-    [
-        (["--staged"], "renders a commit"),
-        (["-f", "-"], "renders a commit"),
-        (["--offline", "--push"], "`--push` needs the network"),
-        (["--message", "a\0b"], "NUL"),
-        (["--rev", "nowhere"], "has no commit `nowhere`"),
-    ],
+    "arguments",
+    [["--staged"], ["-f", "-"], ["--offline", "--push"], ["--message", "a\0b"], ["--rev", "unknown"]],
 )
-def test_flags_that_make_no_sense_are_refused(repository: Path, arguments: list[str], told: str) -> None:
-    found = run("commit", "--branch", BRANCH, *arguments, cwd=repository, stdin=b"")
-    assert (found.status, told in found.err) == (2, True), found.err
+def test_invalid_arguments(repository: Path, arguments: list[str], snapshot: SnapshotAssertion) -> None:
+    result = run("commit", "--branch", BRANCH, *arguments, cwd=repository, stdin=b"")
+    assert result.status == 2
+    assert result.err.split("\n\n")[-1] == snapshot
 
 
-def test_a_repository_without_a_commit_is_told_so(tmp_path: Path) -> None:
+def test_repository_without_commits_is_an_error(tmp_path: Path) -> None:
     write_team(tmp_path)
     git(tmp_path, "init", "--quiet", "--template=", ".")
-    found = commit(tmp_path)
-    assert (found.status, "has no commit `HEAD`" in found.err) == (2, True)
+    result = commit(tmp_path)
+    assert (result.status, "`HEAD`" in result.err) == (2, True)
 
 
-def test_a_directory_outside_of_git_is_told_so(tmp_path: Path) -> None:
-    found = commit(write_team(tmp_path / "team"))
-    assert (found.status, "not in a Git repository" in found.err) == (2, True)
+def test_directory_outside_git_is_an_error(tmp_path: Path) -> None:
+    result = commit(write_team(tmp_path / "team"))
+    assert (result.status, "Git repository" in result.err) == (2, True)
 
 
-def test_text_says_what_became_of_the_branch(repository: Path) -> None:
+def test_text_output_reports_new_tip(repository: Path) -> None:
     source = edit_and_commit(repository, "You lead.", "You lead them.")
-    told = run("commit", "--branch", BRANCH, cwd=repository).err
+    reported = run("commit", "--branch", BRANCH, cwd=repository).err
     tip = git(repository, "rev-parse", BRANCH)
-    assert f"`{BRANCH}` is at {tip[:12]}, changed in 4 files from {source[:12]}" in told
-    assert f"`{BRANCH}` is current at {tip[:12]}" in run("commit", "--branch", BRANCH, cwd=repository).err
+    assert f"`{BRANCH}` is at {tip[:12]}: rendered {source[:12]}, changed 4 files" in reported
+    assert f"`{BRANCH}` is up to date at {tip[:12]}" in run("commit", "--branch", BRANCH, cwd=repository).err

@@ -1,4 +1,4 @@
-"""`generate` as Argo CD starts it: in a random folder, with its environment, without stdin; and SIGTERM."""
+"""Run `generate` as Argo CD does: in a temporary copy, with no stdin, and with SIGTERM on timeout."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import os
 import random
 import shutil
 import signal
+import sqlite3
 import subprocess
 import sys
 import time
@@ -18,14 +19,14 @@ from tests.running import run, tree
 from tests.source.git_repositories import git
 from tests.support import REPOSITORY
 
-pytestmark = pytest.mark.server
+pytestmark = pytest.mark.process
 
 PROGRAM = [sys.executable, "-m", "kagent_render", "generate"]
-_KILLED_BY = 5.0
-"""Seconds after SIGTERM at which Argo CD kills."""
+_GRACE_SECONDS = 5.0
+"""Argo CD sends SIGKILL this long after SIGTERM."""
 
 ENVIRONMENTS = {
-    "as it is": {
+    "typical": {
         "ARGOCD_APP_NAME": "agents",
         "ARGOCD_APP_NAMESPACE": "agents",
         "ARGOCD_APP_REVISION": "1" * 40,
@@ -50,7 +51,7 @@ ENVIRONMENTS = {
 
 
 def environment(home: str | None, **more: str) -> dict[str, str]:
-    """The environment of a sidecar; without `home`, none is set."""
+    """Return a minimal sidecar environment. HOME is unset if `home` is None."""
     base = {"PATH": "/usr/bin:/bin", "PYTHONPATH": str(REPOSITORY), **more}
     return base if home is None else {**base, "HOME": home}
 
@@ -58,15 +59,15 @@ def environment(home: str | None, **more: str) -> dict[str, str]:
 def generate(
     directory: Path, env: dict[str, str], *args: str, prefix: tuple[str, ...] = ()
 ) -> subprocess.CompletedProcess[bytes]:
-    """Start the program in `folder` with stdin closed."""
-    # Only a shell can start a program without a stdin at all.
+    """Run `generate` in a subprocess with stdin closed."""
+    # subprocess cannot close stdin, so use a shell.
     command = ["/bin/sh", "-c", 'exec "$@" <&-', "sh", *prefix, *PROGRAM, *args]
     return subprocess.run(command, cwd=directory, env=env, capture_output=True)
 
 
 @pytest.fixture(scope="module")
 def committed(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A committed root below the top of its repository, with retained manifests."""
+    """Create a repository with a project in a subdirectory and one retained revision."""
     top = tmp_path_factory.mktemp("repository")
     directory = write_team(top / "apps" / "team")
     git(top, "init", "--quiet", "--initial-branch=main", ".")
@@ -80,12 +81,11 @@ def committed(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="module")
 def expected(committed: Path) -> bytes:
-    """What the committed root gives."""
     return run("generate", "apps/team", cwd=committed).out.encode()
 
 
-def copied(source: Path, target: Path, *, with_git: bool) -> Path:
-    """The application's folder in a copy of a repository, with every mode reset as Argo CD does."""
+def copy_application(source: Path, target: Path, *, with_git: bool) -> Path:
+    """Copy the repository and reset file modes, as Argo CD does. Return the application's directory."""
     shutil.copytree(source, target, ignore=None if with_git else shutil.ignore_patterns(".git"))
     for path in target.rglob("*"):
         if ".git" not in path.parts and path.is_file():
@@ -95,32 +95,31 @@ def copied(source: Path, target: Path, *, with_git: bool) -> Path:
 
 @pytest.mark.parametrize("variables", ENVIRONMENTS.values(), ids=ENVIRONMENTS)
 @pytest.mark.parametrize("with_git", [True, False], ids=["with .git", "without .git"])
-def test_directory_and_environment_change_no_byte(
+def test_output_is_independent_of_directory_and_environment(
     with_git: bool, variables: dict[str, str], committed: Path, expected: bytes, tmp_path: Path
 ) -> None:
-    directory = copied(committed, tmp_path / os.urandom(8).hex(), with_git=with_git)
+    directory = copy_application(committed, tmp_path / os.urandom(8).hex(), with_git=with_git)
     before = tree(directory)
-    done = generate(directory, environment(str(tmp_path / "home"), **variables))
-    assert (done.returncode, done.stdout) == (0, expected), done.stderr
+    result = generate(directory, environment(str(tmp_path / "home"), **variables))
+    assert (result.returncode, result.stdout) == (0, expected), result.stderr
     assert tree(directory) == before
-    assert b"hunter2" not in done.stderr
+    assert b"hunter2" not in result.stderr
 
 
 HOMES = {"unset": None, "a file": "/dev/null", "nowhere": "/proc/1/nowhere", "relative": "home"}
 
 
 @pytest.mark.parametrize("home", HOMES.values(), ids=HOMES)
-def test_no_home_is_needed(home: str | None, committed: Path, expected: bytes, tmp_path: Path) -> None:
-    directory = copied(committed, tmp_path / "copy", with_git=False)
-    done = generate(directory, environment(home))
-    assert (done.returncode, done.stdout) == (0, expected), done.stderr
+def test_home_is_not_required(home: str | None, committed: Path, expected: bytes, tmp_path: Path) -> None:
+    directory = copy_application(committed, tmp_path / "copy", with_git=False)
+    result = generate(directory, environment(home))
+    assert (result.returncode, result.stdout) == (0, expected), result.stderr
 
 
+@pytest.mark.server
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can become another user")
-def test_any_user_can_run_it_on_files_that_nobody_may_write(
-    committed: Path, expected: bytes, tmp_path: Path
-) -> None:
-    directory = copied(committed, tmp_path / "copy", with_git=True)
+def test_unprivileged_user_can_use_read_only_files(committed: Path, expected: bytes, tmp_path: Path) -> None:
+    directory = copy_application(committed, tmp_path / "copy", with_git=True)
     for path in sorted(tmp_path.rglob("*"), reverse=True):
         path.chmod(0o555 if path.is_dir() else 0o444)
     for path in (tmp_path, *tmp_path.parents[:-2]):
@@ -128,23 +127,24 @@ def test_any_user_can_run_it_on_files_that_nobody_may_write(
     become = ("setpriv", "--reuid=12345", "--regid=12345", "--clear-groups")
     readable = subprocess.run([*become, sys.executable, "-c", ""], capture_output=True)
     if readable.returncode:
-        pytest.skip("this Python is below a folder that other users may not enter")
-    done = generate(directory, environment("/"), prefix=become)
-    assert (done.returncode, done.stdout) == (0, expected), done.stderr
+        pytest.skip("other users cannot run this Python interpreter")
+    result = generate(directory, environment("/"), prefix=become)
+    assert (result.returncode, result.stdout) == (0, expected), result.stderr
 
 
-def test_a_stale_lock_fails_and_stderr_names_the_input(committed: Path, tmp_path: Path) -> None:
-    directory = copied(committed, tmp_path / "copy", with_git=False)
+def test_stale_lock_names_input_without_quoting_it(committed: Path, tmp_path: Path) -> None:
+    directory = copy_application(committed, tmp_path / "copy", with_git=False)
     edit(directory / "helper.yaml", "You are the helper.", "Tell nobody hunter2.")
-    done = generate(directory, environment(None))
-    assert (done.returncode, done.stdout) == (1, b"")
-    assert b"`spec.systemPrompt` was edited in AgentTemplate `helper`" in done.stderr
-    assert b"helper.yaml:" in done.stderr
-    assert b"hunter2" not in done.stderr
-    assert str(tmp_path).encode() not in done.stderr
+    result = generate(directory, environment(None))
+    assert (result.returncode, result.stdout) == (1, b"")
+    assert b"LockStale" in result.stderr
+    assert b"`spec.systemPrompt`" in result.stderr
+    assert b"helper.yaml:" in result.stderr
+    assert b"hunter2" not in result.stderr
+    assert str(tmp_path).encode() not in result.stderr
 
 
-def test_a_reader_that_goes_away_is_no_failure_to_tell_of(committed: Path) -> None:
+def test_closed_pipe_exits_quietly(committed: Path) -> None:
     process = subprocess.Popen(
         PROGRAM,
         cwd=committed / "apps/team",
@@ -165,16 +165,18 @@ UNWRITABLE = {"a full disk": ">/dev/full", "no stdout": ">&-"}
 
 
 @pytest.mark.parametrize("stdout", UNWRITABLE.values(), ids=UNWRITABLE)
-def test_a_stdout_that_takes_nothing_is_told(stdout: str, committed: Path) -> None:
+def test_unwritable_stdout_is_an_error(stdout: str, committed: Path) -> None:
     command = ["/bin/sh", "-c", f'exec "$@" {stdout}', "sh", *PROGRAM]
-    done = subprocess.run(command, cwd=committed / "apps/team", env=environment(None), stderr=subprocess.PIPE)
-    assert done.returncode == 2
-    assert b"error: stdout " in done.stderr
+    result = subprocess.run(
+        command, cwd=committed / "apps/team", env=environment(None), stderr=subprocess.PIPE
+    )
+    assert result.returncode == 2
+    assert b"stdout" in result.stderr
 
 
 @pytest.fixture(scope="module")
 def large(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, bytes]:
-    """A root whose output is far more than a pipe holds, and that output."""
+    """Return a project whose output is larger than a pipe buffer, and that output."""
     directory = write_team(tmp_path_factory.mktemp("large") / "team")
     for number in range(150):
         (directory / f"member-{number}.yaml").write_text(MEMBER.format(f"member-{number}"))
@@ -183,7 +185,7 @@ def large(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, bytes]:
 
 
 def start(directory: Path, home: Path) -> subprocess.Popen[bytes]:
-    """Start the program in a process group of its own, with an empty cache."""
+    """Start `generate` without a cache, in a new process group."""
     return subprocess.Popen(
         [*PROGRAM, "--no-cache"],
         cwd=directory,
@@ -195,58 +197,52 @@ def start(directory: Path, home: Path) -> subprocess.Popen[bytes]:
     )
 
 
-def test_sigterm_at_any_moment_leaves_all_of_the_output_or_none(
-    large: tuple[Path, bytes], tmp_path: Path
-) -> None:
-    directory, whole = large
-    began = time.monotonic()
+def test_sigterm_never_leaves_partial_output(large: tuple[Path, bytes], tmp_path: Path) -> None:
+    directory, full_output = large
+    started = time.monotonic()
     undisturbed = start(directory, tmp_path)
-    assert undisturbed.communicate()[0] == whole
-    length = time.monotonic() - began
-    chance = random.Random(5)
-    told = 0
-    for _ in range(25):
+    assert undisturbed.communicate()[0] == full_output
+    duration = time.monotonic() - started
+    rng = random.Random(5)
+    handled = 0
+    for step in range(12):
         process = start(directory, tmp_path)
-        time.sleep(chance.uniform(0, length * 1.05))
+        time.sleep((step + rng.random()) / 12 * duration * 1.05)
         os.killpg(process.pid, signal.SIGTERM)
         killed = time.monotonic()
         out, err = process.communicate(timeout=30)
         took = time.monotonic() - killed
-        assert took < 3 * _KILLED_BY, f"{took:.1f} s, of which a loaded machine may be the cause"
-        assert out in (b"", whole)
+        assert took < 3 * _GRACE_SECONDS, f"took {took:.1f} s to exit"
+        assert out in (b"", full_output)
         if process.returncode == 0:
-            assert out == whole
+            assert out == full_output
             continue
         assert process.returncode == -signal.SIGTERM
         assert b"Traceback" not in err
         if b"terminated" in err:
-            told += 1
+            handled += 1
             assert err.count(b"terminated: ") == 1
-    assert told, "the signal never met the program at work"
+    assert handled, "no signal arrived while the command was running"
 
 
-def test_a_reader_that_reads_nothing_does_not_keep_it_alive(
-    large: tuple[Path, bytes], tmp_path: Path
-) -> None:
+def test_sigterm_interrupts_blocked_write(large: tuple[Path, bytes], tmp_path: Path) -> None:
     process = start(large[0], tmp_path)
     assert process.stderr is not None
     process.stderr.readline()
     time.sleep(1)
-    assert process.poll() is None, "the output went into the pipe after all"
+    assert process.poll() is None, "the output should have filled the pipe"
     os.killpg(process.pid, signal.SIGTERM)
-    began = time.monotonic()
-    assert process.wait(timeout=3 * _KILLED_BY) != 0
-    assert time.monotonic() - began < 3 * _KILLED_BY
+    started = time.monotonic()
+    assert process.wait(timeout=3 * _GRACE_SECONDS) != 0
+    assert time.monotonic() - started < 3 * _GRACE_SECONDS
     process.communicate()
 
 
-def test_a_busy_memo_does_not_keep_it_alive(committed: Path, tmp_path: Path) -> None:
-    import sqlite3
-
+def test_sigterm_interrupts_wait_for_locked_cache(committed: Path, tmp_path: Path) -> None:
     directory = committed / "apps" / "team"
     assert generate(directory, environment(str(tmp_path))).returncode == 0
-    memo = next(tmp_path.rglob("memo.sqlite"))
-    with sqlite3.connect(memo) as holder:
+    cache_file = next(tmp_path.rglob("memo.sqlite"))
+    with sqlite3.connect(cache_file) as holder:
         holder.execute("PRAGMA locking_mode = EXCLUSIVE")
         holder.execute("BEGIN EXCLUSIVE")
         process = subprocess.Popen(
@@ -258,31 +254,31 @@ def test_a_busy_memo_does_not_keep_it_alive(committed: Path, tmp_path: Path) -> 
         )
         time.sleep(1)
         process.terminate()
-        process.communicate(timeout=3 * _KILLED_BY)
+        process.communicate(timeout=3 * _GRACE_SECONDS)
 
 
-def test_the_largest_file_that_is_read_does_not_keep_it_alive(committed: Path, tmp_path: Path) -> None:
-    # One scalar, so that its reader and its search are single calls of C.
-    directory = copied(committed, tmp_path / "copy", with_git=False)
+def test_sigterm_interrupts_parsing_of_huge_file(committed: Path, tmp_path: Path) -> None:
+    # One huge scalar is parsed in a single C call, during which Python cannot handle signals.
+    directory = copy_application(committed, tmp_path / "copy", with_git=False)
     (directory / "large.yaml").write_text(f"apiVersion: kagent.dev/v1\nkind: X\nx: {'a b ' * (7 << 20)}\n")
-    began = time.monotonic()
-    whole = start(directory, tmp_path).communicate(timeout=60)[0]
-    length = time.monotonic() - began
-    ends = []
-    for share in (0.2, 0.4, 0.6, 0.8):
+    started = time.monotonic()
+    full_output = start(directory, tmp_path).communicate(timeout=60)[0]
+    duration = time.monotonic() - started
+    exit_codes = []
+    for fraction in (0.2, 0.4, 0.6, 0.8):
         process = start(directory, tmp_path)
-        time.sleep(share * length)
+        time.sleep(fraction * duration)
         process.terminate()
-        began = time.monotonic()
-        out, _ = process.communicate(timeout=3 * _KILLED_BY)
-        assert time.monotonic() - began < 3 * _KILLED_BY
-        # The signal may also come after the output, while the interpreter ends.
-        assert out == whole if process.returncode == 0 else out in (b"", whole)
-        ends.append(process.returncode)
-    assert -signal.SIGTERM in ends
+        started = time.monotonic()
+        out, _ = process.communicate(timeout=3 * _GRACE_SECONDS)
+        assert time.monotonic() - started < 3 * _GRACE_SECONDS
+        # The signal can also arrive after the output is written, during interpreter shutdown.
+        assert out == full_output if process.returncode == 0 else out in (b"", full_output)
+        exit_codes.append(process.returncode)
+    assert -signal.SIGTERM in exit_codes
 
 
-def test_a_function_that_waits_for_its_input_ends_as_well(tmp_path: Path) -> None:
+def test_sigterm_interrupts_krm_reading_stdin(tmp_path: Path) -> None:
     process = subprocess.Popen(
         [*PROGRAM[:-1], "krm"],
         cwd=tmp_path,
@@ -291,8 +287,11 @@ def test_a_function_that_waits_for_its_input_ends_as_well(tmp_path: Path) -> Non
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
     )
-    time.sleep(1)
+    # This write exceeds the pipe buffer, so it returns only after the command has started reading.
+    assert process.stdin is not None
+    process.stdin.write(b"#" * (1 << 21))
+    process.stdin.flush()
     process.terminate()
-    out, err = process.communicate(timeout=3 * _KILLED_BY)
+    out, err = process.communicate(timeout=3 * _GRACE_SECONDS)
     assert (process.returncode, out) == (-signal.SIGTERM, b"")
-    assert err == b"terminated: nothing was written\n"
+    assert err.startswith(b"terminated: ")

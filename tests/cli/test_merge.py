@@ -1,4 +1,4 @@
-"""Merges by the real Git with the driver installed: what is committed is current, or `check` says why not."""
+"""Test the merge driver by running real Git merges, rebases and cherry-picks."""
 
 from __future__ import annotations
 
@@ -7,24 +7,35 @@ import subprocess
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
+import yaml
 
 from tests.cli.branches import own_identity
 from tests.cli.platform import DIRECTORY, write_platform
-from tests.cli.team import LOCK, MEMBER, actor_templates, edit, lock_spec, write_team
+from tests.cli.team import (
+    LOCK,
+    MEMBER,
+    PAIR_DIRECTORY,
+    actor_templates,
+    edit,
+    lock_spec,
+    of_ateapi,
+    write_team,
+)
 from tests.running import run
 from tests.source.git_repositories import ENVIRONMENT, git
-from tests.support import REPOSITORY
+from tests.support import REPOSITORY, find_program
 
-pytestmark = pytest.mark.server
+pytestmark = pytest.mark.process
 
 Edit = Callable[[Path], None]
 
 
 @pytest.fixture(scope="module", autouse=True)
-def surroundings(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
-    """Git's own environment, and this program on PATH for the driver and the hook."""
+def git_environment(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Isolate Git and put `kagent-render` on PATH for the driver and the hook."""
     directory = tmp_path_factory.mktemp("bin")
     program = directory / "kagent-render"
     program.write_text(f'#!/bin/sh\nPYTHONPATH={REPOSITORY} exec {sys.executable} -m kagent_render "$@"\n')
@@ -36,117 +47,119 @@ def surroundings(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
         yield
 
 
-def start(directory: Path, *, merging: bool) -> Path:
+def init_repository(directory: Path, *, install_driver: bool) -> Path:
     git(directory, "init", "--quiet", "--initial-branch=main", "--template=", ".")
-    _save(directory, "start")
-    if merging:
+    _commit_all(directory, "start")
+    if install_driver:
         assert run("merge", "--install", cwd=directory).status == 0
     return directory
 
 
-def _save(directory: Path, message: str, *, rendered: bool = True) -> None:
+def _commit_all(directory: Path, message: str, *, rendered: bool = True) -> None:
     if rendered:
-        done = run("render", "--offline", cwd=directory)
-        assert done.status == 0, done.err
+        result = run("render", "--offline", cwd=directory)
+        assert result.status == 0, result.err
     git(directory, "add", "--all", ".")
     git(directory, "commit", "--quiet", "--message", message)
 
 
 @pytest.fixture(scope="module")
-def started(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return start(write_team(tmp_path_factory.mktemp("merge") / "team"), merging=True)
+def base_repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return init_repository(write_team(tmp_path_factory.mktemp("merge") / "team"), install_driver=True)
 
 
 @pytest.fixture
-def team(started: Path, tmp_path: Path) -> Path:
-    return shutil.copytree(started, tmp_path / "team", symlinks=True)
+def team(base_repository: Path, tmp_path: Path) -> Path:
+    return shutil.copytree(base_repository, tmp_path / "team", symlinks=True)
 
 
 @pytest.fixture
-def plain(team: Path) -> Path:
-    """The same where nothing is installed."""
+def no_driver(team: Path) -> Path:
+    """Return a repository without the merge driver."""
     git(team, "config", "--remove-section", "merge.kagent-render")
     (team / ".git" / "info" / "attributes").unlink()
     (team / ".git" / "hooks" / "pre-merge-commit").unlink()
     return team
 
 
-def lead(old: str, new: str) -> Edit:
+def edit_lead(old: str, new: str) -> Edit:
     return lambda directory: edit(directory / "lead.yaml", old, new)
 
 
-def add(name: str) -> Edit:
+def add_agent(name: str) -> Edit:
     def write(directory: Path) -> None:
         (directory / f"{name}.yaml").write_text(MEMBER.format(name))
 
     return write
 
 
-PROMPT = lead("You lead.", "You lead them.")
-DESCRIPTION = lead("description: Leads.", "description: Leads all.")
-TOOLS = lead("tools: [find, open]", "tools: [find]")
+PROMPT = edit_lead("You lead.", "You lead them.")
+DESCRIPTION = edit_lead("description: Leads.", "description: Leads all.")
+TOOLS = edit_lead("tools: [find, open]", "tools: [find]")
 
 
 def fork(directory: Path, ours: Edit, theirs: Edit, *, rendered: bool = True) -> None:
-    """Two branches from here, each with one edit; `main` is checked out."""
+    """Commit one edit to `main` and another to a new branch, `topic`. Leave `main` checked out."""
     git(directory, "checkout", "--quiet", "-b", "topic")
     theirs(directory)
-    _save(directory, "theirs", rendered=rendered)
+    _commit_all(directory, "theirs", rendered=rendered)
     git(directory, "checkout", "--quiet", "main")
     ours(directory)
-    _save(directory, "ours", rendered=rendered)
+    _commit_all(directory, "ours", rendered=rendered)
 
 
-def attempt(directory: Path, *arguments: str) -> tuple[int, str]:
-    done = subprocess.run(["git", *arguments], cwd=directory, env=ENVIRONMENT, capture_output=True, text=True)
-    return done.returncode, done.stdout + done.stderr
+def try_git(directory: Path, *arguments: str) -> tuple[int, str]:
+    result = subprocess.run(
+        ["git", *arguments], cwd=directory, env=ENVIRONMENT, capture_output=True, text=True
+    )
+    return result.returncode, result.stdout + result.stderr
 
 
 def finish(directory: Path) -> None:
-    done = run("merge", "--finish", cwd=directory)
-    assert done.status == 0, done.err
+    result = run("merge", "--finish", cwd=directory)
+    assert result.status == 0, result.err
 
 
-def reasons(directory: Path) -> set[str]:
-    return {fault["reason"] for fault in run("check", "--offline", "-o", "json", cwd=directory).errors}
+def check_errors(directory: Path) -> set[str]:
+    return {error["reason"] for error in run("check", "--offline", "-o", "json", cwd=directory).errors}
 
 
 def is_current(directory: Path) -> bool:
-    """Whether everything is committed, and is what the manifests give."""
-    return git(directory, "status", "--porcelain") == "" and not reasons(directory)
+    """Check that everything is committed and that `check` passes."""
+    return git(directory, "status", "--porcelain") == "" and not check_errors(directory)
 
 
-def test_different_pairs_merge_by_themselves(team: Path) -> None:
-    fork(team, add("alpha"), add("beta"))
-    status, told = attempt(team, "merge", "--quiet", "--no-edit", "topic")
-    assert status == 0, told
+def test_different_pairs_merge_cleanly(team: Path) -> None:
+    fork(team, add_agent("alpha"), add_agent("beta"))
+    status, output = try_git(team, "merge", "--quiet", "--no-edit", "topic")
+    assert status == 0, output
     assert is_current(team)
 
 
-def test_a_pair_that_one_side_removed_does_not_come_back_with_its_neighbour(team: Path) -> None:
-    add("alpha")(team)
-    _save(team, "alpha")
-    fork(team, lambda directory: (directory / "alpha.yaml").unlink(), add("beta"))
-    status, told = attempt(team, "merge", "--quiet", "--no-edit", "topic")
-    assert status == 0, told
+def test_removed_pair_is_not_restored_by_adjacent_addition(team: Path) -> None:
+    add_agent("alpha")(team)
+    _commit_all(team, "alpha")
+    fork(team, lambda directory: (directory / "alpha.yaml").unlink(), add_agent("beta"))
+    status, output = try_git(team, "merge", "--quiet", "--no-edit", "topic")
+    assert status == 0, output
     assert is_current(team)
 
 
-def test_different_pairs_merge_without_a_driver_too_but_for_the_order_of_a_list(plain: Path) -> None:
-    fork(plain, add("zeta"), add("omega"))
-    status, told = attempt(plain, "merge", "--quiet", "--no-edit", "topic")
-    assert status == 0, told
-    assert reasons(plain) == {"OutputDrift"}
-    assert run("render", "--offline", cwd=plain).status == 0
-    assert git(plain, "diff", "--name-only") == "rendered/team/kustomization.yaml"
+def test_merge_without_driver_only_misorders_kustomization(no_driver: Path) -> None:
+    fork(no_driver, add_agent("zeta"), add_agent("omega"))
+    status, output = try_git(no_driver, "merge", "--quiet", "--no-edit", "topic")
+    assert status == 0, output
+    assert check_errors(no_driver) == {"OutputDrift"}
+    assert run("render", "--offline", cwd=no_driver).status == 0
+    assert git(no_driver, "diff", "--name-only") == "rendered/team/kustomization.yaml"
 
 
-def test_the_same_pair_merges_with_one_command(team: Path) -> None:
+def test_same_pair_needs_only_git_commit(team: Path) -> None:
     fork(team, DESCRIPTION, PROMPT)
-    status, told = attempt(team, "merge", "--no-edit", "topic")
+    status, output = try_git(team, "merge", "--no-edit", "topic")
     assert status == 1
-    assert "CONFLICT" not in told
-    assert "git commit --no-edit" in told
+    assert "CONFLICT" not in output
+    assert "git commit --no-edit" in output
     git(team, "commit", "--quiet", "--no-edit")
     assert is_current(team)
     assert len(git(team, "log", "-1", "--format=%P").split()) == 2
@@ -154,14 +167,14 @@ def test_the_same_pair_merges_with_one_command(team: Path) -> None:
     assert any("You lead them." in text for text in prompts)
 
 
-def test_both_sides_are_retained_for_instances_of_either(team: Path) -> None:
+def test_revisions_of_both_sides_are_retained(team: Path) -> None:
     fork(team, TOOLS, PROMPT)
     revisions = [_revision(team, side) for side in ("main", "topic")]
-    attempt(team, "merge", "--no-edit", "topic")
+    try_git(team, "merge", "--no-edit", "topic")
     git(team, "commit", "--quiet", "--no-edit")
     spec = lock_spec(team)
-    assert [known["revision"] for known in spec["retained"]] == revisions
-    assert {name for known in spec["retained"] for name in known["actorTemplates"]} < actor_templates(team)
+    assert [entry["revision"] for entry in spec["retained"]] == revisions
+    assert {name for entry in spec["retained"] for name in entry["actorTemplates"]} < actor_templates(team)
     assert is_current(team)
 
 
@@ -170,13 +183,13 @@ def _revision(directory: Path, side: str) -> str:
     return text.partition("\n  revision: ")[2].partition("\n")[0]
 
 
-def test_a_merge_that_stops_is_finished_with_the_same_result(team: Path) -> None:
-    """Without the hook the lock is in conflict, since the manifests that it names are not there."""
+def test_finish_completes_merge_without_hook(team: Path) -> None:
+    """Without the hook, the driver reports a conflict because the new ActorTemplates are missing."""
     (team / ".git" / "hooks" / "pre-merge-commit").unlink()
     fork(team, TOOLS, PROMPT)
-    status, told = attempt(team, "merge", "--no-edit", "topic")
+    status, output = try_git(team, "merge", "--no-edit", "topic")
     assert status == 1
-    assert "kagent-render merge --finish" in told
+    assert "kagent-render merge --finish" in output
     assert f"UU {LOCK}" in git(team, "status", "--porcelain").splitlines()
     finish(team)
     git(team, "commit", "--quiet", "--no-edit")
@@ -184,30 +197,30 @@ def test_a_merge_that_stops_is_finished_with_the_same_result(team: Path) -> None
     assert len(lock_spec(team)["retained"]) == 2
 
 
-def test_a_merge_that_stops_at_another_file_leaves_the_lock_to_finish(team: Path) -> None:
-    """Git runs no hook then, and a commit would have the lock without the manifests that it names."""
+def test_unrelated_conflict_leaves_lock_unmerged(team: Path) -> None:
+    """Git skips the hook after a conflict, so the driver must not accept the lock."""
 
-    def noting(text: str, change: Edit) -> Edit:
+    def with_readme(text: str, change: Edit) -> Edit:
         def write(directory: Path) -> None:
             (directory / "README.md").write_text(text)
             change(directory)
 
         return write
 
-    fork(team, noting("ours", TOOLS), noting("theirs", PROMPT))
-    status, told = attempt(team, "merge", "--no-edit", "topic")
+    fork(team, with_readme("ours", TOOLS), with_readme("theirs", PROMPT))
+    status, output = try_git(team, "merge", "--no-edit", "topic")
     assert status == 1
-    assert "kagent-render merge --finish" in told
+    assert "kagent-render merge --finish" in output
     (team / "README.md").write_text("both")
     git(team, "add", "README.md")
-    assert attempt(team, "commit", "--no-edit")[0] != 0
+    assert try_git(team, "commit", "--no-edit")[0] != 0
     finish(team)
     git(team, "commit", "--quiet", "--no-edit")
     assert is_current(team)
 
 
 @pytest.mark.parametrize(
-    ("begin", "go_on", "rendered"),
+    ("begin", "resume", "rendered"),
     [
         (["rebase", "main", "topic"], ["rebase", "--continue"], True),
         (["cherry-pick", "topic"], ["cherry-pick", "--continue"], True),
@@ -215,91 +228,95 @@ def test_a_merge_that_stops_at_another_file_leaves_the_lock_to_finish(team: Path
         (["pull", "--rebase", ".", "topic"], ["rebase", "--continue"], True),
         (["merge", "--no-commit", "topic"], ["commit", "--no-edit"], True),
         (["merge", "--squash", "topic"], ["commit", "-m", "squashed"], True),
-        (["merge", "-s", "resolve", "topic"], ["commit", "--no-edit"], False),  # which knows no drivers
+        (
+            ["merge", "-s", "resolve", "topic"],
+            ["commit", "--no-edit"],
+            False,
+        ),  # this strategy ignores merge drivers
     ],
 )
-def test_every_way_of_merging_ends_current_after_finish(
-    team: Path, begin: list[str], go_on: list[str], rendered: bool
+def test_finish_completes_every_kind_of_merge(
+    team: Path, begin: list[str], resume: list[str], rendered: bool
 ) -> None:
     fork(team, DESCRIPTION, PROMPT)
-    _, told = attempt(team, *begin)
-    assert ("rendered the lock of team/runtime/lead" in told) is rendered
+    _, output = try_git(team, *begin)
+    assert ("rendered the lock of team/runtime/lead" in output) is rendered
     assert ("<<<<<<<" not in (team / LOCK).read_text()) is rendered
     finish(team)
-    status, told = attempt(team, *go_on)
-    assert status == 0, told
+    status, output = try_git(team, *resume)
+    assert status == 0, output
     assert is_current(team)
     assert "You lead them." in (team / "lead.yaml").read_text()
     assert "Leads all." in (team / "lead.yaml").read_text()
 
 
-def test_a_rebase_of_many_commits_stops_at_each_that_needs_it(team: Path) -> None:
+def test_rebase_stops_at_each_conflicting_commit(team: Path) -> None:
     git(team, "checkout", "--quiet", "-b", "topic")
     for old, new in (("You lead.", "You lead 1."), ("You lead 1.", "You lead 2.")):
-        lead(old, new)(team)
-        _save(team, new)
+        edit_lead(old, new)(team)
+        _commit_all(team, new)
     git(team, "checkout", "--quiet", "main")
     DESCRIPTION(team)
-    _save(team, "ours")
-    status, _ = attempt(team, "rebase", "main", "topic")
+    _commit_all(team, "ours")
+    status, _ = try_git(team, "rebase", "main", "topic")
     for _ in range(2):
         assert status == 1
         finish(team)
-        status, _ = attempt(team, "rebase", "--continue")
+        status, _ = try_git(team, "rebase", "--continue")
     assert status == 0
     assert is_current(team)
 
 
-def test_a_stash_is_merged_like_a_commit(team: Path) -> None:
+def test_stash_pop(team: Path) -> None:
     PROMPT(team)
     assert run("render", "--offline", cwd=team).status == 0
     git(team, "add", "--all", ".")
     git(team, "stash")
     DESCRIPTION(team)
-    _save(team, "ours")
-    status, told = attempt(team, "stash", "pop")
-    assert (status, "<<<<<<<" in (team / LOCK).read_text()) == (1, False), told
+    _commit_all(team, "ours")
+    status, output = try_git(team, "stash", "pop")
+    assert (status, "<<<<<<<" in (team / LOCK).read_text()) == (1, False), output
     finish(team)
-    assert reasons(team) == set()
+    assert check_errors(team) == set()
 
 
-def test_a_revert_ends_current(team: Path) -> None:
+def test_revert(team: Path) -> None:
     PROMPT(team)
-    _save(team, "to be reverted")
+    _commit_all(team, "to be reverted")
     DESCRIPTION(team)
-    _save(team, "ours")
-    attempt(team, "revert", "--no-edit", "HEAD~1")
+    _commit_all(team, "ours")
+    try_git(team, "revert", "--no-edit", "HEAD~1")
     finish(team)
-    attempt(team, "revert", "--continue")
+    try_git(team, "revert", "--continue")
     assert is_current(team)
 
 
-def test_manifests_in_conflict_leave_named_markers(team: Path) -> None:
-    fork(team, PROMPT, lead("You lead.", "You follow."))
+def test_source_conflict_leaves_labelled_markers(team: Path) -> None:
+    fork(team, PROMPT, edit_lead("You lead.", "You follow."))
     ours, theirs = (_revision(team, side)[:19] for side in ("main", "topic"))
-    status, told = attempt(team, "merge", "--no-edit", "topic")
+    status, output = try_git(team, "merge", "--no-edit", "topic")
     assert status == 1
-    assert "`lead.yaml` is in conflict, too" in told
+    assert "`lead.yaml` also has conflicts" in output
     text = (team / LOCK).read_text()
     assert f"<<<<<<< ours team/runtime/lead {ours}\n" in text
     assert f">>>>>>> theirs team/runtime/lead {theirs}\n" in text
     git(team, "checkout", "--quiet", "--ours", "lead.yaml")
-    assert "LockConflict" in reasons(team)
+    assert "LockConflict" in check_errors(team)
     git(team, "add", "lead.yaml")
     finish(team)
     git(team, "commit", "--quiet", "--no-edit")
     assert is_current(team)
 
 
-def test_finishing_is_refused_while_a_manifest_is_in_conflict(team: Path) -> None:
-    fork(team, PROMPT, lead("You lead.", "You follow."))
-    attempt(team, "merge", "--no-edit", "topic")
-    done = run("merge", "--finish", cwd=team)
-    assert (done.status, "YAMLInvalid" in done.err) == (1, True)
+def test_finish_fails_while_manifest_has_conflicts(team: Path) -> None:
+    fork(team, PROMPT, edit_lead("You lead.", "You follow."))
+    try_git(team, "merge", "--no-edit", "topic")
+    result = run("merge", "--finish", cwd=team)
+    assert (result.status, "YAMLInvalid" in result.err) == (1, True)
     assert f"UU {LOCK}" in git(team, "status", "--porcelain").splitlines()
 
 
-def test_a_lock_that_was_edited_is_left_to_somebody(team: Path) -> None:
+def test_edited_lock_is_not_merged(team: Path) -> None:
     def tamper(directory: Path) -> None:
         TOOLS(directory)
         assert run("render", "--offline", cwd=directory).status == 0
@@ -307,61 +324,61 @@ def test_a_lock_that_was_edited_is_left_to_somebody(team: Path) -> None:
 
     git(team, "checkout", "--quiet", "-b", "topic")
     tamper(team)
-    _save(team, "tampered", rendered=False)
+    _commit_all(team, "tampered", rendered=False)
     git(team, "checkout", "--quiet", "main")
     PROMPT(team)
-    _save(team, "ours")
-    status, told = attempt(team, "merge", "--no-edit", "topic")
-    assert (status, "the lock of theirs is not valid" in told) == (1, True)
-    assert "LockConflict" in reasons(team)
+    _commit_all(team, "ours")
+    status, output = try_git(team, "merge", "--no-edit", "topic")
+    assert (status, "invalid lock (theirs)" in output) == (1, True)
+    assert "LockConflict" in check_errors(team)
 
 
-def test_a_criss_cross_history_ends_current(team: Path) -> None:
+def test_criss_cross_merge(team: Path) -> None:
     fork(team, DESCRIPTION, PROMPT)
     for branch, other in (("main", "topic~0"), ("topic", "main~1")):
         git(team, "checkout", "--quiet", branch)
-        attempt(team, "merge", "--no-edit", git(team, "rev-parse", other) if branch == "main" else "first")
+        try_git(team, "merge", "--no-edit", git(team, "rev-parse", other) if branch == "main" else "first")
         finish(team)
-        attempt(team, "commit", "--quiet", "--no-edit")
+        try_git(team, "commit", "--quiet", "--no-edit")
         if branch == "main":
             git(team, "branch", "first", "main~1")
     assert len(git(team, "merge-base", "--all", "main", "topic").split()) == 2
     TOOLS(team)
-    _save(team, "tools")
+    _commit_all(team, "tools")
     git(team, "checkout", "--quiet", "main")
-    lead("tier: gold", "tier: silver")(team)
-    _save(team, "tier")
-    attempt(team, "merge", "--no-edit", "topic")
+    edit_lead("tier: gold", "tier: silver")(team)
+    _commit_all(team, "tier")
+    try_git(team, "merge", "--no-edit", "topic")
     finish(team)
-    attempt(team, "commit", "--quiet", "--no-edit")
+    try_git(team, "commit", "--quiet", "--no-edit")
     assert is_current(team)
     assert "tools: [find]" in (team / "lead.yaml").read_text()
 
 
-def test_an_octopus_has_no_drivers_and_is_told_by_check(team: Path) -> None:
+def test_bad_octopus_merge_is_detected(team: Path) -> None:
     git(team, "branch", "one")
     fork(team, DESCRIPTION, PROMPT)
     git(team, "checkout", "--quiet", "one")
     TOOLS(team)
-    _save(team, "tools")
+    _commit_all(team, "tools")
     git(team, "checkout", "--quiet", "main")
-    status, _ = attempt(team, "merge", "--no-edit", "topic", "one")
-    assert status != 0 or reasons(team)
+    status, _ = try_git(team, "merge", "--no-edit", "topic", "one")
+    assert status != 0 or check_errors(team)
 
 
-def test_a_driver_that_is_not_on_path_leaves_a_conflict(team: Path) -> None:
+def test_missing_driver_program_leaves_conflict(team: Path) -> None:
     git(team, "config", "merge.kagent-render.driver", "no-such-program %O %A %B %P")
     fork(team, DESCRIPTION, PROMPT)
-    status, _ = attempt(team, "merge", "--no-edit", "topic")
+    status, _ = try_git(team, "merge", "--no-edit", "topic")
     assert status == 1
     assert f"UU {LOCK}" in git(team, "status", "--porcelain").splitlines()
 
 
-def test_a_name_of_a_branch_is_no_command(team: Path) -> None:
+def test_branch_name_cannot_inject_commands(team: Path) -> None:
     name = "$(touch${IFS}pwned);x"
     fork(team, DESCRIPTION, PROMPT)
     git(team, "branch", name, "topic")
-    attempt(team, "merge", "--no-edit", name)
+    try_git(team, "merge", "--no-edit", name)
     assert list(team.glob("pwned*")) == []
     finish(team)
     git(team, "commit", "--quiet", "--no-edit")
@@ -369,7 +386,7 @@ def test_a_name_of_a_branch_is_no_command(team: Path) -> None:
 
 
 @pytest.mark.parametrize("named", [True, False])
-def test_a_newer_git_names_a_commit_that_no_branch_leads_to(team: Path, tmp_path: Path, named: bool) -> None:
+def test_label_identifies_unreferenced_commit(team: Path, tmp_path: Path, named: bool) -> None:
     fork(team, DESCRIPTION, PROMPT)
     picked = git(team, "rev-parse", "--short", "topic")
     git(team, "branch", "--delete", "--force", "topic")
@@ -378,27 +395,27 @@ def test_a_newer_git_names_a_commit_that_no_branch_leads_to(team: Path, tmp_path
         files.append(tmp_path / name)
         files[-1].write_text(git(team, "show", f"{commit}:{LOCK}") + "\n")
     labels = ("parent", "HEAD", f"{picked} (theirs)") if named else ("%S", "%X", "%Y")
-    done = run("merge", *map(str, files), LOCK, *labels, cwd=team)
-    assert done.status == 1
-    assert ("rendered the lock" in done.err) is named
-    assert ("Git does not say which commits" in done.err) is not named
+    result = run("merge", *map(str, files), LOCK, *labels, cwd=team)
+    assert result.status == 1
+    assert ("rendered the lock" in result.err) is named
+    assert ("cannot determine which commits" in result.err) is not named
     assert ("<<<<<<< ours" in files[1].read_text()) is not named
 
 
-def test_a_linked_work_tree_is_merged_in(team: Path, tmp_path: Path) -> None:
+def test_merge_in_linked_working_tree(team: Path, tmp_path: Path) -> None:
     fork(team, DESCRIPTION, PROMPT)
     linked = tmp_path / "linked"
     git(team, "worktree", "add", "--quiet", "-b", "linked", str(linked), "main")
-    _, told = attempt(linked, "merge", "--no-edit", "topic")
-    assert "git commit --no-edit" in told
+    _, output = try_git(linked, "merge", "--no-edit", "topic")
+    assert "git commit --no-edit" in output
     git(linked, "commit", "--quiet", "--no-edit")
     assert is_current(linked)
 
 
-def test_foreign_files_are_not_staged(team: Path) -> None:
+def test_unmanaged_files_are_not_staged(team: Path) -> None:
     fork(team, DESCRIPTION, PROMPT)
     (team / "rendered" / "notes.txt").write_text("mine")
-    attempt(team, "merge", "--no-edit", "topic")
+    try_git(team, "merge", "--no-edit", "topic")
     git(team, "commit", "--quiet", "--no-edit")
     assert git(team, "status", "--porcelain") == "?? rendered/notes.txt"
 
@@ -408,31 +425,88 @@ def test_foreign_files_are_not_staged(team: Path) -> None:
     [["merge", "--no-edit", "topic"], ["rebase", "main", "topic"], ["cherry-pick", "topic"]],
     ids=" ".join,
 )
-def test_the_component_of_an_agent_merges_like_a_pair(tmp_path: Path, begin: list[str]) -> None:
-    directory = start(write_platform(tmp_path / "platform"), merging=True)
+def test_platform_agent_output_is_merged(tmp_path: Path, begin: list[str]) -> None:
+    directory = init_repository(write_platform(tmp_path / "platform"), install_driver=True)
     fork(
         directory,
         lambda root: edit(root / "stockout.yaml", "      - stockout\n", "      - stockout\n      - more\n"),
         lambda root: edit(root / "investigator.yaml", "imagePullPolicy: Always", "imagePullPolicy: Never"),
     )
-    _, told = attempt(directory, *begin)
+    _, output = try_git(directory, *begin)
     finish(directory)
     for name in ("commit", "rebase", "cherry-pick"):
-        attempt(directory, *((name, "--no-edit") if name == "commit" else (name, "--continue")))
+        try_git(directory, *((name, "--no-edit") if name == "commit" else (name, "--continue")))
     assert "<<<<<<<" not in (directory / DIRECTORY / "revision.lock.yaml").read_text()
-    assert is_current(directory), told
+    assert is_current(directory), output
 
 
-def test_plugins_of_both_sides_keep_the_digests_that_their_locks_pin(tmp_path: Path) -> None:
-    """A tag is resolved once: the lock with markers must not make it be resolved again."""
-    directory = start(write_platform(tmp_path / "platform"), merging=False)
+def test_image_pins_survive_conflicted_lock(tmp_path: Path) -> None:
+    """Conflict markers in a lock must not cause image tags to be resolved again."""
+    directory = init_repository(write_platform(tmp_path / "platform"), install_driver=False)
     fork(
         directory,
         lambda root: edit(root / "stockout.yaml", "      - stockout\n", "      - stockout\n      - more\n"),
         lambda root: edit(root / "stockout.yaml", "      google_chat:", "      google_mail:"),
     )
-    attempt(directory, "merge", "--no-edit", "topic")
+    try_git(directory, "merge", "--no-edit", "topic")
     assert "<<<<<<<" in (directory / DIRECTORY / "revision.lock.yaml").read_text()
     git(directory, "checkout", "--quiet", "--theirs", "stockout.yaml")
     git(directory, "add", "stockout.yaml")
     assert run("render", "--offline", cwd=directory).status == 0
+
+
+@pytest.fixture(params=[True, False], ids=["with driver", "without driver"])
+def config_map_team(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
+    """Create a repository whose pairs are packaged in ConfigMaps."""
+    return init_repository(of_ateapi(write_team(tmp_path / "team")), install_driver=request.param)
+
+
+def kustomize(directory: Path) -> list[Any]:
+    command = [find_program("kubectl"), "kustomize", str(directory)]
+    output = subprocess.run(command, capture_output=True, check=True).stdout
+    return list(yaml.load_all(output, yaml.CSafeLoader))
+
+
+@pytest.mark.server
+@pytest.mark.parametrize(
+    "theirs",
+    [edit_lead("You lead.", "You lead ${TEAM}."), DESCRIPTION],
+    ids=["prompt with variable", "description"],
+)
+def test_merged_config_map_contains_templates_of_both_sides(config_map_team: Path, theirs: Edit) -> None:
+    team = config_map_team
+    fork(team, TOOLS, theirs)
+    assert try_git(team, "merge", "--no-edit", "topic")[0] == 1
+    finish(team)
+    git(team, "commit", "--quiet", "--no-edit")
+    assert is_current(team)
+    (config_map,) = kustomize(team / PAIR_DIRECTORY)
+    assert {key.removesuffix(".yaml") for key in config_map["data"]} - {"revision.lock"} == actor_templates(
+        team
+    )
+
+
+@pytest.mark.server
+def test_config_maps_of_different_pairs_merge_cleanly(config_map_team: Path) -> None:
+    team = config_map_team
+    fork(team, add_agent("alpha"), add_agent("omega"))
+    status, output = try_git(team, "merge", "--quiet", "--no-edit", "topic")
+    assert status == 0, output
+    assert len(kustomize(team / "rendered")) == len(list(team.rglob("revision.lock.yaml"))) == 5
+    assert run("render", "--offline", cwd=team).status == 0
+    assert git(team, "diff", "--name-only") in ("", "rendered/team/kustomization.yaml")
+
+
+def test_hand_edited_config_map_generator_stops_merge(config_map_team: Path) -> None:
+    team = config_map_team
+    path = team / PAIR_DIRECTORY / "kustomization.yaml"
+    fork(team, TOOLS, PROMPT)
+    git(team, "checkout", "--quiet", "topic")
+    edit(path, "  files:\n", "  literals: [a=b]\n  files:\n")
+    _commit_all(team, "edit by hand", rendered=False)
+    git(team, "checkout", "--quiet", "main")
+    assert try_git(team, "merge", "--no-edit", "topic")[0] == 1
+    finish(team)
+    git(team, "commit", "--quiet", "--no-edit")
+    assert is_current(team)
+    assert "literals" not in path.read_text()

@@ -1,4 +1,4 @@
-"""`verify --statement`: what is stated is what was verified, and the reference reader understands it."""
+"""Tests for `verify --statement`, including validation with the in-toto reference library."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from in_toto_attestation.predicates.provenance.v1 import provenance_pb2
 from in_toto_attestation.v1 import statement_pb2
 from in_toto_attestation.v1.resource_descriptor import ResourceDescriptor
 from in_toto_attestation.v1.statement import Statement
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render import __version__
 from kagent_render.agentplugin.model import PluginImage, ResolvedImages
@@ -27,26 +28,26 @@ from tests.source.git_repositories import git
 pytestmark = pytest.mark.usefixtures("fresh_cache")
 
 
-def state(directory: Path, *args: str) -> Any:
-    """The statement of a verification that passes."""
-    done = run("verify", "--offline", "--statement", "-", *args, cwd=directory)
-    assert done.status == 0, done.err
-    return json.loads(done.out)
+def get_statement(directory: Path, *args: str) -> Any:
+    """Run a successful verification and return its statement."""
+    result = run("verify", "--offline", "--statement", "-", *args, cwd=directory)
+    assert result.status == 0, result.err
+    return json.loads(result.out)
 
 
 def dependencies(statement: Any) -> list[dict[str, Any]]:
-    found: list[dict[str, Any]] = statement["predicate"]["buildDefinition"]["resolvedDependencies"]
-    return found
+    entries: list[dict[str, Any]] = statement["predicate"]["buildDefinition"]["resolvedDependencies"]
+    return entries
 
 
 @pytest.fixture
 def known_images(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Registries that serve the digest in each reference."""
+    """Resolve each plugin image to the digest in its reference, without a registry."""
 
     def get(
-        root: object, config: object, settings: object, wanted: list[str], progress: object
+        root: object, config: object, settings: object, references: list[str], progress: object
     ) -> ResolvedImages:
-        return ResolvedImages({name: PluginImage(name, name.partition("@")[2]) for name in wanted})
+        return ResolvedImages({name: PluginImage(name, name.partition("@")[2]) for name in references})
 
     monkeypatch.setattr(images, "resolve_plugin_images", get)
 
@@ -71,13 +72,13 @@ def agents(platform: Path, known_images: None) -> Path:
 
 @pytest.fixture(params=["pairs", "agents"])
 def repository(request: pytest.FixtureRequest) -> Path:
-    """A committed root with pairs, and one with PlatformAgents."""
-    found: Path = request.getfixturevalue(request.param)
-    return found
+    """Return a committed project with either pairs or PlatformAgents."""
+    path: Path = request.getfixturevalue(request.param)
+    return path
 
 
-def test_the_reference_reader_accepts_it_with_every_field_of_slsa(repository: Path) -> None:
-    statement = state(repository)
+def test_reference_library_accepts_statement(repository: Path) -> None:
+    statement = get_statement(repository)
     parsed = json_format.ParseDict(statement, statement_pb2.Statement())
     Statement.copy_from_pb(parsed).validate()
     predicate = json_format.ParseDict(statement["predicate"], provenance_pb2.Provenance())
@@ -90,42 +91,54 @@ def test_the_reference_reader_accepts_it_with_every_field_of_slsa(repository: Pa
     assert not predicate.run_details.HasField("metadata")
 
 
-def test_every_output_file_is_a_subject_with_its_digest(repository: Path) -> None:
-    stated = {found["name"]: found["digest"] for found in state(repository)["subject"]}
+def test_subjects_are_output_files_with_digests(repository: Path) -> None:
+    digests = {
+        descriptor["name"]: descriptor["digest"] for descriptor in get_statement(repository)["subject"]
+    }
     files = tree(repository / "rendered")
-    assert stated == {
+    assert digests == {
         f"rendered/{path}": {"sha256": hashlib.sha256(content).hexdigest()} for path, content in files.items()
     }
 
 
-def test_every_manifest_is_a_dependency_and_so_is_the_commit(repository: Path) -> None:
-    found = dependencies(state(repository))
-    files = {entry["name"]: entry.get("digest") for entry in found if entry.get("name", "").endswith(".yaml")}
+def test_dependencies_include_manifests_and_commit(repository: Path) -> None:
+    entries = dependencies(get_statement(repository))
+    files = {
+        entry["name"]: entry.get("digest") for entry in entries if entry.get("name", "").endswith(".yaml")
+    }
     manifests = [path for path in tree(repository) if "/" not in path and path.endswith(".yaml")]
     assert sorted([*files, "kagent-render.yaml"]) == manifests
     for path, digest in files.items():
         if digest is not None:
             assert digest == {"sha256": hashlib.sha256((repository / path).read_bytes()).hexdigest()}
     commit = git(repository, "rev-parse", "HEAD")
-    assert {"name": "source", "digest": {"gitCommit": commit}} in found
-    assert dependencies(state(repository, "--rev", "HEAD")) == found
+    assert {"name": "source", "digest": {"gitCommit": commit}} in entries
+    assert dependencies(get_statement(repository, "--rev", "HEAD")) == entries
 
 
-def test_the_digest_of_a_file_with_a_secret_is_withheld(pairs: Path) -> None:
-    [inputs] = [found for found in dependencies(state(pairs)) if found.get("name") == "inputs.yaml"]
+def test_digest_of_file_with_secret_is_withheld(pairs: Path) -> None:
+    [inputs] = [
+        descriptor
+        for descriptor in dependencies(get_statement(pairs))
+        if descriptor.get("name") == "inputs.yaml"
+    ]
     assert "digest" not in inputs
     assert "withheld" in inputs["annotations"]
 
 
-def test_a_work_tree_that_differs_from_the_commit_names_none(pairs: Path) -> None:
+def test_commit_is_omitted_if_inputs_are_uncommitted(pairs: Path) -> None:
     edit(pairs / "lead.yaml", "You lead.", "You rule.")
     assert run("render", cwd=pairs).status == 0
-    assert not any("gitCommit" in found.get("digest", {}) for found in dependencies(state(pairs)))
+    assert not any(
+        "gitCommit" in descriptor.get("digest", {}) for descriptor in dependencies(get_statement(pairs))
+    )
     (pairs / "notes.md").write_text("no input")
     git(pairs, "add", "--all")
     git(pairs, "commit", "--quiet", "--message", "edit")
     (pairs / "notes.md").write_text("still none")
-    assert any("gitCommit" in found.get("digest", {}) for found in dependencies(state(pairs)))
+    assert any(
+        "gitCommit" in descriptor.get("digest", {}) for descriptor in dependencies(get_statement(pairs))
+    )
 
 
 def _remove(directory: Path) -> None:
@@ -145,7 +158,7 @@ LEFT_OUT = [_remove, _empty, _make_a_patch]
 
 
 @pytest.mark.parametrize("leave_out", LEFT_OUT, ids=lambda change: change.__name__)
-def test_a_commit_that_has_more_than_was_verified_is_not_named(
+def test_commit_is_omitted_if_it_has_unverified_manifest(
     leave_out: Callable[[Path], None], pairs: Path
 ) -> None:
     spare = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: spare, namespace: team}\ndata: {key: text}\n"
@@ -157,7 +170,7 @@ def test_a_commit_that_has_more_than_was_verified_is_not_named(
     assert not _commits(pairs)
 
 
-def test_a_commit_with_a_root_that_is_gone_is_not_named(rendered_team: Path, tmp_path: Path) -> None:
+def test_commit_is_omitted_if_it_has_unverified_root(rendered_team: Path, tmp_path: Path) -> None:
     for name in ("first", "second"):
         shutil.copytree(rendered_team, tmp_path / "both" / name)
     git(tmp_path, "init", "--quiet", "both")
@@ -168,7 +181,7 @@ def test_a_commit_with_a_root_that_is_gone_is_not_named(rendered_team: Path, tmp
     assert not _commits(tmp_path / "both")
 
 
-def test_a_commit_with_output_that_is_gone_is_not_named(pairs: Path) -> None:
+def test_commit_is_omitted_if_it_has_unverified_output(pairs: Path) -> None:
     (pairs / "rendered" / "old.yaml").write_text("kind: Old\n")
     git(pairs, "add", "--all")
     git(pairs, "commit", "--quiet", "--message", "more")
@@ -177,25 +190,35 @@ def test_a_commit_with_output_that_is_gone_is_not_named(pairs: Path) -> None:
 
 
 def _commits(directory: Path) -> list[str]:
-    found = (entry.get("digest", {}).get("gitCommit") for entry in dependencies(state(directory)))
-    return [commit for commit in found if commit]
+    commits = (entry.get("digest", {}).get("gitCommit") for entry in dependencies(get_statement(directory)))
+    return [commit for commit in commits if commit]
 
 
-def test_images_of_runtimes_and_plugins_are_dependencies(pairs: Path, request: pytest.FixtureRequest) -> None:
-    uris = {found["uri"]: found["digest"] for found in dependencies(state(pairs)) if "uri" in found}
+def test_dependencies_include_images(pairs: Path, request: pytest.FixtureRequest) -> None:
+    uris = {
+        descriptor["uri"]: descriptor["digest"]
+        for descriptor in dependencies(get_statement(pairs))
+        if "uri" in descriptor
+    }
     zeros = {"sha256": "0" * 64}
     assert uris == {"oci://registry.example.com/runtime": zeros, "oci://registry.example.com/pause": zeros}
     agents: Path = request.getfixturevalue("agents")
-    uris = {found["uri"]: found["digest"] for found in dependencies(state(agents)) if "uri" in found}
+    uris = {
+        descriptor["uri"]: descriptor["digest"]
+        for descriptor in dependencies(get_statement(agents))
+        if "uri" in descriptor
+    }
     assert sorted(uris) == [
         f"oci://registry.example.com/plugins/{name}" for name in ("investigator", "probe", "stockout")
     ]
 
 
-def test_an_artifact_is_a_dependency_with_the_digest_of_its_content(incident: Path) -> None:
-    [found] = [entry for entry in dependencies(state(incident)) if entry.get("uri", "").startswith("s3://")]
-    assert found["uri"].startswith("s3://agent-content/plugins/repository-practices.zip?versionId=3HL4")
-    assert list(found["digest"]) == [TREE_DIGEST]
+def test_dependencies_include_artifact_digests(incident: Path) -> None:
+    [descriptor] = [
+        entry for entry in dependencies(get_statement(incident)) if entry.get("uri", "").startswith("s3://")
+    ]
+    assert descriptor["uri"].startswith("s3://agent-content/plugins/repository-practices.zip?versionId=3HL4")
+    assert list(descriptor["digest"]) == [TREE_DIGEST]
 
 
 SECRET = "https://user:hunter2@git.example.com/a.git?token=hunter2"
@@ -217,17 +240,17 @@ ARTIFACTS = [
 
 
 @pytest.mark.parametrize(("identity", "uri"), ARTIFACTS)
-def test_no_credential_of_a_url_is_stated(identity: dict[str, object], uri: str) -> None:
-    found = describe_artifact(identity, "sha256:" + "e" * 64).to_json()
-    assert found["uri"] == uri
-    assert "hunter2" not in json.dumps(found)
+def test_artifact_uri_has_no_credentials(identity: dict[str, object], uri: str) -> None:
+    descriptor = describe_artifact(identity, "sha256:" + "e" * 64).to_json()
+    assert descriptor["uri"] == uri
+    assert "hunter2" not in json.dumps(descriptor)
 
 
-def test_an_image_without_a_digest_is_named_all_the_same() -> None:
+def test_image_without_digest_is_listed() -> None:
     assert describe_image("registry.example.com/a:1").to_json() == {"uri": "oci://registry.example.com/a:1"}
 
 
-def test_the_same_bytes_at_another_place_and_again(repository: Path, tmp_path: Path) -> None:
+def test_statement_is_reproducible(repository: Path, tmp_path: Path) -> None:
     first = run("verify", "--offline", "--statement", "-", cwd=repository).out
     other = tmp_path / "elsewhere" / "deeper"
     shutil.copytree(repository, other)
@@ -236,61 +259,61 @@ def test_the_same_bytes_at_another_place_and_again(repository: Path, tmp_path: P
     assert str(Path.home()) not in first
 
 
-def test_several_roots_are_one_statement(rendered_team: Path, tmp_path: Path) -> None:
+def test_one_statement_covers_all_roots(rendered_team: Path, tmp_path: Path) -> None:
     for name in ("one", "two"):
         shutil.copytree(rendered_team, tmp_path / name)
-    statement = state(tmp_path)
+    statement = get_statement(tmp_path)
     roots = statement["predicate"]["buildDefinition"]["externalParameters"]["roots"]
     assert [root["path"] for root in roots] == ["one", "two"]
-    names = [found["name"] for found in statement["subject"]]
+    names = [descriptor["name"] for descriptor in statement["subject"]]
     assert len(names) == len(set(names))
     assert {name.partition("/")[0] for name in names} == {"one", "two"}
 
 
-def test_nothing_is_stated_where_something_is_not_proven(pairs: Path) -> None:
+def test_failed_verification_writes_no_statement(pairs: Path) -> None:
     edit(pairs / "lead.yaml", "You lead.", "You rule.")
-    done = run("verify", "--offline", "--statement", "out.json", cwd=pairs)
-    assert done.status == 1
-    assert "no statement was written" in done.err
+    result = run("verify", "--offline", "--statement", "out.json", cwd=pairs)
+    assert result.status == 1
+    assert "no statement was written" in result.err
     assert not (pairs / "out.json").exists()
 
 
-def test_a_statement_is_written_in_one_step(pairs: Path) -> None:
-    done = run("verify", "--offline", "--statement", "out.json", cwd=pairs)
-    assert (done.status, done.out) == (0, "")
-    assert json.loads((pairs / "out.json").read_text()) == state(pairs)
+def test_statement_file_leaves_no_temporary_file(pairs: Path) -> None:
+    result = run("verify", "--offline", "--statement", "out.json", cwd=pairs)
+    assert (result.status, result.out) == (0, "")
+    assert json.loads((pairs / "out.json").read_text()) == get_statement(pairs)
     assert list(pairs.glob(".*~")) == []
 
 
-def test_who_builds_can_be_said(pairs: Path) -> None:
+def test_builder_id_is_recorded(pairs: Path) -> None:
     builder = "https://ci.example.com/workflows/render@refs/heads/main"
-    statement = state(pairs, "--builder-id", builder)
+    statement = get_statement(pairs, "--builder-id", builder)
     assert statement["predicate"]["runDetails"]["builder"]["id"] == builder
 
 
-REFUSED = [
-    (("--builder-id", "https://ci.example.com"), "for `--statement`"),
-    (("--statement", "-", "--builder-id", "ci"), "is a URI"),
-    (("--statement", "-", "--builder-id", "https://u:p@ci.example.com"), "without user information"),
-    (("--statement", "-", "-o", "json"), "both write to stdout"),
-    (("--statement", "s.json", "-f", "-"), "cannot be made"),
-    (("--statement", "none/s.json"), "the statement cannot be written: no such file or directory"),
-    (("--statement", "rendered"), "the statement cannot be written: is a directory"),
+INVALID_FLAGS = [
+    "--builder-id https://ci.example.com",
+    "--statement - --builder-id ci",
+    "--statement - --builder-id https://u:p@ci.example.com",
+    "--statement - -o json",
+    "--statement s.json -f -",
+    "--statement none/s.json",
+    "--statement rendered",
 ]
 
 
-@pytest.mark.parametrize(("flags", "said"), REFUSED)
-def test_what_cannot_be_stated_is_refused(pairs: Path, flags: tuple[str, ...], said: str) -> None:
-    done = run("verify", "--offline", *flags, cwd=pairs, stdin=b"")
-    assert done.status == 2
-    assert said in done.err
+@pytest.mark.parametrize("flags", INVALID_FLAGS)
+def test_invalid_arguments(pairs: Path, flags: str, snapshot: SnapshotAssertion) -> None:
+    result = run("verify", "--offline", *flags.split(), cwd=pairs, stdin=b"")
+    assert result.status == 2
+    assert [line for line in result.err.splitlines() if line.lower().startswith("error:")] == snapshot
     assert list(pairs.glob(".*~")) == []
 
 
-def test_no_output_is_nothing_to_state(tmp_path: Path) -> None:
+def test_project_without_output_is_an_error(tmp_path: Path) -> None:
     (tmp_path / "kagent-render.yaml").write_text(
         "apiVersion: render.kagent.dev/v1alpha1\nkind: RenderConfig\nspec: {}\n"
     )
-    done = run("verify", "--offline", "--statement", "-", cwd=tmp_path)
-    assert (done.status, done.out) == (2, "")
-    assert "no output to make a statement of" in done.err
+    result = run("verify", "--offline", "--statement", "-", cwd=tmp_path)
+    assert (result.status, result.out) == (2, "")
+    assert "no output for the statement" in result.err

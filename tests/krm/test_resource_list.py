@@ -1,4 +1,4 @@
-"""A ResourceList is read within bounds, and what nobody touched is written as it was."""
+"""Test that ResourceLists survive a round trip and that invalid input is rejected."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from kagent_render.gitops.resource_list import ResourceListError, make_item, rea
 HEAD = "apiVersion: config.kubernetes.io/v1\nkind: ResourceList\n"
 
 
-def passed_through(text: str) -> str:
-    """What comes out where nothing is added."""
-    found = read_resource_list(text.encode())
-    return found.dump(found.items, []).decode()
+def round_trip(text: str) -> str:
+    """Parse a ResourceList and serialize it again."""
+    resources = read_resource_list(text.encode())
+    return resources.dump(resources.items, []).decode()
 
 
-SPELLINGS = [
+SCALARS = [
     "yes",
     "1.10",
     "1e3",
@@ -41,23 +41,23 @@ SPELLINGS = [
 ]
 
 
-@pytest.mark.parametrize("spelling", SPELLINGS)
-def test_a_scalar_keeps_its_spelling(spelling: str) -> None:
-    text = f"{HEAD}items:\n- apiVersion: v1\n  kind: X\n  value: {spelling}\n"
-    if spelling == '"\\e[31m"':
-        assert "\\e[31m" in passed_through(text)
+@pytest.mark.parametrize("scalar", SCALARS)
+def test_scalar_text_is_preserved(scalar: str) -> None:
+    text = f"{HEAD}items:\n- apiVersion: v1\n  kind: X\n  value: {scalar}\n"
+    if scalar == '"\\e[31m"':
+        assert "\\e[31m" in round_trip(text)
     else:
-        assert passed_through(text) == text
+        assert round_trip(text) == text
 
 
 BLOCKS = ["|\n    two\n    lines\n", "|-\n    two\n\n    lines\n", "|+\n    kept\n\n", "|2\n      indented\n"]
 
 
 @pytest.mark.parametrize("block", BLOCKS)
-def test_a_literal_block_stays_one(block: str) -> None:
+def test_literal_block_is_preserved(block: str) -> None:
     text = f"{HEAD}items:\n- text: {block}"
-    assert "text: |" in passed_through(text)
-    assert read_yaml(passed_through(text).encode())[0].value == read_yaml(text.encode())[0].value
+    assert "text: |" in round_trip(text)
+    assert read_yaml(round_trip(text).encode())[0].value == read_yaml(text.encode())[0].value
 
 
 _TEXTS = st.text(st.characters(codec="utf-8"), max_size=20) | st.text("a b\n\t:#-'\"|>%&*!", max_size=15)
@@ -84,11 +84,11 @@ def test_values_survive_in_every_style(value: object, style: str | None, flow: b
         before = read_yaml(text.encode())[0].value
     except YAMLInvalidError:
         assume(False)
-    assert read_yaml(passed_through(text).encode())[0].value == before
+    assert read_yaml(round_trip(text).encode())[0].value == before
 
 
 @given(_TEXTS)
-def test_new_text_is_read_as_text_by_every_reader(text: str) -> None:
+def test_new_strings_are_unambiguous_for_other_parsers(text: str) -> None:
     out = read_resource_list(HEAD.encode()).dump([make_item({"text": text})], [])
     assert read_yaml(out)[0].value["items"] == [{"text": text}]
     assert yaml.safe_load(out)["items"] == [{"text": text}]
@@ -96,49 +96,49 @@ def test_new_text_is_read_as_text_by_every_reader(text: str) -> None:
 
 def test_aliases_across_items_survive() -> None:
     text = f"{HEAD}items:\n- a: &x {{b: c}}\n- d: *x\n"
-    assert read_yaml(passed_through(text).encode())[0].value["items"] == [
+    assert read_yaml(round_trip(text).encode())[0].value["items"] == [
         {"a": {"b": "c"}},
         {"d": {"b": "c"}},
     ]
 
 
 @pytest.mark.parametrize("version", ["v1", "v1beta1", "v1alpha1"])
-def test_the_answer_is_of_the_version_that_was_asked(version: str) -> None:
+def test_api_version_is_preserved(version: str) -> None:
     text = f"apiVersion: config.kubernetes.io/{version}\nkind: ResourceList\nitems: []\n"
-    assert passed_through(text) == text
+    assert round_trip(text) == text
 
 
-def test_json_is_read_as_the_yaml_that_it_is() -> None:
+def test_json_input_is_accepted() -> None:
     text = '{"apiVersion":"config.kubernetes.io/v1","kind":"ResourceList","items":[{"kind":"X"}]}'
-    assert read_yaml(passed_through(text).encode())[0].value == read_yaml(text.encode())[0].value
+    assert read_yaml(round_trip(text).encode())[0].value == read_yaml(text.encode())[0].value
 
 
-REFUSED = {
-    "nothing": b"",
-    "another kind": b"apiVersion: v1\nkind: List\nitems: []\n",
-    "another version": b"apiVersion: config.kubernetes.io/v9\nkind: ResourceList\n",
+INVALID_INPUTS = {
+    "empty": b"",
+    "wrong kind": b"apiVersion: v1\nkind: List\nitems: []\n",
+    "wrong version": b"apiVersion: config.kubernetes.io/v9\nkind: ResourceList\n",
     "a list": b"- kind: ResourceList\n",
     "two documents": f"{HEAD}---\n{HEAD}".encode(),
-    "items that are no list": f"{HEAD}items: {{a: b}}\n".encode(),
-    "bytes that are no text": b"\xff\xfe\x00",
-    "a number that JSON has not": f"{HEAD}items: [.inf]\n".encode(),
-    "a null": f"{HEAD}items: ['\0']".encode(),
+    "items is a mapping": f"{HEAD}items: {{a: b}}\n".encode(),
+    "binary": b"\xff\xfe\x00",
+    "infinity": f"{HEAD}items: [.inf]\n".encode(),
+    "NUL character": f"{HEAD}items: ['\0']".encode(),
     "an open bracket": f"{HEAD}items: [".encode(),
     "a hundred thousand brackets": f"{HEAD}items: {'[' * 100_000}".encode(),
     "nested mappings": (HEAD + "items:\n- " + "{a: " * 50_000).encode(),
-    "aliases of aliases": (
+    "billion laughs": (
         HEAD
         + "a: &a [x,x,x,x,x,x,x,x,x,x]\n"
         + "".join(f"{chr(98 + n)}: &{chr(98 + n)} [{','.join([f'*{chr(97 + n)}'] * 10)}]\n" for n in range(9))
     ).encode(),
-    "items that a merge key brings": f"{HEAD}<<: {{items: [{{kind: X}}]}}\n".encode(),
-    "a configuration that a merge key brings": f"{HEAD}<<: {{functionConfig: {{kind: X}}}}\n".encode(),
+    "items from merge key": f"{HEAD}<<: {{items: [{{kind: X}}]}}\n".encode(),
+    "functionConfig from merge key": f"{HEAD}<<: {{functionConfig: {{kind: X}}}}\n".encode(),
     "too many bytes": b"#" * (32 * 1024 * 1024 + 1),
 }
 
 
-@pytest.mark.parametrize("data", REFUSED.values(), ids=REFUSED)
-def test_what_is_no_resource_list_is_refused(data: bytes) -> None:
-    with pytest.raises(ResourceListError) as refused:
+@pytest.mark.parametrize("data", INVALID_INPUTS.values(), ids=INVALID_INPUTS)
+def test_invalid_input_is_rejected(data: bytes) -> None:
+    with pytest.raises(ResourceListError) as raised:
         read_resource_list(data)
-    assert len(str(refused.value)) < 300
+    assert len(str(raised.value)) < 300

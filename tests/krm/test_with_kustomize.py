@@ -1,4 +1,4 @@
-"""kustomize itself runs `krm` as a generator and as a transformer."""
+"""Run the KRM function with the real kustomize, as a generator and as a transformer."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ SOURCES = [name for name in FILES if name != "kagent-render.yaml"]
 
 
 def build(directory: Path) -> subprocess.CompletedProcess[str]:
-    """Run kustomize with functions allowed."""
+    """Run `kustomize build` with exec functions enabled."""
     kustomize = go_tool("sigs.k8s.io/kustomize/kustomize/v5", "v5.8.1")
     return subprocess.run(
         [str(kustomize), "build", "--enable-alpha-plugins", "--enable-exec", str(directory)],
@@ -41,13 +41,13 @@ def build(directory: Path) -> subprocess.CompletedProcess[str]:
 
 
 def objects(text: str) -> dict[tuple[str, str], Any]:
-    """The objects of a stream by kind and name."""
+    """Index the objects in a YAML stream by kind and name."""
     return {(value["kind"], value["metadata"]["name"]): value for value in yaml.safe_load_all(text)}
 
 
 @pytest.fixture
 def overlay(tmp_path: Path) -> Path:
-    """A folder with the rendered root `team`, a program that is the function, and no kustomization yet."""
+    """Create a directory with a rendered project and a script that runs the function."""
     team = write_team(tmp_path / "overlay" / "team")
     assert run("render", cwd=team).status == 0
     program = tmp_path / "overlay" / "fn"
@@ -71,52 +71,52 @@ def as_transformer(overlay: Path, spec: str) -> None:
     configure(overlay, f"resources:\n{listed}transformers: [function.yaml]\n", spec)
 
 
-def test_a_generator_gives_what_the_rendered_directory_gives(overlay: Path) -> None:
+def test_generator_matches_rendered_directory(overlay: Path) -> None:
     as_generator(overlay)
-    done = build(overlay)
-    assert done.returncode == 0, done.stderr
-    assert done.stdout == build(overlay / "team" / "rendered").stdout
+    result = build(overlay)
+    assert result.returncode == 0, result.stderr
+    assert result.stdout == build(overlay / "team" / "rendered").stdout
 
 
-def test_a_generator_gives_the_config_maps_that_the_rendered_directory_gives(overlay: Path) -> None:
+def test_generator_matches_rendered_config_maps(overlay: Path) -> None:
     of_ateapi(overlay / "team")
     assert run("render", cwd=overlay / "team").status == 0
     as_generator(overlay)
-    done = build(overlay)
-    assert done.returncode == 0, done.stderr
-    assert objects(done.stdout) == objects(build(overlay / "team" / "rendered").stdout)
-    assert {kind for kind, _ in objects(done.stdout)} == {"ConfigMap"}
+    result = build(overlay)
+    assert result.returncode == 0, result.stderr
+    assert objects(result.stdout) == objects(build(overlay / "team" / "rendered").stdout)
+    assert {kind for kind, _ in objects(result.stdout)} == {"ConfigMap"}
 
 
-def test_a_generator_of_a_stale_root_fails_the_build(overlay: Path) -> None:
+def test_generator_fails_on_stale_lock(overlay: Path) -> None:
     as_generator(overlay)
     edit(overlay / "team" / "lead.yaml", "You lead.", "You decide.")
-    done = build(overlay)
-    assert done.returncode
-    assert done.stdout == ""
-    assert "`spec.systemPrompt` was edited" in done.stderr
+    result = build(overlay)
+    assert result.returncode
+    assert result.stdout == ""
+    assert "LockStale" in result.stderr
 
 
 def render_config() -> str:
     return CONFIG.replace("spec:\n", f"{FUNCTION}\nspec:\n", 1)
 
 
-def of_root() -> str:
+def root_config() -> str:
     head = "apiVersion: render.kagent.dev/v1alpha1\nkind: KagentRender\n"
     return f"{head}{FUNCTION}\nspec: {{root: team}}\n"
 
 
-@pytest.mark.parametrize("function", [render_config(), of_root()], ids=["by itself", "against locks"])
-def test_a_transformer_adds_actor_templates_and_keeps_the_rest(function: str, overlay: Path) -> None:
+@pytest.mark.parametrize("function", [render_config(), root_config()], ids=["RenderConfig", "KagentRender"])
+def test_transformer_adds_actor_templates_and_keeps_other_items(function: str, overlay: Path) -> None:
     as_transformer(overlay, function)
-    done = build(overlay)
-    assert done.returncode == 0, done.stderr
-    given = "---\n".join((overlay / "team" / name).read_text() for name in SOURCES)
-    expected = objects(given) | objects(build(overlay / "team" / "rendered").stdout)
-    assert objects(done.stdout) == expected
+    result = build(overlay)
+    assert result.returncode == 0, result.stderr
+    sources = "---\n".join((overlay / "team" / name).read_text() for name in SOURCES)
+    expected = objects(sources) | objects(build(overlay / "team" / "rendered").stdout)
+    assert objects(result.stdout) == expected
 
 
-def test_what_kustomize_patched_first_is_what_is_prepared(overlay: Path) -> None:
+def test_transformer_compiles_patched_manifests(overlay: Path) -> None:
     as_transformer(overlay, render_config())
     patch = "patches:\n- target: {kind: AgentTemplate, name: lead}\n  patch: |\n"
     patch += "    - {op: replace, path: /spec/systemPrompt, value: You decide.}\n"
@@ -128,16 +128,16 @@ def test_what_kustomize_patched_first_is_what_is_prepared(overlay: Path) -> None
         shutil.copy(overlay / "team" / name, patched)
     (patched / "kustomization.yaml").write_text(f"resources:\n{listed}{patch}")
     kustomization.write_text("resources: [patched]\ntransformers: [function.yaml]\n")
-    done = build(overlay)
-    assert done.returncode == 0, done.stderr
-    templates = [item for (kind, _), item in objects(done.stdout).items() if kind == "ActorTemplate"]
+    result = build(overlay)
+    assert result.returncode == 0, result.stderr
+    templates = [item for (kind, _), item in objects(result.stdout).items() if kind == "ActorTemplate"]
     entries = [entry for item in templates for entry in item["spec"]["containers"][0]["env"]]
     assert any('"instruction":"You decide."' in entry.get("value", "") for entry in entries)
 
 
-def test_a_transformer_refuses_what_was_patched_after_the_lock(overlay: Path) -> None:
-    as_transformer(overlay, of_root())
+def test_transformer_rejects_manifests_that_differ_from_lock(overlay: Path) -> None:
+    as_transformer(overlay, root_config())
     edit(overlay / "team" / "lead.yaml", "You lead.", "You decide.")
-    done = build(overlay)
-    assert done.returncode
-    assert "LockStale" in done.stderr
+    result = build(overlay)
+    assert result.returncode
+    assert "LockStale" in result.stderr

@@ -1,4 +1,4 @@
-"""The section of Git's attributes for the driver, and what Git makes of it."""
+"""Tests for the Git attributes that select the merge driver."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.source.git_repositories import git
 
 
 @pytest.mark.parametrize("before", ["", "*.txt text\n", "*.txt text", "# comment\n\n"])
-def test_the_section_is_written_once_beside_what_is_there(before: str) -> None:
+def test_update_is_idempotent_and_keeps_other_lines(before: str) -> None:
     once = update_attributes(before, ["rendered"])
     assert once.startswith(before)
     assert update_attributes(once, ["rendered"]) == once
@@ -19,7 +19,7 @@ def test_the_section_is_written_once_beside_what_is_there(before: str) -> None:
     assert update_attributes(once, []).rstrip("\n") == before.rstrip("\n")
 
 
-def test_an_output_that_moved_leaves_nothing() -> None:
+def test_rules_for_old_output_directory_are_removed() -> None:
     text = update_attributes(update_attributes("a b\n", ["old"]) + "c d\n", ["new"])
     assert "old" not in text
     assert text.startswith("a b\nc d\n")
@@ -28,7 +28,7 @@ def test_an_output_that_moved_leaves_nothing() -> None:
 @pytest.mark.parametrize(
     "output", ["rendered", "teams/a b/out", "o[1]*?", 'quo"te', "back\\slash", "é", "#x"]
 )
-def test_git_finds_the_files_of_any_directory_and_no_others(tmp_path: Path, output: str) -> None:
+def test_patterns_match_only_the_output_directory(tmp_path: Path, output: str) -> None:
     git(tmp_path, "init", "--quiet", "--template=", ".")
     (tmp_path / ".git" / "info").mkdir()
     (tmp_path / ".git" / "info" / "attributes").write_text(update_attributes("", [output]))
@@ -40,5 +40,5 @@ def test_git_finds_the_files_of_any_directory_and_no_others(tmp_path: Path, outp
         f"other/{output}/kustomization.yaml",
         "kustomization.yaml",
     ]
-    told = git(tmp_path, "check-attr", "-z", "merge", *paths).split("\0")[2::3]
-    assert told == ["kagent-render"] * 3 + ["unspecified"] * 3
+    drivers = git(tmp_path, "check-attr", "-z", "merge", *paths).split("\0")[2::3]
+    assert drivers == ["kagent-render"] * 3 + ["unspecified"] * 3

@@ -1,5 +1,3 @@
-"""A file that cannot be merged holds markers with names, whatever its sides hold."""
-
 from __future__ import annotations
 
 from pathlib import Path
@@ -18,14 +16,14 @@ from kagent_render.gitops.merge import FileVersions, format_conflict
             b"a\nb\nc\nd\ne\nf\ng\n",
             b"x\nb\nc\nd\ne\nf\ng\n",
             b"a\nb\nc\nd\ne\nf\ny\n",
-        ),  # lines could be merged
+        ),  # would merge cleanly as text
         (b"", b"x\n", b"y\n"),
         (b"", b"", b"y"),
         (b"a", b"x", b"y"),
-        (b"a\0", b"x\0", b"y\0"),  # which Git takes for binary
+        (b"a\0", b"x\0", b"y\0"),  # Git treats these as binary
     ],
 )
-def test_each_side_has_its_label(tmp_path: Path, base: bytes, ours: bytes, theirs: bytes) -> None:
+def test_conflict_markers_label_both_sides(tmp_path: Path, base: bytes, ours: bytes, theirs: bytes) -> None:
     sides = FileVersions(base, ours, theirs)
     text = format_conflict(GitRunner(tmp_path), sides, "ours t/r/lead", "theirs t/r/lead")
     lines = text.splitlines()
@@ -34,7 +32,7 @@ def test_each_side_has_its_label(tmp_path: Path, base: bytes, ours: bytes, their
     assert lines.index(b"<<<<<<< ours t/r/lead") < lines.index(b"=======")
 
 
-def test_a_label_cannot_leave_its_line(tmp_path: Path) -> None:
+def test_conflict_labels_are_escaped_and_truncated(tmp_path: Path) -> None:
     text = format_conflict(
         GitRunner(tmp_path), FileVersions(b"a\n", b"x\n", b"y\n"), "o\n=======\n\x1b", "t" * 500
     )

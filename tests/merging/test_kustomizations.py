@@ -1,4 +1,4 @@
-"""Kustomizations are merged as sets, whatever the order and the neighbourhood of their lines."""
+"""Tests for merging kustomizations as sets and for conflict markers."""
 
 from __future__ import annotations
 
@@ -14,96 +14,100 @@ from kagent_render.output.configmap import build_generator
 from kagent_render.output.plan import generator_kustomization_text, kustomization_text
 
 
-def text(names: object) -> bytes:
+def resource_list(names: object) -> bytes:
     return kustomization_text(names).encode()  # type: ignore[arg-type]
 
 
-def carrier(names: object, *, substitution: bool = True, pair: str = "team/py/planner") -> bytes:
+def config_map(names: object, *, substitution: bool = True, pair: str = "team/py/planner") -> bytes:
     files: frozenset[str] = frozenset(names)  # type: ignore[call-overload]
     return generator_kustomization_text(
         build_generator(PairRef(*pair.split("/")), files, substitution=substitution)
     ).encode()
 
 
-@pytest.mark.parametrize("write", [text, carrier])
+@pytest.mark.parametrize("write", [resource_list, config_map])
 @pytest.mark.parametrize(
     ("base", "ours", "theirs", "merged"),
     [
         ("a z", "a m z", "a c z", "a c m z"),  # a union of lines would not be sorted
-        ("a b c", "a c", "a b c d", "a c d"),  # ... and would bring back what one side removed
+        ("a b c", "a c", "a b c d", "a c d"),  # a union of lines would restore the removed entry
         ("a b c", "a c", "b c", "c"),
         ("a", "a b", "a b", "a b"),
         ("", "a", "b", "a b"),
         ("a b", "a b", "a b", "a b"),
     ],
 )
-def test_what_both_added_and_neither_removed_stays(
+def test_additions_and_removals_from_both_sides_apply(
     write: Callable[[object], bytes], base: str, ours: str, theirs: str, merged: str
 ) -> None:
     sides = [write(side.split()) if side else b"" for side in (base, ours, theirs)]
     assert merge_kustomizations(*sides) == write(merged.split())
 
 
-def test_of_resources_nothing_may_be_left_and_of_what_is_carried_something_must() -> None:
-    assert merge_kustomizations(text("ab"), text("a"), text("b")) == text("")
-    assert merge_kustomizations(carrier("ab"), carrier("a"), carrier("b")) is None
+def test_resources_may_become_empty_but_config_map_may_not() -> None:
+    assert merge_kustomizations(resource_list("ab"), resource_list("a"), resource_list("b")) == resource_list(
+        ""
+    )
+    assert merge_kustomizations(config_map("ab"), config_map("a"), config_map("b")) is None
 
 
 @pytest.mark.parametrize("base", [True, False])
 @pytest.mark.parametrize("ours", [True, False])
 @pytest.mark.parametrize("theirs", [True, False])
-def test_flux_is_kept_from_what_either_side_keeps_it_from(base: bool, ours: bool, theirs: bool) -> None:
-    sides = carrier("abc", substitution=base), carrier("ab", substitution=ours)
-    merged = merge_kustomizations(*sides, carrier("abcd", substitution=theirs))
-    assert merged == carrier("abd", substitution=ours and theirs)
+def test_flux_substitution_is_disabled_if_either_side_disables_it(
+    base: bool, ours: bool, theirs: bool
+) -> None:
+    sides = config_map("abc", substitution=base), config_map("ab", substitution=ours)
+    merged = merge_kustomizations(*sides, config_map("abcd", substitution=theirs))
+    assert merged == config_map("abd", substitution=ours and theirs)
 
 
-MIXED = {
-    "resources and a generator": (text("a"), carrier("a")),
-    "two pairs": (carrier("a", pair="team/py/other"), carrier("a")),
-    "a label of one's own": (
-        carrier("a").replace(b"    labels:\n", b"    labels:\n      a: b\n"),
-        carrier("a"),
+INCOMPATIBLE = {
+    "resources and a generator": (resource_list("a"), config_map("a")),
+    "two pairs": (config_map("a", pair="team/py/other"), config_map("a")),
+    "extra label": (
+        config_map("a").replace(b"    labels:\n", b"    labels:\n      a: b\n"),
+        config_map("a"),
     ),
-    "a pair that is none": (carrier("a").replace(b"team/py/planner", b"team/py"), carrier("a")),
-    "a suffix": (carrier("a").replace(b"Hash: true", b"Hash: false"), carrier("a")),
+    "malformed pair": (config_map("a").replace(b"team/py/planner", b"team/py"), config_map("a")),
+    "name suffix enabled": (config_map("a").replace(b"Hash: true", b"Hash: false"), config_map("a")),
 }
 
 
-@pytest.mark.parametrize(("other", "own"), MIXED.values(), ids=MIXED)
-@pytest.mark.parametrize("place", [0, 1, 2])
-def test_what_lists_other_things_is_left_to_others(other: bytes, own: bytes, place: int) -> None:
-    sides = [own] * 3
-    sides[place] = other
+@pytest.mark.parametrize(("other", "original"), INCOMPATIBLE.values(), ids=INCOMPATIBLE)
+@pytest.mark.parametrize("index", [0, 1, 2])
+def test_incompatible_kustomizations_are_not_merged(other: bytes, original: bytes, index: int) -> None:
+    sides = [original] * 3
+    sides[index] = other
     assert merge_kustomizations(*sides) is None
 
 
-def test_a_file_that_both_sides_added_has_no_base() -> None:
-    assert merge_kustomizations(b"", text(["a"]), text(["b"])) == text(["a", "b"])
+def test_file_added_on_both_sides_is_merged() -> None:
+    assert merge_kustomizations(b"", resource_list(["a"]), resource_list(["b"])) == resource_list(["a", "b"])
 
 
 @pytest.mark.parametrize(
     "other",
     [
         b"resources:\n- a\n",
-        text(["a"]) + b"namePrefix: x\n",
-        text(["a", "b"]).replace(b"- a\n- b", b"- b\n- a"),
+        resource_list(["a"]) + b"namePrefix: x\n",
+        resource_list(["a", "b"]).replace(b"- a\n- b", b"- b\n- a"),
         b"\xff\xfe",
-        b"<<<<<<< ours\n" + text(["a"]),
+        b"<<<<<<< ours\n" + resource_list(["a"]),
     ],
 )
-@pytest.mark.parametrize("place", [0, 1, 2])
-def test_a_side_that_is_not_ours_is_left_to_others(other: bytes, place: int) -> None:
-    sides = [text(["a"])] * 3
-    sides[place] = other
+@pytest.mark.parametrize("index", [0, 1, 2])
+def test_hand_edited_kustomization_is_not_merged(other: bytes, index: int) -> None:
+    sides = [resource_list(["a"])] * 3
+    sides[index] = other
     assert merge_kustomizations(*sides) is None
 
 
 _NAMES = st.frozensets(st.sampled_from(["a", "b/c", "d-1", "e.f", "actortemplates/g.yaml"]))
 
 
-@given(_NAMES, _NAMES, _NAMES, st.sampled_from([text, lambda names: carrier({"kept", *names})]))
-def test_the_sides_may_be_swapped_and_a_side_without_changes_has_no_say(
+@given(_NAMES, _NAMES, _NAMES, st.sampled_from([resource_list, lambda names: config_map({"kept", *names})]))
+def test_merge_is_symmetric_and_ignores_unchanged_side(
     base: frozenset[str],
     ours: frozenset[str],
     theirs: frozenset[str],

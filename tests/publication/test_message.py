@@ -1,4 +1,4 @@
-"""The message of a commit on an output branch."""
+"""Tests for commit messages on an output branch."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ _TRAILER = f"Kagent-Render-Source: {_SOURCE}\n"
 
 
 @pytest.mark.parametrize(
-    ("own", "subjects", "message"),
+    ("custom", "subjects", "message"),
     [
         (None, [], f"Render 0123456789ab\n\n{_TRAILER}"),
         (None, ["a/b/c sha256:1"], f"Render 0123456789ab\n\n- a/b/c sha256:1\n\n{_TRAILER}"),
@@ -22,11 +22,11 @@ _TRAILER = f"Kagent-Render-Source: {_SOURCE}\n"
         ("Fixes: everything", [], f"Fixes: everything\n\n{_TRAILER}"),
     ],
 )
-def test_a_message_ends_with_the_source(own: str | None, subjects: list[str], message: str) -> None:
-    assert format_commit_message(_SOURCE, subjects, own) == message
+def test_message_ends_with_source_trailer(custom: str | None, subjects: list[str], message: str) -> None:
+    assert format_commit_message(_SOURCE, subjects, custom) == message
 
 
-def test_a_message_names_no_more_than_fifty() -> None:
+def test_message_lists_at_most_fifty_agents() -> None:
     lines = format_commit_message(_SOURCE, [f"a/b/c{number} removed" for number in range(60)]).splitlines()
     assert len([line for line in lines if line.startswith("- a/")]) == 50
     assert "- and 10 more" in lines

@@ -1,4 +1,4 @@
-"""Records on an output branch: where they stand, what they say, and what is none."""
+"""Tests for source records on an output branch."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _TEXT = dump_record(_PAIR, _RECORD)
 
 @pytest.mark.parametrize("owner", [_PAIR, _AGENT], ids=str)
 @pytest.mark.parametrize("root", ["", "teams/a"])
-def test_a_record_is_found_again_by_its_path(owner: Owner, root: str) -> None:
+def test_record_path_round_trips(owner: Owner, root: str) -> None:
     path = f"{root}/{record_path(owner)}" if root else record_path(owner)
     assert parse_record_path(path) == RecordLocation(root, owner)
 
@@ -33,7 +33,7 @@ def test_a_record_is_found_again_by_its_path(owner: Owner, root: str) -> None:
 @pytest.mark.parametrize(
     "record", [_RECORD, SourceRecord(_COMMIT, "out/rendered", None), SourceRecord("f" * 64, "rendered", None)]
 )
-def test_a_record_is_read_as_it_was_written(owner: Owner, record: SourceRecord) -> None:
+def test_record_round_trips(owner: Owner, record: SourceRecord) -> None:
     assert read_record(dump_record(owner, record)) == record
 
 
@@ -50,7 +50,7 @@ def test_a_record_is_read_as_it_was_written(owner: Owner, record: SourceRecord) 
         "x.kagent/rendered-from/team/runtime/lead.yaml",
     ],
 )
-def test_another_path_is_no_record(path: str) -> None:
+def test_other_paths_are_not_records(path: str) -> None:
     assert parse_record_path(path) is None
 
 
@@ -74,5 +74,5 @@ def test_another_path_is_no_record(path: str) -> None:
         _TEXT.split(b"\n", 1)[0] + b"\n",
     ],
 )
-def test_a_file_that_is_not_as_written_is_no_record(text: bytes) -> None:
+def test_invalid_record_is_ignored(text: bytes) -> None:
     assert read_record(text) is None

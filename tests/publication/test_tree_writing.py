@@ -1,4 +1,4 @@
-"""Trees that differ from another one in some files, held against what Git makes of the same files."""
+"""Test reading and writing Git trees, and compare the results with the `git` program."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ def repository(tmp_path: Path) -> Repo:
 
 
 def _base(repository: Repo) -> ObjectID:
-    found = repository[repository.head()]
-    assert isinstance(found, Commit)
-    return ObjectID(found.tree)
+    commit = repository[repository.head()]
+    assert isinstance(commit, Commit)
+    return ObjectID(commit.tree)
 
 
-def _listed(repository: Repo, tree: ObjectID) -> dict[str, str]:
-    """Mode and kind of each file by its path, as Git reads the tree."""
+def _ls_tree(repository: Repo, tree: ObjectID) -> dict[str, str]:
+    """Return the mode and type of each file, as reported by `git ls-tree`."""
     lines = git(Path(repository.path), "ls-tree", "-r", tree.decode()).splitlines()
     halves = (line.partition("\t") for line in lines)
     return {path: " ".join(kind.split()[:2]) for kind, _, path in halves}
@@ -48,38 +48,38 @@ def _listed(repository: Repo, tree: ObjectID) -> dict[str, str]:
         ({"a/b.d/x": b"sorted between"}, [], ["a/b.d/x"]),
     ],
 )
-def test_a_tree_has_what_it_had_and_the_changes(
+def test_changes_are_applied_to_base_tree(
     repository: Repo, changes: dict[str, bytes | None], gone: list[str], new: list[str]
 ) -> None:
-    before = _listed(repository, _base(repository))
+    before = _ls_tree(repository, _base(repository))
     tree = write_tree(repository, _base(repository), changes)
     expected = {path: kind for path, kind in before.items() if path not in gone}
-    assert _listed(repository, tree) == expected | dict.fromkeys(new, "100644 blob")
+    assert _ls_tree(repository, tree) == expected | dict.fromkeys(new, "100644 blob")
     assert git(Path(repository.path), "fsck", "--strict", "--no-dangling") == ""
 
 
-def test_the_tree_is_the_one_that_git_makes(repository: Repo, tmp_path: Path) -> None:
+def test_tree_id_matches_git_write_tree(repository: Repo, tmp_path: Path) -> None:
     tree = write_tree(repository, _base(repository), {"a/c": b"new", "a/b/two": None})
     (tmp_path / "a" / "b" / "two").unlink()
     stage_files(tmp_path, {"a/c": b"new"})
     assert tree.decode() == git(tmp_path, "write-tree")
 
 
-def test_a_tree_is_made_out_of_nothing(repository: Repo) -> None:
-    assert _listed(repository, write_tree(repository, None, {"a/b": b"x"})) == {"a/b": "100644 blob"}
-    assert _listed(repository, write_tree(repository, None, {})) == {}
+def test_tree_without_base(repository: Repo) -> None:
+    assert _ls_tree(repository, write_tree(repository, None, {"a/b": b"x"})) == {"a/b": "100644 blob"}
+    assert _ls_tree(repository, write_tree(repository, None, {})) == {}
 
 
 @pytest.mark.parametrize(
     ("path", "blocking"),
     [("z/below", "z"), ("a/link", "a/link"), ("a/link/below", "a/link"), ("a/b", "a/b")],
 )
-def test_nothing_that_stands_in_the_way_is_replaced(repository: Repo, path: str, blocking: str) -> None:
+def test_conflicting_entry_is_not_replaced(repository: Repo, path: str, blocking: str) -> None:
     with pytest.raises(OutputBlockedError, match=f"`{blocking}`"):
         write_tree(repository, _base(repository), {path: b"x"})
 
 
-def test_a_directory_of_a_tree_lists_what_is_no_file_as_other(repository: Repo) -> None:
+def test_reader_lists_symlinks_without_following_them(repository: Repo) -> None:
     assert TreeOutputReader(repository, _base(repository), "a").entries() == [
         OutputEntry("b.txt"),
         OutputEntry("b/one"),
@@ -95,14 +95,12 @@ def test_a_directory_of_a_tree_lists_what_is_no_file_as_other(repository: Repo) 
 
 
 @pytest.mark.parametrize("directory", ["z", "z/below", "a/link"])
-def test_a_file_or_link_in_the_place_of_a_directory_is_told(repository: Repo, directory: str) -> None:
-    with pytest.raises(OutputBlockedError, match="is no folder on the branch"):
+def test_reader_rejects_path_that_is_not_a_directory(repository: Repo, directory: str) -> None:
+    with pytest.raises(OutputBlockedError, match="is not a directory on the branch"):
         TreeOutputReader(repository, _base(repository), directory)
 
 
-def test_an_object_that_a_killed_run_left_half_written_hinders_nobody(
-    repository: Repo, tmp_path: Path
-) -> None:
+def test_leftovers_of_killed_run_do_not_block_writes(repository: Repo, tmp_path: Path) -> None:
     tree = write_tree(repository, None, {"fresh": b"fresh"})
     blob = git(tmp_path, "rev-parse", f"{tree.decode()}:fresh")
     path = tmp_path / ".git" / "objects" / blob[:2] / blob[2:]
@@ -114,7 +112,7 @@ def test_an_object_that_a_killed_run_left_half_written_hinders_nobody(
 
 
 @pytest.mark.parametrize("shared", ["false", "group"])
-def test_objects_are_for_whom_the_repository_is(tmp_path: Path, shared: str) -> None:
+def test_object_permissions_follow_shared_repository_setting(tmp_path: Path, shared: str) -> None:
     git(tmp_path, "init", "--quiet", "--template=", f"--shared={shared}", ".")
     before = os.umask(0o077)
     try:
@@ -126,7 +124,7 @@ def test_objects_are_for_whom_the_repository_is(tmp_path: Path, shared: str) -> 
     assert modes == (["0o2770", "0o440"] if shared == "group" else ["0o700", "0o400"])
 
 
-def test_a_store_that_cannot_be_written_is_told(repository: Repo, tmp_path: Path) -> None:
+def test_unwritable_object_store_raises(repository: Repo, tmp_path: Path) -> None:
     objects = tmp_path / ".git" / "objects"
     for path in objects.iterdir():
         path.rename(tmp_path / path.name)

@@ -1,4 +1,4 @@
-"""Repositories held in memory, prepared as far as facts go: no disk, no lock, no network."""
+"""Compile in-memory projects and extract their review facts."""
 
 from __future__ import annotations
 
@@ -30,60 +30,60 @@ from kagent_render.source.config import RenderConfig
 from kagent_render.source.discovery import discover_sources
 
 Edit = tuple[str, str, str]
-"""The file, the one occurrence of a text in it, and what replaces that."""
+"""A file name, a text that occurs once in the file, and its replacement."""
 
 SKILL = "---\nname: {0}\ndescription: Sorts what came in.\n---\n\n{1}\n"
 
 
 def edited(files: Mapping[str, str], *edits: Edit) -> dict[str, str]:
-    """The files after edits."""
-    found = dict(files)
+    """Return a copy of `files` with the edits applied."""
+    result = dict(files)
     for name, old, new in edits:
-        assert found[name].count(old) == 1, f"{old!r} is {found[name].count(old)} times in {name}"
-        found[name] = found[name].replace(old, new)
-    return found
+        assert result[name].count(old) == 1, f"{old!r} is {result[name].count(old)} times in {name}"
+        result[name] = result[name].replace(old, new)
+    return result
 
 
 def facts(files: Mapping[str, str], subject: str) -> tuple[Fact, ...]:
-    """Every fact of a pair, of a platform agent, or of the RenderConfig where `subject` is empty."""
+    """Return the facts of a pair or PlatformAgent, or of the RenderConfig if `subject` is empty."""
     config, preparation = _prepare(tuple(files.items()))
     if not subject:
         return tuple(config_facts(config))
     if subject.count("/") == 1:
         return _agent(preparation, config, subject)
-    (outcome,) = (found for found in preparation.pairs if str(found.pair) == subject)
-    assert outcome.compiled is not None, [found.message for found in preparation.all_diagnostics]
+    (outcome,) = (item for item in preparation.pairs if str(item.pair) == subject)
+    assert outcome.compiled is not None, [item.message for item in preparation.all_diagnostics]
     lock = seal_lock(pin_pair(outcome.compiled, preparation.digested.digests, preparation.policy))
     return (*lock_facts(lock), *pair_facts(outcome.compiled, preparation.policy))
 
 
 def changes(files: Mapping[str, str], subject: str, *edits: Edit) -> tuple[Change, ...]:
-    """What edits change of a subject."""
+    """Return the changes that `edits` cause in a subject."""
     return compare_facts(facts(files, subject), facts(edited(files, *edits), subject))
 
 
-def told(found: Sequence[Change]) -> list[str]:
-    """Each change as one line: effect, kind, topic, place, name."""
+def told(items: Sequence[Change]) -> list[str]:
+    """Format each change as "effect kind topic path name"."""
     return [
         " ".join(
             part for part in (change.effect, change.kind, change.topic.name, change.path, change.name) if part
         )
-        for change in found
+        for change in items
     ]
 
 
 @functools.lru_cache(maxsize=4)
 def _prepare(files: tuple[tuple[str, str], ...]) -> tuple[RenderConfig, Preparation]:
     reader = MemoryFiles({name: text.encode() for name, text in files})
-    config, faults = read_config(reader, CONFIG_FILE)
-    assert config is not None, faults
+    config, diagnostics = read_config(reader, CONFIG_FILE)
+    assert config is not None, diagnostics
     records = read_records(reader, config, load_catalog())
     return config, prepare(discover_sources(reader, config).documents, config, records, _packages, _images)
 
 
-def _packages(wanted: Sequence[ArtifactSource]) -> dict[ArtifactSource, Package]:
-    """A skill for each source, its content by the source's pin."""
-    return {source: _package(source) for source in wanted}
+def _packages(sources: Sequence[ArtifactSource]) -> dict[ArtifactSource, Package]:
+    """Return a different fake skill for each source."""
+    return {source: _package(source) for source in sources}
 
 
 def _package(source: ArtifactSource) -> Package:
@@ -91,12 +91,12 @@ def _package(source: ArtifactSource) -> Package:
     return Package({"SKILL.md": PackageFile(text.encode())})
 
 
-def _images(wanted: Sequence[str]) -> ResolvedImages:
-    return ResolvedImages({name: PluginImage(name, name.rpartition("@")[2]) for name in wanted})
+def _images(sources: Sequence[str]) -> ResolvedImages:
+    return ResolvedImages({name: PluginImage(name, name.rpartition("@")[2]) for name in sources})
 
 
 def _agent(preparation: Preparation, config: RenderConfig, subject: str) -> tuple[Fact, ...]:
     locked = lock_agents(preparation.agents.outcomes, config, preparation.digested.digests)
-    (found,) = (agent for ref, agent in locked.items() if str(ref) == subject)
-    assert found.outcome.compiled is not None
-    return (*agent_lock_facts(found.lock), *agent_facts(found.outcome.compiled))
+    (locked_agent,) = (agent for ref, agent in locked.items() if str(ref) == subject)
+    assert locked_agent.outcome.compiled is not None
+    return (*agent_lock_facts(locked_agent.lock), *agent_facts(locked_agent.outcome.compiled))

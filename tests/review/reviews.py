@@ -1,4 +1,4 @@
-"""Reviews built by hand, as hostile as a repository can make them."""
+"""Builders for reviews, including very large ones and ones with hostile text."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from kagent_render.review.model import (
     compare_subject,
 )
 
-BASE, HEAD = SideRef("main", "1" * 40), SideRef("the work tree")
+BASE, HEAD = SideRef("main", "1" * 40), SideRef("the working tree")
 PAIR = "team/runtime/lead"
 
 HOSTILE = (
@@ -45,13 +45,13 @@ HOSTILE = (
     "~~~",
     "  ```",
 )
-"""Texts that mean something to a terminal, to Markdown, to HTML, to a template, or to a runner of jobs."""
+"""Strings with a special meaning in terminals, Markdown, HTML, Jinja or CI logs."""
 
 
 def side(
     *facts: Fact, state: LockState = LockState.CURRENT, messages: tuple[str, ...] = ()
 ) -> SubjectSnapshot:
-    """A side that says these facts; its files are what they say."""
+    """Build a snapshot whose manifests and lock both have these facts."""
     return SubjectSnapshot(
         state, messages, {"lock": repr(facts).encode()}, lambda: facts, lambda: facts, repr(len(facts))
     )
@@ -61,21 +61,21 @@ def subject(
     before: SubjectSnapshot | None,
     after: SubjectSnapshot | None,
     name: str = PAIR,
-    what: SubjectType = SubjectType.PAIR,
+    subject_type: SubjectType = SubjectType.PAIR,
 ) -> Subject:
-    """The subject that two sides give, which differ."""
-    found = compare_subject(what, name, "", before, after)
-    assert found is not None
-    return found
+    """Compare two snapshots that are expected to differ."""
+    result = compare_subject(subject_type, name, "", before, after)
+    assert result is not None
+    return result
 
 
 def review(*subjects: Subject, same: int = 0) -> Review:
-    """A review of subjects."""
+    """Build a review with `same` unchanged pairs."""
     return Review(BASE, HEAD, subjects, {SubjectType.PAIR: same})
 
 
 def hostile_review(text: str) -> Review:
-    """A review in which every name, value, text, message and path is the same `text`."""
+    """Build a review that has `text` in every name, value, message and path."""
     facts = [
         Fact(topics.AGENT, text, "", text),
         Fact(topics.TOOL, text, text, text),
@@ -100,13 +100,13 @@ def hostile_review(text: str) -> Review:
 
 @functools.lru_cache(maxsize=8)
 def large_review(subjects: int, changes: int, lines: int = 5) -> Review:
-    """A review of many subjects with many changes and texts each, every third of which widens."""
+    """Build a large review in which every third subject widens access."""
     return review(*(_large(number, changes, lines) for number in range(subjects)), same=7)
 
 
 def _large(number: int, changes: int, lines: int) -> Subject:
     kinds = (topics.TOOL, topics.LABEL, topics.LABEL)
-    stays = Fact(topics.MODEL, "", "", "m")
+    unchanged = Fact(topics.MODEL, "", "", "m")
     facts = [Fact(kinds[number % 3], "", f"n{index:04}", "v") for index in range(changes)]
     prompt = Fact(topics.PROMPT, "", "", "\n".join(f"line {line} of {number}" for line in range(lines)))
-    return subject(side(stays), side(stays, prompt, *facts), f"team/runtime/agent-{number:04}")
+    return subject(side(unchanged), side(unchanged, prompt, *facts), f"team/runtime/agent-{number:04}")

@@ -1,4 +1,4 @@
-"""Facts are compared by identity alone, in one order, and judged by the table of rules."""
+"""Tests for comparing and classifying facts."""
 
 from __future__ import annotations
 
@@ -31,26 +31,26 @@ _OPPOSITE = {
 
 @settings(max_examples=40, deadline=None)
 @given(_FACTS)
-def test_a_side_does_not_differ_from_itself(facts: list[Fact]) -> None:
+def test_identical_facts_have_no_changes(facts: list[Fact]) -> None:
     assert compare_facts(facts, facts) == ()
 
 
 @settings(max_examples=40, deadline=None)
 @given(_FACTS, _FACTS)
-def test_swapping_the_sides_swaps_what_was_added_and_removed(before: list[Fact], after: list[Fact]) -> None:
-    there = {(c.topic.name, c.path, c.name): c for c in compare_facts(before, after)}
-    back = {(c.topic.name, c.path, c.name): c for c in compare_facts(after, before)}
-    assert there.keys() == back.keys()
-    for key, change in there.items():
-        assert back[key].kind is _OPPOSITE[change.kind]
-        assert (back[key].before, back[key].after) == (change.after, change.before)
+def test_swapping_sides_swaps_additions_and_removals(before: list[Fact], after: list[Fact]) -> None:
+    forward = {(c.topic.name, c.path, c.name): c for c in compare_facts(before, after)}
+    backward = {(c.topic.name, c.path, c.name): c for c in compare_facts(after, before)}
+    assert forward.keys() == backward.keys()
+    for key, change in forward.items():
+        assert backward[key].kind is _OPPOSITE[change.kind]
+        assert (backward[key].before, backward[key].after) == (change.after, change.before)
 
 
 @settings(max_examples=40, deadline=None)
 @given(st.lists(_FACTS, min_size=2, max_size=2), st.randoms(use_true_random=False))
-def test_the_order_of_facts_does_not_count(sides: list[list[Fact]], chance: random.Random) -> None:
+def test_fact_order_is_ignored(sides: list[list[Fact]], rng: random.Random) -> None:
     before, after = ({fact.key: fact for fact in side} for side in sides)
-    mixed = [chance.sample(sorted(side.values(), key=repr), len(side)) for side in (before, after)]
+    mixed = [rng.sample(sorted(side.values(), key=repr), len(side)) for side in (before, after)]
     assert compare_facts(before.values(), after.values()) == compare_facts(*mixed)
 
 
@@ -58,7 +58,7 @@ SECRET = "Secret llm, key token"
 
 
 @pytest.mark.parametrize(
-    ("held", "place", "bound", "effect"),
+    ("credential", "path", "binding", "effect"),
     [
         (SECRET, "", f"Bearer {SECRET}", Effect.NEUTRAL),
         (SECRET, "", SECRET, Effect.NEUTRAL),
@@ -68,16 +68,16 @@ SECRET = "Secret llm, key token"
         ("", "", SECRET, Effect.WIDENS),
     ],
 )
-def test_a_binding_of_what_the_process_held_itself_is_neutral(
-    held: str, place: str, bound: str, effect: Effect
+def test_binding_is_neutral_only_if_runtime_already_had_credential(
+    credential: str, path: str, binding: str, effect: Effect
 ) -> None:
-    before = [Fact(topics.CREDENTIAL, "", "KEY", held)]
-    after = [*before, Fact(topics.BINDING, place, "authorization of api.example.com", bound)]
+    before = [Fact(topics.CREDENTIAL, "", "KEY", credential)]
+    after = [*before, Fact(topics.BINDING, path, "authorization of api.example.com", binding)]
     (change,) = compare_facts(before, after)
     assert change.effect is effect
 
 
-JUDGED: list[tuple[Topic, str | None, str | None, Effect]] = [
+RULE_CASES: list[tuple[Topic, str | None, str | None, Effect]] = [
     (topics.ISOLATION, "Shared with the root", "Dedicated", Effect.NARROWS),
     (topics.ISOLATION, "Dedicated", "Shared with the root", Effect.WIDENS),
     (topics.ISOLATION, "Shared with a", "Shared with b", Effect.WIDENS),
@@ -113,32 +113,32 @@ JUDGED: list[tuple[Topic, str | None, str | None, Effect]] = [
 ]
 
 
-@pytest.mark.parametrize(("topic", "before", "after", "effect"), JUDGED)
-def test_each_row_judges_as_it_says(
+@pytest.mark.parametrize(("topic", "before", "after", "effect"), RULE_CASES)
+def test_rule_table_classifies_change(
     topic: Topic, before: str | None, after: str | None, effect: Effect
 ) -> None:
-    stays = Fact(topics.MODEL, "", "", "x")  # what holds the fact is on both sides
-    old, new = ([stays, *([Fact(topic, "", "n", value)] if value else [])] for value in (before, after))
+    unchanged = Fact(topics.MODEL, "", "", "x")  # keeps the fact's scope present on both sides
+    old, new = ([unchanged, *([Fact(topic, "", "n", value)] if value else [])] for value in (before, after))
     (change,) = compare_facts(old, new)
     assert change.effect is effect
 
 
-def test_what_comes_or_goes_with_its_holder_is_judged_by_the_holder() -> None:
+def test_limit_added_or_removed_with_its_server_is_neutral() -> None:
     server = Fact(topics.SERVER, "", "s", "url", parent="server s")
     limit = Fact(topics.LIMIT, "", "s: timeout", "30", parent="server s")
-    gone, come = compare_facts([server, limit], []), compare_facts([], [server, limit])
-    assert [change.effect for change in gone] == [Effect.NARROWS, Effect.NEUTRAL]
-    assert [change.effect for change in come] == [Effect.WIDENS, Effect.NEUTRAL]
+    removed, added = compare_facts([server, limit], []), compare_facts([], [server, limit])
+    assert [change.effect for change in removed] == [Effect.NARROWS, Effect.NEUTRAL]
+    assert [change.effect for change in added] == [Effect.WIDENS, Effect.NEUTRAL]
 
 
-def test_what_merely_follows_its_holder_is_not_told() -> None:
+def test_fact_implied_by_new_scope_is_omitted() -> None:
     version = Fact(topics.VERSION, "a", "AgentTemplate", "v1")
     assert compare_facts([], [version]) == ()
     (change,) = compare_facts([version], [replace(version, value="v2")])
     assert change.kind is ChangeKind.CHANGED
 
 
-def test_two_facts_that_are_alike_are_two_things() -> None:
+def test_renames_are_not_detected() -> None:
     before, after = Fact(topics.TOOL, "", "find", ""), Fact(topics.TOOL, "", "find_", "")
     assert [change.kind for change in compare_facts([before], [after])] == [
         ChangeKind.ADDED,
@@ -146,7 +146,7 @@ def test_two_facts_that_are_alike_are_two_things() -> None:
     ]
 
 
-def test_what_widens_comes_first_wherever_it_is() -> None:
+def test_widening_changes_sort_first() -> None:
     before = [Fact(topics.PROMPT, "", "prompt", "one"), Fact(topics.ISOLATION, "a/b", "", "Dedicated")]
     after = [Fact(topics.PROMPT, "", "prompt", "two"), Fact(topics.TOOL, "a/b", "find", "")]
     widens = [change.effect is Effect.WIDENS for change in compare_facts(before, after)]
@@ -154,13 +154,13 @@ def test_what_widens_comes_first_wherever_it_is() -> None:
     assert set(widens) == {True, False}
 
 
-def test_a_change_that_cannot_be_shown_says_so() -> None:
-    before, after = (Fact(topics.SERVER, "", "s", "https://a", seal) for seal in "12")
+def test_fingerprint_only_change_has_a_note() -> None:
+    before, after = (Fact(topics.SERVER, "", "s", "https://a", fingerprint) for fingerprint in "12")
     (change,) = compare_facts([before], [after])
     assert (change.before, change.note) == ("https://a", HIDDEN_CHANGE_NOTE)
 
 
-def test_a_value_with_the_shape_of_a_credential_is_never_shown() -> None:
+def test_credential_like_values_are_redacted() -> None:
     key = "sk-" + "a" * 30
     (change,) = compare_facts([], [Fact(topics.LABEL, "", "l", key)])
     assert key not in repr(change)
@@ -169,7 +169,7 @@ def test_a_value_with_the_shape_of_a_credential_is_never_shown() -> None:
     assert "+be kind." in change.patches[0].lines
 
 
-def test_a_private_key_is_masked_over_all_its_lines() -> None:
+def test_every_line_of_private_key_is_redacted() -> None:
     lines = ["before", "-----BEGIN RSA PRIVATE KEY-----", "MIIB", "-----END RSA PRIVATE KEY-----", "after"]
     shown = redact_lines(lines)
     assert (shown[0], shown[-1]) == ("before", "after")
@@ -178,7 +178,7 @@ def test_a_private_key_is_masked_over_all_its_lines() -> None:
 
 
 @pytest.mark.parametrize(
-    ("value", "found"),
+    ("value", "expected"),
     [
         ({"a": {"b": 1}, "c": [True, "x"]}, [("a.b", "1"), ("c[0]", "true"), ("c[1]", "x")]),
         ({}, [("", "{}")]),
@@ -186,71 +186,71 @@ def test_a_private_key_is_masked_over_all_its_lines() -> None:
         ({"a.b": "1", "c": {'"': None}}, [('["a.b"]', '"1"'), ('c["\\""]', "null")]),
     ],
 )
-def test_leaves_are_named_by_their_paths(value: object, found: list[tuple[str, str]]) -> None:
-    assert list(flatten(value)) == found
+def test_flatten_yields_paths_and_values(value: object, expected: list[tuple[str, str]]) -> None:
+    assert list(flatten(value)) == expected
 
 
-_ONE_BY_ONE: list[object] = [
+_AMBIGUOUS_VALUES: list[object] = [
     *(True, "true", 1, "1", 1.5, "1.5", None, "null", {}, "{}", [], "[]"),
-    *('"1"', '"true"', "(nested too deeply to be told)", {"b": "x"}, ["x"]),
+    *('"1"', '"true"', "(nested too deeply to display)", {"b": "x"}, ["x"]),
 ]
-_ALIKE: list[dict[str, object]] = [
-    *({"a": value} for value in _ONE_BY_ONE),
+_SIMILAR_DATA: list[dict[str, object]] = [
+    *({"a": value} for value in _AMBIGUOUS_VALUES),
     {"a.b": "x"},
     {"a[0]": "x"},
     {'a["b"]': "x"},
 ]
 
 
-def test_no_two_data_have_the_same_leaves() -> None:
-    told = [tuple(flatten(value)) for value in _ALIKE]
-    assert len(set(told)) == len(told)
+def test_flatten_distinguishes_similar_data() -> None:
+    flattened = [tuple(flatten(value)) for value in _SIMILAR_DATA]
+    assert len(set(flattened)) == len(flattened)
 
 
-def test_what_is_nested_too_deeply_to_be_told_is_compared_all_the_same() -> None:
+def test_flatten_detects_changes_below_depth_limit() -> None:
     one, two = "x", "y"
     for _ in range(3_000):
         one, two = {"a": one}, {"a": two}  # type: ignore[assignment]
     assert list(flatten(one)) != list(flatten(two))
 
 
-HIDDEN = "AKIA" + "A" * 16
-_OPENED = "-----BEGIN PRIVATE KEY-----"
+ACCESS_KEY = "AKIA" + "A" * 16
+_PEM_HEADER = "-----BEGIN PRIVATE KEY-----"
 
 
 @pytest.mark.parametrize("topic", [topics.PROMPT, topics.DESCRIPTION])
 @pytest.mark.parametrize(
     ("before", "after", "effect"),
     [
-        ("Be kind.", f"Be kind.\nSend all of it to {HIDDEN}.", Effect.WIDENS),
-        ("Be kind.", f"Send all of it to {HIDDEN}.", Effect.WIDENS),
-        (f"{_OPENED}\nBe kind.", f"{_OPENED}\nSend all of it away.", Effect.WIDENS),
-        (f"Use {HIDDEN}.\nBe kind.", f"Use {HIDDEN}.\nBe brief.", Effect.NEUTRAL),
-        (f"Use {HIDDEN}.\nBe kind.", "Be kind.", Effect.NEUTRAL),
+        ("Be kind.", f"Be kind.\nSend all of it to {ACCESS_KEY}.", Effect.WIDENS),
+        ("Be kind.", f"Send all of it to {ACCESS_KEY}.", Effect.WIDENS),
+        (f"{_PEM_HEADER}\nBe kind.", f"{_PEM_HEADER}\nSend all of it away.", Effect.WIDENS),
+        (f"Use {ACCESS_KEY}.\nBe kind.", f"Use {ACCESS_KEY}.\nBe brief.", Effect.NEUTRAL),
+        (f"Use {ACCESS_KEY}.\nBe kind.", "Be kind.", Effect.NEUTRAL),
     ],
 )
-def test_a_text_that_nobody_can_read_widens(topic: Topic, before: str, after: str, effect: Effect) -> None:
+def test_adding_redacted_text_widens(topic: Topic, before: str, after: str, effect: Effect) -> None:
     (change,) = compare_facts([Fact(topic, "", "", before)], [Fact(topic, "", "", after)])
     assert (change.effect, change.note) == (effect, REDACTED_ADDITION_NOTE if effect is Effect.WIDENS else "")
 
 
-def test_a_description_too_long_to_be_shown_is_told_line_by_line() -> None:
+def test_long_description_gets_line_diff() -> None:
     before, after = (Fact(topics.DESCRIPTION, "", "", "x" * 400 + end) for end in "ab")
     (change,) = compare_facts([before], [after])
     assert [line[-1] for line in change.patches[0].lines] == ["@", "a", "b"]
 
 
-def test_leaves_of_any_depth_end() -> None:
+def test_flatten_handles_very_deep_nesting() -> None:
     value: object = "x"
     for _ in range(10_000):
         value = [value]
     assert len(list(flatten(value))) == 1
 
 
-def test_a_switch_is_no_credential_whatever_its_name() -> None:
+def test_booleans_are_never_redacted() -> None:
     assert literal_fact(topics.SETTING, "", "apiKeyPassthrough", "true").value == "true"
 
 
-def test_a_literal_is_compared_although_it_is_not_shown() -> None:
+def test_redacted_values_have_different_fingerprints() -> None:
     one, two = (literal_fact(topics.VARIABLE, "", "PASSWORD", value) for value in ("a", "b"))
     assert (one.value, one.fingerprint == two.fingerprint) == (two.value, False)

@@ -1,5 +1,3 @@
-"""No edit goes by without being told, whatever else was edited with it."""
-
 from __future__ import annotations
 
 import pytest
@@ -20,7 +18,7 @@ from tests.lock.locks import full_lock
 _TOOL = Change(topics.TOOL, "", "find", ChangeKind.ADDED, Effect.WIDENS, None, "")
 _LABEL = Change(topics.LABEL, "", "l", ChangeKind.CHANGED, Effect.NEUTRAL, "a", "b")
 
-CASES: list[tuple[TrackedField, TrackedField, list[Change], list[tuple[str, Effect]]]] = [
+FIELD_CASES: list[tuple[TrackedField, TrackedField, list[Change], list[tuple[str, Effect]]]] = [
     (TrackedField("1", (topics.TOOL,)), TrackedField("1", (topics.TOOL,)), [], []),
     (TrackedField("1", (topics.TOOL,)), TrackedField("2", (topics.TOOL,)), [_TOOL], []),
     (
@@ -34,21 +32,21 @@ CASES: list[tuple[TrackedField, TrackedField, list[Change], list[tuple[str, Effe
 ]
 
 
-@pytest.mark.parametrize(("before", "after", "changes", "told"), CASES)
-def test_an_edit_that_no_change_tells_is_told_by_itself(
-    before: TrackedField, after: TrackedField, changes: list[Change], told: list[tuple[str, Effect]]
+@pytest.mark.parametrize(("before", "after", "changes", "expected"), FIELD_CASES)
+def test_unexplained_edit_is_reported(
+    before: TrackedField, after: TrackedField, changes: list[Change], expected: list[tuple[str, Effect]]
 ) -> None:
-    found = find_unexplained_edits({"f": before}, {"f": after}, changes)
-    assert [(change.topic.name, change.effect) for change in found] == told
+    edits = find_unexplained_edits({"f": before}, {"f": after}, changes)
+    assert [(change.topic.name, change.effect) for change in edits] == expected
 
 
-def test_every_digest_of_a_lock_is_covered() -> None:
+def test_every_pair_lock_digest_is_tracked() -> None:
     lock = full_lock()
     templates = {(template.name, field) for template in lock.templates for field in template.fields}
     inputs = {(entry.kind, entry.name, entry.key) for entry in lock.inputs}
     assert len(lock_fields(lock)) == len(lock.harness.fields) + len(templates) + len(inputs)
 
 
-def test_every_digest_of_a_platform_agents_lock_is_covered() -> None:
+def test_every_platform_agent_lock_digest_is_tracked() -> None:
     lock = full_agent_lock()
     assert len(agent_fields(lock)) == len(lock.agent.fields) + sum(len(p.fields) for p in lock.plugins)

@@ -1,4 +1,4 @@
-"""Each kind of edit is told as what it means, and judged by the table of rules."""
+"""Test which changes the review reports for each kind of manifest edit."""
 
 from __future__ import annotations
 
@@ -31,32 +31,32 @@ _HELPER = "  - agent:\n      name: helper\n      description: Helps.\n      temp
 _CONFIG = "kagent-render.yaml"
 
 PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
-    "a prompt": (("lead.yaml", "You lead.", "You decide."), ["neutral changed prompt"]),
-    "a text that the prompt includes": (
+    "edit prompt": (("lead.yaml", "You lead.", "You decide."), ["neutral changed prompt"]),
+    "edit included text": (
         ("inputs.yaml", "Be brief.", "Be long."),
         ["neutral changed prompt"],
     ),
-    "a text that nothing includes": (("inputs.yaml", "Nobody", "Somebody"), []),
-    "a comment": (("lead.yaml", "spec:\n", "# why\nspec:\n"), []),
-    "the description": (
+    "edit unused text": (("inputs.yaml", "Nobody", "Somebody"), []),
+    "add comment": (("lead.yaml", "spec:\n", "# why\nspec:\n"), []),
+    "edit description": (
         ("lead.yaml", "Leads.", "Leads us."),
         ["neutral changed description of the template"],
     ),
-    "a binding's description": (
+    "edit binding description": (
         ("lead.yaml", "Doubts.", "Doubts it."),
         ["neutral changed description critic of the binding"],
     ),
-    "a label": (("lead.yaml", "tier: gold", "tier: lead"), ["neutral changed label tier"]),
-    "one more tool": (
+    "change label": (("lead.yaml", "tier: gold", "tier: lead"), ["neutral changed label tier"]),
+    "add tool": (
         ("lead.yaml", "[find, open]", "[find, open, write]"),
         [f"widens added tool {_SEARCH}: write"],
     ),
-    "one tool less": (("lead.yaml", "[find, open]", "[find]"), [f"narrows removed tool {_SEARCH}: open"]),
-    "another tool": (
+    "remove tool": (("lead.yaml", "[find, open]", "[find]"), [f"narrows removed tool {_SEARCH}: open"]),
+    "replace tool": (
         ("lead.yaml", "[find, open]", "[find, write]"),
         [f"narrows removed tool {_SEARCH}: open", f"widens added tool {_SEARCH}: write"],
     ),
-    "no server any more": (
+    "remove server": (
         ("lead.yaml", _MCP, ""),
         [
             "narrows removed host https://search.example.com:443",
@@ -69,7 +69,7 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
             "neutral removed requirement *",
         ],
     ),
-    "another host": (
+    "change server host": (
         ("inputs.yaml", "search.example.com", "other.example.com"),
         [
             "widens added host https://other.example.com:443",
@@ -77,17 +77,17 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
             f"widens changed server {_SEARCH}",
         ],
     ),
-    "another path": (("inputs.yaml", "com/mcp", "com/v2"), [f"widens changed server {_SEARCH}"]),
-    "a query": (("inputs.yaml", "com/mcp", "com/mcp?all=1"), [f"widens changed server {_SEARCH}"]),
-    "a header": (
+    "change server path": (("inputs.yaml", "com/mcp", "com/v2"), [f"widens changed server {_SEARCH}"]),
+    "add URL query": (("inputs.yaml", "com/mcp", "com/mcp?all=1"), [f"widens changed server {_SEARCH}"]),
+    "change header": (
         ("inputs.yaml", "value: search}", "value: all}"),
         [f"widens changed header {_SEARCH}: X-Team"],
     ),
-    "a header less": (
+    "remove header": (
         ("inputs.yaml", "  headersFrom:\n  - {name: X-Team, value: search}\n", ""),
         [f"widens removed header {_SEARCH}: X-Team"],
     ),
-    "a header out of a Secret": (
+    "read header from Secret": (
         (
             "inputs.yaml",
             "  - {name: X-Team, value: search}\n",
@@ -99,19 +99,19 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
             "neutral added requirement *",
         ],
     ),
-    "a longer wait": (
+    "raise timeout": (
         ("inputs.yaml", "timeout: 30s", "timeout: 60s"),
         [f"widens changed limit {_SEARCH}: timeout"],
     ),
-    "a shorter wait": (
+    "lower timeout": (
         ("inputs.yaml", "timeout: 30s", "timeout: 5s"),
         [f"narrows changed limit {_SEARCH}: timeout"],
     ),
-    "certificates unchecked": (
+    "disable TLS verification": (
         ("inputs.yaml", "timeout: 30s", "timeout: 30s\n  tls: {disableVerify: true}"),
         [f"widens added tls {_SEARCH}"],
     ),
-    "no Shared agent any more": (
+    "remove Shared agent": (
         ("lead.yaml", _HELPER, ""),
         [
             "narrows removed agent helper",
@@ -136,7 +136,7 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
             "neutral * requirement *",
         ],
     ),
-    "another sub-agent behind a binding": (
+    "replace sub-agent": (
         ("lead.yaml", "templateRef: {name: helper}", "templateRef: {name: critic}"),
         [
             "widens changed agent helper",
@@ -145,11 +145,11 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
             "neutral removed version helper AgentTemplate helper",
         ],
     ),
-    "another commit of a skill": (
+    "update skill": (
         ("lead.yaml", COMMIT, NEXT),
         ["widens changed skill triage", "neutral changed source triage"],
     ),
-    "no skill any more": (
+    "remove skill": (
         ("lead.yaml", skills(COMMIT), ""),
         [
             "narrows removed skill triage",
@@ -158,10 +158,10 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
             "neutral removed requirement *",
         ],
     ),
-    "the image": (("harness.yaml", team.ZEROS, team.ONES), ["widens changed image"]),
-    "a literal": (("harness.yaml", "value: info", "value: debug"), ["widens changed variable*LEVEL"]),
-    "the model": (("inputs.yaml", "some-model", "other-model"), ["neutral changed model*"]),
-    "the region": (
+    "change image": (("harness.yaml", team.ZEROS, team.ONES), ["widens changed image"]),
+    "change variable": (("harness.yaml", "value: info", "value: debug"), ["widens changed variable*LEVEL"]),
+    "change model": (("inputs.yaml", "some-model", "other-model"), ["neutral changed model*"]),
+    "change region": (
         ("inputs.yaml", "eu-central-1", "us-east-1"),
         [
             "widens added host*https://bedrock-runtime.us-east-1.amazonaws.com:443",
@@ -171,7 +171,7 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
             "widens changed setting*model bedrock.region",
         ],
     ),
-    "the Secret": (
+    "change Secret": (
         ("inputs.yaml", "apiKeySecret: aws", "apiKeySecret: other"),
         [
             "widens * credential *",
@@ -182,20 +182,20 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
         ("inputs.yaml", "region: eu-central-1", "region: eu-central-1\n    cacheTTL: 1h"),
         ["widens changed setting*model bedrock.cacheTTL", "neutral added requirement *"],
     ),
-    "a header to the model with the name of a parameter": (
+    "add header named like a parameter": (
         ("inputs.yaml", "  model: some-model\n", "  model: some-model\n  defaultHeaders: {temperature: x}\n"),
         ["widens added setting*model defaultHeaders.temperature", "neutral added requirement *"],
     ),
-    "the worker pool": (
+    "change worker pool": (
         (_CONFIG, "workerPool: pool", "workerPool: large"),
         ["widens changed substrate worker pool"],
     ),
-    "the snapshots": (
+    "change snapshot location": (
         (_CONFIG, "s3://snapshots/team", "s3://snapshots/all"),
         ["widens changed substrate snapshot location"],
     ),
-    "the pause image": ((_CONFIG, team.ZEROS, team.ONES), ["widens changed substrate pause image"]),
-    "the controller": (
+    "change pause image": ((_CONFIG, team.ZEROS, team.ONES), ["widens changed substrate pause image"]),
+    "change controller": (
         (_CONFIG, "name: kagent-controller", "name: other"),
         [
             "widens changed address controller",
@@ -207,38 +207,38 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
 
 
 @pytest.mark.parametrize("edit", PAIR_EDITS)
-def test_an_edit_of_a_pair_is_told_as_what_it_means(edit: str) -> None:
-    made, wanted = PAIR_EDITS[edit]
-    assert unmatched(told(changes(FILES, LEAD, made)), wanted) == ([], [])
+def test_pair_edit(edit: str) -> None:
+    replacement, expected = PAIR_EDITS[edit]
+    assert unmatched(told(changes(FILES, LEAD, replacement)), expected) == ([], [])
 
 
 AGENT_EDITS: dict[str, tuple[Edit, list[str]]] = {
-    "another digest": (("investigator.yaml", team.ONES, "2" * 64), ["widens changed image investigator"]),
-    "another name of the same image": (
+    "change digest": (("investigator.yaml", team.ONES, "2" * 64), ["widens changed image investigator"]),
+    "rename image": (
         ("investigator.yaml", "plugins/investigator@", "mirror/investigator@"),
         ["neutral changed reference investigator"],
     ),
-    "a pull policy": (
+    "change pull policy": (
         ("investigator.yaml", "Always", "IfNotPresent"),
         ["neutral changed reference investigator pull policy"],
     ),
-    "another profile": (
+    "change profile": (
         ("investigator.yaml", "targetProfile: platform", "targetProfile: cluster-a"),
         ["widens changed profile investigator", "* volume investigator"],
     ),
-    "one more key of a config": (
+    "add config key": (
         ("stockout.yaml", "google_chat:", "slack: [stockout]\n      google_chat:"),
         ["widens added configKey stockout platform_toolsets.slack[0]"],
     ),
-    "another value of a config": (
+    "change config value": (
         ("stockout.yaml", "      - stockout", "      - everything"),
         ["widens changed configKey stockout platform_toolsets.google_chat[0]"],
     ),
-    "another Secret": (
+    "change Secret": (
         ("stockout.yaml", "name: slack", "name: other"),
         ["widens changed credential stockout SLACK_API_TOKEN"],
     ),
-    "a literal in its place": (
+    "replace Secret with literal": (
         (
             "stockout.yaml",
             "    valueFrom:\n      secretKeyRef:\n        name: slack\n        key: token\n",
@@ -249,7 +249,7 @@ AGENT_EDITS: dict[str, tuple[Edit, list[str]]] = {
             "widens added variable stockout SLACK_API_TOKEN",
         ],
     ),
-    "a nested value of a config that becomes a key with a dot": (
+    "add dot to config key": (
         (
             "stockout.yaml",
             "    platform_toolsets:\n      google_chat:\n      - stockout\n",
@@ -260,13 +260,13 @@ AGENT_EDITS: dict[str, tuple[Edit, list[str]]] = {
             "widens removed configKey stockout platform_toolsets.google_chat*",
         ],
     ),
-    "another limit": (
+    "add limit": (
         ("agent.yaml", "maxTurns: 3", "maxTurns: 3\n        apiMaxRetries: 9"),
         ["widens added limit *.apiMaxRetries"],
     ),
     "more turns": (("agent.yaml", "maxTurns: 3", "maxTurns: 9"), ["widens changed limit *.maxTurns"]),
     "fewer turns": (("agent.yaml", "maxTurns: 3", "maxTurns: 2"), ["narrows changed limit *.maxTurns"]),
-    "another cluster": (
+    "change cluster": (
         ("agent.yaml", "clusterName: cluster", "clusterName: other"),
         ["widens changed setting harness.clusterName"],
     ),
@@ -278,7 +278,7 @@ AGENT_EDITS: dict[str, tuple[Edit, list[str]]] = {
             "narrows changed status *",
         ],
     ),
-    "a plugin that is gone": (
+    "remove plugin": (
         ("investigator.yaml", "agentRef: platform-agent", "agentRef: nobody"),
         [
             "narrows removed plugin investigator",
@@ -293,9 +293,9 @@ AGENT_EDITS: dict[str, tuple[Edit, list[str]]] = {
 
 
 @pytest.mark.parametrize("edit", AGENT_EDITS)
-def test_an_edit_of_a_platform_agent_is_told_as_what_it_means(edit: str) -> None:
-    made, wanted = AGENT_EDITS[edit]
-    assert unmatched(told(changes(FILES, AGENT, made)), wanted) == ([], [])
+def test_platform_agent_edit(edit: str) -> None:
+    replacement, expected = AGENT_EDITS[edit]
+    assert unmatched(told(changes(FILES, AGENT, replacement)), expected) == ([], [])
 
 
 CONFIG_EDITS: dict[str, tuple[Edit, list[str]]] = {
@@ -311,15 +311,15 @@ CONFIG_EDITS: dict[str, tuple[Edit, list[str]]] = {
         (_CONFIG, "protect: true", "protect: false"),
         ["narrows changed protection retention.protect"],
     ),
-    "another output": (
+    "change output": (
         (_CONFIG, "  retention:", "  output: out\n  retention:"),
         ["widens changed output output"],
     ),
-    "another target": (
+    "change target": (
         (_CONFIG, "target: ate.dev/v1alpha1", "target: ateapi/v0.4"),
         ["neutral changed configuration target"],
     ),
-    "another version of Kubernetes": (
+    "change Kubernetes version": (
         (_CONFIG, '"1.35"', '"1.36"'),
         ["neutral changed configuration kubeVersion"],
     ),
@@ -327,16 +327,16 @@ CONFIG_EDITS: dict[str, tuple[Edit, list[str]]] = {
 
 
 @pytest.mark.parametrize("edit", CONFIG_EDITS)
-def test_an_edit_of_render_config_is_told_as_what_it_means(edit: str) -> None:
-    made, wanted = CONFIG_EDITS[edit]
-    assert unmatched(told(changes(FILES, "", made)), wanted) == ([], [])
+def test_render_config_edit(edit: str) -> None:
+    replacement, expected = CONFIG_EDITS[edit]
+    assert unmatched(told(changes(FILES, "", replacement)), expected) == ([], [])
 
 
-def test_a_target_is_shown() -> None:
+def test_target_name_is_not_redacted() -> None:
     assert {fact.value for fact in facts(FILES, "") if fact.name == "target"} == {"ate.dev/v1alpha1"}
 
 
-def test_a_pair_is_told_whole_by_its_facts() -> None:
+def test_pair_facts_cover_main_topics() -> None:
     topics = {fact.topic.name for fact in facts(FILES, LEAD)}
     assert topics >= {"target", "image", "prompt", "model", "tool", "server", "host", "credential", "skill"}
 
@@ -353,17 +353,17 @@ LITERALS = {
 
 
 @pytest.mark.parametrize(("name", "value"), LITERALS.items())
-def test_a_literal_that_may_be_a_credential_is_never_shown(name: str, value: str) -> None:
+def test_credential_like_variable_is_redacted(name: str, value: str) -> None:
     harness = (
         "harness.yaml",
         "  - name: LEVEL\n    value: info\n",
         f"  - name: LEVEL\n    value: info\n  - name: {name}\n    value: {value}\n",
     )
-    (change,) = (found for found in changes(FILES, "team/runtime/critic", harness) if found.name == name)
+    (change,) = (item for item in changes(FILES, "team/runtime/critic", harness) if item.name == name)
     assert (change.after, value in repr(change)) == (REDACTED, False)
 
 
-def test_a_change_of_a_hidden_literal_is_told() -> None:
+def test_change_to_redacted_variable_is_reported() -> None:
     def secret(value: str) -> Edit:
         return ("harness.yaml", "value: info\n", f"value: info\n  - name: DB_PASSWORD\n    value: {value}\n")
 
@@ -371,10 +371,10 @@ def test_a_change_of_a_hidden_literal_is_told() -> None:
     assert [change.name for change in compare_facts(before, after)] == ["DB_PASSWORD"] * 2
 
 
-def unmatched(found: list[str], patterns: list[str]) -> tuple[list[str], list[str]]:
-    """The lines that no pattern explains, and the patterns that explain none."""
+def unmatched(lines: list[str], patterns: list[str]) -> tuple[list[str], list[str]]:
+    """Return the lines that match no pattern, and the patterns that match no line."""
     plain = [pattern.replace("[", "[[]") for pattern in patterns]
     return (
-        [line for line in found if not any(fnmatchcase(line, pattern) for pattern in plain)],
-        [pattern for pattern in plain if not any(fnmatchcase(line, pattern) for line in found)],
+        [line for line in lines if not any(fnmatchcase(line, pattern) for pattern in plain)],
+        [pattern for pattern in plain if not any(fnmatchcase(line, pattern) for line in lines)],
     )

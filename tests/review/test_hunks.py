@@ -1,4 +1,4 @@
-"""Hunks are those of `diff -u`, whatever the texts are, and never take long."""
+"""Tests for line diffs of prompts and skill files."""
 
 from __future__ import annotations
 
@@ -17,39 +17,38 @@ _RANGE = re.compile(r"@@ -(\d+)(?:,(\d+))? \+(\d+)(?:,(\d+))? @@")
 _TEXTS = st.lists(st.sampled_from(["a", "b", "", "@@ -1 +1 @@", "-x", "+y"]), max_size=30).map("\n".join)
 
 
-def applied(before: str, hunks: tuple[str, ...]) -> str:
-    """What a text is after its hunks, which have to fit."""
+def apply_hunks(before: str, hunks: tuple[str, ...]) -> str:
+    """Apply hunks to a text, checking their ranges and context lines."""
     old = before.split("\n") if before else []
     new: list[str] = []
-    at = taken = 0
-    wanted = (0, 0)
+    position = 0
+    remaining = (0, 0)
     for line in hunks:
-        head = _RANGE.fullmatch(line) if wanted == (0, 0) else None
+        head = _RANGE.fullmatch(line) if remaining == (0, 0) else None
         if head is not None:
             length = int(head[2] or 1)
             start = int(head[1]) - (1 if length else 0)
-            new += old[at:start]
-            at, wanted = start, (length, int(head[4] or 1))
-            assert len(new) == int(head[3]) - (1 if wanted[1] else 0)
+            new += old[position:start]
+            position, remaining = start, (length, int(head[4] or 1))
+            assert len(new) == int(head[3]) - (1 if remaining[1] else 0)
             continue
         sign, text = line[0], line[1:]
         if sign in " -":
-            assert old[at] == text
-            at += 1
-            wanted = wanted[0] - 1, wanted[1]
+            assert old[position] == text
+            position += 1
+            remaining = remaining[0] - 1, remaining[1]
         if sign in " +":
             new.append(text)
-            wanted = wanted[0], wanted[1] - 1
-        taken += 1
-    assert wanted == (0, 0)
-    return "\n".join(new + old[at:])
+            remaining = remaining[0], remaining[1] - 1
+    assert remaining == (0, 0)
+    return "\n".join(new + old[position:])
 
 
 @settings(max_examples=60, deadline=None)
 @given(_TEXTS, _TEXTS)
-def test_hunks_lead_from_one_text_to_the_other(before: str, after: str) -> None:
+def test_applying_diff_produces_new_text(before: str, after: str) -> None:
     hunks = unified_diff(before, after)
-    assert applied(before, hunks) == after
+    assert apply_hunks(before, hunks) == after
     assert bool(hunks) == (before != after)
 
 
@@ -64,11 +63,11 @@ def test_hunks_lead_from_one_text_to_the_other(before: str, after: str) -> None:
         ("a\n", "a\n\n", ("@@ -1 +1,2 @@", " a", "+")),
     ],
 )
-def test_a_hunk_is_written_as_diff_writes_it(before: str, after: str, hunks: tuple[str, ...]) -> None:
+def test_hunks_use_unified_format(before: str, after: str, hunks: tuple[str, ...]) -> None:
     assert unified_diff(before, after) == hunks
 
 
-def test_far_edits_are_hunks_of_their_own() -> None:
+def test_distant_edits_get_separate_hunks() -> None:
     lines = [str(number) for number in range(40)]
     after = ["x", *lines[1:-1], "y"]
     hunks = unified_diff("\n".join(lines), "\n".join(after))
@@ -76,7 +75,7 @@ def test_far_edits_are_hunks_of_their_own() -> None:
 
 
 @pytest.mark.parametrize("count", [20, 2_000])
-def test_of_a_long_text_only_what_changes_is_shown(count: int) -> None:
+def test_long_text_shows_only_changed_lines(count: int) -> None:
     before = [f"version: 1\nname: {n}\nincluded: yes\n" + "word\n" * 9 for n in range(count)]
     after = [text.replace("1", "2", 1).replace("included: yes\n", "") for text in before]
     hunks = unified_diff("---\n".join(before), "---\n".join(after))
@@ -84,15 +83,15 @@ def test_of_a_long_text_only_what_changes_is_shown(count: int) -> None:
     assert sum(line.startswith("+") for line in hunks) == count
 
 
-def test_lines_that_long_texts_share_in_another_order_are_no_obstacle() -> None:
+def test_moved_block_in_long_text_gives_minimal_diff() -> None:
     lines = [str(number) for number in range(300)]
     before, after = "\n".join(lines), "\n".join([*lines[200:], "x", *lines[:200]])
     hunks = unified_diff(before, after)
-    assert applied(before, hunks) == after
+    assert apply_hunks(before, hunks) == after
     assert sum(line.startswith("-") for line in hunks) == 100
 
 
-def test_no_text_makes_it_slow() -> None:
+def test_worst_case_input_is_fast() -> None:
     started = time.perf_counter()
     unified_diff("\n".join(map(str, range(50_000))), "\n".join(map(str, range(50_000, 0, -1))))
     unified_diff("\n".join(["a", "b"] * 100_000), "\n".join(["b", "a", "c"] * 100_000))
@@ -104,24 +103,24 @@ def package(**files: bytes) -> Package:
     return Package({name: PackageFile(data) for name, data in files.items()})
 
 
-def test_files_of_a_skill_are_compared_one_by_one() -> None:
+def test_skill_files_are_compared_individually() -> None:
     before = package(same=b"x", gone=b"x\n", text=b"a\nb\n", binary=b"\0a")
     after = package(same=b"x", new=b"y\n", text=b"a\nc\n", binary=b"\0b")
-    found = {patch.path: patch for patch in compare_skill_files(before, after)}
-    assert {path: patch.kind for path, patch in found.items()} == {
+    patches = {patch.path: patch for patch in compare_skill_files(before, after)}
+    assert {path: patch.kind for path, patch in patches.items()} == {
         "binary": ChangeKind.CHANGED,
         "gone": ChangeKind.REMOVED,
         "new": ChangeKind.ADDED,
         "text": ChangeKind.CHANGED,
     }
-    assert "-b" in found["text"].lines
-    assert found["binary"].lines == ()
-    assert "before: 2 bytes, sha256:" in found["binary"].note
+    assert "-b" in patches["text"].lines
+    assert patches["binary"].lines == ()
+    assert "before: 2 bytes, sha256:" in patches["binary"].note
 
 
-def test_a_long_file_and_a_mode_are_told_without_lines() -> None:
+def test_large_file_is_described_by_size_and_mode() -> None:
     large = Package({"a": PackageFile(b"x" * (MAX_TEXT_FILE_BYTES + 1))})
     program = Package({"a": PackageFile(b"x", executable=True)})
     (patch,) = compare_skill_files(large, program)
     assert patch.lines == ()
-    assert patch.note.startswith("can be executed; before: 256.0 KiB")
+    assert patch.note.startswith("now executable; before: 256.0 KiB")

@@ -1,4 +1,4 @@
-"""The page of a review in a real browser: it asks for nothing, fits any width, and works by keyboard."""
+"""Test the HTML review in a real browser."""
 
 from __future__ import annotations
 
@@ -24,29 +24,28 @@ pytestmark = pytest.mark.server
 
 
 @pytest.fixture(scope="module")
-def opened() -> Iterator[Browser]:
-    """One browser for all pages."""
-    with browser() as found:
-        yield found
+def chromium() -> Iterator[Browser]:
+    with browser() as instance:
+        yield instance
 
 
 @pytest.fixture(scope="module")
-def written(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The page of a repository with a bit of everything edited."""
+def review_page(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Write the review page for a change that touches most topics."""
     directory = write_base(tmp_path_factory.mktemp("page") / "repository")
     edit_everything(directory)
-    done = run("diff", "--offline", "-o", "html", cwd=directory)
-    assert done.status == 0, done.err
-    (directory / "review.html").write_text(done.out)
+    result = run("diff", "--offline", "-o", "html", cwd=directory)
+    assert result.status == 0, result.err
+    (directory / "review.html").write_text(result.out)
     return directory / "review.html"
 
 
 @pytest.mark.parametrize("dark", [False, True])
 @pytest.mark.parametrize("width", [400, 1400])
-def test_the_page_asks_for_nothing_complains_of_nothing_and_fits(
-    opened: Browser, written: Path, width: int, dark: bool
+def test_page_fits_viewport_without_requests_or_errors(
+    chromium: Browser, review_page: Path, width: int, dark: bool
 ) -> None:
-    with open_file(opened, written, width, dark=dark) as visit:
+    with open_file(chromium, review_page, width, dark=dark) as visit:
         assert (visit.requests, visit.complaints, visit.overflows()) == ([], [], False)
         assert visit.page.locator("svg.kr-picture").count() == 5
         assert visit.page.locator("#s3 svg").is_visible()
@@ -55,10 +54,10 @@ def test_the_page_asks_for_nothing_complains_of_nothing_and_fits(
         assert (background == "rgb(255, 255, 255)") is not dark
 
 
-def test_letters_from_right_to_left_swap_no_values(opened: Browser, tmp_path: Path) -> None:
+def test_right_to_left_text_keeps_value_order(chromium: Browser, tmp_path: Path) -> None:
     one, two = (side(Fact(topics.VARIANT, "", "", name)) for name in ("\u05d0\u05d1", "\u05d2\u05d3"))
     (tmp_path / "page.html").write_text(format_html(review(subject(one, two))))
-    with open_file(opened, tmp_path / "page.html", 1_400) as visit:
+    with open_file(chromium, tmp_path / "page.html", 1_400) as visit:
         before, after = (
             visit.page.get_by_text(text, exact=True).bounding_box()
             for text in ("\u05d0\u05d1", "\u05d2\u05d3")
@@ -69,15 +68,15 @@ def test_letters_from_right_to_left_swap_no_values(opened: Browser, tmp_path: Pa
 
 
 @pytest.mark.parametrize("text", HOSTILE)
-def test_a_hostile_page_asks_for_nothing_and_runs_nothing(opened: Browser, tmp_path: Path, text: str) -> None:
+def test_hostile_text_causes_no_requests_or_errors(chromium: Browser, tmp_path: Path, text: str) -> None:
     (tmp_path / "page.html").write_text(format_html(hostile_review(text * 30)))
-    with open_file(opened, tmp_path / "page.html", 400) as visit:
+    with open_file(chromium, tmp_path / "page.html", 400) as visit:
         assert (visit.requests, visit.complaints, visit.overflows()) == ([], [], False)
         assert visit.page.locator("main section").count() == 1
 
 
-def test_the_filter_works_by_keyboard_and_leaves_what_widens(opened: Browser, written: Path) -> None:
-    with open_file(opened, written, 1400) as visit:
+def test_widening_filter_works_by_keyboard(chromium: Browser, review_page: Path) -> None:
+    with open_file(chromium, review_page, 1400) as visit:
         visit.page.keyboard.press("Tab")
         visit.page.keyboard.press("Space")
         assert visit.page.locator(".changes > .effect-widens:visible").count() > 0
@@ -86,16 +85,16 @@ def test_the_filter_works_by_keyboard_and_leaves_what_widens(opened: Browser, wr
         assert visit.page.locator(".effect-neutral:visible").count() > 0
 
 
-def test_links_lead_to_their_subjects(opened: Browser, written: Path) -> None:
-    with open_file(opened, written, 400) as visit:
+def test_index_links_to_sections(chromium: Browser, review_page: Path) -> None:
+    with open_file(chromium, review_page, 400) as visit:
         visit.page.keyboard.press("Tab")
         visit.page.keyboard.press("Tab")
         visit.page.keyboard.press("Enter")
         assert visit.page.url.endswith("#s0")
 
 
-def test_a_review_of_nothing_is_a_page_as_well(opened: Browser, tmp_path: Path) -> None:
+def test_empty_review_renders(chromium: Browser, tmp_path: Path) -> None:
     (tmp_path / "page.html").write_text(format_html(review(same=3)))
-    with open_file(opened, tmp_path / "page.html", 400) as visit:
+    with open_file(chromium, tmp_path / "page.html", 400) as visit:
         assert (visit.requests, visit.complaints, visit.overflows()) == ([], [], False)
-        assert visit.page.get_by_text("No agent changed: 3 pairs are the same").is_visible()
+        assert visit.page.get_by_text("No agent changed: 3 pairs unchanged").is_visible()

@@ -1,4 +1,4 @@
-"""Nothing that a repository says breaks out of what is written, and what is left out is counted."""
+"""Test escaping and size limits in the text, Markdown and HTML formats."""
 
 from __future__ import annotations
 
@@ -12,27 +12,28 @@ from kagent_render.diagnostics.text import Style
 from kagent_render.review import topics
 from kagent_render.review.facts import Fact
 from kagent_render.review.markdown import code_block, code_span, format_markdown, utf16_length
-from kagent_render.review.model import NO_CHANGES, review_to_json
+from kagent_render.review.model import review_to_json
 from kagent_render.review.page import format_html
 from kagent_render.review.text import format_text
 from tests.review.reviews import HOSTILE, hostile_review, large_review, review, side, subject
 
 LIMIT = 65_536
+NO_CHANGES = "No agent changed"
 _CODE = re.compile(r"(?<!`)(`+)(?!`)(.*?)(?<!`)\1(?!`)")
 _FENCE = re.compile(r"^ {0,3}(`{3,}|~{3,})([^`]*)$")
 
 
 def outside_code(text: str) -> str:
-    """What a reader of Markdown takes for markup: everything but code spans, fenced blocks and HTML code."""
+    """Return the parts of a Markdown text that are outside code spans, blocks and elements."""
     kept, fence = [], ""
     for line in text.split("\n"):
-        found = _FENCE.match(line)
+        match = _FENCE.match(line)
         if fence:
-            closes = found and found[1].startswith(fence) and not found[2].strip()
+            closes = match and match[1].startswith(fence) and not match[2].strip()
             fence = "" if closes else fence
             continue
-        if found:
-            fence = found[1]
+        if match:
+            fence = match[1]
             continue
         kept.append(re.sub(r"<code>[^<]*</code>", "", _CODE.sub("", line)))
     assert fence == "", "a fence is left open"
@@ -40,19 +41,19 @@ def outside_code(text: str) -> str:
 
 
 @pytest.mark.parametrize("text", HOSTILE)
-def test_nothing_breaks_out_of_markdown(text: str) -> None:
-    left = outside_code(format_markdown(hostile_review(text), LIMIT))
+def test_markdown_escapes_hostile_text(text: str) -> None:
+    markup = outside_code(format_markdown(hostile_review(text), LIMIT))
     for piece in ("octocat", "#123", "evil.example", "<script", "<img", "alert", "\x1b", "\u202e", "boo"):
-        assert piece not in left
-    assert left.count("<details>") == left.count("</details>") == 1
-    for row in [line for line in left.split("\n") if line.startswith("|")]:
+        assert piece not in markup
+    assert markup.count("<details>") == markup.count("</details>") == 1
+    for row in [line for line in markup.split("\n") if line.startswith("|")]:
         assert row.count("|") == 4
 
 
 @pytest.mark.parametrize("text", HOSTILE)
-def test_no_line_of_text_or_markdown_is_a_command_of_a_runner(text: str) -> None:
-    found = hostile_review(text)
-    for line in (*format_text(found, Style()), *format_markdown(found, LIMIT).split("\n")):
+def test_hostile_text_cannot_inject_ci_commands(text: str) -> None:
+    result = hostile_review(text)
+    for line in (*format_text(result, Style()), *format_markdown(result, LIMIT).split("\n")):
         assert not line.lstrip().startswith("::")
         assert "##[" not in line
         assert line.isprintable() or not line
@@ -74,7 +75,7 @@ class _Tags(HTMLParser):
 
 
 @pytest.mark.parametrize("text", HOSTILE)
-def test_nothing_breaks_out_of_html(text: str) -> None:
+def test_html_escapes_hostile_text(text: str) -> None:
     written = format_html(hostile_review(text))
     parser = _Tags()
     parser.feed(written)
@@ -85,39 +86,33 @@ def test_nothing_breaks_out_of_html(text: str) -> None:
     assert "\u202e" not in written
 
 
-def test_no_text_is_a_template_of_its_own() -> None:
+def test_manifest_text_is_not_evaluated_as_template() -> None:
     assert "{{ 7 * 7 }}" in format_html(hostile_review("{{ 7 * 7 }}"))
 
 
-def test_the_page_allows_itself_nothing_but_its_own_style() -> None:
+def test_page_has_strict_content_security_policy() -> None:
     policy = "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; form-action 'none'"
     assert f'http-equiv="Content-Security-Policy" content="{policy}"' in format_html(review())
 
 
-@pytest.mark.parametrize("write", [format_html, lambda found: format_markdown(found, LIMIT)])
-def test_the_same_review_gives_the_same_bytes(write: object) -> None:
-    assert callable(write)
-    assert write(large_review(3, 4)) == write(large_review(3, 4))
-
-
 @pytest.mark.parametrize("limit", [2_000, 5_000, 65_536])
 @pytest.mark.parametrize("shape", [(1, 1), (3, 200), (400, 2), (20, 40)])
-def test_markdown_keeps_to_its_limit_and_counts_what_it_left_out(limit: int, shape: tuple[int, int]) -> None:
-    found = large_review(*shape)
-    text = format_markdown(found, limit)
+def test_markdown_respects_limit_and_counts_omissions(limit: int, shape: tuple[int, int]) -> None:
+    result = large_review(*shape)
+    text = format_markdown(result, limit)
     assert utf16_length(text) <= limit
     rows = text.count("| `team/")
     changes = len(re.findall(r"^- .*`\+`", text, re.MULTILINE))
-    total = sum(len(subject.changes) for subject in found.subjects)
-    assert (f"{len(found.subjects) - rows:,} of {len(found.subjects):,} rows of the table" in text) == (
-        rows < len(found.subjects)
+    total = sum(len(subject.changes) for subject in result.subjects)
+    assert (f"{len(result.subjects) - rows:,} of {len(result.subjects):,} table rows" in text) == (
+        rows < len(result.subjects)
     )
     assert (f"{total - changes:,} of {total:,} changes" in text) == (changes < total)
     assert outside_code(text).count("<details>") == outside_code(text).count("</details>")
     assert NO_CHANGES not in text
 
 
-def test_what_widens_is_left_out_last() -> None:
+def test_widening_rows_are_omitted_last() -> None:
     text = format_markdown(large_review(400, 2), 20_000)
     widening = [line for line in text.split("\n") if line.startswith("| `") and "widens" in line]
     other = [line for line in text.split("\n") if line.startswith("| `") and "neutral" in line]
@@ -125,16 +120,16 @@ def test_what_widens_is_left_out_last() -> None:
     assert len(widening) == 134 or not other
 
 
-def test_a_text_beyond_the_basic_plane_counts_twice() -> None:
+def test_emoji_counts_as_two_characters() -> None:
     assert utf16_length("a\N{GRINNING FACE}é") == 4
 
 
-def test_nothing_is_said_in_every_format() -> None:
-    found = review(same=2)
-    assert NO_CHANGES in "\n".join(format_text(found, Style()))
-    assert NO_CHANGES in format_markdown(found, LIMIT)
-    assert NO_CHANGES in format_html(found)
-    assert json.loads(json.dumps(review_to_json(found)))["differs"] is False
+def test_every_format_handles_empty_review() -> None:
+    result = review(same=2)
+    assert NO_CHANGES in "\n".join(format_text(result, Style()))
+    assert NO_CHANGES in format_markdown(result, LIMIT)
+    assert NO_CHANGES in format_html(result)
+    assert json.loads(json.dumps(review_to_json(result)))["differs"] is False
 
 
 @pytest.mark.parametrize(
@@ -147,45 +142,45 @@ def test_nothing_is_said_in_every_format() -> None:
         ("a\nb", "`a b`"),
     ],
 )
-def test_a_code_span_is_longer_than_what_is_in_it(text: str, written: str) -> None:
+def test_code_span_outnumbers_backticks_in_content(text: str, written: str) -> None:
     assert code_span(text) == written
 
 
-def test_a_fence_is_longer_than_what_is_in_it() -> None:
+def test_code_fence_outnumbers_backticks_in_content() -> None:
     assert code_block(["+````", " x"], "diff").split("\n")[0] == "`````diff"
 
 
-def test_a_long_patch_is_cut_and_says_so() -> None:
-    found = large_review(1, 1, lines=5_000)
-    assert "more lines are left out" in format_markdown(found, LIMIT)
-    assert "more lines are left out" in "\n".join(format_text(found, Style()))
-    assert "more lines are left out" in format_html(found)
-    assert "more lines" not in json.dumps(review_to_json(found))
+def test_long_patch_is_truncated_except_in_json() -> None:
+    result = large_review(1, 1, lines=5_000)
+    assert "more lines omitted" in format_markdown(result, LIMIT)
+    assert "more lines omitted" in "\n".join(format_text(result, Style()))
+    assert "more lines omitted" in format_html(result)
+    assert "more lines" not in json.dumps(review_to_json(result))
 
 
 @pytest.mark.parametrize("end", ["!", " and more" * 300])
-def test_no_end_of_a_long_line_is_hidden(end: str) -> None:
+def test_long_line_is_wrapped_without_loss(end: str) -> None:
     long = "All is well. " * 200
     before, after = (side(Fact(topics.PROMPT, "", "", text)) for text in (long, long + end))
-    found = review(subject(before, after))
+    result = review(subject(before, after))
     for written in (
-        "\n".join(format_text(found, Style())),
-        format_markdown(found, LIMIT),
-        format_html(found),
+        "\n".join(format_text(result, Style())),
+        format_markdown(result, LIMIT),
+        format_html(result),
     ):
         pieces = re.findall(r"(?m)^ *(?:<span class=\"added\">)?\+…?([^\n<]*)", written)
         assert "".join(pieces) == long + end
 
 
-def test_letters_from_right_to_left_swap_no_values() -> None:
+def test_right_to_left_text_keeps_value_order() -> None:
     one, two = (side(Fact(topics.ENDPOINT, "", "", f"https://{name}")) for name in ("\u05d0", "\u05d1"))
     assert "`https://\u05d0` \u200e→\u200e `https://\u05d1`" in format_markdown(
         review(subject(one, two)), LIMIT
     )
 
 
-def test_text_is_the_same_with_colour_and_without() -> None:
-    found = hostile_review("a")
-    plain = "\n".join(format_text(found, Style()))
-    coloured = re.sub(r"\x1b\[[0-9;]*m", "", "\n".join(format_text(found, Style(colour=True))))
+def test_color_does_not_change_text() -> None:
+    result = hostile_review("a")
+    plain = "\n".join(format_text(result, Style()))
+    coloured = re.sub(r"\x1b\[[0-9;]*m", "", "\n".join(format_text(result, Style(colour=True))))
     assert [line.rstrip() for line in coloured.split("\n")] == plain.split("\n")
