@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.action.workplace import Job, open_job
+from tests.action.job import Job, open_job
 from tests.cli.team import edit, write_team
 from tests.running import run
 from tests.source.git_repositories import git

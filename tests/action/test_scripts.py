@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from tests.action.conftest import widen
-from tests.action.workplace import ACTION, Job
+from tests.action.job import ACTION, Job
 from tests.cli.team import edit
 from tests.source.git_repositories import git
 

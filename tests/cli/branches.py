@@ -16,7 +16,7 @@ RECORD = ".kagent/rendered-from/team/runtime/lead.yaml"
 LOCK = f"{PAIR_DIRECTORY}/revision.lock.yaml"
 
 
-def own_identity(patch: pytest.MonkeyPatch) -> None:
+def isolate_git(patch: pytest.MonkeyPatch) -> None:
     """Set a fixed Git identity and date, and ignore the user's Git configuration."""
     for name, value in ENVIRONMENT.items():
         patch.setenv(name, value)
@@ -28,19 +28,19 @@ def commit(directory: Path, *args: str, branch: str = BRANCH) -> Run:
     return run("commit", "--branch", branch, "-o", "json", *offline, *args, cwd=directory)
 
 
-def done(directory: Path, *args: str, branch: str = BRANCH) -> Any:
+def commit_ok(directory: Path, *args: str, branch: str = BRANCH) -> Any:
     """Run `commit`, assert that it succeeds, and return its JSON output."""
     result = commit(directory, *args, branch=branch)
     assert result.status == 0, result.err + result.out
     return result.json
 
 
-def listed(directory: Path, revision: str = BRANCH) -> list[str]:
+def list_files(directory: Path, revision: str = BRANCH) -> list[str]:
     """List all files in a revision."""
     return git(directory, "ls-tree", "-r", "--name-only", "-z", revision).rstrip("\0").split("\0")
 
 
-def content(directory: Path, path: str, revision: str = BRANCH) -> str:
+def read_file(directory: Path, path: str, revision: str = BRANCH) -> str:
     """Read a file from a revision."""
     return git(directory, "show", f"{revision}:{path}")
 
@@ -52,7 +52,7 @@ def edit_and_commit(directory: Path, old: str, new: str, path: str = "lead.yaml"
     return git(directory, "rev-parse", "HEAD")
 
 
-def put(directory: Path, files: dict[str, bytes], branch: str = BRANCH) -> str:
+def add_files(directory: Path, files: dict[str, bytes], branch: str = BRANCH) -> str:
     """Commit unrelated files to the branch without touching the main working tree."""
     directory = directory.resolve()
     other = directory.parent / f"{directory.name}-other"

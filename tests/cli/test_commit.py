@@ -14,13 +14,13 @@ from tests.cli.branches import (
     BRANCH,
     LOCK,
     RECORD,
+    add_files,
     commit,
-    content,
-    done,
+    commit_ok,
     edit_and_commit,
-    listed,
-    own_identity,
-    put,
+    isolate_git,
+    list_files,
+    read_file,
 )
 from tests.cli.platform import write_platform
 from tests.cli.team import PAIR_DIRECTORY, edit, write_team
@@ -31,7 +31,7 @@ from tests.source.git_repositories import git
 @pytest.fixture(scope="module", autouse=True)
 def identity() -> object:
     with pytest.MonkeyPatch.context() as patch:
-        own_identity(patch)
+        isolate_git(patch)
         yield
 
 
@@ -42,7 +42,7 @@ def base_repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
     git(directory, "init", "--quiet", "--template=", "--initial-branch=main", ".")
     git(directory, "add", ".")
     git(directory, "commit", "--quiet", "--message", "start")
-    done(directory)
+    commit_ok(directory)
     return directory
 
 
@@ -54,13 +54,13 @@ def repository(base_repository: Path, tmp_path: Path) -> Path:
 def test_branch_contains_rendered_output_and_records(repository: Path, rendered_team: Path) -> None:
     written = {f"rendered/{path}" for path in tree(rendered_team / "rendered")}
     records = {f".kagent/rendered-from/team/runtime/{name}.yaml" for name in ("lead", "helper", "critic")}
-    assert set(listed(repository)) == written | records
-    assert content(repository, LOCK) == (rendered_team / LOCK).read_text().strip()
+    assert set(list_files(repository)) == written | records
+    assert read_file(repository, LOCK) == (rendered_team / LOCK).read_text().strip()
 
 
 def test_record_names_source_revision_and_output(repository: Path) -> None:
-    spec = yaml.safe_load(content(repository, RECORD))["spec"]
-    revision = yaml.safe_load(content(repository, LOCK))["spec"]["revision"]
+    spec = yaml.safe_load(read_file(repository, RECORD))["spec"]
+    revision = yaml.safe_load(read_file(repository, LOCK))["spec"]["revision"]
     source = git(repository, "rev-parse", "main")
     assert spec == {"commit": source, "output": "rendered", "revision": revision}
 
@@ -69,7 +69,7 @@ def test_working_tree_index_and_head_are_untouched(repository: Path) -> None:
     (repository / "lead.yaml").write_text("not committed")
     before = tree(repository)
     index, head = before[".git/index"], before[".git/HEAD"]
-    done(repository, "--message", "again")
+    commit_ok(repository, "--message", "again")
     after = tree(repository)
     assert (after[".git/index"], after[".git/HEAD"]) == (index, head)
     assert {path: data for path, data in after.items() if not path.startswith(".git/")} == {
@@ -80,7 +80,7 @@ def test_working_tree_index_and_head_are_untouched(repository: Path) -> None:
 def test_unchanged_output_makes_no_commit(repository: Path) -> None:
     tip = git(repository, "rev-parse", BRANCH)
     edit_and_commit(repository, "  unused: Nobody reads this.", "  unused: Still.", "inputs.yaml")
-    result = done(repository)
+    result = commit_ok(repository)
     assert (result["old"], result["new"], result["changed"]) == (tip, tip, [])
     assert git(repository, "rev-parse", BRANCH) == tip
 
@@ -88,7 +88,7 @@ def test_unchanged_output_makes_no_commit(repository: Path) -> None:
 def test_only_changed_pairs_get_new_records(repository: Path) -> None:
     source = edit_and_commit(repository, "You are the critic.", "You are a critic.", "critic.yaml")
     tip = git(repository, "rev-parse", BRANCH)
-    result = done(repository)
+    result = commit_ok(repository)
     records = [path for path in result["changed"] if path.startswith(".kagent/")]
     assert sorted(records) == [
         ".kagent/rendered-from/team/runtime/critic.yaml",
@@ -108,14 +108,14 @@ def test_commit_has_source_trailer_and_git_identity(repository: Path) -> None:
 
 
 def test_retention_follows_output_branch_history(repository: Path) -> None:
-    before = yaml.safe_load(content(repository, LOCK))["spec"]
+    before = yaml.safe_load(read_file(repository, LOCK))["spec"]
     edit_and_commit(repository, "You lead.", "You lead them.")
     edit_and_commit(repository, "You lead them.", "You lead all.")
-    done(repository)
-    after = yaml.safe_load(content(repository, LOCK))["spec"]
+    commit_ok(repository)
+    after = yaml.safe_load(read_file(repository, LOCK))["spec"]
     assert [entry["revision"] for entry in after["retained"]] == [before["revision"]]
     for name in after["retained"][0]["actorTemplates"]:
-        assert f"{PAIR_DIRECTORY}/actortemplates/{name}.yaml" in listed(repository)
+        assert f"{PAIR_DIRECTORY}/actortemplates/{name}.yaml" in list_files(repository)
 
 
 def test_tree_is_deterministic(repository: Path, tmp_path: Path) -> None:
@@ -125,7 +125,7 @@ def test_tree_is_deterministic(repository: Path, tmp_path: Path) -> None:
     for directory, date in ((repository, "2026-02-01T00:00:00Z"), (other, "2026-03-01T00:00:00Z")):
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("GIT_COMMITTER_DATE", date)
-            done(directory)
+            commit_ok(directory)
         trees.append(git(directory, "rev-parse", f"{BRANCH}^{{tree}}"))
     assert trees[0] == trees[1]
     assert git(repository, "rev-parse", BRANCH) != git(other, "rev-parse", BRANCH)
@@ -134,13 +134,13 @@ def test_tree_is_deterministic(repository: Path, tmp_path: Path) -> None:
 def test_removed_pair_loses_output_and_record(repository: Path) -> None:
     git(repository, "rm", "--quiet", "lead.yaml")
     git(repository, "commit", "--quiet", "--message", "without lead")
-    done(repository)
-    assert [path for path in listed(repository) if "/lead" in path] == []
+    commit_ok(repository)
+    assert [path for path in list_files(repository) if "/lead" in path] == []
     assert "- team/runtime/lead removed" in git(repository, "log", "-1", "--format=%b", BRANCH)
 
 
 def test_removed_pair_keeps_actor_templates_in_use(repository: Path) -> None:
-    names = [path for path in listed(repository) if path.startswith(f"{PAIR_DIRECTORY}/actortemplates/")]
+    names = [path for path in list_files(repository) if path.startswith(f"{PAIR_DIRECTORY}/actortemplates/")]
     kept = names[0].rpartition("/")[2].removesuffix(".yaml")
     (repository / ".kagent" / "in-use").mkdir(parents=True)
     (repository / ".kagent" / "in-use" / "team.yaml").write_text(
@@ -150,25 +150,25 @@ def test_removed_pair_keeps_actor_templates_in_use(repository: Path) -> None:
     git(repository, "rm", "--quiet", "lead.yaml")
     git(repository, "add", ".")
     git(repository, "commit", "--quiet", "--message", "without lead")
-    done(repository)
-    remaining = [path for path in listed(repository) if "/lead" in path]
+    commit_ok(repository)
+    remaining = [path for path in list_files(repository) if "/lead" in path]
     assert remaining == [RECORD, names[0], f"{PAIR_DIRECTORY}/kustomization.yaml"]
-    assert "revision" not in yaml.safe_load(content(repository, RECORD))["spec"]
+    assert "revision" not in yaml.safe_load(read_file(repository, RECORD))["spec"]
 
 
 def test_renamed_output_directory_keeps_retained_revisions(
     repository: Path,
 ) -> None:
-    before = yaml.safe_load(content(repository, LOCK))["spec"]["revision"]
+    before = yaml.safe_load(read_file(repository, LOCK))["spec"]["revision"]
     edit(repository / "kagent-render.yaml", "spec:\n", "spec:\n  output: manifests\n")
     edit_and_commit(repository, "You lead.", "You lead them.")
-    done(repository)
-    assert {path.partition("/")[0] for path in listed(repository)} == {".kagent", "manifests"}
-    spec = yaml.safe_load(content(repository, LOCK.replace("rendered", "manifests")))["spec"]
+    commit_ok(repository)
+    assert {path.partition("/")[0] for path in list_files(repository)} == {".kagent", "manifests"}
+    spec = yaml.safe_load(read_file(repository, LOCK.replace("rendered", "manifests")))["spec"]
     (retained,) = spec["retained"]
     assert retained["revision"] == before
-    assert all(any(name in path for path in listed(repository)) for name in retained["actorTemplates"])
-    assert done(repository)["changed"] == []
+    assert all(any(name in path for path in list_files(repository)) for name in retained["actorTemplates"])
+    assert commit_ok(repository)["changed"] == []
 
 
 def test_moved_root_keeps_retained_and_in_use_templates(tmp_path: Path) -> None:
@@ -177,8 +177,10 @@ def test_moved_root_keeps_retained_and_in_use_templates(tmp_path: Path) -> None:
     git(tmp_path, "init", "--quiet", "--template=", "--initial-branch=main", ".")
     git(tmp_path, "add", ".")
     git(tmp_path, "commit", "--quiet", "--message", "start")
-    done(tmp_path)
-    oldest = {Path(path).stem for path in listed(tmp_path) if "/lead/actortemplates/lead-runtime-" in path}
+    commit_ok(tmp_path)
+    oldest = {
+        Path(path).stem for path in list_files(tmp_path) if "/lead/actortemplates/lead-runtime-" in path
+    }
     in_use = root / ".kagent" / "in-use" / "team.yaml"
     in_use.parent.mkdir(parents=True)
     in_use.write_text(
@@ -188,16 +190,16 @@ def test_moved_root_keeps_retained_and_in_use_templates(tmp_path: Path) -> None:
     git(tmp_path, "add", ".")
     for old, new in (("You lead.", "You rule."), ("You rule.", "You reign.")):
         edit_and_commit(tmp_path, old, new, "a/team/lead.yaml")
-        done(tmp_path)
-    before = {path.partition("/rendered/")[2] for path in listed(tmp_path) if "/actortemplates/" in path}
+        commit_ok(tmp_path)
+    before = {path.partition("/rendered/")[2] for path in list_files(tmp_path) if "/actortemplates/" in path}
     assert sum(f"/{name}.yaml" in path for name in oldest for path in before) == len(oldest)
     git(tmp_path, "mv", "a", "b")
     git(tmp_path, "commit", "--quiet", "--message", "move the root")
-    done(tmp_path)
-    assert {path.partition("/")[0] for path in listed(tmp_path)} == {"b"}
-    after = {path.partition("/rendered/")[2] for path in listed(tmp_path) if "/actortemplates/" in path}
+    commit_ok(tmp_path)
+    assert {path.partition("/")[0] for path in list_files(tmp_path)} == {"b"}
+    after = {path.partition("/rendered/")[2] for path in list_files(tmp_path) if "/actortemplates/" in path}
     assert after == before
-    assert done(tmp_path)["changed"] == []
+    assert commit_ok(tmp_path)["changed"] == []
 
 
 def test_moved_root_with_same_output_directory_loses_no_files(tmp_path: Path) -> None:
@@ -208,16 +210,16 @@ def test_moved_root_with_same_output_directory_loses_no_files(tmp_path: Path) ->
     git(tmp_path, "init", "--quiet", "--template=", "--initial-branch=main", ".")
     git(tmp_path, "add", ".")
     git(tmp_path, "commit", "--quiet", "--message", "start")
-    done(tmp_path)
-    before = {path for path in listed(tmp_path) if path.startswith("a/rendered/")}
+    commit_ok(tmp_path)
+    before = {path for path in list_files(tmp_path) if path.startswith("a/rendered/")}
     (tmp_path / "kagent-render.yaml").unlink()
     (root / "kagent-render.yaml").write_text(config)
     git(tmp_path, "add", "--all")
     git(tmp_path, "commit", "--quiet", "--message", "move the configuration")
-    assert done(tmp_path)["changed"] == []
+    assert commit_ok(tmp_path)["changed"] == []
     edit_and_commit(tmp_path, "You lead.", "You lead them.", "a/lead.yaml")
-    done(tmp_path)
-    paths = listed(tmp_path)
+    commit_ok(tmp_path)
+    paths = list_files(tmp_path)
     assert {path for path in paths if path.startswith("a/rendered/")} > before
     assert not [path for path in paths if not path.startswith("a/")]
     assert f"a/{RECORD}" in paths
@@ -228,8 +230,8 @@ def test_pair_removed_during_move_keeps_templates_in_use(tmp_path: Path) -> None
     git(tmp_path, "init", "--quiet", "--template=", "--initial-branch=main", ".")
     git(tmp_path, "add", ".")
     git(tmp_path, "commit", "--quiet", "--message", "start")
-    done(tmp_path)
-    needed = [path for path in listed(tmp_path) if "/lead/actortemplates/" in path]
+    commit_ok(tmp_path)
+    needed = [path for path in list_files(tmp_path) if "/lead/actortemplates/" in path]
     in_use = root / ".kagent" / "in-use" / "team.yaml"
     in_use.parent.mkdir(parents=True)
     in_use.write_text(
@@ -240,21 +242,23 @@ def test_pair_removed_during_move_keeps_templates_in_use(tmp_path: Path) -> None
     root.rename(tmp_path / "b")
     git(tmp_path, "add", "--all")
     git(tmp_path, "commit", "--quiet", "--message", "move the root")
-    done(tmp_path)
-    assert [path for path in listed(tmp_path) if "/lead/actortemplates/" in path] == needed
+    commit_ok(tmp_path)
+    assert [path for path in list_files(tmp_path) if "/lead/actortemplates/" in path] == needed
 
 
 def test_unmanaged_files_are_kept(
     repository: Path,
 ) -> None:
-    put(repository, {"README.md": b"mine\n", "rendered/notes.txt": b"mine\n", ".kagent/x.yaml": b"mine\n"})
+    add_files(
+        repository, {"README.md": b"mine\n", "rendered/notes.txt": b"mine\n", ".kagent/x.yaml": b"mine\n"}
+    )
     edit_and_commit(repository, "You lead.", "You lead them.")
-    result = done(repository)
+    result = commit_ok(repository)
     drifts = [diagnostic for diagnostic in result["diagnostics"] if diagnostic["reason"] == "OutputDrift"]
     reported = [(diagnostic["severity"], diagnostic["source"]["path"]) for diagnostic in drifts]
     assert reported == [("warning", "rendered/notes.txt")]
     for path in ("README.md", "rendered/notes.txt", ".kagent/x.yaml"):
-        assert content(repository, path) == "mine"
+        assert read_file(repository, path) == "mine"
 
 
 @pytest.mark.parametrize(
@@ -284,25 +288,25 @@ def test_dry_run_and_locked_write_nothing(repository: Path, flag: str) -> None:
     assert result.status == (1 if flag == "--locked" else 0)
     assert LOCK in result.json["changed"]
     assert (git(repository, "rev-parse", BRANCH), git(repository, "count-objects")) == (tip, objects)
-    done(repository)
+    commit_ok(repository)
     assert commit(repository, flag).status == 0
 
 
 def test_rev_selects_source_commit(repository: Path) -> None:
     first = git(repository, "rev-parse", "HEAD")
     edit_and_commit(repository, "You lead.", "You lead them.")
-    assert done(repository, "--rev", "HEAD~1")["changed"] == []
-    assert done(repository, "--rev", first, branch="other")["source"] == first
+    assert commit_ok(repository, "--rev", "HEAD~1")["changed"] == []
+    assert commit_ok(repository, "--rev", first, branch="other")["source"] == first
 
 
 def test_forward_keeps_newer_output(repository: Path) -> None:
     edit_and_commit(repository, "You lead.", "You lead them.")
-    tip = done(repository)["new"]
+    tip = commit_ok(repository)["new"]
     reported = run("commit", "--branch", BRANCH, "--rev", "HEAD~1", "--forward", cwd=repository).err
     assert "was not updated" in reported
     assert git(repository, "rev-parse", BRANCH) == tip
-    assert done(repository, "--rev", "HEAD~1")["old"] == tip  # without --forward, a rollback is allowed
-    assert done(repository, "--forward")["changed"] != []
+    assert commit_ok(repository, "--rev", "HEAD~1")["old"] == tip  # without --forward, a rollback is allowed
+    assert commit_ok(repository, "--forward")["changed"] != []
 
 
 def test_failed_pair_blocks_commit_without_keep_going(repository: Path) -> None:
@@ -316,7 +320,7 @@ def test_failed_pair_blocks_commit_without_keep_going(repository: Path) -> None:
     assert kept.status == 1
     changed = {path.split("/")[3] for path in kept.json["changed"] if path.startswith("rendered/team/")}
     assert changed == {"helper"}
-    assert LOCK in listed(repository)
+    assert LOCK in list_files(repository)
 
 
 def test_multiple_roots_have_separate_output_and_records(tmp_path: Path) -> None:
@@ -325,25 +329,25 @@ def test_multiple_roots_have_separate_output_and_records(tmp_path: Path) -> None
     git(tmp_path, "init", "--quiet", "--template=", "--initial-branch=main", ".")
     git(tmp_path, "add", ".")
     git(tmp_path, "commit", "--quiet", "--message", "start")
-    done(tmp_path)
-    paths = listed(tmp_path)
+    commit_ok(tmp_path)
+    paths = list_files(tmp_path)
     assert {"/".join(path.split("/")[:4]) for path in paths if "/lead" in path} == {
         "teams/a/rendered/team",
         "teams/a/.kagent/rendered-from",
     }
     agent = "teams/b/.kagent/rendered-from/ops/_agentplugins/platform-agent.yaml"
     assert {agent, "teams/b/rendered/ops/_agentplugins/platform-agent/revision.lock.yaml"} <= set(paths)
-    assert yaml.safe_load(content(tmp_path, agent))["spec"]["revision"].startswith("sha256:")
+    assert yaml.safe_load(read_file(tmp_path, agent))["spec"]["revision"].startswith("sha256:")
     assert run("check", "--offline", "--rev", "main", cwd=tmp_path).status == 1  # main has no output
 
     edit(tmp_path / "teams" / "b" / "agent.yaml", "maxTurns: 3", "maxTurns: 4")
     git(tmp_path, "rm", "-r", "--quiet", "teams/a")
     git(tmp_path, "commit", "--quiet", "--all", "--message", "without a")
-    narrow = done(tmp_path, "teams/b")
+    narrow = commit_ok(tmp_path, "teams/b")
     assert all(path.startswith("teams/b/") for path in narrow["changed"])
-    result = done(tmp_path)
+    result = commit_ok(tmp_path)
     assert {path.split("/")[1] for path in result["changed"]} == {"a"}
-    assert [path for path in listed(tmp_path) if path.startswith("teams/a")] == []
+    assert [path for path in list_files(tmp_path) if path.startswith("teams/a")] == []
 
 
 @pytest.fixture(scope="module")

@@ -13,7 +13,16 @@ import pytest
 
 from kagent_render.gitops.branch import RemoteBranch
 from tests.artifacts.git.backend import git_backend
-from tests.cli.branches import BRANCH, LOCK, commit, content, done, edit_and_commit, own_identity, put
+from tests.cli.branches import (
+    BRANCH,
+    LOCK,
+    add_files,
+    commit,
+    commit_ok,
+    edit_and_commit,
+    isolate_git,
+    read_file,
+)
 from tests.cli.team import write_team
 from tests.running import run
 from tests.servers import serving
@@ -25,7 +34,7 @@ pytestmark = pytest.mark.process
 @pytest.fixture(scope="module", autouse=True)
 def identity() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
-        own_identity(patch)
+        isolate_git(patch)
         yield
 
 
@@ -52,49 +61,49 @@ def branch_tip(directory: Path, branch: str = BRANCH) -> str | None:
 
 def test_push_creates_remote_and_local_branch(remote: Path) -> None:
     local = clone(remote, "here")
-    result = done(local, "--push")
+    result = commit_ok(local, "--push")
     assert result["new"] == branch_tip(remote) == branch_tip(local)
     assert (result["old"], result["pushed"]) == (None, "origin")
-    again = done(local, "--push")
+    again = commit_ok(local, "--push")
     assert (again["new"], again["pushed"], again["changed"]) == (result["new"], None, [])
 
 
 def test_commit_builds_on_newer_remote_tip(remote: Path) -> None:
     one, two = clone(remote, "one"), clone(remote, "two")
-    done(one, "--push")
-    assert done(two, "--push")["changed"] == []  # this clone does not have the branch yet
+    commit_ok(one, "--push")
+    assert commit_ok(two, "--push")["changed"] == []  # this clone does not have the branch yet
     edit_and_commit(two, "You lead.", "You lead them.")
-    second = done(two, "--push")["new"]
+    second = commit_ok(two, "--push")["new"]
     edit_and_commit(one, "You are the critic.", "You doubt.", "critic.yaml")
-    third = done(one, "--push")
+    third = commit_ok(one, "--push")
     assert third["old"] == second
     assert branch_tip(remote) == branch_tip(one) == third["new"]
 
 
 def test_unpushed_commits_are_pushed(remote: Path) -> None:
     local = clone(remote, "here")
-    first = done(local)["new"]
+    first = commit_ok(local)["new"]
     assert branch_tip(remote) is None
-    result = done(local, "--push")
+    result = commit_ok(local, "--push")
     assert (result["changed"], result["pushed"], branch_tip(remote)) == ([], "origin", first)
 
 
 def test_diverged_branches_are_rejected(remote: Path) -> None:
     one, two = clone(remote, "one"), clone(remote, "two")
-    mine = done(one)["new"]
+    mine = commit_ok(one)["new"]
     edit_and_commit(two, "You lead.", "You lead them.")
-    theirs = done(two, "--push")["new"]
+    theirs = commit_ok(two, "--push")["new"]
     result = commit(one, "--push")
     assert (result.status, branch_tip(one), branch_tip(remote)) == (2, mine, theirs)
     assert f"git branch --delete --force {BRANCH}" in result.err
     git(one, "branch", "--delete", "--force", BRANCH)
-    assert done(one, "--push")["old"] == theirs
+    assert commit_ok(one, "--push")["old"] == theirs
 
 
 def test_concurrent_push_triggers_retry(remote: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     one, two = clone(remote, "one"), clone(remote, "two")
-    done(one, "--push")
-    done(two, "--push")
+    commit_ok(one, "--push")
+    commit_ok(two, "--push")
     edit_and_commit(one, "You are the critic.", "You doubt.", "critic.yaml")
     edit_and_commit(two, "You are the helper.", "You help.", "helper.yaml")
     push = RemoteBranch.push
@@ -103,14 +112,14 @@ def test_concurrent_push_triggers_retry(remote: Path, monkeypatch: pytest.Monkey
     def push_second(branch: RemoteBranch, new: str, old: str | None) -> None:
         if not raced:
             raced.append(new)
-            raced.append(put(one, {"theirs": b"theirs"}))
+            raced.append(add_files(one, {"theirs": b"theirs"}))
             git(one, "push", "--quiet", "origin", BRANCH)
         push(branch, new, old)
 
     monkeypatch.setattr(RemoteBranch, "push", push_second)
-    result = done(two, "--push")
+    result = commit_ok(two, "--push")
     assert result["old"] == raced[1] != result["new"] == branch_tip(remote) == branch_tip(two)
-    assert content(remote, "theirs") == "theirs"
+    assert read_file(remote, "theirs") == "theirs"
     assert git(remote, "merge-base", "--is-ancestor", raced[1], BRANCH) == ""
 
 
@@ -123,7 +132,7 @@ def _install_hook(remote: Path, name: str, text: str) -> None:
 
 def test_rejected_push_is_sanitized_and_leaves_local_branch(remote: Path) -> None:
     local = clone(remote, "here")
-    first = done(local, "--push")["new"]
+    first = commit_ok(local, "--push")["new"]
     edit_and_commit(local, "You lead.", "You lead them.")
     script = r"printf 'protected \033[31m::error::x https://u:secret@example.com/\n' >&2; exit 1"
     _install_hook(remote, "pre-receive", script)
@@ -137,7 +146,7 @@ def test_rejected_push_is_sanitized_and_leaves_local_branch(remote: Path) -> Non
     assert not any(line.startswith("::") for line in result.err.splitlines())
     assert branch_tip(local) == branch_tip(remote) == first
     (remote / "hooks" / "pre-receive").unlink()
-    assert done(local, "--push")["old"] == first
+    assert commit_ok(local, "--push")["old"] == first
 
 
 def test_hook_rejection_is_not_retried(remote: Path) -> None:
@@ -161,21 +170,21 @@ def test_pre_push_hook_can_block_push(remote: Path) -> None:
 
 @pytest.mark.parametrize("branch", [BRANCH, "releases/agents"])
 def test_shallow_clone_builds_on_remote_tip(remote: Path, branch: str) -> None:
-    done(clone(remote, "full"), "--push", branch=branch)
+    commit_ok(clone(remote, "full"), "--push", branch=branch)
     edited = clone(remote, "edited")
     edit_and_commit(edited, "You lead.", "You lead them.")
     git(edited, "push", "--quiet", "origin", "main")
     shallow = clone(remote, "shallow", "--depth=1", "--single-branch")
     before = branch_tip(remote, branch)
-    result = done(shallow, "--push", branch=branch)
+    result = commit_ok(shallow, "--push", branch=branch)
     assert (result["old"], branch_tip(remote, branch)) == (before, result["new"])
     assert len(git(remote, "log", "--format=%H", branch).split()) == 2
     git(remote, "fsck", "--strict")
     edit_and_commit(edited, "You lead them.", "You lead all.")
-    done(edited, "--push", branch=branch)
+    commit_ok(edited, "--push", branch=branch)
     git(edited, "push", "--quiet", "origin", "main")
     git(shallow, "pull", "--quiet")
-    assert done(shallow, "--push", branch=branch)["changed"] == []
+    assert commit_ok(shallow, "--push", branch=branch)["changed"] == []
     assert branch_tip(shallow, branch) == branch_tip(remote, branch)
 
 
@@ -184,11 +193,11 @@ def test_configured_remote_is_the_default(remote: Path) -> None:
     git(remote.parent, "init", "--quiet", "--bare", "deploy.git")
     git(local, "remote", "add", "fleet", str(remote.parent / "deploy.git"))
     git(local, "config", f"branch.{BRANCH}.remote", "fleet")
-    assert done(local, "--push")["pushed"] == "fleet"
+    assert commit_ok(local, "--push")["pushed"] == "fleet"
     assert branch_tip(remote) is None
-    assert done(local, "--push", "origin")["pushed"] == "origin"
+    assert commit_ok(local, "--push", "origin")["pushed"] == "origin"
     address = (remote.parent / "deploy.git").as_uri()
-    assert done(local, f"--push={address}")["pushed"] is None
+    assert commit_ok(local, f"--push={address}")["pushed"] is None
 
 
 @pytest.mark.parametrize("name", ["nowhere", "--upload-pack=touch x", ".."])
@@ -217,11 +226,11 @@ def test_push_over_http_from_shallow_clone(remote: Path) -> None:
     with serving(git_backend(remote.parent, pusher="user")) as server:
         local = remote.parent / "here"
         git(remote.parent, "clone", "--quiet", "--depth=1", f"{server.url}/remote.git", str(local))
-        first = done(local, "--push")["new"]
+        first = commit_ok(local, "--push")["new"]
         edit_and_commit(local, "You lead.", "You lead them.")
-        second = done(local, "--push")
+        second = commit_ok(local, "--push")
     assert (second["old"], second["new"]) == (first, branch_tip(remote))
-    assert "You lead them." in content(remote, LOCK)
+    assert "You lead them." in read_file(remote, LOCK)
 
 
 def test_concurrent_clones_lose_no_commits(remote: Path) -> None:
@@ -251,11 +260,11 @@ def test_concurrent_clones_lose_no_commits(remote: Path) -> None:
 
 def test_alternate_object_store_is_not_modified(remote: Path) -> None:
     lender = clone(remote, "lender")
-    done(lender, "--push")
+    commit_ok(lender, "--push")
     borrower = clone(remote, "borrower", "--reference", str(lender))
     edit_and_commit(borrower, "You lead.", "You lead them.")
     before = sorted(path.name for path in (lender / ".git" / "objects").rglob("*"))
-    done(borrower, "--push")
+    commit_ok(borrower, "--push")
     assert sorted(path.name for path in (lender / ".git" / "objects").rglob("*")) == before
     shutil.copytree(remote, remote.parent / "copy.git")
     git(remote.parent / "copy.git", "fsck", "--strict", "--no-dangling")

@@ -16,7 +16,17 @@ import pytest
 
 from kagent_render.git import writer
 from kagent_render.gitops.branch import LocalBranch
-from tests.cli.branches import BRANCH, LOCK, commit, content, done, edit_and_commit, listed, own_identity, put
+from tests.cli.branches import (
+    BRANCH,
+    LOCK,
+    add_files,
+    commit,
+    commit_ok,
+    edit_and_commit,
+    isolate_git,
+    list_files,
+    read_file,
+)
 from tests.cli.team import write_team
 from tests.source.git_repositories import ENVIRONMENT, git
 from tests.support import skip_or_fail
@@ -27,7 +37,7 @@ pytestmark = pytest.mark.process
 @pytest.fixture(scope="module", autouse=True)
 def identity() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
-        own_identity(patch)
+        isolate_git(patch)
         yield
 
 
@@ -47,7 +57,7 @@ def repository(tmp_path: Path) -> Path:
 
 def test_detached_head_is_rendered(repository: Path) -> None:
     git(repository, "checkout", "--quiet", "--detach")
-    assert done(repository)["source"] == git(repository, "rev-parse", "HEAD")
+    assert commit_ok(repository)["source"] == git(repository, "rev-parse", "HEAD")
 
 
 def test_source_branch_is_rejected_from_detached_head(repository: Path) -> None:
@@ -60,8 +70,8 @@ def test_linked_working_tree_can_commit_and_protects_its_branch(repository: Path
     linked = tmp_path / "linked"
     git(repository, "worktree", "add", "--quiet", "-b", "topic", str(linked))
     edit_and_commit(linked, "You lead.", "You lead them.")
-    done(linked)
-    assert "You lead them." in content(repository, LOCK)
+    commit_ok(linked)
+    assert "You lead them." in read_file(repository, LOCK)
     for directory, branch in ((repository, "topic"), (linked, "main")):
         result = commit(directory, branch=branch)
         assert (result.status, "is checked out at" in result.err) == (2, True)
@@ -82,30 +92,30 @@ def test_branch_being_rebased_is_rejected(repository: Path) -> None:
 def test_bare_repository(repository: Path, tmp_path: Path) -> None:
     git(tmp_path, "clone", "--quiet", "--bare", str(repository), "bare.git")
     bare = tmp_path / "bare.git"
-    done(bare, "--rev", "main")
-    assert LOCK in listed(bare)
+    commit_ok(bare, "--rev", "main")
+    assert LOCK in list_files(bare)
     result = commit(bare, branch="main")
     assert (result.status, "not an output branch" in result.err) == (2, True)
 
 
 def test_packed_refs_and_objects(repository: Path) -> None:
-    done(repository)
+    commit_ok(repository)
     git(repository, "gc", "--quiet")
     git(repository, "pack-refs", "--all")
     edit_and_commit(repository, "You lead.", "You lead them.")
     old = git(repository, "rev-parse", BRANCH)
-    assert done(repository)["old"] == old
+    assert commit_ok(repository)["old"] == old
     git(repository, "gc", "--quiet", "--prune=now")
     git(repository, "fsck", "--strict")
-    assert done(repository)["changed"] == []
+    assert commit_ok(repository)["changed"] == []
 
 
 def test_sha256_repository(tmp_path: Path) -> None:
     directory = init_repository(tmp_path / "team", "--object-format=sha256")
-    first = done(directory)["new"]
+    first = commit_ok(directory)["new"]
     assert len(first) == 64
     edit_and_commit(directory, "You lead.", "You lead them.")
-    assert done(directory)["old"] == first
+    assert commit_ok(directory)["old"] == first
     git(directory, "fsck", "--strict", "--no-dangling")
 
 
@@ -118,7 +128,7 @@ def test_unknown_ref_storage_is_an_error(repository: Path) -> None:
 
 
 def test_submodule_on_branch_is_kept(repository: Path, tmp_path: Path) -> None:
-    done(repository)
+    commit_ok(repository)
     other = init_repository(tmp_path / "module")
     identifier = git(other, "rev-parse", "HEAD")
     tree = git(repository, "ls-tree", BRANCH)
@@ -130,7 +140,7 @@ def test_submodule_on_branch_is_kept(repository: Path, tmp_path: Path) -> None:
     commit_id = git(repository, "commit-tree", result.stdout.decode().strip(), "-p", BRANCH, "-m", "module")
     git(repository, "update-ref", f"refs/heads/{BRANCH}", commit_id)
     edit_and_commit(repository, "You lead.", "You lead them.")
-    done(repository)
+    commit_ok(repository)
     assert f"160000 commit {identifier}\tmodule" in git(repository, "ls-tree", BRANCH)
 
 
@@ -142,19 +152,19 @@ def test_missing_tip_object_is_an_error(repository: Path) -> None:
 
 
 def test_concurrent_local_update_triggers_retry(repository: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    done(repository)
+    commit_ok(repository)
     edit_and_commit(repository, "You lead.", "You lead them.")
     move = LocalBranch.update
     raced: list[str] = []
 
     def move_second(branch: LocalBranch, new: str, old: str | None, message: str) -> None:
         if not raced:
-            raced.append(put(repository, {"theirs": b"theirs"}))
+            raced.append(add_files(repository, {"theirs": b"theirs"}))
         move(branch, new, old, message)
 
     monkeypatch.setattr(LocalBranch, "update", move_second)
-    assert done(repository)["old"] == raced[0]
-    assert content(repository, "theirs") == "theirs"
+    assert commit_ok(repository)["old"] == raced[0]
+    assert read_file(repository, "theirs") == "theirs"
 
 
 def test_stale_ref_lock_exhausts_retries(repository: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -181,8 +191,8 @@ def test_newest_source_wins_among_concurrent_runs(repository: Path) -> None:
         _, stderr = process.communicate(timeout=120)
         assert process.returncode == 0, stderr
     assert "description: D." in git(repository, "show", f"{revisions[-1]}:lead.yaml")
-    assert "description: D." in content(repository, LOCK)
-    assert done(repository)["changed"] == []
+    assert "description: D." in read_file(repository, LOCK)
+    assert commit_ok(repository)["changed"] == []
     assert git(repository, "fsck", "--strict", "--no-dangling") == ""
 
 
@@ -190,7 +200,7 @@ def test_newest_source_wins_among_concurrent_runs(repository: Path) -> None:
 def test_interrupted_object_write_leaves_branch_intact(
     repository: Path, objects: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    tip = done(repository)["new"]
+    tip = commit_ok(repository)["new"]
     edit_and_commit(repository, "You lead.", "You lead them.")
     written: list[Path] = []
     write = writer._write_file
@@ -205,7 +215,7 @@ def test_interrupted_object_write_leaves_branch_intact(
         patch.setattr(writer, "_write_file", write_some)
         interrupted = _interrupted(repository)
     assert (git(repository, "rev-parse", BRANCH) == tip) is interrupted
-    assert bool(done(repository)["changed"]) is interrupted
+    assert bool(commit_ok(repository)["changed"]) is interrupted
     assert git(repository, "fsck", "--strict", "--no-dangling") == ""
 
 
@@ -226,12 +236,12 @@ def test_sigkill_leaves_repository_consistent(repository: Path) -> None:
         process.communicate()
         assert git(repository, "fsck", "--strict", "--no-dangling") == ""
         (repository / ".git" / "refs" / "heads" / f"{BRANCH}.lock").unlink(missing_ok=True)
-    done(repository)
-    assert "Leads 5." in content(repository, LOCK)
+    commit_ok(repository)
+    assert "Leads 5." in read_file(repository, LOCK)
 
 
 def test_many_unrelated_files_do_not_slow_commit(repository: Path) -> None:
-    done(repository)
+    commit_ok(repository)
     files = "".join(f"M 100644 inline data/{n // 100}/{n}\ndata 1\nx\n" for n in range(10_000))
     committer = "committer A <a@example.com> 1767225600 +0000\ndata 0\n"
     stream = f"commit refs/heads/{BRANCH}\n{committer}from refs/heads/{BRANCH}^0\n{files}"
@@ -239,9 +249,9 @@ def test_many_unrelated_files_do_not_slow_commit(repository: Path) -> None:
     subprocess.run(command, cwd=repository, env=ENVIRONMENT, input=stream.encode(), check=True)
     edit_and_commit(repository, "You lead.", "You lead them.")
     start_time = time.monotonic()
-    done(repository)
+    commit_ok(repository)
     assert time.monotonic() - start_time < 10
-    assert len(listed(repository)) > 10_000
+    assert len(list_files(repository)) > 10_000
 
 
 def _require_program(name: str) -> str:
@@ -276,7 +286,7 @@ def test_ssh_signing(repository: Path, tmp_path: Path) -> None:
         "gpg.ssh.allowedSignersFile": str(allowed),
     }.items():
         git(repository, "config", name, value)
-    done(repository)
+    commit_ok(repository)
     git(repository, "verify-commit", BRANCH)
 
 
@@ -300,7 +310,7 @@ def test_openpgp_signing(
     try:
         git(repository, "config", "commit.gpgSign", "true")
         git(repository, "config", "user.signingKey", "a@example.com")
-        done(repository)
+        commit_ok(repository)
         with monkeypatch.context() as patch:
             patch.setitem(ENVIRONMENT, "GNUPGHOME", str(home))
             git(repository, "verify-commit", BRANCH)
@@ -329,5 +339,5 @@ def test_missing_identity_shows_git_error(repository: Path, monkeypatch: pytest.
     )
     git(repository, "config", "user.name", "Configured")
     git(repository, "config", "user.email", "c@example.com")
-    done(repository)
+    commit_ok(repository)
     assert git(repository, "log", "-1", "--format=%an %ce", BRANCH) == "Configured c@example.com"

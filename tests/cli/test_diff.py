@@ -10,8 +10,10 @@ from typing import Any
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_render import Options, Project, RenderError
-from tests.cli.reviewed import COMMIT, commit, edit_everything, render, write_base
+from kagent_render.errors import RenderError
+from kagent_render.pipeline.options import Options
+from kagent_render.project import Project
+from tests.cli.review_repository import COMMIT, commit, edit_everything, render, write_base
 from tests.cli.team import LOCK, PAIR_DIRECTORY, edit
 from tests.running import Run, run, tree
 from tests.source.git_repositories import git

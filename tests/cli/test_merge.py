@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.cli.branches import own_identity
+from tests.cli.branches import isolate_git
 from tests.cli.platform import DIRECTORY, write_platform
 from tests.cli.team import (
     LOCK,
@@ -42,7 +42,7 @@ def git_environment(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     program.chmod(0o755)
     with pytest.MonkeyPatch.context() as patch:
         patch.setitem(ENVIRONMENT, "PATH", f"{directory}:{ENVIRONMENT['PATH']}")
-        own_identity(patch)
+        isolate_git(patch)
         patch.setitem(ENVIRONMENT, "GIT_EDITOR", ":")
         yield
 

@@ -10,7 +10,7 @@ import pytest
 
 from kagent_render.git.command import GitRunner
 from kagent_render.gitops.merge_setup import is_hook_installed
-from tests.cli.branches import own_identity
+from tests.cli.branches import isolate_git
 from tests.cli.team import CONFIG
 from tests.running import Run, run, tree
 from tests.source.git_repositories import git
@@ -19,7 +19,7 @@ from tests.source.git_repositories import git
 @pytest.fixture(scope="module", autouse=True)
 def identity() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
-        own_identity(patch)
+        isolate_git(patch)
         yield
 
 

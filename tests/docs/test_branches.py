@@ -13,7 +13,7 @@ import yaml
 from kagent_render.cli.main import program
 from kagent_render.gitops.branch import SOURCE_TRAILER
 from kagent_render.gitops.branch_output import parse_record_path
-from tests.cli.branches import own_identity
+from tests.cli.branches import isolate_git
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import run
@@ -34,7 +34,7 @@ def repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The repository of the page's console block, whose commands all ran as shown."""
     directory = tmp_path_factory.mktemp("branches")
     with pytest.MonkeyPatch.context() as patch:
-        own_identity(patch)
+        isolate_git(patch)
         for command, output in console_commands(_PAGE, "branches"):
             status, real = run_command(command, directory)
             assert status == 0, real

@@ -12,7 +12,7 @@ from kagent_render.review.model import STATE_DESCRIPTIONS, LockState, review_to_
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.docs.rule_table import placed, table
-from tests.review.reviews import hostile_review
+from tests.review.builders import hostile_review
 from tests.running import run
 from tests.source.git_repositories import git
 

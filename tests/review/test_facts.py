@@ -9,11 +9,11 @@ import pytest
 from kagent_render.review.changes import compare_facts
 from kagent_render.review.facts import REDACTED
 from tests.cli import platform, team
-from tests.cli.reviewed import COMMIT, NEXT, skills
-from tests.review.prepared import Edit, changes, edited, facts, told
+from tests.cli.review_repository import COMMIT, NEXT, skills
+from tests.review.projects import Edit, apply_edits, changes_after, describe_changes, load_facts
 
 LEAD, AGENT = team.PAIR, platform.AGENT
-FILES = edited(
+FILES = apply_edits(
     {**team.FILES, **platform.AGENT_FILES},
     ("kagent-render.yaml", "spec:\n", 'spec:\n  kubeVersion: "1.35"\n'),
     ("lead.yaml", "  tools:\n", f"{skills(COMMIT)}  tools:\n"),
@@ -209,7 +209,7 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
 @pytest.mark.parametrize("edit", PAIR_EDITS)
 def test_pair_edit(edit: str) -> None:
     replacement, expected = PAIR_EDITS[edit]
-    assert unmatched(told(changes(FILES, LEAD, replacement)), expected) == ([], [])
+    assert unmatched(describe_changes(changes_after(FILES, LEAD, replacement)), expected) == ([], [])
 
 
 AGENT_EDITS: dict[str, tuple[Edit, list[str]]] = {
@@ -295,7 +295,7 @@ AGENT_EDITS: dict[str, tuple[Edit, list[str]]] = {
 @pytest.mark.parametrize("edit", AGENT_EDITS)
 def test_platform_agent_edit(edit: str) -> None:
     replacement, expected = AGENT_EDITS[edit]
-    assert unmatched(told(changes(FILES, AGENT, replacement)), expected) == ([], [])
+    assert unmatched(describe_changes(changes_after(FILES, AGENT, replacement)), expected) == ([], [])
 
 
 CONFIG_EDITS: dict[str, tuple[Edit, list[str]]] = {
@@ -329,15 +329,15 @@ CONFIG_EDITS: dict[str, tuple[Edit, list[str]]] = {
 @pytest.mark.parametrize("edit", CONFIG_EDITS)
 def test_render_config_edit(edit: str) -> None:
     replacement, expected = CONFIG_EDITS[edit]
-    assert unmatched(told(changes(FILES, "", replacement)), expected) == ([], [])
+    assert unmatched(describe_changes(changes_after(FILES, "", replacement)), expected) == ([], [])
 
 
 def test_target_name_is_not_redacted() -> None:
-    assert {fact.value for fact in facts(FILES, "") if fact.name == "target"} == {"ate.dev/v1alpha1"}
+    assert {fact.value for fact in load_facts(FILES, "") if fact.name == "target"} == {"ate.dev/v1alpha1"}
 
 
 def test_pair_facts_cover_main_topics() -> None:
-    topics = {fact.topic.name for fact in facts(FILES, LEAD)}
+    topics = {fact.topic.name for fact in load_facts(FILES, LEAD)}
     assert topics >= {"target", "image", "prompt", "model", "tool", "server", "host", "credential", "skill"}
 
 
@@ -359,7 +359,7 @@ def test_credential_like_variable_is_redacted(name: str, value: str) -> None:
         "  - name: LEVEL\n    value: info\n",
         f"  - name: LEVEL\n    value: info\n  - name: {name}\n    value: {value}\n",
     )
-    (change,) = (item for item in changes(FILES, "team/runtime/critic", harness) if item.name == name)
+    (change,) = (item for item in changes_after(FILES, "team/runtime/critic", harness) if item.name == name)
     assert (change.after, value in repr(change)) == (REDACTED, False)
 
 
@@ -367,7 +367,7 @@ def test_change_to_redacted_variable_is_reported() -> None:
     def secret(value: str) -> Edit:
         return ("harness.yaml", "value: info\n", f"value: info\n  - name: DB_PASSWORD\n    value: {value}\n")
 
-    before, after = (facts(edited(FILES, secret(value)), LEAD) for value in ("one", "two"))
+    before, after = (load_facts(apply_edits(FILES, secret(value)), LEAD) for value in ("one", "two"))
     assert [change.name for change in compare_facts(before, after)] == ["DB_PASSWORD"] * 2
 
 

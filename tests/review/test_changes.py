@@ -10,18 +10,24 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kagent_render.review import topics
-from kagent_render.review.changes import HIDDEN_CHANGE_NOTE, REDACTED_ADDITION_NOTE, ChangeKind, compare_facts
+from kagent_render.review.changes import (
+    HIDDEN_CHANGE_NOTE,
+    REDACTED_ADDITION_NOTE,
+    Change,
+    ChangeKind,
+    TrackedField,
+    agent_fields,
+    compare_facts,
+    find_unexplained_edits,
+    lock_fields,
+)
 from kagent_render.review.facts import Fact, flatten, literal_fact
 from kagent_render.review.textdiff import redact_lines
 from kagent_render.review.topics import PLACEHOLDER_SUFFIX, TOPICS, Effect, Topic
+from tests.agentplugin.locks import full_lock as full_agent_lock
+from tests.lock.locks import full_lock
 
 _NAMES = st.sampled_from(["", "a", "b", "a/b", "`|<"])
-_FACTS = st.lists(
-    st.builds(
-        Fact, st.sampled_from(TOPICS), _NAMES, _NAMES, st.sampled_from(["", "1", "2", "Dedicated", "x\ny"])
-    ),
-    max_size=12,
-)
 _OPPOSITE = {
     ChangeKind.ADDED: ChangeKind.REMOVED,
     ChangeKind.REMOVED: ChangeKind.ADDED,
@@ -29,52 +35,7 @@ _OPPOSITE = {
 }
 
 
-@settings(max_examples=40, deadline=None)
-@given(_FACTS)
-def test_identical_facts_have_no_changes(facts: list[Fact]) -> None:
-    assert compare_facts(facts, facts) == ()
-
-
-@settings(max_examples=40, deadline=None)
-@given(_FACTS, _FACTS)
-def test_swapping_sides_swaps_additions_and_removals(before: list[Fact], after: list[Fact]) -> None:
-    forward = {(c.topic.name, c.path, c.name): c for c in compare_facts(before, after)}
-    backward = {(c.topic.name, c.path, c.name): c for c in compare_facts(after, before)}
-    assert forward.keys() == backward.keys()
-    for key, change in forward.items():
-        assert backward[key].kind is _OPPOSITE[change.kind]
-        assert (backward[key].before, backward[key].after) == (change.after, change.before)
-
-
-@settings(max_examples=40, deadline=None)
-@given(st.lists(_FACTS, min_size=2, max_size=2), st.randoms(use_true_random=False))
-def test_fact_order_is_ignored(sides: list[list[Fact]], rng: random.Random) -> None:
-    before, after = ({fact.key: fact for fact in side} for side in sides)
-    mixed = [rng.sample(sorted(side.values(), key=repr), len(side)) for side in (before, after)]
-    assert compare_facts(before.values(), after.values()) == compare_facts(*mixed)
-
-
 SECRET = "Secret llm, key token"
-
-
-@pytest.mark.parametrize(
-    ("credential", "path", "binding", "effect"),
-    [
-        (SECRET, "", f"Bearer {SECRET}", Effect.NEUTRAL),
-        (SECRET, "", SECRET, Effect.NEUTRAL),
-        (f"{SECRET}{PLACEHOLDER_SUFFIX}", "", f"Bearer {SECRET}", Effect.WIDENS),
-        ("Secret other, key token", "", f"Bearer {SECRET}", Effect.WIDENS),
-        (SECRET, "critic", f"Bearer {SECRET}", Effect.WIDENS),
-        ("", "", SECRET, Effect.WIDENS),
-    ],
-)
-def test_binding_is_neutral_only_if_runtime_already_had_credential(
-    credential: str, path: str, binding: str, effect: Effect
-) -> None:
-    before = [Fact(topics.CREDENTIAL, "", "KEY", credential)]
-    after = [*before, Fact(topics.BINDING, path, "authorization of api.example.com", binding)]
-    (change,) = compare_facts(before, after)
-    assert change.effect is effect
 
 
 RULE_CASES: list[tuple[Topic, str | None, str | None, Effect]] = [
@@ -111,6 +72,70 @@ RULE_CASES: list[tuple[Topic, str | None, str | None, Effect]] = [
     *((topic, "x", None, Effect.WIDENS) for topic in TOPICS if topic.rule == topics.ALWAYS_WIDENS),
     *((topic, "x", "y", Effect.NEUTRAL) for topic in TOPICS if topic.rule == topics.ALWAYS_NEUTRAL),
 ]
+
+
+_AMBIGUOUS_VALUES: list[object] = [
+    *(True, "true", 1, "1", 1.5, "1.5", None, "null", {}, "{}", [], "[]"),
+    *('"1"', '"true"', "(nested too deeply to display)", {"b": "x"}, ["x"]),
+]
+
+
+ACCESS_KEY = "AKIA" + "A" * 16
+_PEM_HEADER = "-----BEGIN PRIVATE KEY-----"
+
+_TOOL = Change(topics.TOOL, "", "find", ChangeKind.ADDED, Effect.WIDENS, None, "")
+_LABEL = Change(topics.LABEL, "", "l", ChangeKind.CHANGED, Effect.NEUTRAL, "a", "b")
+_FACTS = st.lists(
+    st.builds(
+        Fact, st.sampled_from(TOPICS), _NAMES, _NAMES, st.sampled_from(["", "1", "2", "Dedicated", "x\ny"])
+    ),
+    max_size=12,
+)
+
+
+@settings(max_examples=40, deadline=None)
+@given(_FACTS)
+def test_identical_facts_have_no_changes(facts: list[Fact]) -> None:
+    assert compare_facts(facts, facts) == ()
+
+
+@settings(max_examples=40, deadline=None)
+@given(_FACTS, _FACTS)
+def test_swapping_sides_swaps_additions_and_removals(before: list[Fact], after: list[Fact]) -> None:
+    forward = {(c.topic.name, c.path, c.name): c for c in compare_facts(before, after)}
+    backward = {(c.topic.name, c.path, c.name): c for c in compare_facts(after, before)}
+    assert forward.keys() == backward.keys()
+    for key, change in forward.items():
+        assert backward[key].kind is _OPPOSITE[change.kind]
+        assert (backward[key].before, backward[key].after) == (change.after, change.before)
+
+
+@settings(max_examples=40, deadline=None)
+@given(st.lists(_FACTS, min_size=2, max_size=2), st.randoms(use_true_random=False))
+def test_fact_order_is_ignored(sides: list[list[Fact]], rng: random.Random) -> None:
+    before, after = ({fact.key: fact for fact in side} for side in sides)
+    mixed = [rng.sample(sorted(side.values(), key=repr), len(side)) for side in (before, after)]
+    assert compare_facts(before.values(), after.values()) == compare_facts(*mixed)
+
+
+@pytest.mark.parametrize(
+    ("credential", "path", "binding", "effect"),
+    [
+        (SECRET, "", f"Bearer {SECRET}", Effect.NEUTRAL),
+        (SECRET, "", SECRET, Effect.NEUTRAL),
+        (f"{SECRET}{PLACEHOLDER_SUFFIX}", "", f"Bearer {SECRET}", Effect.WIDENS),
+        ("Secret other, key token", "", f"Bearer {SECRET}", Effect.WIDENS),
+        (SECRET, "critic", f"Bearer {SECRET}", Effect.WIDENS),
+        ("", "", SECRET, Effect.WIDENS),
+    ],
+)
+def test_binding_is_neutral_only_if_runtime_already_had_credential(
+    credential: str, path: str, binding: str, effect: Effect
+) -> None:
+    before = [Fact(topics.CREDENTIAL, "", "KEY", credential)]
+    after = [*before, Fact(topics.BINDING, path, "authorization of api.example.com", binding)]
+    (change,) = compare_facts(before, after)
+    assert change.effect is effect
 
 
 @pytest.mark.parametrize(("topic", "before", "after", "effect"), RULE_CASES)
@@ -190,10 +215,6 @@ def test_flatten_yields_paths_and_values(value: object, expected: list[tuple[str
     assert list(flatten(value)) == expected
 
 
-_AMBIGUOUS_VALUES: list[object] = [
-    *(True, "true", 1, "1", 1.5, "1.5", None, "null", {}, "{}", [], "[]"),
-    *('"1"', '"true"', "(nested too deeply to display)", {"b": "x"}, ["x"]),
-]
 _SIMILAR_DATA: list[dict[str, object]] = [
     *({"a": value} for value in _AMBIGUOUS_VALUES),
     {"a.b": "x"},
@@ -212,10 +233,6 @@ def test_flatten_detects_changes_below_depth_limit() -> None:
     for _ in range(3_000):
         one, two = {"a": one}, {"a": two}  # type: ignore[assignment]
     assert list(flatten(one)) != list(flatten(two))
-
-
-ACCESS_KEY = "AKIA" + "A" * 16
-_PEM_HEADER = "-----BEGIN PRIVATE KEY-----"
 
 
 @pytest.mark.parametrize("topic", [topics.PROMPT, topics.DESCRIPTION])
@@ -254,3 +271,37 @@ def test_booleans_are_never_redacted() -> None:
 def test_redacted_values_have_different_fingerprints() -> None:
     one, two = (literal_fact(topics.VARIABLE, "", "PASSWORD", value) for value in ("a", "b"))
     assert (one.value, one.fingerprint == two.fingerprint) == (two.value, False)
+
+
+FIELD_CASES: list[tuple[TrackedField, TrackedField, list[Change], list[tuple[str, Effect]]]] = [
+    (TrackedField("1", (topics.TOOL,)), TrackedField("1", (topics.TOOL,)), [], []),
+    (TrackedField("1", (topics.TOOL,)), TrackedField("2", (topics.TOOL,)), [_TOOL], []),
+    (
+        TrackedField("1", (topics.TOOL,)),
+        TrackedField("2", (topics.TOOL,)),
+        [_LABEL],
+        [("edit", Effect.NEUTRAL)],
+    ),
+    (TrackedField("1", ()), TrackedField("2", ()), [_TOOL], [("edit", Effect.NEUTRAL)]),
+    (TrackedField("1", None), TrackedField("2", None), [_TOOL, _LABEL], [("other", Effect.WIDENS)]),
+]
+
+
+@pytest.mark.parametrize(("before", "after", "changes", "expected"), FIELD_CASES)
+def test_unexplained_edit_is_reported(
+    before: TrackedField, after: TrackedField, changes: list[Change], expected: list[tuple[str, Effect]]
+) -> None:
+    edits = find_unexplained_edits({"f": before}, {"f": after}, changes)
+    assert [(change.topic.name, change.effect) for change in edits] == expected
+
+
+def test_every_pair_lock_digest_is_tracked() -> None:
+    lock = full_lock()
+    templates = {(template.name, field) for template in lock.templates for field in template.fields}
+    inputs = {(entry.kind, entry.name, entry.key) for entry in lock.inputs}
+    assert len(lock_fields(lock)) == len(lock.harness.fields) + len(templates) + len(inputs)
+
+
+def test_every_platform_agent_lock_digest_is_tracked() -> None:
+    lock = full_agent_lock()
+    assert len(agent_fields(lock)) == len(lock.agent.fields) + sum(len(p.fields) for p in lock.plugins)

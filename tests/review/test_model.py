@@ -20,7 +20,7 @@ from kagent_render.review.model import (
     format_verdict,
 )
 from kagent_render.review.topics import Effect
-from tests.review.reviews import BASE, HEAD, PAIR, review, side, subject
+from tests.review.builders import BASE, HEAD, PAIR, review, side, subject
 
 OLD, NEW = Fact(topics.PROMPT, "", "", "old"), Fact(topics.PROMPT, "", "", "new")
 

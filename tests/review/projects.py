@@ -35,7 +35,7 @@ Edit = tuple[str, str, str]
 SKILL = "---\nname: {0}\ndescription: Sorts what came in.\n---\n\n{1}\n"
 
 
-def edited(files: Mapping[str, str], *edits: Edit) -> dict[str, str]:
+def apply_edits(files: Mapping[str, str], *edits: Edit) -> dict[str, str]:
     """Return a copy of `files` with the edits applied."""
     result = dict(files)
     for name, old, new in edits:
@@ -44,7 +44,7 @@ def edited(files: Mapping[str, str], *edits: Edit) -> dict[str, str]:
     return result
 
 
-def facts(files: Mapping[str, str], subject: str) -> tuple[Fact, ...]:
+def load_facts(files: Mapping[str, str], subject: str) -> tuple[Fact, ...]:
     """Return the facts of a pair or PlatformAgent, or of the RenderConfig if `subject` is empty."""
     config, preparation = _prepare(tuple(files.items()))
     if not subject:
@@ -57,12 +57,12 @@ def facts(files: Mapping[str, str], subject: str) -> tuple[Fact, ...]:
     return (*lock_facts(lock), *pair_facts(outcome.compiled, preparation.policy))
 
 
-def changes(files: Mapping[str, str], subject: str, *edits: Edit) -> tuple[Change, ...]:
+def changes_after(files: Mapping[str, str], subject: str, *edits: Edit) -> tuple[Change, ...]:
     """Return the changes that `edits` cause in a subject."""
-    return compare_facts(facts(files, subject), facts(edited(files, *edits), subject))
+    return compare_facts(load_facts(files, subject), load_facts(apply_edits(files, *edits), subject))
 
 
-def told(items: Sequence[Change]) -> list[str]:
+def describe_changes(items: Sequence[Change]) -> list[str]:
     """Format each change as "effect kind topic path name"."""
     return [
         " ".join(

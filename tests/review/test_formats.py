@@ -15,7 +15,7 @@ from kagent_render.review.markdown import code_block, code_span, format_markdown
 from kagent_render.review.model import review_to_json
 from kagent_render.review.page import format_html
 from kagent_render.review.text import format_text
-from tests.review.reviews import HOSTILE, hostile_review, large_review, review, side, subject
+from tests.review.builders import HOSTILE, hostile_review, large_review, review, side, subject
 
 LIMIT = 65_536
 NO_CHANGES = "No agent changed"

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from pathlib import Path
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from kagent_render.diagnostics.model import PairRef
-from kagent_render.gitops.merge import merge_kustomizations
+from kagent_render.git.command import GitRunner
+from kagent_render.gitops.merge import FileVersions, format_conflict, merge_kustomizations
 from kagent_render.output.configmap import build_generator
 from kagent_render.output.plan import generator_kustomization_text, kustomization_text
+
+_NAMES = st.frozensets(st.sampled_from(["a", "b/c", "d-1", "e.f", "actortemplates/g.yaml"]))
 
 
 def resource_list(names: object) -> bytes:
@@ -103,9 +107,6 @@ def test_hand_edited_kustomization_is_not_merged(other: bytes, index: int) -> No
     assert merge_kustomizations(*sides) is None
 
 
-_NAMES = st.frozensets(st.sampled_from(["a", "b/c", "d-1", "e.f", "actortemplates/g.yaml"]))
-
-
 @given(_NAMES, _NAMES, _NAMES, st.sampled_from([resource_list, lambda names: config_map({"kept", *names})]))
 def test_merge_is_symmetric_and_ignores_unchanged_side(
     base: frozenset[str],
@@ -117,3 +118,36 @@ def test_merge_is_symmetric_and_ignores_unchanged_side(
     assert merge_kustomizations(first, second, third) == merge_kustomizations(first, third, second)
     assert merge_kustomizations(first, second, first) == second
     assert merge_kustomizations(first, second, second) == second
+
+
+@pytest.mark.parametrize(
+    ("base", "ours", "theirs"),
+    [
+        (b"a\nb\nc\n", b"a\nx\nc\n", b"a\ny\nc\n"),
+        (
+            b"a\nb\nc\nd\ne\nf\ng\n",
+            b"x\nb\nc\nd\ne\nf\ng\n",
+            b"a\nb\nc\nd\ne\nf\ny\n",
+        ),  # would merge cleanly as text
+        (b"", b"x\n", b"y\n"),
+        (b"", b"", b"y"),
+        (b"a", b"x", b"y"),
+        (b"a\0", b"x\0", b"y\0"),  # Git treats these as binary
+    ],
+)
+def test_conflict_markers_label_both_sides(tmp_path: Path, base: bytes, ours: bytes, theirs: bytes) -> None:
+    sides = FileVersions(base, ours, theirs)
+    text = format_conflict(GitRunner(tmp_path), sides, "ours t/r/lead", "theirs t/r/lead")
+    lines = text.splitlines()
+    for marker in (b"<<<<<<< ours t/r/lead", b"=======", b">>>>>>> theirs t/r/lead"):
+        assert lines.count(marker) >= 1
+    assert lines.index(b"<<<<<<< ours t/r/lead") < lines.index(b"=======")
+
+
+def test_conflict_labels_are_escaped_and_truncated(tmp_path: Path) -> None:
+    text = format_conflict(
+        GitRunner(tmp_path), FileVersions(b"a\n", b"x\n", b"y\n"), "o\n=======\n\x1b", "t" * 500
+    )
+    assert text.splitlines().count(b"=======") == 1
+    assert b"\x1b" not in text
+    assert max(map(len, text.splitlines())) < 200

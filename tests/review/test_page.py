@@ -12,8 +12,8 @@ from kagent_render.review import topics
 from kagent_render.review.facts import Fact
 from kagent_render.review.page import format_html
 from tests.browser import browser, open_file
-from tests.cli.reviewed import edit_everything, write_base
-from tests.review.reviews import HOSTILE, hostile_review, review, side, subject
+from tests.cli.review_repository import edit_everything, write_base
+from tests.review.builders import HOSTILE, hostile_review, review, side, subject
 from tests.running import run
 
 if TYPE_CHECKING:
