@@ -1,4 +1,4 @@
-"""Manifests as text, read and decoded the way the program does it."""
+"""Build, parse and decode manifests in tests."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ spec:
 
 
 def documents(*texts: str) -> list[Document]:
-    """One document per YAML document of `texts`, each text in a file of its own."""
+    """Parse each text as a separate YAML file."""
     return [
         Document(f"{number}.yaml", document.value, document.locator)
         for number, text in enumerate(texts)
@@ -34,14 +34,14 @@ def documents(*texts: str) -> list[Document]:
 
 
 def inventory(*texts: str) -> Inventory:
-    """The inventory of manifests that are expected to be valid."""
-    decoded, faults = decode_documents(documents(*texts))
-    assert not [fault for fault in faults if fault.is_error], faults
+    """Decode manifests and assert that they are valid."""
+    decoded, diagnostics = decode_documents(documents(*texts))
+    assert not [diagnostic for diagnostic in diagnostics if diagnostic.is_error], diagnostics
     return decoded
 
 
 def model(spec: str, name: str = "model") -> str:
-    """A ModelConfig with the flow mapping `spec`."""
+    """Return the YAML of a ModelConfig. `spec` is a flow mapping."""
     return (
         "apiVersion: kagent.dev/v1alpha2\nkind: ModelConfig\n"
         f"metadata: {{namespace: team, name: {name}}}\nspec: {spec}\n"
@@ -49,13 +49,13 @@ def model(spec: str, name: str = "model") -> str:
 
 
 def server(spec: str, name: str = "server") -> str:
-    """A RemoteMCPServer with the flow mapping `spec`."""
+    """Return the YAML of a RemoteMCPServer. `spec` is a flow mapping."""
     return (
         "apiVersion: kagent.dev/v1alpha2\nkind: RemoteMCPServer\n"
         f"metadata: {{namespace: team, name: {name}}}\nspec: {spec}\n"
     )
 
 
-def told(faults: list[Diagnostic]) -> list[tuple[str, str | None]]:
-    """Each fault as its reason and field."""
-    return [(fault.reason.value, fault.field) for fault in faults]
+def told(diagnostics: list[Diagnostic]) -> list[tuple[str, str | None]]:
+    """Reduce each diagnostic to its reason and field."""
+    return [(diagnostic.reason.value, diagnostic.field) for diagnostic in diagnostics]

@@ -1,4 +1,4 @@
-"""Objects made from the structural schema of a CRD: mostly valid ones, and ones with a planted fault."""
+"""Generate random specs from a CRD schema, and mutate them to make them invalid."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ ALTERNATIVES: Final = (
     ("endpoint", "endpointFrom"),
     ("maxTokens", "maxCompletionTokens"),
 )
-"""Fields of which a valid object mostly holds one."""
+"""Groups of mutually exclusive fields."""
 
 PROVIDERS: Final = {
     "openAI": "OpenAI",
@@ -51,7 +51,7 @@ _MATCHING: Final = {
     "^[^*?[]*$": ["runtime", "a]b"],
     "^[a-z0-9][a-z0-9-]*$": ["platform", "cluster-a-1", "9", "a-"],
 }
-_BREAKING: Final = [
+_INVALID_STRINGS: Final = [
     "",
     " ",
     "x y",
@@ -79,11 +79,11 @@ _BREAKING: Final = [
     "é" * 254,
 ]
 _WORDS: Final = ["a", "b", "reader", "x" * 8, "1", "0.5", "http://example.com", "30s", "true", "eu-central-1"]
-_OTHERS: Final = [None, True, 0, -1, 1.5, 2**60, "text", "", [], {}, [None], {"name": "x"}, ["a", "a"]]
+_MIXED_VALUES: Final = [None, True, 0, -1, 1.5, 2**60, "text", "", [], {}, [None], {"name": "x"}, ["a", "a"]]
 
 
 def valid_value(schema: Schema, random: Random, name: str = "") -> Any:
-    """A value of `schema`; rules across fields are kept for the known alternatives only."""
+    """Generate a value for `schema`. It may violate cross-field rules that are not in `ALTERNATIVES`."""
     if "enum" in schema:
         return random.choice(schema["enum"])
     if schema.get("x-kubernetes-int-or-string"):
@@ -92,8 +92,8 @@ def valid_value(schema: Schema, random: Random, name: str = "") -> Any:
         case "object":
             return _valid_object(schema, random)
         case "array":
-            least, most = schema.get("minItems", 0), min(schema.get("maxItems", 3), 3)
-            return [valid_value(schema["items"], random) for _ in range(random.randint(least, most))]
+            minimum, maximum = schema.get("minItems", 0), min(schema.get("maxItems", 3), 3)
+            return [valid_value(schema["items"], random) for _ in range(random.randint(minimum, maximum))]
         case "string":
             return _valid_string(schema, random, name)
         case "integer":
@@ -104,24 +104,24 @@ def valid_value(schema: Schema, random: Random, name: str = "") -> Any:
 
 
 def mutate(value: Any, schema: Schema, random: Random) -> None:
-    """Plant one fault, or what may be one, somewhere in the object `value`."""
-    places = list(_places(value, schema))
-    holder, key, below = random.choice(places)
+    """Make one random change to `value`, which usually makes it invalid."""
+    entries = list(_walk_entries(value, schema))
+    parent, key, nested = random.choice(entries)
     match random.randrange(8):
         case 0:
-            holder.pop(key)
-        case 1 if isinstance(holder, dict):
-            holder[random.choice(["namespace", "extra", "Name", key + "s"])] = random.choice(_OTHERS)
-        case 2 if isinstance(holder[key], list) and holder[key]:
-            holder[key].append(copy.deepcopy(random.choice(holder[key])))
+            parent.pop(key)
+        case 1 if isinstance(parent, dict):
+            parent[random.choice(["namespace", "extra", "Name", key + "s"])] = random.choice(_MIXED_VALUES)
+        case 2 if isinstance(parent[key], list) and parent[key]:
+            parent[key].append(copy.deepcopy(random.choice(parent[key])))
         case 3:
-            holder[key] = copy.deepcopy(random.choice(_OTHERS))
-        case 4 if isinstance(holder[key], list) and holder[key]:
-            holder[key] = [copy.deepcopy(holder[key][0]) for _ in range(below.get("maxItems", 50) + 1)]
-        case 5 if isinstance(holder, dict) and below.get("type") != "object":
-            holder[key] = valid_value(below, random, str(key))
+            parent[key] = copy.deepcopy(random.choice(_MIXED_VALUES))
+        case 4 if isinstance(parent[key], list) and parent[key]:
+            parent[key] = [copy.deepcopy(parent[key][0]) for _ in range(nested.get("maxItems", 50) + 1)]
+        case 5 if isinstance(parent, dict) and nested.get("type") != "object":
+            parent[key] = valid_value(nested, random, str(key))
         case _:
-            holder[key] = random.choice([*_BREAKING, None])
+            parent[key] = random.choice([*_INVALID_STRINGS, None])
 
 
 def _valid_object(schema: Schema, random: Random) -> dict[str, Any]:
@@ -134,19 +134,19 @@ def _valid_object(schema: Schema, random: Random) -> dict[str, Any]:
     for names in ALTERNATIVES:
         if all(name in properties for name in names) and random.random() < 0.95:
             chosen = (chosen - set(names)) | {random.choice(names)}
-    made = {name: valid_value(properties[name], random, name) for name in sorted(chosen)}
+    created = {name: valid_value(properties[name], random, name) for name in sorted(chosen)}
     if PROVIDERS.keys() <= properties.keys() and random.random() < 0.9:
-        _settle_provider(made, properties, random)
-    return made
+        _choose_provider(created, properties, random)
+    return created
 
 
-def _settle_provider(made: dict[str, Any], properties: Schema, random: Random) -> None:
+def _choose_provider(created: dict[str, Any], properties: Schema, random: Random) -> None:
     block = random.choice(sorted(PROVIDERS))
     for other in PROVIDERS:
-        made.pop(other, None)
-    made["provider"], made[block] = PROVIDERS[block], valid_value(properties[block], random)
-    made.pop("apiKeyPassthrough", None)
-    made["apiKeySecret"], made["apiKeySecretKey"] = "llm", "token"
+        created.pop(other, None)
+    created["provider"], created[block] = PROVIDERS[block], valid_value(properties[block], random)
+    created.pop("apiKeyPassthrough", None)
+    created["apiKeySecret"], created["apiKeySecretKey"] = "llm", "token"
 
 
 def _valid_string(schema: Schema, random: Random, name: str) -> str:
@@ -157,14 +157,14 @@ def _valid_string(schema: Schema, random: Random, name: str) -> str:
         return str(schema["default"])
     if name in ("operator", "values", "key"):
         return "Exists" if name == "operator" else "a"
-    most = schema.get("maxLength")
-    if most is not None and random.random() < 0.2:
-        return "é" * int(most)
+    maximum = schema.get("maxLength")
+    if maximum is not None and random.random() < 0.2:
+        return "é" * int(maximum)
     return random.choice(_WORDS)
 
 
-def _places(value: Any, schema: Schema) -> Iterator[tuple[Any, Any, Schema]]:
-    """Every entry at or below `value` as its holder, its key and its schema."""
+def _walk_entries(value: Any, schema: Schema) -> Iterator[tuple[Any, Any, Schema]]:
+    """Yield `(container, key, schema)` for every nested entry."""
     entries: list[tuple[Any, Any, Schema]] = []
     if isinstance(value, dict):
         known = schema.get("properties", {})
@@ -172,6 +172,6 @@ def _places(value: Any, schema: Schema) -> Iterator[tuple[Any, Any, Schema]]:
         entries = [(value, key, known.get(key, rest)) for key in value]
     elif isinstance(value, list):
         entries = [(value, index, schema.get("items", {})) for index in range(len(value))]
-    for holder, key, below in entries:
-        yield holder, key, below
-        yield from _places(holder[key], below)
+    for parent, key, nested in entries:
+        yield parent, key, nested
+        yield from _walk_entries(parent[key], nested)

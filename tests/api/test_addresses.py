@@ -1,3 +1,5 @@
+"""Detection of credentials in URLs, and parsing of Go durations."""
+
 import re
 
 import pytest
@@ -7,7 +9,7 @@ from hypothesis import strategies as st
 from kagent_render.api.base import NoUserinfoInImage
 from kagent_render.api.syntax import USERINFO_PATTERN, has_userinfo
 
-WITH = [
+WITH_USERINFO = [
     "https://user@h/x",
     "https://user:word@h",
     "HTTPS://user:word@h",
@@ -26,7 +28,7 @@ WITH = [
     "https://user%40:word@h",
     "https://[::1]@h",
 ]
-WITHOUT = [
+WITHOUT_USERINFO = [
     "https://h",
     "https://h:8443/x",
     "https://h/@scope/x",
@@ -42,13 +44,13 @@ WITHOUT = [
 ]
 
 
-@pytest.mark.parametrize("address", WITH)
-def test_names_a_user(address: str) -> None:
+@pytest.mark.parametrize("address", WITH_USERINFO)
+def test_detects_userinfo(address: str) -> None:
     assert has_userinfo(address)
 
 
-@pytest.mark.parametrize("address", WITHOUT)
-def test_names_no_user(address: str) -> None:
+@pytest.mark.parametrize("address", WITHOUT_USERINFO)
+def test_accepts_url_without_userinfo(address: str) -> None:
     assert not has_userinfo(address)
 
 
@@ -62,12 +64,12 @@ def test_names_no_user(address: str) -> None:
         ("oci://user:word@ghcr.io/b@sha256:" + "0" * 64, False),
     ],
 )
-def test_a_digest_is_no_user(reference: str, clean: bool) -> None:
+def test_image_digest_is_not_userinfo(reference: str, clean: bool) -> None:
     assert NoUserinfoInImage.is_valid(reference) is clean
 
 
-@pytest.mark.parametrize("address", [*WITH, *WITHOUT])
-def test_the_pattern_for_other_programs_says_the_same(address: str) -> None:
+@pytest.mark.parametrize("address", [*WITH_USERINFO, *WITHOUT_USERINFO])
+def test_schema_pattern_matches_function(address: str) -> None:
     assert (re.search(USERINFO_PATTERN, address) is not None) is has_userinfo(address)
 
 
@@ -75,5 +77,5 @@ _PARTS = ["https:", "s3:", "/", "//", "\\", ":", "@", "?", "#", "8080", "host", 
 
 
 @given(st.lists(st.sampled_from(_PARTS), max_size=9).map("".join))
-def test_the_pattern_says_the_same_of_any_address_without_brackets(address: str) -> None:
+def test_schema_pattern_matches_function_on_random_urls(address: str) -> None:
     assert (re.search(USERINFO_PATTERN, address) is not None) is has_userinfo(address)

@@ -45,28 +45,28 @@ KEYS = {
 
 
 @pytest.mark.parametrize(("text", "keys"), KEYS.values(), ids=KEYS)
-def test_the_keys_of_a_secret_are_known(text: str, keys: set[str]) -> None:
-    inventory, told = decode_text(text)
-    assert told == []
+def test_reads_secret_key_names(text: str, keys: set[str]) -> None:
+    inventory, diagnostics = decode_text(text)
+    assert diagnostics == []
     assert inventory.secrets["team", "s"].keys == keys
 
 
-def test_a_secret_whose_keys_only_its_provider_knows_is_not_listed() -> None:
-    inventory, told = decode_text(
+def test_ignores_external_secret_with_unknown_keys() -> None:
+    inventory, diagnostics = decode_text(
         "apiVersion: external-secrets.io/v1\nkind: ExternalSecret\nmetadata: {namespace: team, name: s}\n"
         "spec: {dataFrom: [{extract: {key: x}}], data: [{secretKey: a}]}\n"
     )
-    assert (inventory.secrets, inventory.broken, told) == ({}, frozenset(), [])
+    assert (inventory.secrets, inventory.broken, diagnostics) == ({}, frozenset(), [])
 
 
-def test_the_sources_of_one_secret_add_their_keys() -> None:
+def test_merges_keys_of_manifests_that_create_the_same_secret() -> None:
     inventory, _ = decode_text(
         "---\n".join([KEYS["Secret"][0], KEYS["ExternalSecret whose template replaces"][0]])
     )
     assert inventory.secrets["team", "s"].keys == {"a", "b", "c"}
 
 
-def test_no_value_of_a_secret_is_kept() -> None:
+def test_discards_secret_values() -> None:
     inventory, _ = decode_text(
         "apiVersion: v1\nkind: Secret\nmetadata: {namespace: team, name: s}\nstringData: {a: hush}\n"
     )
@@ -77,9 +77,9 @@ def config_map(body: str) -> str:
     return f"apiVersion: v1\nkind: ConfigMap\nmetadata: {{namespace: team, name: c}}\n{body}\n"
 
 
-def test_a_config_map_is_text_and_named_bytes() -> None:
-    inventory, told = decode_text(config_map("data: {a: x}\nbinaryData: {b: eA==}\nimmutable: true"))
-    assert told == []
+def test_reads_config_map_data_and_binary_keys() -> None:
+    inventory, diagnostics = decode_text(config_map("data: {a: x}\nbinaryData: {b: eA==}\nimmutable: true"))
+    assert diagnostics == []
     assert inventory.config_maps["team", "c"].data == {"a": "x"}
     assert inventory.config_maps["team", "c"].binary == {"b"}
 
@@ -88,27 +88,29 @@ def test_a_config_map_is_text_and_named_bytes() -> None:
     ("body", "field"),
     [("data: {a: x, port: 80}", "data.port"), ("data: [x]", "data"), ("data: {a: null}", "data.a")],
 )
-def test_a_broken_config_map_is_told_only_to_who_refers_to_it(body: str, field: str) -> None:
-    inventory, told = decode_text(config_map(body))
-    assert told == []
+def test_config_map_errors_are_deferred(body: str, field: str) -> None:
+    inventory, diagnostics = decode_text(config_map(body))
+    assert diagnostics == []
     assert inventory.config_maps == {}
     assert inventory.broken == {("ConfigMap", "team", "c")}
-    (fault,) = inventory.deferred_errors["ConfigMap", "team", "c"]
-    assert (fault.reason.value, fault.field) == ("InvalidSpec", field)
-    assert fault.source is not None
-    assert fault.source.line == 4
+    (diagnostic,) = inventory.deferred_errors["ConfigMap", "team", "c"]
+    assert (diagnostic.reason.value, diagnostic.field) == ("InvalidSpec", field)
+    assert diagnostic.source is not None
+    assert diagnostic.source.line == 4
 
 
 @pytest.mark.parametrize("kind", ["ConfigMap", "Secret"])
-def test_one_written_twice_is_told_only_to_who_refers_to_it(kind: str) -> None:
+def test_duplicate_supporting_object_errors_are_deferred(kind: str) -> None:
     text = f"apiVersion: v1\nkind: {kind}\nmetadata: {{namespace: team, name: c}}\ndata: {{}}\n"
-    inventory, told = decode_text(f"{text}---\n{text}")
-    assert told == []
+    inventory, diagnostics = decode_text(f"{text}---\n{text}")
+    assert diagnostics == []
     assert (inventory.config_maps, inventory.secrets) == ({}, {})
-    (fault,) = inventory.deferred_errors[kind, "team", "c"]
-    assert fault.reason.value == "DuplicateObject"
+    (diagnostic,) = inventory.deferred_errors[kind, "team", "c"]
+    assert diagnostic.reason.value == "DuplicateObject"
 
 
-def test_one_without_a_namespace_is_nobodys() -> None:
-    inventory, told = decode_text("apiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\ndata: {a: 1}\n")
-    assert (inventory.config_maps, inventory.broken, told) == ({}, frozenset(), [])
+def test_ignores_config_map_without_namespace() -> None:
+    inventory, diagnostics = decode_text(
+        "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\ndata: {a: 1}\n"
+    )
+    assert (inventory.config_maps, inventory.broken, diagnostics) == ({}, frozenset(), [])

@@ -1,4 +1,4 @@
-"""What an API server with upstream's CRDs refuses we refuse, what it stores we store."""
+"""Compare validation and defaulting with Kubernetes' own validator, using the upstream CRDs."""
 
 from __future__ import annotations
 
@@ -39,30 +39,28 @@ KINDS: Final = {
 }
 
 STRICTER: Final[dict[str, Callable[[Diagnostic], bool]]] = {
-    "user information in an address": lambda fault: (
-        fault.message in (NoUserinfo.message, NoUserinfoInImage.message)
+    "user information in a URL": lambda diagnostic: (
+        diagnostic.message in (NoUserinfo.message, NoUserinfoInImage.message)
     ),
-    "the null version of an S3 object": lambda fault: (
-        fault.reason is Reason.SOURCE_NOT_IMMUTABLE and str(fault.field).endswith(".versionId")
+    "the null version of an S3 object": lambda diagnostic: (
+        diagnostic.reason is Reason.SOURCE_NOT_IMMUTABLE and str(diagnostic.field).endswith(".versionId")
     ),
-    "a bucket or region whose host the output could not name": lambda fault: (
-        fault.message in (INVALID_BUCKET_MESSAGE, INVALID_REGION_MESSAGE)
+    "a bucket or region that cannot be part of a host name": lambda diagnostic: (
+        diagnostic.message in (INVALID_BUCKET_MESSAGE, INVALID_REGION_MESSAGE)
     ),
-    "a selector that the controller cannot evaluate": lambda fault: str(fault.field).startswith(
+    "a selector that the controller cannot evaluate": lambda diagnostic: str(diagnostic.field).startswith(
         "spec.allowedAgentTemplates.selector"
     ),
-    "a duration that the API's own type cannot hold": lambda fault: (
-        fault.field in ("spec.timeout", "spec.sseReadTimeout")
+    "a malformed duration": lambda diagnostic: diagnostic.field in ("spec.timeout", "spec.sseReadTimeout"),
+    "a variable whose source a pod cannot have": lambda diagnostic: (
+        re.fullmatch(r"spec\.env\[\d+\]\.valueFrom", str(diagnostic.field)) is not None
     ),
-    "a variable whose source a pod cannot have": lambda fault: (
-        re.fullmatch(r"spec\.env\[\d+\]\.valueFrom", str(fault.field)) is not None
-    ),
-    "a variable whose name a pod cannot have": lambda fault: "printable ASCII" in fault.message,
-    "an integer that cannot be hashed": lambda fault: (
-        "beyond 2^53" in fault.message or "9007199254740991" in fault.message
+    "a variable whose name a pod cannot have": lambda diagnostic: "printable ASCII" in diagnostic.message,
+    "an integer that cannot be hashed": lambda diagnostic: (
+        "beyond 2^53" in diagnostic.message or "9007199254740991" in diagnostic.message
     ),
 }
-"""Where we refuse on purpose what the schema alone would let pass."""
+"""Cases in which the renderer is deliberately stricter than the upstream schema."""
 
 
 @pytest.fixture(scope="module")
@@ -89,25 +87,27 @@ def hub_spec(inventory: Any) -> Any:
 @pytest.mark.parametrize(("crd", "version", "kind"), KINDS.values(), ids=KINDS)
 def test_decoding_agrees_with_the_api_server(oracle: CrdOracle, crd: str, version: str, kind: str) -> None:
     schema = spec_schema(crd, version)
-    dice = random.Random(f"{kind} {version}")
-    stored = refused = 0
+    rng = random.Random(f"{kind} {version}")
+    stored = rejected = 0
     for number in range(CASES):
-        spec = valid_value(schema, dice)
+        spec = valid_value(schema, rng)
         for _ in range(number % 3):
             if spec:
-                mutate(spec, schema, dice)
+                mutate(spec, schema, rng)
         subject = manifest(version, kind, spec)
-        inventory, told = decode_value(copy.deepcopy(subject))
-        errors = [fault for fault in told if fault.is_error]
+        inventory, diagnostics = decode_value(copy.deepcopy(subject))
+        errors = [diagnostic for diagnostic in diagnostics if diagnostic.is_error]
         verdict = oracle.validate(crd, version, subject)
         context = f"{json.dumps(subject)}\n{verdict}\n{errors}"
         if verdict.refused:
             assert errors, context
-            refused += 1
+            rejected += 1
         elif errors:
-            assert all(any(known(fault) for known in STRICTER.values()) for fault in errors), context
+            assert all(any(known(diagnostic) for known in STRICTER.values()) for diagnostic in errors), (
+                context
+            )
         else:
             assert hub_spec(inventory) == verdict.defaulted["spec"], context
             stored += 1
     assert stored > CASES // 8, "too few of the generated objects are valid"
-    assert refused > CASES // 8, "too few of the generated objects are invalid"
+    assert rejected > CASES // 8, "too few of the generated objects are invalid"

@@ -1,3 +1,5 @@
+"""Detection of credentials in manifests, and their exclusion from diagnostics."""
+
 from __future__ import annotations
 
 import random
@@ -11,42 +13,42 @@ from kagent_render.diagnostics.reasons import Reason
 from tests.api.manifests import decode_text, yaml_manifest
 
 
-def made(prefix: str, length: int, alphabet: str = string.ascii_letters + string.digits) -> str:
-    """A credential's shape, made here so that no scanner takes this file for a leak."""
-    dice = random.Random(prefix)
-    return prefix + "".join(dice.choice(alphabet) for _ in range(length))
+def fake_token(prefix: str, length: int, alphabet: str = string.ascii_letters + string.digits) -> str:
+    """Generate a fake token at run time, so that secret scanners do not flag this file."""
+    rng = random.Random(prefix)
+    return prefix + "".join(rng.choice(alphabet) for _ in range(length))
 
 
 HEX = string.hexdigits[:16]
-PASSWORD = made("", 24)
+PASSWORD = fake_token("", 24)
 
 CREDENTIALS = {
-    "OpenAI key": ("X", made("sk-proj-", 48)),
-    "Anthropic key": ("X", made("sk-ant-api03-", 80)),
-    "AWS access key id": ("X", made("AKIA", 16, string.ascii_uppercase + string.digits)),
-    "AWS temporary key id": ("X", made("ASIA", 16, string.ascii_uppercase + string.digits)),
-    "GitHub token": ("X", made("ghp_", 36)),
-    "GitHub fine-grained token": ("X", made("github_pat_", 40)),
-    "GitLab token": ("X", made("glpat-", 20)),
-    "Slack bot token": ("X", made("xoxb-", 30)),
-    "Google API key": ("X", made("AIza", 35)),
-    "Hugging Face token": ("X", made("hf_", 34)),
-    "JSON web token": ("X", f"{made('eyJ', 20)}.{made('eyJ', 30)}.{made('', 40)}"),
+    "OpenAI key": ("X", fake_token("sk-proj-", 48)),
+    "Anthropic key": ("X", fake_token("sk-ant-api03-", 80)),
+    "AWS access key id": ("X", fake_token("AKIA", 16, string.ascii_uppercase + string.digits)),
+    "AWS temporary key id": ("X", fake_token("ASIA", 16, string.ascii_uppercase + string.digits)),
+    "GitHub token": ("X", fake_token("ghp_", 36)),
+    "GitHub fine-grained token": ("X", fake_token("github_pat_", 40)),
+    "GitLab token": ("X", fake_token("glpat-", 20)),
+    "Slack bot token": ("X", fake_token("xoxb-", 30)),
+    "Google API key": ("X", fake_token("AIza", 35)),
+    "Hugging Face token": ("X", fake_token("hf_", 34)),
+    "JSON web token": ("X", f"{fake_token('eyJ', 20)}.{fake_token('eyJ', 30)}.{fake_token('', 40)}"),
     "private key": ("X", "-----BEGIN " + "RSA PRIVATE KEY-----\nMIIE"),
     "private key without algorithm": ("X", "-----BEGIN " + "PRIVATE KEY-----"),
-    "inside other text": ("X", f"--token={made('ghp_', 36)}"),
-    "password in an address": ("DATABASE", f"postgres://app:{PASSWORD}@db:5432/x"),
-    "bearer header": ("Authorization", "Bearer " + made("", 32)),
-    "random key": ("SERVICE_KEY", made("", 32)),
-    "random hex token": ("SERVICE_TOKEN", made("", 40, HEX)),
-    "random password": ("DB_PASSWORD", made("", 20)),
-    "random secret": ("CLIENT_SECRET_VALUE", made("", 32)),
-    "header of a key": ("X-Api-Key", made("", 32)),
+    "inside other text": ("X", f"--token={fake_token('ghp_', 36)}"),
+    "password in a URL": ("DATABASE", f"postgres://app:{PASSWORD}@db:5432/x"),
+    "bearer header": ("Authorization", "Bearer " + fake_token("", 32)),
+    "random key": ("SERVICE_KEY", fake_token("", 32)),
+    "random hex token": ("SERVICE_TOKEN", fake_token("", 40, HEX)),
+    "random password": ("DB_PASSWORD", fake_token("", 20)),
+    "random secret": ("CLIENT_SECRET_VALUE", fake_token("", 32)),
+    "header of a key": ("X-Api-Key", fake_token("", 32)),
     "UUID as a token": ("API_TOKEN", "550e8400-e29b-41d4-a716-446655440000"),
 }
 
 HARMLESS = {
-    "random value of a plain name": ("COMMIT", made("", 40, HEX)),
+    "random value of a plain name": ("COMMIT", fake_token("", 40, HEX)),
     "short value": ("API_KEY", "none"),
     "placeholder": ("API_KEY", "${API_KEY}"),
     "shell reference": ("API_KEY", "$(API_KEY)"),
@@ -72,12 +74,12 @@ HARMLESS = {
 
 
 @pytest.mark.parametrize(("name", "value"), CREDENTIALS.values(), ids=CREDENTIALS)
-def test_is_taken_for_a_credential(name: str, value: str) -> None:
+def test_detects_credential(name: str, value: str) -> None:
     assert looks_like_credential(name, value)
 
 
 @pytest.mark.parametrize(("name", "value"), HARMLESS.values(), ids=HARMLESS)
-def test_is_not_taken_for_a_credential(name: str, value: str) -> None:
+def test_ignores_harmless_value(name: str, value: str) -> None:
     assert not looks_like_credential(name, value)
 
 
@@ -92,15 +94,15 @@ def test_is_not_taken_for_a_credential(name: str, value: str) -> None:
         ("sk-", True),
     ],
 )
-def test_a_value_of_any_length_is_scanned(piece: str, expected: bool) -> None:
-    # A scan that starts again at every character would not come back from these.
+def test_scans_very_long_values(piece: str, expected: bool) -> None:
+    # A quadratic scan would time out on these inputs.
     assert looks_like_credential("NAME", piece * 1_000_000) is expected
 
 
-WARNED = {
+KAGENT_CASES = {
     "Harness": (
         "v1alpha2",
-        f"python: {{}}\nenv:\n- name: A\n  value: {made('ghp_', 36)}",
+        f"python: {{}}\nenv:\n- name: A\n  value: {fake_token('ghp_', 36)}",
         "spec.env[0].value",
         "credentialRef",
     ),
@@ -121,15 +123,15 @@ WARNED = {
 
 PLUGIN = "agentRef: a\nimage: i\n"
 AGENT = "harness: {clusterName: c, location: l, projectId: p}\n"
-TOKEN = made("ghp_", 36)
-OF_PLUGINS = [
+TOKEN = fake_token("ghp_", 36)
+KUBEAGENTS_CASES = [
     pytest.param(
         *("AgentPlugin", f"{PLUGIN}env: [{{name: A}}, {{name: SERVICE_TOKEN, value: {PASSWORD}}}]"),
         *("spec.env[1].value", "valueFrom.secretKeyRef"),
         id="a variable of a plugin",
     ),
     pytest.param(
-        *("AgentPlugin", f"{PLUGIN}config: |\n  platforms:\n    slack: {{token: {made('xoxb-', 30)}}}"),
+        *("AgentPlugin", f"{PLUGIN}config: |\n  platforms:\n    slack: {{token: {fake_token('xoxb-', 30)}}}"),
         *("spec.config", "valueFrom.secretKeyRef"),
         id="a token in a plugin's config",
     ),
@@ -146,35 +148,35 @@ OF_PLUGINS = [
 ]
 
 
-@pytest.mark.parametrize(("kind", "spec", "field", "remedy"), OF_PLUGINS)
-def test_a_literal_credential_of_a_plugin_or_its_agent_is_a_warning(
-    kind: str, spec: str, field: str, remedy: str
+@pytest.mark.parametrize(("kind", "spec", "field", "fix"), KUBEAGENTS_CASES)
+def test_warns_about_credential_in_plugin_or_platform_agent(
+    kind: str, spec: str, field: str, fix: str
 ) -> None:
     inventory, (warning,) = decode_text(yaml_manifest("v1alpha1", kind, spec))
     assert not inventory.broken
     assert (warning.reason, warning.severity) == (Reason.CREDENTIAL_LITERAL, Severity.WARNING)
     assert (warning.field, warning.sensitive) == (field, True)
     assert warning.hint is not None
-    assert remedy in warning.hint
+    assert fix in warning.hint
 
 
-def test_a_random_word_of_a_plugin_s_config_is_no_credential() -> None:
+def test_ignores_random_value_in_plugin_config() -> None:
     spec = f"{PLUGIN}config: |\n  platforms: {{api_token: {PASSWORD}}}"
     assert decode_text(yaml_manifest("v1alpha1", "AgentPlugin", spec))[1] == []
 
 
-@pytest.mark.parametrize("kind", WARNED)
-def test_a_literal_credential_is_a_warning_that_says_what_to_do(kind: str) -> None:
-    version, spec, field, remedy = WARNED[kind]
+@pytest.mark.parametrize("kind", KAGENT_CASES)
+def test_warning_suggests_secret_reference(kind: str) -> None:
+    version, spec, field, fix = KAGENT_CASES[kind]
     inventory, (warning,) = decode_text(yaml_manifest(version, kind, spec))
     assert not inventory.broken
     assert (warning.reason, warning.severity) == (Reason.CREDENTIAL_LITERAL, Severity.WARNING)
     assert (warning.field, warning.sensitive) == (field, True)
     assert warning.hint is not None
-    assert remedy in warning.hint
+    assert fix in warning.hint
 
 
-def test_any_literal_directory_token_is_a_credential() -> None:
+def test_always_warns_about_azure_ad_token() -> None:
     settings = "azureOpenAI: {azureEndpoint: https://h, apiVersion: v, azureAdToken: x}"
     spec = f"model: m\nprovider: AzureOpenAI\n{settings}"
     _, (warning,) = decode_text(yaml_manifest("v1alpha3", "ModelConfig", spec))

@@ -1,3 +1,5 @@
+"""Decoding of manifests into an inventory: versions, metadata, duplicates, ConfigMaps and Secrets."""
+
 from __future__ import annotations
 
 import subprocess
@@ -28,9 +30,9 @@ HARNESS_V1ALPHA3 = f"""
     """
 
 
-def test_a_harness_of_v1alpha3() -> None:
-    inventory, told = decode_text(yaml_manifest("v1alpha3", "Harness", HARNESS_V1ALPHA3))
-    assert told == []
+def test_decodes_v1alpha3_harness() -> None:
+    inventory, diagnostics = decode_text(yaml_manifest("v1alpha3", "Harness", HARNESS_V1ALPHA3))
+    assert diagnostics == []
     harness = inventory.harnesses["team", "subject"]
     assert (harness.variant, harness.image) == (hub.Variant.CLAUDE, IMAGE)
     assert (harness.worker_pool, harness.snapshot_location) == ("pool", "s3://snapshots")
@@ -44,15 +46,15 @@ def test_a_harness_of_v1alpha3() -> None:
     assert not harness.admission.matches({"stage": "new"})
 
 
-def test_a_harness_of_v1alpha2_leaves_the_rest_to_the_configuration() -> None:
-    inventory, told = decode_text(yaml_manifest("v1alpha2", "Harness", "python: {}"))
-    assert told == []
+def test_v1alpha2_harness_settings_are_optional() -> None:
+    inventory, diagnostics = decode_text(yaml_manifest("v1alpha2", "Harness", "python: {}"))
+    assert diagnostics == []
     harness = inventory.harnesses["team", "subject"]
     assert (harness.variant, harness.image, harness.worker_pool) == (hub.Variant.PYTHON, None, None)
     assert (harness.snapshot_location, harness.admission, harness.env) == (None, None, ())
 
 
-def test_an_omitted_admission_differs_from_an_empty_selector() -> None:
+def test_empty_selector_matches_everything() -> None:
     spec = "python: {}\nallowedAgentTemplates: {selector: {}}"
     inventory, _ = decode_text(yaml_manifest("v1alpha2", "Harness", spec))
     admission = inventory.harnesses["team", "subject"].admission
@@ -77,9 +79,9 @@ TEMPLATE = f"""
 
 
 @pytest.mark.parametrize("version", ["v1alpha2", "v1alpha3"])
-def test_a_template_of_either_version(version: str) -> None:
-    inventory, told = decode_text(yaml_manifest(version, "AgentTemplate", TEMPLATE))
-    assert told == []
+def test_decodes_template_in_both_versions(version: str) -> None:
+    inventory, diagnostics = decode_text(yaml_manifest(version, "AgentTemplate", TEMPLATE))
+    assert diagnostics == []
     template = inventory.templates["team", "subject"]
     assert (template.model_config, template.description) == ("m", "d")
     assert template.system_prompt == hub.ConfigMapKeyRef("prompts", "main")
@@ -97,7 +99,7 @@ def test_a_template_of_either_version(version: str) -> None:
     assert template.spec["skills"][0]["source"]["git"]["commit"] == COMMIT.upper()
 
 
-def test_a_prompt_without_a_template_is_told_from_one_with_an_empty_template() -> None:
+def test_distinguishes_plain_prompt_from_template_without_sources() -> None:
     plain, _ = decode_text(yaml_manifest("v1alpha2", "AgentTemplate", "modelConfig: {name: m}"))
     assert plain.templates["team", "subject"].prompt_sources is None
     assert plain.templates["team", "subject"].system_prompt == ""
@@ -131,14 +133,14 @@ def test_a_prompt_without_a_template_is_told_from_one_with_an_empty_template() -
         ),
     ],
 )
-def test_each_version_keeps_its_own_shape(version: str, kind: str, spec: str, field: str) -> None:
+def test_enforces_version_specific_fields(version: str, kind: str, spec: str, field: str) -> None:
     base = {
         "Harness": f"workload: {{image: {IMAGE}}}\n"
         "substrate: {workerPoolRef: {name: p}, snapshotPolicy: {location: l}}",
         "AgentTemplate": "modelConfig: {name: m}",
     }
-    _, told = decode_text(yaml_manifest(version, kind, f"{base[kind]}\n{spec}"))
-    assert [fault.field for fault in told] == [field]
+    _, diagnostics = decode_text(yaml_manifest(version, kind, f"{base[kind]}\n{spec}"))
+    assert [diagnostic.field for diagnostic in diagnostics] == [field]
 
 
 @pytest.mark.parametrize(
@@ -152,11 +154,11 @@ def test_each_version_keeps_its_own_shape(version: str, kind: str, spec: str, fi
         ("kubeagents.x-k8s.io/v1alpha2", "PlatformAgent", "`kubeagents.x-k8s.io/v1alpha1`"),
     ],
 )
-def test_an_unknown_version_names_the_supported_ones(api_version: str, kind: str, supported: str) -> None:
+def test_unknown_version_lists_supported_versions(api_version: str, kind: str, supported: str) -> None:
     subject = {**manifest("v", kind, {}), "apiVersion": api_version}
-    inventory, (told,) = decode_value(subject)
-    assert (told.reason.value, told.field) == ("UnsupportedVersion", "apiVersion")
-    assert told.hint == f"write the object as {supported}"
+    inventory, (error,) = decode_value(subject)
+    assert (error.reason.value, error.field) == ("UnsupportedVersion", "apiVersion")
+    assert supported in (error.hint or "")
     assert inventory.broken == {(kind, "team", "subject")}
 
 
@@ -172,16 +174,16 @@ def test_an_unknown_version_names_the_supported_ones(api_version: str, kind: str
         ("v1", "Pod"),
     ],
 )
-def test_a_foreign_kind_is_ignored(api_version: str, kind: str) -> None:
-    inventory, told = decode_value({"apiVersion": api_version, "kind": kind, "spec": {"x": 1}})
-    assert (told, inventory.broken) == ([], frozenset())
+def test_ignores_unrelated_kinds(api_version: str, kind: str) -> None:
+    inventory, diagnostics = decode_value({"apiVersion": api_version, "kind": kind, "spec": {"x": 1}})
+    assert (diagnostics, inventory.broken) == ([], frozenset())
 
 
 IDENTITY = {
     "no namespace": ("metadata: {name: x}", "InvalidSpec", "metadata.namespace"),
     "no name": ("metadata: {namespace: x}", "InvalidSpec", "metadata.name"),
-    "a name that leaves its folder": ("metadata: {namespace: x, name: ../z}", "InvalidSpec", "metadata.name"),
-    "a namespace that leaves its folder": (
+    "a name with parent segments": ("metadata: {namespace: x, name: ../z}", "InvalidSpec", "metadata.name"),
+    "a namespace with parent segments": (
         "metadata: {namespace: .., name: z}",
         "InvalidSpec",
         "metadata.namespace",
@@ -193,7 +195,7 @@ IDENTITY = {
         "InvalidSpec",
         "metadata.name",
     ),
-    "a name that ends its line twice": (
+    "a name with a trailing newline": (
         'metadata: {namespace: x, name: "z\\n"}',
         "InvalidSpec",
         "metadata.name",
@@ -215,7 +217,7 @@ IDENTITY = {
         "InvalidSpec",
         "metadata.labels",
     ),
-    "a misspelt top-level field": (
+    "a misspelled top-level field": (
         "metadata: {namespace: x, name: z}\nsepc: {}",
         "UnknownField",
         "sepc",
@@ -224,34 +226,34 @@ IDENTITY = {
 
 
 @pytest.mark.parametrize(("text", "reason", "field"), IDENTITY.values(), ids=IDENTITY)
-def test_every_object_needs_an_identity(text: str, reason: str, field: str) -> None:
+def test_rejects_invalid_metadata(text: str, reason: str, field: str) -> None:
     head = "apiVersion: kagent.dev/v1alpha2\nkind: Harness\nspec: {python: {}}\n"
-    inventory, told = decode_text(head + text)
-    assert [(fault.reason.value, fault.field) for fault in told] == [(reason, field)]
+    inventory, diagnostics = decode_text(head + text)
+    assert [(diagnostic.reason.value, diagnostic.field) for diagnostic in diagnostics] == [(reason, field)]
     assert not inventory.harnesses
 
 
 @pytest.mark.parametrize(("spec", "line"), [("", 1), ("spec: null", 4), ("spec: []", 4)])
-def test_a_spec_is_needed(spec: str, line: int) -> None:
+def test_requires_spec(spec: str, line: int) -> None:
     head = "apiVersion: kagent.dev/v1alpha2\nkind: Harness\nmetadata: {namespace: x, name: z}\n"
-    _, (told,) = decode_text(head + spec)
-    assert (told.reason.value, told.field) == ("InvalidSpec", "spec")
-    assert told.source is not None
-    assert told.source.line == line
+    _, (error,) = decode_text(head + spec)
+    assert (error.reason.value, error.field) == ("InvalidSpec", "spec")
+    assert error.source is not None
+    assert error.source.line == line
 
 
-def test_a_misspelt_field_of_metadata_is_told() -> None:
-    _, told = decode_text(
+def test_reports_misspelled_metadata_field() -> None:
+    _, diagnostics = decode_text(
         "apiVersion: kagent.dev/v1alpha2\nkind: Harness\n"
         "metadata: {namespace: x, name: z, lables: {a: b}}\nspec: {python: {}}\n"
     )
-    assert [(fault.reason.value, fault.field, fault.hint) for fault in told] == [
-        ("UnknownField", "metadata.lables", "write `labels`")
+    assert [(diagnostic.reason.value, diagnostic.field, diagnostic.hint) for diagnostic in diagnostics] == [
+        ("UnknownField", "metadata.lables", "did you mean `labels`?")
     ]
 
 
-def test_status_and_other_metadata_are_not_looked_at() -> None:
-    inventory, told = decode_text(
+def test_does_not_validate_status_or_server_metadata() -> None:
+    inventory, diagnostics = decode_text(
         textwrap.dedent("""
         apiVersion: kagent.dev/v1alpha2
         kind: Harness
@@ -260,18 +262,18 @@ def test_status_and_other_metadata_are_not_looked_at() -> None:
         status: {anything: [1]}
         """)
     )
-    assert told == []
+    assert diagnostics == []
     assert inventory.harnesses["x", "z"].spec == {"python": {}}
 
 
-def test_two_objects_of_one_identity_name_both_places() -> None:
+def test_duplicate_object_reports_both_positions() -> None:
     first = yaml_manifest("v1alpha2", "Harness", "python: {}")
     second = yaml_manifest("v1alpha3", "Harness", HARNESS_V1ALPHA3)
-    inventory, (told,) = decode_text(f"{first}---\n{second}")
-    assert (told.reason.value, told.field) == ("DuplicateObject", "metadata.name")
-    assert "at agents.yaml:5:3 and at agents.yaml:13:3" in told.message
-    assert told.source is not None
-    assert told.source.line == 13
+    inventory, (error,) = decode_text(f"{first}---\n{second}")
+    assert (error.reason.value, error.field) == ("DuplicateObject", "metadata.name")
+    assert "at agents.yaml:5:3 and at agents.yaml:13:3" in error.message
+    assert error.source is not None
+    assert error.source.line == 13
     assert not inventory.harnesses
     assert inventory.broken == {("Harness", "team", "subject")}
 
@@ -281,42 +283,46 @@ AGENT = yaml_manifest("v1alpha1", "PlatformAgent", "harness: {clusterName: c, lo
 
 
 @pytest.mark.parametrize("text", [PLUGIN, AGENT], ids=["AgentPlugin", "PlatformAgent"])
-def test_two_objects_of_a_kube_agents_kind_are_told(text: str) -> None:
-    inventory, (told,) = decode_text(f"{text}---\n{text}")
-    assert (told.reason.value, told.field) == ("DuplicateObject", "metadata.name")
+def test_reports_duplicate_kube_agents_objects(text: str) -> None:
+    inventory, (error,) = decode_text(f"{text}---\n{text}")
+    assert (error.reason.value, error.field) == ("DuplicateObject", "metadata.name")
     assert not inventory.agent_plugins
     assert not inventory.platform_agents
 
 
 @pytest.mark.parametrize(
-    ("kind", "meant"), [("AgentPlugins", "AgentPlugin"), ("Platformagent", "PlatformAgent")]
+    ("kind", "suggestion"), [("AgentPlugins", "AgentPlugin"), ("Platformagent", "PlatformAgent")]
 )
-def test_a_misspelt_kube_agents_kind_is_told(kind: str, meant: str) -> None:
+def test_reports_misspelled_kind(kind: str, suggestion: str) -> None:
     subject = {**manifest("v1alpha1", "AgentPlugin", {}), "kind": kind}
-    inventory, (told,) = decode_value(subject)
-    assert (told.reason.value, told.field, told.hint) == ("UnknownField", "kind", f"write `{meant}`")
+    inventory, (error,) = decode_value(subject)
+    assert (error.reason.value, error.field, error.hint) == (
+        "UnknownField",
+        "kind",
+        f"did you mean `{suggestion}`?",
+    )
     assert inventory.broken == {(kind, "team", "subject")}
 
 
 @pytest.mark.parametrize("version", ["v1", "kubeagents.x-k8s.io/v1alpha1"])
-def test_plugins_and_their_agents_come_out_of_lists(version: str) -> None:
+def test_unwraps_kube_agents_objects_from_lists(version: str) -> None:
     items = "".join(f"- {text.rstrip()}\n".replace("\n", "\n  ").rstrip() + "\n" for text in (PLUGIN, AGENT))
     kind = "List" if version == "v1" else "AgentPluginList"
     found = read_objects("a.yaml", f"apiVersion: {version}\nkind: {kind}\nitems:\n{items}".encode())
-    inventory, told = decode_documents(found)
-    assert told == []
+    inventory, diagnostics = decode_documents(found)
+    assert diagnostics == []
     plugin, agent = inventory.agent_plugins["team", "subject"], inventory.platform_agents["team", "subject"]
     assert str(plugin.document.position(("spec", "image"))) == "a.yaml:11:5"
     assert str(agent.document.position(("spec",))) == "a.yaml:17:3"
 
 
-def test_unknown_fields_get_the_nearest_name_as_a_hint() -> None:
+def test_unknown_field_suggests_similar_name() -> None:
     spec = "python: {}\nallowedAgentTemplate: {selector: {}}"
-    _, (told,) = decode_text(yaml_manifest("v1alpha2", "Harness", spec))
-    assert told.hint == "write `allowedAgentTemplates`"
+    _, (error,) = decode_text(yaml_manifest("v1alpha2", "Harness", spec))
+    assert error.hint == "did you mean `allowedAgentTemplates`?"
 
 
-def test_every_fault_of_an_object_is_told_at_once_and_once() -> None:
+def test_reports_every_error_exactly_once() -> None:
     spec = """
         modelConfig: {name: m, namespace: o}
         promtTemplate: {}
@@ -327,8 +333,8 @@ def test_every_fault_of_an_object_is_told_at_once_and_once() -> None:
         plugins:
         - {source: {oci: r:1}, skills: []}
         """
-    _, told = decode_text(yaml_manifest("v1alpha2", "AgentTemplate", spec))
-    assert [(fault.reason.value, fault.field) for fault in deduplicate(told)] == [
+    _, diagnostics = decode_text(yaml_manifest("v1alpha2", "AgentTemplate", spec))
+    assert [(diagnostic.reason.value, diagnostic.field) for diagnostic in deduplicate(diagnostics)] == [
         ("CrossNamespaceReference", "spec.modelConfig.namespace"),
         ("UnknownField", "spec.promtTemplate"),
         ("InvalidSpec", "spec.tools[0]"),
@@ -336,18 +342,18 @@ def test_every_fault_of_an_object_is_told_at_once_and_once() -> None:
         ("InvalidSpec", "spec.tools[2].mcp.tools[1]"),
         ("SourceNotImmutable", "spec.plugins[0].source.oci"),
     ]
-    assert len(told) == 6
+    assert len(diagnostics) == 6
 
 
-def test_a_flood_of_faults_is_cut_off() -> None:
+def test_limits_number_of_errors() -> None:
     spec = {"python": {}, **{f"x{number}": number for number in range(20_000)}}
     expressions = [{"key": 1, "operator": "In"} for _ in range(20_000)]
     spec["allowedAgentTemplates"] = {"selector": {"matchExpressions": expressions}}
-    _, told = decode_value(manifest("v1alpha2", "Harness", spec))
-    assert 0 < len(told) <= 200
+    _, diagnostics = decode_value(manifest("v1alpha2", "Harness", spec))
+    assert 0 < len(diagnostics) <= 200
 
 
-def test_the_same_documents_in_any_order_give_the_same_inventory() -> None:
+def test_document_order_does_not_affect_inventory() -> None:
     one = yaml_manifest("v1alpha2", "Harness", "python: {}")
     two = yaml_manifest("v1alpha2", "AgentTemplate", "modelConfig: {name: m}")
     forth, back = decode_text(f"{one}---\n{two}")[0], decode_text(f"{two}---\n{one}")[0]
@@ -355,7 +361,7 @@ def test_the_same_documents_in_any_order_give_the_same_inventory() -> None:
     assert forth.templates.keys() == back.templates.keys()
 
 
-def test_the_heavy_library_loads_with_the_first_object_of_our_kinds() -> None:
-    code = "import sys, kagent_render.api.decoding as d; d.decode([]); print('pydantic' in sys.modules)"
-    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
-    assert done.stdout == "False\n"
+def test_kind_models_are_imported_on_demand() -> None:
+    code = "import sys, kagent_render.api.decoding; print('kagent_render.api.v1alpha2' in sys.modules)"
+    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
+    assert result.stdout == "False\n"

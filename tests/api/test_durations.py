@@ -24,7 +24,7 @@ from kagent_render.api.syntax import is_duration, parse_duration
         ("2562047h47m16.854775807s", 9223372036.854775807),
     ],
 )
-def test_reads_what_go_reads(text: str, expected: float) -> None:
+def test_parses_go_durations(text: str, expected: float) -> None:
     assert parse_duration(text) == expected
 
 
@@ -35,10 +35,10 @@ def test_reads_what_go_reads(text: str, expected: float) -> None:
         *("1..5s", "2562047h47m16.854775808s", "9" * 127 + "s", "9" * 10_000 + "s"),
     ],
 )
-def test_refuses_what_is_no_time_out(text: str) -> None:
+def test_rejects_malformed_or_negative_duration(text: str) -> None:
     assert not is_duration(text)
 
 
 @given(st.text())
-def test_any_text_is_judged(text: str) -> None:
+def test_is_duration_never_raises(text: str) -> None:
     assert is_duration(text) in (True, False)

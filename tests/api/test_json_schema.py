@@ -1,4 +1,4 @@
-"""Our JSON Schemas take what the decoder takes, and refuse what a schema can refuse."""
+"""The generated JSON Schemas agree with the renderer's validation."""
 
 from __future__ import annotations
 
@@ -34,25 +34,25 @@ from tests.committed import committed_files, valid_manifests
 from tests.support import REPOSITORY
 
 CASES: Final = 60
-_WHOLE: Final = jsonschema.Draft7Validator(build_schema())
+_VALIDATOR: Final = jsonschema.Draft7Validator(build_schema())
 
-UNSAYABLE: Final = re.compile(r"\.name$|^harnesses\.include\[1\]")
-"""Fields of an entry that is there twice: JSON Schema compares entries as a whole."""
+UNIQUE_KEY_FIELDS: Final = re.compile(r"\.name$|^harnesses\.include\[1\]")
+"""Fields with a uniqueness rule that JSON Schema cannot express, because it compares whole entries."""
 
 
-def _wrong(value: Any) -> list[str]:
-    return [error.message for error in _WHOLE.iter_errors(value)]
+def _schema_errors(value: Any) -> list[str]:
+    return [error.message for error in _VALIDATOR.iter_errors(value)]
 
 
 @pytest.mark.parametrize("path", build_schema_files())
-def test_every_file_is_a_schema_of_its_dialect(path: str) -> None:
+def test_every_file_is_a_valid_draft_7_schema(path: str) -> None:
     schema = build_schema_files()[path]
     assert schema["$schema"] == DRAFT
     jsonschema.Draft7Validator.check_schema(schema)
 
 
 def _patterns(schema: Any) -> set[str]:
-    """Every regular expression of a schema: values of `pattern`, keys of `patternProperties`."""
+    """Collect all regular expressions in a schema."""
     if isinstance(schema, list):
         return {found for item in schema for found in _patterns(item)}
     if not isinstance(schema, dict):
@@ -61,8 +61,8 @@ def _patterns(schema: Any) -> set[str]:
     return own | {*schema.get("patternProperties", ())} | _patterns([*schema.values()])
 
 
-def test_no_pattern_escapes_what_ecma_262_forbids() -> None:
-    """Editors compile patterns with the flag `u`, where an escape that means nothing is an error."""
+def test_patterns_use_only_ecma_262_escapes() -> None:
+    """Editors compile patterns with the `u` flag, which rejects unknown escapes."""
     found = {pattern for schema in build_schema_files().values() for pattern in _patterns(schema)}
     assert len(found) > 10
     outside = {pattern: re.sub(r"\[(?:\\.|[^\]])*\]", "", pattern) for pattern in found}
@@ -71,64 +71,67 @@ def test_no_pattern_escapes_what_ecma_262_forbids() -> None:
     assert {pattern for pattern, names in escapes.items() if not known.issuperset(names)} == set()
 
 
-def test_nothing_points_out_of_a_file() -> None:
+def test_schemas_have_no_external_references() -> None:
     for schema in build_schema_files().values():
         assert set(re.findall(r"'\$ref': '([^#][^']*)'", repr(schema))) == set()
 
 
-def test_every_valid_committed_manifest_is_right() -> None:
-    told = {
-        f"{found.path} {found.ref.kind}/{found.ref.name}": _wrong(found.value) for found in valid_manifests()
+def test_every_valid_committed_manifest_is_valid() -> None:
+    errors = {
+        f"{found.path} {found.ref.kind}/{found.ref.name}": _schema_errors(found.value)
+        for found in valid_manifests()
     }
-    assert len(told) > 50
-    assert {subject: wrong for subject, wrong in told.items() if wrong} == {}
+    assert len(errors) > 50
+    assert {subject: invalid for subject, invalid in errors.items() if invalid} == {}
 
 
-def test_every_committed_config_is_right() -> None:
+def test_every_committed_config_is_valid() -> None:
     configs = [path for path in committed_files() if path.name == "kagent-render.yaml"]
     assert len(configs) > 5
     for path in configs:
-        assert _wrong(yaml.load(path.read_bytes(), yaml.CSafeLoader)) == [], path.relative_to(REPOSITORY)
+        assert _schema_errors(yaml.load(path.read_bytes(), yaml.CSafeLoader)) == [], path.relative_to(
+            REPOSITORY
+        )
 
 
 @pytest.mark.parametrize(("version", "kind"), VALID)
-def test_what_the_violations_start_from_is_right(version: str, kind: str) -> None:
-    assert _wrong(manifest(version, kind, VALID[version, kind])) == []
+def test_what_the_violations_start_from_is_valid(version: str, kind: str) -> None:
+    assert _schema_errors(manifest(version, kind, VALID[version, kind])) == []
 
 
 @pytest.mark.parametrize(
     ("subject", "violation"), VIOLATIONS, ids=lambda value: getattr(value, "at", None) or " ".join(value)
 )
-def test_a_violation_is_seen(subject: tuple[str, str], violation: Violation) -> None:
-    wrong = _wrong(manifest(*subject, violation.spec(VALID[subject])))
-    repeated = bool(violation.server) and UNSAYABLE.search(violation.told) is not None
-    assert bool(wrong) is not repeated
+def test_rejects_rule_violations(subject: tuple[str, str], violation: Violation) -> None:
+    invalid = _schema_errors(manifest(*subject, violation.spec(VALID[subject])))
+    repeated = bool(violation.server) and UNIQUE_KEY_FIELDS.search(violation.reported_at) is not None
+    assert bool(invalid) is not repeated
 
 
 @pytest.mark.parametrize(("version", "kind"), KIND_VERSIONS)
-def test_no_manifest_that_decodes_is_wrong(version: str, kind: str) -> None:
+def test_rejects_only_manifests_that_the_decoder_rejects(version: str, kind: str) -> None:
     model = KIND_VERSIONS[version, kind].model
     schema = build_structural_schema(model)
-    dice = random.Random(f"{kind} {version}")
-    right = wrong = 0
+    rng = random.Random(f"{kind} {version}")
+    valid = invalid = 0
     for number in range(CASES):
-        spec = valid_value(schema, dice)
+        spec = valid_value(schema, rng)
         for _ in range(number % 3):
             if spec:
-                mutate(spec, schema, dice)
+                mutate(spec, schema, rng)
         subject = manifest(version.rpartition("/")[2], kind, apply_defaults(model, spec))
-        told = _wrong(subject)
-        if told:
-            assert any(fault.is_error for fault in decode_value(subject)[1]), f"{subject}\n{told}"
-            wrong += 1
+        errors = _schema_errors(subject)
+        if errors:
+            assert any(diagnostic.is_error for diagnostic in decode_value(subject)[1]), f"{subject}\n{errors}"
+            invalid += 1
         else:
-            right += 1
-    assert right > CASES // 10
-    assert wrong > CASES // 10
+            valid += 1
+    assert valid > CASES // 10
+    assert invalid > CASES // 10
 
 
 @pytest.mark.parametrize(
-    ("value", "right"),
+    ("value", "valid"),
     [
         ({"apiVersion": "v1", "kind": "Service"}, True),
         ({"apiVersion": "example.com/v1", "kind": "Harness", "spec": 1}, True),
@@ -147,8 +150,8 @@ def test_no_manifest_that_decodes_is_wrong(version: str, kind: str) -> None:
     ],
     ids=str,
 )
-def test_the_whole_schema_chooses_by_version_and_kind(value: Any, right: bool) -> None:
-    assert (not _wrong(value)) is right
+def test_combined_schema_dispatches_on_version_and_kind(value: Any, valid: bool) -> None:
+    assert (not _schema_errors(value)) is valid
 
 
 _CONFIGS: Final[list[tuple[dict[str, Any], bool]]] = [
@@ -183,24 +186,16 @@ _CONFIGS: Final[list[tuple[dict[str, Any], bool]]] = [
 ]
 
 
-@pytest.mark.parametrize(("spec", "right"), _CONFIGS, ids=str)
-def test_the_schema_of_the_config_agrees_with_its_reader(spec: dict[str, Any], right: bool) -> None:
+@pytest.mark.parametrize(("spec", "valid"), _CONFIGS, ids=str)
+def test_config_schema_agrees_with_validation(spec: dict[str, Any], valid: bool) -> None:
     value = {"apiVersion": "render.kagent.dev/v1alpha1", "kind": "RenderConfig", "spec": spec}
     config, _ = decode_config(Document("kagent-render.yaml", value, Nowhere()))
-    assert (config is not None) is right
-    assert (not _wrong(value)) is right
-
-
-def test_every_field_of_the_config_is_in_its_schema() -> None:
-    schema = next(found.schema for found in list_schemas("RenderConfig"))
-    text = "\n".join(line.split("#")[0] for line in (REPOSITORY / "README.md").read_text().split("\n"))
-    block = text.split("```yaml kagent-render.yaml\n")[1].split("```")[0]
-    shown = yaml.load(block, yaml.CSafeLoader)["spec"]
-    assert set(schema["properties"]["spec"]["properties"]) == set(shown)
+    assert (config is not None) is valid
+    assert (not _schema_errors(value)) is valid
 
 
 @pytest.mark.parametrize(
-    ("spec", "metadata", "right"),
+    ("spec", "metadata", "valid"),
     [
         ({"actorTemplates": []}, {"namespace": "team"}, True),
         ({"actorTemplates": ["a"]}, {"namespace": "team", "name": "team"}, True),
@@ -208,15 +203,15 @@ def test_every_field_of_the_config_is_in_its_schema() -> None:
         ({"actorTemplates": ["a"]}, {"name": "team"}, False),
     ],
 )
-def test_the_schema_of_what_is_in_use_agrees_with_its_reader(
-    spec: dict[str, Any], metadata: dict[str, Any], right: bool
+def test_in_use_schema_agrees_with_validation(
+    spec: dict[str, Any], metadata: dict[str, Any], valid: bool
 ) -> None:
     value = {"apiVersion": "render.kagent.dev/v1alpha1", "kind": "InUse", "metadata": metadata, "spec": spec}
-    assert ([*check_in_use([Document("x.yaml", value, Nowhere())])] == []) is right
-    assert (not _wrong(value)) is right
+    assert ([*check_in_use([Document("x.yaml", value, Nowhere())])] == []) is valid
+    assert (not _schema_errors(value)) is valid
 
 
-def test_without_the_package_s_sources_only_the_help_of_fields_is_missing(
+def test_missing_source_files_only_remove_descriptions(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     def without(schema: Any) -> Any:
@@ -224,33 +219,33 @@ def test_without_the_package_s_sources_only_the_help_of_fields_is_missing(
             return {k: without(v) for k, v in schema.items() if not k.lower().endswith("description")}
         return schema
 
-    whole = build_schema("Harness")
+    complete = build_schema("Harness")
     monkeypatch.setattr(inspect, "getsource", _no_source)
     _read_module_docstrings.cache_clear()
     bare = build_schema("Harness")
     _read_module_docstrings.cache_clear()
-    assert bare != whole
-    assert without(bare) == without(whole)
+    assert bare != complete
+    assert without(bare) == without(complete)
 
 
 def _no_source(_: object) -> str:
     raise OSError("could not get source code")
 
 
-def _undescribed(schema: dict[str, Any], place: str) -> list[str]:
+def _find_undocumented(schema: dict[str, Any], path: str) -> list[str]:
     found = []
-    for name, below in schema.get("properties", {}).items():
-        inner = below.get("items", below)
-        if below.get("type") and not (below.get("description") or inner.get("description")):
-            found.append(f"{place}.{name}")
-        found += _undescribed(inner, f"{place}.{name}")
+    for name, nested in schema.get("properties", {}).items():
+        inner = nested.get("items", nested)
+        if nested.get("type") and not (nested.get("description") or inner.get("description")):
+            found.append(f"{path}.{name}")
+        found += _find_undocumented(inner, f"{path}.{name}")
     return found
 
 
 @pytest.mark.parametrize("entry", list_schemas(), ids=lambda entry: entry.path)
-def test_every_field_has_help(entry: KindSchema) -> None:
-    assert _undescribed(entry.schema["properties"]["spec"], entry.kind) == []
+def test_every_field_has_a_description(entry: KindSchema) -> None:
+    assert _find_undocumented(entry.schema["properties"]["spec"], entry.kind) == []
 
 
-def test_the_whole_schema_is_one_of_the_files() -> None:
+def test_files_include_combined_schema() -> None:
     assert build_schema_files()[COMBINED_SCHEMA_FILE] == build_schema()

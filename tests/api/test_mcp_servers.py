@@ -1,3 +1,5 @@
+"""Validation and decoding of RemoteMCPServer and MCPServer manifests."""
+
 from __future__ import annotations
 
 import pytest
@@ -29,13 +31,13 @@ BROKEN = {
         "spec.headersFrom[0]",
         10,
     ),
-    "header from elsewhere": (
+    "unknown header source": (
         "RemoteMCPServer",
         REMOTE + "headersFrom:\n- {name: A, valueFrom: {type: Vault, name: s, key: k}}",
         "spec.headersFrom[0].valueFrom.type",
         10,
     ),
-    "no duration": ("RemoteMCPServer", REMOTE + "timeout: soon", "spec.timeout", 9),
+    "malformed duration": ("RemoteMCPServer", REMOTE + "timeout: soon", "spec.timeout", 9),
     "a number for a duration": ("RemoteMCPServer", REMOTE + "timeout: 30", "spec.timeout", 9),
     "a negative duration": ("RemoteMCPServer", REMOTE + "sseReadTimeout: -1s", "spec.sseReadTimeout", 9),
     "TLS for a plain address": (
@@ -59,7 +61,7 @@ BROKEN = {
     "no deployment": ("MCPServer", "timeout: 30s", "spec.deployment", 6),
     "port zero": ("MCPServer", "deployment:\n  port: 0", "spec.deployment.port", 8),
     "port beyond the range": ("MCPServer", "deployment:\n  port: 65536", "spec.deployment.port", 8),
-    "no duration for a server of the cluster": (
+    "MCPServer timeout without a unit": (
         "MCPServer",
         "deployment: {}\ntimeout: '30'",
         "spec.timeout",
@@ -70,16 +72,18 @@ VERSION = {"RemoteMCPServer": "v1alpha3", "MCPServer": "v1alpha1"}
 
 
 @pytest.mark.parametrize(("kind", "spec", "field", "line"), BROKEN.values(), ids=BROKEN)
-def test_is_refused_once(kind: str, spec: str, field: str, line: int) -> None:
-    _, told = decode_text(yaml_manifest(VERSION[kind], kind, spec))
-    places = [(item.reason.value, item.field, item.source.line if item.source else 0) for item in told]
-    assert places == [("InvalidSpec", field, line)]
+def test_invalid_spec_reports_one_error(kind: str, spec: str, field: str, line: int) -> None:
+    _, diagnostics = decode_text(yaml_manifest(VERSION[kind], kind, spec))
+    positions = [
+        (item.reason.value, item.field, item.source.line if item.source else 0) for item in diagnostics
+    ]
+    assert positions == [("InvalidSpec", field, line)]
 
 
 @pytest.mark.parametrize("version", ["v1alpha2", "v1alpha3"])
-def test_a_remote_server_has_the_servers_defaults(version: str) -> None:
-    inventory, told = decode_text(yaml_manifest(version, "RemoteMCPServer", REMOTE))
-    assert told == []
+def test_remote_server_defaults(version: str) -> None:
+    inventory, diagnostics = decode_text(yaml_manifest(version, "RemoteMCPServer", REMOTE))
+    assert diagnostics == []
     server = inventory.mcp_servers["RemoteMCPServer", "team", "subject"]
     assert (server.url, server.protocol) == ("https://mcp.example.com/mcp", McpProtocol.STREAMABLE_HTTP)
     assert (server.timeout, server.sse_read_timeout, server.terminate_on_close) == (30.0, None, True)
@@ -87,7 +91,7 @@ def test_a_remote_server_has_the_servers_defaults(version: str) -> None:
     assert server.spec["protocol"] == "STREAMABLE_HTTP"
 
 
-def test_a_remote_server_with_everything() -> None:
+def test_decodes_every_remote_server_field() -> None:
     spec = """
         description: d
         url: https://h
@@ -100,8 +104,8 @@ def test_a_remote_server_with_everything() -> None:
         - {name: C, valueFrom: {type: Secret, name: s, key: k}}
         tls: {caCertSecretRef: ca, caCertSecretKey: pem, disableSystemCAs: true}
         """
-    inventory, told = decode_text(yaml_manifest("v1alpha3", "RemoteMCPServer", spec))
-    assert told == []
+    inventory, diagnostics = decode_text(yaml_manifest("v1alpha3", "RemoteMCPServer", spec))
+    assert diagnostics == []
     server = inventory.mcp_servers["RemoteMCPServer", "team", "subject"]
     assert (server.timeout, server.sse_read_timeout, server.terminate_on_close) == (90.0, 0.5, None)
     assert server.headers == (
@@ -115,21 +119,21 @@ def test_a_remote_server_with_everything() -> None:
 @pytest.mark.parametrize(
     ("deployment", "port"), [("{}", 3000), ("{port: null}", 3000), ("{port: 8080}", 8080)]
 )
-def test_a_server_of_the_cluster_is_reached_through_its_service(deployment: str, port: int) -> None:
-    inventory, told = decode_text(yaml_manifest("v1alpha1", "MCPServer", f"deployment: {deployment}"))
-    assert told == []
+def test_in_cluster_server_uses_service_url(deployment: str, port: int) -> None:
+    inventory, diagnostics = decode_text(yaml_manifest("v1alpha1", "MCPServer", f"deployment: {deployment}"))
+    assert diagnostics == []
     server = inventory.mcp_servers["MCPServer", "team", "subject"]
     assert server.url == f"http://subject.team:{port}/mcp"
     assert (server.protocol, server.timeout) == (McpProtocol.STREAMABLE_HTTP, 30.0)
 
 
-def test_what_does_not_matter_to_agents_is_taken_as_it_is() -> None:
+def test_accepts_deployment_fields_without_validation() -> None:
     spec = """
         deployment: {image: i, cmd: npx, args: [a], env: {A: b}, secretRefs: [{name: s}], replicas: 2}
         transportType: stdio
         stdioTransport: {}
         timeout: 5s
         """
-    inventory, told = decode_text(yaml_manifest("v1alpha1", "MCPServer", spec))
-    assert told == []
+    inventory, diagnostics = decode_text(yaml_manifest("v1alpha1", "MCPServer", spec))
+    assert diagnostics == []
     assert inventory.mcp_servers["MCPServer", "team", "subject"].timeout == 5.0

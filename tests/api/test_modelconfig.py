@@ -1,4 +1,4 @@
-"""The rules across a ModelConfig's fields, each with the place where it is told."""
+"""Validation and decoding of ModelConfig manifests."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ BROKEN = {
     ),
     "CA key without Secret": ("model: m\ntls:\n  caCertSecretKey: k", "spec.tls.caCertSecretRef", 8),
     "CA Secret without key": ("model: m\ntls:\n  caCertSecretRef: s", "spec.tls.caCertSecretKey", 8),
-    "trust in nothing": ("model: m\ntls:\n  disableSystemCAs: true", "spec.tls.disableSystemCAs", 9),
+    "no trusted CA": ("model: m\ntls:\n  disableSystemCAs: true", "spec.tls.disableSystemCAs", 9),
     "address with a password": (
         "model: m\nopenAI:\n  baseUrl: https://user:word@h",
         "spec.openAI.baseUrl",
@@ -96,7 +96,7 @@ BROKEN = {
     ),
 }
 
-CROSSING = {
+CROSS_NAMESPACE = {
     "API key": ("model: m\napiKeySecret:\n  name: s\n  namespace: o", "spec.apiKeySecret.namespace", 10),
     "CA": (
         "model: m\ntls:\n  caCertSecretRef: {name: s, namespace: o}",
@@ -114,9 +114,9 @@ CROSSING = {
 
 @pytest.mark.parametrize("version", ["v1alpha2", "v1alpha3"])
 @pytest.mark.parametrize("provider", PROVIDERS)
-def test_a_minimal_config_of_each_provider_is_read(version: str, provider: str) -> None:
-    inventory, told = decode_text(yaml_manifest(version, "ModelConfig", PROVIDERS[provider]))
-    assert told == []
+def test_decodes_minimal_config_for_each_provider(version: str, provider: str) -> None:
+    inventory, diagnostics = decode_text(yaml_manifest(version, "ModelConfig", PROVIDERS[provider]))
+    assert diagnostics == []
     config = inventory.model_configs["team", "subject"]
     assert (config.provider, config.model) == (provider, "m")
     assert config.spec["provider"] == provider
@@ -125,24 +125,28 @@ def test_a_minimal_config_of_each_provider_is_read(version: str, provider: str) 
 
 
 @pytest.mark.parametrize(("spec", "field", "line"), BROKEN.values(), ids=BROKEN)
-def test_is_refused_once(spec: str, field: str, line: int) -> None:
-    _, told = decode_text(yaml_manifest("v1alpha3", "ModelConfig", spec))
-    places = [(item.reason.value, item.field, item.source.line if item.source else 0) for item in told]
-    assert places == [("InvalidSpec", field, line)]
+def test_invalid_spec_reports_one_error(spec: str, field: str, line: int) -> None:
+    _, diagnostics = decode_text(yaml_manifest("v1alpha3", "ModelConfig", spec))
+    positions = [
+        (item.reason.value, item.field, item.source.line if item.source else 0) for item in diagnostics
+    ]
+    assert positions == [("InvalidSpec", field, line)]
 
 
-@pytest.mark.parametrize(("spec", "field", "line"), CROSSING.values(), ids=CROSSING)
-def test_a_reference_stays_in_its_namespace(spec: str, field: str, line: int) -> None:
-    _, told = decode_text(yaml_manifest("v1alpha3", "ModelConfig", spec))
-    places = [(item.reason.value, item.field, item.source.line if item.source else 0) for item in told]
-    assert places == [("CrossNamespaceReference", field, line)]
+@pytest.mark.parametrize(("spec", "field", "line"), CROSS_NAMESPACE.values(), ids=CROSS_NAMESPACE)
+def test_rejects_cross_namespace_reference(spec: str, field: str, line: int) -> None:
+    _, diagnostics = decode_text(yaml_manifest("v1alpha3", "ModelConfig", spec))
+    positions = [
+        (item.reason.value, item.field, item.source.line if item.source else 0) for item in diagnostics
+    ]
+    assert positions == [("CrossNamespaceReference", field, line)]
 
 
-def test_only_v1alpha2_knows_the_maximal_effort() -> None:
+def test_only_v1alpha2_allows_max_reasoning_effort() -> None:
     spec = "model: m\nopenAI: {reasoningEffort: max}"
     assert decode_text(yaml_manifest("v1alpha2", "ModelConfig", spec))[1] == []
-    _, (told,) = decode_text(yaml_manifest("v1alpha3", "ModelConfig", spec))
-    assert told.field == "spec.openAI.reasoningEffort"
+    _, (error,) = decode_text(yaml_manifest("v1alpha3", "ModelConfig", spec))
+    assert error.field == "spec.openAI.reasoningEffort"
 
 
 def test_free_form_nulls_are_kept() -> None:

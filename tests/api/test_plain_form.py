@@ -1,4 +1,4 @@
-"""A resource comes back from its plain form as it was, down to the types of what it holds."""
+"""Hub objects survive a round trip through the cache format, including their exact types."""
 
 from __future__ import annotations
 
@@ -35,18 +35,18 @@ def resources(manifests: Sequence[Manifest]) -> list[Resource]:
     return [item.resource for item in found if item.resource is not None]
 
 
-def assert_comes_back(resource: Resource) -> None:
+def assert_round_trips(resource: Resource) -> None:
     again = deserialize_resource(json.loads(json.dumps(serialize_resource(resource))), resource.document)
     assert again == resource
-    assert repr(again) == repr(resource)  # equality does not tell an enum from its text
+    assert repr(again) == repr(resource)  # a StrEnum compares equal to its string value
 
 
 @settings(max_examples=10, derandomize=True, deadline=None, database=None)
 @given(repositories())
-def test_every_resource_comes_back(manifests: list[Manifest]) -> None:
+def test_generated_resources_round_trip(manifests: list[Manifest]) -> None:
     for resource in resources(manifests):
         if resource.ref.kind != "Secret":
-            assert_comes_back(resource)
+            assert_round_trips(resource)
 
 
 @pytest.mark.parametrize(
@@ -65,16 +65,16 @@ def test_every_resource_comes_back(manifests: list[Manifest]) -> None:
     ],
     ids=lambda manifest: f"{manifest['apiVersion']} {manifest['spec'].get('provider', 'template')}",
 )
-def test_every_provider_and_source_comes_back(manifest: Manifest) -> None:
+def test_providers_and_sources_round_trip(manifest: Manifest) -> None:
     found = resources([manifest])
     assert len(found) == 1
-    assert_comes_back(found[0])
+    assert_round_trips(found[0])
 
 
-def test_a_selector_with_expressions_comes_back() -> None:
+def test_selector_expressions_round_trip() -> None:
     manifest = make.harness("v1alpha2", "r", "team", [])
     manifest["spec"]["allowedAgentTemplates"] = {"selector": SELECTOR}
-    assert_comes_back(resources([manifest])[0])
+    assert_round_trips(resources([manifest])[0])
 
 
 PLUGIN: Manifest = {
@@ -89,7 +89,7 @@ AGENT: Manifest = {
         "location": "l",
         "projectId": "p",
         "tuning": {"default": {"maxTurns": 3}, "cluster": {}, "maxInProgress": 1},
-        "other": [["tuple"], {"tuning": ["Limits"]}],
+        "other": [["tuple"], {"tuning": ["ProfileLimits"]}],
     },
     "integration": {"googleChat": {"allowedUsers": ["u"]}, "slack": {"enabled": True}},
     "deployment": {"podAnnotations": {"a": "b"}, "storages": [{"name": "s", "mountPath": "/s"}]},
@@ -105,15 +105,15 @@ AGENT: Manifest = {
         ("PlatformAgent", {"harness": {"clusterName": "c", "location": "l", "projectId": "p"}}),
     ],
 )
-def test_a_plugin_and_its_agent_come_back(kind: str, spec: Manifest) -> None:
+def test_kube_agents_objects_round_trip(kind: str, spec: Manifest) -> None:
     subject = make.manifest("kubeagents.x-k8s.io/v1alpha1", kind, "subject", spec=spec)
     subject["metadata"] |= {"generation": 2, "annotations": {"a/b": "true"}}
     subject["status"] = {"targetAgents": ["a"]}
     (found,) = resources([subject])
-    assert_comes_back(found)
+    assert_round_trips(found)
 
 
-def test_a_secret_has_no_plain_form() -> None:
+def test_secrets_cannot_be_serialized() -> None:
     [secret] = [found for found in resources(objects()[:12]) if found.ref.kind == "Secret"][:1]
     with pytest.raises(TypeError):
         serialize_resource(secret)

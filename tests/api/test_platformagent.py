@@ -1,4 +1,4 @@
-"""PlatformAgent: what plugins touch is typed strictly, all else may stand."""
+"""Validation and decoding of PlatformAgent manifests."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.manifests import told
 
 HARNESS: dict[str, Any] = {"clusterName": "cluster-a", "location": "us-central1-a", "projectId": "p"}
 
-SMALLEST = """
+MINIMAL = """
 apiVersion: kubeagents.x-k8s.io/v1alpha1
 kind: PlatformAgent
 metadata: {name: platform-agent, namespace: kubeagents-system}
@@ -21,27 +21,26 @@ spec: {harness: {clusterName: cluster-a, location: us-central1-a, projectId: exa
 
 
 def agent(harness: dict[str, Any] | None = None, **spec: Any) -> dict[str, Any]:
-    """An agent with these fields beside its harness."""
+    """Build a minimal PlatformAgent with the given additional fields."""
     return manifest("v1alpha1", "PlatformAgent", {"harness": {**HARNESS, **(harness or {})}, **spec})
 
 
-def decoded(value: dict[str, Any]) -> PlatformAgent:
-    """The agent of a manifest about which there is nothing to tell."""
-    inventory, faults = decode_value(value)
-    assert faults == []
+def decode_valid(value: dict[str, Any]) -> PlatformAgent:
+    inventory, diagnostics = decode_value(value)
+    assert diagnostics == []
     (found,) = inventory.platform_agents.values()
     return found
 
 
-def test_the_smallest_agent() -> None:
-    inventory, faults = decode_text(SMALLEST)
-    assert faults == []
+def test_decodes_minimal_agent() -> None:
+    inventory, diagnostics = decode_text(MINIMAL)
+    assert diagnostics == []
     found = inventory.platform_agents["kubeagents-system", "platform-agent"]
     assert found == PlatformAgent(found.ref, found.spec, found.document)
     assert (found.home, found.replicas, found.front_door) == ("/opt/data", 1, False)
 
 
-def test_every_field_that_plugins_touch() -> None:
+def test_decodes_every_known_field() -> None:
     value = agent(
         {
             "hermes": {"agentHome": "/srv/agent/"},
@@ -84,7 +83,7 @@ def test_every_field_that_plugins_touch() -> None:
         },
     )
     value["metadata"]["annotations"] = {"kubeagents.x-k8s.io/enable-image-volumes": "true"}
-    found = decoded(value)
+    found = decode_valid(value)
     assert found == PlatformAgent(
         found.ref,
         value["spec"],
@@ -109,7 +108,7 @@ def test_every_field_that_plugins_touch() -> None:
     )
 
 
-OPEN: dict[str, dict[str, Any]] = {
+UNKNOWN_FIELDS: dict[str, dict[str, Any]] = {
     "the spec": agent(mode="next", security={"serviceAccountName": "a"}),
     "the harness": agent({"eventWatcher": {"enabled": True}}),
     "hermes": agent({"hermes": {"dashboardEnabled": True}}),
@@ -128,18 +127,18 @@ OPEN: dict[str, dict[str, Any]] = {
 }
 
 
-@pytest.mark.parametrize("value", OPEN.values(), ids=OPEN)
-def test_what_is_not_known_may_stand_and_is_kept(value: dict[str, Any]) -> None:
-    assert decoded(value).spec == value["spec"]
+@pytest.mark.parametrize("value", UNKNOWN_FIELDS.values(), ids=UNKNOWN_FIELDS)
+def test_preserves_unknown_fields(value: dict[str, Any]) -> None:
+    assert decode_valid(value).spec == value["spec"]
 
 
-STRICT: dict[str, tuple[dict[str, Any], str]] = {
+INVALID: dict[str, tuple[dict[str, Any], str]] = {
     "no harness": (manifest("v1alpha1", "PlatformAgent", {}), "harness"),
     "no cluster": (agent({"clusterName": None}), "harness.clusterName"),
     "no location": (agent({"location": None}), "harness.location"),
     "no project": (agent({"projectId": None}), "harness.projectId"),
     "a project that is a number": (agent({"projectId": 7}), "harness.projectId"),
-    "a home that is no text": (agent({"hermes": {"agentHome": ["/a"]}}), "harness.hermes.agentHome"),
+    "a home that is not a string": (agent({"hermes": {"agentHome": ["/a"]}}), "harness.hermes.agentHome"),
     "limits that are a number": (agent({"tuning": {"default": 5}}), "harness.tuning.default"),
     "turns in quotes": (
         agent({"tuning": {"platform": {"maxTurns": "9"}}}),
@@ -150,13 +149,13 @@ STRICT: dict[str, tuple[dict[str, Any], str]] = {
         agent({"tuning": {"default": {"apiMaxRetries": 1.5}}}),
         "harness.tuning.default.apiMaxRetries",
     ),
-    "nothing in progress": (agent({"tuning": {"maxInProgress": 0}}), "harness.tuning.maxInProgress"),
-    "a provider that is no text": (agent({"memory": {"provider": True}}), "harness.memory.provider"),
+    "zero maxInProgress": (agent({"tuning": {"maxInProgress": 0}}), "harness.tuning.maxInProgress"),
+    "a provider that is not a string": (agent({"memory": {"provider": True}}), "harness.memory.provider"),
     "a front door in quotes": (
         agent({"experimental": {"platformFrontDoor": "true"}}),
         "harness.experimental.platformFrontDoor",
     ),
-    "users by name": (
+    "users as a string": (
         agent(integration={"googleChat": {"allowedUsers": "a,b"}}),
         "integration.googleChat.allowedUsers",
     ),
@@ -173,7 +172,7 @@ STRICT: dict[str, tuple[dict[str, Any], str]] = {
         "deployment.env[1].name",
     ),
     "an unknown mode": (agent(integration={"googleChat": {"mode": "loud"}}), "integration.googleChat.mode"),
-    "Slack that is a word": (agent(integration={"slack": "on"}), "integration.slack"),
+    "Slack as a string": (agent(integration={"slack": "on"}), "integration.slack"),
     "a token without a key": (
         agent(integration={"slack": {"botTokenSecretRef": {"name": "s"}}}),
         "integration.slack.botTokenSecretRef.key",
@@ -206,10 +205,10 @@ STRICT: dict[str, tuple[dict[str, Any], str]] = {
 }
 
 
-@pytest.mark.parametrize(("value", "field"), STRICT.values(), ids=STRICT)
-def test_what_is_known_is_typed_strictly(value: dict[str, Any], field: str) -> None:
-    inventory, faults = decode_value(value)
-    assert told(faults) == [("InvalidSpec", f"spec.{field}")]
+@pytest.mark.parametrize(("value", "field"), INVALID.values(), ids=INVALID)
+def test_validates_known_fields_strictly(value: dict[str, Any], field: str) -> None:
+    inventory, diagnostics = decode_value(value)
+    assert told(diagnostics) == [("InvalidSpec", f"spec.{field}")]
     assert inventory.broken == {("PlatformAgent", "team", "subject")}
     assert not inventory.platform_agents
 
@@ -222,18 +221,18 @@ def test_what_is_known_is_typed_strictly(value: dict[str, Any], field: str) -> N
         (["a"], ""),
     ],
 )
-def test_annotations_are_strings(annotations: object, field: str) -> None:
+def test_annotations_must_be_strings(annotations: object, field: str) -> None:
     value = agent()
     value["metadata"]["annotations"] = annotations
-    _, faults = decode_value(value)
-    assert told(faults) == [("InvalidSpec", f"metadata.annotations{field}")]
+    _, diagnostics = decode_value(value)
+    assert told(diagnostics) == [("InvalidSpec", f"metadata.annotations{field}")]
 
 
 @pytest.mark.parametrize("mode", ["default", "debug", "DEBUG", "Default"])
-def test_a_mode_is_compared_without_case(mode: str) -> None:
-    found = decoded(agent(integration={"googleChat": {"mode": mode}}))
+def test_mode_is_case_insensitive(mode: str) -> None:
+    found = decode_valid(agent(integration={"googleChat": {"mode": mode}}))
     assert found.google_chat == GoogleChat(mode=mode)
 
 
-def test_an_empty_home_is_the_usual_one() -> None:
-    assert decoded(agent({"hermes": {"agentHome": ""}})).home == "/opt/data"
+def test_empty_home_uses_default() -> None:
+    assert decode_valid(agent({"hermes": {"agentHome": ""}})).home == "/opt/data"

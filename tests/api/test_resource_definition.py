@@ -1,4 +1,4 @@
-"""Our CustomResourceDefinitions are upstream's but for what is listed here, each with its reason."""
+"""The generated CRDs match upstream, apart from the differences listed here."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from kagent_render.api.crd import CRDS, MAX_PLUGIN_NAME_LENGTH, PLUGIN_NAME, bui
 from kagent_render.api.decoding import KIND_VERSIONS
 from tests.support import upstream_crd
 
-ORACLES: Final = {
+UPSTREAM_FILES: Final = {
     "Harness": "kagent.dev_harnesses.yaml",
     "AgentTemplate": "kagent.dev_agenttemplates.yaml",
     "AgentPlugin": "kubeagents.x-k8s.io_agentplugins.yaml",
@@ -23,7 +23,7 @@ _SELECTOR: Final = r"allowedAgentTemplates\.selector"
 _SOURCE: Final = r"(plugins|skills)\[\]\.source"
 
 DIFFERENCES: Final = {
-    # Stricter than upstream, as the decoder is: what would be stored would not prepare.
+    # Stricter than upstream, because these objects could not be rendered.
     "a selector that no controller can evaluate": (
         rf"{_SELECTOR}\.matchLabels\{{\}} (maxLength|pattern)",
         rf"{_SELECTOR}\.matchExpressions\[\]\.key (maxLength|pattern)",
@@ -31,40 +31,38 @@ DIFFERENCES: Final = {
         rf"{_SELECTOR}\.matchExpressions\[\]\.values\[\] (maxLength|pattern)",
         rf"{_SELECTOR}\.matchExpressions\[\] x-kubernetes-validations",
     ),
-    "a credential in an address, and the bound without which an API server refuses the rule": (
+    "credentials in URLs, and the length limit that the CEL rule needs": (
         r"substrate\.snapshotPolicy\.location (maxLength|x-kubernetes-validations)",
         rf"{_SOURCE}\.(git\.url|bucket\.s3\.endpoint) (maxLength|x-kubernetes-validations)",
         r"image (maxLength|x-kubernetes-validations)",
     ),
     "a bucket or a region that is a URL or an ARN": (rf"{_SOURCE}\.bucket\.s3\.(bucket|region) pattern",),
-    "the null version of an S3 object, which is none": (
-        rf"{_SOURCE}\.bucket\.s3\.versionId x-kubernetes-validations",
-    ),
-    "a variable that no pod can have, and the bound for the rules on its source": (
+    "the null version of an S3 object": (rf"{_SOURCE}\.bucket\.s3\.versionId x-kubernetes-validations",),
+    "variables that are invalid in a pod, and the list limit that the CEL rules need": (
         r"env\[\]\.name pattern",
         r"env\[\]\.valueFrom x-kubernetes-validations",
         r"env\[\] x-kubernetes-validations",
         r"env maxItems",
     ),
-    # The same in other words.
-    "the rule on a path stands at the path, where it is reported": (
+    # Equivalent rules that are written differently.
+    "the path rule is attached to the field instead of its parent": (
         rf"{_SOURCE}\.path x-kubernetes-validations",
         rf"{_SOURCE} x-kubernetes-validations",
     ),
-    "the sum that says exactly one of three says it of two as well": (
+    "exactly-one rules are always written as a sum": (
         r"tools\[\] x-kubernetes-validations",
         r"env\[\] x-kubernetes-validations",
     ),
-    "a pattern or an enumeration leaves no empty text": (
+    "a pattern or enum already excludes the empty string": (
         rf"{_SOURCE}\.git\.url minLength",
         r"tools\[\]\.mcp\.server\.kind minLength",
     ),
 }
-"""Fields of `spec`, as `field keyword`, where the schemas differ on purpose."""
+"""Intentional differences by reason, as patterns that match `<field> <keyword>`."""
 
 
-def _definition(kind: str) -> dict[str, Any]:
-    found: dict[str, Any] = yaml.load(upstream_crd(ORACLES[kind]).read_text(), yaml.CSafeLoader)
+def _load_upstream(kind: str) -> dict[str, Any]:
+    found: dict[str, Any] = yaml.load(upstream_crd(UPSTREAM_FILES[kind]).read_text(), yaml.CSafeLoader)
     return found
 
 
@@ -74,92 +72,102 @@ def _schemas(definition: dict[str, Any]) -> dict[str, dict[str, Any]]:
     }
 
 
-def _keywords(schema: dict[str, Any], place: str = "") -> Iterator[tuple[str, Any]]:
-    """Every keyword below a schema as `field keyword`, texts for people left out."""
+def _keywords(schema: dict[str, Any], path: str = "") -> Iterator[tuple[str, Any]]:
+    """Flatten a schema to `<field> <keyword>` entries, without descriptions and messages."""
     for key, value in schema.items():
         match key:
             case "properties":
-                for name, below in value.items():
-                    yield from _keywords(below, f"{place}.{name}" if place else name)
+                for name, nested in value.items():
+                    yield from _keywords(nested, f"{path}.{name}" if path else name)
             case "items":
-                yield from _keywords(value, f"{place}[]")
+                yield from _keywords(value, f"{path}[]")
             case "additionalProperties":
-                yield from _keywords(value, f"{place}{{}}")
+                yield from _keywords(value, f"{path}{{}}")
             case "x-kubernetes-validations":
-                yield f"{place} {key}", {re.sub(r"\s+", " ", rule["rule"]) for rule in value}
+                yield f"{path} {key}", {re.sub(r"\s+", " ", rule["rule"]) for rule in value}
             case "enum" | "required":
-                yield f"{place} {key}", set(value)
+                yield f"{path} {key}", set(value)
             case "description":
                 pass
             case _:
-                yield f"{place} {key}", value
+                yield f"{path} {key}", value
 
 
-def _differing(kind: str, part: str) -> set[str]:
-    upstream, ours = _schemas(_definition(kind)), _schemas(build_crd(kind))
+def _find_differences(kind: str, part: str) -> set[str]:
+    upstream, generated = _schemas(_load_upstream(kind)), _schemas(build_crd(kind))
     differing = set()
     for version, schema in upstream.items():
-        theirs = dict(_keywords(schema["properties"][part]))
-        here = dict(_keywords(ours[version]["properties"][part]))
-        differing |= {key for key in theirs.keys() | here.keys() if theirs.get(key) != here.get(key)}
+        reference = dict(_keywords(schema["properties"][part]))
+        actual = dict(_keywords(generated[version]["properties"][part]))
+        differing |= {
+            key for key in reference.keys() | actual.keys() if reference.get(key) != actual.get(key)
+        }
     return differing
 
 
-@pytest.mark.parametrize("kind", ORACLES)
-def test_spec_differs_from_upstream_where_that_is_listed(kind: str) -> None:
+@pytest.mark.parametrize("kind", UPSTREAM_FILES)
+@pytest.mark.oracle
+def test_spec_has_only_listed_differences(kind: str) -> None:
     patterns = [pattern for group in DIFFERENCES.values() for pattern in group]
-    unlisted = [key for key in _differing(kind, "spec") if not any(re.fullmatch(p, key) for p in patterns)]
+    unlisted = [
+        key for key in _find_differences(kind, "spec") if not any(re.fullmatch(p, key) for p in patterns)
+    ]
     assert unlisted == []
 
 
-def test_every_listed_difference_is_one() -> None:
-    differing = {key for kind in ORACLES for key in _differing(kind, "spec")}
+@pytest.mark.oracle
+def test_no_listed_difference_is_obsolete() -> None:
+    differing = {key for kind in UPSTREAM_FILES for key in _find_differences(kind, "spec")}
     patterns = [pattern for group in DIFFERENCES.values() for pattern in group]
     assert [p for p in patterns if not any(re.fullmatch(p, key) for key in differing)] == []
 
 
-@pytest.mark.parametrize("kind", ORACLES)
-def test_status_is_upstream_s(kind: str) -> None:
-    assert _differing(kind, "status") == set()
+@pytest.mark.parametrize("kind", UPSTREAM_FILES)
+@pytest.mark.oracle
+def test_status_matches_upstream(kind: str) -> None:
+    assert _find_differences(kind, "status") == set()
 
 
-@pytest.mark.parametrize("kind", ORACLES)
-def test_what_is_said_of_the_resource_is_upstream_s(kind: str) -> None:
-    theirs, ours = _definition(kind), build_crd(kind)
-    assert ours["metadata"]["name"] == theirs["metadata"]["name"]
+@pytest.mark.parametrize("kind", UPSTREAM_FILES)
+@pytest.mark.oracle
+def test_names_and_columns_match_upstream(kind: str) -> None:
+    reference, generated = _load_upstream(kind), build_crd(kind)
+    assert generated["metadata"]["name"] == reference["metadata"]["name"]
     for key in ("group", "names", "scope"):
-        assert ours["spec"][key] == theirs["spec"][key]
-    (upstream,), here = theirs["spec"]["versions"], ours["spec"]["versions"][0]
+        assert generated["spec"][key] == reference["spec"][key]
+    (upstream,), actual = reference["spec"]["versions"], generated["spec"]["versions"][0]
     for key in ("name", "served", "storage", "subresources", "additionalPrinterColumns"):
-        assert here[key] == upstream[key]
-    wanted, given = (version["schema"]["openAPIV3Schema"] for version in (upstream, here))
-    assert given.get("required") == wanted.get("required")
-    rules = [[rule["rule"] for rule in root.get("x-kubernetes-validations", ())] for root in (given, wanted)]
+        assert actual[key] == upstream[key]
+    expected, given = (version["schema"]["openAPIV3Schema"] for version in (upstream, actual))
+    assert given.get("required") == expected.get("required")
+    rules = [
+        [rule["rule"] for rule in root.get("x-kubernetes-validations", ())] for root in (given, expected)
+    ]
     assert rules[0] == rules[1]
 
 
 @pytest.mark.parametrize("kind", ["AgentTemplate", "Harness"])
 @pytest.mark.parametrize(
-    ("asked", "served"), [(None, "v1alpha3"), ("v1alpha3", "v1alpha3"), ("v1alpha2", "v1alpha2")]
+    ("requested", "served"), [(None, "v1alpha3"), ("v1alpha3", "v1alpha3"), ("v1alpha2", "v1alpha2")]
 )
-def test_one_version_is_served_and_stored(kind: str, asked: str | None, served: str) -> None:
-    listed = build_crd(kind, asked)["spec"]["versions"]
+def test_one_version_is_served_and_stored(kind: str, requested: str | None, served: str) -> None:
+    listed = build_crd(kind, requested)["spec"]["versions"]
     assert [version["name"] for version in listed] == ["v1alpha3", "v1alpha2"]
     assert [version["name"] for version in listed if version["served"]] == [served]
     assert [version["name"] for version in listed if version["storage"]] == [served]
 
 
-def _undescribed(schema: dict[str, Any], place: str) -> Iterator[str]:
-    for name, below in schema.get("properties", {}).items():
-        if "description" not in below:
-            yield f"{place}.{name}"
-        yield from _undescribed(below.get("items", below), f"{place}.{name}")
+def _find_undocumented(schema: dict[str, Any], path: str) -> Iterator[str]:
+    for name, nested in schema.get("properties", {}).items():
+        if "description" not in nested:
+            yield f"{path}.{name}"
+        yield from _find_undocumented(nested.get("items", nested), f"{path}.{name}")
 
 
 @pytest.mark.parametrize("kind", CRDS)
 def test_every_field_is_described(kind: str) -> None:
     for version, schema in _schemas(build_crd(kind)).items():
-        missing = [field for field in _undescribed(schema, version) if not field.endswith(".metadata")]
+        missing = [field for field in _find_undocumented(schema, version) if not field.endswith(".metadata")]
         assert missing == []
 
 
@@ -170,6 +178,6 @@ def test_every_version_of_a_kind_has_its_schema() -> None:
 
 
 @pytest.mark.parametrize("name", ["a", "a1", "my-plugin", "1a", "A", "", "x" * 56, "x" * 57])
-def test_the_names_of_plugins_are_those_that_the_compiler_takes(name: str) -> None:
+def test_plugin_name_rule_matches_compiler(name: str) -> None:
     fits = re.search(PLUGIN_NAME, name) is not None and len(name) <= MAX_PLUGIN_NAME_LENGTH
     assert fits is is_valid_name(name)

@@ -1,5 +1,3 @@
-"""No message, hint or quoted line ever shows a value of the manifest that may be a credential."""
-
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
@@ -14,96 +12,113 @@ if TYPE_CHECKING:
     from kagent_render.diagnostics.model import Diagnostic
 
 
-WORD = "hush-hush-value"
+CANARY = "hush-hush-value"
 
 SPECS: dict[str, tuple[str, str, dict[str, Any]]] = {
-    "env literal": ("v1alpha2", "Harness", {"python": {}, "env": [{"name": "A", "value": [WORD]}]}),
-    "misspelt env literal": ("v1alpha2", "Harness", {"python": {}, "env": [{"name": "A", "valeu": WORD}]}),
-    "env literal beside a reference": (
+    "env literal": ("v1alpha2", "Harness", {"python": {}, "env": [{"name": "A", "value": [CANARY]}]}),
+    "misspelled env literal": (
         "v1alpha2",
         "Harness",
-        {"python": {}, "env": [{"name": "A", "value": WORD, "credentialRef": {"name": "s", "key": "k"}}]},
+        {"python": {}, "env": [{"name": "A", "valeu": CANARY}]},
+    ),
+    "env literal with a reference": (
+        "v1alpha2",
+        "Harness",
+        {"python": {}, "env": [{"name": "A", "value": CANARY, "credentialRef": {"name": "s", "key": "k"}}]},
     ),
     "env literal set twice": (
         "v1alpha2",
         "Harness",
-        {"python": {}, "env": [{"name": "A", "value": WORD}, {"name": "A", "value": WORD}]},
+        {"python": {}, "env": [{"name": "A", "value": CANARY}, {"name": "A", "value": CANARY}]},
     ),
     "header literal": (
         "v1alpha3",
         "RemoteMCPServer",
-        {"description": "d", "url": "https://h", "headersFrom": [{"name": "A", "value": {"x": WORD}}]},
+        {"description": "d", "url": "https://h", "headersFrom": [{"name": "A", "value": {"x": CANARY}}]},
     ),
-    "default header": ("v1alpha3", "ModelConfig", {"model": "m", "defaultHeaders": {"A": [WORD]}}),
+    "default header": ("v1alpha3", "ModelConfig", {"model": "m", "defaultHeaders": {"A": [CANARY]}}),
     "directory token": (
         "v1alpha3",
         "ModelConfig",
         {
             "model": "m",
             "provider": "AzureOpenAI",
-            "azureOpenAI": {"azureEndpoint": "https://h", "apiVersion": "v", "azureAdToken": WORD},
+            "azureOpenAI": {"azureEndpoint": "https://h", "apiVersion": "v", "azureAdToken": CANARY},
         },
     ),
-    "address": ("v1alpha3", "RemoteMCPServer", {"description": "d", "url": f"https://u:{WORD}@h"}),
+    "address": ("v1alpha3", "RemoteMCPServer", {"description": "d", "url": f"https://u:{CANARY}@h"}),
     "variable of a plugin": (
         "v1alpha1",
         "AgentPlugin",
-        {"agentRef": "a", "image": "i", "env": [{"name": "A", "value": WORD, "valueFrom": {"x": WORD}}]},
+        {"agentRef": "a", "image": "i", "env": [{"name": "A", "value": CANARY, "valueFrom": {"x": CANARY}}]},
     ),
-    "config of a plugin": ("v1alpha1", "AgentPlugin", {"agentRef": "a", "image": "i", "config": {"a": WORD}}),
-    "image of a plugin": ("v1alpha1", "AgentPlugin", {"agentRef": "a", "image": f"https://u:{WORD}@h/i"}),
+    "config of a plugin": (
+        "v1alpha1",
+        "AgentPlugin",
+        {"agentRef": "a", "image": "i", "config": {"a": CANARY}},
+    ),
+    "image of a plugin": ("v1alpha1", "AgentPlugin", {"agentRef": "a", "image": f"https://u:{CANARY}@h/i"}),
     "variable of an agent": (
         "v1alpha1",
         "PlatformAgent",
-        {"deployment": {"env": [{"name": "A", "value": [WORD]}]}},
+        {"deployment": {"env": [{"name": "A", "value": [CANARY]}]}},
     ),
     "variable of an agent's sidecar": (
         "v1alpha1",
         "PlatformAgent",
-        {"deployment": {"sidecars": [{"env": [{"name": "A", "value": WORD}]}]}},
+        {"deployment": {"sidecars": [{"env": [{"name": "A", "value": CANARY}]}]}},
     ),
-    "enum": ("v1alpha3", "ModelConfig", {"model": "m", "provider": WORD}),
-    "Git address": (
+    "enum": ("v1alpha3", "ModelConfig", {"model": "m", "provider": CANARY}),
+    "Git URL": (
         "v1alpha2",
         "AgentTemplate",
         {
             "modelConfig": {"name": "m"},
-            "skills": [{"name": "s", "source": {"git": {"url": f"https://{WORD}@h", "commit": WORD}}}],
+            "skills": [{"name": "s", "source": {"git": {"url": f"https://{CANARY}@h", "commit": CANARY}}}],
         },
     ),
 }
 
 
-def told_text(told: list[Diagnostic]) -> str:
-    return " ".join(f"{fault.message} {fault.hint} {fault.field}" for fault in told)
+def join_messages(diagnostics: list[Diagnostic]) -> str:
+    return " ".join(
+        f"{diagnostic.message} {diagnostic.hint} {diagnostic.field}" for diagnostic in diagnostics
+    )
 
 
 @pytest.mark.parametrize("name", SPECS)
-def test_messages_never_show_a_value(name: str) -> None:
-    _, told = decode_value(manifest(*SPECS[name]))
-    assert told
-    assert WORD not in told_text(told)
+def test_messages_never_include_values(name: str) -> None:
+    _, diagnostics = decode_value(manifest(*SPECS[name]))
+    assert diagnostics
+    assert CANARY not in join_messages(diagnostics)
 
 
 @pytest.mark.parametrize("name", [name for name in SPECS if name != "enum"])
-def test_lines_with_a_literal_are_not_quoted(name: str) -> None:
-    _, told = decode_value(manifest(*SPECS[name]))
-    assert all(fault.sensitive for fault in told)
+def test_lines_with_possible_credentials_are_sensitive(name: str) -> None:
+    _, diagnostics = decode_value(manifest(*SPECS[name]))
+    assert all(diagnostic.sensitive for diagnostic in diagnostics)
 
 
-def test_a_fault_on_the_line_of_a_literal_is_sensitive_and_one_beside_it_is_not() -> None:
+def test_only_errors_on_the_same_line_as_a_literal_are_sensitive() -> None:
     spec = "python: {}\nworkload: {image: x}\nsubstrate: {}\nenv: [{name: A, value: x}]"
-    _, told = decode_text(yaml_manifest("v1alpha2", "Harness", spec))
-    assert {fault.sensitive for fault in told} == {False}
+    _, diagnostics = decode_text(yaml_manifest("v1alpha2", "Harness", spec))
+    assert {diagnostic.sensitive for diagnostic in diagnostics} == {False}
     flow = "{python: {}, workload: {image: x}, env: [{name: A, value: x}]}"
-    _, told = decode_text(yaml_manifest("v1alpha2", "Harness", flow))
-    assert [(fault.field, fault.sensitive) for fault in told] == [("spec.workload.image", True)]
+    _, diagnostics = decode_text(yaml_manifest("v1alpha2", "Harness", flow))
+    assert [(diagnostic.field, diagnostic.sensitive) for diagnostic in diagnostics] == [
+        ("spec.workload.image", True)
+    ]
 
 
-def test_an_unknown_field_that_holds_a_credential_is_sensitive() -> None:
+def test_unknown_field_with_credential_is_sensitive() -> None:
     token = "ghp_" + "a1" * 18
-    _, told = decode_text(yaml_manifest("v1alpha3", "ModelConfig", f"model: m\napiKey: {token}\nmodle: x"))
-    assert {fault.field: fault.sensitive for fault in told} == {"spec.apiKey": True, "spec.modle": False}
+    _, diagnostics = decode_text(
+        yaml_manifest("v1alpha3", "ModelConfig", f"model: m\napiKey: {token}\nmodle: x")
+    )
+    assert {diagnostic.field: diagnostic.sensitive for diagnostic in diagnostics} == {
+        "spec.apiKey": True,
+        "spec.modle": False,
+    }
 
 
 FIELDS = (
@@ -111,12 +126,12 @@ FIELDS = (
     *("agentRef", "image", "config", "harness", "deployment", "valueFrom"),
 )
 values = st.recursive(
-    st.one_of(st.none(), st.booleans(), st.integers(), st.just(WORD), st.just(f"https://u:{WORD}@h")),
-    lambda below: st.one_of(
-        st.lists(below, max_size=3),
+    st.one_of(st.none(), st.booleans(), st.integers(), st.just(CANARY), st.just(f"https://u:{CANARY}@h")),
+    lambda nested: st.one_of(
+        st.lists(nested, max_size=3),
         st.dictionaries(
             st.sampled_from(FIELDS),
-            below,
+            nested,
             max_size=4,
         ),
     ),
@@ -135,8 +150,8 @@ values = st.recursive(
     ),
     spec=values,
 )
-def test_any_value_is_judged_without_being_shown(subject: tuple[str, str], spec: Any) -> None:
+def test_random_specs_never_leak_values(subject: tuple[str, str], spec: Any) -> None:
     version, kind = subject
-    inventory, told = decode_value(manifest(version, kind, spec))
-    assert WORD not in told_text(told)
-    assert bool(inventory.broken) == any(fault.is_error for fault in told)
+    inventory, diagnostics = decode_value(manifest(version, kind, spec))
+    assert CANARY not in join_messages(diagnostics)
+    assert bool(inventory.broken) == any(diagnostic.is_error for diagnostic in diagnostics)

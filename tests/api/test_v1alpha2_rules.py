@@ -1,4 +1,4 @@
-"""The proposal's rules for Harness and AgentTemplate: one planted fault, one diagnostic at its place."""
+"""Each invalid v1alpha2 Harness or AgentTemplate produces one diagnostic at the right position."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from tests.api.manifests import COMMIT, DIGEST, decode_text, yaml_manifest
 HARNESS = {
     "no variant": ("workload: {}", "InvalidSpec", "spec", 6),
     "two variants": ("python: {}\nclaude: {}", "InvalidSpec", "spec", 6),
-    "a misspelt variant": ("pyhton: {}", "InvalidSpec", "spec", 6),
+    "a misspelled variant": ("pyhton: {}", "InvalidSpec", "spec", 6),
     "a variant of v1alpha3": ("kagent: {}", "InvalidSpec", "spec", 6),
     "a variant with settings": ("python:\n  debug: true", "UnknownField", "spec.python.debug", 8),
-    "a variant that is no object": ("python: yes", "InvalidSpec", "spec.python", 7),
+    "a variant that is not an object": ("python: yes", "InvalidSpec", "spec.python", 7),
     "capabilities claimed by the author": (
         "python: {}\ncapabilities: {streaming: true}",
         "UnknownField",
@@ -26,7 +26,7 @@ HARNESS = {
         9,
     ),
     "an empty image": ('python: {}\nworkload:\n  image: ""', "InvalidSpec", "spec.workload.image", 9),
-    "an image with a cut digest": (
+    "an image with a truncated digest": (
         "python: {}\nworkload:\n  image: ghcr.io/acme/runtime@sha256:12ab",
         "InvalidSpec",
         "spec.workload.image",
@@ -69,13 +69,13 @@ HARNESS = {
         "spec.env[0].credentialRef.name",
         10,
     ),
-    "a credential of another namespace": (
+    "a credential in another namespace": (
         "python: {}\nenv:\n- name: A\n  credentialRef: {name: s, key: k, namespace: other}",
         "CrossNamespaceReference",
         "spec.env[0].credentialRef.namespace",
         10,
     ),
-    "a worker pool of another namespace": (
+    "a worker pool in another namespace": (
         "python: {}\nsubstrate:\n  workerPoolRef:\n    name: p\n    namespace: other\n"
         "  snapshotPolicy: {location: s3://snapshots}",
         "CrossNamespaceReference",
@@ -128,13 +128,13 @@ HARNESS = {
         "spec.allowedAgentTemplates.selector.matchExpressions[0].values",
         13,
     ),
-    "a selector label that no label can be": (
+    "an invalid selector label": (
         "python: {}\nallowedAgentTemplates:\n  selector:\n    matchLabels:\n      team: a b",
         "InvalidSpec",
         "spec.allowedAgentTemplates.selector.matchLabels.team",
         11,
     ),
-    "a selector label that is no string": (
+    "a selector label that is not a string": (
         "python: {}\nallowedAgentTemplates:\n  selector:\n    matchLabels:\n      team: 7",
         "InvalidSpec",
         "spec.allowedAgentTemplates.selector.matchLabels.team",
@@ -146,7 +146,7 @@ S3 = "bucket: b, key: k, versionId: v"
 
 
 def source(text: str) -> str:
-    """A template with one plugin from `text`, which begins at line 10."""
+    """Build a template spec with one plugin source, which starts on line 10."""
     indented = "\n".join("    " + line for line in text.splitlines())
     return f"modelConfig: {{name: m}}\nplugins:\n- source:\n{indented}\n  skills: [review]"
 
@@ -155,7 +155,7 @@ TEMPLATE = {
     "no model": ("description: x", "InvalidSpec", "spec.modelConfig", 6),
     "a model without a name": ("modelConfig: {}", "InvalidSpec", "spec.modelConfig.name", 7),
     "a model by bare name": ("modelConfig: m", "InvalidSpec", "spec.modelConfig", 7),
-    "a model of another namespace": (
+    "a model in another namespace": (
         "modelConfig:\n  name: m\n  namespace: other",
         "CrossNamespaceReference",
         "spec.modelConfig.namespace",
@@ -173,13 +173,13 @@ TEMPLATE = {
         "spec.systemPromptFrom.key",
         8,
     ),
-    "a prompt of another namespace": (
+    "a prompt in another namespace": (
         "modelConfig: {name: m}\nsystemPromptFrom: {name: c, key: k, namespace: other}",
         "CrossNamespaceReference",
         "spec.systemPromptFrom.namespace",
         8,
     ),
-    "a prompt source of another namespace": (
+    "a prompt source in another namespace": (
         "modelConfig: {name: m}\npromptTemplate:\n  dataSources:\n  - {name: c, namespace: other}",
         "CrossNamespaceReference",
         "spec.promptTemplate.dataSources[0].namespace",
@@ -198,7 +198,7 @@ TEMPLATE = {
         10,
     ),
     "a tool of neither kind": ("modelConfig: {name: m}\ntools:\n- {}", "InvalidSpec", "spec.tools[0]", 9),
-    "a misspelt tool": (
+    "a misspelled tool": (
         "modelConfig: {name: m}\ntools:\n- mpc: {server: {kind: MCPServer, name: s}, tools: [t]}",
         "InvalidSpec",
         "spec.tools[0]",
@@ -237,7 +237,7 @@ TEMPLATE = {
         "spec.tools[0].mcp.server.kind",
         9,
     ),
-    "a server of another namespace": (
+    "a server in another namespace": (
         "modelConfig: {name: m}\ntools:\n"
         "- mcp: {server: {kind: MCPServer, name: s, namespace: other}, tools: [t]}",
         "CrossNamespaceReference",
@@ -262,7 +262,7 @@ TEMPLATE = {
         "spec.tools[0].agent.templateRef",
         9,
     ),
-    "an agent of another namespace": (
+    "an agent in another namespace": (
         "modelConfig: {name: m}\ntools:\n- agent:\n    name: a\n    description: d\n"
         "    templateRef: {name: t, namespace: other}",
         "CrossNamespaceReference",
@@ -301,7 +301,7 @@ TEMPLATE = {
         "spec.plugins[0].skills[1]",
         10,
     ),
-    "two skills of one name": (
+    "two skills with the same name": (
         f"modelConfig: {{name: m}}\nskills:\n- {{name: s, source: {{oci: 'r/p@{DIGEST}'}}}}\n"
         f"- {{name: s, source: {{oci: 'r/q@{DIGEST}'}}}}",
         "InvalidSpec",
@@ -320,13 +320,13 @@ TEMPLATE = {
         "spec.plugins[0].source",
         9,
     ),
-    "a misspelt commit": (
+    "a misspelled commit": (
         source(f"git:\n  url: https://h/r\n  comit: {COMMIT}"),
         "UnknownField",
         "spec.plugins[0].source.git.comit",
         12,
     ),
-    "a misspelt model": ("modelconfig: {name: m}", "UnknownField", "spec.modelconfig", 7),
+    "a misspelled model": ("modelconfig: {name: m}", "UnknownField", "spec.modelconfig", 7),
     "a bucket that is not S3": (
         source("bucket: {gcs: {bucket: b}}"),
         "UnknownField",
@@ -345,7 +345,7 @@ TEMPLATE = {
         "spec.plugins[0].source.oci",
         10,
     ),
-    "an image by a credential": (
+    "an image with a password": (
         source(f"oci: user:word@ghcr.io/acme/plugin@{DIGEST}"),
         "InvalidSpec",
         "spec.plugins[0].source.oci",
@@ -393,13 +393,13 @@ TEMPLATE = {
         "spec.plugins[0].source.git.ref",
         13,
     ),
-    "a Git address over ssh": (
+    "a Git URL over ssh": (
         source(f"git:\n  url: ssh://git@h/r\n  commit: {COMMIT}"),
         "InvalidSpec",
         "spec.plugins[0].source.git.url",
         11,
     ),
-    "a Git address with a token": (
+    "a Git URL with a token": (
         source(f"git:\n  url: https://token@h/r\n  commit: {COMMIT}"),
         "InvalidSpec",
         "spec.plugins[0].source.git.url",
@@ -435,13 +435,13 @@ TEMPLATE = {
         "spec.plugins[0].source.bucket.s3.endpoint",
         11,
     ),
-    "a path from the root": (
+    "an absolute path": (
         source(f"oci: r/p@{DIGEST}\npath: /etc"),
         "InvalidSpec",
         "spec.plugins[0].source.path",
         11,
     ),
-    "a path that leaves": (
+    "a path with parent segments": (
         source(f"oci: r/p@{DIGEST}\npath: a/../../b"),
         "InvalidSpec",
         "spec.plugins[0].source.path",
@@ -471,7 +471,7 @@ TEMPLATE = {
         "spec.harnesses.include[0]",
         10,
     ),
-    "a Harness of another namespace": (
+    "a Harness in another namespace": (
         "modelConfig: {name: m}\nharnesses:\n  include:\n  - {name: h, namespace: other}",
         "CrossNamespaceReference",
         "spec.harnesses.include[0].namespace",
@@ -493,19 +493,22 @@ TEMPLATE = {
 
 
 @pytest.mark.parametrize(("spec", "reason", "field", "line"), HARNESS.values(), ids=HARNESS)
-def test_a_harness_is_refused_for(spec: str, reason: str, field: str, line: int) -> None:
-    assert refusal("Harness", spec) == [(reason, field, line)]
+def test_rejects_invalid_harness(spec: str, reason: str, field: str, line: int) -> None:
+    assert decode_invalid("Harness", spec) == [(reason, field, line)]
 
 
 @pytest.mark.parametrize(("spec", "reason", "field", "line"), TEMPLATE.values(), ids=TEMPLATE)
-def test_a_template_is_refused_for(spec: str, reason: str, field: str, line: int) -> None:
-    assert refusal("AgentTemplate", spec) == [(reason, field, line)]
+def test_rejects_invalid_template(spec: str, reason: str, field: str, line: int) -> None:
+    assert decode_invalid("AgentTemplate", spec) == [(reason, field, line)]
 
 
-def refusal(kind: str, spec: str) -> list[tuple[str, str | None, int | None]]:
-    inventory, told = decode_text(yaml_manifest("v1alpha2", kind, spec))
+def decode_invalid(kind: str, spec: str) -> list[tuple[str, str | None, int | None]]:
+    inventory, diagnostics = decode_text(yaml_manifest("v1alpha2", kind, spec))
     assert inventory.broken == {(kind, "team", "subject")}
     assert not inventory.harnesses
     assert not inventory.templates
-    assert all(fault.object is not None and fault.object.kind == kind for fault in told)
-    return [(fault.reason.value, fault.field, fault.source.line if fault.source else None) for fault in told]
+    assert all(diagnostic.object is not None and diagnostic.object.kind == kind for diagnostic in diagnostics)
+    return [
+        (diagnostic.reason.value, diagnostic.field, diagnostic.source.line if diagnostic.source else None)
+        for diagnostic in diagnostics
+    ]

@@ -10,7 +10,7 @@ from tests.cluster.definitions import ours
 
 @pytest.fixture(scope="package")
 def servers() -> Iterator[dict[str, ApiServer]]:
-    """A server with our definitions for each version of our kinds."""
+    """Start one API server per served version, with the generated CRDs installed."""
     with ApiServer() as older, ApiServer() as newer:
         for served, running in (("v1alpha2", older), ("v1alpha3", newer)):
             for definition in ours(served):

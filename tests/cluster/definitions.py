@@ -1,4 +1,4 @@
-"""The definitions that the tests give a server: upstream's, and ours."""
+"""Load upstream and generated CRDs for tests against a real API server."""
 
 from __future__ import annotations
 
@@ -18,15 +18,15 @@ UPSTREAM: Final = (
     "kubeagents.x-k8s.io_agentplugins",
 )
 NOT_OURS: Final = ("ate.dev_actortemplates", "kagent.dev_modelconfigs", "kagent.dev_remotemcpservers")
-"""Those whose kinds are upstream's alone to define."""
+"""CRDs that the renderer does not generate."""
 
 
 def upstream(name: str) -> dict[str, Any]:
-    """One of the definitions in the shared oracles folder."""
+    """Load an upstream CRD by file name, without the extension."""
     found: dict[str, Any] = yaml.load(upstream_crd(f"{name}.yaml").read_text(), yaml.CSafeLoader)
     return found
 
 
 def ours(served: str | None = None) -> list[dict[str, Any]]:
-    """Our definitions, which serve the version `served`, else the newest."""
+    """Generate all CRDs, serving the version `served` or else the newest."""
     return [build_crd(kind, served) for kind in CRDS]

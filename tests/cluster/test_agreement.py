@@ -1,4 +1,4 @@
-"""What an API server with our definitions refuses we refuse, at the same place; what it stores we store."""
+"""Compare validation and defaulting of random specs with a real API server that has the generated CRDs."""
 
 from __future__ import annotations
 
@@ -29,11 +29,11 @@ VERSIONS: Final = [
 ]
 
 STRICTER: Final[dict[str, Callable[[Diagnostic], bool]]] = {
-    "a key of matchLabels, which a rule could only read at a cost without a bound": lambda fault: (
-        "label key" in fault.message and ".matchLabels" in str(fault.field)
+    "an invalid matchLabels key, which CEL cannot check within its cost limit": lambda diagnostic: (
+        "label key" in diagnostic.message and ".matchLabels" in str(diagnostic.field)
     ),
 }
-"""Where we refuse on purpose what an API server with our definitions lets pass."""
+"""Cases in which the renderer is deliberately stricter than its CRDs."""
 
 
 def _spec_schema(version: str, kind: str) -> dict[str, Any]:
@@ -43,18 +43,20 @@ def _spec_schema(version: str, kind: str) -> dict[str, Any]:
     return schema
 
 
-def _same_place(one: str, other: str) -> bool:
-    """Whether one place holds the other: a duplicate is the entry to the server, and its key to us."""
+def _paths_overlap(one: str, other: str) -> bool:
+    """Return whether one path contains the other. For duplicates, the server reports the parent entry."""
     plain = [re.sub(r"\[([^\]]*)\]", r".\1", field).strip(".") + "." for field in (one, other)]
     return plain[0].startswith(plain[1]) or plain[1].startswith(plain[0])
 
 
-def _unplaced(answer: ApiResponse, errors: list[Diagnostic]) -> list[str]:
-    """The fields that the server names and we do not; ones that it does not know are in its message."""
+def _find_unreported_fields(response: ApiResponse, errors: list[Diagnostic]) -> list[str]:
+    """List the fields that the server rejects but the renderer does not."""
     found = [str(error.field) for error in errors]
-    unknown = re.findall(r'unknown field "([^"]*)"', answer.message)
+    unknown = re.findall(r'unknown field "([^"]*)"', response.message)
     return [
-        field for field in (*answer.fields, *unknown) if not any(_same_place(field, place) for place in found)
+        field
+        for field in (*response.fields, *unknown)
+        if not any(_paths_overlap(field, path) for path in found)
     ]
 
 
@@ -62,27 +64,29 @@ def _unplaced(answer: ApiResponse, errors: list[Diagnostic]) -> list[str]:
 def test_decoding_agrees_with_the_server(servers: dict[str, ApiServer], version: str, kind: str) -> None:
     server = servers[version]
     schema = _spec_schema(version, kind)
-    dice = random.Random(f"{kind} {version}")
-    stored = refused = 0
+    rng = random.Random(f"{kind} {version}")
+    stored = rejected = 0
     for number in range(CASES):
-        spec = valid_value(schema, dice)
+        spec = valid_value(schema, rng)
         for _ in range(number % 3):
             if spec:
-                mutate(spec, schema, dice)
+                mutate(spec, schema, rng)
         subject = manifest(version, kind, spec)
-        answer = server.create(subject)
-        inventory, told = decode_value(copy.deepcopy(subject))
-        errors = [fault for fault in told if fault.is_error]
-        context = f"{json.dumps(subject)}\n{answer.message}\n{errors}"
-        if answer.refused:
-            assert answer.status in (400, 422), context
+        response = server.create(subject)
+        inventory, diagnostics = decode_value(copy.deepcopy(subject))
+        errors = [diagnostic for diagnostic in diagnostics if diagnostic.is_error]
+        context = f"{json.dumps(subject)}\n{response.message}\n{errors}"
+        if response.refused:
+            assert response.status in (400, 422), context
             assert errors, context
-            assert not _unplaced(answer, errors), context
-            refused += 1
+            assert not _find_unreported_fields(response, errors), context
+            rejected += 1
         elif errors:
-            assert all(any(known(fault) for known in STRICTER.values()) for fault in errors), context
+            assert all(any(known(diagnostic) for known in STRICTER.values()) for diagnostic in errors), (
+                context
+            )
         else:
-            assert hub_spec(inventory) == answer.value["spec"], context
+            assert hub_spec(inventory) == response.value["spec"], context
             stored += 1
     assert stored > CASES // 8, "too few of the generated objects are valid"
-    assert refused > CASES // 8, "too few of the generated objects are invalid"
+    assert rejected > CASES // 8, "too few of the generated objects are invalid"

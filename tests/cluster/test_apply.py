@@ -1,4 +1,4 @@
-"""What is rendered can be applied by a server-side apply, and nothing differs afterwards."""
+"""Rendered output applies to a real API server and leaves no diff."""
 
 from __future__ import annotations
 
@@ -28,16 +28,15 @@ def server() -> Iterator[ApiServer]:
         yield running
 
 
-def _live(server: ApiServer, manager: str) -> list[tuple[str, int]]:
-    """Every object that is there, with its generation and the managers of its fields."""
+def _list_generations(server: ApiServer, manager: str) -> list[tuple[str, int]]:
+    """List the name and generation of each ActorTemplate, and check its field manager."""
     listed = json.loads(server.kubectl("get", "actortemplates", "--all-namespaces", "-o", "json").out)
     for item in listed["items"]:
-        assert manager in {entry["manager"] for entry in server_fields(server, item)}
+        assert manager in {entry["manager"] for entry in _get_managed_fields(server, item)}
     return sorted((item["metadata"]["name"], item["metadata"]["generation"]) for item in listed["items"])
 
 
-def server_fields(server: ApiServer, item: dict[str, dict[str, str]]) -> list[dict[str, str]]:
-    """Who manages the fields of an object."""
+def _get_managed_fields(server: ApiServer, item: dict[str, dict[str, str]]) -> list[dict[str, str]]:
     metadata = item["metadata"]
     path = f"/apis/ate.dev/v1alpha1/namespaces/{metadata['namespace']}/actortemplates/{metadata['name']}"
     managed: list[dict[str, str]] = server.request("GET", path).value["metadata"]["managedFields"]
@@ -45,22 +44,22 @@ def server_fields(server: ApiServer, item: dict[str, dict[str, str]]) -> list[di
 
 
 @pytest.mark.parametrize("root", ROOTS)
-def test_applying_leaves_no_difference(server: ApiServer, root: str) -> None:
+def test_server_side_apply_is_idempotent(server: ApiServer, root: str) -> None:
     directory = str(REPOSITORY / root)
     server.kubectl("delete", "actortemplates", "--all", "--all-namespaces")
     applied = server.kubectl("apply", "--server-side", "-k", directory)
     assert applied.status == 0, applied.err
-    first = _live(server, "kubectl")
+    first = _list_generations(server, "kubectl")
     assert first
     again = server.kubectl("diff", "--server-side", "-k", directory)
     assert (again.status, again.out) == (0, "")
     assert server.kubectl("apply", "--server-side", "-k", directory).status == 0
-    assert _live(server, "kubectl") == first
+    assert _list_generations(server, "kubectl") == first
     again = server.kubectl("diff", "--server-side", "-k", directory)
     assert (again.status, again.out) == (0, "")
 
 
-def test_a_client_side_apply_leaves_no_difference_either(server: ApiServer) -> None:
+def test_client_side_apply_leaves_no_diff(server: ApiServer) -> None:
     directory = str(REPOSITORY / ROOTS[0])
     server.kubectl("delete", "actortemplates", "--all", "--all-namespaces")
     assert server.kubectl("apply", "-k", directory).status == 0
@@ -68,10 +67,10 @@ def test_a_client_side_apply_leaves_no_difference_either(server: ApiServer) -> N
     assert (again.status, again.out) == (0, "")
 
 
-def test_a_difference_is_seen(server: ApiServer) -> None:
+def test_diff_detects_manual_change(server: ApiServer) -> None:
     directory = str(REPOSITORY / ROOTS[0])
     server.kubectl("apply", "--server-side", "-k", directory)
-    name = _live(server, "kubectl")[0][0]
+    name = _list_generations(server, "kubectl")[0][0]
     server.kubectl(
         "annotate",
         "actortemplates",

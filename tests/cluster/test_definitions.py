@@ -1,4 +1,4 @@
-"""An API server takes our definitions and upstream's, and says so in every version that it serves."""
+"""A real API server accepts the generated and upstream CRDs."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ def server() -> Iterator[ApiServer]:
 
 @pytest.mark.parametrize("served", ["upstream", "v1alpha3", "v1alpha2"])
 def test_every_definition_is_established_and_structural(server: ApiServer, served: str) -> None:
-    wanted = [upstream(name) for name in UPSTREAM] if served == "upstream" else ours(served)
-    for definition in wanted:
+    expected = [upstream(name) for name in UPSTREAM] if served == "upstream" else ours(served)
+    for definition in expected:
         state = server.define(definition)["status"]
         conditions = {found["type"]: found["status"] for found in state["conditions"]}
         assert conditions["Established"] == "True"
@@ -31,13 +31,13 @@ def test_every_definition_is_established_and_structural(server: ApiServer, serve
         assert conditions.get("NonStructuralSchema", "False") == "False"
 
 
-def test_the_version_that_is_not_served_is_not_there(server: ApiServer) -> None:
+def test_unserved_version_returns_not_found(server: ApiServer) -> None:
     server.define(build_crd("Harness"))
-    answer = server.create(documents(HARNESS)[0].value)
-    assert answer.status == 404
+    response = server.create(documents(HARNESS)[0].value)
+    assert response.status == 404
 
 
-def test_two_served_versions_would_lose_what_one_does_not_know(server: ApiServer) -> None:
+def test_serving_both_versions_would_drop_fields(server: ApiServer) -> None:
     definition = build_crd("Harness", "v1alpha2")
     for version in definition["spec"]["versions"]:
         version["served"] = True
@@ -55,12 +55,12 @@ def test_kubectl_shows_columns_categories_and_help(server: ApiServer) -> None:
     listed = server.kubectl("get", "kagent", "--namespace", "team").out
     assert listed.split()[:3] == ["NAME", "READY", "AGE"]
     assert "runtime" in listed
-    assert "Which AgentTemplates are admitted" in server.kubectl("explain", "harness.spec").out
+    assert "AgentTemplates that may run" in server.kubectl("explain", "harness.spec").out
     assert server.kubectl("get", "ap", "--namespace", "team").status == 0
 
 
 @pytest.mark.parametrize("kind", CRDS)
-def test_a_default_in_a_definition_is_kept_by_the_server(server: ApiServer, kind: str) -> None:
+def test_server_stores_schema_unchanged(server: ApiServer, kind: str) -> None:
     definition = build_crd(kind)
     stored = server.define(definition)
     for given, kept in zip(definition["spec"]["versions"], stored["spec"]["versions"], strict=True):

@@ -1,4 +1,4 @@
-"""An API server stores every valid manifest of the examples, the golden repositories and the pages."""
+"""A real API server accepts every valid manifest in the examples, golden repositories and docs."""
 
 from __future__ import annotations
 
@@ -29,19 +29,19 @@ def test_there_are_objects_of_every_kind() -> None:
 
 
 @pytest.fixture
-def complete(servers: dict[str, ApiServer]) -> dict[str, ApiServer]:
-    """The servers with upstream's definitions of the other kinds, too."""
+def servers_with_all_crds(servers: dict[str, ApiServer]) -> dict[str, ApiServer]:
+    """Add the upstream CRDs for the remaining kinds."""
     for running in {id(server): server for server in servers.values()}.values():
         for name in NOT_OURS:
             running.define(upstream(name))
     return servers
 
 
-def test_every_object_is_stored(complete: dict[str, ApiServer]) -> None:
-    refused: dict[str, Any] = {}
+def test_every_object_is_stored(servers_with_all_crds: dict[str, ApiServer]) -> None:
+    rejected: dict[str, Any] = {}
     for document in _OBJECTS:
         version = document.ref.api_version.rpartition("/")[2]
-        answer = complete[version].create(document.value)
-        if answer.refused:
-            refused[_name(document)] = answer.message
-    assert refused == {}
+        response = servers_with_all_crds[version].create(document.value)
+        if response.refused:
+            rejected[_name(document)] = response.message
+    assert rejected == {}

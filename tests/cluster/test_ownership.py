@@ -1,4 +1,4 @@
-"""Our definitions are made where there are none, and take the place of nobody's."""
+"""How kubectl and Flux apply the generated CRDs when upstream's are already installed."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def server() -> Iterator[ApiServer]:
 
 
 def _definition(server: ApiServer, name: str) -> dict[str, Any]:
-    """A definition as it is, without who manages it since when."""
+    """Fetch a CRD without its volatile metadata."""
     found = dict(
         server.request("GET", f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{name}").value
     )
@@ -35,18 +35,18 @@ def _definition(server: ApiServer, name: str) -> dict[str, Any]:
 
 
 @pytest.fixture
-def taken(server: ApiServer, tmp_path: Path) -> ApiServer:
-    """A server where upstream's chart has defined Harness."""
+def helm_server(server: ApiServer, tmp_path: Path) -> ApiServer:
+    """Install upstream's Harness CRD as Helm would."""
     path = tmp_path / "harnesses.yaml"
     path.write_text(yaml.safe_dump(upstream("kagent.dev_harnesses")))
-    done = server.kubectl("apply", "--server-side", "--field-manager", "helm", "-f", str(path))
-    assert done.status == 0, done.err
+    result = server.kubectl("apply", "--server-side", "--field-manager", "helm", "-f", str(path))
+    assert result.status == 0, result.err
     return server
 
 
-def test_where_there_are_none_they_are_made(server: ApiServer) -> None:
-    done = server.kubectl("apply", "--server-side", "-k", BASE)
-    assert done.status == 0, done.err
+def test_creates_missing_crds(server: ApiServer) -> None:
+    result = server.kubectl("apply", "--server-side", "-k", BASE)
+    assert result.status == 0, result.err
     assert server.kubectl("wait", "--for=condition=Established", "crd", *NAMES).status == 0
     before = [_definition(server, name) for name in NAMES]
     assert server.kubectl("apply", "--server-side", "-k", BASE).status == 0
@@ -55,52 +55,54 @@ def test_where_there_are_none_they_are_made(server: ApiServer) -> None:
 
 
 @pytest.mark.parametrize(
-    ("command", "said"),
+    ("command", "message"),
     [
         (("apply", "--server-side"), 'conflict with "helm": .spec.versions'),
         (("create",), "already exists"),
     ],
     ids=["a server-side apply", "create"],
 )
-def test_a_definition_of_someone_else_stays(taken: ApiServer, command: tuple[str, ...], said: str) -> None:
-    before = _definition(taken, "harnesses.kagent.dev")
-    done = taken.kubectl(*command, "-k", BASE)
-    assert done.status == 1
-    assert said in done.err
-    assert _definition(taken, "harnesses.kagent.dev") == before
+def test_kubectl_does_not_overwrite_existing_crd(
+    helm_server: ApiServer, command: tuple[str, ...], message: str
+) -> None:
+    before = _definition(helm_server, "harnesses.kagent.dev")
+    result = helm_server.kubectl(*command, "-k", BASE)
+    assert result.status == 1
+    assert message in result.err
+    assert _definition(helm_server, "harnesses.kagent.dev") == before
 
 
-def test_flux_makes_what_is_missing_and_leaves_what_is_there(taken: ApiServer) -> None:
-    before = _definition(taken, "harnesses.kagent.dev")
-    built = taken.kubectl("kustomize", BASE).out
-    done = taken.flux(built)
-    assert done.status == 0, done.err
-    became = dict(line.rsplit(" ", 1) for line in done.out.splitlines())
+def test_flux_creates_missing_crds_and_skips_existing_ones(helm_server: ApiServer) -> None:
+    before = _definition(helm_server, "harnesses.kagent.dev")
+    built = helm_server.kubectl("kustomize", BASE).out
+    result = helm_server.flux(built)
+    assert result.status == 0, result.err
+    became = dict(line.rsplit(" ", 1) for line in result.out.splitlines())
     assert {name.rpartition("/")[2]: action for name, action in became.items()} == {
         "agentplugins.kubeagents.x-k8s.io": "created",
         "agenttemplates.kagent.dev": "created",
         "harnesses.kagent.dev": "skipped",
     }
-    assert _definition(taken, "harnesses.kagent.dev") == before
+    assert _definition(helm_server, "harnesses.kagent.dev") == before
 
 
-def test_flux_would_replace_a_definition_without_the_mark(taken: ApiServer) -> None:
-    before = _definition(taken, "harnesses.kagent.dev")
-    built = taken.kubectl("kustomize", BASE).out.replace("kustomize.toolkit.fluxcd.io/ssa", "example.com/ssa")
-    assert "harnesses.kagent.dev configured" in taken.flux(built).out
-    assert _definition(taken, "harnesses.kagent.dev") != before
+def test_flux_overwrites_crd_without_the_annotation(helm_server: ApiServer) -> None:
+    before = _definition(helm_server, "harnesses.kagent.dev")
+    built = helm_server.kubectl("kustomize", BASE).out.replace(
+        "kustomize.toolkit.fluxcd.io/ssa", "example.com/ssa"
+    )
+    assert "harnesses.kagent.dev configured" in helm_server.flux(built).out
+    assert _definition(helm_server, "harnesses.kagent.dev") != before
 
 
 @pytest.mark.parametrize("command", [("apply",), ("apply", "--server-side", "--force-conflicts")])
-def test_what_takes_the_place_of_a_definition_has_to_be_asked_for(
-    taken: ApiServer, command: tuple[str, ...]
-) -> None:
-    before = _definition(taken, "harnesses.kagent.dev")
-    assert taken.kubectl(*command, "-k", BASE).status == 0
-    assert _definition(taken, "harnesses.kagent.dev") != before
+def test_client_side_or_forced_apply_overwrites_crd(helm_server: ApiServer, command: tuple[str, ...]) -> None:
+    before = _definition(helm_server, "harnesses.kagent.dev")
+    assert helm_server.kubectl(*command, "-k", BASE).status == 0
+    assert _definition(helm_server, "harnesses.kagent.dev") != before
 
 
-def test_the_marks_for_gitops_tools_are_on_every_definition() -> None:
+def test_every_crd_has_protection_annotations() -> None:
     listed = [path for path in Path(BASE).glob("*.yaml") if path.name != "kustomization.yaml"]
     assert len(listed) == len(NAMES)
     for path in listed:

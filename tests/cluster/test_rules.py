@@ -1,4 +1,4 @@
-"""Each rule of our definitions refuses what breaks it, and our decoder refuses it at the same field."""
+"""A real API server and the renderer report each rule violation at the same field."""
 
 from __future__ import annotations
 
@@ -19,64 +19,66 @@ pytestmark = pytest.mark.server
 Servers = dict[str, ApiServer]
 
 
-def _ask(servers: Servers, version: str, kind: str, spec: dict[str, Any]) -> tuple[ApiResponse, set[str]]:
-    """What the server says, and the fields where we find an error."""
+def _validate_with_both(
+    servers: Servers, version: str, kind: str, spec: dict[str, Any]
+) -> tuple[ApiResponse, set[str]]:
+    """Return the server's response and the fields that the renderer rejects."""
     subject = manifest(version, kind, spec)
-    answer = servers[version].create(subject)
-    _, told = decode_value(copy.deepcopy(subject))
-    return answer, {str(fault.field) for fault in told if fault.is_error}
+    response = servers[version].create(subject)
+    _, diagnostics = decode_value(copy.deepcopy(subject))
+    return response, {str(diagnostic.field) for diagnostic in diagnostics if diagnostic.is_error}
 
 
 @pytest.mark.parametrize(("version", "kind"), VALID)
-def test_what_the_violations_start_from_is_valid(servers: Servers, version: str, kind: str) -> None:
-    answer, found = _ask(servers, version, kind, VALID[version, kind])
-    assert not answer.refused, answer.message
+def test_base_specs_are_valid(servers: Servers, version: str, kind: str) -> None:
+    response, found = _validate_with_both(servers, version, kind, VALID[version, kind])
+    assert not response.refused, response.message
     assert found == set()
 
 
 @pytest.mark.parametrize(
     ("subject", "violation"), VIOLATIONS, ids=lambda value: getattr(value, "at", None) or " ".join(value)
 )
-def test_a_violation_is_refused_at_one_field(
+def test_violation_is_reported_at_one_field(
     servers: Servers, subject: tuple[str, str], violation: Violation
 ) -> None:
-    answer, found = _ask(servers, *subject, violation.spec(VALID[subject]))
-    assert answer.refused
-    assert found == {violation.place}
-    unknown = answer.status == 400
-    assert violation.server_place in (answer.message if unknown else answer.fields)
-    assert unknown or len(answer.fields) == 1, answer.message
+    response, found = _validate_with_both(servers, *subject, violation.spec(VALID[subject]))
+    assert response.refused
+    assert found == {violation.field}
+    unknown = response.status == 400
+    assert violation.server_field in (response.message if unknown else response.fields)
+    assert unknown or len(response.fields) == 1, response.message
 
 
 def _messages(schema: dict[str, Any]) -> Iterator[str]:
     for rule in schema.get("x-kubernetes-validations", ()):
         yield rule["message"]
-    below = [*schema.get("properties", {}).values(), schema.get("items"), schema.get("additionalProperties")]
-    for found in below:
+    nested = [*schema.get("properties", {}).values(), schema.get("items"), schema.get("additionalProperties")]
+    for found in nested:
         if isinstance(found, dict):
             yield from _messages(found)
 
 
-def test_every_rule_in_cel_is_broken_by_a_violation(servers: Servers) -> None:
-    said = {
-        (subject, _ask(servers, *subject, violation.spec(VALID[subject]))[0].message)
+def test_every_cel_rule_has_a_test_case(servers: Servers) -> None:
+    responses = {
+        (subject, _validate_with_both(servers, *subject, violation.spec(VALID[subject]))[0].message)
         for subject, violation in VIOLATIONS
     }
     for kind in CRDS:
         for listed in build_crd(kind)["spec"]["versions"]:
             spec = listed["schema"]["openAPIV3Schema"]["properties"]["spec"]
-            answers = [message for subject, message in said if subject == (listed["name"], kind)]
-            unbroken = {rule for rule in _messages(spec) if not any(rule in text for text in answers)}
-            assert unbroken == set()
+            messages = [message for subject, message in responses if subject == (listed["name"], kind)]
+            untested = {rule for rule in _messages(spec) if not any(rule in text for text in messages)}
+            assert untested == set()
 
 
 @pytest.mark.parametrize("name", ["my-plugin", "1plugin", "x" * 57])
-def test_the_name_of_a_plugin_is_one_that_the_operator_can_use(servers: Servers, name: str) -> None:
+def test_rejects_invalid_plugin_name(servers: Servers, name: str) -> None:
     subject = manifest("v1alpha1", "AgentPlugin", VALID["v1alpha1", "AgentPlugin"])
     subject["metadata"]["name"] = name
-    assert "the name of an AgentPlugin must" in servers["v1alpha1"].create(subject).message
+    assert "an AgentPlugin name must" in servers["v1alpha1"].create(subject).message
 
 
 def test_every_version_has_a_valid_spec() -> None:
-    ours = {(version.rpartition("/")[2], kind) for version, kind in KIND_VERSIONS if kind in CRDS}
-    assert set(VALID) == ours
+    supported = {(version.rpartition("/")[2], kind) for version, kind in KIND_VERSIONS if kind in CRDS}
+    assert set(VALID) == supported

@@ -1,4 +1,4 @@
-"""One manifest for each rule of our definitions that breaks that rule alone."""
+"""Test cases that each violate exactly one CRD rule."""
 
 from __future__ import annotations
 
@@ -65,44 +65,44 @@ VALID: Final[dict[tuple[str, str], dict[str, Any]]] = {
     ("v1alpha3", "AgentTemplate"): _TEMPLATE,
     ("v1alpha1", "AgentPlugin"): _PLUGIN,
 }
-"""A spec with every field that a rule is about, by version and kind."""
+"""Valid specs that the violations modify, by version and kind."""
 
-GONE: Final = object()
-"""In place of a value: the field is left out."""
+REMOVE: Final = object()
+"""Sentinel value that removes a field."""
 
 
 @dataclass(frozen=True)
 class Violation:
-    """What is set `at` a place of a valid spec, and where that is told: there, unless `told` says."""
+    """Sets the field `at` to `value`. The error is expected there unless `reported_at` overrides it."""
 
     at: str
     value: Any
-    told: str = ""
+    reported_at: str = ""
     server: str = ""
 
     @property
-    def place(self) -> str:
-        """The field that we report."""
-        return f"spec.{self.told or self.at}" if self.told != "." else "spec"
+    def field(self) -> str:
+        """The field that the renderer reports."""
+        return f"spec.{self.reported_at or self.at}" if self.reported_at != "." else "spec"
 
     @property
-    def server_place(self) -> str:
-        """The field that the server reports: the entry, where we report the key of a repeated entry."""
-        return f"spec.{self.server}" if self.server else self.place
+    def server_field(self) -> str:
+        """The field that the API server reports."""
+        return f"spec.{self.server}" if self.server else self.field
 
     def spec(self, valid: dict[str, Any]) -> dict[str, Any]:
-        """The spec that breaks the rule."""
+        """Return a copy of `valid` with the violation applied."""
         broken = copy.deepcopy(valid)
         *steps, last = [int(step) if step.isdigit() else step for step in self.at.split(".")]
-        holder: Any = broken
+        parent: Any = broken
         for step in steps:
-            holder = holder[step]
-        if self.value is GONE:
-            del holder[last]
-        elif isinstance(holder, list) and last == len(holder):
-            holder.append(self.value)
+            parent = parent[step]
+        if self.value is REMOVE:
+            del parent[last]
+        elif isinstance(parent, list) and last == len(parent):
+            parent.append(self.value)
         else:
-            holder[last] = self.value
+            parent[last] = self.value
         return broken
 
 
@@ -111,7 +111,7 @@ _LONG: Final = "https://example.com/" + "x" * 2029
 
 HARNESS: Final = (
     V("claude", {}, "."),
-    V("codex", GONE, "."),
+    V("codex", REMOVE, "."),
     V("codex", "yes"),
     V("unknown", 1),
     V("env", [{"name": f"V{n}", "value": ""} for n in range(101)]),
@@ -119,42 +119,41 @@ HARNESS: Final = (
     V("env.0", {"name": "A"}, "env[0]"),
     V("env.0.credentialRef", {"name": "s", "key": "k"}, "env[0]"),
     V("env.0.name", "", "env[0].name"),
-    V("env.0.name", GONE, "env[0].name"),
+    V("env.0.name", REMOVE, "env[0].name"),
     V("env.0.value", 1, "env[0].value"),
     V("env.1.credentialRef.name", "", "env[1].credentialRef.name"),
-    V("env.1.credentialRef.name", GONE, "env[1].credentialRef.name"),
-    V("env.1.credentialRef.key", GONE, "env[1].credentialRef.key"),
+    V("env.1.credentialRef.name", REMOVE, "env[1].credentialRef.name"),
+    V("env.1.credentialRef.key", REMOVE, "env[1].credentialRef.key"),
     V("workload.image", "registry.example.com/x:1"),
     V("workload.image", f"user:word@registry.example.com/x@sha256:{ZEROS}"),
     V("substrate.workerPoolRef.name", ""),
     V("substrate.workerPoolRef", {}, "substrate.workerPoolRef.name"),
-    V("substrate.workerPoolRef", GONE),
-    V("substrate.snapshotPolicy", GONE),
-    V("substrate.snapshotPolicy.location", GONE),
+    V("substrate.workerPoolRef", REMOVE),
+    V("substrate.snapshotPolicy", REMOVE),
+    V("substrate.snapshotPolicy.location", REMOVE),
     V("substrate.snapshotPolicy.location", "a b"),
     V("substrate.snapshotPolicy.location", "s3://user:word@snapshots/x"),
     V("substrate.snapshotPolicy.location", "s3://user:wo/rd@snapshots/x"),
     V("substrate.snapshotPolicy.location", _LONG),
-    V("allowedAgentTemplates.selector", GONE),
+    V("allowedAgentTemplates.selector", REMOVE),
     V("allowedAgentTemplates.selector.matchLabels.app", "-x"),
     V("allowedAgentTemplates.selector.matchLabels.app", "x" * 64),
     *(
-        V(f"allowedAgentTemplates.selector.matchExpressions.0.{key}", value, told)
-        for key, value, told in (
+        V(f"allowedAgentTemplates.selector.matchExpressions.0.{key}", value, reported_at)
+        for key, value, reported_at in (
             ("key", "a b", "allowedAgentTemplates.selector.matchExpressions[0].key"),
             ("key", "x" * 64, "allowedAgentTemplates.selector.matchExpressions[0].key"),
             ("operator", "in", "allowedAgentTemplates.selector.matchExpressions[0].operator"),
             ("operator", "Exists", "allowedAgentTemplates.selector.matchExpressions[0].values"),
-            ("values", GONE, "allowedAgentTemplates.selector.matchExpressions[0].values"),
+            ("values", REMOVE, "allowedAgentTemplates.selector.matchExpressions[0].values"),
             ("values", ["-"], "allowedAgentTemplates.selector.matchExpressions[0].values[0]"),
         )
     ),
 )
-"""Of a Harness in either version."""
 
 _SKILL: Final = "skills[0].source"
 TEMPLATE: Final = (
-    V("modelConfig", GONE),
+    V("modelConfig", REMOVE),
     V("modelConfig.name", ""),
     V("systemPromptFrom", {"name": "c", "key": "k"}, "."),
     V("promptTemplate.dataSources", [{"name": f"c{n}"} for n in range(21)]),
@@ -175,7 +174,7 @@ TEMPLATE: Final = (
     V("tools.0.mcp.tools.1", "search", "tools[0].mcp.tools[1]"),
     V("tools.0.mcp.tools.0", "", "tools[0].mcp.tools[0]"),
     V("tools.1.agent.name", "", "tools[1].agent.name"),
-    V("tools.1.agent.description", GONE, "tools[1].agent.description"),
+    V("tools.1.agent.description", REMOVE, "tools[1].agent.description"),
     V("tools.1.agent.isolation", "shared", "tools[1].agent.isolation"),
     V("tools.1.agent.templateRef.name", "", "tools[1].agent.templateRef.name"),
     V("skills", [{"name": f"s{n}", "source": {"git": _GIT}} for n in range(51)]),
@@ -205,13 +204,12 @@ TEMPLATE: Final = (
     V("plugins.0.skills", [f"s{n}" for n in range(51)], "plugins[0].skills"),
     V("plugins.0.skills.1", "triage", "plugins[0].skills[1]"),
     V("plugins.0.source.path", "../x", "plugins[0].source.path"),
-    V("plugins.0.source.git", GONE, "plugins[0].source"),
+    V("plugins.0.source.git", REMOVE, "plugins[0].source"),
 )
-"""Of an AgentTemplate in either version."""
 
 PLUGIN: Final = (
-    V("agentRef", GONE),
-    V("image", GONE),
+    V("agentRef", REMOVE),
+    V("image", REMOVE),
     V("image", "user:word@registry.example.com/x:1"),
     V("image", "x" * 2049),
     V("imagePullPolicy", "Sometimes"),
@@ -226,24 +224,26 @@ PLUGIN: Final = (
     V("env.1.valueFrom.fieldRef", {"fieldPath": "metadata.name"}, "env[1].valueFrom"),
     V("env.2.valueFrom.resourceFieldRef.divisor", "1Q", "env[2].valueFrom.resourceFieldRef.divisor"),
 )
-"""Of an AgentPlugin."""
 
 VIOLATIONS: Final = [
-    *((("v1alpha2", "Harness"), found) for found in HARNESS),
-    *((("v1alpha3", "Harness"), found) for found in (*HARNESS, V("workload", GONE), V("substrate", GONE))),
-    *((("v1alpha2", "AgentTemplate"), found) for found in TEMPLATE),
-    (("v1alpha2", "AgentTemplate"), V("plugins.0.skills", GONE, "plugins[0].skills")),
+    *((("v1alpha2", "Harness"), violation) for violation in HARNESS),
+    *(
+        (("v1alpha3", "Harness"), violation)
+        for violation in (*HARNESS, V("workload", REMOVE), V("substrate", REMOVE))
+    ),
+    *((("v1alpha2", "AgentTemplate"), violation) for violation in TEMPLATE),
+    (("v1alpha2", "AgentTemplate"), V("plugins.0.skills", REMOVE, "plugins[0].skills")),
     (("v1alpha2", "AgentTemplate"), V("harnesses.include.0.name", "run*", "harnesses.include[0].name")),
     (
         ("v1alpha2", "AgentTemplate"),
         V("harnesses.include.1", {"name": "runtime"}, "harnesses.include[1].name", "harnesses.include[1]"),
     ),
-    *((("v1alpha3", "AgentTemplate"), found) for found in TEMPLATE),
+    *((("v1alpha3", "AgentTemplate"), violation) for violation in TEMPLATE),
     (
         ("v1alpha3", "AgentTemplate"),
-        V("skills.1.source.bucket.s3.endpoint", GONE, "skills[1].source.bucket.s3.endpoint"),
+        V("skills.1.source.bucket.s3.endpoint", REMOVE, "skills[1].source.bucket.s3.endpoint"),
     ),
     (("v1alpha3", "AgentTemplate"), V("harnesses", {"include": []})),
-    *((("v1alpha1", "AgentPlugin"), found) for found in PLUGIN),
+    *((("v1alpha1", "AgentPlugin"), violation) for violation in PLUGIN),
 ]
-"""Each with the version and the kind that it is of."""
+"""All cases, as `((version, kind), violation)`."""

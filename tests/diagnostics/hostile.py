@@ -1,4 +1,4 @@
-"""Findings whose texts try to be more than text, and many ordinary ones."""
+"""Sample findings for the report tests, including injection attempts."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ HOSTILE = (
     "{0} {{1}} ${{ secrets.TOKEN }}",
     "deadbeefdeadbeefdeadbeefdeadbeefdeadbeef",
 )
-"""Texts that a manifest, a path or a server may bring into a message."""
+"""Malicious strings that could reach a message from a manifest, path or server."""
 
 
 def finding(
@@ -51,18 +51,18 @@ def finding(
     reason: Reason = Reason.UNKNOWN_FIELD,
     **fields: Any,
 ) -> Finding:
-    """One finding; `fields` are those of its diagnostic."""
+    """Build a finding. `fields` override attributes of its diagnostic."""
     known = {"object": REF, "field": "spec.x", **fields}
     return Finding(Diagnostic(reason, message, severity, **known), path, line, column)
 
 
 def many(count: int, severity: Severity = Severity.ERROR) -> list[Finding]:
-    """Ordinary findings, each in a file of its own."""
+    """Build `count` findings, each in a different file."""
     return [finding(severity=severity, path=f"team/{number:05}.yaml") for number in range(count)]
 
 
 def hostile() -> list[Finding]:
-    """Every hostile text as message, hint, field, name and path."""
+    """Build one finding per malicious string, using it in every text field."""
     return [
         finding(
             text,

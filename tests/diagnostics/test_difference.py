@@ -6,7 +6,7 @@ from kagent_render.diagnostics.wording import find_first_differing_line
 
 
 @pytest.mark.parametrize(
-    ("wanted", "found", "line"),
+    ("expected", "actual", "line"),
     [
         pytest.param(b"a\nb\n", b"c\nb\n", 1, id="the first line"),
         pytest.param(b"a\nb\n", b"a\nc\n", 2, id="the last line"),
@@ -17,5 +17,5 @@ from kagent_render.diagnostics.wording import find_first_differing_line
         pytest.param(b"a\n", b"", 1, id="an empty file"),
     ],
 )
-def test_the_first_difference_is_a_line_from_1(wanted: bytes, found: bytes, line: int) -> None:
-    assert find_first_differing_line(wanted, found) == line
+def test_finds_first_differing_line(expected: bytes, actual: bytes, line: int) -> None:
+    assert find_first_differing_line(expected, actual) == line

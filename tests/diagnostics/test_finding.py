@@ -1,4 +1,4 @@
-"""What all reports share: order, bounds, and what a finding is known by from run to run."""
+"""GitHub annotations, GitLab Code Quality reports and SARIF."""
 
 from __future__ import annotations
 
@@ -22,31 +22,31 @@ OTHERS = {
 }
 
 
-def test_a_fingerprint_does_not_depend_on_lines_nor_on_words() -> None:
+def test_fingerprint_ignores_position_and_wording() -> None:
     moved = finding("the field `x` is still unknown", line=70, column=1, hint="remove it")
     assert compute_fingerprints([moved]) == compute_fingerprints([ORDINARY])
 
 
-def test_a_fingerprint_depends_on_everything_that_makes_a_finding_another_one() -> None:
+def test_fingerprint_depends_on_reason_path_field_object_and_pair() -> None:
     known = {compute_fingerprints([other])[0] for other in (ORDINARY, *OTHERS.values())}
     assert len(known) == 1 + len(OTHERS)
 
 
 @given(st.lists(st.sampled_from([ORDINARY, *OTHERS.values()]), max_size=12))
-def test_no_two_findings_of_a_report_have_the_same_fingerprint(chosen: list[Finding]) -> None:
+def test_fingerprints_are_unique_within_a_report(chosen: list[Finding]) -> None:
     found = [dataclasses.replace(item, line=line) for line, item in enumerate(chosen, 1)]
     assert len(set(compute_fingerprints(found))) == len(found)
 
 
 @given(st.permutations([finding(severity=s, path=p) for s in Severity for p in ("a", "b")]))
-def test_the_order_is_one_whatever_it_was_before(findings: list[Finding]) -> None:
+def test_sort_order_is_independent_of_input_order(findings: list[Finding]) -> None:
     ordered = sort_by_severity(findings)
     assert [(str(item.diagnostic.severity), item.path) for item in ordered] == [
         (severity, path) for severity in ("error", "warning", "info") for path in ("a", "b")
     ]
 
 
-def test_a_text_is_one_line_of_bounded_length() -> None:
+def test_text_is_sanitized_and_truncated() -> None:
     for item in hostile():
         assert item.text.isprintable()
     long = finding("x" * 5_000_000, hint="y" * 5_000_000)

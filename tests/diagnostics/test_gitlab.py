@@ -1,5 +1,3 @@
-"""The Code Quality report has what GitLab asks for."""
-
 from __future__ import annotations
 
 import json
@@ -12,7 +10,7 @@ from kagent_render.diagnostics.reasons import Reason
 from tests.diagnostics.hostile import finding, hostile, many
 
 
-def test_an_entry_has_every_key_that_gitlab_reads() -> None:
+def test_gitlab_entry_has_required_keys() -> None:
     [entry] = json.loads(format_gitlab([finding(hint="write `y`")]))
     fingerprint = entry.pop("fingerprint")
     assert len(fingerprint) == 64
@@ -25,7 +23,7 @@ def test_an_entry_has_every_key_that_gitlab_reads() -> None:
 
 
 @pytest.mark.parametrize(
-    ("severity", "reason", "told"),
+    ("severity", "reason", "expected"),
     [
         (Severity.ERROR, Reason.LOCK_STALE, "critical"),
         (Severity.ERROR, Reason.CONFIG_INVALID, "blocker"),
@@ -33,12 +31,12 @@ def test_an_entry_has_every_key_that_gitlab_reads() -> None:
         (Severity.INFO, Reason.ARTIFACT_NOT_READ, "info"),
     ],
 )
-def test_a_severity_is_one_of_gitlab_s(severity: Severity, reason: Reason, told: str) -> None:
+def test_gitlab_maps_severity(severity: Severity, reason: Reason, expected: str) -> None:
     [entry] = json.loads(format_gitlab([finding(severity=severity, reason=reason)]))
-    assert entry["severity"] == told
+    assert entry["severity"] == expected
 
 
-def test_fingerprints_are_unique_and_nothing_found_is_an_empty_list() -> None:
+def test_gitlab_fingerprints_are_unique() -> None:
     entries = json.loads(format_gitlab([*many(50), *many(50), *hostile()]))
     assert len({entry["fingerprint"] for entry in entries}) == len(entries)
     assert json.loads(format_gitlab([])) == []

@@ -1,4 +1,4 @@
-"""Markdown of bounded size in which no text of a finding is anything but text."""
+"""Escaping and size limits of Markdown reports."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ from kagent_render.diagnostics.model import Severity
 from tests.diagnostics.hostile import HOSTILE, finding, hostile, many
 from tests.support import go_program
 
-_WRITTEN_BY_US = {"<br>"}
+_ALLOWED_HTML = {"<br>"}
 _BLOCKS = {"heading", "paragraph", "bullet_list", "list_item", "table", "thead", "tbody", "tr", "th", "td"}
 
 
-def cells(text: str) -> list[list[str]]:
-    """The cells of each row of the table, read by a parser of Markdown, their HTML and code as told."""
+def parse_table(text: str) -> list[list[str]]:
+    """Parse the table rows of a report, and assert that it has no unexpected markup."""
     rows: list[list[str]] = []
     for token in MarkdownIt("commonmark").enable("table").parse(text):
         if token.type == "tr_open":
@@ -35,7 +35,7 @@ def cells(text: str) -> list[list[str]]:
         if token.type == "inline":
             for child in token.children or ():
                 assert child.type in ("text", "code_inline", "html_inline"), (child.type, token.content)
-                assert child.type != "html_inline" or child.content in _WRITTEN_BY_US
+                assert child.type != "html_inline" or child.content in _ALLOWED_HTML
             if rows:
                 rows[-1].append(token.content)
         else:
@@ -43,7 +43,7 @@ def cells(text: str) -> list[list[str]]:
     return rows
 
 
-def test_a_finding_is_a_row_below_the_summary() -> None:
+def test_formats_summary_and_table() -> None:
     text = format_markdown_report([finding(hint="write `y`")], ["✗ 1 of 2 pairs not current (1 error)"])
     assert text == (
         "### kagent-render\n\n"
@@ -53,9 +53,13 @@ def test_a_finding_is_a_row_below_the_summary() -> None:
     )
 
 
-def test_rows_are_in_the_order_of_files() -> None:
+def test_rows_are_sorted_by_position() -> None:
     found = [finding(path="b", line=2), finding(path="b", line=1), finding(path="a", severity=Severity.INFO)]
-    assert [row[0] for row in cells(format_markdown_report(found, []))[1:]] == ["`a:7`", "`b:1`", "`b:2`"]
+    assert [row[0] for row in parse_table(format_markdown_report(found, []))[1:]] == [
+        "`a:7`",
+        "`b:1`",
+        "`b:2`",
+    ]
 
 
 def test_without_findings_there_is_no_table() -> None:
@@ -77,31 +81,31 @@ def test_without_findings_there_is_no_table() -> None:
         ("``", ""),
     ],
 )
-def test_literals_and_what_is_no_plain_word_are_code(text: str, shown: str) -> None:
+def test_formats_literals_and_unsafe_words_as_code(text: str, shown: str) -> None:
     assert escape_prose(text) == shown
 
 
 @pytest.mark.parametrize("text", HOSTILE)
-def test_no_word_outside_of_code_can_be_a_reference_or_an_address(text: str) -> None:
+def test_prevents_mentions_and_links(text: str) -> None:
     outside = re.sub(r"(`+) ?.*?[^`] ?\1(?!`)", "", escape_prose(text))
     assert not re.search(r"[@#!<>\[\]&|*_~\\$%`]|://|www\.|\w\d|\d\w*[a-z]", outside), outside
 
 
-def test_hostile_texts_break_neither_the_table_nor_out_of_it() -> None:
-    rows = cells(format_markdown_report(hostile(), list(HOSTILE)))
+def test_malicious_text_cannot_break_the_table() -> None:
+    rows = parse_table(format_markdown_report(hostile(), list(HOSTILE)))
     assert len(rows) == 1 + len(HOSTILE)
     assert {len(row) for row in rows} == {3}
 
 
 @settings(max_examples=40)
 @given(st.text(st.characters(codec="utf-8"), max_size=60))
-def test_any_text_is_three_cells_and_inert(text: str) -> None:
-    rows = cells(format_markdown_report([finding(text, path=text or "a", hint=text)], [text or "a"]))
+def test_random_text_cannot_break_the_table(text: str) -> None:
+    rows = parse_table(format_markdown_report([finding(text, path=text or "a", hint=text)], [text or "a"]))
     assert [len(row) for row in rows] == [3, 3]
 
 
 @given(st.text(st.sampled_from("`a |\\"), max_size=20))
-def test_code_is_one_span_whatever_is_quoted(text: str) -> None:
+def test_any_text_becomes_a_single_code_span(text: str) -> None:
     span = code_span(text)
     [token] = MarkdownIt("commonmark").parseInline(f"x {span} y")
     assert token.children is not None
@@ -110,35 +114,35 @@ def test_code_is_one_span_whatever_is_quoted(text: str) -> None:
 
 
 @pytest.mark.parametrize("size", [MIN_REPORT_BYTES, 10_000, MAX_COMMENT_BYTES])
-def test_the_size_is_kept_and_what_is_left_out_is_told(size: int) -> None:
+def test_respects_size_limit_and_counts_omitted_findings(size: int) -> None:
     found = [*many(300, Severity.WARNING), *many(700), finding("ü" * 9_000, path="é" * 9_000)]
     text = format_markdown_report(found, ["ü" * 5_000] * 300, size)
     assert len(text.encode()) <= size
     assert len(text.encode()) > size - 3_000
-    shown = len(cells(text)) - 1
-    told = re.search(r"^(?:(\d+) errors, )?300 warnings left out", text, re.MULTILINE)
-    assert told
-    assert shown + int(told[1] or 0) == 701
-    assert "more roots left out" in text
+    shown = len(parse_table(text)) - 1
+    footer = re.search(r"^(?:(\d+) errors, )?300 warnings omitted", text, re.MULTILINE)
+    assert footer
+    assert shown + int(footer[1] or 0) == 701
+    assert "project summaries omitted" in text
 
 
-def test_the_most_severe_are_shown_where_not_all_have_a_place() -> None:
+def test_omits_least_severe_findings_first() -> None:
     text = format_markdown_report([*many(500, Severity.WARNING), *many(20)], [], 10_000)
     assert text.count("| error ") == 20
     assert "| warning " in text
 
 
 @pytest.mark.oracle
-def test_a_renderer_of_github_s_markdown_agrees() -> None:
-    """It knows autolinks and strikethrough, too; the tags of its HTML are ours alone."""
+def test_github_flavored_markdown_produces_only_expected_tags() -> None:
+    """Unlike the CommonMark parser, this renderer supports autolinks and strikethrough."""
     found: list[Finding] = hostile()
-    done = subprocess.run(
+    result = subprocess.run(
         [go_program("reports"), "markdown"],
         input=format_markdown_report(found, list(HOSTILE)),
         capture_output=True,
         text=True,
         check=True,
     )
-    tags = set(re.findall(r"<(\w+)", done.stdout))
+    tags = set(re.findall(r"<(\w+)", result.stdout))
     assert tags == {"h3", "ul", "li", "table", "thead", "tbody", "tr", "th", "td", "code", "br"}
-    assert done.stdout.count("<td>") == 3 * len(HOSTILE)
+    assert result.stdout.count("<td>") == 3 * len(HOSTILE)

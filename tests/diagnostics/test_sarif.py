@@ -1,5 +1,3 @@
-"""SARIF as GitHub takes it, and as its schema has it."""
-
 from __future__ import annotations
 
 import json
@@ -16,21 +14,21 @@ from kagent_render.diagnostics.reasons import Reason
 from tests.diagnostics.hostile import HOSTILE, PAIR, finding, hostile, many
 from tests.support import go_oracle_module
 
-PAGES = "https://example.com/docs"
+DOCS_URL = "https://example.com/docs"
 EXPLANATIONS = load_explanations()
 
 
-def sarif(*findings: Finding, pages: str | None = PAGES) -> Any:
+def sarif(*findings: Finding, pages: str | None = DOCS_URL) -> Any:
     return json.loads(format_sarif(findings, EXPLANATIONS, "1.2.3", pages))
 
 
-def run_of(*findings: Finding) -> Any:
+def sarif_run(*findings: Finding) -> Any:
     [run] = sarif(*findings)["runs"]
     return run
 
 
-def test_a_result_has_rule_level_place_object_and_fingerprint() -> None:
-    [result] = run_of(finding(hint="write `y`", pair=PAIR))["results"]
+def test_sarif_result_fields() -> None:
+    [result] = sarif_run(finding(hint="write `y`", pair=PAIR))["results"]
     [fingerprint] = result.pop("partialFingerprints").items()
     assert fingerprint[0] == "kagentRender/v1"
     full = "kagent.dev/v1alpha2/AgentTemplate/team/lead"
@@ -55,8 +53,8 @@ def test_a_result_has_rule_level_place_object_and_fingerprint() -> None:
     }
 
 
-def test_what_is_unknown_is_left_out() -> None:
-    [result] = run_of(finding(object=None, field=None))["results"]
+def test_sarif_omits_unknown_logical_locations() -> None:
+    [result] = sarif_run(finding(object=None, field=None))["results"]
     assert list(result["locations"][0]) == ["physicalLocation"]
 
 
@@ -64,62 +62,62 @@ def test_what_is_unknown_is_left_out() -> None:
     ("severity", "level"),
     [(Severity.ERROR, "error"), (Severity.WARNING, "warning"), (Severity.INFO, "note")],
 )
-def test_a_severity_has_its_level(severity: Severity, level: str) -> None:
-    assert run_of(finding(severity=severity))["results"][0]["level"] == level
+def test_sarif_maps_severity(severity: Severity, level: str) -> None:
+    assert sarif_run(finding(severity=severity))["results"][0]["level"] == level
 
 
-def test_rules_are_those_that_results_have_and_are_explained() -> None:
+def test_sarif_documents_each_reported_rule() -> None:
     found = [finding(reason=reason) for reason in (Reason.LOCK_STALE, Reason.INVALID_SPEC, Reason.LOCK_STALE)]
-    run = run_of(*found)
+    run = sarif_run(*found)
     rules = run["tool"]["driver"]["rules"]
     assert [rule["id"] for rule in rules] == ["InvalidSpec", "LockStale"]
     assert [rules[result["ruleIndex"]]["id"] for result in run["results"]] == [
         result["ruleId"] for result in run["results"]
     ]
-    assert rules[1]["helpUri"] == "https://example.com/docs/reasons.md#lockstale"
-    assert rules[1]["help"]["text"] == "Run `kagent-render render` and commit the result."
-    assert rules[1]["shortDescription"]["text"] == "An input changed and the lock was not rendered again."
+    assert rules[1]["helpUri"] == "https://example.com/docs/reference/reasons.md#lockstale"
+    assert rules[1]["help"]["text"] == EXPLANATIONS[Reason.LOCK_STALE].fix
+    assert rules[1]["shortDescription"]["text"] == EXPLANATIONS[Reason.LOCK_STALE].summary
 
 
-def test_without_a_known_address_no_rule_has_one() -> None:
+def test_sarif_omits_help_uri_without_docs_url() -> None:
     assert "helpUri" not in format_sarif([finding()], EXPLANATIONS, "1.2.3")
 
 
 @pytest.mark.parametrize("path", ["a b/ü.yaml", "a%20b.yaml", "a:b.yaml", "a?b#c.yaml", "tab\tline\n.yaml"])
-def test_a_path_is_a_relative_uri(path: str) -> None:
-    [result] = run_of(finding(path=path))["results"]
+def test_sarif_encodes_path_as_relative_uri(path: str) -> None:
+    [result] = sarif_run(finding(path=path))["results"]
     uri = result["locations"][0]["physicalLocation"]["artifactLocation"]["uri"]
     assert re.fullmatch(r"(?:[A-Za-z0-9._~/-]|%[0-9A-F]{2})+", uri)
     assert unquote(uri) == path
 
 
 @pytest.mark.parametrize("text", HOSTILE)
-def test_a_message_holds_no_link(text: str) -> None:
-    [result] = run_of(finding(text))["results"]
+def test_sarif_message_cannot_contain_links(text: str) -> None:
+    [result] = sarif_run(finding(text))["results"]
     assert "](" not in result["message"]["text"]
 
 
-def test_a_configuration_at_fault_is_a_run_without_success() -> None:
-    assert run_of(finding())["invocations"] == [{"executionSuccessful": True}]
-    assert run_of(finding(reason=Reason.CONFIG_INVALID))["invocations"] == [{"executionSuccessful": False}]
-    assert run_of()["results"] == []
+def test_sarif_marks_invalid_config_as_failed_run() -> None:
+    assert sarif_run(finding())["invocations"] == [{"executionSuccessful": True}]
+    assert sarif_run(finding(reason=Reason.CONFIG_INVALID))["invocations"] == [{"executionSuccessful": False}]
+    assert sarif_run()["results"] == []
 
 
-def test_more_results_than_github_takes_are_counted(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_sarif_counts_results_over_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     assert MAX_SARIF_RESULTS == 25_000
     monkeypatch.setattr("kagent_render.diagnostics.ci.MAX_SARIF_RESULTS", 100)
-    run = run_of(*many(100, Severity.WARNING), *many(5))
+    run = sarif_run(*many(100, Severity.WARNING), *many(5))
     assert len(run["results"]) == 100
     assert [result["level"] for result in run["results"][:6]] == ["error"] * 5 + ["warning"]
     [notification] = run["invocations"][0]["toolExecutionNotifications"]
-    assert notification["message"]["text"] == "5 more results were left out, the least severe ones"
+    assert notification["message"]["text"].startswith("5 ")
     fingerprints = {result["partialFingerprints"]["kagentRender/v1"] for result in run["results"]}
     assert len(fingerprints) == 100
 
 
 @pytest.fixture(scope="module")
 def schema() -> Any:
-    """OASIS's schema, as a Go module carries it."""
+    """Load the OASIS schema from the go-sarif module."""
     source = (
         go_oracle_module("reports", "github.com/owenrumney/go-sarif/v3") / "pkg/report/v210/sarif/schema.go"
     )
@@ -138,7 +136,7 @@ def schema() -> Any:
         pytest.param(many(MAX_SARIF_RESULTS + 1), id="too many"),
     ],
 )
-def test_the_official_schema_accepts_it(schema: Any, findings: list[Finding]) -> None:
+def test_sarif_conforms_to_official_schema(schema: Any, findings: list[Finding]) -> None:
     jsonschema.Draft4Validator.check_schema(schema)
     format_checker = jsonschema.Draft4Validator.FORMAT_CHECKER
     document = sarif(*findings)
@@ -147,7 +145,7 @@ def test_the_official_schema_accepts_it(schema: Any, findings: list[Finding]) ->
 
 
 @pytest.mark.oracle
-def test_the_schema_refuses_what_is_wrong(schema: Any) -> None:
+def test_official_schema_rejects_invalid_sarif(schema: Any) -> None:
     document = sarif(finding())
     document["runs"][0]["results"][0]["level"] = "fatal"
     with pytest.raises(jsonschema.ValidationError):

@@ -1,6 +1,8 @@
-"""Diagnostics as a person reads them: one block a fault, the source line, a caret in the right column."""
+"""Formatting of diagnostics for a terminal."""
 
 from __future__ import annotations
+
+import re
 
 import pytest
 
@@ -12,7 +14,7 @@ REF = ObjectRef("kagent.dev/v1alpha2", "AgentTemplate", "team", "lead")
 PAIR = PairRef("team", "runtime", "lead")
 
 
-def fault(
+def make_diagnostic(
     message: str = "the field `x` is unknown",
     severity: Severity = Severity.ERROR,
     reason: Reason = Reason.UNKNOWN_FIELD,
@@ -20,8 +22,8 @@ def fault(
     column: int = 3,
     **fields: object,
 ) -> Diagnostic:
-    place = SourcePosition("lead.yaml", line, column)
-    known = {"object": REF, "field": "spec.x", "source": place, **fields}
+    position = SourcePosition("lead.yaml", line, column)
+    known = {"object": REF, "field": "spec.x", "source": position, **fields}
     return Diagnostic(reason, message, severity, **known)  # type: ignore[arg-type]
 
 
@@ -29,8 +31,8 @@ def text(*diagnostics: Diagnostic, source: str | None = "  x: 1", colour: bool =
     return format_diagnostics(diagnostics, Style(colour), lambda *_: source, lambda path: path)
 
 
-def test_a_block_has_message_place_excerpt_pair_and_hint() -> None:
-    assert text(fault(hint="write `y`", pair=PAIR)) == (
+def test_error_shows_message_location_excerpt_pair_and_hint() -> None:
+    assert text(make_diagnostic(hint="write `y`", pair=PAIR)) == (
         "error[UnknownField]: the field `x` is unknown\n"
         "  --> lead.yaml:7:3 in AgentTemplate/lead at spec.x\n"
         "   |\n"
@@ -41,23 +43,26 @@ def test_a_block_has_message_place_excerpt_pair_and_hint() -> None:
     )
 
 
-def test_what_is_unknown_is_left_out() -> None:
+def test_omits_missing_details() -> None:
     assert (
-        text(fault(object=None, field=None, source=None)) == "error[UnknownField]: the field `x` is unknown"
+        text(make_diagnostic(object=None, field=None, source=None))
+        == "error[UnknownField]: the field `x` is unknown"
     )
-    assert text(fault(object=None, field=None)).splitlines()[1] == "  --> lead.yaml:7:3"
-    nameless = fault(object=ObjectRef("", "", None, None))
+    assert text(make_diagnostic(object=None, field=None)).splitlines()[1] == "  --> lead.yaml:7:3"
+    nameless = make_diagnostic(object=ObjectRef("", "", None, None))
     assert text(nameless).splitlines()[1] == "  --> lead.yaml:7:3 at spec.x"
 
 
-def test_a_line_that_may_not_be_shown_is_not() -> None:
-    assert "|" not in text(fault(sensitive=True), source="password: s3cr3t")
-    assert "|" not in text(fault(), source=None)
+def test_hides_sensitive_source_line() -> None:
+    assert "|" not in text(make_diagnostic(sensitive=True), source="password: s3cr3t")
+    assert "|" not in text(make_diagnostic(), source=None)
 
 
-def test_the_hint_of_a_warning_stands_behind_it_and_behind_the_last_that_has_it() -> None:
-    told = (("one", "do x"), ("two", "do y"), ("three", "do x"))
-    lines = text(*(fault(message, Severity.WARNING, hint=hint) for message, hint in told)).splitlines()
+def test_shared_hint_follows_last_warning_that_has_it() -> None:
+    diagnostics = (("one", "do x"), ("two", "do y"), ("three", "do x"))
+    lines = text(
+        *(make_diagnostic(message, Severity.WARNING, hint=hint) for message, hint in diagnostics)
+    ).splitlines()
     assert [line.rpartition(": ")[2] for line in lines if "-->" not in line] == [
         *("one", "two", "do y", "three", "do x")
     ]
@@ -78,30 +83,30 @@ def test_the_hint_of_a_warning_stands_behind_it_and_behind_the_last_that_has_it(
         pytest.param("k", 9, "k", " ^", id="beyond the end"),
     ],
 )
-def test_the_caret_stands_below_the_field(source: str, column: int, shown: str, caret: str) -> None:
-    lines = text(fault(column=column), source=source).splitlines()
+def test_caret_aligns_with_field(source: str, column: int, shown: str, caret: str) -> None:
+    lines = text(make_diagnostic(column=column), source=source).splitlines()
     assert lines[3] == f" 7 | {shown}"
     assert lines[4] == f"   | {caret}"
 
 
-def test_a_long_line_is_cut_and_a_caret_beyond_the_cut_left_out() -> None:
+def test_truncates_long_source_line() -> None:
     source = "k" * 150 + ": " + "v" * 5000
-    lines = text(fault(column=1), source=source).splitlines()
+    lines = text(make_diagnostic(column=1), source=source).splitlines()
     assert len(lines[3]) == len(" 7 | ") + 200
     assert lines[4].count("^") == 150
-    assert "^" not in text(fault(column=1000), source=source)
+    assert "^" not in text(make_diagnostic(column=1000), source=source)
 
 
 @pytest.mark.parametrize("number", [1, 10, 12345])
-def test_the_margin_is_as_wide_as_the_line_number(number: int) -> None:
-    lines = text(fault(line=number)).splitlines()[2:5]
+def test_margin_is_as_wide_as_the_line_number(number: int) -> None:
+    lines = text(make_diagnostic(line=number)).splitlines()[2:5]
     assert {line.index("|") for line in lines} == {len(str(number)) + 2}
 
 
 def test_no_control_character_reaches_the_terminal() -> None:
     wild = "a\x1b[2Jb\r\n\u202ec\x07"
     shown = text(
-        fault(
+        make_diagnostic(
             message=wild,
             hint=wild,
             object=ObjectRef("v1", "Kind", "ns", wild),
@@ -113,12 +118,12 @@ def test_no_control_character_reaches_the_terminal() -> None:
     assert not {"\x1b", "\r", "\u202e", "\x07"} & set(shown)
 
 
-def test_warnings_of_one_reason_come_first_together_and_errors_stand_by_themselves() -> None:
+def test_grouped_warnings_precede_errors() -> None:
     shown = text(
-        fault(),
-        fault(),
-        *(fault("check it", Severity.WARNING, line=line) for line in range(1, 7)),
-        fault("something else", Severity.WARNING),
+        make_diagnostic(),
+        make_diagnostic(),
+        *(make_diagnostic("check it", Severity.WARNING, line=line) for line in range(1, 7)),
+        make_diagnostic("something else", Severity.WARNING),
     )
     blocks = shown.split("\n\n")
     assert [block.splitlines()[0].partition(":")[0] for block in blocks] == [
@@ -131,16 +136,14 @@ def test_warnings_of_one_reason_come_first_together_and_errors_stand_by_themselv
         "  --> lead.yaml:1:3 in AgentTemplate/lead at spec.x",
         "  --> lead.yaml:2:3 in AgentTemplate/lead at spec.x",
         "  --> lead.yaml:3:3 in AgentTemplate/lead at spec.x",
-        "  = and at 3 more places",
+        "  = and 3 more locations",
         "warning[UnknownField]: something else",
         "  --> lead.yaml:7:3 in AgentTemplate/lead at spec.x",
     ]
 
 
-def test_colour_changes_nothing_but_escape_sequences() -> None:
-    import re
-
-    found = fault(hint="write `y`", pair=PAIR)
+def test_colour_adds_only_escape_sequences() -> None:
+    found = make_diagnostic(hint="write `y`", pair=PAIR)
     coloured = text(found, colour=True)
     assert "\033[1;31merror[UnknownField]\033[0m" in coloured
     assert re.sub(r"\033\[[0-9;]*m", "", coloured) == text(found)
@@ -156,10 +159,10 @@ def test_colour_changes_nothing_but_escape_sequences() -> None:
         pytest.param((0, 3, 0), "3 warnings", id="warnings alone"),
     ],
 )
-def test_a_summary_counts_errors_warnings_and_notes(counts: tuple[int, int, int], expected: str) -> None:
+def test_summary_counts_errors_warnings_and_notes(counts: tuple[int, int, int], expected: str) -> None:
     severities = (Severity.ERROR, Severity.WARNING, Severity.INFO)
     found = [
-        fault(severity=severity)
+        make_diagnostic(severity=severity)
         for severity, count in zip(severities, counts, strict=True)
         for _ in range(count)
     ]
@@ -181,5 +184,5 @@ def test_a_summary_counts_errors_warnings_and_notes(counts: tuple[int, int, int]
         ("\u26a0\ufe0f\ufe0f", "\u26a0\ufe0f\N{REPLACEMENT CHARACTER}"),
     ],
 )
-def test_printable_keeps_letters_and_replaces_what_is_invisible(raw: str, shown: str) -> None:
+def test_printable_replaces_invisible_characters(raw: str, shown: str) -> None:
     assert printable(raw) == shown

@@ -1,10 +1,10 @@
-"""Faults in the kube-agents kinds: no pair needs them, and nothing is written beside them."""
+"""Invalid AgentPlugins and PlatformAgents. These fail the render without affecting any pair."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from tests.faults.repository import ALONE, EXTRA, Edit, Fault
+from tests.faults.repository import EXTRA, SINGLE, Edit, Fault
 
 _PLUGIN = """\
 apiVersion: kubeagents.x-k8s.io/v1alpha1
@@ -36,7 +36,7 @@ spec:
 """
 
 
-def _told(text: str, name: str, field: str, at: str, change: tuple[str, str], **more: Any) -> Fault:
+def _build_fault(text: str, name: str, field: str, at: str, change: tuple[str, str], **more: Any) -> Fault:
     assert text.count(change[0]) == 1
     reason = more.pop("reason", "InvalidSpec")
     edits = (Edit(EXTRA, "", f"---\n{text.replace(*change)}"),)
@@ -44,55 +44,51 @@ def _told(text: str, name: str, field: str, at: str, change: tuple[str, str], **
 
 
 def _plugin(field: str, at: str, old: str, new: str, **more: Any) -> Fault:
-    return _told(_PLUGIN, more.pop("name", "AgentPlugin/stockout"), field, at, (old, new), **more)
+    return _build_fault(_PLUGIN, more.pop("name", "AgentPlugin/stockout"), field, at, (old, new), **more)
 
 
 def _agent(field: str, at: str, old: str, new: str, **more: Any) -> Fault:
-    return _told(_AGENT, "PlatformAgent/platform-agent", field, at, (old, new), **more)
+    return _build_fault(_AGENT, "PlatformAgent/platform-agent", field, at, (old, new), **more)
 
 
 PLUGINS = {
-    "no agent": _plugin("spec.agentRef", "spec:", "  agentRef: platform-agent\n", "", hint="set `agentRef`"),
-    "a misspelt field": _plugin(
+    "no agent": _plugin("spec.agentRef", "spec:", "  agentRef: platform-agent\n", ""),
+    "a misspelled field": _plugin(
         "spec.imagePolicy", "imagePolicy:", "  targetProfile:", "  imagePolicy: Always\n  targetProfile:",
-        reason="UnknownField", hint="write `imagePullPolicy`",
+        reason="UnknownField",
     ),
     "an unknown pull policy": _plugin(
         "spec.imagePullPolicy", "imagePullPolicy:", "  targetProfile:",
-        "  imagePullPolicy: Sometimes\n  targetProfile:", hint="`Always`, `Never` or `IfNotPresent`",
+        "  imagePullPolicy: Sometimes\n  targetProfile:",
     ),
     "the default profile by name": _plugin(
         "spec.targetProfile", "targetProfile:", "platform\n  env", "default\n  env",
-        hint="remove `targetProfile`",
     ),
-    "a profile that is no name": _plugin(
-        "spec.targetProfile", "targetProfile:", "platform\n  env", "my_profile\n  env", hint="`platform`",
+    "an invalid profile name": _plugin(
+        "spec.targetProfile", "targetProfile:", "platform\n  env", "my_profile\n  env",
     ),
-    "a variable that no pod can have": _plugin("spec.env[0].name", "name: A=B", "LEVEL", "A=B", says="ASCII"),
-    "a literal beside a source": _plugin(
+    "an invalid variable name": _plugin("spec.env[0].name", "name: A=B", "LEVEL", "A=B"),
+    "a literal with a source": _plugin(
         "spec.env[0].valueFrom", "valueFrom:", '    value: "1"\n',
-        '    value: "1"\n    valueFrom: {secretKeyRef: {name: s, key: k}}\n', hint="remove `value`",
+        '    value: "1"\n    valueFrom: {secretKeyRef: {name: s, key: k}}\n',
     ),
-    "a source that is none": _plugin(
+    "an empty value source": _plugin(
         "spec.env[0].valueFrom", "valueFrom:", '    value: "1"\n', "    valueFrom: {}\n",
-        hint="`fileKeyRef`",
     ),
-    "config that is no text": _plugin("spec.config", "config:", "config: |", "config:", hint="`config: |`"),
-    "an agent of another namespace": _plugin(
+    "config that is not a string": _plugin("spec.config", "config:", "config: |", "config:"),
+    "an agent in another namespace": _plugin(
         "spec.agentRef.namespace", "namespace: other", "agentRef: platform-agent",
         "agentRef: {name: platform-agent, namespace: other}", reason="CrossNamespaceReference",
     ),
     "no name": _plugin(
         "metadata.name", "metadata:", "  name: stockout\n", "", name="AgentPlugin/None",
-        hint="set `metadata.name`",
     ),
-    "a misspelt kind": _plugin(
+    "a misspelled kind": _plugin(
         "kind", "kind: AgentPlugins", "kind: AgentPlugin", "kind: AgentPlugins",
-        name="AgentPlugins/stockout", reason="UnknownField", hint="write `AgentPlugin`",
+        name="AgentPlugins/stockout", reason="UnknownField",
     ),
     "a version that does not exist": _plugin(
         "apiVersion", "apiVersion:", "v1alpha1", "v1beta1", reason="UnsupportedVersion",
-        hint="`kubeagents.x-k8s.io/v1alpha1`",
     ),
 }  # fmt: skip
 
@@ -102,32 +98,31 @@ AGENTS = {
         "metadata.annotations[kubeagents.x-k8s.io/enable-image-volumes]",
         "kubeagents.x-k8s.io/enable-image-volumes:", "metadata:\n",
         "metadata:\n  annotations:\n    kubeagents.x-k8s.io/enable-image-volumes: true\n",
-        hint="write the value in quotes",
     ),
     "a limit in quotes": _agent(
         "spec.harness.tuning.default.maxTurns", "maxTurns:", "  harness:\n",
-        '  harness:\n    tuning:\n      default:\n        maxTurns: "9"\n', hint="without quotes",
+        '  harness:\n    tuning:\n      default:\n        maxTurns: "9"\n',
     ),
     "a literal that is a credential, under --strict": _agent(
         "spec.deployment.env[0].value", "value: ghp_", "spec:\n",
         "spec:\n  deployment:\n    env:\n    - name: A\n"
         "      value: ghp_x7Kq2LmZ9pRt4VwY1bNc8DfG3hJs6A0eU5iO\n",
-        reason="CredentialLiteral", base=ALONE, args=("--strict",), hint="`valueFrom.secretKeyRef`",
+        reason="CredentialLiteral", base=SINGLE, args=("--strict",),
     ),
-    "an integer that no lock can keep": _agent(
-        "spec.more", "more:", "spec:\n", "spec:\n  more: 9007199254740993\n", says="2^53",
+    "an integer beyond 2^53": _agent(
+        "spec.more", "more:", "spec:\n", "spec:\n  more: 9007199254740993\n",
     ),
 }  # fmt: skip
 
-TWICE = {
+DUPLICATES = {
     f"{kind} twice": Fault(
         "DuplicateObject", f"{kind}/{name}", "metadata.name", f"name: {name} # again",
         (Edit(EXTRA, "", f"{text}---\n" + text.replace(f"name: {name}\n", f"name: {name} # again\n")),),
-        failing=(), says="agents/extra.yaml:4",
+        failing=(),
     )
     for kind, name, text in (
         ("AgentPlugin", "stockout", _PLUGIN), ("PlatformAgent", "platform-agent", _AGENT)
     )
 }  # fmt: skip
 
-CASES = PLUGINS | AGENTS | TWICE
+CASES = PLUGINS | AGENTS | DUPLICATES

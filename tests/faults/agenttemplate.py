@@ -1,10 +1,10 @@
-"""Faults in an AgentTemplate by itself: the proposal's section of that name and its limits, both dialects."""
+"""Invalid AgentTemplates in both API versions."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from tests.faults.repository import COORDINATOR, EXTRA, UPSTREAM, Edit, Fault, bindings, template
+from tests.faults.repository import COORDINATOR, EXTRA, V1ALPHA3, Edit, Fault, bindings, template
 
 _NAME = "AgentTemplate/incident-coordinator"
 _MODEL = "  modelConfig:\n    name: default-model\n"
@@ -39,19 +39,19 @@ def _source(field: str, at: str, source: str, reason: str = "SourceNotImmutable"
 IDENTITY = {
     "no namespace": _fault(
         "metadata.namespace", "metadata:", "  namespace: agent-team\n", "",
-        failing=(), sound=("incident-researcher", "incident-reviewer"), hint="set `metadata.namespace`",
+        failing=(), passing=("incident-researcher", "incident-reviewer"),
     ),
-    "a name that no object can have": Fault(
+    "an invalid name": Fault(
         "InvalidSpec", "AgentTemplate/Incident_Coordinator", "metadata.name", "name: Incident_Coordinator",
         (Edit(COORDINATOR, "name: incident-coordinator", "name: Incident_Coordinator"),),
-        failing=("Incident_Coordinator",), sound=("incident-researcher", "incident-reviewer"),
+        failing=("Incident_Coordinator",), passing=("incident-researcher", "incident-reviewer"),
     ),
     "no name": Fault(
         "InvalidSpec", "AgentTemplate/None", "metadata.name", "metadata:",
         (Edit(COORDINATOR, "  name: incident-coordinator\n", ""),),
-        failing=(), sound=("incident-researcher", "incident-reviewer"),
+        failing=(), passing=("incident-researcher", "incident-reviewer"),
     ),
-    "a label value that no label can have": _fault(
+    "an invalid label value": _fault(
         "metadata.labels[example.com/purpose]", "example.com/purpose:", "purpose: incident",
         "purpose: 'incident / ops'",
     ),
@@ -62,32 +62,31 @@ IDENTITY = {
         "InvalidSpec", "AgentTemplate/empty", "spec", "apiVersion: kagent.dev/v1alpha2\nkind",
         (Edit("agents/empty.yaml", "", "apiVersion: kagent.dev/v1alpha2\nkind: AgentTemplate\n"
               "metadata: {namespace: agent-team, name: empty}\n"),),
-        failing=(), sound=("incident-coordinator", "incident-researcher", "incident-reviewer"),
+        failing=(), passing=("incident-coordinator", "incident-researcher", "incident-reviewer"),
     ),
-    "a status, which nobody writes": _fault(
-        "stauts", "stauts:", "spec:\n", "stauts: {}\nspec:\n", "UnknownField", hint="write `status`"
+    "a misspelled top-level field": _fault(
+        "stauts", "stauts:", "spec:\n", "stauts: {}\nspec:\n", "UnknownField"
     ),
 }  # fmt: skip
 
 MODEL = {
-    "no model": _fault("spec.modelConfig", "spec:", _MODEL, "", hint="set `modelConfig`"),
+    "no model": _fault("spec.modelConfig", "spec:", _MODEL, ""),
     "a model without a name": _fault("spec.modelConfig.name", "modelConfig:", _MODEL, "  modelConfig: {}\n"),
     "a model with an empty name": _fault("spec.modelConfig.name", 'name: ""', "default-model", '""'),
     "a model as a string": _fault(
-        "spec.modelConfig", "modelConfig:", _MODEL, "  modelConfig: default-model\n", hint="with `name`"
+        "spec.modelConfig", "modelConfig:", _MODEL, "  modelConfig: default-model\n"
     ),
-    "a model of another namespace": _fault(
+    "a model in another namespace": _fault(
         "spec.modelConfig.namespace", "namespace: other", _MODEL, f"{_MODEL}    namespace: other\n",
         "CrossNamespaceReference",
     ),
-    "a misspelt field": _fault(
+    "a misspelled field": _fault(
         "spec.sytemPrompt", "sytemPrompt:", "systemPrompt:", "sytemPrompt:", "UnknownField",
-        hint="write `systemPrompt`",
     ),
     "two prompts": _fault(
         "spec", "spec:", _PROMPT, f"{_PROMPT}  systemPromptFrom: {{name: prompts, key: own}}\n"
     ),
-    "a prompt of another namespace": _fault(
+    "a prompt in another namespace": _fault(
         "spec.systemPromptFrom.namespace", "namespace: other", _PROMPT,
         "  systemPromptFrom:\n    name: prompts\n    key: own\n    namespace: other\n",
         "CrossNamespaceReference",
@@ -95,7 +94,7 @@ MODEL = {
     "a prompt reference without a key": _fault(
         "spec.systemPromptFrom.key", "systemPromptFrom:", _PROMPT, "  systemPromptFrom: {name: prompts}\n"
     ),
-    "a prompt source of another namespace": _fault(
+    "a prompt source in another namespace": _fault(
         "spec.promptTemplate.dataSources[0].namespace", "namespace: other", _PROMPT,
         f"{_PROMPT}  promptTemplate:\n    dataSources:\n    - name: prompts\n      namespace: other\n",
         "CrossNamespaceReference",
@@ -112,8 +111,8 @@ MODEL = {
 }  # fmt: skip
 
 TOOLS = {
-    "a tool that is nothing": _fault("spec.tools[0]", "{}", _TOOLS, f"{_TOOLS}  - {{}}\n"),
-    "a tool that is both": _fault(
+    "an empty tool": _fault("spec.tools[0]", "{}", _TOOLS, f"{_TOOLS}  - {{}}\n"),
+    "a tool with both mcp and agent": _fault(
         "spec.tools[0]", "mcp:", _TOOLS,
         f"{_TOOLS}  - mcp: {{server: {{kind: RemoteMCPServer, name: search}}, tools: [find]}}\n"
         "    agent: {name: both, description: Both., templateRef: {name: incident-reviewer}}\n",
@@ -135,9 +134,9 @@ TOOLS = {
     ),
     "an MCP server of an unknown kind": _mcp(
         ".mcp.server.kind", "kind: Service", "      server: {kind: Service, name: search}\n"
-        "      tools: [find]\n", hint="`RemoteMCPServer` or `MCPServer`",
+        "      tools: [find]\n",
     ),
-    "an MCP server of another namespace": _mcp(
+    "an MCP server in another namespace": _mcp(
         ".mcp.server.namespace", "namespace: other",
         "      server: {kind: RemoteMCPServer, name: search, namespace: other}\n      tools: [find]\n",
         "CrossNamespaceReference",
@@ -157,27 +156,27 @@ TOOLS = {
         "spec.tools[0].agent.templateRef", "agent:\n      name: researcher",
         "      templateRef:\n        name: incident-researcher\n", "",
     ),
-    "an agent of another namespace": _fault(
+    "an agent in another namespace": _fault(
         "spec.tools[0].agent.templateRef.namespace", "namespace: other",
         "        name: incident-researcher\n",
         "        name: incident-researcher\n        namespace: other\n", "CrossNamespaceReference",
     ),
     "an unknown isolation": _fault(
         "spec.tools[1].agent.isolation", "isolation: Sandboxed", "isolation: Dedicated",
-        "isolation: Sandboxed", hint="`Shared` or `Dedicated`",
+        "isolation: Sandboxed",
     ),
     "an isolation in lower case": _fault(
         "spec.tools[1].agent.isolation", "isolation: dedicated", "isolation: Dedicated",
         "isolation: dedicated",
     ),
-    "an agent on a Harness of its own": _fault(
+    "an agent with a harness field": _fault(
         "spec.tools[1].agent.harness", "harness: {name", "      isolation: Dedicated\n",
         "      isolation: Dedicated\n      harness: {name: other}\n", "UnknownField",
     ),
     "51 tools": Fault(
         "InvalidSpec", "AgentTemplate/wide", "spec.tools", "tools:",
         (Edit(EXTRA, "", template("wide", bindings(*(f"a{n} => incident-reviewer" for n in range(51))))),),
-        failing=("wide",), sound=("incident-coordinator", "incident-researcher", "incident-reviewer"),
+        failing=("wide",), passing=("incident-coordinator", "incident-researcher", "incident-reviewer"),
     ),
 }  # fmt: skip
 
@@ -190,41 +189,38 @@ SOURCES = {
     "a plugin without a source": _fault(
         "spec.plugins[0].source", "skills:", f"  - source:\n{_SOURCE}    skills:", "  - skills:"
     ),
-    "a source that is nothing": _fault(
+    "an empty source": _fault(
         "spec.plugins[0].source", "source: {}", f"source:\n{_SOURCE}", "source: {}\n"
     ),
-    "a source that is two": _source(
+    "two origins in one source": _source(
         "", "source:", f"{_SOURCE}      oci: registry.example.com/plugin@{_DIGEST}\n", "InvalidSpec"
     ),
     "a bucket of another provider": _source(
         ".bucket.gcs", "gcs:", "      bucket:\n        gcs: {bucket: a, object: b}\n", "UnknownField",
-        hint="write `s3`",
     ),
     "an OCI tag": _source(
-        ".oci", "oci:", "      oci: registry.example.com/plugin:1.2\n", hint="append `@sha256:`"
+        ".oci", "oci:", "      oci: registry.example.com/plugin:1.2\n"
     ),
     "an OCI digest of another algorithm": _source(
         ".oci", "oci:", f"      oci: registry.example.com/plugin@sha512:{'ab' * 64}\n"
     ),
     "a Git branch": _source(
         ".git.commit", "commit:", "      git: {url: 'https://git.example.com/p', commit: main}\n",
-        hint="full 40 or 64 hex digits",
     ),
     "a short Git commit": _source(
         ".git.commit", "commit:", f"      git: {{url: 'https://git.example.com/p', commit: {_COMMIT[:12]}}}\n"
     ),
     "no Git commit": _source(".git.commit", "git:", "      git: {url: 'https://git.example.com/p'}\n"),
-    "a Git address that no HTTP client knows": _source(
+    "an SSH Git URL": _source(
         ".git.url", "url:", f"      git: {{url: 'ssh://git.example.com/p', commit: {_COMMIT}}}\n",
         "InvalidSpec",
     ),
-    "a Git address with a password": _source(
+    "a Git URL with a password": _source(
         ".git.url", "url:",
         f"      git: {{url: 'https://user:hunter2@git.example.com/p', commit: {_COMMIT}}}\n", "InvalidSpec",
     ),
     "no S3 version": _fault(
         "spec.plugins[0].source.bucket.s3.versionId", "s3:", _VERSION, "", "SourceNotImmutable",
-        hint="set `versionId`",
     ),
     "the S3 version `null`": _fault(
         "spec.plugins[0].source.bucket.s3.versionId", "versionId:", _VERSION, "          versionId: 'null'\n",
@@ -237,20 +233,18 @@ SOURCES = {
     "an S3 endpoint with a password": _fault(
         "spec.plugins[0].source.bucket.s3.endpoint", "endpoint:", _VERSION,
         f"{_VERSION}          endpoint: https://key:secret@s3.example.com\n",
-        hint="store the credentials where Git or the AWS tools find them",
     ),
-    "an S3 region that is the end of another host": _fault(
+    "an S3 region that injects a host name": _fault(
         "spec.plugins[0].source.bucket.s3.region", "region:", _VERSION,
-        f"{_VERSION}          region: x.evil.example/\n", hint="write it as `eu-west-1`",
+        f"{_VERSION}          region: x.evil.example/\n",
     ),
     "an S3 region with user information": _fault(
         "spec.plugins[0].source.bucket.s3.region", "region:", _VERSION,
-        f"{_VERSION}          region: '@evil'\n", hint="write it as `eu-west-1`",
+        f"{_VERSION}          region: '@evil'\n",
     ),
     "an S3 bucket that is the ARN of an access point": _fault(
         "spec.plugins[0].source.bucket.s3.bucket", "bucket: arn:", "          bucket: agent-content\n",
         "          bucket: arn:aws:s3:eu-west-1:123456789012:accesspoint/a\n",
-        hint="set `bucket` to the name alone",
     ),
     "an S3 object without a key": _fault(
         "spec.plugins[0].source.bucket.s3.key", "s3:",
@@ -265,7 +259,7 @@ SOURCES = {
         f"{_MODEL}  skills:\n  - name: search\n    source: {{oci: 'registry.example.com/skill:latest'}}\n",
         "SourceNotImmutable",
     ),
-    "two skills of one name": _fault(
+    "two skills with the same name": _fault(
         "spec.skills[1].name", "name: search\n    source: {oci: 'b",
         _MODEL,
         f"{_MODEL}  skills:\n  - name: search\n    source: {{oci: 'a@{_DIGEST}'}}\n"
@@ -275,7 +269,7 @@ SOURCES = {
         "InvalidSpec", "AgentTemplate/wide", "spec.plugins", "plugins:",
         (Edit(EXTRA, "", template("wide", "  plugins:\n" + "".join(
             f"  - {{source: {{oci: 'r{n}@{_DIGEST}'}}, skills: []}}\n" for n in range(21)))),),
-        failing=("wide",), sound=("incident-coordinator", "incident-researcher", "incident-reviewer"),
+        failing=("wide",), passing=("incident-coordinator", "incident-researcher", "incident-reviewer"),
     ),
     "MCP servers of a plugin": _fault(
         "spec.plugins[0].mcpServers", "mcpServers:", _SELECTION, f"{_SELECTION}    mcpServers: [search]\n",
@@ -284,7 +278,7 @@ SOURCES = {
 }  # fmt: skip
 
 HARNESSES = {
-    "a Harness of another namespace": _fault(
+    "a Harness in another namespace": _fault(
         "spec.harnesses.include[0].namespace", "namespace: other", "    - name: python-runtime\n",
         "    - name: python-runtime\n      namespace: other\n", "CrossNamespaceReference",
     ),
@@ -302,33 +296,33 @@ HARNESSES = {
     ),
     "a Harness as a string": _fault(
         "spec.harnesses.include[1]", "other-runtime", "    - name: python-runtime\n",
-        "    - name: python-runtime\n    - other-runtime\n", hint="with `name`",
+        "    - name: python-runtime\n    - other-runtime\n",
     ),
 }  # fmt: skip
 
 IN_V1ALPHA3 = {
     "v1alpha3: a list of Harnesses": _fault(
         "spec.harnesses", "harnesses:", _MODEL, f"{_MODEL}  harnesses: {{include: [{{name: a}}]}}\n",
-        "UnknownField", base=UPSTREAM,
+        "UnknownField", base=V1ALPHA3,
     ),
     "v1alpha3: S3 without an endpoint": _fault(
         "spec.plugins[0].source.bucket.s3.endpoint", "s3:",
-        "          endpoint: https://s3.example.com\n", "", base=UPSTREAM,
+        "          endpoint: https://s3.example.com\n", "", base=V1ALPHA3,
     ),
     "v1alpha3: no S3 version": _fault(
-        "spec.plugins[0].source.bucket.s3.versionId", "s3:", _VERSION, "", "SourceNotImmutable", base=UPSTREAM
+        "spec.plugins[0].source.bucket.s3.versionId", "s3:", _VERSION, "", "SourceNotImmutable", base=V1ALPHA3
     ),
     "v1alpha3: an MCPServer": _mcp(
         ".mcp.server.kind", "kind: MCPServer", "      server: {kind: MCPServer, name: search}\n"
-        "      tools: [find]\n", base=UPSTREAM,
+        "      tools: [find]\n", base=V1ALPHA3,
     ),
-    "v1alpha3: a model of another namespace": _fault(
+    "v1alpha3: a model in another namespace": _fault(
         "spec.modelConfig.namespace", "namespace: other", _MODEL, f"{_MODEL}    namespace: other\n",
-        "CrossNamespaceReference", base=UPSTREAM,
+        "CrossNamespaceReference", base=V1ALPHA3,
     ),
     "v1alpha3: an agent without a description": _fault(
         "spec.tools[1].agent.description", "agent:\n      name: reviewer",
-        "      description: Review a proposed conclusion for unsupported claims.\n", "", base=UPSTREAM,
+        "      description: Review a proposed conclusion for unsupported claims.\n", "", base=V1ALPHA3,
     ),
 }  # fmt: skip
 

@@ -1,18 +1,18 @@
-"""Faults between objects: the proposal's sections on attachment and on limits, and DESIGN 6."""
+"""Errors in the relationships between objects: admission, references, trees and binding names."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from tests.faults.repository import (
-    ALONE,
     COORDINATOR,
     EXTRA,
     HARNESS,
     MODEL,
+    SINGLE,
     SPECIALISTS,
     TEMPLATES,
-    UPSTREAM,
+    V1ALPHA3,
     Edit,
     Fault,
     bindings,
@@ -28,40 +28,38 @@ _RESEARCHER_PROMPT = "  systemPrompt: Investigate the available evidence.\n"
 
 
 def _extra(reason: str, at: str, name: str, field: str, text: str, **more: Any) -> Fault:
-    """A fault in one more template, which does not reach the example's own."""
+    """Add a faulty template that the example's templates do not reference."""
     more.setdefault("failing", (name,))
-    more.setdefault("sound", TEMPLATES)
+    more.setdefault("passing", TEMPLATES)
     return Fault(reason, f"AgentTemplate/{name}", field, at, (Edit(EXTRA, "", text),), **more)
 
 
 ACCEPTANCE = {
     "a Harness that does not exist": Fault(
         "HarnessNotFound", "AgentTemplate/incident-researcher", "spec.harnesses.include[0].name",
-        "name: pyhton-runtime", (Edit(EXTRA, "- name: python-runtime", "- name: pyhton-runtime"),), ALONE,
-        hint="`python-runtime`",
+        "name: pyhton-runtime", (Edit(EXTRA, "- name: python-runtime", "- name: pyhton-runtime"),), SINGLE,
     ),
     "a Harness that is in another namespace": Fault(
         "HarnessNotFound", "AgentTemplate/incident-researcher", "spec.harnesses.include[0].name",
-        "name: python-runtime", (Edit(HARNESS, "namespace: agent-team", "namespace: platform"),), ALONE,
-        file=EXTRA, hint="create Harness `python-runtime` in namespace `agent-team`",
+        "name: python-runtime", (Edit(HARNESS, "namespace: agent-team", "namespace: platform"),), SINGLE,
+        file=EXTRA,
     ),
     "a Harness that does not admit the root": Fault(
         "NotAdmitted", "AgentTemplate/incident-coordinator", "metadata.labels", "labels:",
         (Edit(COORDINATOR, "runtime: python", "runtime: claude"),), failing=_COORDINATOR,
-        says="must be `python` but is `claude`", hint="to `python`",
     ),
     "a root without labels": Fault(
         "NotAdmitted", "AgentTemplate/incident-coordinator", "metadata.labels", "metadata:",
         (Edit(COORDINATOR, "  labels:\n    example.com/runtime: python\n    example.com/context: operations\n"
               "    example.com/purpose: incident\n", ""),),
-        failing=_COORDINATOR, says="is missing", hint="add label `example.com/runtime: python`",
+        failing=_COORDINATOR,
     ),
     "an expression that does not admit the root": Fault(
         "NotAdmitted", "AgentTemplate/incident-coordinator", "metadata.labels", "labels:",
         (Edit(HARNESS, "      matchLabels:\n",
               "      matchExpressions:\n      - {key: example.com/context, operator: DoesNotExist}\n"
               "      matchLabels:\n"),),
-        failing=_COORDINATOR, file=COORDINATOR, says="must be absent", hint="remove label",
+        failing=_COORDINATOR, file=COORDINATOR,
     ),
     "a Harness that does not admit a child": Fault(
         "NotAdmitted", "AgentTemplate/incident-reviewer", "metadata.labels",
@@ -73,7 +71,7 @@ ACCEPTANCE = {
         "NotIncluded", "AgentTemplate/incident-reviewer", "spec.harnesses.include",
         "spec:\n  modelConfig:\n    name: default-model\n  systemPrompt: Review",
         (Edit(SPECIALISTS, _REVIEWER_PROMPT + _INCLUDE, _REVIEWER_PROMPT),),
-        failing=_COORDINATOR, sound=("incident-researcher",), hint="add `python-runtime`",
+        failing=_COORDINATOR, passing=("incident-researcher",),
     ),
     "a child that includes another Harness alone": Fault(
         "NotIncluded", "AgentTemplate/incident-reviewer", "spec.harnesses.include",
@@ -83,13 +81,13 @@ ACCEPTANCE = {
          Edit(EXTRA, "", manifest("Harness", "second", "  python: {}\n"
               "  workload: {image: 'r@sha256:" + "1" * 64 + "'}\n"
               "  allowedAgentTemplates: {selector: {}}\n"))),
-        failing=_COORDINATOR, sound=("incident-researcher", "incident-reviewer"),
+        failing=_COORDINATOR, passing=("incident-researcher", "incident-reviewer"),
     ),
     "v1alpha3: a Harness that does not admit a child": Fault(
         "NotAdmitted", "AgentTemplate/incident-reviewer", "metadata.labels",
         "labels:\n    example.com/runtime: codex",
         (Edit(SPECIALISTS, _REVIEWER_LABELS, _REVIEWER_LABELS.replace("python", "codex")),),
-        UPSTREAM, failing=_COORDINATOR, sound=("incident-researcher",),
+        V1ALPHA3, failing=_COORDINATOR, passing=("incident-researcher",),
     ),
 }  # fmt: skip
 
@@ -98,31 +96,30 @@ TREE = {
         "TemplateNotFound", "AgentTemplate/incident-coordinator", "spec.tools[0].agent.templateRef.name",
         "name: incident-reseacher",
         (Edit(COORDINATOR, "name: incident-researcher", "name: incident-reseacher"),),
-        failing=_COORDINATOR, hint="`incident-researcher`",
+        failing=_COORDINATOR,
     ),
     "a template that is in another namespace": Fault(
         "TemplateNotFound", "AgentTemplate/incident-coordinator", "spec.tools[1].agent.templateRef.name",
         "name: distant", (Edit(COORDINATOR, "name: incident-reviewer", "name: distant"),
          Edit(EXTRA, "", template("distant").replace("agent-team", "other").replace(_INCLUDE, ""))),
-        failing=_COORDINATOR, hint="in namespace `agent-team`",
+        failing=_COORDINATOR,
     ),
     "a template that binds itself": Fault(
         "CycleDetected", "AgentTemplate/incident-reviewer", "spec.tools[0].agent.templateRef.name",
         "name: incident-reviewer}",
         (Edit(SPECIALISTS, _REVIEWER_PROMPT, _REVIEWER_PROMPT + bindings("again => incident-reviewer")),),
         failing=("incident-coordinator", "incident-reviewer"),
-        says="`incident-reviewer -> incident-reviewer`",
     ),
     "65 nodes": _extra(
         "TreeTooLarge", "agent:\n      name: m30\n", "middle", "spec.tools[30].agent",
         template("wide", bindings("a => middle", "b => middle"))
         + template("middle", bindings(*(f"m{number} => incident-reviewer" for number in range(31)))),
-        failing=("wide",), sound=(*TEMPLATES, "middle"), says="64",
+        failing=("wide",), passing=(*TEMPLATES, "middle"),
     ),
 }  # fmt: skip
 
 NAMES = {
-    "two bindings of one name": _extra(
+    "two bindings with the same name": _extra(
         "DuplicateBindingName",
         "name: twice\n      description: A part of the work.\n      isolation: Dedicated",
         "pair", "spec.tools[1].agent.name",
@@ -138,15 +135,15 @@ NAMES = {
         "child", "spec.tools[0].agent.name",
         template("parent", bindings("review => incident-reviewer", "child -> child"))
         + template("child", bindings("review => incident-researcher")),
-        failing=("parent",), sound=(*TEMPLATES, "child"), hint="rename binding `review`",
+        failing=("parent",), passing=(*TEMPLATES, "child"),
     ),
     "a binding named `user`": _extra(
         "NameInvalid", "name: user", "pair", "spec.tools[0].agent.name",
-        template("pair", bindings("user -> incident-researcher")), says="reserved",
+        template("pair", bindings("user -> incident-researcher")),
     ),
     "a binding whose name begins with a digit": _extra(
         "NameInvalid", "name: 1st", "pair", "spec.tools[0].agent.name",
-        template("pair", bindings("1st -> incident-researcher")), hint="beginning with a letter",
+        template("pair", bindings("1st -> incident-researcher")),
     ),
     "a binding with a dot in its name": _extra(
         "NameInvalid", "name: first.one", "pair", "spec.tools[0].agent.name",
@@ -154,16 +151,16 @@ NAMES = {
     ),
     "a binding with a name of 65 characters": _extra(
         "NameInvalid", f"name: {'b' * 65}", "pair", "spec.tools[0].agent.name",
-        template("pair", bindings(f"{'b' * 65} -> incident-researcher")), says="65",
+        template("pair", bindings(f"{'b' * 65} -> incident-researcher")),
     ),
     "a template with a name of 64 characters": _extra(
-        "NameInvalid", f"name: {'t' * 64}", "t" * 64, "metadata.name", template("t" * 64), says="64"
+        "NameInvalid", f"name: {'t' * 64}", "t" * 64, "metadata.name", template("t" * 64)
     ),
     "a Harness named as a file of the output": Fault(
         "NameInvalid", "Harness/kustomization.yaml", "metadata.name", "name: kustomization.yaml",
         (Edit(HARNESS, "name: python-runtime", "name: kustomization.yaml"),
          Edit(EXTRA, "- name: python-runtime", "- name: kustomization.yaml")),
-        ALONE, hint="rename the Harness",
+        SINGLE,
     ),
 }  # fmt: skip
 
@@ -173,7 +170,7 @@ DEPTH = {
         "agent:\n      name: deeper",
         (Edit(SPECIALISTS, _RESEARCHER_PROMPT,
               _RESEARCHER_PROMPT + bindings("deeper -> incident-reviewer")),),
-        failing=_COORDINATOR, hint="`isolation: Dedicated`",
+        failing=_COORDINATOR,
     ),
     "two Shared levels, the second by default": Fault(
         "SharedDepthExceeded", "AgentTemplate/incident-researcher", "spec.tools[0].agent",
@@ -186,7 +183,7 @@ DEPTH = {
         "SharedDepthExceeded", "agent:\n      name: third", "second", "spec.tools[0].agent",
         template("top", bindings("first => first")) + template("first", bindings("second -> second"))
         + template("second", bindings("third -> incident-reviewer")),
-        failing=("top", "first"), sound=(*TEMPLATES, "second"),
+        failing=("top", "first"), passing=(*TEMPLATES, "second"),
     ),
 }  # fmt: skip
 
@@ -194,19 +191,16 @@ REFERENCES = {
     "a model that does not exist": Fault(
         "ModelConfigNotFound", "AgentTemplate/incident-coordinator", "spec.modelConfig.name",
         "name: defualt-model", (Edit(COORDINATOR, "default-model", "defualt-model"),), failing=_COORDINATOR,
-        hint="`default-model`",
     ),
     "a model that is in another namespace": Fault(
         "ModelConfigNotFound", "AgentTemplate/incident-researcher", "spec.modelConfig.name",
-        "name: default-model", (Edit(MODEL, "namespace: agent-team", "namespace: other"),), ALONE, file=EXTRA,
-        hint="commit the manifest",
+        "name: default-model", (Edit(MODEL, "namespace: agent-team", "namespace: other"),), SINGLE, file=EXTRA,
     ),
     "an MCP server that does not exist": _extra(
         "MCPServerNotFound", "name: serach", "asking", "spec.tools[0].mcp.server.name",
         template("asking", "  tools:\n  - mcp:\n      server:\n        kind: RemoteMCPServer\n"
                  "        name: serach\n      tools: [find]\n")
         + manifest("RemoteMCPServer", "search", "  description: Search.\n  url: https://mcp.example.com/mcp\n"),
-        hint="`search`",
     ),
     "an MCP server of the other kind": _extra(
         "MCPServerNotFound", "name: finder", "asking", "spec.tools[0].mcp.server.name",

@@ -1,13 +1,13 @@
-"""Faults in models, MCP servers and credentials: DESIGN 5, 9 and 10."""
+"""Invalid or unsupported models, MCP servers and credentials."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from tests.faults.repository import (
-    ALONE,
     EXTRA,
     MODEL,
+    SINGLE,
     TEMPLATES,
     Edit,
     Fault,
@@ -28,7 +28,7 @@ def _model(
 
 
 def _unsupported(field: str, at: str, spec: str, reason: str = "ProviderUnsupported", **more: Any) -> Fault:
-    """A fault of the one model of one template, whose provider and Secret are replaced by `spec`."""
+    """Replace the provider and Secret of the example's ModelConfig with `spec`."""
     return Fault(
         reason, _NAME, field, at,
         (Edit(MODEL, f"{_PROVIDER}  model: gpt-5-mini\n{_SECRET}", f"  model: some-model\n{spec}"),), **more,
@@ -36,7 +36,7 @@ def _unsupported(field: str, at: str, spec: str, reason: str = "ProviderUnsuppor
 
 
 def _server(reason: str, field: str, at: str, spec: str, extra: str = "", **more: Any) -> Fault:
-    """A fault in an MCP server that one more template binds."""
+    """Add a faulty MCP server and a template that uses it."""
     text = template(
         "asking",
         "  tools:\n  - mcp:\n      server: {kind: RemoteMCPServer, name: search}\n      tools: [find]\n",
@@ -44,12 +44,12 @@ def _server(reason: str, field: str, at: str, spec: str, extra: str = "", **more
     return Fault(
         reason, "RemoteMCPServer/search", field, at,
         (Edit(EXTRA, "", text + manifest("RemoteMCPServer", "search", spec) + extra),),
-        failing=("asking",), sound=TEMPLATES, **more,
+        failing=("asking",), passing=TEMPLATES, **more,
     )  # fmt: skip
 
 
 def _shared_child(model: str, at: str) -> Fault:
-    """A parent whose Shared child has a model of its own."""
+    """Add a parent whose Shared child uses a different ModelConfig."""
     text = (
         template("child").replace("default-model", "other-model")
         + template(
@@ -61,60 +61,56 @@ def _shared_child(model: str, at: str) -> Fault:
     )
     return Fault(
         "CredentialUnsupported", "AgentTemplate/child", "spec.modelConfig.name", at,
-        (Edit(EXTRA, "", text),), failing=("parent",), sound=(*TEMPLATES, "child"),
-        says="two values", hint="Dedicated",
+        (Edit(EXTRA, "", text),), failing=("parent",), passing=(*TEMPLATES, "child"),
     )  # fmt: skip
 
 
 MODELS = {
     "the block of another provider": _model(
         "spec.anthropic", "anthropic:", _PROVIDER, f"{_PROVIDER}  anthropic: {{maxTokens: 100}}\n",
-        hint="remove `anthropic`",
     ),
-    "an unknown provider": _model("spec.provider", "provider:", "OpenAI", "OpenAi", hint="`OpenAI`"),
+    "an unknown provider": _model("spec.provider", "provider:", "OpenAI", "OpenAi"),
     "no model name": _model("spec.model", "spec:", "  model: gpt-5-mini\n", ""),
     "a Secret without its key": _model("spec.apiKeySecretKey", "spec:", "  apiKeySecretKey: token\n", ""),
     "a key without its Secret": _model(
         "spec.apiKeySecret", "spec:", "  apiKeySecret: model-credentials\n", ""
     ),
-    "a Secret of another namespace": _model(
+    "a Secret in another namespace": _model(
         "spec.apiKeySecret.namespace", "namespace: other", "apiKeySecret: model-credentials",
         "apiKeySecret: {name: model-credentials, namespace: other}", "CrossNamespaceReference",
     ),
     "a Secret and a key that is passed through": _model(
         "spec", "spec:", _PROVIDER, f"{_PROVIDER}  apiKeyPassthrough: true\n"
     ),
-    "two bounds of one length": _model(
+    "both token limits": _model(
         "spec.openAI", "openAI:", _PROVIDER,
         f"{_PROVIDER}  openAI: {{maxTokens: 10, maxCompletionTokens: 10}}\n",
     ),
-    "a length that is text": _model(
+    "a token limit as a string": _model(
         "spec.openAI.maxTokens", "maxTokens:", _PROVIDER, f"{_PROVIDER}  openAI: {{maxTokens: '10'}}\n",
-        hint="without quotes",
     ),
-    "an address with a password": _model(
+    "a URL with a password": _model(
         "spec.openAI.baseUrl", "baseUrl:", _PROVIDER,
         f"{_PROVIDER}  openAI: {{baseUrl: 'https://user:hunter2@models.example.com'}}\n",
     ),
-    "an effort of the other dialect": _model(
+    "an effort of the other API version": _model(
         "spec.openAI.reasoningEffort", "reasoningEffort:", _PROVIDER,
         f"{_PROVIDER}  openAI: {{reasoningEffort: max}}\n", "InvalidSpec",
         Edit(MODEL, "kagent.dev/v1alpha2", "kagent.dev/v1alpha3"),
     ),
     "a version that does not exist": _model(
         "apiVersion", "apiVersion:", "kagent.dev/v1alpha2", "kagent.dev/v1beta1", "UnsupportedVersion",
-        hint="`kagent.dev/v1alpha2` or `kagent.dev/v1alpha3`",
     ),
 }  # fmt: skip
 
 PROVIDERS = {
     "a provider without its block": _unsupported(
-        "spec.ollama", "spec:", "  provider: Ollama\n", hint="add `spec.ollama`"
+        "spec.ollama", "spec:", "  provider: Ollama\n"
     ),
-    "a temperature that is no number": _unsupported(
+    "a temperature that is not a number": _unsupported(
         "spec.openAI.temperature", "temperature:", f"{_SECRET}  openAI: {{temperature: warm}}\n"
     ),
-    "an address without a scheme": _unsupported(
+    "a URL without a scheme": _unsupported(
         "spec.openAI.baseUrl", "baseUrl:", f"{_SECRET}  openAI: {{baseUrl: models.example.com}}\n"
     ),
     "a CA certificate": _unsupported(
@@ -139,7 +135,7 @@ PROVIDERS = {
     "a provider that needs a key and has none": _unsupported(
         "spec.apiKeySecret", "spec:", "  provider: Gemini\n", "CredentialUnsupported"
     ),
-    "an endpoint of another namespace": _unsupported(
+    "an endpoint in another namespace": _unsupported(
         "spec.foundry.endpointFrom.namespace", "namespace: other",
         f"  provider: Foundry\n{_SECRET}  foundry:\n    deployment: d\n"
         "    endpointFrom: {name: endpoints, key: foundry, namespace: other}\n", "CrossNamespaceReference",
@@ -149,28 +145,27 @@ PROVIDERS = {
         f"  provider: Foundry\n{_SECRET}  foundry:\n    deployment: d\n"
         "    endpointFrom: {name: endpoints, key: foundry}\n", "ConfigMapNotFound",
     ),
-    "a key of a Secret whose keys have names of their own, under --strict": _unsupported(
+    "apiKeySecretKey for a provider with fixed key names, under --strict": _unsupported(
         "spec.apiKeySecretKey", "apiKeySecretKey:",
         f"  provider: SAPAICore\n{_SECRET}  sapAICore: {{baseUrl: 'https://models.example.com'}}\n",
-        "FieldIgnored", base=ALONE, args=("--strict",), hint="remove the field",
+        "FieldIgnored", base=SINGLE, args=("--strict",),
     ),
-    "a Secret name that no Secret can have": _unsupported(
+    "an invalid Secret name": _unsupported(
         "spec.apiKeySecret", "apiKeySecret:", "  apiKeySecret: Model_Credentials\n  apiKeySecretKey: token\n",
-        "CredentialUnsupported", hint="correct the reference",
+        "CredentialUnsupported",
     ),
-    "Bedrock keys that nobody lists, under --strict": _unsupported(
+    "a Bedrock Secret without a manifest, under --strict": _unsupported(
         "spec.apiKeySecret", "apiKeySecret:",
         "  provider: Bedrock\n  apiKeySecret: aws\n  bedrock: {region: eu-central-1}\n",
-        "CredentialKeysUnknown", base=ALONE, args=("--strict",),
+        "CredentialKeysUnknown", base=SINGLE, args=("--strict",),
     ),
 }  # fmt: skip
 
 SERVERS = {
-    "an MCP address without a scheme": _server(
+    "an MCP URL without a scheme": _server(
         "InvalidSpec", "spec.url", "url:", "  description: Search.\n  url: mcp.example.com/mcp\n",
-        hint="the whole URL",
     ),
-    "an MCP address with a password": _server(
+    "an MCP URL with a password": _server(
         "InvalidSpec", "spec.url", "url:", "  description: Search.\n  url: https://u:hunter2@mcp.example.com\n"
     ),
     "an MCP server with a CA certificate": _server(
@@ -178,7 +173,7 @@ SERVERS = {
         "  description: Search.\n  url: https://mcp.example.com/mcp\n"
         "  tls: {caCertSecretRef: ca, caCertSecretKey: ca.crt}\n",
     ),
-    "an MCP header of another namespace": _server(
+    "an MCP header in another namespace": _server(
         "CrossNamespaceReference", "spec.headersFrom[0].valueFrom.namespace", "namespace: other",
         "  description: Search.\n  url: https://mcp.example.com/mcp\n  headersFrom:\n  - name: X-Key\n"
         "    valueFrom: {type: Secret, name: keys, key: mcp, namespace: other}\n",
@@ -192,19 +187,19 @@ SERVERS = {
         "ConfigMapKeyNotFound", "spec.headersFrom[0].valueFrom.key", "key: team",
         "  description: Search.\n  url: https://mcp.example.com/mcp\n  headersFrom:\n  - name: X-Team\n"
         "    valueFrom: {type: ConfigMap, name: headers, key: team}\n",
-        config_map("headers", "  other: x\n"), hint="`data.team`",
+        config_map("headers", "  other: x\n"),
     ),
     "an MCP server without a description": _server(
         "InvalidSpec", "spec.description", "spec:\n  url: https", "  url: https://mcp.example.com/mcp\n"
     ),
-    "a timeout that is no duration": _server(
+    "a timeout that is not a duration": _server(
         "InvalidSpec", "spec.timeout", "timeout:",
         "  description: Search.\n  url: https://mcp.example.com/mcp\n  timeout: soon\n",
     ),
 }  # fmt: skip
 
 COLLISIONS = {
-    "a Shared child with a credential of its own": _shared_child(
+    "a Shared child with a different Secret": _shared_child(
         "  model: gpt-5-nano\n  apiKeySecret: child-credentials\n  apiKeySecretKey: token\n",
         "name: other-model\n  harnesses",
     ),

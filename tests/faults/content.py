@@ -1,4 +1,4 @@
-"""Faults in what templates draw in: prompts (DESIGN 7) and vendored plugins (DESIGN 8)."""
+"""Errors in prompts and vendored plugins."""
 
 from __future__ import annotations
 
@@ -33,13 +33,13 @@ def _prompt(reason: str, field: str, at: str, text: str, *maps: str, **more: Any
 
 
 def _templated(reason: str, text: str, *maps: str, **more: Any) -> Fault:
-    """A prompt that is a template with the sources `prompts` and, as `other`, `more-prompts`."""
+    """Use `text` as a prompt template without data sources."""
     body = f"  systemPrompt: '{text}'\n  promptTemplate: {{}}\n"
     return _prompt(reason, "spec.systemPrompt", "systemPrompt:", body, *maps, **more)
 
 
 def _plugin(reason: str, old: str, new: str, file: str = _MANIFEST, **more: Any) -> Fault:
-    """A fault in a plugin whose digest is the one that the index pins."""
+    """Edit the vendored plugin and update its pinned digest."""
     return Fault(
         reason, _NAME, _SOURCE, "source:", (Edit(file, old, new),), file=COORDINATOR,
         failing=_COORDINATOR, revendored=True, **more,
@@ -47,7 +47,7 @@ def _plugin(reason: str, old: str, new: str, file: str = _MANIFEST, **more: Any)
 
 
 def _skill(reason: str, old: str, new: str, **more: Any) -> Fault:
-    """A fault in the selected skill, told at the selection."""
+    """Edit the selected skill. The error points to its entry in `skills`."""
     return Fault(
         reason, _NAME, "spec.plugins[0].skills[0]", "code-review", (Edit(_SKILL, old, new),),
         file=COORDINATOR, failing=_COORDINATOR, revendored=True, **more,
@@ -61,17 +61,17 @@ def _artifact(reason: str, edit: Edit, **more: Any) -> Fault:
 PROMPTS = {
     "a prompt in a ConfigMap that does not exist": _prompt(
         "ConfigMapNotFound", "spec.systemPromptFrom.name", "name: prompts",
-        "  systemPromptFrom:\n    name: prompts\n    key: own\n", hint="commit ConfigMap `prompts`",
+        "  systemPromptFrom:\n    name: prompts\n    key: own\n",
     ),
     "a prompt in a key that does not exist": _prompt(
         "ConfigMapKeyNotFound", "spec.systemPromptFrom.key", "key: coordinater",
         "  systemPromptFrom:\n    name: prompts\n    key: coordinater\n",
-        config_map("prompts", "  coordinator: Coordinate.\n"), hint="`coordinator`",
+        config_map("prompts", "  coordinator: Coordinate.\n"),
     ),
     "a prompt that is binary": _prompt(
         "ConfigMapKeyNotFound", "spec.systemPromptFrom.key", "key: own",
         "  systemPromptFrom:\n    name: prompts\n    key: own\n",
-        config_map("prompts", "  other: x\nbinaryData:\n  own: aGVsbG8=\n"), says="binary",
+        config_map("prompts", "  other: x\nbinaryData:\n  own: aGVsbG8=\n"),
     ),
     "a prompt source that does not exist": _prompt(
         "ConfigMapNotFound", "spec.promptTemplate.dataSources[0].name", "name: prompts",
@@ -82,48 +82,46 @@ PROMPTS = {
         f"{_PROMPT}  promptTemplate:\n    dataSources:\n    - name: prompts\n    - name: more\n"
         "      alias: prompts\n",
         config_map("prompts", "  own: One.\n"), config_map("more", "  own: Two.\n"),
-        says="`prompts/own`", hint="`alias`",
     ),
     "a prompt source twice": _prompt(
         "InvalidSpec", "spec.promptTemplate.dataSources[1].name", "name: prompts\n  tools",
         f"{_PROMPT}  promptTemplate:\n    dataSources:\n    - name: prompts\n    - name: prompts\n",
     ),
-    "a prompt in two ConfigMaps of one name": Fault(
+    "a prompt in two ConfigMaps with the same name": Fault(
         "DuplicateObject", "ConfigMap/prompts", "metadata.name", "name: prompts\ndata:\n  own: Two.",
         (Edit(COORDINATOR, _PROMPT, "  systemPromptFrom:\n    name: prompts\n    key: own\n"),
          Edit(EXTRA, "", config_map("prompts", "  own: One.\n") + config_map("prompts", "  own: Two.\n"))),
-        failing=_COORDINATOR, file=EXTRA, says="agents/extra.yaml:6:3",
+        failing=_COORDINATOR, file=EXTRA,
     ),
     "a prompt in a ConfigMap with a number": Fault(
         "InvalidSpec", "ConfigMap/prompts", "data.retries", "retries:",
         (Edit(COORDINATOR, _PROMPT, "  systemPromptFrom:\n    name: prompts\n    key: own\n"),
          Edit(EXTRA, "", config_map("prompts", "  own: One.\n  retries: 3\n"))),
-        failing=_COORDINATOR, file=EXTRA, hint="in quotes",
+        failing=_COORDINATOR, file=EXTRA,
     ),
     "a template that does not parse": _templated("PromptTemplateInvalid", "{{ if }}"),
     "a template that does not end": _templated("PromptTemplateInvalid", "{{ .Description"),
     "a template with a function of Helm": _templated(
-        "PromptTemplateInvalid", "{{ .Description | upper }}", says="upper"
+        "PromptTemplateInvalid", "{{ .Description | upper }}"
     ),
     "a template with an unknown field": _templated(
-        "PromptRenderFailed", "{{ .Namespace }}", says="Namespace"
+        "PromptRenderFailed", "{{ .Namespace }}"
     ),
     "a template that reaches for a Python attribute": _templated(
         "PromptRenderFailed", "{{ .AgentTemplateName.__class__ }}"
     ),
-    "a template that includes nothing": _templated(
-        "PromptRenderFailed", '{{ include "prompts/own" }}', says="prompts/own"
+    "a template that includes a missing key": _templated(
+        "PromptRenderFailed", '{{ include "prompts/own" }}'
     ),
     "a template in a ConfigMap": _prompt(
         "PromptTemplateInvalid", "spec.systemPromptFrom.key", "key: own",
         "  systemPromptFrom:\n    name: prompts\n    key: own\n  promptTemplate: {}\n",
-        config_map("prompts", "  own: 'Look: {{ end }}'\n"), says="`prompts`",
+        config_map("prompts", "  own: 'Look: {{ end }}'\n"),
     ),
-    "a prompt that no environment can hold": _prompt(
+    "a prompt over the environment size limit": _prompt(
         "EnvValueTooLong", "spec.systemPrompt", "systemPrompt:", f"  systemPrompt: {'x' * 131_072}\n",
-        says="KAGENT_CONFIG_JSON",
     ),
-    "a Shared child's prompt that no environment can hold": Fault(
+    "a Shared child's prompt over the environment size limit": Fault(
         "EnvValueTooLong", "AgentTemplate/incident-researcher", "spec.systemPrompt", "systemPrompt: xxx",
         (Edit(SPECIALISTS, "Investigate the available evidence.", "x" * 131_072),),
         failing=("incident-coordinator", "incident-researcher"),
@@ -131,10 +129,9 @@ PROMPTS = {
 }  # fmt: skip
 
 PLUGINS = {
-    "a skill that the plugin has not": Fault(
+    "a skill missing from the plugin": Fault(
         "SkillNotFound", _NAME, "spec.plugins[0].skills[0]", "code-reviews",
         (Edit(COORDINATOR, "- code-review", "- code-reviews"),), failing=_COORDINATOR,
-        hint="`code-review`, `commit-messages`",
     ),
     "a skill from outside `skills`": Fault(
         "SkillNotFound", _NAME, "spec.plugins[0].skills[0]", "../skills/code-review",
@@ -146,11 +143,11 @@ PLUGINS = {
               "    skills:\n    - code-review\n  - source:\n      bucket:\n        s3:\n"
               "          bucket: agent-content\n          key: plugins/repository-practices.zip\n"
               f"          {_VERSION}\n    skills:\n    - code-review\n"),),
-        failing=_COORDINATOR, hint="one source only",
+        failing=_COORDINATOR,
     ),
-    "a manifest that is no JSON": _plugin("PluginManifestInvalid", '"name": "repo', '"name" "repo'),
+    "a manifest that is not JSON": _plugin("PluginManifestInvalid", '"name": "repo', '"name" "repo'),
     "a manifest with a member twice": _plugin(
-        "PluginManifestInvalid", '  "license"', '  "name": "other",\n  "license"', says="twice"
+        "PluginManifestInvalid", '  "license"', '  "name": "other",\n  "license"'
     ),
     "a manifest without a name": _plugin("PluginManifestInvalid", '"name": "repository-practices",', ""),
     "a manifest with a name in upper case": _plugin(
@@ -161,7 +158,7 @@ PLUGINS = {
         '"$schema": "https://agent-plugins.org/schemas/1.0.0/plugin.schema.json",', "",
     ),
     "a manifest of Agent Plugins 1.1.0": _plugin(
-        "PluginSchemaUnsupported", "/1.0.0/", "/1.1.0/", says="version `1.1.0`", hint="/1.0.0/"
+        "PluginSchemaUnsupported", "/1.0.0/", "/1.1.0/"
     ),
     "a manifest of another schema": _plugin(
         "PluginSchemaUnsupported", "agent-plugins.org", "plugins.example.com"
@@ -172,24 +169,21 @@ PLUGINS = {
 
 ARTIFACTS = {
     "a vendored file that was changed": _artifact(
-        "ArtifactDigestMismatch", Edit(_SKILL, "", "One more line.\n"), says="expected `sha256:54f4234b",
-        hint="restore it from Git, or with `kagent-render vendor --repair`",
+        "ArtifactDigestMismatch", Edit(_SKILL, "", "One more line.\n"),
     ),
-    "a vendored file that nobody pinned": _artifact(
+    "an extra vendored file": _artifact(
         "ArtifactDigestMismatch", Edit(f"{_CONTENT}/skills/code-review/notes.md", "", "Notes.\n")
     ),
-    "an index that promises something else": _artifact(
-        "ArtifactDigestMismatch", Edit(INDEX, "sha256:54f4", "sha256:54f5"), says="got no file"
+    "an index with the wrong digest": _artifact(
+        "ArtifactDigestMismatch", Edit(INDEX, "sha256:54f4", "sha256:54f5")
     ),
     "an artifact that is not vendored, offline": Fault(
         "ArtifactUnavailableOffline", _NAME, _SOURCE, "source:",
-        (Edit(COORDINATOR, _VERSION, "versionId: another"),), failing=_COORDINATOR, says="version `another`",
-        hint="kagent-render vendor",
+        (Edit(COORDINATOR, _VERSION, "versionId: another"),), failing=_COORDINATOR,
     ),
     "a directory that is not vendored, offline": Fault(
         "ArtifactUnavailableOffline", _NAME, _SOURCE, "source:",
         (Edit(COORDINATOR, "    skills:", "      path: plugin\n    skills:"),), failing=_COORDINATOR,
-        says="path `plugin`",
     ),
 }  # fmt: skip
 

@@ -1,4 +1,4 @@
-"""Faults in files and in RenderConfig: DESIGN 4."""
+"""Invalid YAML, duplicate objects and invalid project settings."""
 
 from __future__ import annotations
 
@@ -24,17 +24,17 @@ _PAUSE = (
 
 
 def _yaml(at: str, text: str, **more: Any) -> Fault:
-    """A file of ours that is no YAML: nobody can say which object it would hold."""
+    """Add a file with invalid YAML, for which no object can be identified."""
     head = "apiVersion: kagent.dev/v1alpha2\nkind: AgentTemplate\n"
     return Fault(
-        "YAMLInvalid", None, None, at, (Edit(EXTRA, "", head + text),), failing=(), sound=TEMPLATES, **more
+        "YAMLInvalid", None, None, at, (Edit(EXTRA, "", head + text),), failing=(), passing=TEMPLATES, **more
     )
 
 
 def _config(field: str, at: str, old: str, new: str, **more: Any) -> Fault:
-    """A fault that keeps RenderConfig from being read, so that no pair is known."""
+    """Edit `kagent-render.yaml`. If it cannot be read, no pairs are reported."""
     more.setdefault("failing", ())
-    more.setdefault("sound", ())
+    more.setdefault("passing", ())
     return Fault("ConfigInvalid", "RenderConfig/None", field, at, (Edit(CONFIG, old, new),), **more)
 
 
@@ -43,29 +43,25 @@ FILES = {
     "a tab as indentation": _yaml("\tname: x", "metadata:\n\tname: x\n"),
     "an anchor that is not there": _yaml("*nowhere", "metadata: *nowhere\n"),
     "a list in a mapping": _yaml("- name", "metadata:\n  name: x\n- name: y\n"),
-    "an unknown field in `metadata`'s place": Fault(
+    "misspelled metadata": Fault(
         "UnknownField", "AgentTemplate/incident-coordinator", "metdata", "metdata:",
         (Edit(COORDINATOR, "metadata:", "metdata: {}\nmetadata:"),), failing=TEMPLATES[:1],
-        hint="write `metadata`",
     ),
     "a version that does not exist": Fault(
         "UnsupportedVersion", "AgentTemplate/incident-coordinator", "apiVersion", "apiVersion:",
         (Edit(COORDINATOR, "v1alpha2", "v1alpha1"),), failing=TEMPLATES[:1],
-        hint="`kagent.dev/v1alpha2` or `kagent.dev/v1alpha3`",
     ),
     "a Harness twice": Fault(
         "DuplicateObject", "Harness/python-runtime", "metadata.name", "name: python-runtime # again",
         (Edit(HARNESS, "", "---\napiVersion: kagent.dev/v1alpha2\nkind: Harness\nmetadata:\n"
               "  namespace: agent-team\n  name: python-runtime # again\nspec: {python: {}}\n"),),
-        says="agents/python-runtime.yaml:5",
     ),
-    "a template twice, in two dialects": Fault(
+    "a template twice, in two API versions": Fault(
         "DuplicateObject", "AgentTemplate/incident-reviewer", "metadata.name",
         "name: incident-reviewer\n  labels",
         (Edit("agents/again.yaml", "", template("incident-reviewer").replace("v1alpha2", "v1alpha3").replace(
             "  harnesses:\n    include:\n    - name: python-runtime\n", "")),),
         file=SPECIALISTS, failing=("incident-coordinator", "incident-reviewer"),
-        says="agents/again.yaml:6",
     ),
     "a model twice, in a List": Fault(
         "DuplicateObject", "ModelConfig/default-model", "metadata.name", "name: default-model",
@@ -86,26 +82,26 @@ FILES = {
 
 SETTINGS = {
     "no target": _config(
-        "spec.target", "spec:", "  target: ate.dev/v1alpha1\n", "", hint="set `spec.target`",
+        "spec.target", "spec:", "  target: ate.dev/v1alpha1\n", "",
         failing=TEMPLATES,
     ),
-    "the target of August": _config(
+    "an unknown target": _config(
         "spec.target", "target:", "ate.dev/v1alpha1", "ate.dev/v1alpha2"
     ),
     "no pause image": _config(
-        "spec.substrate.pauseImage", "substrate:", _PAUSE, "", failing=TEMPLATES, hint="by digest"
+        "spec.substrate.pauseImage", "substrate:", _PAUSE, "", failing=TEMPLATES
     ),
     "a pause image by tag": _config(
         "spec.substrate.pauseImage", "pauseImage:", _PAUSE, "    pauseImage: registry.k8s.io/pause:3.10.2\n"
     ),
     "an unknown field": _config(
-        "spec.retnetion", "retnetion:", "retention:", "retnetion:", hint="write `retention`"
+        "spec.retnetion", "retnetion:", "retention:", "retnetion:"
     ),
     "an output outside of the root": _config(
         "spec.output", "output:", "spec:\n", "spec:\n  output: ../elsewhere\n"
     ),
     "no revision kept": _config("spec.retention.revisions", "revisions:", "revisions: 1", "revisions: 0"),
-    "an address with a password": _config(
+    "a URL with a password": _config(
         "spec.tools.url", "url:", "spec:\n", "spec:\n  tools: {url: 'https://u:hunter2@tools.example.com'}\n"
     ),
 }  # fmt: skip

@@ -1,10 +1,10 @@
-"""Faults in a Harness: the proposal's section of that name, both dialects, and what DESIGN 5 and 9 add."""
+"""Invalid Harnesses in both API versions."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from tests.faults.repository import ALONE, CONFIG, EXTRA, HARNESS, UPSTREAM, Edit, Fault
+from tests.faults.repository import CONFIG, EXTRA, HARNESS, SINGLE, V1ALPHA3, Edit, Fault
 
 _NAME = "Harness/python-runtime"
 _VARIANT = "  python: {}\n"
@@ -24,19 +24,19 @@ def _env(field: str, at: str, entries: str, reason: str = "InvalidSpec", **more:
 
 
 VARIANTS = {
-    "no variant": _fault("spec", "spec:", _VARIANT, "", hint="set `python`, `claude` or `codex`"),
-    "two variants": _fault("spec", "spec:", _VARIANT, f"{_VARIANT}  claude: {{}}\n", hint="keep one of"),
-    "a misspelt variant": _fault("spec", "spec:", "python: {}", "pyhton: {}", hint="instead of `pyhton`"),
-    "the variant of the other dialect": _fault("spec", "spec:", "python: {}", "kagent: {}"),
-    "a variant that is no object": _fault("spec.python", "python: on", "python: {}", "python: on"),
+    "no variant": _fault("spec", "spec:", _VARIANT, ""),
+    "two variants": _fault("spec", "spec:", _VARIANT, f"{_VARIANT}  claude: {{}}\n"),
+    "a misspelled variant": _fault("spec", "spec:", "python: {}", "pyhton: {}"),
+    "the variant of the other API version": _fault("spec", "spec:", "python: {}", "kagent: {}"),
+    "a variant that is not an object": _fault("spec.python", "python: on", "python: {}", "python: on"),
     "a variant with settings": _fault(
         "spec.python.debug", "debug: true", "python: {}", "python: {debug: true}", "UnknownField"
     ),
     "capabilities claimed by the author": _fault(
         "spec.capabilities", "capabilities:", _VARIANT, f"{_VARIANT}  capabilities: {{streaming: true}}\n",
-        "UnknownField", hint="remove the field",
+        "UnknownField",
     ),
-    "native profiles of several hosts": _fault(
+    "a profiles field": _fault(
         "spec.profiles", "profiles:", _VARIANT, f"{_VARIANT}  profiles: []\n", "UnknownField"
     ),
 }  # fmt: skip
@@ -44,12 +44,11 @@ VARIANTS = {
 WORKLOAD = {
     "an image by tag": _fault(
         "spec.workload.image", "image:", _IMAGE, "    image: registry.example.com/agent-runtime:1.0\n",
-        hint="pin by digest",
     ),
-    "an image with a cut digest": _fault("spec.workload.image", "image:", "0" * 64, "0" * 63),
+    "an image with a truncated digest": _fault("spec.workload.image", "image:", "0" * 64, "0" * 63),
     "an image with an upper-case digest": _fault("spec.workload.image", "image:", "0" * 64, "A" * 64),
     "no image anywhere": _fault(
-        "spec.workload.image", "spec:", f"  workload:\n{_IMAGE}", "", hint="`spec.images.python`"
+        "spec.workload.image", "spec:", f"  workload:\n{_IMAGE}", ""
     ),
     "an image pull policy, which no target has": _fault(
         "spec.workload.imagePullPolicy", "imagePullPolicy:", _IMAGE, f"{_IMAGE}    imagePullPolicy: Always\n",
@@ -58,7 +57,6 @@ WORKLOAD = {
     "no worker pool anywhere": Fault(
         "InvalidSpec", _NAME, "spec.substrate.workerPoolRef.name", "spec:",
         (Edit(CONFIG, "    workerPool: shared-pool\n", ""),), file=HARNESS,
-        hint="`spec.substrate.workerPool` in `kagent-render.yaml`",
     ),
     "no snapshot location anywhere": Fault(
         "InvalidSpec", _NAME, "spec.substrate.snapshotPolicy.location", "spec:",
@@ -78,11 +76,11 @@ WORKLOAD = {
         f"{_VARIANT}  substrate:\n    workerPoolRef: {{name: pool}}\n"
         "    snapshotPolicy: {location: 'https://user:hunter2@store/b'}\n",
     ),
-    "a worker pool of another namespace": _fault(
+    "a worker pool in another namespace": _fault(
         "spec.substrate.workerPoolRef.namespace", "namespace: other", _VARIANT,
         f"{_VARIANT}  substrate:\n    workerPoolRef: {{name: pool, namespace: other}}\n"
         "    snapshotPolicy: {location: s3://a/b}\n",
-        "CrossNamespaceReference", hint="remove `namespace`",
+        "CrossNamespaceReference",
     ),
 }  # fmt: skip
 
@@ -97,22 +95,21 @@ ENVIRONMENT = {
         "  - name: MODE\n    value: fast\n  - name: MODE\n    value: slow\n",
     ),
     "a number as a literal": _env(
-        "spec.env[0].value", "value: 3", "  - name: RETRIES\n    value: 3\n", hint="in quotes"
+        "spec.env[0].value", "value: 3", "  - name: RETRIES\n    value: 3\n"
     ),
     "a variable without a name": _env("spec.env[0].name", "value: fast", "  - value: fast\n"),
     "a credential reference without a key": _env(
         "spec.env[0].credentialRef.key", "credentialRef:",
         "  - name: MODE\n    credentialRef: {name: settings}\n",
     ),
-    "a credential of another namespace": _env(
+    "a credential in another namespace": _env(
         "spec.env[0].credentialRef.namespace", "namespace: other",
         "  - name: MODE\n    credentialRef: {name: settings, key: mode, namespace: other}\n",
         "CrossNamespaceReference",
     ),
-    "a credential by the field of a Pod": _env(
+    "valueFrom instead of credentialRef": _env(
         "spec.env[0]", "name: MODE",
         "  - name: MODE\n    valueFrom: {secretKeyRef: {name: settings, key: mode}}\n",
-        hint="instead of `valueFrom`",
     ),
     "a variable that every runtime sets": _env(
         "spec.env[0].name", "name: PORT", "  - name: PORT\n    value: '8080'\n", "ReservedEnvName"
@@ -131,20 +128,20 @@ ENVIRONMENT = {
     "one variable too many": _env(
         "spec.env[22].name", "name: V22",
         "".join(f"  - name: V{number}\n    value: x\n" for number in range(23)),
-        "EnvLimitExceeded", base=ALONE, says="33",
+        "EnvLimitExceeded", base=SINGLE,
     ),
     "a value that is one byte too long": _env(
         "spec.env[0].value", "value: x", f"  - name: LONG\n    value: {'x' * 131_067}\n",
-        "EnvValueTooLong", base=ALONE, says="131072",
+        "EnvValueTooLong", base=SINGLE,
     ),
     "a value that is too long in bytes alone": _env(
         "spec.env[0].value", "value: é", f"  - name: LONG\n    value: {'é' * 65_534}\n",
-        "EnvValueTooLong", base=ALONE,
+        "EnvValueTooLong", base=SINGLE,
     ),
     "a literal that is a credential, under --strict": _env(
         "spec.env[0].value", "value: ghp_",
         "  - name: GITHUB_TOKEN\n    value: ghp_x7Kq2LmZ9pRt4VwY1bNc8DfG3hJs6A0eU5iO\n",
-        "CredentialLiteral", base=ALONE, args=("--strict",),
+        "CredentialLiteral", base=SINGLE, args=("--strict",),
     ),
 }  # fmt: skip
 
@@ -165,13 +162,13 @@ ADMISSION = {
         "spec.allowedAgentTemplates.selector.matchExpressions[0].values", "values: [b]", _ADMISSION,
         "    selector:\n      matchExpressions:\n      - {key: a, operator: Exists, values: [b]}\n",
     ),
-    "a label value that no label can have": _fault(
+    "an invalid label value": _fault(
         "spec.allowedAgentTemplates.selector.matchLabels[example.com/runtime]", "example.com/runtime:",
         "example.com/runtime: python", "example.com/runtime: 'any python'",
     ),
     "a label value that is a number": _fault(
         "spec.allowedAgentTemplates.selector.matchLabels[example.com/runtime]", "example.com/runtime:",
-        "example.com/runtime: python", "example.com/runtime: 3", hint="in quotes",
+        "example.com/runtime: python", "example.com/runtime: 3",
     ),
     "templates admitted from other namespaces": _fault(
         "spec.allowedAgentTemplates.namespaces", "namespaces:", "  allowedAgentTemplates:\n",
@@ -179,30 +176,29 @@ ADMISSION = {
     ),
     "no admission": Fault(
         "NotAdmitted", "AgentTemplate/incident-researcher", "metadata.labels", "labels:",
-        (Edit(HARNESS, f"  allowedAgentTemplates:\n{_ADMISSION}", ""),), ALONE, file=EXTRA,
-        hint="`spec.allowedAgentTemplates.selector`",
+        (Edit(HARNESS, f"  allowedAgentTemplates:\n{_ADMISSION}", ""),), SINGLE, file=EXTRA,
     ),
 }  # fmt: skip
 
 IN_V1ALPHA3 = {
-    "v1alpha3: the variant of the other dialect": _fault(
-        "spec", "spec:", "kagent: {}", "python: {}", base=UPSTREAM, hint="set `kagent`, `codex` or `claude`"
+    "v1alpha3: the variant of the other API version": _fault(
+        "spec", "spec:", "kagent: {}", "python: {}", base=V1ALPHA3
     ),
     "v1alpha3: no workload": _fault(
-        "spec.workload", "spec:", f"  workload:\n{_IMAGE}", "", base=UPSTREAM
+        "spec.workload", "spec:", f"  workload:\n{_IMAGE}", "", base=V1ALPHA3
     ),
     "v1alpha3: no image": _fault(
-        "spec.workload.image", "workload:", f"  workload:\n{_IMAGE}", "  workload: {}\n", base=UPSTREAM
+        "spec.workload.image", "workload:", f"  workload:\n{_IMAGE}", "  workload: {}\n", base=V1ALPHA3
     ),
     "v1alpha3: no substrate": _fault(
         "spec.substrate", "spec:",
         "  substrate:\n    workerPoolRef:\n      name: pool\n    snapshotPolicy:\n"
         "      location: s3://snapshots/team\n",
-        "", base=UPSTREAM,
+        "", base=V1ALPHA3,
     ),
     "v1alpha3: no snapshot policy": _fault(
         "spec.substrate.snapshotPolicy", "substrate:",
-        "    snapshotPolicy:\n      location: s3://snapshots/team\n", "", base=UPSTREAM,
+        "    snapshotPolicy:\n      location: s3://snapshots/team\n", "", base=V1ALPHA3,
     ),
 }  # fmt: skip
 

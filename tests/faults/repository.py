@@ -1,4 +1,4 @@
-"""Repositories with one fault each: the incident example, edited, and what has to be said about it."""
+"""Build copies of the incident example with one injected fault each."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ spec:
 
 @dataclass(frozen=True)
 class Edit:
-    """`old`, which a file holds `times` times, becomes `new`; without `old`, `new` is added at the end."""
+    """Replaces `old`, which must occur `times` times, with `new`. An empty `old` appends to the file."""
 
     file: str
     old: str
@@ -46,7 +46,7 @@ class Edit:
     times: int = 1
 
     def apply(self, root: Path) -> None:
-        """Change the file, which is created where it is not there."""
+        """Apply the edit, creating the file if needed."""
         path = root / self.file
         text = path.read_text() if path.exists() else ""
         assert not self.old or text.count(self.old) == self.times, f"{self.file}: {self.old!r}"
@@ -56,14 +56,14 @@ class Edit:
 
 @dataclass(frozen=True)
 class Base:
-    """The repository that a fault is planted in, and the templates of its pairs."""
+    """A valid variant of the example, and the names of its root templates."""
 
     edits: tuple[Edit, ...] = ()
     templates: tuple[str, ...] = TEMPLATES
     removed: tuple[str, ...] = ()
 
     def build(self, root: Path) -> None:
-        """Make it at `root`, with the example's `rendered` folder beside the manifests."""
+        """Create the project at `root`, including the example's rendered output."""
         copy_example(root)
         for file in self.removed:
             (root / file).unlink()
@@ -78,7 +78,7 @@ kind: CapabilityRecord
 metadata: {{name: our-adk}}
 spec: {{sameAs: kagent-adk-0.10.4, images: ["sha256:{"0" * 64}"]}}
 """
-ALONE = Base(
+SINGLE = Base(
     (
         Edit(EXTRA, "", RESEARCHER),
         Edit(CONFIG, "", "  capabilities: [.kagent/capabilities/*.yaml]\n"),
@@ -87,7 +87,7 @@ ALONE = Base(
     ("incident-researcher",),
     (COORDINATOR, SPECIALISTS),
 )
-"""One template whose runtime was shown to do all that it needs: what stands on every one is told once."""
+"""A project with a single template and no capability warnings, for use with `--strict`."""
 
 _INCLUDE = "  harnesses:\n    include:\n    - name: python-runtime\n"
 _SUBSTRATE = """\
@@ -98,7 +98,7 @@ _SUBSTRATE = """\
       location: s3://snapshots/team
 """
 _ENDPOINT = "endpoint: https://s3.example.com\n"
-UPSTREAM = Base(
+V1ALPHA3 = Base(
     (
         *(
             Edit(file, "kagent.dev/v1alpha2", "kagent.dev/v1alpha3", times)
@@ -111,16 +111,18 @@ UPSTREAM = Base(
         Edit(INDEX, "      bucket: agent", f"      {_ENDPOINT}      bucket: agent"),
     )
 )
-"""The same agents as `kagent.dev/v1alpha3` writes them."""
+"""The example converted to `kagent.dev/v1alpha3`."""
 
 
 @dataclass(frozen=True)
 class Fault:
-    """One fault and its one diagnostic.
+    """An injected fault and the single diagnostic that it must produce.
 
-    `at` is the text that stands at the reported line and column, once in `file`, which is the first edited
-    one unless it is given; `failing` are the templates whose pairs fail, all of the base unless given. `says`
-    has to be in the message and `hint` in the hint.
+    Attributes:
+        at: Unique text that starts at the reported line and column.
+        failing: Templates whose pairs must fail. Defaults to all of them.
+        passing: Templates whose pairs must succeed. Defaults to the rest.
+        file: The file that the diagnostic points to. Defaults to the first edited file.
     """
 
     reason: str
@@ -130,15 +132,13 @@ class Fault:
     edits: tuple[Edit, ...]
     base: Base = EXAMPLE
     failing: tuple[str, ...] | None = None
-    sound: tuple[str, ...] | None = None
+    passing: tuple[str, ...] | None = None
     file: str | None = None
-    says: str = ""
-    hint: str = ""
     revendored: bool = False
     args: tuple[str, ...] = ()
 
-    def plant(self, root: Path) -> None:
-        """Make the repository at `root`."""
+    def inject(self, root: Path) -> None:
+        """Create the faulty project at `root`."""
         self.base.build(root)
         for edit in self.edits:
             edit.apply(root)
@@ -146,8 +146,8 @@ class Fault:
             revendor(root)
 
     @property
-    def place(self) -> str:
-        """The file that the fault is in."""
+    def reported_file(self) -> str:
+        """The file that the diagnostic points to."""
         return self.file or self.edits[0].file
 
     @property
@@ -156,20 +156,20 @@ class Fault:
         return set(self.base.templates if self.failing is None else self.failing)
 
     @property
-    def sound_pairs(self) -> set[str]:
-        """The templates whose pairs do not care."""
-        return set(self.base.templates) - self.failing_pairs if self.sound is None else set(self.sound)
+    def passing_pairs(self) -> set[str]:
+        """The templates whose pairs are unaffected."""
+        return set(self.base.templates) - self.failing_pairs if self.passing is None else set(self.passing)
 
 
-def vendored(root: Path) -> Path:
-    """The folder that holds the example's one vendored plugin."""
+def _find_plugin_directory(root: Path) -> Path:
+    """Return the directory of the example's vendored plugin."""
     (directory,) = root.glob(f"{STORE}/sha256-*")
     return directory
 
 
 def revendor(root: Path) -> None:
-    """Pin the vendored plugin as it is now, so that its content counts and not its digest."""
-    directory = vendored(root)
+    """Update the pinned digest to match the edited plugin."""
+    directory = _find_plugin_directory(root)
     digest = _tree_digest(directory)
     directory.rename(directory.with_name(f"sha256-{digest}"))
     index = root / INDEX
@@ -177,7 +177,7 @@ def revendor(root: Path) -> None:
 
 
 def _tree_digest(directory: Path) -> str:
-    """The hex tree digest of regular files, as DESIGN 8 defines it."""
+    """Compute a tree digest independently of the renderer."""
     content = {
         path.relative_to(directory).as_posix(): path for path in directory.rglob("*") if path.is_file()
     }
@@ -190,7 +190,7 @@ def _tree_digest(directory: Path) -> str:
 
 
 def template(name: str, spec: str = "", *, runtime: str = "python") -> str:
-    """A YAML document with one more AgentTemplate of the example's team; `spec` is more of its spec."""
+    """Return the YAML of an AgentTemplate, with `spec` appended to its spec."""
     return f"""\
 ---
 apiVersion: kagent.dev/v1alpha2
@@ -210,7 +210,7 @@ spec:
 
 
 def bindings(*entries: str) -> str:
-    """The field `tools` of agent bindings written `name -> template` or `name => template` (Dedicated)."""
+    """Return a `tools` field. Entries are `name -> template` (Shared) or `name => template` (Dedicated)."""
     lines = ["  tools:"]
     for entry in entries:
         name, arrow, target = entry.split(" ")
@@ -226,7 +226,7 @@ def bindings(*entries: str) -> str:
 
 
 def manifest(kind: str, name: str, spec: str, *, version: str = "v1alpha2") -> str:
-    """A YAML document with one more object of the example's team; `spec` is its indented spec."""
+    """Return the YAML of an object in the example's namespace. `spec` must be indented."""
     return f"""\
 ---
 apiVersion: kagent.dev/{version}
@@ -239,7 +239,7 @@ spec:
 
 
 def config_map(name: str, data: str) -> str:
-    """A YAML document with one more ConfigMap of the example's team; `data` is its indented data."""
+    """Return the YAML of a ConfigMap in the example's namespace. `data` must be indented."""
     return (
         "---\napiVersion: v1\nkind: ConfigMap\n"
         f"metadata:\n  namespace: agent-team\n  name: {name}\ndata:\n{data}"

@@ -1,4 +1,4 @@
-"""What a person reads about a fault: its place, its line with a caret, the action; and no credential."""
+"""Terminal output for injected faults: excerpts, colour, and hiding of credentials."""
 
 from __future__ import annotations
 
@@ -7,60 +7,20 @@ import re
 from pathlib import Path
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.console import use_color
 from tests.faults.repository import COORDINATOR, HARNESS, Edit, Fault, manifest
 from tests.faults.test_faults import CASES
 from tests.running import Run, run
 
-BLOCKS = {
-    "attachment: a template that does not exist": """\
-error[TemplateNotFound]: binding `researcher` names AgentTemplate `incident-reseacher`, which does not exist \
-in namespace `agent-team`
-  --> agents/incident-coordinator.yaml:19:9 in AgentTemplate/incident-coordinator \
-at spec.tools[0].agent.templateRef.name
-    |
- 19 |         name: incident-reseacher
-    |         ^^^^
-  = while preparing agent-team/python-runtime/incident-coordinator
-  hint: change it to `incident-researcher`
-""",
-    "AgentTemplate: no model": """\
-error[InvalidSpec]: `modelConfig` is required
-  --> agents/incident-coordinator.yaml:10:1 in AgentTemplate/incident-coordinator at spec.modelConfig
-    |
- 10 | spec:
-    | ^^^^
-  hint: set `modelConfig`
-""",
-    "content: a skill that the plugin has not": """\
-error[SkillNotFound]: the plugin has no skill `code-reviews`
-  --> agents/incident-coordinator.yaml:35:7 in AgentTemplate/incident-coordinator \
-at spec.plugins[0].skills[0]
-    |
- 35 |     - code-reviews
-    |       ^^^^^^^^^^^^
-  = while preparing agent-team/python-runtime/incident-coordinator
-  hint: select one of the plugin's skills: `code-review`, `commit-messages`
-""",
-    "documents: a key twice": """\
-error[YAMLInvalid]: the key `kind` is already set
-  --> agents/extra.yaml:3:1
-   |
- 3 | kind: Harness
-   | ^^^^
-  hint: keep one of the two
-""",
-    "documents: an unknown field": """\
-error[ConfigInvalid]: the field `retnetion` is unknown
-  --> kagent-render.yaml:13:3 in RenderConfig at spec.retnetion
-    |
- 13 |   retnetion:
-    |   ^^^^^^^^^
-  hint: write `retention`
-""",
-}
-"""Whole blocks as they are printed, by the fault of the table that they tell."""
+SAMPLES = [
+    "attachment: a template that does not exist",
+    "AgentTemplate: no model",
+    "content: a skill missing from the plugin",
+    "documents: a key twice",
+    "documents: an unknown field",
+]
 
 CREDENTIALS = {
     name: fault for name, fault in CASES.items() if any("hunter2" in edit.new for edit in fault.edits)
@@ -77,26 +37,25 @@ stringData: {key: hunter2}
 
 
 class Terminal(io.StringIO):
-    """A stream that says that it is a terminal."""
+    """A stream that pretends to be a terminal."""
 
     def isatty(self) -> bool:
         return True
 
 
 def render(fault: Fault, root: Path, *args: str) -> Run:
-    fault.plant(root)
+    fault.inject(root)
     return run("render", "--offline", *fault.args, *args, cwd=root)
 
 
-@pytest.mark.parametrize("name", BLOCKS)
-def test_a_fault_is_shown_with_its_line_a_caret_and_an_action(name: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("name", SAMPLES)
+def test_error_shows_excerpt_and_hint(name: str, tmp_path: Path, snapshot: SnapshotAssertion) -> None:
     outcome = render(CASES[name], tmp_path / "repository")
     assert outcome.out == ""
-    assert BLOCKS[name] in outcome.err
-    assert re.search(r"^✗ nothing was written \(1 error(, \d warnings)?\)\n\Z", outcome.err, re.MULTILINE)
+    assert outcome.err[outcome.err.index("error[") :] == snapshot
 
 
-def test_the_caret_stands_below_its_field_behind_wide_and_combining_characters(tmp_path: Path) -> None:
+def test_caret_accounts_for_wide_and_combining_characters(tmp_path: Path) -> None:
     entry = "  - agent: {description: 検索e\N{COMBINING ACUTE ACCENT}, isolation: shared, name: a"
     entry += ", templateRef: {name: b}}"
     fault = Fault("InvalidSpec", None, None, "", (Edit(COORDINATOR, "  tools:\n", f"  tools:\n{entry}\n"),))
@@ -109,7 +68,7 @@ def test_the_caret_stands_below_its_field_behind_wide_and_combining_characters(t
     assert carets.count("^") == len("isolation")
 
 
-def test_a_terminal_is_not_told_what_a_manifest_would_have_it_do(tmp_path: Path) -> None:
+def test_manifest_cannot_inject_terminal_escapes(tmp_path: Path) -> None:
     fault = Fault(
         "UnknownField",
         None,
@@ -131,7 +90,7 @@ def test_there_is_no_colour_without_a_terminal(
     assert "\033" not in render(CASES["AgentTemplate: no model"], tmp_path / "repository").err
 
 
-def test_colour_on_demand_changes_nothing_but_escape_sequences(tmp_path: Path) -> None:
+def test_forced_colour_adds_only_escape_sequences(tmp_path: Path) -> None:
     fault = CASES["AgentTemplate: no model"]
     plain = render(fault, tmp_path / "plain", "--color", "never").err
     coloured = render(fault, tmp_path / "coloured", "--color", "always").err
@@ -146,11 +105,11 @@ def test_colour_on_demand_changes_nothing_but_escape_sequences(tmp_path: Path) -
         pytest.param("auto", {"NO_COLOR": "1"}, False, id="NO_COLOR"),
         pytest.param("auto", {"NO_COLOR": ""}, True, id="an empty NO_COLOR"),
         pytest.param("auto", {"TERM": "dumb"}, False, id="a dumb terminal"),
-        pytest.param("always", {"NO_COLOR": "1"}, True, id="asked for despite NO_COLOR"),
-        pytest.param("never", {}, False, id="refused"),
+        pytest.param("always", {"NO_COLOR": "1"}, True, id="forced despite NO_COLOR"),
+        pytest.param("never", {}, False, id="disabled"),
     ],
 )
-def test_a_terminal_gets_colour_unless_it_is_refused(
+def test_terminal_uses_colour_unless_disabled(
     choice: str, variables: dict[str, str], coloured: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("NO_COLOR", raising=False)
@@ -172,11 +131,11 @@ def test_a_terminal_gets_colour_unless_it_is_refused(
             "  metadata: {namespace: agent-team, name: spare}\n  spec: {modle: hunter2}\n",
             id="in a List",
         ),
-        pytest.param(SECRET + "kagent.dev: hunter2\nkagent.dev: hunter2\n", id="in a file that is no YAML"),
+        pytest.param(SECRET + "kagent.dev: hunter2\nkagent.dev: hunter2\n", id="in a file that is not YAML"),
         pytest.param(SECRET + "# kagent.dev\n\tkey: hunter2\n", id="in a file that cannot be scanned"),
     ],
 )
-def test_a_line_of_a_file_with_a_secret_is_never_shown(text: str, tmp_path: Path) -> None:
+def test_never_quotes_file_that_contains_secret(text: str, tmp_path: Path) -> None:
     fault = Fault("UnknownField", None, None, "", (Edit("agents/secret.yaml", "", text),))
     outcome = render(fault, tmp_path / "repository")
     (block,) = [part for part in outcome.err.split("\n\n") if part.startswith("error")]
@@ -188,7 +147,7 @@ def test_a_line_of_a_file_with_a_secret_is_never_shown(text: str, tmp_path: Path
 
 @pytest.mark.parametrize("fault", CREDENTIALS.values(), ids=CREDENTIALS.keys())
 @pytest.mark.parametrize("output", ["text", "json"])
-def test_a_password_in_an_address_is_never_repeated(fault: Fault, output: str, tmp_path: Path) -> None:
+def test_never_prints_password_from_url(fault: Fault, output: str, tmp_path: Path) -> None:
     outcome = render(fault, tmp_path / "repository", "-o", output)
     assert fault.reason in outcome.out + outcome.err
     assert "hunter2" not in outcome.out + outcome.err

@@ -1,4 +1,4 @@
-"""Hub values made by hand: templates, Harnesses and inventories with positions that can be told apart."""
+"""Build templates, Harnesses and inventories directly, without parsing manifests."""
 
 from __future__ import annotations
 
@@ -30,8 +30,8 @@ MCP = McpBinding("RemoteMCPServer", "search", ("find",))
 
 
 @dataclass(frozen=True)
-class Lines:
-    """A locator whose lines follow the order of the fields that this room reports."""
+class FakeLocator:
+    """A fake locator that gives fields distinct positions in a realistic order."""
 
     def locate(self, field: FieldPath) -> tuple[int, int]:
         section = {"metadata": 3, "spec": 10}[str(field[0])]
@@ -45,7 +45,7 @@ class Lines:
 def document(kind: str, namespace: str, name: str) -> Document:
     metadata = {"namespace": namespace, "name": name}
     value: dict[str, Any] = {"apiVersion": "kagent.dev/v1alpha2", "kind": kind, "metadata": metadata}
-    return Document(f"{namespace}/{kind}-{name}.yaml", value, Lines())
+    return Document(f"{namespace}/{kind}-{name}.yaml", value, FakeLocator())
 
 
 def bind(template: str, name: str | None = None, isolation: Isolation = SHARED) -> AgentBinding:
@@ -59,7 +59,7 @@ def template(
     labels: Mapping[str, str] | None = None,
     namespace: str = "ns",
 ) -> AgentTemplate:
-    """An AgentTemplate; `include` None makes it one of the dialect without an include list."""
+    """Build an AgentTemplate. Pass `include=None` for v1alpha3 behaviour."""
     source = document("AgentTemplate", namespace, name)
     return AgentTemplate(
         ref=source.ref,
@@ -101,7 +101,7 @@ def rule(key: str, operator: str, *values: str) -> LabelSelector:
 
 
 def inventory(*objects: ManifestObject, broken: Iterable[tuple[str, str]] = ()) -> Inventory:
-    """An inventory of `objects`, with `broken` (kind, name) in namespace `ns`."""
+    """Build an inventory. `broken` lists the kind and name of invalid objects in namespace `ns`."""
     return Inventory(
         harnesses={(o.namespace, o.name): o for o in objects if isinstance(o, Harness)},
         templates={(o.namespace, o.name): o for o in objects if isinstance(o, AgentTemplate)},
@@ -126,17 +126,17 @@ def pairs_of(candidates: Iterable[Candidate]) -> list[str]:
 
 
 def graphs(*objects: ManifestObject, broken: Iterable[tuple[str, str]] = ()) -> dict[str, PairGraph]:
-    """Every pair's graph, by `namespace/harness/template`."""
+    """Resolve all pairs, keyed by `namespace/harness/template`."""
     return {str(graph.candidate.pair): graph for graph in resolve_pairs(inventory(*objects, broken=broken))}
 
 
 def graph_of(name: str, *objects: ManifestObject, broken: Iterable[tuple[str, str]] = ()) -> PairGraph:
-    """The graph of Harness `h` and template `name` in namespace `ns`."""
+    """Resolve the pair `ns/h/<name>`."""
     return graphs(*objects, broken=broken)[f"ns/h/{name}"]
 
 
 def faults(diagnostics: Iterable[Diagnostic]) -> list[tuple[str, str, str]]:
-    """Each diagnostic as (reason, object name, field)."""
+    """Reduce each diagnostic to its reason, object name and field."""
     return [(d.reason.value, _name(d.object), d.field or "") for d in diagnostics]
 
 

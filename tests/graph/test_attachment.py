@@ -1,3 +1,5 @@
+"""Finding candidate pairs, admitting templates, and resolving complete pairs."""
+
 import random
 from collections.abc import Mapping
 
@@ -17,7 +19,7 @@ from tests.graph.build import EVERYTHING, harness, inventory, match, pairs_of, r
         pytest.param([template("t")], ["ns/h/t"], id="an include without its Harness is a candidate"),
         pytest.param([harness(), template("t")], ["ns/h/t"], id="included and admitted"),
         pytest.param([harness(admission=None), template("t")], ["ns/h/t"], id="included, not admitted"),
-        pytest.param([harness(), template("t", include=())], [], id="admitted, not included: silence"),
+        pytest.param([harness(), template("t", include=())], [], id="admitted, not included"),
         pytest.param(
             [harness("a"), harness("b"), template("t", include=("b", "a"))],
             ["ns/a/t", "ns/b/t"],
@@ -39,7 +41,7 @@ from tests.graph.build import EVERYTHING, harness, inventory, match, pairs_of, r
         pytest.param(
             [harness(namespace="other"), template("t", include=None)],
             [],
-            id="a Harness of another namespace admits nothing",
+            id="a Harness in another namespace admits nothing",
         ),
         pytest.param(
             [
@@ -52,7 +54,7 @@ from tests.graph.build import EVERYTHING, harness, inventory, match, pairs_of, r
         ),
     ],
 )
-def test_which_pairs_are_asked_for(objects: list, expected: list[str]) -> None:  # type: ignore[type-arg]
+def test_finds_candidate_pairs(objects: list, expected: list[str]) -> None:  # type: ignore[type-arg]
     assert pairs_of(find_candidates(inventory(*objects))) == expected
 
 
@@ -74,7 +76,7 @@ def test_which_pairs_are_asked_for(objects: list, expected: list[str]) -> None: 
         pytest.param(rule("k", "DoesNotExist"), {"k": "v"}, False, id="DoesNotExist, a label"),
     ],
 )
-def test_the_selector_alone_decides_without_an_include_list(
+def test_selector_alone_decides_without_an_include_list(
     selector: LabelSelector, labels: Mapping[str, str], admitted: bool
 ) -> None:
     objects = inventory(harness(admission=selector), template("t", include=None, labels=labels))
@@ -92,23 +94,23 @@ _SELECTORS = st.none() | st.lists(_RULES, max_size=3).map(lambda rules: LabelSel
 
 
 @given(st.lists(_SELECTORS, max_size=6), st.lists(_LABELS, max_size=6), st.randoms(use_true_random=False))
-def test_filing_harnesses_by_label_finds_what_asking_each_of_them_finds(
+def test_selector_index_agrees_with_exhaustive_search(
     selectors: list[LabelSelector | None], labels: list[dict[str, str]], rng: random.Random
 ) -> None:
     harnesses = [harness(f"h{i}", selector) for i, selector in enumerate(selectors)]
     templates = [template(f"t{i}", include=None, labels=each) for i, each in enumerate(labels)]
     objects = [*harnesses, *templates]
     rng.shuffle(objects)
-    asked = [
+    expected = [
         f"ns/{h.name}/{t.name}"
         for h in harnesses
         for t in templates
         if h.admission is not None and h.admission.matches(t.labels)
     ]
-    assert pairs_of(find_candidates(inventory(*objects))) == asked
+    assert pairs_of(find_candidates(inventory(*objects))) == expected
 
 
-def test_an_entry_of_the_include_list_is_known_by_its_index() -> None:
+def test_candidate_records_include_index() -> None:
     found = find_candidates(inventory(harness("b"), template("t", include=("b", "a"))))
     assert [(c.pair.harness, c.include, c.harness is None) for c in found] == [
         ("a", 1, True),
@@ -116,7 +118,7 @@ def test_an_entry_of_the_include_list_is_known_by_its_index() -> None:
     ]
 
 
-def test_an_included_harness_that_is_broken_blocks_the_candidate() -> None:
+def test_included_harness_that_is_broken_blocks_the_candidate() -> None:
     (found,) = find_candidates(inventory(template("t"), broken=[("Harness", "h")]))
     assert (found.harness, found.blocked) == (None, True)
 
@@ -128,10 +130,10 @@ def test_an_included_harness_that_is_broken_blocks_the_candidate() -> None:
         pytest.param([BrokenHarness("ns", "h", None)], [], id="with no selector that could be read"),
         pytest.param([BrokenHarness("ns", "h", match(k="v"))], ["ns/h/t"], id="that admits the template"),
         pytest.param([BrokenHarness("ns", "h", match(k="w"))], [], id="that does not admit the template"),
-        pytest.param([BrokenHarness("other", "h", EVERYTHING)], [], id="of another namespace"),
+        pytest.param([BrokenHarness("other", "h", EVERYTHING)], [], id="in another namespace"),
     ],
 )
-def test_a_broken_harness_asks_for_templates_without_an_include_list_by_its_selector(
+def test_invalid_harness_still_selects_v1alpha3_templates(
     broken: list[BrokenHarness], expected: list[str]
 ) -> None:
     objects = inventory(template("t", include=None, labels={"k": "v"}), broken=[("Harness", "h")])
@@ -140,7 +142,7 @@ def test_a_broken_harness_asks_for_templates_without_an_include_list_by_its_sele
     assert all(candidate.blocked and candidate.harness is None for candidate in found)
 
 
-def test_an_identity_that_also_has_a_broken_document_blocks_its_pairs() -> None:
+def test_invalid_duplicate_blocks_pairs() -> None:
     objects = inventory(harness(), template("t"), template("u"), broken=[("AgentTemplate", "t")])
     assert [(c.pair.template, c.blocked) for c in find_candidates(objects)] == [("t", True), ("u", False)]
 
@@ -155,14 +157,14 @@ def test_an_identity_that_also_has_a_broken_document_blocks_its_pairs() -> None:
         pytest.param(BrokenTemplate("other", "t", ("h",), {}), ["other/h/t"], id="alone in its namespace"),
     ],
 )
-def test_a_broken_template_lists_its_pairs_as_blocked(broken: BrokenTemplate, expected: list[str]) -> None:
+def test_broken_template_lists_its_pairs_as_blocked(broken: BrokenTemplate, expected: list[str]) -> None:
     found = find_candidates(inventory(harness(admission=match(k="v"))), [broken])
     assert pairs_of(found) == expected
     assert all(candidate.blocked and candidate.template is None for candidate in found)
 
 
-def test_many_harnesses_and_templates_meet_only_where_a_label_agrees() -> None:
-    count = 3_000  # asking every Harness about every template would be nine million questions
+def test_matching_scales_to_thousands_of_objects() -> None:
+    count = 3_000  # an exhaustive search would need nine million comparisons
     harnesses = [harness(f"h{i:04}", match(team=str(i))) for i in range(count)]
     templates = [template(f"t{i:04}", include=None, labels={"team": str(i)}) for i in range(count)]
     found = find_candidates(inventory(*harnesses, *templates))

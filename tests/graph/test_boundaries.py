@@ -1,4 +1,7 @@
+"""Runtime boundaries, the limit on Shared nesting, and binding names."""
+
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.api.hub import AgentTemplate
 from kagent_render.diagnostics.reasons import Condition
@@ -27,7 +30,7 @@ LEAF = template("leaf")
         pytest.param(
             [template("r", bind("leaf", "a", DEDICATED))],
             [("", [], ["a"]), ("a", [], [])],
-            id="a Dedicated child has a runtime of its own",
+            id="a Dedicated child has a separate runtime",
         ),
         pytest.param(
             [
@@ -48,7 +51,7 @@ LEAF = template("leaf")
         ),
     ],
 )
-def test_which_nodes_run_in_one_runtime(
+def test_splits_tree_into_boundaries(
     templates: list[AgentTemplate], expected: list[tuple[str, list[str], list[str]]]
 ) -> None:
     assert boundaries_of(*templates, LEAF) == expected
@@ -65,7 +68,7 @@ def test_which_nodes_run_in_one_runtime(
         pytest.param(
             [template("r", bind("s")), template("s", bind("t")), template("t", bind("leaf"))],
             [("s", 0), ("t", 0)],
-            id="three levels, told at each",
+            id="three levels, reported at each",
         ),
         pytest.param(
             [template("r", bind("s", isolation=DEDICATED)), template("s", bind("leaf"))],
@@ -92,12 +95,12 @@ def test_one_shared_level_per_boundary(
     templates: list[AgentTemplate], expected: list[tuple[str, int]]
 ) -> None:
     graph = graph_of("r", harness(), *templates, LEAF)
-    told = [("SharedDepthExceeded", name, f"spec.tools[{tool}].agent") for name, tool in expected]
-    assert faults(graph.diagnostics) == told
-    assert {fault.condition for fault in graph.diagnostics} <= {Condition.COMPATIBLE}
+    errors = [("SharedDepthExceeded", name, f"spec.tools[{tool}].agent") for name, tool in expected]
+    assert faults(graph.diagnostics) == errors
+    assert {diagnostic.condition for diagnostic in graph.diagnostics} <= {Condition.COMPATIBLE}
 
 
-def test_a_shared_binding_too_deep_is_told_even_when_it_names_nothing() -> None:
+def test_reports_depth_error_even_if_template_is_missing() -> None:
     graph = graph_of("r", harness(), template("r", bind("s")), template("s", bind("gone")))
     assert {reason for reason, _, _ in faults(graph.diagnostics)} == {
         "SharedDepthExceeded",
@@ -105,18 +108,15 @@ def test_a_shared_binding_too_deep_is_told_even_when_it_names_nothing() -> None:
     }
 
 
-def test_a_template_reached_twice_through_shared_is_told_at_the_first() -> None:
+def test_depth_error_refers_to_first_binding_of_reused_template() -> None:
     root = template("r", bind("s", "one"), bind("s", "other"))
-    (fault,) = graph_of("r", harness(), root, template("s", bind("gone", "two"))).diagnostics[:1]
-    assert fault.hint == "set `isolation: Dedicated` on binding `two` or on binding `one`"
+    (diagnostic,) = graph_of("r", harness(), root, template("s", bind("gone", "two"))).diagnostics[:1]
+    assert diagnostic.hint == "set `isolation: Dedicated` on binding `two` or on binding `one`"
 
 
-def test_the_depth_fault_names_both_bindings() -> None:
+def test_depth_error_names_both_bindings(snapshot: SnapshotAssertion) -> None:
     graph = graph_of(
         "r", harness(), template("r", bind("s", "one")), template("s", bind("leaf", "two")), LEAF
     )
-    (fault,) = graph.diagnostics
-    assert fault.message == (
-        "binding `two` is Shared in AgentTemplate `s`, which binding `one` reaches as Shared too"
-    )
-    assert fault.hint == "set `isolation: Dedicated` on binding `two` or on binding `one`"
+    (diagnostic,) = graph.diagnostics
+    assert (diagnostic.message, diagnostic.hint) == snapshot

@@ -1,4 +1,5 @@
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.api.hub import AgentTemplate
 from kagent_render.diagnostics.reasons import Condition
@@ -30,51 +31,30 @@ from tests.graph.build import DEDICATED, MCP, bind, faults, graph_of, harness, t
         pytest.param("USER", False, id="reserved in another case"),
     ],
 )
-def test_which_binding_names_are_valid(name: str, valid: bool) -> None:
+def test_validates_binding_name(name: str, valid: bool) -> None:
     graph = graph_of("r", harness(), template("r", MCP, bind("c", name)), template("c"))
     expected = [] if valid else [("NameInvalid", "r", "spec.tools[1].agent.name")]
     assert faults(graph.diagnostics) == expected
-    assert {fault.condition for fault in graph.diagnostics} <= {Condition.COMPATIBLE}
+    assert {diagnostic.condition for diagnostic in graph.diagnostics} <= {Condition.COMPATIBLE}
 
 
-@pytest.mark.parametrize(
-    ("name", "message", "hint"),
-    [
-        pytest.param(
-            "9a",
-            "binding name `9a` does not match `[A-Za-z][A-Za-z0-9_-]{0,63}`",
-            "use ASCII letters, digits, `_` and `-`, beginning with a letter",
-            id="pattern",
-        ),
-        pytest.param(
-            "x" * 1_000_000,
-            "a binding name has 1000000 characters",
-            "shorten it to at most 64",
-            id="a long name is not repeated",
-        ),
-        pytest.param("User", "binding name `User` is reserved", "rename the binding", id="reserved"),
-    ],
-)
-def test_an_invalid_name_is_told_with_the_rule(name: str, message: str, hint: str) -> None:
-    (fault,) = graph_of("r", harness(), template("r", bind("c", name)), template("c")).diagnostics
-    assert (fault.message, fault.hint) == (message, hint)
+@pytest.mark.parametrize("name", ["9a", "x" * 1_000_000, "User"], ids=["pattern", "too long", "reserved"])
+def test_invalid_name_message(name: str, snapshot: SnapshotAssertion) -> None:
+    (diagnostic,) = graph_of("r", harness(), template("r", bind("c", name)), template("c")).diagnostics
+    assert (diagnostic.message, diagnostic.hint) == snapshot
 
 
 @pytest.mark.parametrize(
     ("first", "second"),
     [("a", "a"), ("a", "A"), ("a-b", "a_b"), ("A-b", "a_B"), ("9", "9")],
 )
-def test_names_that_fold_alike_are_one_name(first: str, second: str) -> None:
+def test_normalized_names_collide(first: str, second: str, snapshot: SnapshotAssertion) -> None:
     assert fold_name(first) == fold_name(second)
     graph = graph_of("r", harness(), template("r", bind("c", first), bind("c", second)), template("c"))
-    found = [fault for fault in graph.diagnostics if fault.reason == "DuplicateBindingName"]
+    found = [diagnostic for diagnostic in graph.diagnostics if diagnostic.reason == "DuplicateBindingName"]
     assert faults(found) == [("DuplicateBindingName", "r", "spec.tools[1].agent.name")]
     assert found[0].condition is Condition.RESOLVED_REFS
-    assert found[0].message == (
-        f"binding `{second}` has the name of binding `{first}` in one runtime boundary, "
-        "where case is ignored and `-` is `_`"
-    )
-    assert found[0].hint == f"rename binding `{second}` of AgentTemplate `r`"
+    assert (found[0].message, found[0].hint) == snapshot
 
 
 def shared_child(*bindings: str) -> AgentTemplate:
@@ -97,7 +77,7 @@ def shared_child(*bindings: str) -> AgentTemplate:
             template("r", bind("c", isolation=DEDICATED), bind("leaf", "x")),
             shared_child("x"),
             [],
-            id="a Dedicated child has a boundary of its own",
+            id="a Dedicated child has a separate boundary",
         ),
         pytest.param(
             template("r", bind("c", isolation=DEDICATED), bind("leaf", "C")),
@@ -121,7 +101,7 @@ def shared_child(*bindings: str) -> AgentTemplate:
             template("r", bind("c"), bind("leaf", "x"), bind("leaf", "X")),
             shared_child("x", "y"),
             [("c", 0), ("r", 2)],
-            id="every later one is told",
+            id="every later one is reported",
         ),
     ],
 )
@@ -129,18 +109,17 @@ def test_names_are_unique_in_a_boundary(
     root: AgentTemplate, child: AgentTemplate, expected: list[tuple[str, int]]
 ) -> None:
     graph = graph_of("r", harness(), root, child, template("leaf"))
-    told = [("DuplicateBindingName", name, f"spec.tools[{tool}].agent.name") for name, tool in expected]
-    assert faults(graph.diagnostics) == told
+    errors = [("DuplicateBindingName", name, f"spec.tools[{tool}].agent.name") for name, tool in expected]
+    assert faults(graph.diagnostics) == errors
 
 
-def test_a_binding_met_twice_is_told_to_part_not_to_rename() -> None:
+def test_collision_from_reused_template_suggests_dedicated(snapshot: SnapshotAssertion) -> None:
     root = template("r", bind("c", "one"), bind("c", "two"))
-    (fault,) = graph_of("r", harness(), root, shared_child("x"), template("leaf")).diagnostics
-    assert fault.message.startswith("binding `two/x` has the name of binding `one/x` in one runtime boundary")
-    assert fault.hint == "set `isolation: Dedicated` on binding `two`"
+    (diagnostic,) = graph_of("r", harness(), root, shared_child("x"), template("leaf")).diagnostics
+    assert (diagnostic.message, diagnostic.hint) == snapshot
 
 
-def test_a_name_taken_by_a_template_met_often_is_told_once() -> None:
+def test_name_errors_in_reused_template_are_reported_once() -> None:
     root = template("r", *(bind("c", f"b{i}") for i in range(5)))
     graph = graph_of("r", harness(), root, shared_child("x", "9"), template("leaf"))
     (boundary, *_) = graph.boundaries
@@ -151,6 +130,6 @@ def test_a_name_taken_by_a_template_met_often_is_told_once() -> None:
     ]
 
 
-def test_names_of_bindings_without_a_node_count_too() -> None:
+def test_unresolved_binding_still_reserves_its_name() -> None:
     graph = graph_of("r", harness(), template("r", bind("gone", "a"), bind("c", "a")), template("c"))
     assert ("DuplicateBindingName", "r", "spec.tools[1].agent.name") in faults(graph.diagnostics)

@@ -1,5 +1,3 @@
-"""Whole pairs: the proposal's example, every fault at once, and properties of random template graphs."""
-
 import random
 
 import pytest
@@ -24,7 +22,7 @@ from tests.graph.build import (
 )
 
 
-def test_the_example_of_the_proposal_makes_three_pairs() -> None:
+def test_incident_example_has_three_pairs() -> None:
     runtime = {"example.com/runtime": "python"}
     common = {"include": ("python-runtime",), "labels": runtime, "namespace": "agent-team"}
     found = graphs(
@@ -46,7 +44,7 @@ def test_the_example_of_the_proposal_makes_three_pairs() -> None:
     assert all(graph.is_valid for graph in found.values())
 
 
-def test_every_fault_of_a_pair_is_collected_in_source_order_with_its_pair() -> None:
+def test_collects_all_errors_in_source_order() -> None:
     root = template("r", bind("c", "user"), bind("gone"), bind("c", "USER"), bind("r"))
     graph = graph_of("r", harness(admission=match(k="v")), root, template("c", bind("c"), include=()))
     assert faults(graph.diagnostics) == [
@@ -62,10 +60,10 @@ def test_every_fault_of_a_pair_is_collected_in_source_order_with_its_pair() -> N
         ("NameInvalid", "r", "spec.tools[2].agent.name"),
         ("CycleDetected", "r", "spec.tools[3].agent.templateRef.name"),
     ]
-    assert {fault.pair for fault in graph.diagnostics} == {pair("h", "r")}
+    assert {diagnostic.pair for diagnostic in graph.diagnostics} == {pair("h", "r")}
 
 
-def test_a_pair_of_a_broken_root_is_blocked_without_a_tree() -> None:
+def test_pair_of_a_broken_root_is_blocked_without_a_tree() -> None:
     broken = BrokenTemplate("ns", "r", ("h",), {})
     (graph,) = resolve_pairs(inventory(harness(), broken=[("AgentTemplate", "r")]), [broken])
     assert (graph.tree, graph.boundaries, graph.diagnostics) == (None, (), ())
@@ -75,10 +73,10 @@ def test_a_pair_of_a_broken_root_is_blocked_without_a_tree() -> None:
 @pytest.mark.parametrize(
     "chain", [("r",), ("r", "a"), ("r", "a", "b")], ids=["one level", "two levels", "three levels"]
 )
-def test_a_broken_template_blocks_every_pair_above_it(chain: tuple[str, ...]) -> None:
-    below = (*chain[1:], "broken")
+def test_broken_template_blocks_every_pair_above_it(chain: tuple[str, ...]) -> None:
+    nested = (*chain[1:], "broken")
     templates = [
-        template(name, bind(child, isolation=DEDICATED)) for name, child in zip(chain, below, strict=True)
+        template(name, bind(child, isolation=DEDICATED)) for name, child in zip(chain, nested, strict=True)
     ]
     found = graphs(harness(), *templates, template("other"), broken=[("AgentTemplate", "broken")])
     assert {name: graph.blocked for name, graph in found.items()} == {
@@ -107,36 +105,36 @@ def resolve_edges(edges: Edges) -> dict[str, PairGraph]:
     return graphs(harness(), *from_edges(edges), broken=[("AgentTemplate", "broken")])
 
 
-def unfolded(edges: Edges, line: tuple[str, ...]) -> list[tuple[str, ...]]:
-    """Every path from the last of `line`, by brute force; a cycle's path ends with the repeated name."""
+def list_paths(edges: Edges, line: tuple[str, ...]) -> list[tuple[str, ...]]:
+    """List all paths that extend `line` by brute force. A cyclic path ends at the repeated name."""
     if line[-1] in line[:-1] or line[-1] not in edges:
         return [line]
-    return [line, *(path for to, _ in edges[line[-1]] for path in unfolded(edges, (*line, to)))]
+    return [line, *(path for to, _ in edges[line[-1]] for path in list_paths(edges, (*line, to)))]
 
 
 @given(_GRAPHS)
 @settings(max_examples=150, deadline=None)
-def test_the_tree_of_a_random_graph_is_its_unfolding(edges: Edges) -> None:
+def test_tree_of_random_graph_matches_brute_force(edges: Edges) -> None:
     for graph in resolve_edges(edges).values():
         root = graph.candidate.pair.template
-        lines = unfolded(edges, (root,))
+        lines = list_paths(edges, (root,))
         cyclic = [line for line in lines if line[-1] in line[:-1]]
         missing = {line[-2] for line in lines if line[-1] not in {*edges, "broken"}}
         nodes = [line for line in lines if line[-1] in edges and line not in cyclic]
         assert graph.tree is not None
         assert len(graph.tree.nodes) == min(len(nodes), MAX_NODES)
-        told = {reason for reason, _, _ in faults(graph.diagnostics)}
+        reasons = {reason for reason, _, _ in faults(graph.diagnostics)}
         if len(nodes) > MAX_NODES:
-            assert "TreeTooLarge" in told
+            assert "TreeTooLarge" in reasons
             continue
-        assert "TreeTooLarge" not in told
+        assert "TreeTooLarge" not in reasons
         assert [node.template.name for node in graph.tree.nodes] == [line[-1] for line in nodes]
-        assert closing(graph, "CycleDetected") == {line[-2] for line in cyclic}
-        assert closing(graph, "TemplateNotFound") == missing
+        assert templates_with_reason(graph, "CycleDetected") == {line[-2] for line in cyclic}
+        assert templates_with_reason(graph, "TemplateNotFound") == missing
         assert graph.blocked == any(line[-1] == "broken" for line in lines)
 
 
-def closing(graph: PairGraph, reason: str) -> set[str]:
+def templates_with_reason(graph: PairGraph, reason: str) -> set[str]:
     return {name for found, name, _ in faults(graph.diagnostics) if found == reason}
 
 
@@ -154,7 +152,7 @@ def test_every_node_is_in_exactly_one_boundary(edges: Edges) -> None:
 
 @given(_GRAPHS, st.randoms(use_true_random=False))
 @settings(max_examples=100, deadline=None)
-def test_the_order_of_the_inventory_changes_nothing(edges: Edges, rng: random.Random) -> None:
+def test_order_of_the_inventory_changes_nothing(edges: Edges, rng: random.Random) -> None:
     objects = [
         harness(),
         harness("g", EVERYTHING),
@@ -165,17 +163,19 @@ def test_the_order_of_the_inventory_changes_nothing(edges: Edges, rng: random.Ra
     assert resolve_pairs(inventory(*shuffled)) == resolve_pairs(inventory(*objects))
 
 
-def test_two_thousand_templates_that_name_missing_ones_are_all_told() -> None:
+def test_suggestions_scale_to_thousands_of_templates() -> None:
     templates = [template(f"t{i:05}", bind(f"t{i:05}x", "next")) for i in range(2_000)]
     found = resolve_pairs(inventory(harness(), *templates))
     assert len(found) == len(templates)
-    assert found[123].diagnostics[0].hint == "change it to `t00123`"
+    assert found[123].diagnostics[0].hint == "did you mean `t00123`?"
 
 
-def test_templates_that_all_bind_each_other_end_at_the_limit() -> None:
+def test_fully_connected_graph_stops_at_limits() -> None:
     names = [f"t{i}" for i in range(30)]
     templates = [template(name, *(bind(other) for other in names)) for name in names]
     found = resolve_pairs(inventory(harness(), *templates))
     assert all(len(graph.tree.nodes) == MAX_NODES for graph in found if graph.tree)
-    assert all("TreeTooLarge" in {fault.reason.value for fault in graph.diagnostics} for graph in found)
+    assert all(
+        "TreeTooLarge" in {diagnostic.reason.value for diagnostic in graph.diagnostics} for graph in found
+    )
     assert all(len(graph.diagnostics) <= MAX_PAIR_DIAGNOSTICS for graph in found)

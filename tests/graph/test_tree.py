@@ -1,4 +1,7 @@
+"""Expansion of agent bindings into a tree, including cycles and the size limit."""
+
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.api.hub import AgentTemplate
 from kagent_render.diagnostics.reasons import Condition
@@ -8,30 +11,30 @@ from tests.graph.build import DEDICATED, MCP, SHARED, bind, faults, namespace_of
 REF = "agent.templateRef.name"
 
 
-def unfold(root: str, *templates: AgentTemplate, broken: tuple[str, ...] = ()) -> TreeExpansion:
+def expand(root: str, *templates: AgentTemplate, broken: tuple[str, ...] = ()) -> TreeExpansion:
     namespace = namespace_of(*templates, broken=[("AgentTemplate", name) for name in broken])
     return build_tree(namespace.templates[root], namespace)
 
 
-def paths(unfolding: TreeExpansion) -> list[str]:
-    return [node.path for node in unfolding.tree.nodes]
+def paths(expansion: TreeExpansion) -> list[str]:
+    return [node.path for node in expansion.tree.nodes]
 
 
-def test_a_template_without_agent_tools_is_a_tree_of_one() -> None:
-    (root,) = unfold("r", template("r", MCP)).tree.nodes
+def test_template_without_sub_agents_has_one_node() -> None:
+    (root,) = expand("r", template("r", MCP)).tree.nodes
     assert (root.path, root.parent, root.binding, root.tool, root.boundary) == ("", None, None, None, "")
     assert (root.name, root.description, root.isolation) == ("r", "the r agent", DEDICATED)
 
 
-def test_every_binding_is_a_node_of_its_own() -> None:
+def test_each_binding_is_a_separate_node() -> None:
     diamond = [
         template("r", bind("left"), bind("right", isolation=DEDICATED)),
         template("left", bind("shared", "one", DEDICATED)),
         template("right", MCP, bind("shared", "two"), MCP, bind("shared", "three", DEDICATED)),
         template("shared"),
     ]
-    unfolding = unfold("r", *diamond)
-    assert [(node.path, node.parent, node.tool, node.boundary) for node in unfolding.tree.nodes] == [
+    expansion = expand("r", *diamond)
+    assert [(node.path, node.parent, node.tool, node.boundary) for node in expansion.tree.nodes] == [
         ("", None, None, ""),
         ("left", "", 0, ""),
         ("left/one", "left", 0, "left/one"),
@@ -39,11 +42,11 @@ def test_every_binding_is_a_node_of_its_own() -> None:
         ("right/two", "right", 1, "right"),
         ("right/three", "right", 3, "right/three"),
     ]
-    assert unfolding.diagnostics == ()
+    assert expansion.diagnostics == ()
 
 
 def test_children_are_in_document_order() -> None:
-    root = unfold(
+    root = expand(
         "r", template("r", bind("b", "z"), MCP, bind("a", "m"), bind("b", "a")), *leaves("ab")
     ).tree.root
     assert [(child.tool, child.name, child.template.name) for child in root.children] == [
@@ -57,8 +60,8 @@ def leaves(names: str) -> list[AgentTemplate]:
     return [template(name) for name in names]
 
 
-def test_a_node_answers_to_its_binding_not_to_its_template() -> None:
-    node = unfold("r", template("r", bind("c", "reviewer")), template("c")).tree.nodes[1]
+def test_node_uses_name_and_description_of_binding() -> None:
+    node = expand("r", template("r", bind("c", "reviewer")), template("c")).tree.nodes[1]
     assert (node.name, node.description, node.isolation) == ("reviewer", "asks c", SHARED)
 
 
@@ -69,12 +72,12 @@ def test_a_node_answers_to_its_binding_not_to_its_template() -> None:
         pytest.param(
             [template("r", MCP, bind("a"), bind("gone")), template("a", bind("lost"))],
             [("TemplateNotFound", "a", 0), ("TemplateNotFound", "r", 2)],
-            id="every missing one is told",
+            id="every missing one is reported",
         ),
         pytest.param(
             [template("r", bind("a", "x"), bind("a", "y")), template("a", bind("gone"))],
             [("TemplateNotFound", "a", 0)],
-            id="a template used twice is told once",
+            id="a template used twice is reported once",
         ),
         pytest.param([template("r", bind("r"))], [("CycleDetected", "r", 0)], id="self reference"),
         pytest.param(
@@ -90,17 +93,17 @@ def test_a_node_answers_to_its_binding_not_to_its_template() -> None:
         pytest.param(
             [template("r", bind("a"), bind("b")), template("a", bind("b")), template("b", bind("a"))],
             [("CycleDetected", "a", 0), ("CycleDetected", "b", 0)],
-            id="one cycle met from both sides is told at both closing bindings",
+            id="one cycle met from both sides is reported at both closing bindings",
         ),
         pytest.param(
             [template("r", bind("a"), bind("a", "b")), template("a", bind("c")), template("c")],
             [],
-            id="a diamond is no cycle",
+            id="a diamond is not a cycle",
         ),
         pytest.param(
             [template("r", bind("r"), bind("gone"), bind("a")), template("a", bind("gone"))],
             [("CycleDetected", "r", 0), ("TemplateNotFound", "a", 0), ("TemplateNotFound", "r", 1)],
-            id="one fault hides no other",
+            id="several errors",
         ),
         pytest.param(
             [template("r", bind("a")), template("a", namespace="other")],
@@ -109,14 +112,14 @@ def test_a_node_answers_to_its_binding_not_to_its_template() -> None:
         ),
     ],
 )
-def test_what_keeps_references_from_resolving(
+def test_reports_missing_templates_and_cycles(
     templates: list[AgentTemplate], expected: list[tuple[str, str, int]]
 ) -> None:
-    unfolding = unfold("r", *templates)
-    told = [(reason, name, f"spec.tools[{tool}].{REF}") for reason, name, tool in expected]
-    assert sorted(faults(unfolding.diagnostics)) == told
-    assert {fault.condition for fault in unfolding.diagnostics} <= {Condition.RESOLVED_REFS}
-    assert not unfolding.blocked
+    expansion = expand("r", *templates)
+    errors = [(reason, name, f"spec.tools[{tool}].{REF}") for reason, name, tool in expected]
+    assert sorted(faults(expansion.diagnostics)) == errors
+    assert {diagnostic.condition for diagnostic in expansion.diagnostics} <= {Condition.RESOLVED_REFS}
+    assert not expansion.blocked
 
 
 @pytest.mark.parametrize(
@@ -124,55 +127,39 @@ def test_what_keeps_references_from_resolving(
     [
         pytest.param({"r": "r"}, "r -> r", id="self reference"),
         pytest.param({"r": "a", "a": "r"}, "r -> a -> r", id="through the root"),
-        pytest.param(
-            {"r": "a", "a": "b", "b": "c", "c": "a"}, "a -> b -> c -> a", id="without the way to it"
-        ),
+        pytest.param({"r": "a", "a": "b", "b": "c", "c": "a"}, "a -> b -> c -> a", id="below the root"),
     ],
 )
-def test_a_cycle_is_spelled_out(bindings: dict[str, str], cycle: str) -> None:
-    (fault,) = unfold("r", *(template(name, bind(to)) for name, to in bindings.items())).diagnostics
-    assert fault.message == f"agent bindings form the cycle `{cycle}`"
+def test_cycle_error_lists_its_members(bindings: dict[str, str], cycle: str) -> None:
+    (diagnostic,) = expand("r", *(template(name, bind(to)) for name, to in bindings.items())).diagnostics
+    assert diagnostic.message == f"agent bindings form the cycle `{cycle}`"
 
 
-def test_a_binding_that_closes_two_cycles_spells_out_the_first() -> None:
+def test_binding_in_two_cycles_reports_the_first() -> None:
     templates = [template("r", bind("a"), bind("c")), template("a", bind("b")), template("c", bind("b"))]
-    (fault,) = unfold("r", *templates, template("b", bind("r"))).diagnostics
-    assert fault.message == "agent bindings form the cycle `r -> a -> b -> r`"
+    (diagnostic,) = expand("r", *templates, template("b", bind("r"))).diagnostics
+    assert diagnostic.message == "agent bindings form the cycle `r -> a -> b -> r`"
 
 
-@pytest.mark.parametrize(
-    ("existing", "hint"),
-    [
-        pytest.param("incident-researcher", "change it to `incident-researcher`", id="a near name"),
-        pytest.param(
-            "x",
-            "create AgentTemplate `incident-resaercher` in namespace `ns`, or remove the binding",
-            id="none",
-        ),
-    ],
-)
-def test_a_missing_template_is_told_with_a_way_out(existing: str, hint: str) -> None:
+@pytest.mark.parametrize("existing", ["incident-researcher", "x"], ids=["similar", "unrelated"])
+def test_missing_template_message(existing: str, snapshot: SnapshotAssertion) -> None:
     root = template("r", bind("incident-resaercher", "researcher"))
-    (fault,) = unfold("r", root, template(existing)).diagnostics
-    assert fault.message == (
-        "binding `researcher` names AgentTemplate `incident-resaercher`, which does not exist in "
-        "namespace `ns`"
-    )
-    assert fault.hint == hint
+    (diagnostic,) = expand("r", root, template(existing)).diagnostics
+    assert (diagnostic.message, diagnostic.hint) == snapshot
 
 
-def test_a_broken_template_blocks_and_is_not_missing() -> None:
-    unfolding = unfold("r", template("r", bind("a"), bind("b")), template("b"), broken=("a",))
-    assert (paths(unfolding), unfolding.diagnostics, unfolding.blocked) == (["", "b"], (), True)
+def test_invalid_template_blocks_tree_without_new_error() -> None:
+    expansion = expand("r", template("r", bind("a"), bind("b")), template("b"), broken=("a",))
+    assert (paths(expansion), expansion.diagnostics, expansion.blocked) == (["", "b"], (), True)
 
 
-def test_a_broken_template_that_the_tree_does_not_need_blocks_nothing() -> None:
-    assert not unfold("r", template("r"), broken=("a",)).blocked
+def test_unreferenced_invalid_template_does_not_block() -> None:
+    assert not expand("r", template("r"), broken=("a",)).blocked
 
 
-def test_a_fault_leaves_the_rest_of_the_tree_standing() -> None:
-    unfolding = unfold("r", template("r", bind("gone"), bind("r", "again"), bind("a")), template("a"))
-    assert paths(unfolding) == ["", "a"]
+def test_expansion_continues_after_error() -> None:
+    expansion = expand("r", template("r", bind("gone"), bind("r", "again"), bind("a")), template("a"))
+    assert paths(expansion) == ["", "a"]
 
 
 def wide(width: int) -> list[AgentTemplate]:
@@ -185,13 +172,13 @@ def deep(depth: int) -> list[AgentTemplate]:
 
 
 def layered(width: int, depth: int) -> list[AgentTemplate]:
-    """Templates whose unfolding has `width ** depth` leaves."""
+    """Build templates that would expand to `width ** depth` leaves."""
     fan = [template(f"t{i}", *(bind(f"t{i + 1}", f"b{n}") for n in range(width))) for i in range(depth)]
     return [template("r", bind("t0")), *fan, template(f"t{depth}")]
 
 
 @pytest.mark.parametrize(
-    ("templates", "holder", "tool"),
+    ("templates", "parent", "tool"),
     [
         pytest.param(wide(63), None, 0, id="63 bindings make 64 nodes"),
         pytest.param(wide(64), "r", 63, id="64 bindings"),
@@ -200,22 +187,22 @@ def layered(width: int, depth: int) -> list[AgentTemplate]:
         pytest.param(deep(63), "t62", 0, id="65 levels"),
         pytest.param(deep(5_000), "t62", 0, id="5,000 levels"),
         pytest.param(layered(2, 4), None, 0, id="32 nodes"),
-        # The root and t0 to t49 leave 13 places for the leaves of t49.
+        # The root and t0 to t49 use 51 nodes, which leaves 13 for the children of t49.
         pytest.param(layered(50, 50), "t49", 13, id="50 to the 50th"),
     ],
 )
-def test_a_tree_ends_at_its_64th_node(templates: list[AgentTemplate], holder: str | None, tool: int) -> None:
-    unfolding = unfold("r", *templates)
-    expected = [("TreeTooLarge", holder, f"spec.tools[{tool}].agent")] if holder else []
-    assert faults(unfolding.diagnostics) == expected
-    assert len(unfolding.tree.nodes) <= MAX_NODES
-    assert (len(unfolding.tree.nodes) == MAX_NODES) or not holder
+def test_limits_tree_to_64_nodes(templates: list[AgentTemplate], parent: str | None, tool: int) -> None:
+    expansion = expand("r", *templates)
+    expected = [("TreeTooLarge", parent, f"spec.tools[{tool}].agent")] if parent else []
+    assert faults(expansion.diagnostics) == expected
+    assert len(expansion.tree.nodes) <= MAX_NODES
+    assert (len(expansion.tree.nodes) == MAX_NODES) or not parent
 
 
-def test_a_tree_too_large_still_tells_what_was_met() -> None:
+def test_oversized_tree_still_reports_other_errors() -> None:
     bindings = [bind("leaf", f"b{i}") for i in range(70)]
     root = template("r", bind("r", "again"), bind("gone"), *bindings)
-    found = faults(unfold("r", root, template("leaf")).diagnostics)
+    found = faults(expand("r", root, template("leaf")).diagnostics)
     assert found == [
         ("CycleDetected", "r", f"spec.tools[0].{REF}"),
         ("TreeTooLarge", "r", "spec.tools[65].agent"),
@@ -223,16 +210,15 @@ def test_a_tree_too_large_still_tells_what_was_met() -> None:
     ]
 
 
-def test_references_without_a_node_do_not_count() -> None:
+def test_missing_templates_do_not_count_towards_limit() -> None:
     root = template(
         "r", *(bind("gone", f"g{i}") for i in range(100)), *(bind("leaf", f"b{i}") for i in range(63))
     )
-    assert {reason for reason, _, _ in faults(unfold("r", root, template("leaf")).diagnostics)} == {
+    assert {reason for reason, _, _ in faults(expand("r", root, template("leaf")).diagnostics)} == {
         "TemplateNotFound"
     }
 
 
-def test_too_large_names_the_root_and_the_limit() -> None:
-    (fault,) = unfold("r", *deep(70)).diagnostics
-    assert fault.message == "the tree of AgentTemplate `r` has more than 64 nodes, counting each binding"
-    assert fault.hint == "remove agent bindings from the tree of AgentTemplate `r`"
+def test_size_error_names_root_and_limit(snapshot: SnapshotAssertion) -> None:
+    (diagnostic,) = expand("r", *deep(70)).diagnostics
+    assert (diagnostic.message, diagnostic.hint) == snapshot

@@ -1,4 +1,4 @@
-"""Real Git repositories for tests, made by the git program where it matters and without its configuration."""
+"""Create real Git repositories for tests, isolated from the user's Git configuration."""
 
 from __future__ import annotations
 
@@ -24,12 +24,14 @@ ENVIRONMENT = {
 
 
 def git(directory: Path, *arguments: str) -> str:
-    """Run git in `folder` and give what it prints."""
+    """Run git in `directory` and return its output."""
     if shutil.which("git") is None:
         skip_or_fail("no git on PATH to make real repositories")
-    done = subprocess.run(["git", *arguments], cwd=directory, env=ENVIRONMENT, capture_output=True, text=True)
-    assert done.returncode == 0, done.stderr
-    return done.stdout.strip()
+    result = subprocess.run(
+        ["git", *arguments], cwd=directory, env=ENVIRONMENT, capture_output=True, text=True
+    )
+    assert result.returncode == 0, result.stderr
+    return result.stdout.strip()
 
 
 def stage_files(
@@ -38,7 +40,7 @@ def stage_files(
     executable: Sequence[str] = (),
     links: Mapping[str, str] | None = None,
 ) -> None:
-    """Put files into a repository's index, made where there is none."""
+    """Write and stage files, initializing the repository if needed."""
     if not (directory / ".git").exists():
         git(directory, "init", "--quiet", "--initial-branch=main", ".")
     for path, data in files.items():
@@ -52,7 +54,7 @@ def stage_files(
 
 
 def commit_files(directory: Path, files: Mapping[str, bytes], **kinds: object) -> str:
-    """Commit files and give the commit's id."""
+    """Commit files and return the commit hash."""
     stage_files(directory, files, **kinds)  # type: ignore[arg-type]
     git(directory, "commit", "--quiet", "--allow-empty", "--message", "change")
     return git(directory, "rev-parse", "HEAD")
@@ -61,7 +63,7 @@ def commit_files(directory: Path, files: Mapping[str, bytes], **kinds: object) -
 def revision_of(
     directory: Path, files: Mapping[str, bytes], *, executable: Sequence[str], links: Mapping[str, str]
 ) -> GitRevision:
-    """A reader of HEAD, with a work tree that says something else."""
+    """Return a reader for HEAD, after giving the working tree different content."""
     commit_files(directory, files, executable=executable, links=links)
     for path in files:
         (directory / path).write_bytes(b"not committed")
@@ -71,7 +73,7 @@ def revision_of(
 def index_of(
     directory: Path, files: Mapping[str, bytes], *, executable: Sequence[str], links: Mapping[str, str]
 ) -> GitIndex:
-    """A reader of the index, with a HEAD and a work tree that say something else."""
+    """Return a reader for the index, after giving HEAD and the working tree different content."""
     commit_files(directory, {"gone.yaml": b"committed"})
     (directory / "gone.yaml").unlink()
     stage_files(directory, files, executable=executable, links=links)

@@ -1,6 +1,9 @@
+"""Validation and defaults of `kagent-render.yaml`."""
+
 import textwrap
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.api.renderconfig import read_config
 from kagent_render.diagnostics.model import Diagnostic
@@ -27,9 +30,9 @@ def spec(text: str) -> str:
     return f"{HEAD}spec:\n{textwrap.indent(textwrap.dedent(text).strip(), '  ')}\n"
 
 
-def accepted(text: str) -> RenderConfig:
-    config, faults = read(text)
-    assert faults == []
+def read_valid(text: str) -> RenderConfig:
+    config, diagnostics = read(text)
+    assert diagnostics == []
     assert config is not None
     return config
 
@@ -37,8 +40,8 @@ def accepted(text: str) -> RenderConfig:
 @pytest.mark.parametrize(
     "text", [HEAD, f"{HEAD}spec:\n", f"{HEAD}spec: {{}}\n", f"---\n{HEAD}metadata: {{name: x}}\n---\n"]
 )
-def test_everything_has_its_default(text: str) -> None:
-    config = accepted(text)
+def test_defaults(text: str) -> None:
+    config = read_valid(text)
     assert config.target is None
     assert config.sources == ("**/*.yaml", "**/*.yml")
     assert config.output == "rendered"
@@ -53,8 +56,8 @@ def test_everything_has_its_default(text: str) -> None:
     assert config.capabilities == ()
 
 
-def test_every_field_is_read() -> None:
-    config = accepted(
+def test_reads_every_field() -> None:
+    config = read_valid(
         spec(f"""
             target: ateapi/v0.4
             sources: [agents/**, "!agents/old"]
@@ -90,84 +93,88 @@ def test_every_field_is_read() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "field", "words", "hint"),
+    ("text", "field"),
     [
-        ("target: ate.dev/v1alpha2", "spec.target", "August 2026", "`ate.dev/v1alpha1`"),
-        ("target: ate.dev/v1alpha1beta", "spec.target", "August 2026", "`ateapi/v0.4`"),
-        ("target: kubernetes", "spec.target", "not a known", "`ateapi/v0.4`"),
-        ("target: 4", "spec.target", "must be text", "quotes"),
-        ("targt: x", "spec.targt", "`targt` is unknown", "write `target`"),
-        ("zzz: x", "spec.zzz", "`zzz` is unknown", "remove"),
-        ("controller: {nmae: x}", "spec.controller.nmae", "unknown", "write `name`"),
-        ("controller: kagent", "spec.controller", "must be a mapping", None),
-        ("controller: {name: Big_Name}", "spec.controller.name", "Kubernetes name", "lower-case"),
-        ("sources: '**'", "spec.sources", "must be a list", None),
-        ("sources: [/etc/*]", "spec.sources[0]", "inside the root", "relative"),
-        ("sources: [a, '!../b']", "spec.sources[1]", "inside the root", "relative"),
-        ("sources: ['!']", "spec.sources[0]", "1 to 1000", None),
-        ("sources: [1]", "spec.sources[0]", "must be text", "quotes"),
-        ("output: .", "spec.output", "not be the root", "name a folder"),
-        ("output: ./", "spec.output", "not be the root", "name a folder"),
-        ("output: /srv", "spec.output", "inside the root", "name a folder"),
-        ("output: a/../..", "spec.output", "inside the root", "name a folder"),
-        ("output: 'a\\b'", "spec.output", "inside the root", "name a folder"),
-        ("output: .git/x", "spec.output", "reserved", "name a folder"),
-        ("output: .kagent", "spec.output", "reserved", "name a folder"),
-        ("tools: {url: 'https://me:hunter2@host'}", "spec.tools.url", "user information", "`@`"),
-        ("tools: {url: 'ftp://host'}", "spec.tools.url", "not an http", "`https://HOST:PORT`"),
-        ("tools: {url: 'https://'}", "spec.tools.url", "not an http", "`https://HOST:PORT`"),
-        ("tools: {url: 'https://host:port'}", "spec.tools.url", "malformed", "`https://HOST:PORT`"),
-        ("tools: {url: 'https://host/?token=hunter2'}", "spec.tools.url", "query", "`https://HOST:PORT`"),
-        ("substrate: {pauseImage: r/p:1}", "spec.substrate.pauseImage", "not pinned", "sha256"),
-        ("substrate: {workerPool: ''}", "spec.substrate.workerPool", "empty", None),
-        ("images: {python: r/p:1}", "spec.images.python", "not pinned", "sha256"),
-        (f"images: {{pyton: r@sha256:{ZEROS}}}", "spec.images.pyton", "unknown", "write `python`"),
+        ("target: ate.dev/v1alpha2", "spec.target"),
+        ("target: ate.dev/v1alpha1beta", "spec.target"),
+        ("target: kubernetes", "spec.target"),
+        ("target: 4", "spec.target"),
+        ("targt: x", "spec.targt"),
+        ("zzz: x", "spec.zzz"),
+        ("controller: {nmae: x}", "spec.controller.nmae"),
+        ("controller: kagent", "spec.controller"),
+        ("controller: {name: Big_Name}", "spec.controller.name"),
+        ("sources: '**'", "spec.sources"),
+        ("sources: [/etc/*]", "spec.sources[0]"),
+        ("sources: [a, '!../b']", "spec.sources[1]"),
+        ("sources: ['!']", "spec.sources[0]"),
+        ("sources: [1]", "spec.sources[0]"),
+        ("output: .", "spec.output"),
+        ("output: ./", "spec.output"),
+        ("output: /srv", "spec.output"),
+        ("output: a/../..", "spec.output"),
+        ("output: 'a\\b'", "spec.output"),
+        ("output: .git/x", "spec.output"),
+        ("output: .kagent", "spec.output"),
+        ("tools: {url: 'https://me:hunter2@host'}", "spec.tools.url"),
+        ("tools: {url: 'ftp://host'}", "spec.tools.url"),
+        ("tools: {url: 'https://'}", "spec.tools.url"),
+        ("tools: {url: 'https://host:port'}", "spec.tools.url"),
+        ("tools: {url: 'https://host/?token=hunter2'}", "spec.tools.url"),
+        ("substrate: {pauseImage: r/p:1}", "spec.substrate.pauseImage"),
+        ("substrate: {workerPool: ''}", "spec.substrate.workerPool"),
+        ("images: {python: r/p:1}", "spec.images.python"),
+        (f"images: {{pyton: r@sha256:{ZEROS}}}", "spec.images.pyton"),
         (
             "artifacts: {s3: {endpoint: 'https://a@b'}}",
             "spec.artifacts.s3.endpoint",
-            "user information",
-            "`@`",
         ),
-        ("artifacts: {s3: {region: 'EU WEST'}}", "spec.artifacts.s3.region", "not a region", "eu-west-1"),
-        ("artifacts: {oci: {platform: linux}}", "spec.artifacts.oci.platform", "not a platform", "amd64"),
-        ("artifacts: {oci: {mirrors: {a b: c}}}", "spec.artifacts.oci.mirrors.a b", "not a registry", "HOST"),
+        ("artifacts: {s3: {region: 'EU WEST'}}", "spec.artifacts.s3.region"),
+        ("artifacts: {oci: {platform: linux}}", "spec.artifacts.oci.platform"),
+        ("artifacts: {oci: {mirrors: {a b: c}}}", "spec.artifacts.oci.mirrors.a b"),
         (
             "artifacts: {oci: {mirrors: {a: 'u:p@c'}}}",
             "spec.artifacts.oci.mirrors.a",
-            "not a registry",
-            "HOST",
         ),
         (
             "artifacts: {oci: {insecure: ['http://a']}}",
             "spec.artifacts.oci.insecure[0]",
-            "not a registry",
-            "HOST",
         ),
-        ("retention: {revisions: 0}", "spec.retention.revisions", "from 1", None),
-        ("retention: {revisions: true}", "spec.retention.revisions", "from 1", None),
-        ("retention: {protect: 'no'}", "spec.retention.protect", "true or false", None),
-        ("kubeVersion: 1.35", "spec.kubeVersion", "must be text", "quotes"),
-        ('kubeVersion: ""', "spec.kubeVersion", "not a Kubernetes version", "1.35"),
-        ("capabilities: [/x]", "spec.capabilities[0]", "inside the root", "relative"),
+        ("retention: {revisions: 0}", "spec.retention.revisions"),
+        ("retention: {revisions: true}", "spec.retention.revisions"),
+        ("retention: {protect: 'no'}", "spec.retention.protect"),
+        ("kubeVersion: 1.35", "spec.kubeVersion"),
+        ('kubeVersion: ""', "spec.kubeVersion"),
+        ("capabilities: [/x]", "spec.capabilities[0]"),
     ],
 )
-def test_a_wrong_field_is_refused_where_it_stands(
-    text: str, field: str, words: str, hint: str | None
-) -> None:
-    config, faults = read(spec(text))
+def test_reports_invalid_field(text: str, field: str, snapshot: SnapshotAssertion) -> None:
+    config, diagnostics = read(spec(text))
     assert config is None
-    [fault] = faults
-    assert (fault.reason, fault.field) == (Reason.CONFIG_INVALID, field)
-    assert words in fault.message
-    assert hint is None or (fault.hint is not None and hint in fault.hint)
-    assert "hunter2" not in f"{fault.message} {fault.hint}"
-    assert fault.source is not None
-    assert (fault.source.path, fault.source.line) == ("kagent-render.yaml", 4)
+    [diagnostic] = diagnostics
+    assert (diagnostic.reason, diagnostic.field) == (Reason.CONFIG_INVALID, field)
+    assert f"{diagnostic.message} | {diagnostic.hint}" == snapshot
+    assert "hunter2" not in f"{diagnostic.message} {diagnostic.hint}"
+    assert diagnostic.source is not None
+    assert (diagnostic.source.path, diagnostic.source.line) == ("kagent-render.yaml", 4)
 
 
-def test_every_fault_is_told_at_once() -> None:
-    _, faults = read(spec("target: x\noutput: .\nimages: {python: x}\nunknown: 1"))
-    assert [fault.field for fault in faults] == [
+@pytest.mark.parametrize("mirror", ["mirror", "1"])
+def test_hides_password_in_mirror_key(mirror: str) -> None:
+    config, diagnostics = read(spec(f"artifacts: {{oci: {{mirrors: {{'me:hunter2@host': {mirror}}}}}}}"))
+    assert config is None
+    assert {(item.field, item.sensitive) for item in diagnostics} == {("spec.artifacts.oci.mirrors", True)}
+    assert "hunter2" not in repr(diagnostics)
+
+
+@pytest.mark.parametrize("version", ["v1.35.2", "1.36+", "1.35.0-alpha.1+abc", "new", "v1", "1,35"])
+def test_accepts_any_printable_kube_version(version: str) -> None:
+    assert read_valid(spec(f"kubeVersion: '{version}'")).kube_version == version
+
+
+def test_reports_all_errors_in_source_order() -> None:
+    _, diagnostics = read(spec("target: x\noutput: .\nimages: {python: x}\nunknown: 1"))
+    assert [diagnostic.field for diagnostic in diagnostics] == [
         "spec.target",
         "spec.output",
         "spec.images.python",
@@ -176,29 +183,32 @@ def test_every_fault_is_told_at_once() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "place", "words"),
+    ("text", "position"),
     [
-        ("apiVersion: render.kagent.dev/v1\nkind: RenderConfig\n", (1, 1), "render.kagent.dev/v1alpha1"),
-        ("apiVersion: render.kagent.dev/v1alpha1\n", (1, 1), "`RenderConfig`"),
-        (f"{HEAD}spec: []\n", (3, 1), "must be a mapping"),
-        (f"{HEAD}sepc: {{}}\n", (3, 1), "unknown"),
-        ("", (1, 1), "one RenderConfig"),
-        ("\n- a\n", (2, 1), "one RenderConfig"),
-        (f"{HEAD}---\n{HEAD}", (1, 1), "one RenderConfig"),
-        (f"{HEAD}kind: x\n", (3, 1), "already set"),
-        (f"{HEAD}spec: [\n", (4, 1), "closing bracket"),
+        ("apiVersion: render.kagent.dev/v1\nkind: RenderConfig\n", (1, 1)),
+        ("apiVersion: render.kagent.dev/v1alpha1\n", (1, 1)),
+        (f"{HEAD}spec: []\n", (3, 1)),
+        (f"{HEAD}sepc: {{}}\n", (3, 1)),
+        ("", (1, 1)),
+        ("\n- a\n", (2, 1)),
+        (f"{HEAD}---\n{HEAD}", (1, 1)),
+        (f"{HEAD}kind: x\n", (3, 1)),
+        (f"{HEAD}spec: [\n", (4, 1)),
     ],
 )
-def test_a_file_that_is_no_render_config_is_refused(text: str, place: tuple[int, int], words: str) -> None:
-    config, [fault] = read(text)
+def test_rejects_malformed_file(text: str, position: tuple[int, int], snapshot: SnapshotAssertion) -> None:
+    config, [diagnostic] = read(text)
     assert config is None
-    assert fault.reason is Reason.CONFIG_INVALID
-    assert words in fault.message
-    assert fault.source is not None
-    assert (fault.source.line, fault.source.column) == place
+    assert diagnostic.reason is Reason.CONFIG_INVALID
+    assert diagnostic.message == snapshot
+    assert diagnostic.source is not None
+    assert (diagnostic.source.line, diagnostic.source.column) == position
 
 
-def test_a_file_that_cannot_be_read_is_told() -> None:
-    config, [fault] = read_config(MemoryFiles({}))
+def test_reports_missing_file() -> None:
+    config, [diagnostic] = read_config(MemoryFiles({}))
     assert config is None
-    assert (fault.reason, fault.message) == (Reason.CONFIG_INVALID, "`kagent-render.yaml` does not exist")
+    assert (diagnostic.reason, diagnostic.message) == (
+        Reason.CONFIG_INVALID,
+        "`kagent-render.yaml` does not exist",
+    )

@@ -1,3 +1,5 @@
+"""Selection of source files, and extraction of the objects in them."""
+
 import textwrap
 from pathlib import Path
 
@@ -15,25 +17,25 @@ from tests.source.git_repositories import commit_files, git
 CONFIG = "apiVersion: render.kagent.dev/v1alpha1\nkind: RenderConfig\nspec:\n"
 
 
-def config_of(spec: str = "  output: rendered\n") -> RenderConfig:
-    config, faults = read_config(MemoryFiles({"kagent-render.yaml": (CONFIG + spec).encode()}))
-    assert config is not None, faults
+def make_config(spec: str = "  output: rendered\n") -> RenderConfig:
+    config, diagnostics = read_config(MemoryFiles({"kagent-render.yaml": (CONFIG + spec).encode()}))
+    assert config is not None, diagnostics
     return config
 
 
 def find(files: dict[str, str], spec: str = "  output: rendered\n") -> Sources:
     contents = {path: textwrap.dedent(text).encode() for path, text in files.items()}
-    return discover_sources(MemoryFiles(contents), config_of(spec))
+    return discover_sources(MemoryFiles(contents), make_config(spec))
 
 
 def manifest(
     kind: str, name: str, namespace: str | None = "agents", version: str = "kagent.dev/v1alpha2"
 ) -> str:
-    place = f", namespace: {namespace}" if namespace else ""
-    return f"apiVersion: {version}\nkind: {kind}\nmetadata: {{name: {name}{place}}}\n"
+    suffix = f", namespace: {namespace}" if namespace else ""
+    return f"apiVersion: {version}\nkind: {kind}\nmetadata: {{name: {name}{suffix}}}\n"
 
 
-def found(sources: Sources) -> list[str]:
+def list_objects(sources: Sources) -> list[str]:
     return [f"{document.path}:{document.ref}" for document in sources.documents]
 
 
@@ -62,7 +64,7 @@ def found(sources: Sources) -> list[str]:
         (".kagent/artifacts/index.yaml", False),
     ],
 )
-def test_what_a_source_is(path: str, is_source: bool) -> None:
+def test_selects_source_files(path: str, is_source: bool) -> None:
     kustomization = """\
         resources: [resource.yaml]
         patches:
@@ -73,21 +75,21 @@ def test_what_a_source_is(path: str, is_source: bool) -> None:
         """
     files = {path: b"x", "nested/kagent-render.yaml": b""}
     files |= {"x/kustomization.yaml": textwrap.dedent(kustomization).encode()}
-    assert (path in list_source_files(MemoryFiles(files), config_of()).paths) is is_source
+    assert (path in list_source_files(MemoryFiles(files), make_config()).paths) is is_source
 
 
-def test_sources_follow_the_patterns() -> None:
+def test_applies_source_patterns() -> None:
     spec = "  sources: ['agents/**', '!agents/old']\n"
     files = dict.fromkeys(["agents/a.yaml", "agents/b.txt", "agents/old/a.yaml", "other.yaml"], b"")
-    assert list_source_files(MemoryFiles(files), config_of(spec)).paths == ("agents/a.yaml", "agents/b.txt")
+    assert list_source_files(MemoryFiles(files), make_config(spec)).paths == ("agents/a.yaml", "agents/b.txt")
 
 
-def test_a_kustomization_that_does_not_parse_lists_no_patches() -> None:
+def test_ignores_invalid_kustomization() -> None:
     files = {"kustomization.yaml": "patches: [{{ .Values.x }}\n", "a.yaml": manifest("Harness", "a")}
-    assert found(find(files)) == ["a.yaml:Harness/a"]
+    assert list_objects(find(files)) == ["a.yaml:Harness/a"]
 
 
-def test_kinds_that_matter_are_found_in_source_order() -> None:
+def test_finds_supported_kinds_in_file_order() -> None:
     kinds = {
         "kagent.dev/v1alpha3": ["Harness", "AgentTemplate", "ModelConfig", "RemoteMCPServer", "MCPServer"],
         "v1": ["ConfigMap", "Secret"],
@@ -129,7 +131,7 @@ def test_other_documents_are_ignored(text: str) -> None:
     assert (sources.documents, sources.diagnostics) == ((), ())
 
 
-def test_a_list_is_unwrapped_with_its_positions() -> None:
+def test_list_is_unwrapped_with_its_positions() -> None:
     text = """\
         apiVersion: v1
         kind: List
@@ -153,14 +155,14 @@ def test_a_list_is_unwrapped_with_its_positions() -> None:
 @pytest.mark.parametrize(
     ("version", "kind"), [("v1", "ConfigMapList"), ("kagent.dev/v1alpha2", "AgentTemplateList")]
 )
-def test_a_typed_list_is_unwrapped(version: str, kind: str) -> None:
+def test_typed_list_is_unwrapped(version: str, kind: str) -> None:
     item = manifest("ConfigMap", "a", version="v1").replace("\n", "\n  ")
-    assert found(find({"a.yaml": f"apiVersion: {version}\nkind: {kind}\nitems:\n- {item}\n"})) == [
+    assert list_objects(find({"a.yaml": f"apiVersion: {version}\nkind: {kind}\nitems:\n- {item}\n"})) == [
         "a.yaml:ConfigMap/a"
     ]
 
 
-def test_a_secret_is_found_without_its_values() -> None:
+def test_strips_secret_values() -> None:
     text = manifest("Secret", "s", version="v1") + "data: {token: aHVudGVyMg==}\n"
     [secret] = find({"a.yaml": text}).documents
     assert secret.value["data"] == {"token": None}
@@ -176,33 +178,33 @@ def test_a_secret_is_found_without_its_values() -> None:
         ("kind: Deployment\nspec: {{ .Values.x }}\n", None, None),
     ],
 )
-def test_a_file_that_does_not_parse_matters_when_it_is_ours(
+def test_severity_of_invalid_yaml_depends_on_content(
     text: str, reason: Reason | None, severity: Severity | None
 ) -> None:
     sources = find({"a.yaml": text, "b.yaml": manifest("Harness", "h")})
-    told = [(fault.reason, fault.severity) for fault in sources.diagnostics]
-    assert told == ([] if reason is None else [(reason, severity)])
-    assert found(sources) == ["b.yaml:Harness/h"]
+    diagnostics = [(diagnostic.reason, diagnostic.severity) for diagnostic in sources.diagnostics]
+    assert diagnostics == ([] if reason is None else [(reason, severity)])
+    assert list_objects(sources) == ["b.yaml:Harness/h"]
 
 
-def test_a_fault_in_a_file_with_a_secret_is_sensitive() -> None:
+def test_error_in_file_with_secret_is_sensitive() -> None:
     for text, sensitive in (("kind: Secret\nx: [\n", True), ("kind: ConfigMap\nx: [\n", False)):
-        [fault] = find({"a.yaml": text}).diagnostics
-        assert fault.sensitive is sensitive
+        [diagnostic] = find({"a.yaml": text}).diagnostics
+        assert diagnostic.sensitive is sensitive
 
 
-def test_every_definition_is_handed_on_with_its_place() -> None:
+def test_keeps_duplicate_objects() -> None:
     text = manifest("Harness", "h")
-    assert found(find({"b.yaml": text, "a.yaml": text})) == ["a.yaml:Harness/h", "b.yaml:Harness/h"]
+    assert list_objects(find({"b.yaml": text, "a.yaml": text})) == ["a.yaml:Harness/h", "b.yaml:Harness/h"]
 
 
 def test_standard_input_is_read_in_place_of_files() -> None:
     files = MemoryFiles({"a.yaml": manifest("Harness", "file").encode()})
-    sources = discover_sources(StandardInput(files, manifest("Harness", "typed").encode()), config_of())
-    assert found(sources) == ["<stdin>:Harness/typed"]
+    sources = discover_sources(StandardInput(files, manifest("Harness", "typed").encode()), make_config())
+    assert list_objects(sources) == ["<stdin>:Harness/typed"]
 
 
-def test_a_file_that_cannot_be_read_is_told_and_the_rest_is_read() -> None:
+def test_reports_unreadable_file_and_continues() -> None:
     class Vanishing(MemoryFiles):
         def read(self, path: str, limit: int = 0) -> bytes:
             if path == "a.yaml":
@@ -210,14 +212,14 @@ def test_a_file_that_cannot_be_read_is_told_and_the_rest_is_read() -> None:
             return super().read(path)
 
     files = {path: manifest("Harness", path[0]).encode() for path in ("a.yaml", "b.yaml")}
-    sources = discover_sources(Vanishing(files), config_of())
-    [fault] = sources.diagnostics
-    assert (fault.reason, fault.severity) == (Reason.SOURCE_UNREADABLE, Severity.ERROR)
-    assert str(fault.source) == "a.yaml:1:1"
-    assert found(sources) == ["b.yaml:Harness/b"]
+    sources = discover_sources(Vanishing(files), make_config())
+    [diagnostic] = sources.diagnostics
+    assert (diagnostic.reason, diagnostic.severity) == (Reason.SOURCE_UNREADABLE, Severity.ERROR)
+    assert str(diagnostic.source) == "a.yaml:1:1"
+    assert list_objects(sources) == ["b.yaml:Harness/b"]
 
 
-def test_a_staged_conflict_is_an_error(tmp_path: Path) -> None:
+def test_staged_conflict_is_an_error(tmp_path: Path) -> None:
     commit_files(tmp_path, {"a.yaml": manifest("Harness", "a").encode()})
     git(tmp_path, "branch", "other")
     commit_files(tmp_path, {"a.yaml": manifest("Harness", "b").encode()})
@@ -225,10 +227,10 @@ def test_a_staged_conflict_is_an_error(tmp_path: Path) -> None:
     commit_files(tmp_path, {"a.yaml": manifest("Harness", "c").encode()})
     with pytest.raises(AssertionError):
         git(tmp_path, "merge", "main")
-    [fault] = discover_sources(GitIndex(tmp_path), config_of()).diagnostics
-    assert (fault.reason, fault.is_error) == (Reason.SOURCE_UNREADABLE, True)
+    [diagnostic] = discover_sources(GitIndex(tmp_path), make_config()).diagnostics
+    assert (diagnostic.reason, diagnostic.is_error) == (Reason.SOURCE_UNREADABLE, True)
 
 
 def test_file_order_does_not_matter() -> None:
     files = {f"{name}.yaml": manifest("Harness", name) for name in "abc"}
-    assert found(find(files)) == found(find(dict(reversed(files.items()))))
+    assert list_objects(find(files)) == list_objects(find(dict(reversed(files.items()))))

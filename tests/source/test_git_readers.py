@@ -12,7 +12,7 @@ from tests.source.git_repositories import commit_files, git, stage_files
 
 @pytest.fixture
 def history(tmp_path: Path) -> dict[str, str]:
-    """Three commits with a branch, tags, and a merge of the first into the third."""
+    """Create a history with branches, tags and a merge, and return its commit hashes by name."""
     names = {"first": commit_files(tmp_path, {"f": b"1"})}
     git(tmp_path, "tag", "--annotate", "--message", "one", "v1")
     git(tmp_path, "branch", "old")
@@ -45,13 +45,11 @@ def history(tmp_path: Path) -> dict[str, str]:
         ("v1~0", "first"),
     ],
 )
-def test_a_revision_names_a_commit(
-    tmp_path: Path, history: dict[str, str], revision: str, commit: str
-) -> None:
+def test_resolves_revision(tmp_path: Path, history: dict[str, str], revision: str, commit: str) -> None:
     assert GitRevision(tmp_path, revision).commit == history[commit]
 
 
-def test_a_commit_is_named_by_its_id_whole_or_cut_short(tmp_path: Path, history: dict[str, str]) -> None:
+def test_resolves_full_and_abbreviated_hash(tmp_path: Path, history: dict[str, str]) -> None:
     second = history["second"]
     assert GitRevision(tmp_path, second).read("f") == b"2"
     assert GitRevision(tmp_path, second[:8]).commit == second
@@ -61,12 +59,12 @@ def test_a_commit_is_named_by_its_id_whole_or_cut_short(tmp_path: Path, history:
     "revision",
     ["", "absent", "HEAD~99", "HEAD^9", "0" * 40, "deadbeef", "HEAD:f", "HEAD^{tree}", "../HEAD", "-x"],
 )
-def test_what_names_no_commit_is_told(tmp_path: Path, history: dict[str, str], revision: str) -> None:
+def test_rejects_unknown_revision(tmp_path: Path, history: dict[str, str], revision: str) -> None:
     with pytest.raises(RepositoryError):
         GitRevision(tmp_path, revision)
 
 
-def test_a_tree_or_blob_is_no_commit(tmp_path: Path, history: dict[str, str]) -> None:
+def test_rejects_tree_or_blob_as_revision(tmp_path: Path, history: dict[str, str]) -> None:
     for name in ("HEAD^{tree}", "HEAD:f"):
         with pytest.raises(RepositoryError):
             GitRevision(tmp_path, git(tmp_path, "rev-parse", name))
@@ -78,7 +76,7 @@ def test_packed_objects_and_refs_are_read(tmp_path: Path, history: dict[str, str
     assert GitRevision(tmp_path, history["second"][:7]).read("f") == b"2"
 
 
-def test_a_bare_repository_has_revisions_and_no_index(tmp_path: Path) -> None:
+def test_bare_repository_has_revisions_and_no_index(tmp_path: Path) -> None:
     commit_files(tmp_path, {"a/f": b"1"})
     git(tmp_path, "clone", "--quiet", "--bare", ".", "bare.git")
     assert GitRevision(tmp_path / "bare.git", "main").read("a/f") == b"1"
@@ -86,7 +84,7 @@ def test_a_bare_repository_has_revisions_and_no_index(tmp_path: Path) -> None:
         GitIndex(tmp_path / "bare.git")
 
 
-def test_a_linked_work_tree_has_a_head_and_an_index_of_its_own(tmp_path: Path) -> None:
+def test_linked_worktree_has_separate_head_and_index(tmp_path: Path) -> None:
     main = tmp_path / "main"
     main.mkdir()
     commit_files(main, {"f": b"1"})
@@ -101,20 +99,20 @@ def test_a_linked_work_tree_has_a_head_and_an_index_of_its_own(tmp_path: Path) -
     assert find_work_tree_root(linked) == linked.resolve()
 
 
-def test_a_directory_outside_of_git_has_no_repository(tmp_path: Path) -> None:
+def test_directory_outside_of_git_has_no_repository(tmp_path: Path) -> None:
     with pytest.raises(RepositoryError, match="not in a Git repository"):
         GitRevision(tmp_path, "HEAD")
     assert find_work_tree_root(tmp_path) is None
 
 
-def test_a_repository_without_commits_has_an_empty_index(tmp_path: Path) -> None:
+def test_repository_without_commits_has_an_empty_index(tmp_path: Path) -> None:
     git(tmp_path, "init", "--quiet", ".")
     assert GitIndex(tmp_path).files().paths == ()
     with pytest.raises(RepositoryError):
         GitRevision(tmp_path, "HEAD")
 
 
-def test_a_file_in_a_merge_conflict_is_listed_and_cannot_be_read(tmp_path: Path) -> None:
+def test_file_in_a_merge_conflict_is_listed_and_cannot_be_read(tmp_path: Path) -> None:
     commit_files(tmp_path, {"f": b"base\n", "g": b"g"})
     git(tmp_path, "branch", "other")
     commit_files(tmp_path, {"f": b"ours\n"})
@@ -128,7 +126,7 @@ def test_a_file_in_a_merge_conflict_is_listed_and_cannot_be_read(tmp_path: Path)
         reader.read("f")
 
 
-def test_a_file_that_is_only_intended_to_be_added_is_not_staged(tmp_path: Path) -> None:
+def test_ignores_intent_to_add_entries(tmp_path: Path) -> None:
     commit_files(tmp_path, {"f": b"1"})
     (tmp_path / "later").write_bytes(b"2")
     git(tmp_path, "add", "--intent-to-add", "later")
@@ -142,14 +140,14 @@ def test_every_index_version_is_read(tmp_path: Path, version: int) -> None:
     assert GitIndex(tmp_path).files().paths == ("a/f", "a/g")
 
 
-def test_a_damaged_index_is_told(tmp_path: Path) -> None:
+def test_reports_corrupt_index(tmp_path: Path) -> None:
     commit_files(tmp_path, {"f": b"1"})
     (tmp_path / ".git" / "index").write_bytes(b"DIRC\0\0\0\x02\0\0\xff\xffrubbish")
     with pytest.raises(RepositoryError, match="index cannot be read"):
         GitIndex(tmp_path)
 
 
-def test_a_submodule_is_no_directory(tmp_path: Path) -> None:
+def test_skips_submodules(tmp_path: Path) -> None:
     commit = commit_files(tmp_path, {"f": b"1"})
     git(tmp_path, "update-index", "--add", "--cacheinfo", f"160000,{commit},sub")
     git(tmp_path, "commit", "--quiet", "--message", "submodule")
@@ -157,7 +155,7 @@ def test_a_submodule_is_no_directory(tmp_path: Path) -> None:
     assert GitRevision(tmp_path, "HEAD").files("sub").paths == ()
 
 
-def test_a_missing_or_damaged_object_is_told(tmp_path: Path) -> None:
+def test_reports_missing_or_corrupt_object(tmp_path: Path) -> None:
     commit_files(tmp_path, {"f": b"1", "g": b"2"})
     for name, damage in (("f", None), ("g", b"rubbish")):
         identifier = git(tmp_path, "rev-parse", f"HEAD:{name}")
@@ -170,7 +168,7 @@ def test_a_missing_or_damaged_object_is_told(tmp_path: Path) -> None:
             reader.read(name)
 
 
-def test_names_that_could_lead_out_are_left_out_of_a_hostile_tree(tmp_path: Path) -> None:
+def test_skips_unsafe_names_in_malicious_tree(tmp_path: Path) -> None:
     repository = Repo.init(tmp_path)
     blob = Blob.from_string(b"x")
     tree = Tree()

@@ -1,3 +1,5 @@
+"""Glob matching for source patterns."""
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -36,7 +38,7 @@ from kagent_render.source.globs import DEFAULT_SOURCES, compile_filter, compile_
         ("a**b", "a/b", False),
     ],
 )
-def test_a_pattern_matches_whole_paths(pattern: str, path: str, expected: bool) -> None:
+def test_pattern_matches_whole_paths(pattern: str, path: str, expected: bool) -> None:
     assert compile_glob(pattern).matches(path) is expected
 
 
@@ -56,13 +58,13 @@ def test_a_pattern_matches_whole_paths(pattern: str, path: str, expected: bool) 
         ([], "a.yaml", False),
     ],
 )
-def test_an_exclusion_always_wins(patterns: list[str], path: str, expected: bool) -> None:
+def test_exclusion_always_wins(patterns: list[str], path: str, expected: bool) -> None:
     assert compile_filter(patterns).matches(path) is expected
 
 
-def test_a_pattern_never_costs_exponential_time() -> None:
+def test_matching_avoids_exponential_backtracking() -> None:
     hostile = "/".join(["**", "*a*a*a*a*a*a*a*b"] * 30)
-    # An exponential search would not end.
+    # An exponential search would time out.
     assert not compile_glob(hostile).matches("/".join(["a" * 40] * 60))
 
 
@@ -73,7 +75,7 @@ NAMES = st.sampled_from(["a", "b", "ab"])
     pattern=st.lists(NAMES | st.just("**"), min_size=1, max_size=6),
     parts=st.lists(NAMES, min_size=1, max_size=6),
 )
-def test_greedy_matching_finds_every_match(pattern: list[str], parts: list[str]) -> None:
+def test_greedy_matching_agrees_with_exhaustive_search(pattern: list[str], parts: list[str]) -> None:
     def exhaustive(steps: list[str], rest: list[str]) -> bool:
         if not steps:
             return not rest

@@ -1,4 +1,4 @@
-"""Where the fields of a file are written that was not parsed in this run."""
+"""Source positions of objects that were loaded from the cache."""
 
 from __future__ import annotations
 
@@ -36,8 +36,8 @@ items:
 """
 
 
-def known(contents: bytes | None) -> list[Document]:
-    """The objects of TEXT as an earlier run knew them, in a reader that now holds `contents`."""
+def load_cached(contents: bytes | None) -> list[Document]:
+    """Return the cached objects of TEXT, backed by a file that now has the given contents."""
     reader = MemoryFiles({"a.yaml": contents} if contents is not None else {})
     file = CachedFile(reader, "a.yaml", hashlib.sha256(TEXT).hexdigest())
     return [
@@ -56,16 +56,16 @@ FIELDS: list[tuple[int, FieldPath]] = [
 
 
 @pytest.mark.parametrize(("number", "field"), FIELDS)
-def test_a_known_field_is_where_reading_finds_it(number: int, field: FieldPath) -> None:
+def test_cached_positions_match_parsed_positions(number: int, field: FieldPath) -> None:
     read = read_objects("a.yaml", TEXT)[number]
-    assert known(TEXT)[number].position(field) == read.position(field)
-    assert known(TEXT)[number].text_position(field, 1, 1) == read.text_position(field, 1, 1)
+    assert load_cached(TEXT)[number].position(field) == read.position(field)
+    assert load_cached(TEXT)[number].text_position(field, 1, 1) == read.text_position(field, 1, 1)
 
 
 @pytest.mark.parametrize(
     "contents", [None, TEXT + b"# more\n", b"", b"{"], ids=["gone", "more", "empty", "bad"]
 )
-def test_a_file_that_changed_meanwhile_is_shown_at_its_start(contents: bytes | None) -> None:
-    place = known(contents)[1].position(("data", "one"))
-    assert (place.line, place.column) == (1, 1)
-    assert known(contents)[1].text_position(("data", "one"), 1, 1) == place
+def test_changed_file_falls_back_to_first_line(contents: bytes | None) -> None:
+    position = load_cached(contents)[1].position(("data", "one"))
+    assert (position.line, position.column) == (1, 1)
+    assert load_cached(contents)[1].text_position(("data", "one"), 1, 1) == position

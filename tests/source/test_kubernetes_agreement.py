@@ -1,4 +1,4 @@
-"""The reader against sigs.k8s.io/yaml itself, over thousands of texts of odd shapes."""
+"""Compare the YAML reader with `sigs.k8s.io/yaml` on generated input and recorded test vectors."""
 
 import base64
 import json
@@ -16,28 +16,27 @@ from tests.support import go_program
 
 TEXTS = 4000
 
-# Read by yaml.v2 but refused by us, always with a message: collections as keys at the root, of which it
-# reads the first and leaves the rest; `?` and `:` that touch other signs inside brackets; a comma that
-# libyaml takes for the end of a tag; byte order marks inside the stream; in lenient reading,
-# .inf and null keys in a value that a later key replaces.
-REFUSED_BY_US = re.compile(
+# The reader deliberately rejects some input that yaml.v2 accepts: collections as root keys, ambiguous `?`,
+# `:` and tags inside brackets, byte order marks inside the stream, and (in lenient mode) invalid values that
+# a later duplicate key would replace.
+STRICTER_ERRORS = re.compile(
     r"key is a collection|no space after it|`\?`|part of the tag|`!` tag|byte order mark"
     r"|no infinity|not be null"
 )
 
 
-def ask_kubernetes(texts: list[str], *, lenient: bool) -> list[dict[str, Any]]:
-    questions = "\n".join(
+def parse_with_go(texts: list[str], *, lenient: bool) -> list[dict[str, Any]]:
+    requests = "\n".join(
         json.dumps({"yaml": base64.b64encode(text.encode()).decode(), "lenient": lenient}) for text in texts
     )
-    done = subprocess.run(
-        [go_program("kubeyaml")], input=questions, capture_output=True, text=True, check=True
+    result = subprocess.run(
+        [go_program("kubeyaml")], input=requests, capture_output=True, text=True, check=True
     )
-    return [json.loads(line, parse_float=Decimal) for line in done.stdout.split("\n") if line]
+    return [json.loads(line, parse_float=Decimal) for line in result.stdout.split("\n") if line]
 
 
 def first_document(text: str, *, strict: bool) -> Any:
-    """What yaml.v2 looks at: it leaves the rest of the stream unread."""
+    """Parse only the first document, as yaml.v2 does."""
     try:
         documents = read_yaml(text.encode(), strict=strict)
     except YAMLInvalidError as error:
@@ -51,36 +50,36 @@ def first_document(text: str, *, strict: bool) -> Any:
     return documents[0].value if documents else None
 
 
-def judge(text: str, *, strict: bool) -> tuple[Any, str | None]:
+def try_parse(text: str, *, strict: bool) -> tuple[Any, str | None]:
     try:
         return first_document(text, strict=strict), None
     except YAMLInvalidError as error:
         return None, error.message
 
 
-def integral(value: Any) -> Any:
-    """JSON numbers as our reader gives them."""
+def normalize_numbers(value: Any) -> Any:
+    """Convert decimals to int or float in the same way as the reader."""
     if isinstance(value, Decimal):
         return int(value) if value == value.to_integral_value() else float(value)
     if isinstance(value, dict):
-        return {key: integral(entry) for key, entry in value.items()}
-    return [integral(item) for item in value] if isinstance(value, list) else value
+        return {key: normalize_numbers(entry) for key, entry in value.items()}
+    return [normalize_numbers(item) for item in value] if isinstance(value, list) else value
 
 
 @pytest.mark.oracle
 @pytest.mark.parametrize("lenient", [False, True], ids=["strict", "lenient"])
 @pytest.mark.parametrize("seed", [1, 2])
-def test_our_reader_agrees_with_kubernetes(seed: int, lenient: bool) -> None:
+def test_generated_yaml_matches_kubernetes(seed: int, lenient: bool) -> None:
     maker = TextMaker(seed)
     texts = [maker.text() for _ in range(TEXTS)]
     read = 0
-    for text, answer in zip(texts, ask_kubernetes(texts, lenient=lenient), strict=True):
-        value, refusal = judge(text, strict=not lenient)
-        if refusal is None:
-            assert "error" not in answer, (text, value, answer)
-            expected = integral(answer.get("json"))
+    for text, response in zip(texts, parse_with_go(texts, lenient=lenient), strict=True):
+        value, error = try_parse(text, strict=not lenient)
+        if error is None:
+            assert "error" not in response, (text, value, response)
+            expected = normalize_numbers(response.get("json"))
             assert json.dumps(value, sort_keys=True) == json.dumps(expected, sort_keys=True), text
             read += 1
         else:
-            assert "error" in answer or REFUSED_BY_US.search(refusal), (text, refusal, answer)
+            assert "error" in response or STRICTER_ERRORS.search(error), (text, error, response)
     assert read > TEXTS // 4

@@ -23,7 +23,7 @@ spec:
 
 
 @pytest.mark.parametrize(
-    ("field", "place"),
+    ("field", "position"),
     [
         ((), (3, 1)),
         (("apiVersion",), (3, 1)),
@@ -42,15 +42,13 @@ spec:
         (("absent", "deeper"), (3, 1)),
     ],
 )
-def test_a_field_is_at_its_key_an_item_at_its_start_an_absent_one_at_its_ancestor(
-    field: FieldPath, place: tuple[int, int]
-) -> None:
-    assert read_yaml(TEXT.encode())[0].locator.locate(field) == place
-    assert read_yaml((TEXT + "---\nkind: Secret\n").encode())[0].locator.locate(field) == place
+def test_locates_field_or_nearest_ancestor(field: FieldPath, position: tuple[int, int]) -> None:
+    assert read_yaml(TEXT.encode())[0].locator.locate(field) == position
+    assert read_yaml((TEXT + "---\nkind: Secret\n").encode())[0].locator.locate(field) == position
 
 
 @pytest.mark.parametrize(
-    ("text", "document", "field", "place"),
+    ("text", "document", "field", "position"),
     [
         pytest.param("a: 1\n---\nb:\n  c: 2\n", 1, ("b", "c"), (4, 3), id="second document"),
         pytest.param(
@@ -75,8 +73,10 @@ def test_a_field_is_at_its_key_an_item_at_its_start_an_absent_one_at_its_ancesto
         ),
     ],
 )
-def test_positions_hold(text: str, document: int, field: FieldPath, place: tuple[int, int]) -> None:
-    assert read_yaml(text.encode())[document].locator.locate(field) == place
+def test_locates_fields_in_unusual_yaml(
+    text: str, document: int, field: FieldPath, position: tuple[int, int]
+) -> None:
+    assert read_yaml(text.encode())[document].locator.locate(field) == position
 
 
 def test_positions_of_many_documents_in_one_file() -> None:
@@ -108,14 +108,14 @@ def test_positions_of_many_documents_in_one_file() -> None:
         ("a: |\n  x\x85  y\n", ("a",), None),
     ],
 )
-def test_the_lines_of_a_literal_block_are_known_with_their_indentation(
+def test_locates_literal_block_and_indentation(
     text: str, field: FieldPath, lines: tuple[int, int] | None
 ) -> None:
     assert read_yaml(text.encode())[0].locator.locate_literal(field) == lines
     assert read_yaml((text + "---\nkind: Secret\n").encode())[0].locator.locate_literal(field) == lines
 
 
-def test_of_a_secrets_values_not_even_the_lines_are_kept() -> None:
+def test_does_not_keep_positions_of_secret_values() -> None:
     secret = read_yaml(b"kind: Secret\nstringData:\n  token: |\n    hidden\n")[0]
     assert secret.locator.locate_literal(("stringData", "token")) is None
 
@@ -152,11 +152,11 @@ def keys(tree: Any, path: FieldPath) -> list[tuple[FieldPath, str]]:
 
 
 @given(tree=st.dictionaries(KEYS, TREES, min_size=1, max_size=3))
-def test_every_key_is_found_where_its_text_stands(tree: dict[str, Any]) -> None:
+def test_locates_every_key_in_random_documents(tree: dict[str, Any]) -> None:
     text = write(tree, 0)
     locator = read_yaml(text.encode())[0].locator
-    places = {path: locator.locate(path) for path, _ in keys(tree, ())}
+    positions = {path: locator.locate(path) for path, _ in keys(tree, ())}
     for path, key in keys(tree, ()):
-        line, column = places[path]
+        line, column = positions[path]
         assert text.split("\n")[line - 1][column - 1 :].startswith(f"{key}:")
-    assert len(set(places.values())) == len(places)
+    assert len(set(positions.values())) == len(positions)

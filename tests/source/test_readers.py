@@ -1,3 +1,5 @@
+"""The behaviour that all `Reader` implementations share, and the details of the Git readers."""
+
 import os
 from collections.abc import Callable
 from pathlib import Path
@@ -17,7 +19,7 @@ FILES = {
     "A.yaml": b"capitals first",
     "é.yaml": b"non-ASCII last",
     "run.sh": b"#!/bin/sh\n",
-    ".hidden/x.yaml": b"hidden folder",
+    ".hidden/x.yaml": b"hidden directory",
     ".file.yaml": b"hidden file",
     ".kagent/artifacts/.claude/s.md": b"vendored",
     "rendered/out.yaml": b"output",
@@ -77,18 +79,18 @@ def reader(request: pytest.FixtureRequest, tmp_path: Path) -> Reader:
     return make(tmp_path)
 
 
-def test_files_come_in_byte_order_without_hidden_directories_and_links(reader: Reader) -> None:
+def test_lists_sorted_files_without_hidden_directories_or_links(reader: Reader) -> None:
     listing = reader.files()
     assert list(listing.paths) == LISTED
     assert listing.unreadable == ()
 
 
-def test_a_directory_can_be_left_out(reader: Reader) -> None:
+def test_excludes_directories(reader: Reader) -> None:
     paths = reader.files(without=["rendered", "a/b"]).paths
     assert [path for path in LISTED if path not in ("rendered/out.yaml", "a/b/c.yaml")] == list(paths)
 
 
-def test_a_directory_is_listed_alone_hidden_or_not(reader: Reader) -> None:
+def test_lists_subdirectory(reader: Reader) -> None:
     assert reader.files("a").paths == ("a/b/c.yaml", "a/z.yaml")
     assert reader.files(".kagent/artifacts").paths == ()
     assert reader.files(".kagent/artifacts", hidden=True).paths == (".kagent/artifacts/.claude/s.md",)
@@ -96,7 +98,7 @@ def test_a_directory_is_listed_alone_hidden_or_not(reader: Reader) -> None:
     assert reader.files("linked").paths == ()
 
 
-def test_a_file_is_read_with_its_mode(reader: Reader) -> None:
+def test_reads_content_and_mode(reader: Reader) -> None:
     assert reader.read("a/b/c.yaml") == b"deep"
     assert reader.read(".kagent/artifacts/.claude/s.md") == b"vendored"
     assert reader.mode("a/b/c.yaml") == 0o644
@@ -107,7 +109,7 @@ def test_a_file_is_read_with_its_mode(reader: Reader) -> None:
 @pytest.mark.parametrize(
     "path", ["absent", "a", "a/b", "a/z.yaml/x", "link.yaml", "linked/z.yaml", "pipe.yaml"]
 )
-def test_what_is_no_regular_file_is_not_there(reader: Reader, path: str) -> None:
+def test_non_regular_file_counts_as_missing(reader: Reader, path: str) -> None:
     assert not reader.exists(path)
     assert reader.mode(path) is None
     with pytest.raises(ReadError):
@@ -115,20 +117,20 @@ def test_what_is_no_regular_file_is_not_there(reader: Reader, path: str) -> None
 
 
 @pytest.mark.parametrize("path", ["../a", "a/../../x", "/etc/passwd", "a//z.yaml", "./a", "a/.", "a\0b"])
-def test_a_path_never_leads_out_of_the_root(reader: Reader, path: str) -> None:
+def test_rejects_path_outside_root(reader: Reader, path: str) -> None:
     with pytest.raises(ReadError):
         reader.read(path)
     with pytest.raises(ReadError):
         reader.files(path)
 
 
-def test_a_file_larger_than_the_limit_is_not_read(reader: Reader) -> None:
+def test_file_larger_than_the_limit_is_not_read(reader: Reader) -> None:
     assert reader.read("a/b/c.yaml", limit=4) == b"deep"
     with pytest.raises(ReadError, match=r"`a/b/c.yaml` is larger than 3 bytes"):
         reader.read("a/b/c.yaml", limit=3)
 
 
-def test_standard_input_is_the_one_source_and_the_rest_is_underneath() -> None:
+def test_standard_input_replaces_root_listing() -> None:
     reader = StandardInput(MemoryFiles(FILES), b"typed")
     assert reader.files().paths == ("<stdin>",)
     assert reader.read("<stdin>") == b"typed"
@@ -138,7 +140,7 @@ def test_standard_input_is_the_one_source_and_the_rest_is_underneath() -> None:
     assert reader.mode("absent") is None
 
 
-def test_given_files_are_the_sources_and_stand_before_the_rest() -> None:
+def test_explicit_files_override_base_reader() -> None:
     given = {"items/1.yaml": b"one", "kagent-render.yaml": b"given"}
     reader = ExplicitFiles(MemoryFiles(FILES), given)
     assert reader.files().paths == ("items/1.yaml", "kagent-render.yaml")
@@ -148,7 +150,7 @@ def test_given_files_are_the_sources_and_stand_before_the_rest() -> None:
         reader.read("items/1.yaml", 2)
 
 
-def test_a_scan_that_fails_is_told(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_reports_unreadable_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     reader = on_disk(tmp_path)
     scan = os.scandir
 
@@ -165,9 +167,7 @@ def test_a_scan_that_fails_is_told(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     assert "rendered/out.yaml" not in listing.paths
 
 
-def test_a_file_that_changes_while_it_is_read_is_told(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_reports_file_that_changes_during_read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     reader = on_disk(tmp_path)
     status = os.fstat
 
@@ -177,23 +177,23 @@ def test_a_file_that_changes_while_it_is_read_is_told(
         return os.stat_result((*found[:6], 1, *found[7:10]))
 
     monkeypatch.setattr(os, "fstat", shrunk)
-    with pytest.raises(ReadError, match="changed while it was read"):
+    with pytest.raises(ReadError, match="changed"):
         reader.read("a/z.yaml")
 
 
-def test_names_that_are_not_utf8_are_left_out(tmp_path: Path) -> None:
+def test_skips_non_utf8_names(tmp_path: Path) -> None:
     reader = on_disk(tmp_path)
     os.close(os.open(os.fsencode(tmp_path) + b"/\xff.yaml", os.O_CREAT | os.O_WRONLY))
     assert list(reader.files().paths) == LISTED
 
 
-def test_the_root_itself_may_be_a_link(tmp_path: Path) -> None:
+def test_root_itself_may_be_a_link(tmp_path: Path) -> None:
     (tmp_path / "real").mkdir()
     on_disk(tmp_path / "real")
     (tmp_path / "root").symlink_to("real")
     assert list(WorkTree(tmp_path / "root").files().paths) == LISTED
 
 
-def test_a_repository_is_found_from_a_directory_below(tmp_path: Path) -> None:
+def test_finds_repository_from_subdirectory(tmp_path: Path) -> None:
     commit_files(tmp_path, {"a/b/c": b"x"})
     assert Path(open_repository(tmp_path / "a" / "b").path) == tmp_path.resolve()

@@ -1,3 +1,5 @@
+"""Finding project roots and their previous output directories."""
+
 import pytest
 
 from kagent_render.fs import MemoryFiles
@@ -23,11 +25,11 @@ TREE = MemoryFiles(
         ("apps/.hidden", ["apps/.hidden"]),
     ],
 )
-def test_the_nearest_root_above_counts_and_else_every_root_below(directory: str, roots: list[str]) -> None:
+def test_finds_nearest_root_above_or_all_roots_below(directory: str, roots: list[str]) -> None:
     assert find_roots(TREE, directory) == tuple(roots)
 
 
-def test_the_readers_own_directory_can_be_a_root() -> None:
+def test_top_directory_can_be_a_root() -> None:
     tree = MemoryFiles({"kagent-render.yaml": b"", "a/kagent-render.yaml": b""})
     assert find_roots(tree) == ("",)
     assert find_roots(tree, "b/c") == ("",)

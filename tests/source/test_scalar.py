@@ -1,3 +1,5 @@
+"""Resolution of YAML scalars according to yaml.v2."""
+
 import math
 
 import pytest
@@ -57,7 +59,7 @@ from kagent_render.formats.yaml_scalars import (
         ("١", "١"),
     ],
 )
-def test_a_plain_scalar_is_what_yaml_v2_takes_it_for(text: str, value: Scalar) -> None:
+def test_resolves_plain_scalar(text: str, value: Scalar) -> None:
     resolved = resolve_plain(text)
     assert (type(resolved), resolved) == (type(value), value)
 
@@ -85,7 +87,7 @@ def test_a_plain_scalar_is_what_yaml_v2_takes_it_for(text: str, value: Scalar) -
         ("set", "1", "1"),
     ],
 )
-def test_a_tag_says_what_a_scalar_is_or_is_refused(tag: str, text: str, value: Scalar) -> None:
+def test_resolves_or_rejects_tagged_scalar(tag: str, text: str, value: Scalar) -> None:
     tag = f"tag:yaml.org,2002:{tag}"
     if value is None:
         with pytest.raises(ScalarError):
@@ -94,13 +96,13 @@ def test_a_tag_says_what_a_scalar_is_or_is_refused(tag: str, text: str, value: S
         assert (type(resolve_tagged(tag, text)), resolve_tagged(tag, text)) == (type(value), value)
 
 
-def test_a_null_tag_needs_a_null() -> None:
+def test_null_tag_needs_a_null() -> None:
     assert resolve_tagged("tag:yaml.org,2002:null", "~") is None
     with pytest.raises(ScalarError):
         resolve_tagged("tag:yaml.org,2002:null", "x")
 
 
-def test_a_tag_of_no_meaning_makes_a_string() -> None:
+def test_unknown_tag_produces_string() -> None:
     assert resolve_tagged("!custom", "1") == "1"
 
 
@@ -115,12 +117,12 @@ def test_a_tag_of_no_meaning_makes_a_string() -> None:
         ("x", "x"),
     ],
 )
-def test_an_integral_float_becomes_the_integer_that_json_shows(value: Scalar, expected: Scalar) -> None:
+def test_whole_float_becomes_integer(value: Scalar, expected: Scalar) -> None:
     assert (type(to_json_value(value)), to_json_value(value)) == (type(expected), expected)
 
 
 @pytest.mark.parametrize("value", [math.inf, -math.inf, math.nan])
-def test_json_has_no_infinity(value: float) -> None:
+def test_rejects_infinity_and_nan(value: float) -> None:
     with pytest.raises(ScalarError):
         to_json_value(value)
 
@@ -142,12 +144,12 @@ def test_json_has_no_infinity(value: float) -> None:
         (math.nan, ".nan"),
     ],
 )
-def test_a_key_becomes_the_text_that_go_writes(value: Scalar, text: str) -> None:
+def test_formats_keys_like_go(value: Scalar, text: str) -> None:
     assert to_json_key(value) == text
 
 
 @pytest.mark.parametrize("value", [None, 2**63, -(2**63) - 1])
-def test_a_key_may_not_be_null_or_beyond_int64(value: Scalar) -> None:
+def test_key_may_not_be_null_or_beyond_int64(value: Scalar) -> None:
     with pytest.raises(ScalarError):
         to_json_key(value)
 
@@ -172,5 +174,5 @@ def test_a_key_may_not_be_null_or_beyond_int64(value: Scalar) -> None:
         ("2024-01", False),
     ],
 )
-def test_a_timestamp_has_one_of_four_shapes_and_a_day_that_exists(text: str, expected: bool) -> None:
+def test_recognizes_valid_timestamps(text: str, expected: bool) -> None:
     assert is_timestamp(text) is expected

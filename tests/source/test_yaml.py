@@ -1,3 +1,5 @@
+"""YAML parsing: values, errors, limits, source positions and removal of Secret values."""
+
 import sys
 from typing import Any
 
@@ -6,11 +8,11 @@ import pytest
 from kagent_render.formats.yaml_reader import MAX_BYTES, YAMLInvalidError, read_yaml
 
 
-def values(text: str, *, strict: bool = True) -> list[Any]:
+def parse_values(text: str, *, strict: bool = True) -> list[Any]:
     return [document.value for document in read_yaml(text.encode(), strict=strict)]
 
 
-def refusal(text: str | bytes) -> YAMLInvalidError:
+def parse_error(text: str | bytes) -> YAMLInvalidError:
     with pytest.raises(YAMLInvalidError) as caught:
         read_yaml(text if isinstance(text, bytes) else text.encode())
     return caught.value
@@ -25,15 +27,17 @@ def refusal(text: str | bytes) -> YAMLInvalidError:
         pytest.param("\ufeffa: 1\n", [{"a": 1}], id="byte order mark"),
         pytest.param("%YAML 1.1\n---\na: 1\n", [{"a": 1}], id="YAML 1.1 directive"),
         pytest.param("%TAG !k! tag:yaml.org,2002:\n---\na: !k!str 1\n", [{"a": "1"}], id="tag directive"),
-        pytest.param("a: ! 1\n", [{"a": "1"}], id="the tag that stands alone"),
+        pytest.param("a: ! 1\n", [{"a": "1"}], id="bare tag"),
         pytest.param(
-            "a: !<!> 1\nb: &x ! yes\nc: ! &y 2\n", [{"a": "1", "b": "yes", "c": "2"}], id="its spellings"
+            "a: !<!> 1\nb: &x ! yes\nc: ! &y 2\n",
+            [{"a": "1", "b": "yes", "c": "2"}],
+            id="variants of the bare tag",
         ),
-        pytest.param("a: &x # not a tag !\n  1\n", [{"a": 1}], id="a comment is no tag"),
+        pytest.param("a: &x # not a tag !\n  1\n", [{"a": 1}], id="a comment is not a tag"),
         pytest.param("a: !!set {x, y: }\n", [{"a": {"x": None, "true": None}}], id="set"),
         pytest.param("a: &x [1]\nb: *x\n", [{"a": [1], "b": [1]}], id="alias"),
         pytest.param("a: &x 1.5\n*x : b\n", [{"a": 1.5, "1.5": "b"}], id="alias as key"),
-        pytest.param("a: &x 1\nb: &x 2\nc: *x\n", [{"a": 1, "b": 2, "c": 2}], id="anchor set anew"),
+        pytest.param("a: &x 1\nb: &x 2\nc: *x\n", [{"a": 1, "b": 2, "c": 2}], id="redefined anchor"),
         pytest.param(
             "a: &x {p: 1}\nb: {<<: *x, q: 2}\n", [{"a": {"p": 1}, "b": {"p": 1, "q": 2}}], id="merge"
         ),
@@ -43,8 +47,8 @@ def refusal(text: str | bytes) -> YAMLInvalidError:
         pytest.param('a: "\\\\/"\n', [{"a": "\\/"}], id="a backslash before a slash"),
     ],
 )
-def test_a_stream_is_read_as_kubernetes_reads_it(text: str, expected: list[Any]) -> None:
-    assert values(text) == expected
+def test_parses_stream_like_kubernetes(text: str, expected: list[Any]) -> None:
+    assert parse_values(text) == expected
 
 
 @pytest.mark.parametrize(
@@ -74,7 +78,7 @@ def test_a_stream_is_read_as_kubernetes_reads_it(text: str, expected: list[Any])
         pytest.param("é: .inf\n", 1, 4, "infinity", id="columns count characters"),
         pytest.param("a: 1\r\nb: ~\r\n~: 1\r\n", 3, 1, "may not be null", id="lines end with CR LF"),
         pytest.param(
-            "a: x\u2028y\nb: .nan\n", 1, 6, "lacks its `:`", id="a line separator is no line of an editor"
+            "a: x\u2028y\nb: .nan\n", 1, 6, "lacks its `:`", id="a line separator does not start a new line"
         ),
         pytest.param("a:\n  b: 1\n  c x\n  d: 1\n", 3, 3, "lacks its `:`", id="key without a colon"),
         pytest.param('a: 1\nb: "x\nc: 2\nd: 3\n', 2, 4, "quoted text has no end", id="open quotes"),
@@ -91,8 +95,8 @@ def test_a_stream_is_read_as_kubernetes_reads_it(text: str, expected: list[Any])
         pytest.param("a:\n\tb: 1\n", 2, 1, "has to be quoted", id="tab"),
     ],
 )
-def test_a_refusal_says_what_and_where(text: str, line: int, column: int, words: str) -> None:
-    error = refusal(text)
+def test_error_has_message_and_position(text: str, line: int, column: int, words: str) -> None:
+    error = parse_error(text)
     assert (error.line, error.column) == (line, column)
     assert words in error.message
 
@@ -106,16 +110,16 @@ def test_a_refusal_says_what_and_where(text: str, line: int, column: int, words:
         ("é: ".encode() + b"\x80", 1, 4),
     ],
 )
-def test_what_is_not_utf8_is_refused(data: bytes, line: int, column: int) -> None:
-    error = refusal(data)
+def test_rejects_invalid_utf8(data: bytes, line: int, column: int) -> None:
+    error = parse_error(data)
     assert (error.line, error.column, error.message) == (line, column, "the file is not UTF-8")
 
 
-def test_lenient_lets_the_last_key_win() -> None:
-    assert values("a: 1\na: 2\n", strict=False) == [{"a": 2}]
-    assert values("x: &x {p: 1}\na:\n  p: 2\n  <<: *x\n", strict=False)[0]["a"] == {"p": 1}
-    assert values("x: &x {p: 1}\na:\n  <<: *x\n  p: 2\n", strict=False)[0]["a"] == {"p": 2}
-    assert values("a: {<<: [{p: 1}, {p: 2}]}\n", strict=False) == [{"a": {"p": 1}}]
+def test_last_duplicate_key_wins_in_lenient_mode() -> None:
+    assert parse_values("a: 1\na: 2\n", strict=False) == [{"a": 2}]
+    assert parse_values("x: &x {p: 1}\na:\n  p: 2\n  <<: *x\n", strict=False)[0]["a"] == {"p": 1}
+    assert parse_values("x: &x {p: 1}\na:\n  <<: *x\n  p: 2\n", strict=False)[0]["a"] == {"p": 2}
+    assert parse_values("a: {<<: [{p: 1}, {p: 2}]}\n", strict=False) == [{"a": {"p": 1}}]
 
 
 ALIAS_BOMB = "a: &a [x, x, x, x, x, x, x, x, x]\n" + "".join(
@@ -141,23 +145,23 @@ DEEP_ALIASES = "a0: &a0 [x]\n" + "".join(f"a{n}: &a{n} [*a{n - 1}]\n" for n in r
         pytest.param(b" " * (MAX_BYTES + 1), "larger than 32 MiB", id="bytes"),
     ],
 )
-def test_what_would_cost_too_much_is_refused(text: str | bytes, words: str) -> None:
-    assert words in refusal(text).message
+def test_enforces_resource_limits(text: str | bytes, words: str) -> None:
+    assert words in parse_error(text).message
 
 
-def test_without_the_c_extension_nothing_is_read(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_requires_c_extension(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "yaml._yaml", None)
     with pytest.raises(RuntimeError, match="C extension"):
         read_yaml(b"a: 1")
 
 
 def test_nesting_of_100_is_read() -> None:
-    assert values("[" * 100 + "]" * 100) != []
+    assert parse_values("[" * 100 + "]" * 100) != []
 
 
 @pytest.mark.parametrize("digits", [5_000, 1_000_000])
-def test_a_number_of_any_length_is_read(digits: int) -> None:
-    assert values("a: " + "1" * digits) == [{"a": "1" * digits}]
+def test_number_of_any_length_is_read(digits: int) -> None:
+    assert parse_values("a: " + "1" * digits) == [{"a": "1" * digits}]
 
 
 @pytest.mark.parametrize(
@@ -170,8 +174,8 @@ def test_a_number_of_any_length_is_read(digits: int) -> None:
         "p: %hunter2",
     ],
 )
-def test_an_error_never_repeats_the_text(text: str) -> None:
-    error = refusal(text)
+def test_errors_do_not_quote_input(text: str) -> None:
+    error = parse_error(text)
     assert "hunter2" not in f"{error.message} {error.hint}"
 
 
@@ -197,41 +201,41 @@ REDACTED = {
 }
 
 
-def test_only_the_names_of_a_secrets_keys_are_kept() -> None:
-    assert values(SECRET) == [REDACTED]
+def test_keeps_only_secret_key_names() -> None:
+    assert parse_values(SECRET) == [REDACTED]
 
 
-def test_a_secret_in_a_list_loses_its_values_too() -> None:
+def test_strips_secret_values_in_list() -> None:
     item = "".join(f"    {line}\n" for line in SECRET.splitlines())
     text = f"apiVersion: v1\nkind: List\nitems:\n- apiVersion: v1\n  kind: ConfigMap\n-\n{item}"
-    assert values(text)[0]["items"] == [{"apiVersion": "v1", "kind": "ConfigMap"}, REDACTED]
+    assert parse_values(text)[0]["items"] == [{"apiVersion": "v1", "kind": "ConfigMap"}, REDACTED]
 
 
-def test_a_secret_whose_data_is_no_mapping_loses_it() -> None:
-    assert values("kind: Secret\ndata: hunter2\nstringData: [hunter2]\n") == [
+def test_strips_malformed_secret_data() -> None:
+    assert parse_values("kind: Secret\ndata: hunter2\nstringData: [hunter2]\n") == [
         {"kind": "Secret", "data": None, "stringData": None}
     ]
 
 
-def reachable(value: object, seen: set[int]) -> str:
-    """All text that can be reached from an object, as one string."""
+def collect_strings(value: object, seen: set[int]) -> str:
+    """Concatenate all strings that an object references, directly or indirectly."""
     if id(value) in seen:
         return ""
     seen.add(id(value))
     if isinstance(value, str):
         return value
     if isinstance(value, dict):
-        return "".join(reachable(part, seen) for entry in value.items() for part in entry)
+        return "".join(collect_strings(part, seen) for entry in value.items() for part in entry)
     if isinstance(value, list | tuple):
-        return "".join(reachable(part, seen) for part in value)
+        return "".join(collect_strings(part, seen) for part in value)
     slots = [name for kind in type(value).__mro__ for name in getattr(kind, "__slots__", ())]
     names = [*slots, *getattr(value, "__dict__", {})]
-    return "".join(reachable(getattr(value, name, None), seen) for name in names)
+    return "".join(collect_strings(getattr(value, name, None), seen) for name in names)
 
 
-def test_no_text_of_a_file_with_a_secret_outlives_reading_it() -> None:
+def test_secret_values_are_not_retained_in_memory() -> None:
     documents = read_yaml(f"a: hello\n---\n{SECRET}".encode())
     for document in documents:
         document.locator.locate(("data", "token"))
-    assert "hunter2" not in reachable(documents, set())
-    assert "hello" in reachable(documents, set())
+    assert "hunter2" not in collect_strings(documents, set())
+    assert "hello" in collect_strings(documents, set())

@@ -1,4 +1,4 @@
-"""Hostile bytes: the reader refuses with its own error, or gives JSON data that it can locate."""
+"""For any input, the YAML reader returns JSON-compatible data or raises `YAMLInvalidError`."""
 
 import json
 import random
@@ -25,19 +25,19 @@ spec:
 
 
 def check(data: bytes) -> None:
-    places = []
+    positions = []
     try:
         for document in read_yaml(data):
             json.dumps(document.value, allow_nan=False)
-            places.append(document.locator.locate(("spec", "tools", 0)))
+            positions.append(document.locator.locate(("spec", "tools", 0)))
     except YAMLInvalidError as error:
-        places.append((error.line, error.column))
-    assert all(line >= 1 and column >= 1 for line, column in places)
+        positions.append((error.line, error.column))
+    assert all(line >= 1 and column >= 1 for line, column in positions)
 
 
 @settings(max_examples=300, deadline=None)
 @given(st.binary(max_size=64) | st.text(max_size=64).map(lambda text: text.encode("utf-8", "surrogatepass")))
-def test_any_bytes_are_read_or_refused(data: bytes) -> None:
+def test_random_bytes(data: bytes) -> None:
     check(data)
 
 
@@ -47,25 +47,25 @@ def test_any_bytes_are_read_or_refused(data: bytes) -> None:
         st.sampled_from([*PIECES, *SCALARS, "---\n", "...\n", "%TAG ! x\n", "kind: Secret\n"]), max_size=20
     )
 )
-def test_any_pieces_of_yaml_are_read_or_refused(pieces: list[str]) -> None:
+def test_random_yaml_fragments(pieces: list[str]) -> None:
     check("".join(pieces).encode())
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_a_mutated_manifest_is_read_or_refused(seed: int) -> None:
-    chance = random.Random(seed)
+def test_mutated_manifest(seed: int) -> None:
+    rng = random.Random(seed)
     for _ in range(400):
         data = bytearray(MANIFEST)
-        for _ in range(chance.randrange(1, 5)):
-            at = chance.randrange(len(data))
-            data[at : at + chance.randrange(4)] = chance.choice(
+        for _ in range(rng.randrange(1, 5)):
+            at = rng.randrange(len(data))
+            data[at : at + rng.randrange(4)] = rng.choice(
                 [b"", b"\x00", b"\xff", b"{", b"*", b"&meta ", b"\t"]
             )
         check(bytes(data))
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_odd_texts_are_read_or_refused(seed: int) -> None:
+def test_generated_documents(seed: int) -> None:
     maker = TextMaker(seed)
     for _ in range(500):
         check(maker.text().encode())

@@ -1,4 +1,4 @@
-"""YAML texts of odd shapes, the same for the same seed."""
+"""Generate unusual YAML documents for fuzzing."""
 
 from __future__ import annotations
 
@@ -135,13 +135,13 @@ PIECES += [
 
 
 class TextMaker:
-    """Makes texts from a seeded source of chance."""
+    """A seeded generator of YAML text."""
 
     def __init__(self, seed: int) -> None:
         self._random = random.Random(seed)
 
     def text(self) -> str:
-        """One YAML text, well-formed or not."""
+        """Generate a document, which may be malformed."""
         makers = (self._field, self._entry, self._items, self._tree, self._tree, self._merges, self._pieces)
         return self._random.choice(makers)()
 
