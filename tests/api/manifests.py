@@ -18,7 +18,7 @@ DIGEST = "sha256:" + "0" * 64
 COMMIT = "a" * 40
 
 
-class Nowhere:
+class NullLocator:
     """A locator for documents that have no source text."""
 
     def locate(self, field: FieldPath) -> tuple[int, int]:
@@ -39,7 +39,7 @@ def decode_text(text: str) -> tuple[Inventory, list[Diagnostic]]:
 
 
 def decode_value(value: dict[str, Any]) -> tuple[Inventory, list[Diagnostic]]:
-    return decode_documents([Document("value.yaml", value, Nowhere())])
+    return decode_documents([Document("value.yaml", value, NullLocator())])
 
 
 def manifest(version: str, kind: str, spec: Any) -> dict[str, Any]:

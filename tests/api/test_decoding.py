@@ -16,6 +16,111 @@ from tests.api.manifests import COMMIT, DIGEST, decode_text, decode_value, manif
 
 IMAGE = f"ghcr.io/acme/runtime@{DIGEST}"
 
+
+TEMPLATE = f"""
+    modelConfig: {{name: m}}
+    description: d
+    systemPromptFrom: {{name: prompts, key: main}}
+    promptTemplate: {{dataSources: [{{name: a}}, {{name: b, alias: c}}]}}
+    tools:
+    - mcp: {{server: {{kind: RemoteMCPServer, name: s}}, tools: [one, two]}}
+    - agent: {{name: child, description: helps, templateRef: {{name: t}}, isolation: null}}
+    skills:
+    - {{name: review, source: {{git: {{url: "https://h/r", commit: {COMMIT.upper()}}}, path: ./a//b/}}}}
+    plugins:
+    - source: {{bucket: {{s3: {{bucket: b, key: k, versionId: v, endpoint: "https://h", region: ""}}}}}}
+      skills: [one, two]
+    """
+
+
+IDENTITY = {
+    "no namespace": ("metadata: {name: x}", "InvalidSpec", "metadata.namespace"),
+    "no name": ("metadata: {namespace: x}", "InvalidSpec", "metadata.name"),
+    "a name with parent segments": ("metadata: {namespace: x, name: ../z}", "InvalidSpec", "metadata.name"),
+    "a namespace with parent segments": (
+        "metadata: {namespace: .., name: z}",
+        "InvalidSpec",
+        "metadata.namespace",
+    ),
+    "a name in upper case": ("metadata: {namespace: x, name: Y}", "InvalidSpec", "metadata.name"),
+    "a namespace with a dot": ("metadata: {namespace: a.b, name: z}", "InvalidSpec", "metadata.namespace"),
+    "a name that is too long": (
+        f"metadata: {{namespace: x, name: {'z' * 254}}}",
+        "InvalidSpec",
+        "metadata.name",
+    ),
+    "a name with a trailing newline": (
+        'metadata: {namespace: x, name: "z\\n"}',
+        "InvalidSpec",
+        "metadata.name",
+    ),
+    "a name that is a number": ("metadata: {namespace: x, name: 7}", "InvalidSpec", "metadata.name"),
+    "metadata that is a list": ("metadata: []", "InvalidSpec", "metadata"),
+    "a label that is a number": (
+        "metadata: {namespace: x, name: z, labels: {a: 1}}",
+        "InvalidSpec",
+        "metadata.labels.a",
+    ),
+    "a label with a space": (
+        "metadata: {namespace: x, name: z, labels: {a: b c}}",
+        "InvalidSpec",
+        "metadata.labels.a",
+    ),
+    "labels that are a list": (
+        "metadata: {namespace: x, name: z, labels: [a]}",
+        "InvalidSpec",
+        "metadata.labels",
+    ),
+    "a misspelled top-level field": (
+        "metadata: {namespace: x, name: z}\nsepc: {}",
+        "UnknownField",
+        "sepc",
+    ),
+}
+
+
+PLUGIN = yaml_manifest("v1alpha1", "AgentPlugin", "agentRef: a\nimage: i")
+AGENT = yaml_manifest("v1alpha1", "PlatformAgent", "harness: {clusterName: c, location: l, projectId: p}")
+
+KEYS = {
+    "Secret": (
+        "apiVersion: v1\nkind: Secret\nmetadata: {namespace: team, name: s}\n"
+        "data: {a: eA==}\nstringData: {b: x}\n",
+        {"a", "b"},
+    ),
+    "empty Secret": ("apiVersion: v1\nkind: Secret\nmetadata: {namespace: team, name: s}\n", set()),
+    "ExternalSecret": (
+        "apiVersion: external-secrets.io/v1\nkind: ExternalSecret\nmetadata: {namespace: team, name: s}\n"
+        "spec: {data: [{secretKey: a, remoteRef: {key: x}}, {secretKey: b}]}\n",
+        {"a", "b"},
+    ),
+    "ExternalSecret with a target": (
+        "apiVersion: external-secrets.io/v1beta1\nkind: ExternalSecret\n"
+        "metadata: {namespace: team, name: other}\nspec: {target: {name: s}, data: [{secretKey: a}]}\n",
+        {"a"},
+    ),
+    "ExternalSecret whose template replaces": (
+        "apiVersion: external-secrets.io/v1\nkind: ExternalSecret\nmetadata: {namespace: team, name: s}\n"
+        "spec: {target: {template: {data: {c: x}}}, data: [{secretKey: a}]}\n",
+        {"c"},
+    ),
+    "ExternalSecret whose template merges": (
+        "apiVersion: external-secrets.io/v1\nkind: ExternalSecret\nmetadata: {namespace: team, name: s}\n"
+        "spec: {target: {template: {mergePolicy: Merge, data: {c: x}}}, data: [{secretKey: a}]}\n",
+        {"a", "c"},
+    ),
+    "SealedSecret": (
+        "apiVersion: bitnami.com/v1alpha1\nkind: SealedSecret\nmetadata: {namespace: team, name: s}\n"
+        "spec: {encryptedData: {a: AgB}, template: {data: {b: x}}}\n",
+        {"a", "b"},
+    ),
+    "SealedSecret with a template name": (
+        "apiVersion: bitnami.com/v1alpha1\nkind: SealedSecret\nmetadata: {namespace: x, name: x}\n"
+        "spec: {encryptedData: {a: AgB}, template: {metadata: {name: s, namespace: team}}}\n",
+        {"a"},
+    ),
+}
+
 HARNESS_V1ALPHA3 = f"""
     claude: {{}}
     workload: {{image: {IMAGE}}}
@@ -60,22 +165,6 @@ def test_empty_selector_matches_everything() -> None:
     admission = inventory.harnesses["team", "subject"].admission
     assert admission is not None
     assert admission.matches({})
-
-
-TEMPLATE = f"""
-    modelConfig: {{name: m}}
-    description: d
-    systemPromptFrom: {{name: prompts, key: main}}
-    promptTemplate: {{dataSources: [{{name: a}}, {{name: b, alias: c}}]}}
-    tools:
-    - mcp: {{server: {{kind: RemoteMCPServer, name: s}}, tools: [one, two]}}
-    - agent: {{name: child, description: helps, templateRef: {{name: t}}, isolation: null}}
-    skills:
-    - {{name: review, source: {{git: {{url: "https://h/r", commit: {COMMIT.upper()}}}, path: ./a//b/}}}}
-    plugins:
-    - source: {{bucket: {{s3: {{bucket: b, key: k, versionId: v, endpoint: "https://h", region: ""}}}}}}
-      skills: [one, two]
-    """
 
 
 @pytest.mark.parametrize("version", ["v1alpha2", "v1alpha3"])
@@ -179,52 +268,6 @@ def test_ignores_unrelated_kinds(api_version: str, kind: str) -> None:
     assert (diagnostics, inventory.broken) == ([], frozenset())
 
 
-IDENTITY = {
-    "no namespace": ("metadata: {name: x}", "InvalidSpec", "metadata.namespace"),
-    "no name": ("metadata: {namespace: x}", "InvalidSpec", "metadata.name"),
-    "a name with parent segments": ("metadata: {namespace: x, name: ../z}", "InvalidSpec", "metadata.name"),
-    "a namespace with parent segments": (
-        "metadata: {namespace: .., name: z}",
-        "InvalidSpec",
-        "metadata.namespace",
-    ),
-    "a name in upper case": ("metadata: {namespace: x, name: Y}", "InvalidSpec", "metadata.name"),
-    "a namespace with a dot": ("metadata: {namespace: a.b, name: z}", "InvalidSpec", "metadata.namespace"),
-    "a name that is too long": (
-        f"metadata: {{namespace: x, name: {'z' * 254}}}",
-        "InvalidSpec",
-        "metadata.name",
-    ),
-    "a name with a trailing newline": (
-        'metadata: {namespace: x, name: "z\\n"}',
-        "InvalidSpec",
-        "metadata.name",
-    ),
-    "a name that is a number": ("metadata: {namespace: x, name: 7}", "InvalidSpec", "metadata.name"),
-    "metadata that is a list": ("metadata: []", "InvalidSpec", "metadata"),
-    "a label that is a number": (
-        "metadata: {namespace: x, name: z, labels: {a: 1}}",
-        "InvalidSpec",
-        "metadata.labels.a",
-    ),
-    "a label with a space": (
-        "metadata: {namespace: x, name: z, labels: {a: b c}}",
-        "InvalidSpec",
-        "metadata.labels.a",
-    ),
-    "labels that are a list": (
-        "metadata: {namespace: x, name: z, labels: [a]}",
-        "InvalidSpec",
-        "metadata.labels",
-    ),
-    "a misspelled top-level field": (
-        "metadata: {namespace: x, name: z}\nsepc: {}",
-        "UnknownField",
-        "sepc",
-    ),
-}
-
-
 @pytest.mark.parametrize(("text", "reason", "field"), IDENTITY.values(), ids=IDENTITY)
 def test_rejects_invalid_metadata(text: str, reason: str, field: str) -> None:
     head = "apiVersion: kagent.dev/v1alpha2\nkind: Harness\nspec: {python: {}}\n"
@@ -276,10 +319,6 @@ def test_duplicate_object_reports_both_positions() -> None:
     assert error.source.line == 13
     assert not inventory.harnesses
     assert inventory.broken == {("Harness", "team", "subject")}
-
-
-PLUGIN = yaml_manifest("v1alpha1", "AgentPlugin", "agentRef: a\nimage: i")
-AGENT = yaml_manifest("v1alpha1", "PlatformAgent", "harness: {clusterName: c, location: l, projectId: p}")
 
 
 @pytest.mark.parametrize("text", [PLUGIN, AGENT], ids=["AgentPlugin", "PlatformAgent"])
@@ -365,3 +404,75 @@ def test_kind_models_are_imported_on_demand() -> None:
     code = "import sys, kagent_render.api.decoding; print('kagent_render.api.v1alpha2' in sys.modules)"
     result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert result.stdout == "False\n"
+
+
+@pytest.mark.parametrize(("text", "keys"), KEYS.values(), ids=KEYS)
+def test_reads_secret_key_names(text: str, keys: set[str]) -> None:
+    inventory, diagnostics = decode_text(text)
+    assert diagnostics == []
+    assert inventory.secrets["team", "s"].keys == keys
+
+
+def test_ignores_external_secret_with_unknown_keys() -> None:
+    inventory, diagnostics = decode_text(
+        "apiVersion: external-secrets.io/v1\nkind: ExternalSecret\nmetadata: {namespace: team, name: s}\n"
+        "spec: {dataFrom: [{extract: {key: x}}], data: [{secretKey: a}]}\n"
+    )
+    assert (inventory.secrets, inventory.broken, diagnostics) == ({}, frozenset(), [])
+
+
+def test_merges_keys_of_manifests_that_create_the_same_secret() -> None:
+    inventory, _ = decode_text(
+        "---\n".join([KEYS["Secret"][0], KEYS["ExternalSecret whose template replaces"][0]])
+    )
+    assert inventory.secrets["team", "s"].keys == {"a", "b", "c"}
+
+
+def test_discards_secret_values() -> None:
+    inventory, _ = decode_text(
+        "apiVersion: v1\nkind: Secret\nmetadata: {namespace: team, name: s}\nstringData: {a: hush}\n"
+    )
+    assert "hush" not in repr(inventory.secrets["team", "s"])
+
+
+def config_map(body: str) -> str:
+    return f"apiVersion: v1\nkind: ConfigMap\nmetadata: {{namespace: team, name: c}}\n{body}\n"
+
+
+def test_reads_config_map_data_and_binary_keys() -> None:
+    inventory, diagnostics = decode_text(config_map("data: {a: x}\nbinaryData: {b: eA==}\nimmutable: true"))
+    assert diagnostics == []
+    assert inventory.config_maps["team", "c"].data == {"a": "x"}
+    assert inventory.config_maps["team", "c"].binary == {"b"}
+
+
+@pytest.mark.parametrize(
+    ("body", "field"),
+    [("data: {a: x, port: 80}", "data.port"), ("data: [x]", "data"), ("data: {a: null}", "data.a")],
+)
+def test_config_map_errors_are_deferred(body: str, field: str) -> None:
+    inventory, diagnostics = decode_text(config_map(body))
+    assert diagnostics == []
+    assert inventory.config_maps == {}
+    assert inventory.broken == {("ConfigMap", "team", "c")}
+    (diagnostic,) = inventory.deferred_errors["ConfigMap", "team", "c"]
+    assert (diagnostic.reason.value, diagnostic.field) == ("InvalidSpec", field)
+    assert diagnostic.source is not None
+    assert diagnostic.source.line == 4
+
+
+@pytest.mark.parametrize("kind", ["ConfigMap", "Secret"])
+def test_duplicate_supporting_object_errors_are_deferred(kind: str) -> None:
+    text = f"apiVersion: v1\nkind: {kind}\nmetadata: {{namespace: team, name: c}}\ndata: {{}}\n"
+    inventory, diagnostics = decode_text(f"{text}---\n{text}")
+    assert diagnostics == []
+    assert (inventory.config_maps, inventory.secrets) == ({}, {})
+    (diagnostic,) = inventory.deferred_errors[kind, "team", "c"]
+    assert diagnostic.reason.value == "DuplicateObject"
+
+
+def test_ignores_config_map_without_namespace() -> None:
+    inventory, diagnostics = decode_text(
+        "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\ndata: {a: 1}\n"
+    )
+    assert (inventory.config_maps, inventory.broken, diagnostics) == ({}, frozenset(), [])

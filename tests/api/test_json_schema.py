@@ -28,7 +28,7 @@ from kagent_render.formats.document import Document
 from kagent_render.pipeline.usage import check_in_use
 from kagent_render.source.config import TARGETS
 from tests.api.generation import mutate, valid_value
-from tests.api.manifests import Nowhere, decode_value, manifest
+from tests.api.manifests import NullLocator, decode_value, manifest
 from tests.cluster.violations import VALID, VIOLATIONS, Violation
 from tests.committed import committed_files, valid_manifests
 from tests.support import REPOSITORY
@@ -189,7 +189,7 @@ _CONFIGS: Final[list[tuple[dict[str, Any], bool]]] = [
 @pytest.mark.parametrize(("spec", "valid"), _CONFIGS, ids=str)
 def test_config_schema_agrees_with_validation(spec: dict[str, Any], valid: bool) -> None:
     value = {"apiVersion": "render.kagent.dev/v1alpha1", "kind": "RenderConfig", "spec": spec}
-    config, _ = decode_config(Document("kagent-render.yaml", value, Nowhere()))
+    config, _ = decode_config(Document("kagent-render.yaml", value, NullLocator()))
     assert (config is not None) is valid
     assert (not _schema_errors(value)) is valid
 
@@ -207,7 +207,7 @@ def test_in_use_schema_agrees_with_validation(
     spec: dict[str, Any], metadata: dict[str, Any], valid: bool
 ) -> None:
     value = {"apiVersion": "render.kagent.dev/v1alpha1", "kind": "InUse", "metadata": metadata, "spec": spec}
-    assert ([*check_in_use([Document("x.yaml", value, Nowhere())])] == []) is valid
+    assert ([*check_in_use([Document("x.yaml", value, NullLocator())])] == []) is valid
     assert (not _schema_errors(value)) is valid
 
 

@@ -17,7 +17,7 @@ UPSTREAM: Final = (
     "kagent.dev_remotemcpservers",
     "kubeagents.x-k8s.io_agentplugins",
 )
-NOT_OURS: Final = ("ate.dev_actortemplates", "kagent.dev_modelconfigs", "kagent.dev_remotemcpservers")
+UPSTREAM_ONLY: Final = ("ate.dev_actortemplates", "kagent.dev_modelconfigs", "kagent.dev_remotemcpservers")
 """CRDs that the renderer does not generate."""
 
 

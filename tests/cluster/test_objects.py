@@ -8,7 +8,7 @@ import pytest
 
 from kagent_render.formats.document import Document
 from tests.api_server import ApiServer
-from tests.cluster.definitions import NOT_OURS, upstream
+from tests.cluster.definitions import UPSTREAM_ONLY, upstream
 from tests.committed import valid_manifests
 
 pytestmark = pytest.mark.server
@@ -32,7 +32,7 @@ def test_there_are_objects_of_every_kind() -> None:
 def servers_with_all_crds(servers: dict[str, ApiServer]) -> dict[str, ApiServer]:
     """Add the upstream CRDs for the remaining kinds."""
     for running in {id(server): server for server in servers.values()}.values():
-        for name in NOT_OURS:
+        for name in UPSTREAM_ONLY:
             running.define(upstream(name))
     return servers
 

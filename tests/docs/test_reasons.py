@@ -1,42 +1,48 @@
-"""`docs/reasons.md` and the reason codes stay in step; its examples are run, its messages are real.
+"""The reason code reference is complete and shows real messages.
 
-After a message was changed on purpose: `python -m tests.docs.messages`.
+After changing a message or the page, run `python -m tests.docs.reason_examples`.
 """
 
-from __future__ import annotations
-
-import re
 from pathlib import Path
 
 import pytest
 
-from kagent_render.diagnostics.reasons import Reason
-from tests.docs.markdown import code_blocks
-from tests.docs.messages import entries, real, shown
+from kagent_render.diagnostics.ci import load_explanations
+from kagent_render.diagnostics.reasons import Condition, Reason
+from tests.docs.markdown import read_page, sections
+from tests.docs.reason_examples import (
+    EXPLANATIONS,
+    PAGE,
+    build_explanations,
+    documented_message,
+    read_entries,
+    run_example,
+)
 
-_ENTRIES = entries()
+_ENTRIES = read_entries(PAGE)
 
 
-def test_every_reason_has_an_entry_in_the_order_of_the_conditions_and_no_entry_is_without_a_reason() -> None:
-    assert list(_ENTRIES) == [reason.value for reason in Reason]
+def test_page_lists_every_reason() -> None:
+    assert list(_ENTRIES) == list(Reason)
+
+
+@pytest.mark.parametrize("condition", Condition)
+def test_reasons_are_listed_under_their_condition(condition: Condition) -> None:
+    listed = sections(sections(read_page(PAGE), 2)[condition], 3)
+    assert list(listed) == [f"`{reason}`" for reason in Reason if reason.condition is condition]
 
 
 @pytest.mark.parametrize("reason", Reason, ids=str)
-def test_an_entry_names_the_condition_of_its_reason(reason: Reason) -> None:
-    condition = reason.condition.value if reason.condition else "none"
-    expected = "any" if reason is Reason.BLOCKED else condition
-    assert _ENTRIES[reason].strip().startswith(f"*Condition: {expected}.* ")
-
-
-@pytest.mark.parametrize("reason", Reason, ids=str)
-def test_an_entry_has_an_example_and_a_fix(reason: Reason) -> None:
-    entry = _ENTRIES[reason]
-    assert len(code_blocks(entry)) >= 2
-    assert re.search(r"^\*\*Fix\.\*\* [^\s].*\.$", entry, re.MULTILINE | re.DOTALL)
-
-
-@pytest.mark.parametrize("reason", Reason, ids=str)
-def test_an_example_gives_the_message_that_its_entry_shows(reason: Reason, tmp_path: Path) -> None:
-    message = real(reason, _ENTRIES[reason], tmp_path)
+def test_documented_message_is_current(reason: Reason, tmp_path: Path) -> None:
+    message = run_example(reason, tmp_path)
     assert message
-    assert shown(_ENTRIES[reason]) == message
+    assert documented_message(_ENTRIES[reason]) == message
+
+
+def test_bundled_explanations_match_page() -> None:
+    assert EXPLANATIONS.read_text(encoding="utf-8") == build_explanations()
+
+
+def test_explanations_fit_github_length_limit() -> None:
+    for explanation in load_explanations().values():
+        assert max(len(explanation.summary), len(explanation.description), len(explanation.fix)) <= 1024

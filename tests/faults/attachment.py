@@ -194,7 +194,8 @@ REFERENCES = {
     ),
     "a model that is in another namespace": Fault(
         "ModelConfigNotFound", "AgentTemplate/incident-researcher", "spec.modelConfig.name",
-        "name: default-model", (Edit(MODEL, "namespace: agent-team", "namespace: other"),), SINGLE, file=EXTRA,
+        "name: default-model", (Edit(MODEL, "namespace: agent-team", "namespace: other"),),
+        SINGLE, file=EXTRA,
     ),
     "an MCP server that does not exist": _extra(
         "MCPServerNotFound", "name: serach", "asking", "spec.tools[0].mcp.server.name",

@@ -168,7 +168,7 @@ CONTENT = {
     "a prompt that looks like a template": ValidCase(
         (Edit(SPECIALISTS, "Investigate the available evidence.", "'{{ if }} is no template here'"),)
     ),
-    "no skill selected": ValidCase((Edit(COORDINATOR, "    skills:\n    - code-review\n", "    skills: []\n"),)),
+    "no skills": ValidCase((Edit(COORDINATOR, "    skills:\n    - code-review\n", "    skills: []\n"),)),
     "no plugin, as null": ValidCase((Edit(
         COORDINATOR,
         "  plugins:\n  - source:\n      bucket:\n        s3:\n          bucket: agent-content\n"
@@ -182,7 +182,7 @@ CONTENT = {
         "---\napiVersion: v1\nkind: Secret\nmetadata: {namespace: agent-team, name: loose}\n" * 2
     ),
     "a ConfigMap with a number that nothing reads": _extra(config_map("loose", "  a: 3\n")),
-    "a ConfigMap in another namespace with a name that is read here": ValidCase((
+    "a same-named ConfigMap in another namespace": ValidCase((
         Edit(SPECIALISTS, "systemPrompt: Investigate the available evidence.",
              "systemPromptFrom: {name: prompts, key: own}"),
         Edit(EXTRA, "", config_map("prompts", "  own: Investigate.\n")
@@ -230,7 +230,7 @@ FILES = {
         "apiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\n"
         "metadata: {name: harnesses.kagent.dev}\nspec: {group: kagent.dev}\n"
     ),
-    "a broken file in a hidden directory": _file(".github/agents.yaml", "kind: kagent.dev\nkind: kagent.dev\n"),
+    "invalid YAML in .github": _file(".github/agents.yaml", "kind: kagent.dev\nkind: kagent.dev\n"),
     "a broken file that is not a source": ValidCase((
         Edit("kagent-render.yaml", "spec:\n", 'spec:\n  sources: ["**/*.yaml", "!drafts/**"]\n'),
         Edit("drafts/agent.yaml", "", "kind: kagent.dev\nkind: kagent.dev\n"),

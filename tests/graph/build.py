@@ -135,7 +135,7 @@ def graph_of(name: str, *objects: ManifestObject, broken: Iterable[tuple[str, st
     return graphs(*objects, broken=broken)[f"ns/h/{name}"]
 
 
-def faults(diagnostics: Iterable[Diagnostic]) -> list[tuple[str, str, str]]:
+def summarize(diagnostics: Iterable[Diagnostic]) -> list[tuple[str, str, str]]:
     """Reduce each diagnostic to its reason, object name and field."""
     return [(d.reason.value, _name(d.object), d.field or "") for d in diagnostics]
 

@@ -6,7 +6,7 @@ from syrupy.assertion import SnapshotAssertion
 from kagent_render.api.hub import AgentTemplate
 from kagent_render.diagnostics.reasons import Condition
 from kagent_render.graph.tree import MAX_NODES, TreeExpansion, build_tree
-from tests.graph.build import DEDICATED, MCP, SHARED, bind, faults, namespace_of, template
+from tests.graph.build import DEDICATED, MCP, SHARED, bind, namespace_of, summarize, template
 
 REF = "agent.templateRef.name"
 
@@ -117,7 +117,7 @@ def test_reports_missing_templates_and_cycles(
 ) -> None:
     expansion = expand("r", *templates)
     errors = [(reason, name, f"spec.tools[{tool}].{REF}") for reason, name, tool in expected]
-    assert sorted(faults(expansion.diagnostics)) == errors
+    assert sorted(summarize(expansion.diagnostics)) == errors
     assert {diagnostic.condition for diagnostic in expansion.diagnostics} <= {Condition.RESOLVED_REFS}
     assert not expansion.blocked
 
@@ -194,7 +194,7 @@ def layered(width: int, depth: int) -> list[AgentTemplate]:
 def test_limits_tree_to_64_nodes(templates: list[AgentTemplate], parent: str | None, tool: int) -> None:
     expansion = expand("r", *templates)
     expected = [("TreeTooLarge", parent, f"spec.tools[{tool}].agent")] if parent else []
-    assert faults(expansion.diagnostics) == expected
+    assert summarize(expansion.diagnostics) == expected
     assert len(expansion.tree.nodes) <= MAX_NODES
     assert (len(expansion.tree.nodes) == MAX_NODES) or not parent
 
@@ -202,7 +202,7 @@ def test_limits_tree_to_64_nodes(templates: list[AgentTemplate], parent: str | N
 def test_oversized_tree_still_reports_other_errors() -> None:
     bindings = [bind("leaf", f"b{i}") for i in range(70)]
     root = template("r", bind("r", "again"), bind("gone"), *bindings)
-    found = faults(expand("r", root, template("leaf")).diagnostics)
+    found = summarize(expand("r", root, template("leaf")).diagnostics)
     assert found == [
         ("CycleDetected", "r", f"spec.tools[0].{REF}"),
         ("TreeTooLarge", "r", "spec.tools[65].agent"),
@@ -214,7 +214,7 @@ def test_missing_templates_do_not_count_towards_limit() -> None:
     root = template(
         "r", *(bind("gone", f"g{i}") for i in range(100)), *(bind("leaf", f"b{i}") for i in range(63))
     )
-    assert {reason for reason, _, _ in faults(expand("r", root, template("leaf")).diagnostics)} == {
+    assert {reason for reason, _, _ in summarize(expand("r", root, template("leaf")).diagnostics)} == {
         "TemplateNotFound"
     }
 

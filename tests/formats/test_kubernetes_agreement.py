@@ -12,7 +12,7 @@ import pytest
 from kagent_render.formats.yaml_composer import Composer, open_events, reject_incompatible_syntax
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from tests.source.yaml_texts import TextMaker
-from tests.support import go_program
+from tests.support import TESTS, go_program
 
 TEXTS = 4000
 
@@ -23,6 +23,8 @@ STRICTER_ERRORS = re.compile(
     r"key is a collection|no space after it|`\?`|part of the tag|`!` tag|byte order mark"
     r"|no infinity|not be null"
 )
+
+CASES: list[dict[str, Any]] = json.loads((TESTS / "vectors" / "kubernetes-yaml.json").read_text())
 
 
 def parse_with_go(texts: list[str], *, lenient: bool) -> list[dict[str, Any]]:
@@ -83,3 +85,27 @@ def test_generated_yaml_matches_kubernetes(seed: int, lenient: bool) -> None:
         else:
             assert "error" in response or STRICTER_ERRORS.search(error), (text, error, response)
     assert read > TEXTS // 4
+
+
+def select_vectors(rejected: bool) -> list[Any]:
+    return [pytest.param(case, id=case["name"]) for case in CASES if ("go_error" in case) is rejected]
+
+
+@pytest.mark.parametrize("case", select_vectors(rejected=False))
+def test_valid_vector_matches_kubernetes(case: dict[str, Any]) -> None:
+    documents = read_yaml(case["yaml"].encode())
+    value = documents[0].value if documents else None
+    assert json.dumps(value, sort_keys=True) == json.dumps(case["json"], sort_keys=True)
+
+
+@pytest.mark.parametrize("case", select_vectors(rejected=True))
+def test_invalid_vector_is_rejected_with_position(case: dict[str, Any]) -> None:
+    with pytest.raises(YAMLInvalidError) as caught:
+        read_yaml(case["yaml"].encode())
+    lines = case["yaml"].split("\n")
+    assert 1 <= caught.value.line <= len(lines)
+    assert 1 <= caught.value.column <= len(lines[caught.value.line - 1]) + 1
+
+
+def test_large_integer_is_not_rounded() -> None:
+    assert read_yaml(b"12345678901234567890")[0].value == Decimal("12345678901234567890")

@@ -1,0 +1,361 @@
+"""Produce a real message for each reason code from the examples in `reason_examples.md`.
+
+Run this module to update the messages in `docs/reference/reasons.md` and regenerate `explanations.json`.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+import tempfile
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any
+
+from botocore.exceptions import ClientError
+
+from kagent_render.api.hub import ArtifactSource, S3Source
+from kagent_render.api.source_identity import format_origin
+from kagent_render.artifacts.errors import ArchiveError, ArtifactError, Violation
+from kagent_render.artifacts.package import Package, PackageFile
+from kagent_render.artifacts.s3 import _RequestInfo, _timeout_error, _translate_error
+from kagent_render.diagnostics.ci import EXPLANATIONS_FILE
+from kagent_render.diagnostics.model import Diagnostic, PairRef
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.output.plan import PairOutput
+from kagent_render.pipeline.plan import _check_config_map_size
+from kagent_render.source.objects import read_objects
+from tests.artifacts.archive.archives import ordinary_tar
+from tests.artifacts.oci.documents import Json, Library
+from tests.docs.markdown import Block, code_blocks, read_page, sections
+from tests.running import Run, run
+from tests.servers import Request, ScriptedServer, serving
+from tests.support import REPOSITORY
+from tests.vendored import vendor_package
+
+ORIGIN = S3Source("agent-content", "plugins/example.zip", "v1")
+"""The plugin source used in the examples. Files under `plugin/` become its vendored content."""
+
+_PLUGIN = "plugin/"
+_AGENT = """\
+apiVersion: kagent.dev/v1alpha2
+kind: AgentTemplate
+metadata: {{namespace: agent-team, name: {name}, labels: {{example.com/runtime: python}}}}
+spec:
+  modelConfig: {{name: default-model}}
+  systemPrompt: {prompt}
+  harnesses: {{include: [{{name: python-runtime}}]}}
+  tools: [{tools}]
+---
+"""
+_BINDING = (
+    "{{agent: {{name: a{number}, description: d, isolation: Dedicated, templateRef: {{name: {name}}}}}}}"
+)
+
+IMAGE = "image/"
+"""Path prefix for files that go into the example's AgentPlugin image."""
+
+_REGISTRY = "registry.example.com"
+_REPOSITORY = "/v2/plugins/runbooks/"
+
+PAGE = "docs/reference/reasons.md"
+EXPLANATIONS = REPOSITORY / "kagent_render" / "diagnostics" / EXPLANATIONS_FILE
+
+_EXAMPLES = "tests/docs/reason_examples.md"
+_SEVERITY = re.compile(r"^(?:Warning|Note|Warning or note): ")
+_LINK = re.compile(r"\[(.+?)\]\([^)]+\)", re.DOTALL)
+
+
+def _init_project(root: Path) -> None:
+    assert run("init", ".", "--target", "ate.dev/v1alpha1", cwd=root).status == 0
+    assert run("render", cwd=root).status == 0
+
+
+def _write_example(example: list[Block], root: Path) -> None:
+    """Write the files of an example, and apply its `diff` blocks to existing files."""
+    content = {
+        block.path.removeprefix(_PLUGIN): PackageFile(block.text.encode())
+        for block in example
+        if block.path.startswith(_PLUGIN)
+    }
+    if content:
+        vendor_package(root, ArtifactSource(ORIGIN), Package(content))
+    for block in example:
+        if block.path and not block.path.startswith((_PLUGIN, IMAGE)):
+            path = root / block.path
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(_apply_diff(path, block.text) if block.language == "diff" else block.text)
+
+
+def _check_offline(root: Path) -> Run:
+    return run("check", "--offline", "--verbose", "--output", "json", cwd=root)
+
+
+def _check_vendored(root: Path) -> Run:
+    return run("vendor", "--check", "--output", "json", cwd=root)
+
+
+def _apply_diff(path: Path, diff: str) -> str:
+    text = path.read_text()
+    lines = diff.splitlines(keepends=True)
+    old = "".join(line[1:] for line in lines if line[0] in " -")
+    new = "".join(line[1:] for line in lines if line[0] in " +")
+    assert text.count(old) == 1, f"`{path.name}` contains this {text.count(old)} times:\n{old}"
+    return text.replace(old, new)
+
+
+_SOURCE = format_origin(ORIGIN)
+
+
+def _agent(name: str, *, binds: str = "", times: int = 0, prompt: str = "Help.") -> str:
+    tools = ", ".join(_BINDING.format(number=number, name=binds) for number in range(times))
+    return _AGENT.format(name=name, prompt=prompt, tools=tools)
+
+
+def _write_large_file(root: Path) -> None:
+    with (root / "agents" / "dump.yaml").open("wb") as file:
+        file.truncate(300 * 1024 * 1024)
+
+
+def _write_large_tree(root: Path) -> None:
+    text = _agent("fan", binds="assistant", times=50) + _agent("crowd", binds="fan", times=2)
+    (root / "agents" / "crowd.yaml").write_text(text)
+
+
+def _edit_vendored_content(root: Path) -> None:
+    (manifest,) = (root / ".kagent" / "artifacts").glob("sha256-*/plugin.json")
+    manifest.write_text(manifest.read_text() + "edited\n")
+
+
+def _render_and_remove_vendored(root: Path) -> None:
+    assert run("render", cwd=root).status == 0
+    shutil.rmtree(root / ".kagent")
+
+
+def _add_variables(root: Path) -> None:
+    harness = root / "agents" / "python-runtime.yaml"
+    entries = "".join(f"  - {{name: SETTING_{number}, value: yes it is}}\n" for number in range(30))
+    harness.write_text(harness.read_text().replace("  workload:", f"  env:\n{entries}  workload:"))
+
+
+def _write_long_prompt(root: Path) -> None:
+    (root / "agents" / "long.yaml").write_text(_agent("long", prompt="Help. " * 23_334))
+
+
+_EXTRA_SETUP: Mapping[Reason, Callable[[Path], None]] = {
+    Reason.SOURCE_UNREADABLE: _write_large_file,
+    Reason.TREE_TOO_LARGE: _write_large_tree,
+    Reason.ARTIFACT_DIGEST_MISMATCH: _edit_vendored_content,
+    Reason.ARTIFACT_NOT_READ: _render_and_remove_vendored,
+    Reason.ENV_LIMIT_EXCEEDED: _add_variables,
+    Reason.ENV_VALUE_TOO_LONG: _write_long_prompt,
+}
+"""Additional setup to run after an example's files are written."""
+
+
+def _missing_version() -> ArtifactError:
+    error = ClientError(
+        {"Error": {"Code": "NoSuchVersion"}, "ResponseMetadata": {"HTTPStatusCode": 404}},  # type: ignore[typeddict-item]
+        "GetObject",
+    )
+    failure = _translate_error(error, _RequestInfo(ORIGIN))
+    assert failure is not None
+    return failure
+
+
+def _long_revision() -> Diagnostic:
+    """Return the error for a revision with five maximum-length prompts."""
+    text = b"apiVersion: kagent.dev/v1alpha2\nkind: AgentTemplate\nmetadata: {namespace: team, name: a}\n"
+    (document,) = read_objects("agents/a.yaml", text)
+    manifests = {str(number): b" " * 131_000 for number in range(5)}
+    output = PairOutput(PairRef("team", "h", "a"), b" " * 655_360, manifests, packaged=True)
+    return next(_check_config_map_size(output, document))
+
+
+_DIRECT_ERRORS: Mapping[Reason, Callable[[], ArtifactError | Diagnostic]] = {
+    Reason.REVISION_TOO_LARGE: _long_revision,
+    Reason.ARTIFACT_FETCH_FAILED: lambda: _timeout_error(ORIGIN),
+    Reason.ARTIFACT_NOT_FOUND: _missing_version,
+    Reason.ARTIFACT_UNSAFE: lambda: ArchiveError(Violation.LINK_ESCAPES, "skills/triage").with_source(
+        _SOURCE
+    ),
+    Reason.ARTIFACT_TOO_LARGE: lambda: ArchiveError(Violation.TOO_LARGE).with_source(_SOURCE),
+}
+"""Errors that are constructed directly, because they need a server or a very large input."""
+_MANIFEST = Block("yaml", f"{IMAGE}plugin.yaml", "name: runbooks\n")
+_MODULE = Block("python", f"{IMAGE}__init__.py", "")
+
+
+class _FakeRegistry:
+    """A registry that resolves every tag to the most recently pushed image."""
+
+    def __init__(self) -> None:
+        self._library = Library()
+        self._newest: Json | None = None
+
+    def push(self, files: Mapping[str, str]) -> None:
+        layer = self._library.blob(ordinary_tar({name: text.encode() for name, text in files.items()}, "w"))
+        self._newest = self._library.image(layer)
+
+    def answer(self, request: Request) -> None:
+        directory, _, name = request.path.partition("?")[0].rpartition("/")
+        if directory.startswith(_REPOSITORY) and self._newest is not None and ":" not in name:
+            request.path = f"{directory}/{self._newest['digest']}"
+        self._library.answer(request)
+
+
+def _push_and_check(root: Path, images: _FakeRegistry, files: Mapping[str, str]) -> Any:
+    images.push(files)
+    return _run_json(root, "check")
+
+
+def _check_without_an_image(root: Path, images: _FakeRegistry, files: Mapping[str, str]) -> Any:
+    return _run_json(root, "check")
+
+
+def _verify_after_a_push(root: Path, images: _FakeRegistry, files: Mapping[str, str]) -> Any:
+    images.push(files)
+    assert not _errors(_run_json(root, "render"))
+    images.push({**files, "more.txt": ""})
+    return _run_json(root, "verify")
+
+
+_REGISTRY_SCENARIOS: Mapping[Reason, Callable[[Path, _FakeRegistry, Mapping[str, str]], Any]] = {
+    Reason.IMAGE_PULL_FAILED: _check_without_an_image,
+    Reason.IMAGE_TAG_MUTABLE: _push_and_check,
+    Reason.IMAGE_TAG_MOVED: _verify_after_a_push,
+    Reason.PLUGIN_DEPENDENCY_MISSING: _push_and_check,
+    Reason.PLUGIN_IMAGE_MISMATCH: _push_and_check,
+}
+"""Scenarios that need a registry. Each returns the JSON output of its last command."""
+
+
+def _run_with_registry(reason: Reason, example: list[Block], root: Path) -> list[dict[str, Any]]:
+    """Run an example against a local registry and return its diagnostics."""
+    images = _FakeRegistry()
+    shown = [block for block in example if block.path.startswith(IMAGE)]
+    blocks = {block.path: block.text for block in (_MODULE, *(shown or [_MANIFEST]))}
+    files = {path.removeprefix(IMAGE): text for path, text in blocks.items()}
+    with serving(images.answer) as server:
+        _redirect_registry(server, root)
+        document = _REGISTRY_SCENARIOS[reason](root, images, files)
+    return [_restore_registry_name(item, server) for item in document["diagnostics"]]
+
+
+def _run_json(root: Path, command: str) -> Any:
+    env = {"NO_PROXY": "127.0.0.1", "DOCKER_CONFIG": str(root), "XDG_RUNTIME_DIR": str(root)}
+    return run(command, "--no-cache", "--output", "json", cwd=root, env=env).json
+
+
+def _errors(document: Any) -> list[Any]:
+    return [item for item in document["diagnostics"] if item["severity"] == "error"]
+
+
+def _redirect_registry(server: ScriptedServer, root: Path) -> None:
+    """Point the plugin image at the local HTTP registry."""
+    plugin, config = root / "agents" / "runbooks.yaml", root / "kagent-render.yaml"
+    plugin.write_text(plugin.read_text().replace(_REGISTRY, server.host))
+    insecure = f"spec:\n  artifacts: {{oci: {{insecure: ['{server.host}']}}}}\n"
+    config.write_text(config.read_text().replace("spec:\n", insecure))
+
+
+def _restore_registry_name(item: dict[str, Any], server: ScriptedServer) -> dict[str, Any]:
+    texts = {
+        name: text.replace(server.host, _REGISTRY) for name, text in item.items() if isinstance(text, str)
+    }
+    return {**item, **texts}
+
+
+_CHECKS = {
+    Reason.ARTIFACT_NOT_VENDORED: _check_vendored,
+    Reason.STORE_DRIFT: _check_vendored,
+}
+"""Reasons that only `vendor --check` reports."""
+
+
+def read_entries(page: str) -> dict[str, str]:
+    """Return the Markdown under each reason's heading, keyed by reason code."""
+    return {title.strip("`"): body for title, body in sections(read_page(page), 3).items()}
+
+
+def _read_section_setup() -> dict[str, list[Block]]:
+    """Return the shared setup blocks of each reason's section."""
+    setup = {}
+    for body in sections(read_page(_EXAMPLES), 2).values():
+        start, *_ = re.split(r"^### ", body, maxsplit=1, flags=re.MULTILINE)
+        setup.update(dict.fromkeys(re.findall(r"^### `(.+)`$", body, re.MULTILINE), code_blocks(start)))
+    return setup
+
+
+def documented_message(entry: str) -> str:
+    """Return the sample message in an entry of the reference page."""
+    return code_blocks(entry, "text")[0].text
+
+
+def run_example(reason: Reason, root: Path) -> str:
+    """Run a reason's example in `root` and return its message, or an empty string if there is none."""
+    entry = read_entries(_EXAMPLES)[reason]
+    if reason in _DIRECT_ERRORS:
+        failure = _DIRECT_ERRORS[reason]()
+        item = {"severity": "error", "reason": failure.reason, "message": failure.message}
+        return _format_diagnostic({**item, "hint": failure.hint})
+    _init_project(root)
+    _write_example(_read_section_setup()[reason], root)
+    _write_example(code_blocks(entry), root)
+    if reason in _REGISTRY_SCENARIOS:
+        return _format_first(reason, _run_with_registry(reason, code_blocks(entry), root))
+    if reason in _EXTRA_SETUP:
+        _EXTRA_SETUP[reason](root)
+    document = _CHECKS.get(reason, _check_offline)(root).json
+    if reason is Reason.BLOCKED:
+        return _format_blocked(document)
+    return _format_first(reason, document["diagnostics"])
+
+
+def _format_first(reason: Reason, diagnostics: list[dict[str, Any]]) -> str:
+    return next((_format_diagnostic(item) for item in diagnostics if item["reason"] == reason), "")
+
+
+def _format_diagnostic(item: dict[str, Any]) -> str:
+    hint = f"  hint: {item['hint']}\n" if item["hint"] else ""
+    return f"{item['severity']}[{item['reason']}]: {item['message']}\n{hint}"
+
+
+def _format_blocked(document: dict[str, Any]) -> str:
+    conditions = [condition for pair in document["pairs"] for condition in pair["conditions"]]
+    blocked = next(item for item in conditions if item["reason"] == Reason.BLOCKED)
+    return "{type}={status} {reason}: {message}\n".format(**blocked)
+
+
+def update_files() -> None:
+    """Update the messages on the page, then regenerate the bundled explanations."""
+    text = read_page(PAGE)
+    for name, entry in read_entries(PAGE).items():
+        with tempfile.TemporaryDirectory() as directory:
+            message = run_example(Reason(name), Path(directory))
+        before = f"```text\n{documented_message(entry)}```\n\n**Fix.**"
+        assert entry.count(before) == 1, name
+        text = text.replace(entry, entry.replace(before, f"```text\n{message}```\n\n**Fix.**"))
+    (REPOSITORY / PAGE).write_text(text, encoding="utf-8")
+    EXPLANATIONS.write_text(build_explanations(), encoding="utf-8")
+
+
+def _parse_explanation(entry: str) -> dict[str, str]:
+    description = _SEVERITY.sub("", _strip_links(entry.partition("```")[0]))
+    summary = re.split(r"(?<=\.) ", description)[0]
+    return {"summary": summary, "description": description, "fix": _strip_links(entry.split("**Fix.**")[1])}
+
+
+def build_explanations() -> str:
+    """Return the expected content of `explanations.json`."""
+    explanations = {code: _parse_explanation(entry) for code, entry in read_entries(PAGE).items()}
+    return json.dumps(explanations, indent=1, ensure_ascii=False) + "\n"
+
+
+def _strip_links(text: str) -> str:
+    return " ".join(_LINK.sub(r"\1", text).split())
+
+
+if __name__ == "__main__":
+    update_files()
