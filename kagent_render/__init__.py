@@ -9,10 +9,12 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from kagent_render.diagnostics.model import Diagnostic
     from kagent_render.errors import RenderError
+    from kagent_render.pipeline.check import CheckResult
     from kagent_render.pipeline.options import Options
     from kagent_render.pipeline.revision import InvalidRevisionError, Revision, load_revision
-    from kagent_render.project import CheckResult, Plan, Project
+    from kagent_render.project import Plan, Project
     from kagent_render.review.model import Review
+
 
 __version__ = "0.1.0"
 __all__ = [
@@ -29,7 +31,7 @@ __all__ = [
 ]
 
 _MODULES = {
-    "CheckResult": "project",
+    "CheckResult": "pipeline.check",
     "Diagnostic": "diagnostics.model",
     "InvalidRevisionError": "pipeline.revision",
     "Options": "pipeline.options",

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.errors import RenderError
-from kagent_render.pipeline.check import RootRun, check_root
+from kagent_render.pipeline.check import CheckResult, check_root
 from kagent_render.pipeline.options import Options, Progress, RunOptions, no_progress
 from kagent_render.pipeline.render import PlannedRoot, plan_root, write_root
-from kagent_render.pipeline.results import AgentReport, PairReport, RootReport
+from kagent_render.pipeline.results import RootReport
 from kagent_render.pipeline.roots import (
     Root,
     list_nested_roots,
@@ -24,7 +23,6 @@ from kagent_render.pipeline.roots import (
 )
 
 if TYPE_CHECKING:
-    from kagent_render.pipeline.summary import ProjectSummary
     from kagent_render.review.model import Review
 
 
@@ -76,10 +74,12 @@ class Project:
             nested: Return every project at or below `path`, including projects inside other projects.
 
         Raises:
-            RenderError: `rev` and `staged` are both set, or the repository cannot be read.
+            RenderError: The arguments are invalid, or the repository cannot be read.
         """
         if staged and rev is not None:
             raise RenderError("`rev` and `staged` cannot be used together")
+        if rev is None and not staged and not Path(path).is_dir():
+            raise RenderError(f"`{path}` is not a directory")
         source = RunOptions(Path(path), revision=rev, staged=staged)
         roots = open_roots_at(source, list_nested_roots(source)) if nested else open_existing_roots(source)
         return [cls(root, source) for root in roots]
@@ -96,8 +96,7 @@ class Project:
             RenderError: The repository or the output directory cannot be read.
         """
         with translate_output_errors(self._root):
-            checked = check_root(self._root, self._run_options(options), progress)
-        return CheckResult(checked.report, checked.run)
+            return check_root(self._root, self._run_options(options), progress)
 
     def plan(
         self,
@@ -154,51 +153,6 @@ def open_projects(source: RunOptions) -> list[Project]:
     placeholder that reports `ConfigInvalid`, so that the error appears in every output format.
     """
     return [Project(root, source) for root in open_roots(source)]
-
-
-@dataclass(frozen=True, slots=True)
-class CheckResult:
-    """The result of `Project.check`.
-
-    Attributes:
-        report: The full report that the command line prints. Its structure may change between releases.
-        run: The compiler's intermediate results, or None if the configuration is invalid. Their structure
-            may change between releases.
-    """
-
-    report: RootReport
-    run: RootRun | None = None
-
-    @property
-    def ok(self) -> bool:
-        """True if the manifests are valid and the rendered files are up to date."""
-        return not any(diagnostic.is_error for diagnostic in self.diagnostics)
-
-    @property
-    def diagnostics(self) -> Sequence[Diagnostic]:
-        """All errors, warnings and notes."""
-        return self.report.diagnostics
-
-    @property
-    def pairs(self) -> Sequence[PairReport]:
-        """The revision and status conditions of each pair."""
-        return self.report.pairs
-
-    @property
-    def agents(self) -> Sequence[AgentReport]:
-        """The revision and status conditions of each PlatformAgent."""
-        return self.report.agents
-
-    @property
-    def changed(self) -> Sequence[str]:
-        """The files that rendering would write or delete, relative to the project directory."""
-        return self.report.changed
-
-    def summarize(self) -> ProjectSummary:
-        """Return the Harness statuses, spec digests and ActorTemplates in use, as a controller needs them."""
-        from kagent_render.pipeline.summary import summarize_root  # Imports pydantic, which is slow.
-
-        return summarize_root(self.report, self.run)
 
 
 class Plan:

@@ -23,7 +23,6 @@ from kagent_apply.controller.commit_status import (
 from kagent_apply.local.database import ControlError
 from kagent_apply.local.directories import lock_directory
 from kagent_apply.model.instance import AgentName
-from kagent_render import CheckResult, Options, Project
 from kagent_render.errors import RenderError
 from kagent_render.fs import OutputError, ReadError
 from kagent_render.git.errors import RefError
@@ -31,6 +30,9 @@ from kagent_render.git.local import LocalRepository
 from kagent_render.git.remote import copy_commit
 from kagent_render.git.repository import RepositoryError
 from kagent_render.net import Backoff
+from kagent_render.pipeline.check import CheckResult
+from kagent_render.pipeline.options import Options
+from kagent_render.project import Project
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

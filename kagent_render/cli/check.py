@@ -20,11 +20,11 @@ from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import format_subject_counts, print_reports
 from kagent_render.console import ExitCode
 from kagent_render.pipeline.results import exit_code_for
-from kagent_render.project import CheckResult, open_projects
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from kagent_render.pipeline.check import CheckResult
     from kagent_render.pipeline.results import RootReport
 
 
@@ -53,6 +53,8 @@ def print_check_results(reports: Sequence[RootReport], options: CliOptions) -> E
 
 def check_roots(options: CliOptions) -> list[CheckResult]:
     """Check the selected roots while showing progress."""
+    from kagent_render.project import open_projects  # deferred to keep `--help` fast
+
     with show_progress(options) as progress:
         return [project.check(options, progress=progress) for project in open_projects(options)]
 

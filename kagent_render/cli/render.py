@@ -26,7 +26,6 @@ from kagent_render.console import ExitCode
 from kagent_render.diagnostics.text import Style, printable
 from kagent_render.diagnostics.wording import plural
 from kagent_render.pipeline.results import exit_code_for
-from kagent_render.project import open_projects
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -72,6 +71,8 @@ def render_roots(
     options: CliOptions, *, keep_going: bool = False, allow_empty: bool = False
 ) -> tuple[list[RootReport], bool]:
     """Render the selected roots. Return their reports, and whether a failure prevented all writes."""
+    from kagent_render.project import open_projects  # deferred to keep `--help` fast
+
     with show_progress(options) as progress:
         plans = [
             project.plan(options, keep_going=keep_going, allow_empty=allow_empty, progress=progress)

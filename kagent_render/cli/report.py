@@ -1,4 +1,7 @@
-"""Print reports as text, JSON or a CI format. Text goes to stderr and machine-readable output to stdout."""
+"""Print reports as text, JSON or a CI format. Text goes to stderr and machine-readable output to stdout.
+
+The CI formatters are imported on demand, which keeps `check` fast in commit hooks.
+"""
 
 from __future__ import annotations
 
@@ -16,15 +19,6 @@ from kagent_render.api.credentials import looks_like_credential
 from kagent_render.api.hub import Isolation
 from kagent_render.api.source_identity import abbreviate_hashes
 from kagent_render.cli.options import CliOptions
-from kagent_render.diagnostics.ci import (
-    Finding,
-    escape_workflow_commands,
-    format_github,
-    format_gitlab,
-    format_sarif,
-    load_explanations,
-)
-from kagent_render.diagnostics.markdown import MAX_COMMENT_BYTES, format_markdown_report
 from kagent_render.diagnostics.model import Diagnostic, Severity, serialize_diagnostic
 from kagent_render.diagnostics.text import Style, format_counts, format_diagnostics, printable
 from kagent_render.diagnostics.wording import plural
@@ -36,6 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from kagent_render.agentplugin.model import CompiledAgent, PluginStatus
+    from kagent_render.diagnostics.ci import Finding
     from kagent_render.fs import Reader
     from kagent_render.graph.tree import AgentNode
     from kagent_render.pipeline.results import StatusCondition
@@ -91,6 +86,8 @@ def _print_github_summary(
     text: str, report: RootReport, options: CliOptions, *, named: bool, stopped: bool
 ) -> None:
     """Print an escaped summary, because GitHub Actions also reads workflow commands from stderr."""
+    from kagent_render.diagnostics.ci import escape_workflow_commands
+
     line = format_summary_line(text, report, options, Style(), named=named, stopped=stopped)
     click.echo(escape_workflow_commands(line), err=True)
 
@@ -101,6 +98,8 @@ def _print_findings(
     format_summary: Callable[[RootReport], str],
     fails: Callable[[RootReport], bool],
 ) -> None:
+    from kagent_render.diagnostics.markdown import MAX_COMMENT_BYTES, format_markdown_report
+
     findings = [finding for report in reports for finding in _collect_findings(report, options)]
     if options.format == "markdown":
         named = len(reports) > 1
@@ -117,6 +116,8 @@ def _print_findings(
 
 
 def _format_findings(findings: Sequence[Finding], format: str) -> str:  # noqa: A002
+    from kagent_render.diagnostics.ci import format_github, format_gitlab, format_sarif, load_explanations
+
     match format:
         case "github":
             return format_github(findings)
@@ -128,6 +129,8 @@ def _format_findings(findings: Sequence[Finding], format: str) -> str:  # noqa: 
 
 def _collect_findings(report: RootReport, options: CliOptions) -> Iterator[Finding]:
     """Attach a repository path to each diagnostic. Use `kagent-render.yaml` if it has no source file."""
+    from kagent_render.diagnostics.ci import Finding
+
     for diagnostic in visible_diagnostics(report, options):
         source = diagnostic.source
         if source is None or source.path.startswith("<"):

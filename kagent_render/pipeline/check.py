@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from kagent_render.agentplugin.component import LockedPlatformAgent, lock_agents
 from kagent_render.compile.capabilities.loader import load_catalog
 from kagent_render.diagnostics.model import (
     Diagnostic,
@@ -35,8 +35,9 @@ from kagent_render.pipeline.roots import open_output
 from kagent_render.pipeline.usage import names_in_use
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping, Sequence
+    from collections.abc import Collection, Iterator, Mapping
 
+    from kagent_render.agentplugin.component import LockedPlatformAgent
     from kagent_render.agentplugin.model import ResolvedImages
     from kagent_render.api.hub import ArtifactSource
     from kagent_render.compile.skills import Packages
@@ -45,6 +46,7 @@ if TYPE_CHECKING:
     from kagent_render.output.layout import Owner
     from kagent_render.pipeline.options import Progress
     from kagent_render.pipeline.roots import Root
+    from kagent_render.pipeline.summary import ProjectSummary
     from kagent_render.source.config import RenderConfig
 
 
@@ -101,17 +103,54 @@ class RootRun:
 
 
 @dataclass(frozen=True, slots=True)
-class CheckedRoot:
-    """The result of checking a root. `run` is None if its configuration is invalid."""
+class CheckResult:
+    """The result of `Project.check`.
+
+    Attributes:
+        report: The full report that the command line prints. Its structure may change between releases.
+        run: The compiler's intermediate results, or None if the configuration is invalid. Their structure
+            may change between releases.
+    """
 
     report: RootReport
     run: RootRun | None = None
 
+    @property
+    def ok(self) -> bool:
+        """True if the manifests are valid and the rendered files are up to date."""
+        return not any(diagnostic.is_error for diagnostic in self.diagnostics)
 
-def check_root(root: Root, options: RunOptions, progress: Progress) -> CheckedRoot:
+    @property
+    def diagnostics(self) -> Sequence[Diagnostic]:
+        """All errors, warnings and notes."""
+        return self.report.diagnostics
+
+    @property
+    def pairs(self) -> Sequence[PairReport]:
+        """The revision and status conditions of each pair."""
+        return self.report.pairs
+
+    @property
+    def agents(self) -> Sequence[AgentReport]:
+        """The revision and status conditions of each PlatformAgent."""
+        return self.report.agents
+
+    @property
+    def changed(self) -> Sequence[str]:
+        """The files that rendering would write or delete, relative to the project directory."""
+        return self.report.changed
+
+    def summarize(self) -> ProjectSummary:
+        """Return the Harness statuses, spec digests and ActorTemplates in use, as a controller needs them."""
+        from kagent_render.pipeline.summary import summarize_root  # Imports pydantic, which is slow.
+
+        return summarize_root(self.report, self.run)
+
+
+def check_root(root: Root, options: RunOptions, progress: Progress) -> CheckResult:
     """Compile a root and report how its rendered files differ from the result."""
     if root.config is None:
-        return CheckedRoot(RootReport(root, (), root.diagnostics, ()))
+        return CheckResult(RootReport(root, (), root.diagnostics, ()))
     preparation = prepare_root(root, root.config, options, progress)
     progress("Comparing with the output")
     with open_output(root, root.config.output) as output:
@@ -127,7 +166,7 @@ def check_root(root: Root, options: RunOptions, progress: Progress) -> CheckedRo
         agents=report_agents(preparation, run, run.agent_drift.by_agent),
         orphans=preparation.agents.orphans,
     )
-    return CheckedRoot(report, run)
+    return CheckResult(report, run)
 
 
 def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress: Progress) -> Preparation:
@@ -182,11 +221,11 @@ def plan_and_compare(
     """
     skipped = {owner for owner in find_rendered_owners(output) if owner in skip} if skip else set()
     kept = {*find_preserved_owners(preparation, output), *skipped}
-    agents = lock_agents(
-        (outcome for outcome in preparation.agents.outcomes if outcome.ref not in skip),
-        config,
-        preparation.digested.digests,
-    )
+    agents: Mapping[PlatformAgentRef, LockedPlatformAgent] = {}
+    if outcomes := [outcome for outcome in preparation.agents.outcomes if outcome.ref not in skip]:
+        from kagent_render.agentplugin.component import lock_agents  # slow to import and rarely needed
+
+        agents = lock_agents(outcomes, config, preparation.digested.digests)
     written = [outcome for outcome in preparation.pairs if outcome.pair not in skip]
     in_use = names_in_use(preparation.documents)
     declared = {*kept, *skip, *(outcome.pair for outcome in preparation.pairs)}

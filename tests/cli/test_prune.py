@@ -14,14 +14,14 @@ from tests.cli.platform import AGENT_FILES, DIRECTORY
 from tests.cli.team import LOCK, PAIR, PAIR_DIRECTORY, actor_templates, edit, lock_spec
 from tests.cli.test_retention import (
     commit,
-    in_use,
-    listed,
-    own,
-    prompt,
+    current_template,
+    kustomized_templates,
     render,
     retained,
     revise,
+    set_prompt,
     set_revisions,
+    write_in_use,
 )
 from tests.properties.test_interruption import DeathError, Mortal, assert_promises
 from tests.running import Run, run, tree
@@ -91,7 +91,7 @@ def test_keep_limits_number_of_revisions(repository: Path, keep: int) -> None:
     assert prune_json(repository, "--keep", str(keep)) == (changed if gone else [])
     assert retained_names(repository) == names[: keep - 1]
     assert actor_templates(repository).isdisjoint(gone)
-    assert listed(repository) == actor_templates(repository)
+    assert kustomized_templates(repository) == actor_templates(repository)
     assert_current(repository)
     if gone:
         commit(repository)
@@ -128,7 +128,7 @@ def test_base_without_pair_removes_all_retained_revisions(repository: Path) -> N
 
 def test_base_does_not_remove_revision_in_use(repository: Path) -> None:
     newest, *others = retained_names(repository)
-    in_use(repository, newest)
+    write_in_use(repository, newest)
     prune_json(repository, "--base", "HEAD~2")
     assert retained_names(repository) == [newest, *others]
     assert_current(repository)
@@ -144,8 +144,8 @@ def test_default_keeps_configured_revisions(repository: Path) -> None:
 def test_render_does_not_restore_pruned_revisions(repository: Path) -> None:
     names = retained_names(repository)
     prune(repository, "--keep", "2")
-    current = own(repository)
-    prompt(repository, "decide")
+    current = current_template(repository)
+    set_prompt(repository, "decide")
     render(repository)
     assert retained_names(repository) == [current, names[0]]
     assert_current(repository)
@@ -157,10 +157,10 @@ def test_render_does_not_restore_pruned_revisions(repository: Path) -> None:
 
 
 def test_does_not_render_pending_edits(repository: Path) -> None:
-    prompt(repository, "decide")
-    current, spec = own(repository), lock_spec(repository)
+    set_prompt(repository, "decide")
+    current, spec = current_template(repository), lock_spec(repository)
     prune(repository, "--keep", "2")
-    assert own(repository) == current
+    assert current_template(repository) == current
     assert {**lock_spec(repository), "retained": ()} == {**spec, "retained": ()}
     result = run("check", "-o", "json", cwd=repository)
     assert [error["reason"] for error in result.errors] == ["LockStale"]
@@ -169,8 +169,8 @@ def test_does_not_render_pending_edits(repository: Path) -> None:
 
 @pytest.mark.parametrize("keep", [1, 2])
 def test_keeps_head_revision_while_successor_is_uncommitted(repository: Path, keep: int) -> None:
-    deployed = own(repository)
-    prompt(repository, "decide")
+    deployed = current_template(repository)
+    set_prompt(repository, "decide")
     render(repository)
     prune(repository, "--keep", str(keep))
     assert retained_names(repository) == [deployed]
@@ -181,14 +181,14 @@ def test_keeps_head_revision_while_successor_is_uncommitted(repository: Path, ke
 
 def test_keeps_revision_in_use_and_reports_its_in_use_file(repository: Path) -> None:
     names = retained_names(repository)
-    in_use(repository, names[2])
+    write_in_use(repository, names[2])
     [entry] = prune_json(repository, "--keep", "1")
     assert entry["removed"] == names[:2]
     assert entry["held"] == [{"actorTemplate": names[2], "by": [".kagent/in-use/team.yaml"]}]
     assert actor_templates(repository) >= {names[2]}
     assert_current(repository)
     commit(repository)
-    in_use(repository)
+    write_in_use(repository)
     [entry] = prune_json(repository, "--keep", "1")
     assert entry["removed"] == [names[2]]
     assert_current(repository)
@@ -197,7 +197,7 @@ def test_keeps_revision_in_use_and_reports_its_in_use_file(repository: Path) -> 
 def test_render_restores_pruned_revision_that_becomes_used_before_commit(repository: Path) -> None:
     names = retained_names(repository)
     prune(repository, "--keep", "1")
-    in_use(repository, names[2])
+    write_in_use(repository, names[2])
     assert run("check", cwd=repository).status == 1
     render(repository)
     assert retained_names(repository) == [names[2]]
@@ -214,7 +214,7 @@ def test_applies_reduced_retention_setting(repository: Path) -> None:
 
 def test_works_outside_git(team: Path) -> None:
     for name in NAMES:
-        prompt(team, name)
+        set_prompt(team, name)
         render(team)
     names = retained_names(team)
     [entry] = prune_json(team, "--keep", "2")
@@ -237,7 +237,7 @@ def test_dry_run_reports_without_removing(repository: Path) -> None:
 
 @pytest.mark.parametrize("text", ["", "spec: [\n", "spec: {actorTemplates: 5}\n"])
 def test_invalid_in_use_file_prevents_pruning(repository: Path, text: str) -> None:
-    in_use(repository, text=text)
+    write_in_use(repository, text=text)
     before = tree(repository)
     result = prune(repository, "--keep", "1")
     assert result.status == 1
@@ -247,8 +247,8 @@ def test_invalid_in_use_file_prevents_pruning(repository: Path, text: str) -> No
 
 def test_removes_deleted_pair_once_unused(repository: Path) -> None:
     names = retained_names(repository)
-    current = own(repository)
-    in_use(repository, current)
+    current = current_template(repository)
+    write_in_use(repository, current)
     (repository / "lead.yaml").unlink()
     [entry] = prune_json(repository)
     assert entry["gone"]
@@ -259,15 +259,15 @@ def test_removes_deleted_pair_once_unused(repository: Path) -> None:
     assert not (repository / LOCK).exists()
     assert_current(repository)
     commit(repository)
-    in_use(repository)
+    write_in_use(repository)
     assert [entry["removed"] for entry in prune_json(repository)] == [[current]]
     assert not (repository / PAIR_DIRECTORY).exists()
     assert_current(repository)
 
 
 def test_keeps_in_use_manifest_that_lock_does_not_list(repository: Path) -> None:
-    current, lead = own(repository), (repository / "lead.yaml").read_text()
-    in_use(repository, current)
+    current, lead = current_template(repository), (repository / "lead.yaml").read_text()
+    write_in_use(repository, current)
     (repository / "lead.yaml").unlink()
     render(repository)
     commit(repository)
@@ -276,9 +276,9 @@ def test_keeps_in_use_manifest_that_lock_does_not_list(repository: Path) -> None
     commit(repository)
     [entry] = prune_json(repository)
     assert (entry["removed"], entry["held"][0]["actorTemplate"]) == ([], current)
-    assert current in listed(repository)
+    assert current in kustomized_templates(repository)
     assert_current(repository)
-    in_use(repository)
+    write_in_use(repository)
     assert run("check", cwd=repository).status == 1
     assert prune(repository).status == 0
     assert current not in actor_templates(repository)

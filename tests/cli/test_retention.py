@@ -14,7 +14,7 @@ from tests.running import run, tree
 from tests.source.git_repositories import git
 
 
-def prompt(directory: Path, text: str) -> None:
+def set_prompt(directory: Path, text: str) -> None:
     """Change the lead's prompt, which gives it a new ActorTemplate."""
     path = directory / "lead.yaml"
     path.write_text(re.sub(r"    You .*\n", f"    You {text}.\n", path.read_text(), count=1))
@@ -32,13 +32,13 @@ def commit(directory: Path) -> None:
 
 def revise(directory: Path, text: str) -> str:
     """Render and commit a new revision. Return the name of its top-level ActorTemplate."""
-    prompt(directory, text)
+    set_prompt(directory, text)
     render(directory)
     commit(directory)
-    return own(directory)
+    return current_template(directory)
 
 
-def own(directory: Path) -> str:
+def current_template(directory: Path) -> str:
     """Return the name of the current top-level ActorTemplate."""
     return str(lock_spec(directory)["boundaries"][0]["actorTemplate"])
 
@@ -48,7 +48,7 @@ def retained(directory: Path) -> list[list[str]]:
     return [entry["actorTemplates"] for entry in lock_spec(directory)["retained"]]
 
 
-def listed(directory: Path) -> set[str]:
+def kustomized_templates(directory: Path) -> set[str]:
     """Return the ActorTemplates in the pair's kustomization."""
     value = read_yaml((directory / PAIR_DIRECTORY / "kustomization.yaml").read_bytes())[0].value
     return {Path(path).stem for path in value["resources"]}
@@ -64,12 +64,12 @@ def set_revisions(directory: Path, count: int) -> None:
 def test_revision_limit_includes_current_revision(committed: Path, count: int) -> None:
     if count != 3:
         set_revisions(committed, count)
-    names = [own(committed), *(revise(committed, text) for text in ("rule", "reign", "steer"))]
+    names = [current_template(committed), *(revise(committed, text) for text in ("rule", "reign", "steer"))]
     earlier = list(reversed(names[:-1]))[: count - 1]
     assert retained(committed) == [[name] for name in earlier]
     assert set(earlier) | {names[-1]} <= actor_templates(committed)
     assert len(actor_templates(committed)) == count + 1  # plus the Dedicated agent, which never changes
-    assert listed(committed) == actor_templates(committed)
+    assert kustomized_templates(committed) == actor_templates(committed)
     assert run("check", cwd=committed).status == 0
 
 
@@ -81,9 +81,9 @@ def test_retained_manifests_are_unchanged(committed: Path) -> None:
 
 
 def test_uncommitted_revisions_are_not_retained(committed: Path) -> None:
-    first = own(committed)
+    first = current_template(committed)
     for text in ("rule", "reign", "steer"):
-        prompt(committed, text)
+        set_prompt(committed, text)
         render(committed)
     assert retained(committed) == [[first]]
     assert len(actor_templates(committed)) == 3
@@ -96,7 +96,7 @@ def test_undoing_uncommitted_edit_restores_history(committed: Path) -> None:
         revise(committed, text)
     before = tree(committed / "rendered")
     for text in ("steer", "reign"):
-        prompt(committed, text)
+        set_prompt(committed, text)
         render(committed)
     assert tree(committed / "rendered") == before
     assert run("check", cwd=committed).status == 0
@@ -104,14 +104,14 @@ def test_undoing_uncommitted_edit_restores_history(committed: Path) -> None:
 
 @pytest.mark.parametrize("staged", [False, True])
 def test_renaming_output_directory_keeps_history(committed: Path, staged: bool) -> None:
-    names = [own(committed), revise(committed, "rule"), revise(committed, "reign")]
+    names = [current_template(committed), revise(committed, "rule"), revise(committed, "reign")]
     edit(committed / "kagent-render.yaml", "spec:\n", "spec:\n  output: manifests\n")
     git(committed, "mv", "rendered", "manifests")
     git(committed, "add", ".")
     before = tree(committed / "manifests")
     assert run("render", *(["--staged"] if staged else []), cwd=committed).status == 0
     assert tree(committed / "manifests") == before
-    prompt(committed, "steer")
+    set_prompt(committed, "steer")
     render(committed)
     left = actor_templates(committed, PAIR_DIRECTORY.replace("rendered", "manifests"))
     assert {*names[1:]} < left
@@ -140,17 +140,17 @@ def test_moving_root_keeps_history(rendered_team: Path, tmp_path: Path) -> None:
 
 
 def test_uses_existing_output_as_history_outside_git(team: Path) -> None:
-    names = [own(team)]
+    names = [current_template(team)]
     for text in ("rule", "reign", "steer"):
-        prompt(team, text)
+        set_prompt(team, text)
         render(team)
-        names.append(own(team))
+        names.append(current_template(team))
     assert retained(team) == [[names[2]], [names[1]]]
     assert run("check", cwd=team).status == 0
 
 
 def test_committing_does_not_change_output(committed: Path) -> None:
-    prompt(committed, "rule")
+    set_prompt(committed, "rule")
     render(committed)
     before = tree(committed / "rendered")
     commit(committed)
@@ -160,11 +160,11 @@ def test_committing_does_not_change_output(committed: Path) -> None:
 
 
 def test_restored_revision_is_not_also_retained(committed: Path) -> None:
-    first = own(committed)
+    first = current_template(committed)
     second = revise(committed, "rule")
-    prompt(committed, "lead")
+    set_prompt(committed, "lead")
     render(committed)
-    assert own(committed) == first
+    assert current_template(committed) == first
     assert retained(committed) == [[second]]
     assert actor_templates(committed) >= {first, second}
     commit(committed)
@@ -186,7 +186,7 @@ def test_label_edit_retains_nothing(committed: Path) -> None:
     assert retained(committed) == []
 
 
-def in_use(directory: Path, *names: str, text: str | None = None) -> None:
+def write_in_use(directory: Path, *names: str, text: str | None = None) -> None:
     path = directory / ".kagent/in-use/team.yaml"
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(
@@ -197,22 +197,22 @@ def in_use(directory: Path, *names: str, text: str | None = None) -> None:
 
 def test_in_use_revision_is_kept_beyond_limit(committed: Path) -> None:
     set_revisions(committed, 1)
-    first = own(committed)
-    in_use(committed, first)
+    first = current_template(committed)
+    write_in_use(committed, first)
     assert run("check", cwd=committed).status == 0
     for text in ("rule", "reign"):
         revise(committed, text)
     assert retained(committed) == [[first]]
-    assert listed(committed) == actor_templates(committed) >= {first}
+    assert kustomized_templates(committed) == actor_templates(committed) >= {first}
     assert run("check", "--rev", "HEAD", cwd=committed).status == 0
 
 
 def test_revision_is_dropped_once_unused(committed: Path) -> None:
     set_revisions(committed, 1)
-    first = own(committed)
-    in_use(committed, first)
+    first = current_template(committed)
+    write_in_use(committed, first)
     revise(committed, "rule")
-    in_use(committed)
+    write_in_use(committed)
     result = run("check", "-o", "json", cwd=committed)
     assert [error["reason"] for error in result.errors] == ["LockStale"]
     assert "retained revisions" in result.errors[0]["message"]
@@ -221,7 +221,7 @@ def test_revision_is_dropped_once_unused(committed: Path) -> None:
 
 
 def test_unknown_in_use_name_is_ignored(committed: Path) -> None:
-    in_use(committed, "someone-else-000000000000")
+    write_in_use(committed, "someone-else-000000000000")
     assert run("check", cwd=committed).status == 0
 
 
@@ -238,10 +238,10 @@ def test_unknown_in_use_name_is_ignored(committed: Path) -> None:
 )
 def test_invalid_in_use_file_prevents_writing(committed: Path, text: str) -> None:
     set_revisions(committed, 1)
-    first = own(committed)
-    in_use(committed, first)
+    first = current_template(committed)
+    write_in_use(committed, first)
     revise(committed, "rule")
-    in_use(committed, text=text)
+    write_in_use(committed, text=text)
     before = tree(committed)
     result = run("render", "-o", "json", cwd=committed)
     assert result.status == 1
@@ -252,24 +252,24 @@ def test_invalid_in_use_file_prevents_writing(committed: Path, text: str) -> Non
 
 
 def test_in_use_manifest_outlives_deleted_pair(committed: Path) -> None:
-    name = own(committed)
-    in_use(committed, name)
+    name = current_template(committed)
+    write_in_use(committed, name)
     (committed / "lead.yaml").unlink()
     render(committed)
     assert not (committed / LOCK).exists()
     assert actor_templates(committed) == {name}
-    assert listed(committed) == {name}
+    assert kustomized_templates(committed) == {name}
     assert "runtime/lead" in (committed / "rendered/team/kustomization.yaml").read_text()
     commit(committed)
     assert run("check", "-o", "json", cwd=committed).json["changed"] == []
-    in_use(committed)
+    write_in_use(committed)
     render(committed)
     assert not (committed / PAIR_DIRECTORY).exists()
 
 
 def test_keep_going_does_not_override_invalid_in_use_file(committed: Path) -> None:
-    in_use(committed, text="spec: [\n")
-    prompt(committed, "rule")
+    write_in_use(committed, text="spec: [\n")
+    set_prompt(committed, "rule")
     before = tree(committed)
     result = run("render", "--keep-going", "-o", "json", cwd=committed)
     assert [error["reason"] for error in result.errors] == ["YAMLInvalid"]
@@ -277,8 +277,8 @@ def test_keep_going_does_not_override_invalid_in_use_file(committed: Path) -> No
 
 
 def test_edited_manifest_of_deleted_pair_is_drift(committed: Path) -> None:
-    name = own(committed)
-    in_use(committed, name)
+    name = current_template(committed)
+    write_in_use(committed, name)
     (committed / "lead.yaml").unlink()
     render(committed)
     commit(committed)
@@ -289,7 +289,7 @@ def test_edited_manifest_of_deleted_pair_is_drift(committed: Path) -> None:
 
 
 def test_render_restores_edited_retained_manifest(committed: Path) -> None:
-    first = own(committed)
+    first = current_template(committed)
     revise(committed, "rule")
     path = f"{PAIR_DIRECTORY}/actortemplates/{first}.yaml"
     edit(committed / path, "sandboxClass: gvisor", "sandboxClass: other")
@@ -300,7 +300,7 @@ def test_render_restores_edited_retained_manifest(committed: Path) -> None:
 
 
 def test_missing_retained_manifest_has_restore_hint(committed: Path) -> None:
-    first = own(committed)
+    first = current_template(committed)
     revise(committed, "rule")
     path = f"{PAIR_DIRECTORY}/actortemplates/{first}.yaml"
     (committed / path).unlink()
@@ -327,11 +327,11 @@ NO_SUBSTITUTION = {"kustomize.toolkit.fluxcd.io/substitute": "disabled"}
 
 
 def test_protect_adds_argocd_and_flux_annotations(team: Path) -> None:
-    assert annotations_of(team, own(team)) == PROTECTION
+    assert annotations_of(team, current_template(team)) == PROTECTION
     edit(team / "kagent-render.yaml", "protect: true", "protect: false")
-    name = own(team)
+    name = current_template(team)
     render(team)
-    assert own(team) == name
+    assert current_template(team) == name
     assert annotations_of(team, name) == {}
 
 
@@ -340,4 +340,7 @@ def test_disables_flux_substitution_if_text_contains_variables(team: Path, prote
     edit(team / "kagent-render.yaml", "protect: true", f"protect: {str(protect).lower()}")
     edit(team / "harness.yaml", "value: info", "value: ${LEVEL}")
     render(team)
-    assert annotations_of(team, own(team)) == {**(PROTECTION if protect else {}), **NO_SUBSTITUTION}
+    assert annotations_of(team, current_template(team)) == {
+        **(PROTECTION if protect else {}),
+        **NO_SUBSTITUTION,
+    }

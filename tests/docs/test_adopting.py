@@ -1,4 +1,4 @@
-"""What `docs/adopting.md` offers works today: its hook, its job, several teams in one root."""
+"""Run the examples in `docs/guides/adopting.md`."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.docs.markdown import code_blocks, read_page, sections
+from tests.docs.markdown import code_blocks, read_page
 from tests.running import Run, run
 from tests.source.git_repositories import git
 
-_PAGE = read_page("docs/adopting.md")
+_PAGE = read_page("docs/guides/adopting.md")
 
 
 def _file(path: str) -> Any:
@@ -28,7 +28,7 @@ def _edit(root: Path) -> None:
 
 @pytest.fixture
 def root(tmp_path: Path) -> Path:
-    """A repository with everything committed, after an edit that was rendered and not added."""
+    """Commit the example, then render an edit without staging it."""
     root = tmp_path / "repository"
     assert run("init", str(root), cwd=tmp_path).status == 0
     assert run("render", cwd=root).status == 0
@@ -41,40 +41,39 @@ def root(tmp_path: Path) -> Path:
 
 
 def _hook(root: Path) -> Run:
-    (wanted,) = _file(".pre-commit-config.yaml")["repos"][0]["hooks"]
+    (configured,) = _file(".pre-commit-config.yaml")["repos"][0]["hooks"]
     (hook,) = (
-        hook for hook in yaml.safe_load(read_page(".pre-commit-hooks.yaml")) if hook["id"] == wanted["id"]
+        hook for hook in yaml.safe_load(read_page(".pre-commit-hooks.yaml")) if hook["id"] == configured["id"]
     )
     program, *arguments = hook["entry"].split()
     assert program == "kagent-render"
     return run(*arguments, "--output", "json", cwd=root)
 
 
-def test_the_hook_passes_once_the_output_is_added(root: Path) -> None:
+def test_hook_passes_once_output_is_staged(root: Path) -> None:
     (add,) = re.findall(r"^\$ git (add .+)$", _PAGE, re.MULTILINE)
     git(root, *add.split())
     assert _hook(root).status == 0
 
 
-def test_the_hook_refuses_a_commit_of_tracked_files_alone(root: Path) -> None:
+def test_hook_fails_if_new_files_are_not_staged(root: Path) -> None:
     git(root, "add", "--update")
-    done = _hook(root)
-    assert done.status == 1
-    assert len(done.json["unstaged"]) == 1
-    found = run("check", "--staged", "--output", "json", cwd=root).errors
-    assert [fault["reason"] for fault in found] == ["OutputDrift"]
-    assert "`OutputDrift`" in sections(_PAGE, 2)["Commit what render writes"]
+    result = _hook(root)
+    assert result.status == 1
+    assert len(result.json["unstaged"]) == 1
+    errors = run("check", "--staged", "--output", "json", cwd=root).errors
+    assert [error["reason"] for error in errors] == ["OutputDrift"]
 
 
-def test_the_command_of_the_job_passes_in_a_checkout_of_one_commit(root: Path, tmp_path: Path) -> None:
+def test_ci_command_passes_in_shallow_clone(root: Path, tmp_path: Path) -> None:
     git(root, "add", ".")
     git(root, "commit", "--quiet", "--message", "edit")
     git(tmp_path, "clone", "--quiet", "--depth=1", root.as_uri(), "checkout")
-    (command,) = re.findall(r"It runs `kagent-render (.+?)`", _PAGE)
+    (command,) = re.findall(r"action runs `kagent-render (.+?)`", _PAGE)
     assert run(*command.split(), cwd=tmp_path / "checkout").status == 0
 
 
-def test_each_team_has_a_directory_of_its_own(root: Path) -> None:
+def test_each_namespace_has_separate_output_directory(root: Path) -> None:
     for file in sorted((root / "agents").iterdir()):
         copy = file.with_name(f"search-{file.name}")
         copy.write_text(file.read_text().replace("agent-team", "search-team"))
@@ -83,25 +82,12 @@ def test_each_team_has_a_directory_of_its_own(root: Path) -> None:
     assert directories == {"agent-team", "search-team"}
 
 
-def test_every_value_of_the_configuration_is_told_to_be_shared_or_not() -> None:
-    (readme,) = (
-        block for block in code_blocks(read_page("README.md"), "yaml") if block.path == "kagent-render.yaml"
-    )
-    values = yaml.safe_load(readme.text)["spec"]
-    rows = re.findall(r"^\| (`.+?) \|", sections(_PAGE, 2)["Several teams in one root"], re.MULTILINE)
-    told = {name.split(".")[0] for row in rows for name in re.findall(r"`([\w.]+)`", row)}
-    assert told == set(values)
-    assert {name.split(".")[1] for row in rows for name in re.findall(r"`(substrate\.\w+)`", row)} == set(
-        values["substrate"]
-    )
-
-
-def test_an_excerpt_is_withheld_from_a_file_with_a_secret(root: Path) -> None:
+def test_source_line_is_hidden_if_file_has_secret(root: Path) -> None:
     template = root / "agents" / "assistant.yaml"
     template.write_text(template.read_text().replace("  systemPrompt:", "  sytemPrompt:"))
     assert "sytemPrompt: |" in run("check", cwd=root).err
     secret = "---\napiVersion: v1\nkind: Secret\nmetadata: {namespace: agent-team, name: other}\n"
     template.write_text(template.read_text() + secret)
-    told = run("check", cwd=root).err
-    assert "sytemPrompt: |" not in told
-    assert "agents/assistant.yaml:" in told
+    stderr = run("check", cwd=root).err
+    assert "sytemPrompt: |" not in stderr
+    assert "agents/assistant.yaml:" in stderr

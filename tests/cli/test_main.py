@@ -164,9 +164,9 @@ def test_root_without_plugins_does_not_import_plugin_compiler(team: Path, comman
     assert modules <= {"kagent_render.agentplugin.model"}
 
 
-def test_cached_check_does_not_import_lock_parser_or_fetchers(team: Path) -> None:
+def test_cached_check_does_not_import_unneeded_modules(team: Path) -> None:
     assert imported_modules("check", cwd=team).isdisjoint(
-        {"kagent_render.lock.io", "kagent_render.pipeline.fetch", "dulwich"}
+        {"kagent_render.diagnostics.ci", "kagent_render.lock.io", "kagent_render.pipeline.fetch", "dulwich"}
     )
 
 

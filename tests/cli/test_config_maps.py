@@ -14,7 +14,7 @@ import yaml
 from kagent_render.output import configmap
 from kagent_render.output.configmap import MAX_CONFIG_MAP_BYTES
 from tests.cli.team import LOCK, PAIR, PAIR_DIRECTORY, edit, lock_spec, of_ateapi, write_team
-from tests.cli.test_retention import in_use
+from tests.cli.test_retention import write_in_use
 from tests.running import Run, run, tree
 from tests.source.git_repositories import git
 from tests.support import find_program
@@ -178,7 +178,7 @@ def test_pruned_output_passes_check(team: Path) -> None:
 @pytest.mark.parametrize("prune", [False, True])
 def test_deleted_pair_keeps_in_use_manifests_in_config_map(team: Path, prune: bool) -> None:
     name = next(iter(sorted((team / PAIR_DIRECTORY / "actortemplates").iterdir()))).stem
-    in_use(team, name)
+    write_in_use(team, name)
     (team / "lead.yaml").unlink()
     result = run(*(["prune"] if prune else ["render"]), cwd=team)
     assert result.status == 0, result.err
