@@ -23,7 +23,7 @@ from tests.cli.test_retention import (
     set_revisions,
     write_in_use,
 )
-from tests.properties.test_interruption import DeathError, Mortal, assert_promises
+from tests.properties.test_interruption import CrashError, CrashingOutput, assert_locks_consistent
 from tests.running import Run, run, tree
 from tests.source.git_repositories import git
 
@@ -384,14 +384,14 @@ def test_recovers_from_crash_at_every_write(repository: Path, monkeypatch: pytes
         git(repository, "checkout", "--quiet", "HEAD", "--", "rendered")
         git(repository, "clean", "--quiet", "-fd", "--", "rendered")
         with monkeypatch.context() as patch:
-            Mortal.left = step
-            patch.setattr("kagent_render.pipeline.prune.DiskOutput", Mortal)
+            CrashingOutput.left = step
+            patch.setattr("kagent_render.pipeline.prune.DiskOutput", CrashingOutput)
             try:
                 prune(repository, "--keep", "2")
                 died = False
-            except DeathError:
+            except CrashError:
                 died = True
-        assert_promises(repository)
+        assert_locks_consistent(repository)
         if not died:
             break
         changes += 1

@@ -17,7 +17,7 @@ from kagent_render.output import disk
 from kagent_render.pipeline import vendor as vendor_write
 from kagent_render.source.readers import WorkTree
 from tests.cli.skills import STORE, serve, skill, write_root
-from tests.properties.test_interruption import DeathError, Mortal
+from tests.properties.test_interruption import CrashError, CrashingOutput
 from tests.running import run, tree
 from tests.support import REPOSITORY
 
@@ -62,11 +62,11 @@ def test_recovers_from_crash_at_every_write(
     for step in itertools.count():
         root = create_outdated_store(tmp_path / str(step))
         with monkeypatch.context() as patch:
-            patch.setattr(vendor_write, "DiskOutput", Mortal)
-            Mortal.left = step
+            patch.setattr(vendor_write, "DiskOutput", CrashingOutput)
+            CrashingOutput.left = step
             try:
                 run("vendor", cwd=root)
-            except DeathError:
+            except CrashError:
                 pass
             else:
                 break
@@ -85,10 +85,10 @@ serve(pytest.MonkeyPatch(), {name: skill(name) for name in ("triage", "review", 
 KILL_AT_STEP = """
 import os, signal, sys
 from kagent_render.output import disk
-from tests.properties.test_interruption import Mortal
-Mortal.left = int(sys.argv.pop(1))
-Mortal.die = lambda self: os.kill(os.getpid(), signal.SIGKILL)
-disk.DiskOutput = Mortal
+from tests.properties.test_interruption import CrashingOutput
+CrashingOutput.left = int(sys.argv.pop(1))
+CrashingOutput.die = lambda self: os.kill(os.getpid(), signal.SIGKILL)
+disk.DiskOutput = CrashingOutput
 """
 RUN_MAIN = "from kagent_render.cli.main import main; main()"
 
