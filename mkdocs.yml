@@ -19,3 +19,24 @@ validation:
   absolute_links: warn
   anchors: warn
   unrecognized_links: warn
+not_in_nav: design/decisions/
+nav:
+- Home: index.md
+- concepts.md
+- Guides:
+  - guides/getting-started.md
+  - guides/schemas.md
+  - guides/operating.md
+  - guides/access-control.md
+- Reference:
+  - reference/kagent-render.md
+  - reference/kagent-apply.md
+  - reference/configuration.md
+  - reference/manifests.md
+  - reference/instance-api.md
+  - reference/python-api.md
+  - reference/reasons.md
+- Design:
+  - design/architecture.md
+  - design/dependencies.md
+  - design/performance.md
