@@ -1,4 +1,4 @@
-"""PlatformAgents and plugins by hand, each with a manifest that its positions point into."""
+"""Build PlatformAgents and plugins with source positions, and compile them."""
 
 from __future__ import annotations
 
@@ -20,7 +20,6 @@ Images = dict[str, PluginImage | PullFailure]
 
 
 def agent(name: str = AGENT, namespace: str = NAMESPACE, **values: Any) -> PlatformAgent:
-    """A PlatformAgent with hub values as they are given."""
     annotations = values.get("pod_annotations", {})
     spec = {"deployment": {"podAnnotations": dict(annotations)}}
     document = _document("PlatformAgent", name, namespace, spec)
@@ -28,7 +27,7 @@ def agent(name: str = AGENT, namespace: str = NAMESPACE, **values: Any) -> Platf
 
 
 def plugin(name: str, of: str = AGENT, namespace: str = NAMESPACE, **values: Any) -> AgentPlugin:
-    """A plugin whose image is `registry.example.com/<name>:v1` where none is given."""
+    """Build a plugin for the agent `of`. Its image defaults to `registry.example.com/<name>:v1`."""
     image = values.pop("image", f"registry.example.com/{name}:v1")
     spec = {"agentRef": of, "image": image, "env": [_entry(entry) for entry in values.get("env", ())]}
     if values.get("profile"):
@@ -38,12 +37,10 @@ def plugin(name: str, of: str = AGENT, namespace: str = NAMESPACE, **values: Any
 
 
 def variables(**values: str) -> tuple[PluginEnvVar, ...]:
-    """Literal variables in the order given."""
     return tuple(PluginEnvVar(name, value) for name, value in values.items())
 
 
 def image(of: AgentPlugin, digest: str = DIGEST) -> Images:
-    """What is known of a plugin's image."""
     return {of.image: PluginImage(of.image, digest)}
 
 
@@ -53,19 +50,18 @@ def compiled(
     kube_version: str | None = "1.35",
     images: Images | None = None,
 ) -> CompiledAgent:
-    """The agent compiled with `plugins`, on a cluster that has image volumes unless it is said otherwise."""
+    """Compile an agent with `plugins`. By default, the cluster supports image volumes."""
     return compile_agent(of or agent(), plugins, kube_version, images or {})
 
 
-def overlay(made: CompiledAgent, profile: str) -> Any:
-    """What a profile's overlay says; None where there is none."""
-    text = made.data.get(f"profile-{profile}.overlay.yaml")
+def overlay(result: CompiledAgent, profile: str) -> Any:
+    """Return a profile's parsed overlay, or None if it has none."""
+    text = result.data.get(f"profile-{profile}.overlay.yaml")
     return None if text is None else yaml.safe_load(text)
 
 
-def managed(made: CompiledAgent) -> Any:
-    """What the managed configuration says."""
-    return yaml.safe_load(made.data["managed-config.yaml"])
+def managed(result: CompiledAgent) -> Any:
+    return yaml.safe_load(result.data["managed-config.yaml"])
 
 
 def _document(kind: str, name: str, namespace: str, spec: Any) -> Document:

@@ -1,4 +1,4 @@
-"""Agents, plugins and what compiling them gives, as plain values for tests."""
+"""Build CompiledAgent values directly, without running the compiler."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ DATA = {"managed-config.yaml": "approvals:\n  cron_mode: approve\n", "managed.en
 
 
 def sourced(kind: str, name: str, namespace: str, spec: dict[str, Any]) -> dict[str, Any]:
-    """What every hub value has, for an object whose document does not matter."""
+    """Return the constructor arguments that all manifest objects share, with an empty document."""
     document = read_yaml(b"{}\n")[0]
     return {
         "ref": ObjectRef(f"{KUBEAGENTS_GROUP}/v1alpha1", kind, namespace, name),
@@ -37,7 +37,6 @@ def sourced(kind: str, name: str, namespace: str, spec: dict[str, Any]) -> dict[
 
 
 def platform_agent(name: str = AGENT, namespace: str = NAMESPACE, **fields: Any) -> PlatformAgent:
-    """An agent whose spec tells `fields`."""
     return PlatformAgent(
         **sourced("PlatformAgent", name, namespace, {"harness": {"clusterName": "c"}}), **fields
     )
@@ -46,7 +45,6 @@ def platform_agent(name: str = AGENT, namespace: str = NAMESPACE, **fields: Any)
 def agent_plugin(
     name: str, *env: PluginEnvVar, image: str = "", namespace: str = NAMESPACE, **fields: Any
 ) -> AgentPlugin:
-    """A plugin with an image of its own name."""
     image = image or f"registry.example.com/plugins/{name}:v1"
     spec = {"agentRef": AGENT, "image": image, **{key: str(value) for key, value in fields.items()}}
     return AgentPlugin(
@@ -55,7 +53,6 @@ def agent_plugin(
 
 
 def plugin_image(plugin: AgentPlugin, content: str = "1", **fields: Any) -> PluginImage:
-    """The image of a plugin as a registry would have it."""
     manifest = HermesManifest(plugin.name, "1.10", ("pubsub",), ("TOKEN",))
     return PluginImage(plugin.image, json_digest(content), **{"manifest": manifest, **fields})
 
@@ -63,7 +60,7 @@ def plugin_image(plugin: AgentPlugin, content: str = "1", **fields: Any) -> Plug
 def compiled_agent(
     *plugins: AgentPlugin, agent: PlatformAgent | None = None, **changes: Any
 ) -> CompiledAgent:
-    """An agent whose plugins are all Ready."""
+    """Build a compiled agent whose plugins are all Ready."""
     agent = agent or platform_agent()
     images = {plugin.image: plugin_image(plugin) for plugin in plugins}
     fields: dict[str, Any] = {
@@ -85,7 +82,6 @@ def compiled_agent(
 
 
 def volume(plugin: AgentPlugin, images: dict[str, PluginImage]) -> PluginVolume:
-    """The volume of a plugin of the default profile, or of its own."""
     home = f"/opt/agent-plugins/{plugin.profile}" if plugin.profile else "/opt/data/plugins"
     reference = f"{plugin.image}@{images[plugin.image].digest}"
     policy = plugin.pull_policy or "IfNotPresent"
@@ -93,12 +89,10 @@ def volume(plugin: AgentPlugin, images: dict[str, PluginImage]) -> PluginVolume:
 
 
 def ready(plugin: AgentPlugin, **changes: Any) -> PluginStatus:
-    """The status of a plugin that is applied."""
     message = f"Plugin successfully applied to agent {plugin.agent}."
     fields = {"phase": "Ready", "reason": "Applied", "message": message, "target_agents": (plugin.agent,)}
     return PluginStatus(plugin, **{**fields, **changes})
 
 
 def spec_digests(*objects: ManifestObject) -> SpecDigests:
-    """The digests of the specs of `objects`."""
     return SpecDigests({found.ref: json_digest(found.spec) for found in objects})

@@ -1,4 +1,4 @@
-"""Makes plain values of odd shapes from a seeded source of chance."""
+"""Generate seeded random configs that exercise YAML edge cases."""
 
 from __future__ import annotations
 
@@ -96,13 +96,10 @@ CHARACTERS = "ab1 0:#-?,.\n'\"\\é…😀\t{}[]&*!|>%@`_~ "
 
 
 class ValueMaker:
-    """Makes config values."""
-
     def __init__(self, seed: int) -> None:
         self._random = random.Random(seed)
 
     def config(self) -> dict[str, Any]:
-        """A mapping with up to three keys."""
         return {self._key(): self._value(4) for _ in range(self._random.randrange(4))}
 
     def _value(self, depth: int) -> Any:
@@ -128,6 +125,6 @@ class ValueMaker:
         return "".join(self._random.choice(characters) for _ in range(self._random.choice(length)))
 
     def _number(self) -> float:
-        chance = self._random
-        others = [chance.uniform(-1e7, 1e7), 10 ** chance.uniform(-10, 30), float(chance.getrandbits(70))]
-        return chance.choice([*NUMBERS, *others])
+        rng = self._random
+        others = [rng.uniform(-1e7, 1e7), 10 ** rng.uniform(-10, 30), float(rng.getrandbits(70))]
+        return rng.choice([*NUMBERS, *others])

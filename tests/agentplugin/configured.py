@@ -1,4 +1,4 @@
-"""Plugins of one agent with a config, read from manifests as text."""
+"""Parse AgentPlugins from manifest text, so that their configs have real source positions."""
 
 from __future__ import annotations
 
@@ -16,11 +16,10 @@ spec:
   image: registry.example.com/plugin:v1
 """
 CONFIG_LINE = HEAD.count("\n") + 1
-"""The line of `config:` in a manifest of this module."""
+"""The line number of `config:` in the generated manifests."""
 
 
 def plugins(manifest: str, path: str = "plugins.yaml") -> list[AgentPlugin]:
-    """The AgentPlugins of a file."""
     return [
         AgentPlugin(
             document.ref,
@@ -37,11 +36,11 @@ def plugins(manifest: str, path: str = "plugins.yaml") -> list[AgentPlugin]:
 
 
 def written(field: str, name: str = "plugin") -> AgentPlugin:
-    """The plugin whose manifest holds `field`, the entry `config` with its value, as it stands."""
+    """Build a plugin with the raw YAML `field` appended to its spec."""
     return plugins(HEAD.format(name=name) + textwrap.indent(field, "  "), f"{name}.yaml")[0]
 
 
 def configured(config: str, name: str = "plugin", profile: str = "") -> AgentPlugin:
-    """The plugin with a config in a literal block, whose first line is the one after CONFIG_LINE."""
+    """Build a plugin whose config is a literal block that starts on the line after CONFIG_LINE."""
     block = "config: |\n" + textwrap.indent(config, "  ") + "\n"
     return written(block + (f"targetProfile: {profile}\n" if profile else ""), name)

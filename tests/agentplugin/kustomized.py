@@ -1,4 +1,4 @@
-"""What the real kustomize makes of objects and a Component, as values whose order does not count."""
+"""Apply rendered Components with `kubectl kustomize`."""
 
 from __future__ import annotations
 
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
 
 
 def files_of(compiled: CompiledAgent) -> dict[str, bytes]:
-    """The files of an agent's folder with the lock that belongs to them."""
     digests = spec_digests(compiled.agent, *compiled.selected)
     files = component_files(compiled)
     return agent_files(compiled, files, pin_agent(compiled, digests, "1.35", files))
@@ -29,7 +28,7 @@ def files_of(compiled: CompiledAgent) -> dict[str, bytes]:
 def kustomize(
     directory: Path, objects: list[Any], *agents: CompiledAgent, namespace: str | None = None
 ) -> dict[tuple[str, str, str], Any]:
-    """Every object by kind, namespace and name after the agents' Components were applied."""
+    """Patch `objects` with the agents' Components, and return the result of `by_identity`."""
     directory.mkdir(exist_ok=True)
     components = []
     for number, compiled in enumerate(agents):
@@ -44,13 +43,13 @@ def kustomize(
         kustomization["namespace"] = namespace
     (directory / "kustomization.yaml").write_text(yaml.safe_dump(kustomization))
     command = [find_program("kubectl"), "kustomize", str(directory)]
-    done = subprocess.run(command, capture_output=True, check=False)
-    assert done.returncode == 0, done.stderr.decode()
-    return by_identity(yaml.safe_load_all(done.stdout))
+    result = subprocess.run(command, capture_output=True, check=False)
+    assert result.returncode == 0, result.stderr.decode()
+    return by_identity(yaml.safe_load_all(result.stdout))
 
 
 def by_identity(objects: Any) -> dict[tuple[str, str, str], Any]:
-    """Objects in a form that is equal whatever the order of their lists."""
+    """Index objects by (kind, namespace, name), sorting their lists so that order is ignored."""
     return {
         (found["kind"], found["metadata"].get("namespace", ""), found["metadata"]["name"]): unordered(found)
         for found in objects
@@ -58,7 +57,6 @@ def by_identity(objects: Any) -> dict[tuple[str, str, str], Any]:
 
 
 def unordered(value: Any) -> Any:
-    """The same value with every list sorted."""
     if isinstance(value, dict):
         return {key: unordered(item) for key, item in value.items()}
     if isinstance(value, list):

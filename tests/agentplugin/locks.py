@@ -1,4 +1,4 @@
-"""An agent's lock that uses every field, for tests."""
+"""A sample PlatformAgent lock."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ MANIFEST = HermesManifest("pubsub", "1.10", ("zeta", "alpha"), ("TOKEN",))
 
 
 def full_lock() -> AgentLock:
-    """A lock in which every list and every optional field is used, out of order."""
+    """Build a lock that uses the optional fields and has unsorted lists."""
     return seal_agent_lock(
         AgentLock(
             namespace="team",
@@ -58,7 +58,6 @@ def plugin(
     profile: str = "",
     image: PluginImage | None = None,
 ) -> LockedPlugin:
-    """A plugin of the lock."""
     return LockedPlugin(
         name=name,
         api_version=f"{KUBEAGENTS_GROUP}/v1alpha1",
@@ -73,5 +72,4 @@ def plugin(
 
 
 def image(name: str, manifest: HermesManifest | None = None, note: str = "") -> PluginImage:
-    """A resolved image."""
     return PluginImage(f"registry.example.com/{name}:v1", json_digest(name), manifest, note)

@@ -1,4 +1,4 @@
-"""The objects that the operator makes of an agent without plugins, as far as their shape goes."""
+"""Hand-written approximations of the objects that the operator creates for an agent without plugins."""
 
 from __future__ import annotations
 
@@ -99,7 +99,6 @@ def _containers() -> list[dict[str, Any]]:
 
 
 def workload(kind: str = "Deployment", agent: str = AGENT, namespace: str | None = NAMESPACE) -> Any:
-    """The gateway that runs an agent."""
     labels = {"app": f"{agent}-gateway"}
     cleanup = {"name": "sandbox-credential-cleanup", "image": "registry.example.com/platform-agent:v1"}
     service = {"serviceName": f"{agent}-gateway"} if kind == "StatefulSet" else {}
@@ -131,7 +130,6 @@ def workload(kind: str = "Deployment", agent: str = AGENT, namespace: str | None
 
 
 def config_map(agent: str = AGENT, namespace: str | None = NAMESPACE) -> Any:
-    """The ConfigMap of an agent."""
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",

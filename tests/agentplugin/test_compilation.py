@@ -22,61 +22,61 @@ CONFIG = "platforms: {pubsub: {enabled: true}}\napprovals: {mode: manual}\n"
         ([], []),
         ([plugin("b", image="two"), plugin("a", image="one")], ["one", "two"]),
         ([plugin("a", image="one"), plugin("b", image="one")], ["one"]),
-        ([plugin("a", image="")], [""]),  # a cluster refuses every pod with such a volume
+        ([plugin("a", image="")], [""]),  # The cluster would reject this volume.
         ([plugin("not-valid", image="one"), plugin("sessionstore", image="two")], []),
         ([plugin("same", image="one"), plugin("same", image="two")], ["one"]),
         ([plugin("a", "another-agent", image="one")], []),
     ],
 )
-def test_the_images_of_admitted_plugins_are_wanted(plugins: list[AgentPlugin], wanted: list[str]) -> None:
+def test_required_images_cover_admitted_plugins(plugins: list[AgentPlugin], wanted: list[str]) -> None:
     assert list(required_images(agent(), plugins)) == wanted
 
 
-def test_a_plugin_whose_image_is_gone_is_left_out_wholly() -> None:
+def test_plugin_with_missing_image_is_omitted() -> None:
     gone, there = plugin("p", config=CONFIG, env=variables(X="1")), plugin("q")
-    made, without = compiled(gone, there, images=GONE), compiled(there)
-    assert made.rendered == (there,)
-    assert (made.data, made.config_hash, made.volumes, made.env) == (
+    result, without = compiled(gone, there, images=GONE), compiled(there)
+    assert result.rendered == (there,)
+    assert (result.data, result.config_hash, result.volumes, result.env) == (
         without.data,
         without.config_hash,
         without.volumes,
         without.env,
     )
-    assert [status.reason for status in made.statuses] == ["ImagePullFailed", "Applied"]
+    assert [status.reason for status in result.statuses] == ["ImagePullFailed", "Applied"]
 
 
-def test_without_image_volumes_an_image_that_is_gone_changes_nothing() -> None:
+def test_missing_image_is_ignored_without_image_volumes() -> None:
     gone = plugin("p", config=CONFIG, env=variables(X="1"))
-    made = compiled(gone, images=GONE, kube_version="1.34")
-    assert made.rendered == (gone,)
-    assert overlay(made, "default") == {"plugins": {"enabled": ["p"]}, "approvals": {"mode": "manual"}}
-    assert [found.name for found in made.env] == ["X"]
-    assert made.volumes == ()
+    result = compiled(gone, images=GONE, kube_version="1.34")
+    assert result.rendered == (gone,)
+    assert overlay(result, "default") == {"plugins": {"enabled": ["p"]}, "approvals": {"mode": "manual"}}
+    assert [found.name for found in result.env] == ["X"]
+    assert result.volumes == ()
 
 
-def test_a_name_stays_taken_by_a_plugin_whose_image_is_gone() -> None:
-    made = compiled(plugin("p"), plugin("p", image="other"), images=GONE)
-    assert made.rendered == ()
-    assert [status.reason for status in made.statuses] == ["ImagePullFailed", "DuplicatePluginName"]
+def test_plugin_with_missing_image_still_reserves_its_name() -> None:
+    result = compiled(plugin("p"), plugin("p", image="other"), images=GONE)
+    assert result.rendered == ()
+    assert [status.reason for status in result.statuses] == ["ImagePullFailed", "DuplicatePluginName"]
 
 
-def test_an_image_that_was_not_looked_up_is_written_as_it_is() -> None:
-    made = compiled(plugin("p"))
-    assert [volume.reference for volume in made.volumes] == ["registry.example.com/p:v1"]
-    assert made.images == {}
-    assert made.statuses[0].is_ready
+def test_unresolved_image_reference_is_unchanged() -> None:
+    result = compiled(plugin("p"))
+    assert [volume.reference for volume in result.volumes] == ["registry.example.com/p:v1"]
+    assert result.images == {}
+    assert result.statuses[0].is_ready
 
 
-def test_the_images_of_rendered_plugins_are_known() -> None:
+def test_images_include_only_rendered_plugins() -> None:
     p, lost = plugin("p"), plugin("not-valid")
     assert compiled(p, lost, images={**image(p), **image(lost)}).images == image(p)
 
 
-def test_an_agent_is_compiled_with_its_own_plugins_alone() -> None:
+def test_plugins_of_other_agents_are_ignored() -> None:
     others = plugin("b", "another-agent", config=CONFIG), plugin("c", namespace="elsewhere", config=CONFIG)
-    made = compiled(plugin("a"), *others)
-    assert [found.name for found in made.selected] == ["a"]
-    assert made.data == compiled(plugin("a")).data
+    result = compiled(plugin("a"), *others)
+    assert [found.name for found in result.selected] == ["a"]
+    assert result.data == compiled(plugin("a")).data
 
 
 NAMES = st.sampled_from(["a", "b", "c", "zz", "a10", "a2", "my-plugin", "myplugin", "sessionstore", "9lives"])
@@ -102,16 +102,22 @@ PLUGINS = st.builds(
 UNIQUE = st.lists(PLUGINS, max_size=6, unique_by=lambda found: found.name)
 
 
-def _output(made: CompiledAgent) -> tuple[Any, ...]:
-    findings = list(check_agent(made, {}))
-    return made.data, list(made.data), made.config_hash, made.volumes, made.env, made.statuses, findings
+def _output(result: CompiledAgent) -> tuple[Any, ...]:
+    findings = list(check_agent(result, {}))
+    return (
+        result.data,
+        list(result.data),
+        result.config_hash,
+        result.volumes,
+        result.env,
+        result.statuses,
+        findings,
+    )
 
 
-@settings(suppress_health_check=[HealthCheck.too_slow])  # each plugin is read from its YAML
+@settings(suppress_health_check=[HealthCheck.too_slow])  # Each plugin is parsed from YAML.
 @given(UNIQUE, st.randoms(use_true_random=False), st.sampled_from([None, "1.34", "1.35"]))
-def test_the_order_of_the_input_changes_nothing(
-    plugins: list[AgentPlugin], random: Any, version: str
-) -> None:
+def test_input_order_does_not_affect_output(plugins: list[AgentPlugin], random: Any, version: str) -> None:
     shuffled = list(plugins)
     random.shuffle(shuffled)
     of = agent(front_door=True, max_in_progress=1, tuning={"platform": ProfileLimits(8, 200)})
@@ -120,22 +126,22 @@ def test_the_order_of_the_input_changes_nothing(
 
 
 @given(UNIQUE)
-def test_what_is_rendered_is_told_as_applied_or_as_the_quirk_of_an_invalid_name(
+def test_rendered_plugins_are_ready_unless_shadowed_by_invalid_name(
     plugins: list[AgentPlugin],
 ) -> None:
-    made = compiled(*plugins)
-    applied = [status.plugin for status in made.statuses if status.is_ready]
-    assert [found for found in made.rendered if found.name != "myplugin"] == [
+    result = compiled(*plugins)
+    applied = [status.plugin for status in result.statuses if status.is_ready]
+    assert [found for found in result.rendered if found.name != "myplugin"] == [
         found for found in applied if found.name != "myplugin"
     ]
-    assert len(made.statuses) == len(made.selected) == len(plugins)
+    assert len(result.statuses) == len(result.selected) == len(plugins)
 
 
 @given(UNIQUE)
-def test_mount_and_enablement_go_together(plugins: list[AgentPlugin]) -> None:
-    made = compiled(*plugins)
+def test_mounted_plugins_match_enabled_plugins(plugins: list[AgentPlugin]) -> None:
+    result = compiled(*plugins)
     for profile in ("default", "platform", "cluster-a", "ops"):
-        named = [found.name for found in made.rendered if (found.profile or "default") == profile]
-        block = (overlay(made, profile) or {}).get("plugins", {"enabled": []})
+        named = [found.name for found in result.rendered if (found.profile or "default") == profile]
+        block = (overlay(result, profile) or {}).get("plugins", {"enabled": []})
         assert block["enabled"] == named
-    assert [volume.plugin for volume in made.volumes] == list(made.rendered)
+    assert [volume.plugin for volume in result.volumes] == list(result.rendered)

@@ -1,4 +1,4 @@
-"""The files of an agent's folder, byte for byte."""
+"""Tests for the exact contents of a PlatformAgent's rendered files."""
 
 from __future__ import annotations
 
@@ -124,7 +124,7 @@ plugins:
     message: Plugin successfully applied to agent platform-agent.
 """
 
-NOTHING_BUT_DATA = """apiVersion: apps/v1
+EMPTY_GATEWAY_PATCH = """apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: platform-agent-gateway
@@ -140,7 +140,7 @@ metadata:
         ("status.yaml", STATUS),
     ],
 )
-def test_each_file_of_an_agent_with_a_plugin(file: str, expected: str) -> None:
+def test_files_with_one_plugin(file: str, expected: str) -> None:
     assert files_of(compiled_agent(PLUGIN))[file].decode() == expected
 
 
@@ -153,30 +153,30 @@ def test_each_file_of_an_agent_with_a_plugin(file: str, expected: str) -> None:
         ("status.yaml", STATUS[: STATUS.index("plugins:")] + "plugins: []\n"),
     ],
 )
-def test_an_agent_without_plugins_still_has_data_and_annotation(file: str, expected: str) -> None:
+def test_files_without_plugins(file: str, expected: str) -> None:
     assert files_of(compiled_agent())[file].decode() == expected
 
 
-def test_the_directory_holds_the_component_the_report_and_the_lock() -> None:
+def test_file_names() -> None:
     names = {"kustomization.yaml", "configmap.yaml", "gateway.yaml", "status.yaml", "revision.lock.yaml"}
     assert set(files_of(compiled_agent(PLUGIN))) == names
 
 
-def test_an_annotation_of_the_agent_itself_wins() -> None:
+def test_user_config_hash_annotation_is_not_overwritten() -> None:
     frozen = platform_agent(pod_annotations={"kubeagents.x-k8s.io/config-hash": "mine"})
     other = platform_agent(pod_annotations={"example.com/a": "b"})
-    assert files_of(compiled_agent(agent=frozen))["gateway.yaml"].decode() == NOTHING_BUT_DATA
+    assert files_of(compiled_agent(agent=frozen))["gateway.yaml"].decode() == EMPTY_GATEWAY_PATCH
     assert files_of(compiled_agent(agent=other))["gateway.yaml"].decode() == GATEWAY_START
 
 
-def test_a_plugin_without_an_image_has_a_volume_without_a_reference() -> None:
+def test_empty_image_reference_is_omitted() -> None:
     bare = volume(PLUGIN, {PLUGIN.image: plugin_image(PLUGIN)})
     changed = compiled_agent(PLUGIN, volumes=(type(bare)(PLUGIN, "plugin-stockout", "", "Never", "/p"),))
     pod = yaml.safe_load(files_of(changed)["gateway.yaml"])["spec"]["template"]["spec"]
     assert pod["volumes"] == [{"name": "plugin-stockout", "image": {"pullPolicy": "Never"}}]
 
 
-def test_unsupported_image_volumes_leave_the_variables() -> None:
+def test_variables_are_patched_without_image_volumes() -> None:
     patch = yaml.safe_load(files_of(compiled_agent(PLUGIN, volumes=()))["gateway.yaml"])
     pod = patch["spec"]["template"]["spec"]
     assert list(pod) == ["containers"]
@@ -197,7 +197,7 @@ def test_unsupported_image_volumes_leave_the_variables() -> None:
         ),
     ],
 )
-def test_the_report_says_what_a_status_has(changes: dict[str, object], expected: dict[str, object]) -> None:
+def test_status_report_fields(changes: dict[str, object], expected: dict[str, object]) -> None:
     status = ready(PLUGIN, **changes)
     report = yaml.safe_load(files_of(compiled_agent(PLUGIN, statuses=(status,)))["status.yaml"])
     (entry,) = report["plugins"]
@@ -222,13 +222,13 @@ def test_the_report_says_what_a_status_has(changes: dict[str, object], expected:
         ("a-1", "t-1", {"name": "a-1-gateway", "namespace": "t-1|default"}),
     ],
 )
-def test_a_target_matches_names_literally(name: str, namespace: str, expected: dict[str, str]) -> None:
+def test_patch_target_escapes_names(name: str, namespace: str, expected: dict[str, str]) -> None:
     compiled = compiled_agent(agent=platform_agent(name, namespace))
     _, gateway = yaml.safe_load(files_of(compiled)["kustomization.yaml"])["patches"]
     assert {key: gateway["target"][key] for key in ("name", "namespace")} == expected
 
 
-def test_every_text_of_several_lines_is_a_literal_block() -> None:
+def test_multiline_data_uses_literal_blocks() -> None:
     text = files_of(compiled_agent(data={"profile-platform.overlay.yaml": "a:\n  b: 1\n\nc: 2"}))
     assert "  profile-platform.overlay.yaml: |-\n    a:\n      b: 1\n\n    c: 2\n" in (
         text["configmap.yaml"].decode()
@@ -243,9 +243,7 @@ def test_every_text_of_several_lines_is_a_literal_block() -> None:
         ("a: b\n", "$(HOME)", []),
     ],
 )
-def test_flux_is_kept_from_variables_that_are_not_its_own(
-    config: str, variable: str, annotated: list[str]
-) -> None:
+def test_flux_substitution_is_disabled_when_needed(config: str, variable: str, annotated: list[str]) -> None:
     plugin = agent_plugin("stockout", PluginEnvVar("A", variable))
     files = files_of(compiled_agent(plugin, data={"managed-config.yaml": config}))
     annotation = {"kustomize.toolkit.fluxcd.io/substitute": "disabled"}
@@ -254,7 +252,7 @@ def test_flux_is_kept_from_variables_that_are_not_its_own(
         assert found == (annotation if name in annotated else None)
 
 
-def test_the_files_say_the_revision_that_the_lock_has() -> None:
+def test_lock_records_file_digests() -> None:
     compiled = compiled_agent(PLUGIN)
     files = component_files(compiled)
     lock = pin_agent(compiled, spec_digests(compiled.agent, PLUGIN), None, files)

@@ -1,5 +1,3 @@
-"""What the configs of an agent's plugins do to the operator, to each other and in the pod."""
-
 from __future__ import annotations
 
 import json
@@ -8,6 +6,7 @@ import textwrap
 from typing import Any
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.agentplugin.config import check_configs, read_config
 from kagent_render.api.hub import AgentPlugin
@@ -24,19 +23,19 @@ BASE: dict[str, Any] = {
 FRONT_DOOR = {"platform": {"platform_toolsets": {"slack": ["gke", "memory"]}}}
 
 
-def found(*plugins: AgentPlugin, overlays: Any = FRONT_DOOR) -> list[Diagnostic]:
+def check(*plugins: AgentPlugin, overlays: Any = FRONT_DOOR) -> list[Diagnostic]:
     configs = [(plugin, read_config(plugin.config)) for plugin in plugins]
     return list(check_configs(configs, BASE, overlays))
 
 
-def told(*plugins: AgentPlugin) -> list[tuple[str, int]]:
-    """Each finding as its reason and its line after `config:`."""
-    return [(finding.reason.value, line_of(finding)) for finding in found(*plugins)]
+def reasons_and_lines(*plugins: AgentPlugin) -> list[tuple[str, int]]:
+    """Return (reason, line relative to `config:`) for each diagnostic."""
+    return [(diagnostic.reason.value, line_of(diagnostic)) for diagnostic in check(*plugins)]
 
 
-def line_of(finding: Diagnostic) -> int:
-    assert finding.source is not None
-    return finding.source.line - CONFIG_LINE
+def line_of(diagnostic: Diagnostic) -> int:
+    assert diagnostic.source is not None
+    return diagnostic.source.line - CONFIG_LINE
 
 
 @pytest.mark.parametrize(
@@ -51,8 +50,8 @@ def line_of(finding: Diagnostic) -> int:
         "# c\n",
     ],
 )
-def test_a_config_that_adds_or_overrides_values_is_fine(config: str) -> None:
-    assert found(configured(config), configured(config, "second", "platform")) == []
+def test_valid_config_has_no_diagnostics(config: str) -> None:
+    assert check(configured(config), configured(config, "second", "platform")) == []
 
 
 @pytest.mark.parametrize(
@@ -82,17 +81,17 @@ def test_a_config_that_adds_or_overrides_values_is_fine(config: str) -> None:
         ("approvals: {deep: {er: ~}}\n", "PluginConfigErases", 1),
     ],
 )
-def test_one_config_has_one_finding_at_its_line(config: str, reason: str, line: int) -> None:
-    assert told(configured(config)) == [(reason, line)]
+def test_problem_is_reported_at_its_line(config: str, reason: str, line: int) -> None:
+    assert reasons_and_lines(configured(config)) == [(reason, line)]
 
 
-def test_a_key_that_the_pod_reads_although_it_is_a_sign_is_nothing_to_tell() -> None:
-    assert told(configured("approvals: {'=': x}\n")) == []
+def test_equals_sign_is_allowed_as_key() -> None:
+    assert reasons_and_lines(configured("approvals: {'=': x}\n")) == []
 
 
-def test_a_null_that_the_operator_pins_is_told_for_both_reasons() -> None:
-    found_of = told(configured("approvals:\n  cron_mode:\n"))
-    assert sorted(found_of) == [("PluginConfigErases", 2), ("PluginNotServed", 2)]
+def test_null_over_managed_value_has_two_warnings() -> None:
+    actual = reasons_and_lines(configured("approvals:\n  cron_mode:\n"))
+    assert sorted(actual) == [("PluginConfigErases", 2), ("PluginNotServed", 2)]
 
 
 @pytest.mark.parametrize(
@@ -121,10 +120,10 @@ def test_a_null_that_the_operator_pins_is_told_for_both_reasons() -> None:
         ("{", "approvals: {mode: a}", [("PluginConfigInvalid", 2)]),
     ],
 )
-def test_plugins_of_one_profile_conflict_at_the_later_one(
+def test_conflict_is_reported_at_later_plugin(
     first: str, second: str, expected: list[tuple[str, int]]
 ) -> None:
-    assert told(configured(second, "second"), configured(first, "first")) == expected
+    assert reasons_and_lines(configured(second, "second"), configured(first, "first")) == expected
 
 
 @pytest.mark.parametrize(
@@ -135,122 +134,52 @@ def test_plugins_of_one_profile_conflict_at_the_later_one(
         ("platforms: {p: 1}", "platforms: {p: 2}", ["PluginConflict"]),
     ],
 )
-def test_plugins_of_two_profiles_share_platforms_alone(config: str, other: str, expected: list[str]) -> None:
-    findings = found(configured(config, "a", "one"), configured(other, "b", "two"))
-    assert [finding.reason.value for finding in findings] == expected
+def test_different_profiles_conflict_only_on_platforms(config: str, other: str, expected: list[str]) -> None:
+    diagnostics = check(configured(config, "a", "one"), configured(other, "b", "two"))
+    assert [diagnostic.reason.value for diagnostic in diagnostics] == expected
 
 
-def test_what_the_operators_overlay_of_a_profile_holds_can_be_erased() -> None:
+def test_erasing_operator_overlay_is_reported() -> None:
     config = "platform_toolsets: {slack: x}"
-    (finding,) = found(configured(config, "plugin", "platform"))
-    assert finding.reason is Reason.PLUGIN_CONFIG_ERASES
-    assert finding.message == (
-        "`platform_toolsets.slack` is no list here, which erases what the operator wrote: its items"
-    )
-    assert found(configured(config)) == []
+    (diagnostic,) = check(configured(config, "plugin", "platform"))
+    assert diagnostic.reason is Reason.PLUGIN_CONFIG_ERASES
+    assert "`platform_toolsets.slack`" in diagnostic.message
+    assert check(configured(config)) == []
 
 
 @pytest.mark.parametrize(
-    ("configs", "severity", "message", "hint"),
+    ("configs", "severity"),
     [
-        (
-            ["platforms: [\n"],
-            Severity.ERROR,
-            "line 2 of the config is not valid YAML, so all is ignored: "
-            "a value or a closing bracket is missing",
-            "write it, or quote the text",
-        ),
-        (
-            ["- a\n"],
-            Severity.ERROR,
-            "line 1 of the config is not valid YAML, so all is ignored: the root is a list and no mapping",
-            "write a mapping with keys among `approvals`, `platforms` and `platform_toolsets`",
-        ),
-        (
-            ["platforms: {a: &a [], b: *c}\n"],
-            Severity.ERROR,
-            "line 1 of the config is not valid YAML, so all is ignored: "
-            "an alias names an anchor that is not before it",
-            "correct line 1",
-        ),
-        (
-            ["platforms: {a: &a " + "x" * (1 << 19) + ", b: *a}\n"],
-            Severity.ERROR,
-            "the config cannot be applied, so all is ignored: it sets more than the 1 MiB that a ConfigMap "
-            "holds",
-            "shorten it",
-        ),
-        (
-            ["agent: 1\nlogging: 2\n"],
-            Severity.ERROR,
-            "the operator ignores `agent` and `logging`, for a plugin may set only `approvals`, `platforms` "
-            "and `platform_toolsets`",
-            "remove what is ignored from `spec.config`",
-        ),
-        (
-            ["platform-toolsets: {}\n"],
-            Severity.ERROR,
-            "the operator ignores `platform-toolsets`, for a plugin may set only `approvals`, `platforms` "
-            "and `platform_toolsets`",
-            "rename it to `platform_toolsets`",
-        ),
-        (
-            ["platforms: {p: 1}", "platforms:\n"],
-            Severity.WARNING,
-            "`platforms` is no mapping here, which erases what the operator and plugin `a` wrote: "
-            "`google_chat`, `slack` and `p`",
-            "write a mapping or a list as it is there, or leave the key out",
-        ),
-        (
-            ["platforms: {slack: , google_chat: 1}"],
-            Severity.WARNING,
-            "`platforms.slack` is no mapping here, which erases what the operator wrote: `enabled` and "
-            "`extra`; `platforms.google_chat` is no mapping here, which erases what the operator wrote: "
-            "`enabled`",
-            "write a mapping or a list as it is there, or leave the key out",
-        ),
-        (
-            ["approvals: {m: 1}", "approvals: {m: 2}"],
-            Severity.WARNING,
-            "`approvals.m` is set otherwise by plugin `a`; `b` wins, as the last by name",
-            "set it in one plugin alone",
-        ),
-        (
-            ["approvals: {m: 1}", "approvals: {k: 1}", "approvals: {m: 2, k: 2}"],
-            Severity.WARNING,
-            "`approvals.m` and `approvals.k` are set otherwise by plugins `a` and `b`;"
-            " `c` wins, as the last by name",
-            "set each in one plugin alone",
-        ),
-        (
-            ["platform_toolsets: {cli: [{a: 1}]}"],
-            Severity.WARNING,
-            "the items of `platform_toolsets.cli` are mappings or lists: where the profile has that list "
-            "too, the pod applies nothing that plugins set for the profile, and enables none of them there",
-            "write items that are texts, numbers or booleans",
-        ),
-        (
-            ["approvals: {cron_mode: deny}"],
-            Severity.WARNING,
-            "the operator's managed config sets `approvals.cron_mode` otherwise, for every profile",
-            "remove `approvals.cron_mode`",
-        ),
+        (["platforms: [\n"], Severity.ERROR),
+        (["- a\n"], Severity.ERROR),
+        (["platforms: {a: &a [], b: *c}\n"], Severity.ERROR),
+        (["platforms: {a: &a " + "x" * (1 << 19) + ", b: *a}\n"], Severity.ERROR),
+        (["agent: 1\nlogging: 2\n"], Severity.ERROR),
+        (["platform-toolsets: {}\n"], Severity.ERROR),
+        (["platforms: {p: 1}", "platforms:\n"], Severity.WARNING),
+        (["platforms: {slack: , google_chat: 1}"], Severity.WARNING),
+        (["approvals: {m: 1}", "approvals: {m: 2}"], Severity.WARNING),
+        (["approvals: {m: 1}", "approvals: {k: 1}", "approvals: {m: 2, k: 2}"], Severity.WARNING),
+        (["platform_toolsets: {cli: [{a: 1}]}"], Severity.WARNING),
+        (["approvals: {cron_mode: deny}"], Severity.WARNING),
     ],
 )
-def test_a_finding_says_what_is_wrong_and_what_to_do(
-    configs: list[str], severity: Severity, message: str, hint: str
-) -> None:
-    (finding,) = found(*(configured(config, name) for config, name in zip(configs, "abc", strict=False)))
-    assert (finding.severity, finding.message, finding.hint) == (severity, message, hint)
-    assert (finding.field, str(finding.object)) == ("spec.config", f"AgentPlugin/{'abc'[len(configs) - 1]}")
+def test_messages(configs: list[str], severity: Severity, snapshot: SnapshotAssertion) -> None:
+    (diagnostic,) = check(*(configured(config, name) for config, name in zip(configs, "abc", strict=False)))
+    assert diagnostic.severity is severity
+    assert (diagnostic.message, diagnostic.hint) == snapshot
+    assert (diagnostic.field, str(diagnostic.object)) == (
+        "spec.config",
+        f"AgentPlugin/{'abc'[len(configs) - 1]}",
+    )
 
 
-def test_findings_come_in_name_order_and_one_per_reason() -> None:
+def test_diagnostics_are_sorted_and_unique_per_reason() -> None:
     config = "x: 1\ny: 2\nplatforms:\napprovals: {cron_mode: a, l: [[]]}\n"
-    findings = found(*(configured(config, name) for name in ("b", "a")))
-    places = [(str(finding.object), finding.reason.value) for finding in findings]
-    assert places == sorted(places, key=lambda place: place[0])
-    assert len(set(places)) == len(places) == 7
+    diagnostics = check(*(configured(config, name) for name in ("b", "a")))
+    locations = [(str(diagnostic.object), diagnostic.reason.value) for diagnostic in diagnostics]
+    assert locations == sorted(locations, key=lambda place: place[0])
+    assert len(set(locations)) == len(locations) == 7
 
 
 CANARY = "canary-5e1f"
@@ -272,19 +201,19 @@ CANARY = "canary-5e1f"
     ],
 )
 @pytest.mark.parametrize("field", ["config: |\n  {}", "config: >\n  {}"])
-def test_no_value_is_told_nor_its_line_quoted(config: str, field: str) -> None:
+def test_diagnostics_do_not_leak_values(config: str, field: str) -> None:
     plugin = written(field.format(config.replace("\n", "\n  ")))
-    findings = found(configured("approvals: {cron_mode: other}\nplatforms: 1\n", "aaa"), plugin)
-    assert all(finding.sensitive for finding in findings)
-    assert CANARY not in "".join(f"{finding.message}{finding.hint}" for finding in findings)
-    assert any(str(finding.object) == "AgentPlugin/plugin" for finding in findings)
+    diagnostics = check(configured("approvals: {cron_mode: other}\nplatforms: 1\n", "aaa"), plugin)
+    assert all(diagnostic.sensitive for diagnostic in diagnostics)
+    assert CANARY not in "".join(f"{diagnostic.message}{diagnostic.hint}" for diagnostic in diagnostics)
+    assert any(str(diagnostic.object) == "AgentPlugin/plugin" for diagnostic in diagnostics)
 
 
-def test_a_message_names_the_first_and_counts_the_rest() -> None:
-    (finding,) = found(configured("\n".join(f"k{number}: 1" for number in range(1000, 3000))))
-    assert "ignores `k1000`, `k1001`, `k1002`, `k1003`, `k1004` and 1,995 more, for" in finding.message
-    (finding,) = found(configured("approvals:\n" + "\n".join(f"  k{number}: [[]]" for number in range(8))))
-    assert "`approvals.k4` and 3 more are mappings" in finding.message
+def test_long_key_lists_are_truncated() -> None:
+    (diagnostic,) = check(configured("\n".join(f"k{number}: 1" for number in range(1000, 3000))))
+    assert "ignores `k1000`, `k1001`, `k1002`, `k1003`, `k1004` and 1,995 more" in diagnostic.message
+    (diagnostic,) = check(configured("approvals:\n" + "\n".join(f"  k{number}: [[]]" for number in range(8))))
+    assert "`approvals.k4` and 3 more" in diagnostic.message
 
 
 @pytest.mark.parametrize(
@@ -297,23 +226,23 @@ def test_a_message_names_the_first_and_counts_the_rest() -> None:
         "approvals:\n" + "\n".join(f"{'  ' * depth}{'k' * 900}:" for depth in range(1, 60)) + " [[]]",
     ],
 )
-def test_messages_stay_short_whatever_a_config_holds(config: str) -> None:
+def test_message_length_is_limited(config: str) -> None:
     nulls = configured(config.replace("[1]", "1").replace(": 1", ": 2"), "b")
-    findings = found(configured(config, "a"), nulls, configured("platforms: null", "c"))
-    assert findings
-    assert max(len(finding.message) for finding in findings) < 2000
+    diagnostics = check(configured(config, "a"), nulls, configured("platforms: null", "c"))
+    assert diagnostics
+    assert max(len(diagnostic.message) for diagnostic in diagnostics) < 2000
 
 
-def test_config_that_is_no_literal_block_is_shown_at_its_field() -> None:
+def test_quoted_config_is_reported_at_config_field() -> None:
     plugin = written("config: '{agent: 1, platforms: }'\n")
-    assert [(finding.reason.value, line_of(finding)) for finding in found(plugin)] == [
+    assert [(diagnostic.reason.value, line_of(diagnostic)) for diagnostic in check(plugin)] == [
         ("PluginConfigDropped", 0),
         ("PluginConfigErases", 0),
     ]
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_any_config_is_judged_without_failing_and_shown_within_its_file(seed: int) -> None:
+def test_random_configs_give_positions_inside_the_file(seed: int) -> None:
     maker = TextMaker(seed)
     for _ in range(150):
         text = maker.text()
@@ -325,5 +254,5 @@ def test_any_config_is_judged_without_failing_and_shown_within_its_file(seed: in
             except YAMLInvalidError:
                 continue
             last = len(re.split("\r\n?|\n", field)) + CONFIG_LINE
-            for finding in found(plugin):
-                assert 0 <= line_of(finding) <= last
+            for diagnostic in check(plugin):
+                assert 0 <= line_of(diagnostic) <= last

@@ -1,3 +1,5 @@
+"""Tests for the data of a PlatformAgent's ConfigMap."""
+
 import hashlib
 from typing import Any
 
@@ -33,10 +35,10 @@ platform_toolsets:
 """
 
 
-def test_without_plugins_there_is_the_operators_own() -> None:
-    made = compiled()
-    assert list(made.data) == PLATFORM_KEYS
-    assert managed(made) == {
+def test_operator_defaults_without_plugins() -> None:
+    result = compiled()
+    assert list(result.data) == PLATFORM_KEYS
+    assert managed(result) == {
         "approvals": {"cron_mode": "approve"},
         "display": {},
         "model": {
@@ -52,8 +54,8 @@ def test_without_plugins_there_is_the_operators_own() -> None:
             "slack": {"enabled": False, "extra": {"rich_blocks": True}},
         },
     }
-    assert made.data["managed.env"] == ""
-    assert overlay(made, "platform") == {"memory": {"provider": ""}}
+    assert result.data["managed.env"] == ""
+    assert overlay(result, "platform") == {"memory": {"provider": ""}}
 
 
 QUIET = {
@@ -91,16 +93,14 @@ LOUD = {
         ),
     ],
 )
-def test_google_chat_decides_its_display_and_platform(
-    chat: GoogleChat | None, display: Any, platform: Any
-) -> None:
+def test_google_chat_settings(chat: GoogleChat | None, display: Any, platform: Any) -> None:
     config = operator_config(agent(google_chat=chat))
     assert config["display"] == display
     assert config["platforms"]["google_chat"] == platform
 
 
 @pytest.mark.parametrize(("slack", "enabled"), [(None, False), (Slack(), False), (Slack(enabled=True), True)])
-def test_slack_decides_its_platform_alone(slack: Slack | None, enabled: bool) -> None:
+def test_slack_settings(slack: Slack | None, enabled: bool) -> None:
     config = operator_config(agent(slack=slack))
     assert config["platforms"]["slack"] == {"enabled": enabled, "extra": {"rich_blocks": True}}
     assert config["display"] == {}
@@ -134,9 +134,7 @@ GATEWAY_LINES = "GATEWAY_ALLOWED_USERS=\nGATEWAY_ALLOW_ALL_USERS=false\n"
         ((" ",), " ", "false"),
     ],
 )
-def test_managed_env_lets_everybody_in_where_nobody_is_named(
-    users: tuple[str, ...], listed: str, allowed: str
-) -> None:
+def test_empty_allowlist_allows_all_users(users: tuple[str, ...], listed: str, allowed: str) -> None:
     chat = GoogleChat(True, "example-project", "events-sub", users)
     lines = CHAT_LINES.format(users=listed, all=allowed)
     assert managed_env(agent(google_chat=chat)) == lines + GATEWAY_LINES
@@ -157,7 +155,7 @@ def test_managed_env_lets_everybody_in_where_nobody_is_named(
         ),
     ],
 )
-def test_managed_env_has_the_enabled_platforms_in_order(
+def test_managed_env_lists_enabled_platforms_in_order(
     chat: GoogleChat | None, slack: Slack | None, expected: str
 ) -> None:
     assert managed_env(agent(google_chat=chat, slack=slack)) == expected
@@ -191,18 +189,18 @@ def test_managed_env_has_the_enabled_platforms_in_order(
         pytest.param(agent(tuning={"cluster": ProfileLimits()}), [], [], id="cluster without a limit"),
     ],
 )
-def test_an_overlay_is_there_only_where_it_says_something(
+def test_empty_overlays_are_omitted(
     of: PlatformAgent, names: list[tuple[str, str]], extra: list[str]
 ) -> None:
-    made = compiled(*(plugin(name, profile=profile) for name, profile in names), of=of)
-    assert list(made.data) == sorted(PLATFORM_KEYS + extra)
+    result = compiled(*(plugin(name, profile=profile) for name, profile in names), of=of)
+    assert list(result.data) == sorted(PLATFORM_KEYS + extra)
 
 
 @pytest.mark.parametrize(
     ("profile", "key"),
     [("platform", "profile-platform.overlay.yaml"), ("cluster-a", "profile-cluster-a.overlay.yaml")],
 )
-def test_an_overlays_key_has_its_profile(profile: str, key: str) -> None:
+def test_overlay_key(profile: str, key: str) -> None:
     assert overlay_key(profile) == key
 
 
@@ -218,9 +216,9 @@ def test_an_overlays_key_has_its_profile(profile: str, key: str) -> None:
         (" HindSight ", "HindSight"),
     ],
 )
-def test_the_platform_profile_has_only_a_memory_that_can_serve_it(provider: str, written: str) -> None:
-    made = compiled(of=agent(memory_provider=provider))
-    assert overlay(made, "platform") == {"memory": {"provider": written}}
+def test_platform_profile_disables_per_user_memory(provider: str, written: str) -> None:
+    result = compiled(of=agent(memory_provider=provider))
+    assert overlay(result, "platform") == {"memory": {"provider": written}}
 
 
 @pytest.mark.parametrize(
@@ -231,38 +229,36 @@ def test_the_platform_profile_has_only_a_memory_that_can_serve_it(provider: str,
         (ProfileLimits(None, 150), {"max_turns": 150}),
     ],
 )
-def test_limits_reach_their_own_profile_alone(limits: ProfileLimits, block: Any) -> None:
+def test_limits_apply_only_to_their_profile(limits: ProfileLimits, block: Any) -> None:
     plugins = (plugin("a"), plugin("b", profile="platform"), plugin("c", profile="cluster"))
     for profile in ("default", "platform"):
-        made = compiled(*plugins, of=agent(tuning={profile: limits}))
-        found = {name: overlay(made, name).get("agent") for name in ("default", "platform", "cluster")}
+        result = compiled(*plugins, of=agent(tuning={profile: limits}))
+        found = {name: overlay(result, name).get("agent") for name in ("default", "platform", "cluster")}
         assert found == {"default": None, "platform": None, "cluster": None, profile: block}
 
 
 @pytest.mark.parametrize("profile", ["cluster", "cluster-prod-us-east1"])
-def test_the_limits_of_clusters_are_in_the_class_overlay_without_any_plugin(profile: str) -> None:
-    made = compiled(plugin("p", profile=profile), of=agent(tuning={"cluster": ProfileLimits(None, 150)}))
-    assert yaml.safe_load(made.data["profileclass-cluster.overlay.yaml"]) == {"agent": {"max_turns": 150}}
-    assert overlay(made, profile) == {"plugins": {"enabled": ["p"]}}
+def test_cluster_limits_go_to_class_overlay(profile: str) -> None:
+    result = compiled(plugin("p", profile=profile), of=agent(tuning={"cluster": ProfileLimits(None, 150)}))
+    assert yaml.safe_load(result.data["profileclass-cluster.overlay.yaml"]) == {"agent": {"max_turns": 150}}
+    assert overlay(result, profile) == {"plugins": {"enabled": ["p"]}}
 
 
 @pytest.mark.parametrize("value", [0, 1, 7])
-def test_max_in_progress_reaches_the_default_profile_alone(value: int) -> None:
-    made = compiled(plugin("p"), of=agent(max_in_progress=value))
-    assert overlay(made, "default") == {
+def test_max_in_progress_applies_to_default_profile(value: int) -> None:
+    result = compiled(plugin("p"), of=agent(max_in_progress=value))
+    assert overlay(result, "default") == {
         "plugins": {"enabled": ["p"]},
         "kanban": {"max_in_progress": value},
     }
-    assert "kanban" not in overlay(made, "platform")
-    assert "kanban" not in managed(made)
+    assert "kanban" not in overlay(result, "platform")
+    assert "kanban" not in managed(result)
 
 
 @pytest.mark.parametrize(("max_in_progress", "written"), [(None, 2), (0, 0), (5, 5)])
-def test_the_front_door_gives_the_platform_profile_what_chats_need(
-    max_in_progress: int | None, written: int
-) -> None:
-    made = compiled(of=agent(front_door=True, max_in_progress=max_in_progress))
-    assert overlay(made, "platform") == {
+def test_front_door_configures_platform_profile(max_in_progress: int | None, written: int) -> None:
+    result = compiled(of=agent(front_door=True, max_in_progress=max_in_progress))
+    assert overlay(result, "platform") == {
         "memory": {"provider": ""},
         "platform_toolsets": {"google_chat": FRONT_DOOR_TOOLSETS, "slack": FRONT_DOOR_TOOLSETS},
         "plugins": {"enabled": FRONT_DOOR_PLUGINS},
@@ -276,10 +272,10 @@ def test_the_front_door_gives_the_platform_profile_what_chats_need(
     }
 
 
-def test_plugins_come_after_the_front_doors_own() -> None:
+def test_plugins_merge_after_front_door_settings() -> None:
     config = "platform_toolsets:\n  slack: [memory, mine]\n  other: [x]\n"
-    made = compiled(plugin("p", profile="platform", config=config), of=agent(front_door=True))
-    found = overlay(made, "platform")
+    result = compiled(plugin("p", profile="platform", config=config), of=agent(front_door=True))
+    found = overlay(result, "platform")
     assert found["plugins"]["enabled"] == [*FRONT_DOOR_PLUGINS, "p"]
     assert found["platform_toolsets"] == {
         "google_chat": FRONT_DOOR_TOOLSETS,
@@ -288,22 +284,22 @@ def test_plugins_come_after_the_front_doors_own() -> None:
     }
 
 
-def test_a_profile_enables_its_own_plugins_in_name_order() -> None:
-    made = compiled(
+def test_profile_enables_its_plugins_in_name_order() -> None:
+    result = compiled(
         plugin("stockout", profile="platform"), plugin("adapter"), plugin("second", profile="platform")
     )
-    assert overlay(made, "default") == {"plugins": {"enabled": ["adapter"]}}
-    assert overlay(made, "platform")["plugins"] == {"enabled": ["second", "stockout"]}
-    assert "plugins" not in managed(made)
+    assert overlay(result, "default") == {"plugins": {"enabled": ["adapter"]}}
+    assert overlay(result, "platform")["plugins"] == {"enabled": ["second", "stockout"]}
+    assert "plugins" not in managed(result)
 
 
-def test_a_plugin_is_enabled_once_in_an_overlay() -> None:
+def test_duplicate_plugin_is_enabled_once() -> None:
     twice = [(plugin("p"), PluginConfig({}))] * 2
     assert build_overlays(agent(), twice)["profile-default.overlay.yaml"] == {"plugins": {"enabled": ["p"]}}
 
 
 @pytest.mark.parametrize("profile", ["", "platform", "cluster-a"])
-def test_platforms_are_pinned_for_the_whole_pod_and_the_rest_for_the_profile(profile: str) -> None:
+def test_platforms_go_to_managed_config_and_other_keys_to_overlay(profile: str) -> None:
     config = """\
 platforms: {pubsub: {enabled: true}}
 platform_toolsets: {pubsub: [x]}
@@ -312,14 +308,14 @@ logging: {level: debug}
 agent: {max_turns: 1}
 plugins: {enabled: [evil]}
 """
-    made = compiled(plugin("p", profile=profile, config=config))
+    result = compiled(plugin("p", profile=profile, config=config))
     base = operator_config(agent())
-    assert managed(made) == {
+    assert managed(result) == {
         **base,
         "platforms": {**base["platforms"], "pubsub": {"enabled": True}},
     }
     memory = {"memory": {"provider": ""}} if profile == "platform" else {}
-    assert overlay(made, profile or "default") == {
+    assert overlay(result, profile or "default") == {
         **memory,
         "plugins": {"enabled": ["p"]},
         "platform_toolsets": {"pubsub": ["x"]},
@@ -327,40 +323,40 @@ plugins: {enabled: [evil]}
     }
 
 
-def test_the_operators_limits_hold_against_a_plugin() -> None:
+def test_plugin_cannot_override_limits() -> None:
     config = "agent: {api_max_retries: 99, max_turns: 9999}\napprovals: {mode: manual}\n"
-    made = compiled(
+    result = compiled(
         plugin("p", profile="platform", config=config), of=agent(tuning={"platform": ProfileLimits(8, 200)})
     )
-    found = overlay(made, "platform")
+    found = overlay(result, "platform")
     assert found["agent"] == {"api_max_retries": 8, "max_turns": 200}
     assert found["approvals"] == {"mode": "manual"}
 
 
-def test_a_plugin_with_a_broken_config_is_enabled_all_the_same() -> None:
-    made = compiled(plugin("p", config="platforms: [unclosed"))
-    assert overlay(made, "default") == {"plugins": {"enabled": ["p"]}}
-    assert managed(made) == operator_config(agent())
+def test_plugin_with_invalid_config_is_still_enabled() -> None:
+    result = compiled(plugin("p", config="platforms: [unclosed"))
+    assert overlay(result, "default") == {"plugins": {"enabled": ["p"]}}
+    assert managed(result) == operator_config(agent())
 
 
-def test_what_targets_default_by_name_has_no_overlay_but_its_platforms() -> None:
+def test_explicit_default_profile_gets_no_overlay() -> None:
     config = "platforms: {pubsub: {enabled: true}}\napprovals: {mode: manual}\n"
-    made = compiled(plugin("p", profile="default", config=config))
-    assert overlay(made, "default") is None
-    assert managed(made)["platforms"]["pubsub"] == {"enabled": True}
-    assert [volume.mount_path for volume in made.volumes] == ["/opt/agent-plugins/default/p"]
-    assert made.statuses[0].is_ready
+    result = compiled(plugin("p", profile="default", config=config))
+    assert overlay(result, "default") is None
+    assert managed(result)["platforms"]["pubsub"] == {"enabled": True}
+    assert [volume.mount_path for volume in result.volumes] == ["/opt/agent-plugins/default/p"]
+    assert result.statuses[0].is_ready
 
 
 def test_configs_are_merged_in_name_order() -> None:
-    made = compiled(
+    result = compiled(
         plugin(
             "b", config="approvals: {mode: manual, list: [c, a, d]}\nplatforms: {slack: {enabled: false}}\n"
         ),
         plugin("a", config="approvals: {mode: auto, list: [b, a]}\nplatforms: {slack: {enabled: true}}\n"),
     )
-    assert overlay(made, "default")["approvals"] == {"mode": "manual", "list": ["b", "a", "c", "d"]}
-    assert managed(made)["platforms"]["slack"] == {"enabled": False, "extra": {"rich_blocks": True}}
+    assert overlay(result, "default")["approvals"] == {"mode": "manual", "list": ["b", "a", "c", "d"]}
+    assert managed(result)["platforms"]["slack"] == {"enabled": False, "extra": {"rich_blocks": True}}
 
 
 @pytest.mark.parametrize(
@@ -374,7 +370,7 @@ def test_configs_are_merged_in_name_order() -> None:
         ),
     ],
 )
-def test_a_plugin_can_wipe_what_the_operator_pins(config: str, platforms: Any) -> None:
+def test_plugin_can_erase_managed_platforms(config: str, platforms: Any) -> None:
     assert managed(compiled(plugin("p", config=config)))["platforms"] == platforms
 
 
@@ -399,25 +395,23 @@ def test_a_plugin_can_wipe_what_the_operator_pins(config: str, platforms: Any) -
         ),
     ],
 )
-def test_the_later_plugin_adds_to_lists_and_replaces_the_rest(
-    first: str, second: str, approvals: Any
-) -> None:
-    made = compiled(plugin("p1", config=first), plugin("p2", config=second))
-    assert overlay(made, "default")["approvals"] == approvals
+def test_later_plugin_extends_lists_and_replaces_scalars(first: str, second: str, approvals: Any) -> None:
+    result = compiled(plugin("p1", config=first), plugin("p2", config=second))
+    assert overlay(result, "default")["approvals"] == approvals
 
 
 @pytest.mark.parametrize("config", ["", " \n", "# c\n", "~\n", "Platforms: {a: 1}\n"])
-def test_a_config_without_allowed_keys_changes_nothing(config: str) -> None:
-    made = compiled(plugin("p", config=config))
-    assert made.data == compiled(plugin("p")).data
+def test_config_without_allowed_keys_has_no_effect(config: str) -> None:
+    result = compiled(plugin("p", config=config))
+    assert result.data == compiled(plugin("p")).data
 
 
-def test_no_annotation_adds_configuration() -> None:
+def test_annotations_do_not_add_config() -> None:
     annotated = agent(annotations={"hermes/extra-config": "agent: {max_turns: 1}"})
     assert compiled(of=annotated).data == compiled().data
 
 
-def test_no_plugin_reaches_managed_env() -> None:
+def test_plugins_do_not_affect_managed_env() -> None:
     chats = agent(google_chat=GoogleChat(True, "p", "s"), slack=Slack(True))
     greedy = plugin(
         "p", config=PUBSUB, env=variables(GATEWAY_ALLOW_ALL_USERS="true", SLACK_ALLOWED_USERS="x")
@@ -425,49 +419,49 @@ def test_no_plugin_reaches_managed_env() -> None:
     assert compiled(greedy, of=chats).data["managed.env"] == compiled(of=chats).data["managed.env"]
 
 
-def test_an_untargeted_toolset_reaches_the_default_profile() -> None:
-    made = compiled(plugin("stockouthandler", config=STOCKOUT_HANDLER))
+def test_toolset_without_profile_goes_to_default_overlay() -> None:
+    result = compiled(plugin("stockouthandler", config=STOCKOUT_HANDLER))
     expected = "platform_toolsets:\n  google_chat:\n  - stockout\nplugins:\n  enabled:\n  - stockouthandler\n"
-    assert made.data["profile-default.overlay.yaml"] == expected
-    assert overlay(made, "platform") == {"memory": {"provider": ""}}
-    assert managed(made) == operator_config(agent())
+    assert result.data["profile-default.overlay.yaml"] == expected
+    assert overlay(result, "platform") == {"memory": {"provider": ""}}
+    assert managed(result) == operator_config(agent())
 
 
-def test_a_targeted_ingress_is_pinned_and_approved_in_its_profile() -> None:
-    made = compiled(plugin("gkestockoutinvestigator", profile="platform", config=INVESTIGATOR))
-    assert list(made.data) == PLATFORM_KEYS
-    assert overlay(made, "platform") == {
+def test_ingress_plugin_with_target_profile() -> None:
+    result = compiled(plugin("gkestockoutinvestigator", profile="platform", config=INVESTIGATOR))
+    assert list(result.data) == PLATFORM_KEYS
+    assert overlay(result, "platform") == {
         "approvals": {"cron_mode": "approve"},
         "memory": {"provider": ""},
         "plugins": {"enabled": ["gkestockoutinvestigator"]},
     }
-    assert sorted(managed(made)["platforms"]) == ["google_chat", "pubsub", "slack"]
+    assert sorted(managed(result)["platforms"]) == ["google_chat", "pubsub", "slack"]
 
 
-def test_an_untargeted_adapter_is_pinned_and_enabled_by_default() -> None:
-    made = compiled(plugin("pubsubplatform", config=PUBSUB))
-    assert overlay(made, "default") == {
+def test_adapter_plugin_without_target_profile() -> None:
+    result = compiled(plugin("pubsubplatform", config=PUBSUB))
+    assert overlay(result, "default") == {
         "platform_toolsets": {"pubsub": ["pubsub-tools"]},
         "plugins": {"enabled": ["pubsubplatform"]},
     }
-    assert managed(made)["platforms"]["pubsub"] == {"enabled": True}
+    assert managed(result)["platforms"]["pubsub"] == {"enabled": True}
 
 
-def test_an_adapter_and_its_ingress_share_one_platform() -> None:
-    made = compiled(
+def test_two_plugins_can_configure_one_platform() -> None:
+    result = compiled(
         plugin("pubsubplatform", config=PUBSUB),
         plugin("gkestockoutinvestigator", profile="platform", config=INVESTIGATOR),
     )
-    assert managed(made)["platforms"]["pubsub"] == {
+    assert managed(result)["platforms"]["pubsub"] == {
         "extra": {"subscriptions": [{"name": "stockouts"}]},
         "enabled": True,
     }
-    assert overlay(made, "default")["plugins"] == {"enabled": ["pubsubplatform"]}
-    assert overlay(made, "platform")["plugins"] == {"enabled": ["gkestockoutinvestigator"]}
+    assert overlay(result, "default")["plugins"] == {"enabled": ["pubsubplatform"]}
+    assert overlay(result, "platform")["plugins"] == {"enabled": ["gkestockoutinvestigator"]}
 
 
 @pytest.mark.parametrize("kube_version", [None, "1.34", "1.35"])
-def test_image_volumes_change_nothing_in_the_config_map(kube_version: str | None) -> None:
+def test_image_volume_support_does_not_affect_data(kube_version: str | None) -> None:
     plugins = (plugin("p", config=PUBSUB), plugin("q", profile="platform", config=INVESTIGATOR))
     assert compiled(*plugins, kube_version=kube_version).data == compiled(*plugins).data
 
@@ -484,11 +478,11 @@ def test_image_volumes_change_nothing_in_the_config_map(kube_version: str | None
         ({"<": "", "&": ""}, '{"\\u0026":"","\\u003c":""}'),
     ],
 )
-def test_the_config_hash_is_of_the_json_that_go_writes(data: dict[str, str], text: str) -> None:
+def test_config_hash_uses_go_json_encoding(data: dict[str, str], text: str) -> None:
     assert config_hash(data) == hashlib.sha256(text.encode()).hexdigest()
 
 
-def test_the_config_hash_changes_with_the_data_and_with_nothing_else() -> None:
+def test_config_hash_depends_only_on_data() -> None:
     first = compiled(plugin("p")).config_hash
     assert compiled(plugin("p", image="other")).config_hash == first
     assert compiled(plugin("q")).config_hash != first

@@ -1,5 +1,3 @@
-"""Keys of a config are shown where they stand in the manifest."""
-
 from __future__ import annotations
 
 import re
@@ -23,8 +21,8 @@ A: FieldPath = ("platforms", "a")
 INNER = "platforms:\n  # c\n  a: 1\n"
 
 
-def place(plugin: AgentPlugin, *paths: FieldPath) -> tuple[int, int]:
-    """Line after `config:`, and column."""
+def relative_position(plugin: AgentPlugin, *paths: FieldPath) -> tuple[int, int]:
+    """Return (line relative to `config:`, column)."""
     position = config_position(plugin, *paths)
     return position.line - CONFIG_LINE, position.column
 
@@ -59,15 +57,13 @@ def place(plugin: AgentPlugin, *paths: FieldPath) -> tuple[int, int]:
         ("config: |\n  # \u0085  platforms:\n    a: 1\n", (0, 3)),
     ],
 )  # fmt: skip
-def test_a_key_of_a_literal_block_is_exact_any_other_is_at_the_config(
-    field: str, found: tuple[int, int]
-) -> None:
-    assert place(written(field), A) == found
+def test_keys_are_located_only_in_literal_blocks(field: str, found: tuple[int, int]) -> None:
+    assert relative_position(written(field), A) == found
 
 
-def test_the_first_of_several_keys_is_shown() -> None:
+def test_earliest_key_is_located() -> None:
     plugin = configured("platforms:\n  b: 1\n  a: 1\napprovals: 1\n")
-    assert place(plugin, ("approvals",), A, ("platforms", "b")) == (2, 7)
+    assert relative_position(plugin, ("approvals",), A, ("platforms", "b")) == (2, 7)
 
 
 @pytest.mark.parametrize(
@@ -79,31 +75,31 @@ def test_the_first_of_several_keys_is_shown() -> None:
         (("absent",), (1, 5)),
     ],
 )
-def test_an_absent_key_is_at_the_nearest_present_one(path: FieldPath, found: tuple[int, int]) -> None:
-    assert place(configured(INNER), path) == found
+def test_missing_key_is_located_at_nearest_ancestor(path: FieldPath, found: tuple[int, int]) -> None:
+    assert relative_position(configured(INNER), path) == found
 
 
-def test_without_a_key_the_config_itself_is_shown() -> None:
-    assert place(configured(INNER)) == (0, 3)
-    assert place(written("other: 1\n")) == (0 - 3, 1)
+def test_position_defaults_to_config_field() -> None:
+    assert relative_position(configured(INNER)) == (0, 3)
+    assert relative_position(written("other: 1\n")) == (0 - 3, 1)
 
 
-def test_a_line_of_a_config_that_cannot_be_read_is_shown() -> None:
+def test_line_of_invalid_config_is_located() -> None:
     position = config_line(configured("platforms:\n\ta: {\n"), 2)
     assert (position.line, position.column) == (CONFIG_LINE + 2, 5)
     position = config_line(written("config: '{'\n"), 1)
     assert (position.line, position.column) == (CONFIG_LINE, 3)
 
 
-def test_only_keys_of_the_first_document_are_shown() -> None:
-    assert place(configured("platforms:\n  a: 1\n---\nplatforms:\n  a: 2\n--- {\n"), A) == (2, 7)
+def test_keys_are_located_in_first_document() -> None:
+    assert relative_position(configured("platforms:\n  a: 1\n---\nplatforms:\n  a: 2\n--- {\n"), A) == (2, 7)
 
 
-def test_a_key_set_twice_is_shown_where_it_counts() -> None:
-    assert place(configured("platforms: {a: 1}\nplatforms:\n  a: 2\n"), A) == (3, 7)
+def test_duplicate_key_is_located_at_last_occurrence() -> None:
+    assert relative_position(configured("platforms: {a: 1}\nplatforms:\n  a: 2\n"), A) == (3, 7)
 
 
-def test_each_object_of_a_list_has_its_own_lines() -> None:
+def test_keys_are_located_in_each_list_item() -> None:
     items = [
         HEAD.format(name=f"p{n}") + f"  config: |\n    # {n}\n    platforms: {{a: {n}}}\n" for n in range(3)
     ]
@@ -115,7 +111,7 @@ def test_each_object_of_a_list_has_its_own_lines() -> None:
         assert lines[position.line - 1][position.column - 1 :] == f"a: {number}}}"
 
 
-def test_a_config_behind_an_alias_is_shown_where_its_text_stands() -> None:
+def test_aliased_config_is_located_at_anchor() -> None:
     anchored = HEAD.format(name="one") + "  config: &c |\n    platforms:\n      a: 1\n"
     aliased = HEAD.format(name="two") + "  config: *c\n"
     listed = "".join(f"- {textwrap.indent(item, '  ')[2:]}" for item in (anchored, aliased))
@@ -124,11 +120,11 @@ def test_a_config_behind_an_alias_is_shown_where_its_text_stands() -> None:
     assert config_position(two).line > config_position(two, A).line
 
 
-def test_a_file_with_a_secret_keeps_the_lines_and_no_text() -> None:
+def test_locator_keeps_no_text_from_file_with_secret() -> None:
     secret = "---\napiVersion: v1\nkind: Secret\nstringData:\n  token: |\n    hidden\n"
     block = "  config: |\n" + textwrap.indent(INNER, "    ")
     plugin = plugins(HEAD.format(name="one") + block + secret)[0]
-    assert place(plugin, A) == (3, 7)
+    assert relative_position(plugin, A) == (3, 7)
     assert isinstance(plugin.document.locator, EagerLocator)
     assert not re.search("hidden|platforms", repr(plugin.document.locator))
 
@@ -141,10 +137,10 @@ def test_a_file_with_a_secret_keeps_the_lines_and_no_text() -> None:
     chomping=st.sampled_from(["", "-", "+"]),
     explicit=st.booleans(),
 )
-def test_every_key_is_found_where_it_stands(
+def test_key_is_located_for_any_block_header(
     before: list[str], indentation: int, chomping: str, explicit: bool
 ) -> None:
-    # Without an indicator, the first line that has more than spaces tells the indentation.
+    # Without an indentation indicator, the first non-blank line sets the indentation.
     explicit = explicit or "   " in before
     lines = [*"\n".join(before).split("\n"), "platforms:", "   a: 1"]
     header = f"  config: |{indentation if explicit else ''}{chomping}\n"

@@ -1,5 +1,3 @@
-"""`spec.config` means what it means to the operator."""
-
 from __future__ import annotations
 
 from typing import Any
@@ -14,7 +12,7 @@ OUTSIDE = "Ignored config key(s) outside the allowed subtrees [approvals, platfo
 
 
 def platforms(value: str) -> Any:
-    """What `value` is read to below an allowed key."""
+    """Parse `value` as an entry under `platforms`."""
     config = read_config(f"platforms:\n  v: {value}\n")
     assert not config.problem, config
     return config.values["platforms"]["v"]
@@ -35,7 +33,7 @@ def platforms(value: str) -> Any:
         "%YAML 1.1\n---\n",
     ],
 )
-def test_a_config_without_keys_has_no_effect_and_no_issue(text: str) -> None:
+def test_empty_config(text: str) -> None:
     assert read_config(text) == PluginConfig()
     assert config_status_message(read_config(text)) == ""
 
@@ -63,7 +61,7 @@ def test_a_config_without_keys_has_no_effect_and_no_issue(text: str) -> None:
         ("platforms: &a [*a]", NOT_YAML + "line 1: an alias stands inside the anchor that it names."),
     ],
 )
-def test_a_config_that_is_not_a_yaml_mapping_is_ignored_as_a_whole(text: str, issue_text: str) -> None:
+def test_invalid_or_non_mapping_config_is_ignored(text: str, issue_text: str) -> None:
     config = read_config(text)
     assert (config.values, config.dropped) == ({}, ())
     assert config_status_message(config) == issue_text
@@ -102,23 +100,23 @@ def test_a_config_that_is_not_a_yaml_mapping_is_ignored_as_a_whole(text: str, is
         ("{1: a, 1.5: b, off: c, y: d}", {"1": "a", "1.5": "b", "false": "c", "true": "d"}),
     ],
 )
-def test_values_are_those_of_yaml_1_1_through_json(text: str, value: Any) -> None:
+def test_scalars_follow_yaml_1_1_and_go_json(text: str, value: Any) -> None:
     read = platforms(text)
     assert (read, type(read)) == (value, type(value))
 
 
-def test_equal_keys_of_other_spelling_are_one_key() -> None:
+def test_equivalent_boolean_keys_are_merged() -> None:
     read = read_config("approvals: {on: 1, off: 2, yes: 3}").values["approvals"]
     assert read.keys() == {"true", "false"}
     assert read["false"] == 2
 
 
-def test_of_a_repeated_top_level_key_the_last_counts() -> None:
+def test_last_duplicate_key_wins() -> None:
     assert read_config("platforms: {a: 1}\nplatforms: {b: 2}") == PluginConfig({"platforms": {"b": 2}})
 
 
 @pytest.mark.parametrize("rest", ["platforms: {b: 2}", "{", "\tx", "- a\n b: c", "%TAG x", "*a", "- !<"])
-def test_only_the_first_document_counts_and_the_rest_is_not_looked_at(rest: str) -> None:
+def test_only_first_document_is_parsed(rest: str) -> None:
     assert read_config(f"platforms: {{a: 1}}\n---\n{rest}") == PluginConfig({"platforms": {"a": 1}})
 
 
@@ -135,7 +133,7 @@ def test_only_the_first_document_counts_and_the_rest_is_not_looked_at(rest: str)
         ("platform-toolsets: {}", [], ("platform-toolsets",), OUTSIDE + "platform-toolsets."),
     ],
 )
-def test_other_top_level_keys_are_dropped_and_named_in_byte_order(
+def test_unknown_keys_are_dropped_and_sorted(
     text: str, kept: list[str], dropped: tuple[str, ...], issue_text: str | None
 ) -> None:
     config = read_config(text)
@@ -144,7 +142,7 @@ def test_other_top_level_keys_are_dropped_and_named_in_byte_order(
     assert issue_text is None or config_status_message(config) == issue_text
 
 
-def test_aliased_values_are_values_of_their_own() -> None:
+def test_aliases_are_copied() -> None:
     values = read_config("platforms: &a {x: [1]}\napprovals: *a").values
     assert values["platforms"] == values["approvals"]
     assert values["platforms"] is not values["approvals"]
@@ -160,7 +158,7 @@ def test_aliased_values_are_values_of_their_own() -> None:
     ],
     ids=["nesting", "directives", "aliases"],
 )
-def test_what_is_made_to_exhaust_a_reader_is_refused(text: str) -> None:
+def test_resource_exhaustion_is_rejected(text: str) -> None:
     assert read_config(text).problem
 
 
@@ -171,16 +169,14 @@ LONG = "platforms: {a: &a " + "x" * 1000 + ", b: ["
     ("text", "kept"),
     [
         pytest.param(LONG + "*a, " * 1040 + "]}", True, id="below 1 MiB"),
-        pytest.param(LONG + "*a, " * 1050 + "]}", False, id="a text's aliases"),
-        pytest.param(
-            "platforms: &a {k: " + "x" * 600_000 + "}\napprovals: *a", False, id="a mapping's alias"
-        ),
+        pytest.param(LONG + "*a, " * 1050 + "]}", False, id="aliased string"),
+        pytest.param("platforms: &a {k: " + "x" * 600_000 + "}\napprovals: *a", False, id="aliased mapping"),
         pytest.param("platforms: " + "x" * ((1 << 20) - 20), True, id="1 MiB"),
         pytest.param("platforms: " + "x" * ((1 << 20) + 1), False, id="more than 1 MiB"),
-        pytest.param("agent: " + "x" * (2 << 20), True, id="what is dropped does not count"),
+        pytest.param("agent: " + "x" * (2 << 20), True, id="dropped keys are not counted"),
     ],
 )
-def test_what_no_config_map_holds_is_refused(text: str, kept: bool) -> None:
+def test_oversized_config_is_ignored(text: str, kept: bool) -> None:
     config = read_config(text)
     assert (config.problem == "") is kept
     if not kept:

@@ -1,4 +1,4 @@
-"""Config is written with the bytes of the operator's own writer."""
+"""Tests for serializing YAML like the operator's Go library."""
 
 from __future__ import annotations
 
@@ -58,11 +58,11 @@ from tests.agentplugin.config_values import ValueMaker
         *[(word, word) for word in ("1e400", "08:60", "yEs", "2024-13-01", "v1", "=", "<<", "?a", "-a")],
     ],
 )
-def test_a_value_is_written_in_the_style_of_yaml_v2(value: Any, text: str) -> None:
+def test_scalar_styles(value: Any, text: str) -> None:
     assert marshal_yaml({"k": value}) == f"k: {text}\n"
 
 
-def test_dashes_stand_at_the_column_of_their_key_and_keys_are_sorted() -> None:
+def test_lists_are_not_indented_and_keys_are_sorted() -> None:
     value = {"platform_toolsets": {"slack": ["a", ["b"], {"y": 1, "x": []}]}, "approvals": {}}
     assert marshal_yaml(value) == textwrap.dedent(
         """\
@@ -85,7 +85,7 @@ def test_long_text_is_folded_near_column_80() -> None:
 
 
 @pytest.mark.parametrize("text", ["a\n\n", "a\n\n\n", "\n"])
-def test_kept_line_breaks_at_the_end_leave_no_document_mark(text: str) -> None:
+def test_trailing_newlines_add_no_end_marker(text: str) -> None:
     written = marshal_yaml({"k": text})
     assert not written.endswith("...\n")
     assert read_first_value(written.encode()) == {"k": text}
@@ -112,7 +112,7 @@ def test_keys_are_in_natural_order(keys: list[str]) -> None:
 
 
 @given(keys=st.lists(st.text("ab019-_é٣", max_size=6), unique=True))
-def test_the_order_of_two_keys_does_not_depend_on_which_is_first(keys: list[str]) -> None:
+def test_key_comparison_is_antisymmetric(keys: list[str]) -> None:
     for one in keys:
         for other in keys:
             assert natural_order([one, other]) == natural_order([other, one])
@@ -127,18 +127,18 @@ VALUES: st.SearchStrategy[Any] = st.recursive(
 
 
 @given(value=st.dictionaries(KEYS, VALUES, max_size=4))
-def test_what_is_written_is_read_again_as_it_was(value: dict[str, Any]) -> None:
+def test_round_trip(value: dict[str, Any]) -> None:
     assert read_first_value(marshal_yaml(value).encode()) == value
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_the_pods_reader_reads_the_same_texts(seed: int) -> None:
+def test_pyyaml_reads_the_same_strings(seed: int) -> None:
     value = only_texts(ValueMaker(seed).config())
     assert yaml.safe_load(marshal_yaml(value)) == value
 
 
 def only_texts(value: Any) -> Any:
-    """The value less what PyYAML itself reads otherwise: numbers with an exponent, `=` and `<<`."""
+    """Remove the values that PyYAML parses differently: numbers, `=` and `<<`."""
     if isinstance(value, dict):
         return {key: only_texts(entry) for key, entry in value.items() if key not in ("=", "<<")}
     if isinstance(value, list):

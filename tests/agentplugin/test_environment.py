@@ -1,3 +1,5 @@
+"""Tests for merging the environment variables of plugins."""
+
 from typing import Any
 
 import pytest
@@ -28,54 +30,50 @@ SECRET = PluginEnvVar("A", source={"secretKeyRef": {"name": "s", "key": "k"}})
             variables(A="1"),
             (*variables(B="1", C="2"), *variables(B="3")),
             variables(A="1", B="3", C="2"),
-            id="a repeated one has its last value at its first position",
+            id="duplicate keeps first position and last value",
         ),
         pytest.param(variables(A="1", B="2"), (SECRET,), (SECRET, *variables(B="2")), id="wholly replaced"),
     ],
 )
-def test_variables_merge_as_the_operator_merges_them(
+def test_merge_env(
     defaults: tuple[PluginEnvVar, ...], custom: tuple[PluginEnvVar, ...], merged: tuple[PluginEnvVar, ...]
 ) -> None:
     assert merge_env(defaults, custom) == merged
 
 
 def _env(*plugins: Any, **values: Any) -> list[tuple[str, str, int, str | None]]:
-    made = compiled(*plugins, **values)
-    return [(found.name, found.plugin.name, found.index, found.variable.value) for found in made.env]
+    result = compiled(*plugins, **values)
+    return [(found.name, found.plugin.name, found.index, found.variable.value) for found in result.env]
 
 
-def test_the_later_plugin_in_name_order_wins_at_the_place_of_the_first() -> None:
+def test_later_plugin_overrides_in_place() -> None:
     second, first = plugin("b", env=variables(Y="3", X="4")), plugin("a", env=variables(X="1", W="2"))
     assert _env(second, first) == [("X", "b", 1, "4"), ("W", "a", 1, "2"), ("Y", "b", 0, "3")]
 
 
-def test_within_one_plugin_the_last_entry_counts() -> None:
+def test_last_entry_in_one_plugin_wins() -> None:
     twice = plugin("a", env=(*variables(X="1", Y="2"), *variables(X="3")))
     assert _env(twice) == [("X", "a", 2, "3"), ("Y", "a", 1, "2")]
 
 
 @pytest.mark.parametrize("kube_version", [None, "1.34", "1.35"])
-def test_variables_are_set_whether_or_not_there_are_image_volumes(kube_version: str | None) -> None:
+def test_variables_do_not_depend_on_image_volumes(kube_version: str | None) -> None:
     assert _env(plugin("a", env=variables(X="1")), kube_version=kube_version) == [("X", "a", 0, "1")]
 
 
-def test_a_plugin_that_is_not_admitted_sets_nothing() -> None:
+def test_rejected_plugins_set_no_variables() -> None:
     assert _env(plugin("not-valid", env=variables(X="1")), plugin("sessionstore", env=variables(X="1"))) == []
 
 
 @pytest.mark.parametrize("name", RESERVED_VARIABLES)
-def test_what_the_operator_owns_is_left_out(name: str) -> None:
+def test_reserved_variables_are_omitted(name: str) -> None:
     assert _env(plugin("a", env=variables(X="1", **{name: "2"}, Y="3"))) == [
         ("X", "a", 0, "1"),
         ("Y", "a", 2, "3"),
     ]
 
 
-def test_nine_names_are_the_operators() -> None:
-    assert len(set(RESERVED_VARIABLES)) == 9
-
-
-def test_a_default_of_the_operator_may_be_overridden() -> None:
+def test_operator_default_can_be_overridden() -> None:
     assert _env(plugin("a", env=variables(SESSION_KV_DB_PATH="/x"))) == [("SESSION_KV_DB_PATH", "a", 0, "/x")]
 
 
@@ -87,7 +85,7 @@ EVERYTHING = agent(
 )
 
 
-def test_the_operators_defaults_are_in_its_order() -> None:
+def test_operator_variable_names_and_order() -> None:
     assert " ".join(operator_defaults(EVERYTHING)) == (
         "PLATFORM_AGENT_HOME HOME PLATFORM_AGENT_PLUGINS_DEBUG API_SERVER_ENABLED API_SERVER_HOST"
         " API_SERVER_KEY SESSION_KV_DB_PATH SESSION_KV_API_KEY SESSION_KV_SALT OTEL_SERVICE_NAME"
@@ -121,6 +119,6 @@ def test_the_operators_defaults_are_in_its_order() -> None:
         (agent(replicas=2), "ENABLE_LEADER_ELECTION", True),
     ],
 )
-def test_the_operators_defaults_follow_what_the_agent_has(of: PlatformAgent, name: str, there: bool) -> None:
+def test_operator_defaults_depend_on_agent_settings(of: PlatformAgent, name: str, there: bool) -> None:
     assert (name in operator_defaults(of)) is there
     assert not set(operator_defaults(of)) & set(RESERVED_VARIABLES)

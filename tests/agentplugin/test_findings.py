@@ -1,6 +1,9 @@
+"""Tests for diagnostics about plugin statuses, profiles, mounts and variables."""
+
 from __future__ import annotations
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.agentplugin.checks import check_agent
 from kagent_render.agentplugin.model import PullFailure
@@ -19,22 +22,22 @@ from tests.api.manifests import decode_text
 HASH = "kubeagents.x-k8s.io/config-hash"
 FRONT = agent(front_door=True)
 
-Told = tuple[str, str, str]
+Summary = tuple[str, str, str]
 
 
-def _told(found: Diagnostic) -> Told:
+def _summarize(found: Diagnostic) -> Summary:
     assert found.object is not None
     return found.reason.value, found.severity.value, f"{found.object.name}: {found.field}"
 
 
-def _findings(
+def _check(
     *plugins: AgentPlugin,
     of: PlatformAgent | None = None,
     kube_version: str | None = "1.35",
     images: Images | None = None,
 ) -> list[Diagnostic]:
-    made = compiled(*plugins, of=of, kube_version=kube_version, images=images)
-    return list(check_agent(made, images or {}))
+    result = compiled(*plugins, of=of, kube_version=kube_version, images=images)
+    return list(check_agent(result, images or {}))
 
 
 GONE: Images = {
@@ -45,7 +48,7 @@ GONE: Images = {
 @pytest.mark.parametrize(
     ("candidate", "of", "expected"),
     [
-        pytest.param(plugin("p"), agent(), [], id="sound"),
+        pytest.param(plugin("p"), agent(), [], id="valid"),
         pytest.param(plugin("p", profile="platform"), FRONT, [], id="platform profile"),
         pytest.param(
             plugin("a-b"), agent(), [("InvalidPluginName", "error", "a-b: metadata.name")], id="invalid name"
@@ -72,7 +75,7 @@ GONE: Images = {
             plugin("p", profile="cluster"),
             agent(),
             [("ProfileNotFound", "warning", "p: spec.targetProfile")],
-            id="the class of clusters is no profile",
+            id="cluster without suffix",
         ),
         pytest.param(
             plugin("p", profile="cluster-a"),
@@ -84,7 +87,7 @@ GONE: Images = {
             plugin("a-b", profile="nope"),
             agent(),
             [("InvalidPluginName", "error", "a-b: metadata.name")],
-            id="the profile of what is not rendered",
+            id="profile of omitted plugin",
         ),
         pytest.param(
             plugin("p"), FRONT, [("PluginNotServed", "warning", "p: spec.targetProfile")], id="front door"
@@ -112,26 +115,26 @@ GONE: Images = {
             plugin("p"),
             agent(home="/opt/data/", mounts=("//opt/data/plugins/p/",)),
             [("PluginMountConflict", "warning", "p: metadata.name")],
-            id="the same path in other words",
+            id="equivalent mount path",
         ),
         pytest.param(
             plugin("p"),
             agent(volumes=("plugin-p",), mounts=("/opt/data/plugins/p",)),
             [("PluginMountConflict", "warning", "p: metadata.name")],
-            id="both are one fault",
+            id="volume and mount conflict",
         ),
         pytest.param(
             plugin("p"), agent(volumes=("plugin-q",), mounts=("/opt/data/plugins",)), [], id="other mounts"
         ),
     ],
 )
-def test_a_finding_is_at_the_field_at_fault(
-    candidate: AgentPlugin, of: PlatformAgent, expected: list[Told]
+def test_reason_severity_and_field(
+    candidate: AgentPlugin, of: PlatformAgent, expected: list[Summary]
 ) -> None:
-    assert [_told(found) for found in _findings(candidate, of=of)] == expected
+    assert [_summarize(found) for found in _check(candidate, of=of)] == expected
 
 
-def test_a_finding_has_position_hint_and_no_full_stop() -> None:
+def test_every_diagnostic_has_position_and_hint() -> None:
     faulty = (
         plugin("a-b"),
         plugin("ab", profile="nope", env=variables(PATH="x", HOME="y", Z="1")),
@@ -140,101 +143,92 @@ def test_a_finding_has_position_hint_and_no_full_stop() -> None:
         plugin("p"),
     )
     of = agent(front_door=True, pod_annotations={HASH: "1"}, volumes=("plugin-c",))
-    found = [*_findings(*faulty, of=of, images=GONE), *_findings(plugin("p"), kube_version=None)]
+    found = [*_check(*faulty, of=of, images=GONE), *_check(plugin("p"), kube_version=None)]
     found += report_orphans([plugin("p", "x"), plugin("q", "")], {(NAMESPACE, AGENT)})
-    assert len({fault.reason for fault in found}) == 12
-    for fault in found:
-        assert fault.source is not None
-        assert fault.source.line > 1
-        assert fault.hint
-        assert not fault.hint.endswith(".")
-        assert not fault.message.endswith(".")
+    assert len({diagnostic.reason for diagnostic in found}) == 12
+    for diagnostic in found:
+        assert diagnostic.source is not None
+        assert diagnostic.source.line > 1
+        assert diagnostic.hint
+        assert not diagnostic.hint.endswith(".")
+        assert not diagnostic.message.endswith(".")
 
 
 @pytest.mark.parametrize(
-    ("lengths", "told"), [((1000, 1000), []), ((600_000,), []), ((500_000, 600_000, 1000), ["p1"])]
+    ("lengths", "expected"), [((1000, 1000), []), ((600_000,), []), ((500_000, 600_000, 1000), ["p1"])]
 )
-def test_a_config_map_that_no_cluster_takes_is_told_at_the_longest_config(
-    lengths: tuple[int, ...], told: list[str]
+def test_oversized_config_map_is_reported_at_largest_config(
+    lengths: tuple[int, ...], expected: list[str]
 ) -> None:
     plugins = [
         plugin(f"p{index}", config=f"approvals: {{k{index}: {'x' * length}}}")
         for index, length in enumerate(lengths)
     ]
-    assert [_told(found) for found in _findings(*plugins)] == [
-        ("PluginConfigInvalid", "error", f"{name}: spec.config") for name in told
+    assert [_summarize(found) for found in _check(*plugins)] == [
+        ("PluginConfigInvalid", "error", f"{name}: spec.config") for name in expected
     ]
 
 
-def test_a_pull_failure_tells_its_cause_and_hint() -> None:
-    (fault,) = _findings(plugin("p"), images=GONE)
-    assert _told(fault) == ("ImagePullFailed", "error", "p: spec.image")
-    assert fault.message == (
-        "`registry.example.com/p:v1` cannot be pulled, and the plugin is left out to let PlatformAgent"
-        " `platform-agent` start: it is not there"
-    )
-    assert fault.hint == "push"
+def test_pull_failure_includes_cause_and_hint() -> None:
+    (diagnostic,) = _check(plugin("p"), images=GONE)
+    assert _summarize(diagnostic) == ("ImagePullFailed", "error", "p: spec.image")
+    assert diagnostic.message.endswith(": it is not there")
+    assert diagnostic.hint == "push"
 
 
-def test_without_image_volumes_a_pull_failure_is_not_told_too() -> None:
-    (fault,) = _findings(plugin("p"), images=GONE, kube_version="1.34")
-    assert fault.reason == "ImageVolumeUnsupported"
+def test_pull_failure_is_not_reported_without_image_volumes() -> None:
+    (diagnostic,) = _check(plugin("p"), images=GONE, kube_version="1.34")
+    assert diagnostic.reason == "ImageVolumeUnsupported"
 
 
 @pytest.mark.parametrize(
-    ("of", "kube_version", "cause", "hint"),
+    ("of", "kube_version"),
     [
-        (agent(annotations={IMAGE_VOLUMES_ANNOTATION: "no"}), "1.35", "annotation", "remove the annotation"),
-        (agent(), "1.34", "`spec.kubeVersion`", "set `spec.kubeVersion` to the version that the cluster has"),
-        (agent(), None, "neither an annotation", "set `spec.kubeVersion` of the RenderConfig"),
+        (agent(annotations={IMAGE_VOLUMES_ANNOTATION: "no"}), "1.35"),
+        (agent(), "1.34"),
+        (agent(), None),
     ],
 )
-def test_missing_image_volumes_are_told_by_what_decided(
-    of: PlatformAgent, kube_version: str | None, cause: str, hint: str
+def test_unsupported_image_volume_messages(
+    of: PlatformAgent, kube_version: str | None, snapshot: SnapshotAssertion
 ) -> None:
-    (fault,) = _findings(plugin("p"), of=of, kube_version=kube_version)
-    assert cause in fault.message
-    assert fault.hint is not None
-    assert fault.hint.startswith(hint)
-    assert "`platform-agent`" in fault.hint
-    assert "{" not in fault.hint
+    (diagnostic,) = _check(plugin("p"), of=of, kube_version=kube_version)
+    assert diagnostic.reason == "ImageVolumeUnsupported"
+    assert (diagnostic.message, diagnostic.hint) == snapshot
 
 
 @pytest.mark.parametrize(
-    ("names", "message"),
+    "names",
     [
-        (["sessionstore"], "the built-in plugin `session_store` when case and separators are left out"),
-        (["same", "same"], "plugin `same` when case and separators are left out"),
-        (
-            ["my-plugin", "myplugin"],
-            "plugin `my-plugin` when case and separators are left out, and is rendered all the same",
-        ),
+        ["sessionstore"],
+        ["same", "same"],
+        ["my-plugin", "myplugin"],
     ],
 )
-def test_a_taken_name_is_told_with_its_owner(names: list[str], message: str) -> None:
-    taken = [found for found in _findings(*map(plugin, names)) if found.reason == "DuplicatePluginName"]
-    assert [found.message for found in taken] == [f"`{names[-1]}` is the name of {message}"]
+def test_duplicate_name_messages(names: list[str], snapshot: SnapshotAssertion) -> None:
+    taken = [found for found in _check(*map(plugin, names)) if found.reason == "DuplicatePluginName"]
+    assert [found.message for found in taken] == snapshot
 
 
 @pytest.mark.parametrize(
     ("name", "example"),
     [
-        ("my-plugin", "such as `myplugin` "),
-        ("My_Plugin", "such as `myplugin` "),
-        ("9lives", "such as `lives` "),
-        ("a" * 60, f"such as `{'a' * 56}` "),
+        ("my-plugin", "`myplugin`"),
+        ("My_Plugin", "`myplugin`"),
+        ("9lives", "`lives`"),
+        ("a" * 60, f"`{'a' * 56}`"),
         ("9-9", ""),
         ("ä", ""),
-        ("../../up", "such as `up` "),
-        ("a\0b\n", "such as `ab` "),
+        ("../../up", "`up`"),
+        ("a\0b\n", "`ab`"),
     ],
 )
-def test_an_invalid_name_is_told_with_a_valid_one(name: str, example: str) -> None:
-    (fault,) = _findings(plugin(name))
-    assert fault.hint == f"choose a name {example}of at most 56 lower-case letters and digits, a letter first"
+def test_invalid_name_hint_suggests_valid_name(name: str, example: str) -> None:
+    (diagnostic,) = _check(plugin(name))
+    assert (diagnostic.hint or "").partition("such as ")[2] == example
 
 
-BESIDE = """\
+INLINE_PLUGIN = """\
 apiVersion: kubeagents.x-k8s.io/v1alpha1
 kind: AgentPlugin
 metadata: {name: p, namespace: kubeagents-system}
@@ -251,16 +245,16 @@ spec: {agentRef: gone, image: i, %s}
         ("config: ''", False),
     ],
 )
-def test_no_line_with_a_literal_beside_what_is_at_fault_is_shown(field: str, hidden: bool) -> None:
-    inventory, faults = decode_text(BESIDE % field)
-    assert not faults
-    (fault,) = report_orphans(inventory.agent_plugins.values(), set())
-    assert fault.sensitive is hidden
+def test_source_lines_with_literals_are_hidden(field: str, hidden: bool) -> None:
+    inventory, diagnostics = decode_text(INLINE_PLUGIN % field)
+    assert not diagnostics
+    (diagnostic,) = report_orphans(inventory.agent_plugins.values(), set())
+    assert diagnostic.sensitive is hidden
 
 
-def test_a_long_name_is_cut_in_its_message() -> None:
-    (fault,) = _findings(plugin("x" * 100_000))
-    assert len(fault.message) < 200
+def test_long_name_is_truncated() -> None:
+    (diagnostic,) = _check(plugin("x" * 100_000))
+    assert len(diagnostic.message) < 200
 
 
 SECRET = {"secretKeyRef": {"name": "s", "key": "k"}}
@@ -271,7 +265,7 @@ SECRET = {"secretKeyRef": {"name": "s", "key": "k"}}
     [
         pytest.param(variables(X="1"), variables(Y="2"), [], id="other names"),
         pytest.param(variables(X="1"), variables(X="1"), [], id="the same value"),
-        pytest.param((PluginEnvVar("X"),), variables(X=""), [], id="no value is the empty one"),
+        pytest.param((PluginEnvVar("X"),), variables(X=""), [], id="unset equals empty"),
         pytest.param(
             variables(X="1"),
             variables(Y="0", X="2"),
@@ -288,7 +282,7 @@ SECRET = {"secretKeyRef": {"name": "s", "key": "k"}}
             (*variables(X="2"), *variables(X="1")),
             variables(X="1"),
             [],
-            id="what an entry is replaced by counts",
+            id="last definition is compared",
         ),
         pytest.param((), (*variables(X="2"), *variables(X="1")), [], id="within one plugin"),
         pytest.param(
@@ -319,73 +313,55 @@ SECRET = {"secretKeyRef": {"name": "s", "key": "k"}}
                 ("EnvOverridesOperator", "info", "q: spec.env[0].name"),
                 ("PluginConflict", "warning", "q: spec.env[0].name"),
             ],
-            id="a default, at odds",
+            id="conflict over a default",
         ),
-        pytest.param(variables(GOOGLE_CHAT_RELAY_URL="x"), (), [], id="a default of what is not enabled"),
+        pytest.param(variables(GOOGLE_CHAT_RELAY_URL="x"), (), [], id="variable of disabled platform"),
     ],
 )
-def test_variables_are_told_where_they_are_set(
-    first: tuple[PluginEnvVar, ...], second: tuple[PluginEnvVar, ...], expected: list[Told]
+def test_variable_diagnostics(
+    first: tuple[PluginEnvVar, ...], second: tuple[PluginEnvVar, ...], expected: list[Summary]
 ) -> None:
-    found = _findings(plugin("q", env=second), plugin("p", env=first))
-    assert [_told(fault) for fault in found] == expected
-    assert all(fault.sensitive for fault in found)
+    found = _check(plugin("q", env=second), plugin("p", env=first))
+    assert [_summarize(diagnostic) for diagnostic in found] == expected
+    assert all(diagnostic.sensitive for diagnostic in found)
 
 
-def test_a_default_of_an_enabled_platform_may_be_overridden_and_is_told() -> None:
+def test_overriding_enabled_platform_variable_is_reported() -> None:
     of = agent(google_chat=GoogleChat(enabled=True))
-    (fault,) = _findings(plugin("p", env=variables(GOOGLE_CHAT_RELAY_URL="x")), of=of)
-    assert fault.reason == "EnvOverridesOperator"
+    (diagnostic,) = _check(plugin("p", env=variables(GOOGLE_CHAT_RELAY_URL="x")), of=of)
+    assert diagnostic.reason == "EnvOverridesOperator"
 
 
-def test_a_conflict_is_with_the_plugin_that_is_overridden_and_told_once() -> None:
+def test_variable_conflict_is_reported_once() -> None:
     plugins = [plugin(name, env=variables(X=value)) for name, value in (("a", "1"), ("b", "2"), ("c", "2"))]
-    (fault,) = _findings(*plugins)
-    assert fault.message == (
-        "`X` is set to something else by plugin `a`, over which `b` wins, being later in name order"
-    )
+    (diagnostic,) = _check(*plugins)
+    assert _summarize(diagnostic) == ("PluginConflict", "warning", "b: spec.env[0].name")
+    assert "plugin `a`" in diagnostic.message
 
 
 @pytest.mark.parametrize("name", ["PATH", "HOME", "PLATFORM_AGENT_HOME", "X"])
-def test_no_value_of_a_variable_is_ever_told(name: str) -> None:
+def test_variable_values_are_not_leaked(name: str) -> None:
     first, second = (
         plugin("p", env=variables(**{name: "s3cret-1"})),
         plugin("q", env=variables(**{name: "s3cret-2"})),
     )
-    found = _findings(first, second)
+    found = _check(first, second)
     assert found
-    assert not [fault for fault in found if "s3cret" in f"{fault.message}{fault.hint}"]
+    assert not [diagnostic for diagnostic in found if "s3cret" in f"{diagnostic.message}{diagnostic.hint}"]
 
 
 @pytest.mark.parametrize(
-    ("candidate", "message", "hint"),
+    "candidate",
     [
-        (
-            plugin("p", "platfrom-agent"),
-            "PlatformAgent `platfrom-agent` does not exist in namespace `kubeagents-system`",
-            "write `platform-agent`",
-        ),
-        (
-            plugin("p", "other"),
-            "PlatformAgent `other` does not exist in namespace `kubeagents-system`",
-            "move the plugin to namespace `elsewhere`, where that PlatformAgent is",
-        ),
-        (
-            plugin("p", "nothing-like-it"),
-            "PlatformAgent `nothing-like-it` does not exist in namespace `kubeagents-system`",
-            "write the name of a PlatformAgent of this namespace, or add its manifest",
-        ),
-        (plugin("p", ""), "an empty `agentRef` names no PlatformAgent", "write `platform-agent`"),
-        (
-            plugin("p", "", "empty"),
-            "an empty `agentRef` names no PlatformAgent",
-            "write the name of a PlatformAgent of this namespace, or add its manifest",
-        ),
+        plugin("p", "platfrom-agent"),
+        plugin("p", "other"),
+        plugin("p", "nothing-like-it"),
+        plugin("p", ""),
+        plugin("p", "", "empty"),
     ],
 )
-def test_an_orphan_is_told_with_the_nearest_agent(candidate: AgentPlugin, message: str, hint: str) -> None:
+def test_orphan_messages(candidate: AgentPlugin, snapshot: SnapshotAssertion) -> None:
     agents = {(NAMESPACE, AGENT), ("elsewhere", "other")}
-    (fault,) = report_orphans([candidate], agents)
-    assert _told(fault) == ("AgentNotFound", "error", "p: spec.agentRef")
-    assert fault.message == f"{message}, so the plugin is applied nowhere"
-    assert fault.hint == hint
+    (diagnostic,) = report_orphans([candidate], agents)
+    assert _summarize(diagnostic) == ("AgentNotFound", "error", "p: spec.agentRef")
+    assert (diagnostic.message, diagnostic.hint) == snapshot

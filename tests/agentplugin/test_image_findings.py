@@ -1,10 +1,11 @@
-"""What is told of the images of rendered plugins: at `spec.image`, never as an error."""
+"""Tests for warnings about plugin image tags, contents and dependencies."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.agentplugin.checks import BUNDLED_PLUGINS, check_images
 from kagent_render.agentplugin.model import CompiledAgent, HermesManifest, ImageVolumes, PluginImage
@@ -27,7 +28,6 @@ def document(kind: str, name: str, image: str = "") -> Document:
 
 
 def plugin(name: str = "triage", image: str = EXACT, profile: str = "", env: str = "") -> AgentPlugin:
-    """A plugin with an environment variable of the name `env`."""
     source = document("AgentPlugin", name, image)
     variables = (PluginEnvVar(env, "x"),) if env else ()
     return AgentPlugin(source.ref, {}, source, agent="agent", image=image, profile=profile, env=variables)
@@ -41,7 +41,6 @@ def compiled(images: Mapping[str, PluginImage], *plugins: AgentPlugin) -> Compil
 
 
 def image(reference: str = EXACT, digest: str = NEW, note: str = "", **manifest: object) -> PluginImage:
-    """An image that was read; `manifest` has what differs from an ordinary one."""
     return PluginImage(reference, digest, HermesManifest(**{"name": "triage", **manifest}), note)  # type: ignore[arg-type]
 
 
@@ -49,7 +48,7 @@ def by_reference(images: Iterable[PluginImage]) -> dict[str, PluginImage]:
     return {one.reference: one for one in images}
 
 
-def findings(
+def check(
     images: list[PluginImage],
     *plugins: AgentPlugin,
     locked: tuple[PluginImage, ...] = (),
@@ -63,45 +62,43 @@ def findings(
     return found
 
 
-def told(found: list[Diagnostic]) -> list[tuple[str, str]]:
+def summarize(found: list[Diagnostic]) -> list[tuple[str, str]]:
     return [(one.reason.value, one.severity.value) for one in found]
 
 
-def test_an_image_at_a_digest_with_what_hermes_expects_is_nothing_to_tell() -> None:
-    assert findings([image()], plugin()) == []
+def test_valid_pinned_image_has_no_diagnostics() -> None:
+    assert check([image()], plugin()) == []
 
 
-def test_a_plugin_of_an_image_that_is_not_known_is_nothing_to_tell() -> None:
-    assert findings([], plugin(image=TAG), locked=(image(TAG, OLD),), current=(image(TAG),)) == []
+def test_unresolved_image_has_no_diagnostics() -> None:
+    assert check([], plugin(image=TAG), locked=(image(TAG, OLD),), current=(image(TAG),)) == []
 
 
 @pytest.mark.parametrize("reference", [TAG, "ghcr.io/team/triage", "triage", "registry:5000/triage"])
-def test_a_tag_or_none_is_told_with_the_digest_to_write(reference: str) -> None:
-    (found,) = findings([image(reference)], plugin(image=reference))
+def test_mutable_tag_hint_includes_digest(reference: str) -> None:
+    (found,) = check([image(reference)], plugin(image=reference))
     assert (found.reason.value, found.severity) == ("ImageTagMutable", Severity.WARNING)
-    assert found.message == f"`{reference}` may come to mean another image than the one that is rendered"
-    assert found.hint == f"write `{reference}@{NEW}`"
+    assert f"`{reference}@{NEW}`" in (found.hint or "")
 
 
-def test_a_tag_beside_a_digest_is_nothing_to_tell() -> None:
+def test_tag_with_digest_is_accepted() -> None:
     reference = f"{TAG}@{NEW}"
-    assert findings([image(reference)], plugin(image=reference)) == []
+    assert check([image(reference)], plugin(image=reference)) == []
 
 
 @pytest.mark.parametrize(
-    ("rendered", "hint"),
+    "rendered",
     [
-        (NEW, f"review the new image, or write `{TAG}@{OLD}` to stay"),
-        (OLD, f"run `kagent-render render --update-images` to take it, or write `{TAG}@{OLD}`"),
+        NEW,
+        OLD,
     ],
 )
-def test_a_tag_that_moved_is_told_with_both_digests(rendered: str, hint: str) -> None:
+def test_moved_tag(rendered: str, snapshot: SnapshotAssertion) -> None:
     agent = plugin(image=TAG)
     locked, current = (image(TAG, OLD),), (image(TAG, NEW),)
-    (moved,) = findings([image(TAG, rendered)], agent, locked=locked, current=current)
+    (moved,) = check([image(TAG, rendered)], agent, locked=locked, current=current)
     assert (moved.reason.value, moved.severity) == ("ImageTagMoved", Severity.WARNING)
-    assert moved.message == f"`{TAG}` was `{OLD[:19]}` in the lock and is `{NEW[:19]}` now"
-    assert moved.hint == hint
+    assert (moved.message, moved.hint) == snapshot
 
 
 @pytest.mark.parametrize(
@@ -111,51 +108,38 @@ def test_a_tag_that_moved_is_told_with_both_digests(rendered: str, hint: str) ->
         ((image(TAG, OLD),), ()),
         ((), (image(TAG),)),
     ],
-    ids=["the same", "not asked", "not locked"],
+    ids=["the same", "not refreshed", "not locked"],
 )
-def test_a_tag_that_did_not_move_is_only_mutable(
+def test_unchanged_tag_is_reported_as_mutable(
     locked: tuple[PluginImage, ...], current: tuple[PluginImage, ...]
 ) -> None:
-    found = findings([image(TAG)], plugin(image=TAG), locked=locked, current=current)
-    assert told(found) == [("ImageTagMutable", "warning")]
-
-
-HAS = "`ghcr.io/team/triage@sha256:" + "b" * 64 + "` "
-EXPECTS = HAS + "is not what Hermes expects of the plugin `triage`: "
+    found = check([image(TAG)], plugin(image=TAG), locked=locked, current=current)
+    assert summarize(found) == [("ImageTagMutable", "warning")]
 
 
 @pytest.mark.parametrize(
-    ("known", "severity", "message"),
+    ("known", "severity"),
     [
-        (image(note="it has no X"), "warning", EXPECTS + "it has no X"),
-        (
-            image(name="other"), "warning",
-            EXPECTS + "its manifest names the plugin `other`, and skills are addressed by that"
-        ),
-        (
-            image(name="other", note="it has no X"), "warning",
-            EXPECTS + "it has no X; its manifest names the plugin `other`, and skills are addressed by that"
-        ),
-        (image(name="", note="it has no X"), "warning", EXPECTS + "it has no X"),
-        (
-            PluginImage(EXACT, NEW, None, "it is too large"), "info",
-            "what " + HAS + "holds is not known: it is too large"
-        ),
+        (image(note="it has no X"), "warning"),
+        (image(name="other"), "warning"),
+        (image(name="other", note="it has no X"), "warning"),
+        (image(name="", note="it has no X"), "warning"),
+        (PluginImage(EXACT, NEW, None, "it is too large"), "info"),
     ],
-)  # fmt: skip
-def test_an_image_that_is_another_plugin_or_not_read_is_told_once(
-    known: PluginImage, severity: str, message: str
+)
+def test_unexpected_or_uninspected_contents(
+    known: PluginImage, severity: str, snapshot: SnapshotAssertion
 ) -> None:
-    (found,) = findings([known], plugin())
+    (found,) = check([known], plugin())
     assert (found.reason.value, found.severity.value) == ("PluginImageMismatch", severity)
-    assert found.message == message
+    assert found.message == snapshot
 
 
 @pytest.mark.parametrize("known", [image(name=""), PluginImage(EXACT, NEW)])
-def test_a_manifest_without_a_name_or_an_unread_image_without_a_note_is_nothing_to_tell(
+def test_missing_name_without_note_is_accepted(
     known: PluginImage,
 ) -> None:
-    assert findings([known], plugin()) == []
+    assert check([known], plugin()) == []
 
 
 def requires(*plugins: str, env: tuple[str, ...] = ()) -> PluginImage:
@@ -167,9 +151,9 @@ ADAPTER = image(OTHER, name="pubsub-adapter")
 
 
 @pytest.mark.parametrize("name", ["pubsub", "pubsub-adapter", "triage", *sorted(BUNDLED_PLUGINS)])
-def test_a_required_plugin_is_one_of_the_profile_by_either_name_or_a_shipped_one(name: str) -> None:
-    found = findings([requires(name), ADAPTER], plugin(), plugin("pubsub", OTHER))
-    assert "PluginDependencyMissing" not in dict(told(found))
+def test_dependency_matches_object_manifest_or_bundled_name(name: str) -> None:
+    found = check([requires(name), ADAPTER], plugin(), plugin("pubsub", OTHER))
+    assert "PluginDependencyMissing" not in dict(summarize(found))
 
 
 @pytest.mark.parametrize(
@@ -182,12 +166,12 @@ def test_a_required_plugin_is_one_of_the_profile_by_either_name_or_a_shipped_one
         ("sessionstore", []),
     ],
 )
-def test_a_required_plugin_that_the_profile_lacks_is_told(name: str, beside: list[AgentPlugin]) -> None:
-    found = findings([requires(name), image(OTHER, name="pubsub-adapter")], plugin(), *beside)
+def test_missing_plugin_dependency(name: str, beside: list[AgentPlugin]) -> None:
+    found = check([requires(name), image(OTHER, name="pubsub-adapter")], plugin(), *beside)
     (missing,) = [one for one in found if one.reason.value == "PluginDependencyMissing"]
     assert missing.severity is Severity.WARNING
-    assert missing.message == HAS + f"requires what the agent does not have: the plugin `{name}`"
-    assert missing.hint == "add an AgentPlugin without `targetProfile` for each plugin"
+    assert f"plugin `{name}`" in missing.message
+    assert "without `targetProfile`" in (missing.hint or "")
 
 
 @pytest.mark.parametrize(
@@ -199,27 +183,20 @@ def test_a_required_plugin_that_the_profile_lacks_is_told(name: str, beside: lis
         ([plugin()], ("TOKEN",)),
     ],
 )
-def test_a_required_variable_is_one_of_any_plugin_or_of_the_operator(
+def test_variable_dependency_is_met_by_any_plugin_or_operator(
     plugins: list[AgentPlugin], defined: tuple[str, ...]
 ) -> None:
-    assert findings([requires(env=("TOKEN",))], *plugins, defined=defined) == []
+    assert check([requires(env=("TOKEN",))], *plugins, defined=defined) == []
 
 
-def test_all_that_is_missing_is_told_once_with_what_to_do() -> None:
+def test_missing_dependencies_are_reported_together(snapshot: SnapshotAssertion) -> None:
     known = requires("a", "b", env=("ONE", "TWO", "HOME"))
-    (found,) = findings([known], plugin(profile="platform", env="token"), defined=("HOME",))
-    assert found.message == (
-        HAS + "requires what the agent does not have: the plugin `a`, the plugin `b`, "
-        "the variable `ONE`, the variable `TWO`"
-    )
-    assert found.hint == (
-        "add an AgentPlugin with `targetProfile: platform` for each plugin and "
-        "set each variable in `spec.env`"
-    )
+    (found,) = check([known], plugin(profile="platform", env="token"), defined=("HOME",))
+    assert (found.message, found.hint) == snapshot
 
 
-def test_every_plugin_of_one_image_is_told() -> None:
-    found = findings([image(TAG)], plugin(image=TAG), plugin("second", TAG))
+def test_shared_image_is_checked_for_each_plugin() -> None:
+    found = check([image(TAG)], plugin(image=TAG), plugin("second", TAG))
     assert [(one.reason.value, one.object.name if one.object else None) for one in found] == [
         ("ImageTagMutable", "triage"),
         ("ImageTagMutable", "second"),

@@ -1,4 +1,4 @@
-"""A `plugin.yaml` of an image is read as Hermes does; whatever else it holds is told without its content."""
+"""Tests for reading `plugin.yaml`. The exact wording is asserted because it is written to locks."""
 
 from __future__ import annotations
 
@@ -15,7 +15,6 @@ from kagent_render.artifacts.package import Package, PackageFile
 
 
 def image(**files: str | bytes) -> Package:
-    """A package with files whose names are written with `_` for `.`."""
     named = {"plugin_yaml": "plugin.yaml", "plugin_yml": "plugin.yml", "init": "__init__.py"}
     return Package(
         {
@@ -49,7 +48,7 @@ def image(**files: str | bytes) -> Package:
         ("kind: backend\nprovides_tools: [x]\nunknown: {deep: [1]}", HermesManifest("")),
     ],
 )  # fmt: skip
-def test_the_names_of_a_manifest_are_read(text: str, expected: HermesManifest) -> None:
+def test_valid_manifest(text: str, expected: HermesManifest) -> None:
     assert read_manifest(text.encode()) == (expected, ())
 
 
@@ -59,7 +58,7 @@ ENV = "has `requires_env` with an entry that is neither a name nor a mapping wit
 
 
 @pytest.mark.parametrize(
-    ("data", "manifest", "fault"),
+    ("data", "manifest", "problem"),
     [
         (b"name: [", NAMELESS, "is not valid YAML in line 1"),
         (b"a: 1\n\tb: 2", NAMELESS, "is not valid YAML in line 2"),
@@ -93,10 +92,8 @@ ENV = "has `requires_env` with an entry that is neither a name nor a mapping wit
         ),
     ],
 )  # fmt: skip
-def test_what_is_wrong_is_told_and_the_rest_is_read(
-    data: bytes, manifest: HermesManifest, fault: str
-) -> None:
-    assert read_manifest(data) == (manifest, (fault,))
+def test_invalid_fields_are_reported_and_skipped(data: bytes, manifest: HermesManifest, problem: str) -> None:
+    assert read_manifest(data) == (manifest, (problem,))
 
 
 def bomb() -> bytes:
@@ -110,14 +107,14 @@ def bomb() -> bytes:
     [bomb(), b"[" * (1 << 18), b"{a: " * (1 << 16), b"- " * (1 << 17), b"&a " * 80_000, b"a: &a [*a]", b"\0"],
     ids=["aliases", "lists", "mappings", "nested", "anchors", "cycle", "binary"],
 )
-def test_a_hostile_manifest_is_told_at_once(data: bytes) -> None:
+def test_hostile_manifest_is_rejected_quickly(data: bytes) -> None:
     started = time.monotonic()
-    manifest, (fault,) = read_manifest(data)
-    assert (manifest, fault.rpartition(" ")[0]) == (NAMELESS, "is not valid YAML in line")
+    manifest, (problem,) = read_manifest(data)
+    assert (manifest, problem.rpartition(" ")[0]) == (NAMELESS, "is not valid YAML in line")
     assert time.monotonic() - started < 10
 
 
-TOLD = re.compile(
+KNOWN_PROBLEMS = re.compile(
     r"is not valid YAML in line \d+|is no mapping|is larger than 256 KiB"
     r"|holds more than one YAML document|has a `name` that is not the name of a plugin"
     r"|has `(requires_plugins|requires_env)` (that are not a list of at most 100 entries"
@@ -128,9 +125,9 @@ KEYS = st.sampled_from([b"", b"name: ", b"requires_env: ", b"requires_plugins: [
 
 
 @given(st.tuples(KEYS, st.binary(max_size=300) | LETTERS).map(b"".join))
-def test_what_is_told_is_of_a_closed_vocabulary_and_names_are_plain(data: bytes) -> None:
-    manifest, faults = read_manifest(data)
-    assert all(TOLD.fullmatch(fault) for fault in faults)
+def test_arbitrary_input_cannot_inject_text(data: bytes) -> None:
+    manifest, diagnostics = read_manifest(data)
+    assert all(KNOWN_PROBLEMS.fullmatch(problem) for problem in diagnostics)
     names = (manifest.name, *manifest.requires_plugins, *manifest.requires_env)
     assert all(name.isascii() and name.isprintable() and not {" ", "`"} & {*name} for name in names)
 
@@ -154,11 +151,11 @@ def test_what_is_told_is_of_a_closed_vocabulary_and_names_are_plain(data: bytes)
         ),
     ],
 )  # fmt: skip
-def test_an_image_is_told_by_what_is_at_its_root(package: Package, name: str, note: str) -> None:
-    manifest, told = read_image(package)
-    assert (manifest.name, told) == (name, note)
+def test_image_note_lists_problems(package: Package, name: str, note: str) -> None:
+    manifest, actual_note = read_image(package)
+    assert (manifest.name, actual_note) == (name, note)
 
 
-def test_only_the_root_of_an_image_counts() -> None:
+def test_files_in_subdirectories_are_ignored() -> None:
     package = Package({"triage/plugin.yaml": PackageFile(b"name: a"), "triage/__init__.py": PackageFile(b"")})
     assert read_image(package)[0] == NAMELESS

@@ -28,7 +28,7 @@ from tests.agentplugin.agents import agent
         ("1", "035", True),
     ],
 )
-def test_image_volumes_come_with_1_35(major: str, minor: str, supported: bool) -> None:
+def test_image_volumes_require_1_35(major: str, minor: str, supported: bool) -> None:
     found = detect_image_volumes(None, major, minor)
     assert (found.supported, found.decided_by) == (supported, "kubeVersion")
 
@@ -53,7 +53,7 @@ def test_image_volumes_come_with_1_35(major: str, minor: str, supported: bool) -
         ("1.0", "35"),
     ],
 )
-def test_a_version_that_is_no_number_fails_closed(major: str, minor: str) -> None:
+def test_invalid_version_disables_image_volumes(major: str, minor: str) -> None:
     found = detect_image_volumes(None, major, minor)
     assert (found.supported, found.decided_by) == (False, "default")
 
@@ -73,7 +73,7 @@ def test_a_version_that_is_no_number_fails_closed(major: str, minor: str) -> Non
     ],
 )
 @pytest.mark.parametrize("minor", ["34", "35", "garbled", ""])
-def test_the_annotation_wins_both_ways(annotation: str, supported: bool, minor: str) -> None:
+def test_annotation_overrides_version(annotation: str, supported: bool, minor: str) -> None:
     found = detect_image_volumes(annotation, "1", minor)
     assert (found.supported, found.decided_by) == (supported, "annotation")
 
@@ -93,17 +93,17 @@ def test_the_annotation_wins_both_ways(annotation: str, supported: bool, minor: 
         ("new", ("new", "")),
     ],
 )
-def test_a_version_is_split_as_an_api_server_gives_it(text: str, parts: tuple[str, str]) -> None:
+def test_split_version(text: str, parts: tuple[str, str]) -> None:
     assert split_version(text) == parts
 
 
 @pytest.mark.parametrize("text", ["1.35", "v1.35.2", "1.36+", "1.35.1-gke.100", "1.35.0-alpha.1+abc"])
-def test_a_version_of_today_is_read_in_every_form(text: str) -> None:
+def test_common_version_formats_are_accepted(text: str) -> None:
     assert agent_image_volumes(agent(), text).supported
 
 
 @pytest.mark.parametrize("text", ["new", "v1", "1,35", "1.35-gke.1"])
-def test_a_version_that_cannot_be_read_fails_nothing_but_image_volumes(text: str) -> None:
+def test_unparsable_kube_version_is_unsupported(text: str) -> None:
     assert not agent_image_volumes(agent(), text).supported
 
 
@@ -121,9 +121,7 @@ def test_a_version_that_cannot_be_read_fails_nothing_but_image_volumes(text: str
         ("false", "1.36", (False, "annotation")),
     ],
 )
-def test_an_agent_has_image_volumes_by_its_annotation_or_the_version(
-    annotation: str | None, version: str | None, expected: tuple[bool, str]
-) -> None:
+def test_agent_image_volumes(annotation: str | None, version: str | None, expected: tuple[bool, str]) -> None:
     annotations = {} if annotation is None else {IMAGE_VOLUMES_ANNOTATION: annotation}
     found = agent_image_volumes(agent(annotations=annotations), version)
     assert (found.supported, found.decided_by) == expected

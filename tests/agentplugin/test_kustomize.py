@@ -1,4 +1,4 @@
-"""The Component under the real kustomize: what plugins add, and everything of the operator still there."""
+"""Apply rendered Components to the operator's objects with real kustomize."""
 
 from __future__ import annotations
 
@@ -24,6 +24,8 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
+pytestmark = pytest.mark.server
+
 SECRET = {"secretKeyRef": {"name": "slack", "key": "token"}}
 CONFIG_KEY = {"configMapKeyRef": {"name": "settings", "key": "salt", "optional": True}}
 FIELD = {"fieldRef": {"fieldPath": "metadata.namespace"}}
@@ -47,7 +49,7 @@ DATA = {
     "managed.env": "",
     "profile-default.overlay.yaml": "plugins:\n  enabled:\n  - pubsub\n",
 }
-OURS = compiled_agent(FIRST, SECOND, data=DATA)
+COMPILED = compiled_agent(FIRST, SECOND, data=DATA)
 
 
 def container(gateway: Any, name: str = AGENT) -> Any:
@@ -55,7 +57,7 @@ def container(gateway: Any, name: str = AGENT) -> Any:
     return next(found for found in containers if found["name"] == name)
 
 
-def mounted(gateway: Any, plugin: AgentPlugin, path: str) -> None:
+def add_mount(gateway: Any, plugin: AgentPlugin, path: str) -> None:
     """Add a plugin's volume and mount to the operator's workload."""
     image = {
         "reference": f"{plugin.image}@{plugin_image(plugin).digest}",
@@ -76,8 +78,8 @@ def with_env(gateway: Any, *entries: dict[str, Any]) -> None:
 
 def expected_gateway(kind: str, **identity: Any) -> Any:
     gateway = copy.deepcopy(workload(kind, **identity))
-    mounted(gateway, FIRST, "/opt/agent-plugins/platform/investigator")
-    mounted(gateway, SECOND, "/opt/data/plugins/pubsub")
+    add_mount(gateway, FIRST, "/opt/agent-plugins/platform/investigator")
+    add_mount(gateway, SECOND, "/opt/data/plugins/pubsub")
     with_env(
         gateway,
         {"name": "SLACK_API_TOKEN", "valueFrom": SECRET},
@@ -98,36 +100,34 @@ def expected_config_map(**identity: Any) -> Any:
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_plugins_are_added_and_everything_of_the_operator_stays(tmp_path: Path, kind: str) -> None:
-    found = kustomize(tmp_path, [workload(kind), config_map()], OURS)
+def test_patches_add_plugins_and_keep_existing_fields(tmp_path: Path, kind: str) -> None:
+    found = kustomize(tmp_path, [workload(kind), config_map()], COMPILED)
     assert found == by_identity([expected_gateway(kind), expected_config_map()])
 
 
-def test_an_agent_without_plugins_gets_data_and_annotation(tmp_path: Path) -> None:
+def test_agent_without_plugins_gets_data_and_annotation(tmp_path: Path) -> None:
     expected = copy.deepcopy(workload())
     expected["spec"]["template"]["metadata"]["annotations"]["kubeagents.x-k8s.io/config-hash"] = HASH
     found = kustomize(tmp_path, [workload(), config_map()], compiled_agent(data=DATA))
     assert found == by_identity([expected, expected_config_map()])
 
 
-def test_a_patch_that_says_nothing_changes_nothing(tmp_path: Path) -> None:
+def test_empty_patch_has_no_effect(tmp_path: Path) -> None:
     frozen = platform_agent(pod_annotations={"kubeagents.x-k8s.io/config-hash": "mine"})
     found = kustomize(tmp_path, [workload(), config_map()], compiled_agent(agent=frozen, data=DATA))
     assert found == by_identity([workload(), expected_config_map()])
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_applying_it_twice_is_applying_it_once(tmp_path: Path, kind: str) -> None:
-    once = kustomize(tmp_path / "once", [workload(kind), config_map()], OURS)
-    assert kustomize(tmp_path / "twice", list(once.values()), OURS) == once
+def test_patches_are_idempotent(tmp_path: Path, kind: str) -> None:
+    once = kustomize(tmp_path / "once", [workload(kind), config_map()], COMPILED)
+    assert kustomize(tmp_path / "twice", list(once.values()), COMPILED) == once
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_namespace_that_the_outer_kustomization_sets_is_none_when_patching(
-    tmp_path: Path, kind: str
-) -> None:
+def test_patches_match_objects_without_namespace(tmp_path: Path, kind: str) -> None:
     bare: dict[str, Any] = {"namespace": None}
-    found = kustomize(tmp_path, [workload(kind, **bare), config_map(**bare)], OURS, namespace="elsewhere")
+    found = kustomize(tmp_path, [workload(kind, **bare), config_map(**bare)], COMPILED, namespace="elsewhere")
     there = {"namespace": "elsewhere"}
     assert found == by_identity([expected_gateway(kind, **there), expected_config_map(**there)])
 
@@ -143,27 +143,27 @@ def test_a_namespace_that_the_outer_kustomization_sets_is_none_when_patching(
         pytest.param(AGENT, "my-default", id="a namespace that ends with the default's name"),
     ],
 )
-def test_another_agent_beside_ours_is_left_alone(tmp_path: Path, agent: str, namespace: str) -> None:
+def test_other_agents_are_not_patched(tmp_path: Path, agent: str, namespace: str) -> None:
     others = [
         workload(agent=agent, namespace=namespace),
         workload("StatefulSet", agent, namespace),
         config_map(agent, namespace),
     ]
-    found = kustomize(tmp_path, [workload(), config_map(), *others], OURS)
+    found = kustomize(tmp_path, [workload(), config_map(), *others], COMPILED)
     assert found == by_identity([expected_gateway("Deployment"), expected_config_map(), *others])
 
 
-def test_a_dot_in_the_name_matches_a_dot_only(tmp_path: Path) -> None:
+def test_dot_in_name_is_not_a_wildcard(tmp_path: Path) -> None:
     ours = compiled_agent(agent=platform_agent("a.b"), data=DATA)
     objects = [config_map(agent) for agent in ("a.b", "axb")]
     found = kustomize(tmp_path, objects, ours)
     assert found == by_identity([expected_config_map(agent="a.b"), config_map("axb")])
 
 
-def test_two_agents_of_ours_are_patched_each(tmp_path: Path) -> None:
+def test_two_components_can_be_combined(tmp_path: Path) -> None:
     other = compiled_agent(agent=platform_agent("second"), data=DATA, config_hash="ab" * 32)
     objects = [workload(), config_map(), config_map("second")]
-    found = kustomize(tmp_path, objects, OURS, other)
+    found = kustomize(tmp_path, objects, COMPILED, other)
     expected = [expected_gateway("Deployment"), expected_config_map(), expected_config_map(agent="second")]
     assert found == by_identity(expected)
 
@@ -194,10 +194,10 @@ ENTRIES: dict[str, tuple[PluginEnvVar, dict[str, Any]]] = {
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(("variable", "written"), ENTRIES.values(), ids=ENTRIES)
-def test_a_variable_replaces_whatever_stood_under_its_name(
+def test_variable_replaces_any_existing_definition(
     tmp_path: Path, kind: str, variable: PluginEnvVar, written: dict[str, Any]
 ) -> None:
-    """Every earlier entry at once: each stands in a workload of an agent of its own."""
+    """Test all kinds of existing entry in one kustomize run, using a separate agent for each."""
     earlier: dict[str, list[dict[str, Any]]] = {
         f"agent-{number}": [{"name": "A", **before}] for number, (_, before) in enumerate(ENTRIES.values())
     }
@@ -215,9 +215,9 @@ def test_a_variable_replaces_whatever_stood_under_its_name(
     assert kustomize(tmp_path, objects, *agents) == by_identity(expected)
 
 
-# Without U+0085: kustomize itself writes that as it is, and then reads a line break.
+# U+0085 is excluded, because kustomize writes it unescaped and then reads it as a line break.
 TEXTS = {
-    "a variable of a shell": "home: ${HOME} $(HOME) $HOME $${HOME}\n",
+    "shell variable": "home: ${HOME} $(HOME) $HOME $${HOME}\n",
     "a tab": "a:\tb\n\tc\n",
     "beyond the basic plane": "emoji: 😀\n𝒳: 1\n",
     "CRLF": "a: 1\r\nb: 2\r\n",
@@ -227,11 +227,11 @@ TEXTS = {
     "a leading space": " a\n  b\n",
     "trailing spaces": "a  \nb \n \n",
     "no line feed at the end": "a\nb",
-    "several at the end": "a\nb\n\n\n",
+    "trailing newlines": "a\nb\n\n\n",
     "only line feeds": "\n\n",
     "a document's end": "---\na: 1\n...\n",
     "a comment": "# a: b #c\n",
-    "what YAML 1.1 reads otherwise": "off",
+    "YAML 1.1 boolean": "off",
     "a number": "010",
     "a quote": "a: \"b\" 'c' \\n\n",
     "separators of Unicode": "a\u2028b\u2029c\n",
@@ -241,13 +241,13 @@ TEXTS = {
 }
 
 
-def test_texts_reach_the_config_map_unchanged(tmp_path: Path) -> None:
+def test_config_map_strings_are_preserved(tmp_path: Path) -> None:
     data = {f"profile-{number}.overlay.yaml": text for number, text in enumerate(TEXTS.values())}
     found = kustomize(tmp_path, [config_map()], compiled_agent(data=data))
     assert found["ConfigMap", NAMESPACE, f"{AGENT}-config"]["data"] == config_map()["data"] | data
 
 
-def test_texts_reach_the_container_unchanged(tmp_path: Path) -> None:
+def test_variable_strings_are_preserved(tmp_path: Path) -> None:
     variables = [PluginEnvVar(f"V{number}", text) for number, text in enumerate(TEXTS.values())]
     found = kustomize(tmp_path, [workload()], compiled_agent(agent_plugin("p", *variables)))
     env = container(found["Deployment", NAMESPACE, f"{AGENT}-gateway"])["env"]

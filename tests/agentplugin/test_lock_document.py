@@ -1,5 +1,3 @@
-"""An agent's lock as text: layout, order, what the revision is a digest of, and what pins it."""
-
 from __future__ import annotations
 
 import dataclasses
@@ -79,7 +77,7 @@ LOCK = full_lock()
         (("spec", "files", 0), ["name", "digest"]),
     ],
 )
-def test_every_mapping_has_its_keys_in_order(path: tuple[str | int, ...], keys: list[str]) -> None:
+def test_key_order(path: tuple[str | int, ...], keys: list[str]) -> None:
     found: Any = to_document(LOCK)
     for step in path:
         found = found[step]
@@ -95,12 +93,12 @@ def test_lists_are_sorted_by_name_and_key() -> None:
     assert spec["plugins"][1]["image"]["manifest"]["requiresPlugins"] == ["zeta", "alpha"]
 
 
-def test_the_text_is_plain_yaml_of_the_document() -> None:
+def test_text_parses_to_document() -> None:
     assert yaml.safe_load(dump_agent_lock(LOCK)) == to_document(LOCK)
     assert '        version: "1.10"\n' in dump_agent_lock(LOCK)
 
 
-def test_the_revision_is_the_digest_of_all_but_schema_and_revision() -> None:
+def test_revision_excludes_only_schema_and_revision() -> None:
     spec = to_document(LOCK)["spec"]
     del spec["schema"]
     assert spec.pop("revision") == json_digest({**spec, "namespace": "team"}) == LOCK.revision
@@ -116,7 +114,7 @@ OTHER_REVISION = {
     "the agent's spec": changed(agent=dataclasses.replace(LOCK.agent, spec_digest=json_digest(1))),
     "the annotation": changed(agent=dataclasses.replace(LOCK.agent, annotations={})),
     "image volumes": changed(image_volumes=LockedImageVolumes(False, "default")),
-    "a plugin less": changed(plugins=LOCK.plugins[1:]),
+    "plugin removed": changed(plugins=LOCK.plugins[1:]),
     "an image's digest": changed(
         plugins=(plugin("pubsub", image=dataclasses.replace(image("pubsub"), digest=json_digest(1))),)
     ),
@@ -128,11 +126,11 @@ OTHER_REVISION = {
 
 
 @pytest.mark.parametrize("lock", OTHER_REVISION.values(), ids=OTHER_REVISION)
-def test_whatever_decides_the_output_changes_the_revision(lock: AgentLock) -> None:
+def test_every_input_changes_revision(lock: AgentLock) -> None:
     assert seal_agent_lock(lock).revision != LOCK.revision
 
 
-def test_another_schema_revision_keeps_the_revision() -> None:
+def test_schema_revision_does_not_change_revision() -> None:
     assert seal_agent_lock(changed(schema=LockSchema(1, 2))).revision == LOCK.revision
 
 
@@ -143,7 +141,6 @@ digests = st.binary(max_size=4).map(lambda content: json_digest(content.hex()))
 
 @st.composite
 def locks(draw: st.DrawFn) -> AgentLock:
-    """Any lock that pinning could give, its lists in any order."""
     plugins = [
         dataclasses.replace(
             plugin(name),
@@ -168,7 +165,7 @@ def locks(draw: st.DrawFn) -> AgentLock:
 
 
 @given(locks())
-def test_a_lock_reads_back_as_it_was_written(lock: AgentLock) -> None:
+def test_round_trip(lock: AgentLock) -> None:
     text = dump_agent_lock(lock)
     again = read_agent_lock(text.encode(), "lock.yaml")
     assert isinstance(again, AgentLock)
@@ -183,9 +180,9 @@ def test_a_lock_reads_back_as_it_was_written(lock: AgentLock) -> None:
 
 
 @given(locks(), st.randoms(use_true_random=False))
-def test_the_order_in_which_a_lock_was_built_changes_no_byte(lock: AgentLock, chance: random.Random) -> None:
+def test_input_order_does_not_affect_text(lock: AgentLock, rng: random.Random) -> None:
     def shuffled(items: Any) -> Any:
-        return chance.sample(list(items), len(items))
+        return rng.sample(list(items), len(items))
 
     other = dataclasses.replace(
         lock,
@@ -199,13 +196,13 @@ def test_the_order_in_which_a_lock_was_built_changes_no_byte(lock: AgentLock, ch
     assert document_revision(to_document(other)) == lock.revision
 
 
-def test_pins_are_the_resolved_images_by_reference() -> None:
+def test_pinned_images_are_keyed_by_reference() -> None:
     pins = pinned_images(LOCK)
     assert list(pins) == ["registry.example.com/stockout:v1", "registry.example.com/pubsub:v1"]
     assert all(found.reference == reference for reference, found in pins.items())
 
 
-# What pinning takes out of a compiled agent
+# Pinning
 
 PLUGIN = agent_plugin("stockout", profile="platform", config="approvals: {}\n")
 BROKEN = agent_plugin("my-plugin")
@@ -217,7 +214,7 @@ def pinned(kube_version: str | None = "1.35", **changes: Any) -> AgentLock:
     return pin_agent(compiled, digests, kube_version, component_files(compiled))
 
 
-def test_a_pinned_plugin_has_the_digests_of_what_it_was_made_from() -> None:
+def test_pin_records_plugin_digests() -> None:
     (found,) = pinned().plugins
     assert found.spec_digest == json_digest(PLUGIN.spec)
     assert found.fields == field_digests(PLUGIN.spec)
@@ -226,14 +223,14 @@ def test_a_pinned_plugin_has_the_digests_of_what_it_was_made_from() -> None:
     assert (found.phase, found.reason) == ("Ready", "Applied")
 
 
-def test_a_selected_plugin_is_pinned_even_where_it_is_not_rendered() -> None:
+def test_pin_includes_omitted_plugins() -> None:
     degraded = ready(BROKEN, phase="Degraded", reason="InvalidPluginName")
     lock = pinned(selected=(BROKEN, PLUGIN), statuses=(degraded, ready(PLUGIN)))
     found = {entry.name: (entry.phase, entry.image is None) for entry in lock.plugins}
     assert found == {"my-plugin": ("Degraded", True), "stockout": ("Ready", False)}
 
 
-def test_the_agent_and_the_data_are_pinned() -> None:
+def test_pin_records_agent_and_config() -> None:
     lock = pinned(data={"managed.env": "a"})
     assert (lock.namespace, lock.agent.name) == ("kubeagents-system", "platform-agent")
     assert lock.agent.fields == field_digests(platform_agent().spec)
@@ -251,7 +248,7 @@ def test_the_agent_and_the_data_are_pinned() -> None:
         ({IMAGE_VOLUMES_ANNOTATION: ""}, {IMAGE_VOLUMES_ANNOTATION: ""}),
     ],
 )
-def test_of_the_annotations_the_one_that_counts_is_pinned(
+def test_pin_records_only_image_volume_annotation(
     annotations: dict[str, str], expected: dict[str, str]
 ) -> None:
     assert pinned(agent=platform_agent(annotations=annotations)).agent.annotations == expected
@@ -266,14 +263,14 @@ def test_of_the_annotations_the_one_that_counts_is_pinned(
         ("annotation", "1.35", None),
     ],
 )
-def test_a_version_is_pinned_where_no_annotation_overrides_it(
+def test_pin_omits_overridden_kube_version(
     decided_by: str, kube_version: str | None, expected: str | None
 ) -> None:
     found = pinned(kube_version, image_volumes=ImageVolumes(True, decided_by)).image_volumes
     assert (found.decided_by, found.kube_version) == (decided_by, expected)
 
 
-def test_the_message_of_a_status_changes_the_digest_of_its_report_alone() -> None:
+def test_status_message_changes_only_report_digest() -> None:
     other = pinned(statuses=(ready(PLUGIN, message="in other words", observed_generation=7),))
     files = {**pinned().files, "status.yaml": other.files["status.yaml"]}
     assert other.files != pinned().files

@@ -1,5 +1,3 @@
-"""Config merges as the operator merges it."""
-
 from __future__ import annotations
 
 import copy
@@ -43,8 +41,8 @@ MANAGED = "platforms: {google_chat: {enabled: false}, slack: {enabled: false}}"
         (MANAGED, "platforms: {slack: }", "platforms: {google_chat: {enabled: false}, slack: }"),
     ],
 )
-def test_mappings_merge_lists_unite_and_all_else_is_replaced(base: str, extra: str, merged: str) -> None:
-    assert same(merge_configs(data(base), data(extra)), data(merged))
+def test_merge_rules(base: str, extra: str, merged: str) -> None:
+    assert same(merge_configs(parse(base), parse(extra)), parse(merged))
 
 
 @pytest.mark.parametrize(
@@ -72,12 +70,12 @@ def test_mappings_merge_lists_unite_and_all_else_is_replaced(base: str, extra: s
         ),
     ],
 )
-def test_plugins_merge_onto_the_operators_config_in_their_order(configs: list[str], merged: str) -> None:
-    values = merge_configs(data(MANAGED), *(read_config(config).values for config in configs))
-    assert same(values, data(merged))
+def test_plugins_merge_over_operator_config_in_order(configs: list[str], merged: str) -> None:
+    values = merge_configs(parse(MANAGED), *(read_config(config).values for config in configs))
+    assert same(values, parse(merged))
 
 
-def data(text: str) -> Any:
+def parse(text: str) -> Any:
     return read_first_value(text.encode())
 
 
@@ -102,27 +100,29 @@ def same(one: Any, other: Any) -> bool:
 
 
 @given(base=CONFIGS, extra=CONFIGS)
-def test_the_arguments_stay_as_they_are_and_the_result_shares_nothing(base: Any, extra: Any) -> None:
+def test_merge_copies_its_arguments(base: Any, extra: Any) -> None:
     before = copy.deepcopy((base, extra))
     merged = merge_configs(base, extra)
-    collections = {id(part) for part in parts(base)} | {id(part) for part in parts(extra)}
-    assert not collections & {id(part) for part in parts(merged)}
-    spoil(merged)
+    collections = {id(part) for part in nested_collections(base)} | {
+        id(part) for part in nested_collections(extra)
+    }
+    assert not collections & {id(part) for part in nested_collections(merged)}
+    clear_collections(merged)
     assert (base, extra) == before
 
 
 @given(base=CONFIGS, extra=CONFIGS)
-def test_merging_the_same_again_changes_nothing(base: Any, extra: Any) -> None:
+def test_merge_is_idempotent(base: Any, extra: Any) -> None:
     assert same(merge_configs(base, extra, extra), merge_configs(base, extra))
 
 
 @given(config=CONFIGS)
-def test_nothing_is_neutral_on_both_sides(config: Any) -> None:
+def test_empty_config_is_merge_identity(config: Any) -> None:
     assert merge_configs({}, config) == merge_configs(config, {}) == config
 
 
 @given(base=st.lists(VALUES), extra=st.lists(VALUES))
-def test_a_union_keeps_the_base_and_adds_what_is_new_once_in_order(base: Any, extra: Any) -> None:
+def test_list_merge_appends_new_items_in_order(base: Any, extra: Any) -> None:
     united = merge_configs({"l": base}, {"l": extra})["l"]
     assert united[: len(base)] == base
     added = [equality_key(item) for item in united[len(base) :]]
@@ -132,13 +132,11 @@ def test_a_union_keeps_the_base_and_adds_what_is_new_once_in_order(base: Any, ex
 
 
 @given(one=SETS, two=SETS, three=SETS)
-def test_merging_is_associative_where_nothing_is_replaced_and_no_list_repeats_itself(
-    one: Any, two: Any, three: Any
-) -> None:
+def test_merge_is_associative_for_compatible_types(one: Any, two: Any, three: Any) -> None:
     if (
-        not is_replaced(one, two)
-        and not is_replaced(merge_configs(one, two), three)
-        and not is_replaced(two, three)
+        not has_type_conflict(one, two)
+        and not has_type_conflict(merge_configs(one, two), three)
+        and not has_type_conflict(two, three)
     ):
         assert same(
             merge_configs(merge_configs(one, two), three), merge_configs(one, merge_configs(two, three))
@@ -146,7 +144,7 @@ def test_merging_is_associative_where_nothing_is_replaced_and_no_list_repeats_it
 
 
 @given(values=st.lists(LEAVES, min_size=1))
-def test_of_scalars_the_last_wins(values: list[Any]) -> None:
+def test_last_scalar_wins(values: list[Any]) -> None:
     assert same(merge_configs({}, *({"a": {"b": value}} for value in values)), {"a": {"b": values[-1]}})
 
 
@@ -157,12 +155,12 @@ def test_deep_values_merge() -> None:
     assert merge_configs(deep, deep) == deep
 
 
-def test_a_long_list_takes_no_quadratic_time() -> None:
+def test_long_list_merges_in_linear_time() -> None:
     items = [{"n": number} for number in range(50_000)]
     assert len(merge_configs({"l": items}, {"l": items[::-1]})["l"]) == len(items)
 
 
-def test_a_list_that_many_plugins_add_to_takes_no_quadratic_time() -> None:
+def test_many_configs_merge_in_linear_time() -> None:
     extras = [{"p": {f"k{number}": number, "l": [number]}} for number in range(20_000)]
     merged = merge_configs({}, *extras)
     assert merged["p"]["l"] == list(range(len(extras)))
@@ -170,25 +168,23 @@ def test_a_list_that_many_plugins_add_to_takes_no_quadratic_time() -> None:
 
 
 @given(base=CONFIGS, extras=st.lists(CONFIGS, max_size=5))
-def test_merging_many_is_merging_each_in_turn(base: Any, extras: list[Any]) -> None:
+def test_merging_many_equals_merging_one_at_a_time(base: Any, extras: list[Any]) -> None:
     assert same(merge_configs(base, *extras), reduce(merge_configs, extras, base))
 
 
-def parts(value: Any) -> list[Any]:
-    """The collections of a value, itself included; empty for a scalar."""
+def nested_collections(value: Any) -> list[Any]:
     if not isinstance(value, dict | list):
         return []
     inner = value.values() if isinstance(value, dict) else value
-    return [value, *(part for child in inner for part in parts(child))]
+    return [value, *(part for child in inner for part in nested_collections(child))]
 
 
-def spoil(value: Any) -> None:
-    for part in parts(value):
+def clear_collections(value: Any) -> None:
+    for part in nested_collections(value):
         part.clear()
 
 
-def is_replaced(base: Any, extra: Any) -> bool:
-    """Whether merging replaces something of another type."""
+def has_type_conflict(base: Any, extra: Any) -> bool:
     if isinstance(base, dict) and isinstance(extra, dict):
-        return any(is_replaced(base[key], extra[key]) for key in base.keys() & extra.keys())
+        return any(has_type_conflict(base[key], extra[key]) for key in base.keys() & extra.keys())
     return type(base) is not type(extra)

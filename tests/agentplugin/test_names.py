@@ -10,7 +10,7 @@ from kagent_render.agentplugin.status import (
 
 
 @pytest.mark.parametrize("name", ["a", "stockout", "plugin9", "a" * 56])
-def test_a_lower_case_letter_then_letters_and_digits_are_a_name(name: str) -> None:
+def test_valid_names(name: str) -> None:
     assert is_valid_name(name)
 
 
@@ -18,7 +18,7 @@ def test_a_lower_case_letter_then_letters_and_digits_are_a_name(name: str) -> No
     "name",
     ["", "a-b", "a_b", "my.plugin", "Stockout", "9lives", "a" * 57, "a\n", " a", "ä", "aä", "a٣", "a/b"],
 )
-def test_anything_else_is_no_name(name: str) -> None:
+def test_invalid_names(name: str) -> None:
     assert not is_valid_name(name)
 
 
@@ -32,7 +32,7 @@ def test_anything_else_is_no_name(name: str) -> None:
         ("--__", ""),
     ],
 )
-def test_names_are_compared_without_case_and_separators(name: str, form: str) -> None:
+def test_normalize_name(name: str, form: str) -> None:
     assert normalize_name(name) == form
 
 
@@ -51,7 +51,7 @@ def test_names_are_compared_without_case_and_separators(name: str, form: str) ->
         ("session.store", None),
     ],
 )
-def test_six_built_ins_cannot_be_shadowed(name: str, built_in: str | None) -> None:
+def test_built_in_name_collisions(name: str, built_in: str | None) -> None:
     assert find_built_in(name) == built_in
     assert len(BUILT_IN_PLUGINS) == 6
 
@@ -61,11 +61,11 @@ def test_six_built_ins_cannot_be_shadowed(name: str, built_in: str | None) -> No
     [
         ("myplugin", "plugin-myplugin"),
         ("a" * 56, "plugin-" + "a" * 56),
-        # sha256 of 57 and of 200 times `a`
+        # The suffix is the start of the name's SHA-256.
         ("a" * 57, "plugin-" + "a" * 47 + "-f13b2d72"),
         ("a" * 200, "plugin-" + "a" * 47 + "-c2a908d9"),
     ],
 )
-def test_a_volume_name_has_at_most_63_characters(name: str, volume: str) -> None:
+def test_volume_name_is_at_most_63_characters(name: str, volume: str) -> None:
     assert volume_name(name) == volume
     assert len(volume) <= 63

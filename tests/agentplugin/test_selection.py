@@ -17,15 +17,15 @@ from tests.agentplugin.agents import AGENT, NAMESPACE, agent, plugin
         pytest.param(plugin("not-valid", AGENT), True, id="validity does not matter"),
     ],
 )
-def test_a_plugin_is_selected_by_namespace_and_exact_name(candidate: AgentPlugin, selected: bool) -> None:
+def test_selection_requires_same_namespace_and_exact_name(candidate: AgentPlugin, selected: bool) -> None:
     assert select_plugins(agent(), [candidate]) == ((candidate,) if selected else ())
 
 
-def test_an_empty_agent_ref_names_no_agent_whatever_that_is_called() -> None:
+def test_empty_agent_ref_never_matches() -> None:
     assert select_plugins(agent(name=""), [plugin("p", "")]) == ()
 
 
-def test_plugins_are_in_the_byte_order_of_their_names() -> None:
+def test_selected_plugins_are_sorted_by_bytes() -> None:
     names = ["b", "a10", "a2", "a", "Z", "a-b", "ä"]
     selected = select_plugins(agent(), [plugin(name) for name in names])
     assert [found.name for found in selected] == ["Z", "a", "a-b", "a10", "a2", "b", "ä"]
@@ -39,14 +39,14 @@ def test_plugins_are_in_the_byte_order_of_their_names() -> None:
         (["sessionstore", "toolcallaudit", "hermesotel"], []),
         (["agentroster"], ["agentroster"]),
         (["same", "same"], ["same"]),
-        (["my-plugin", "myplugin"], ["myplugin"]),  # the invalid name does not count as seen
+        (["my-plugin", "myplugin"], ["myplugin"]),  # An invalid name reserves nothing.
     ],
 )
-def test_what_is_invalid_or_taken_is_not_admitted(names: list[str], admitted: list[str]) -> None:
+def test_invalid_and_duplicate_names_are_not_admitted(names: list[str], admitted: list[str]) -> None:
     assert [found.name for found in admit_plugins([plugin(name) for name in names])] == admitted
 
 
-def test_of_a_repeated_name_the_first_is_admitted() -> None:
+def test_first_duplicate_is_admitted() -> None:
     first, second = plugin("same", image="one"), plugin("same", image="two")
     assert admit_plugins([first, second]) == (first,)
 
@@ -61,10 +61,10 @@ def test_of_a_repeated_name_the_first_is_admitted() -> None:
         pytest.param(plugin("not-valid", "x"), True, id="validity does not matter"),
     ],
 )
-def test_a_plugin_without_its_agent_is_an_orphan(candidate: AgentPlugin, lost: bool) -> None:
+def test_find_orphans(candidate: AgentPlugin, lost: bool) -> None:
     assert find_orphans([candidate], {(NAMESPACE, AGENT)}) == ((candidate,) if lost else ())
 
 
-def test_orphans_are_in_order_of_namespace_and_name() -> None:
+def test_orphans_are_sorted() -> None:
     lost = [plugin("b", "x"), plugin("a", "x"), plugin("z", "x", "a-namespace")]
     assert [found.name for found in find_orphans(lost, set())] == ["z", "a", "b"]

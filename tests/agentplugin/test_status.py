@@ -97,7 +97,7 @@ FAILED = {"registry.example.com/p:v1": PullFailure("registry.example.com/p:v1", 
         ),
     ],
 )
-def test_the_first_reason_that_holds_is_the_status(
+def test_status_reason_precedence(
     candidate: AgentPlugin, kube_version: str | None, images: Images, reason: str, message: str
 ) -> None:
     (status,) = compiled(candidate, kube_version=kube_version, images=images).statuses
@@ -108,7 +108,7 @@ def test_the_first_reason_that_holds_is_the_status(
 
 
 @pytest.mark.parametrize("config", ["a: [", "a:\n\tb: 1", "- a", "text", "5", "platforms: .nan"])
-def test_a_config_that_is_no_mapping_is_told_where_the_plugin_is_applied(config: str) -> None:
+def test_invalid_config_is_noted_in_ready_message(config: str) -> None:
     (status,) = compiled(plugin("p", config=config)).statuses
     assert status.is_ready
     assert status.message.startswith(f"{APPLIED} spec.config is not valid YAML and was ignored: ")
@@ -118,38 +118,38 @@ def test_a_config_that_is_no_mapping_is_told_where_the_plugin_is_applied(config:
 @pytest.mark.parametrize(
     "config", ["", "# c", "~", "platforms: {a: 1}\n---\nagent: 1", "approvals: {mode: off}"]
 )
-def test_a_config_that_counts_as_a_whole_is_not_told(config: str) -> None:
+def test_valid_config_adds_no_note(config: str) -> None:
     (status,) = compiled(plugin("p", config=config)).statuses
     assert (status.is_ready, status.message) == (True, APPLIED)
 
 
-def test_the_annotation_gives_the_same_message_as_the_version() -> None:
+def test_annotation_and_version_give_same_message() -> None:
     off = agent(annotations={IMAGE_VOLUMES_ANNOTATION: "false"})
     (status,) = compiled(plugin("p"), of=off).statuses
     assert (status.reason, status.message) == ("ImageVolumeUnsupported", UNSUPPORTED)
 
 
-def test_of_a_repeated_name_the_first_is_ready() -> None:
-    made = compiled(plugin("same", image="one"), plugin("same", image="two"))
-    assert [(status.plugin.image, status.reason) for status in made.statuses] == [
+def test_first_duplicate_is_ready() -> None:
+    result = compiled(plugin("same", image="one"), plugin("same", image="two"))
+    assert [(status.plugin.image, status.reason) for status in result.statuses] == [
         ("one", "Applied"),
         ("two", "DuplicatePluginName"),
     ]
 
 
-def test_an_invalid_name_counts_as_taken_for_statuses_only() -> None:
-    made = compiled(plugin("myplugin"), plugin("my-plugin"))
-    assert [(status.plugin.name, status.reason) for status in made.statuses] == [
+def test_invalid_name_causes_duplicate_status_but_plugin_is_rendered() -> None:
+    result = compiled(plugin("myplugin"), plugin("my-plugin"))
+    assert [(status.plugin.name, status.reason) for status in result.statuses] == [
         ("my-plugin", "InvalidPluginName"),
         ("myplugin", "DuplicatePluginName"),
     ]
-    assert [found.name for found in made.rendered] == ["myplugin"]
-    assert [volume.name for volume in made.volumes] == ["plugin-myplugin"]
+    assert [found.name for found in result.rendered] == ["myplugin"]
+    assert [volume.name for volume in result.volumes] == ["plugin-myplugin"]
 
 
-def test_every_selected_plugin_has_a_status_in_name_order() -> None:
-    made = compiled(plugin("c"), plugin("not-valid"), plugin("a"), plugin("other", "another-agent"))
-    assert [status.plugin.name for status in made.statuses] == ["a", "c", "not-valid"]
+def test_statuses_are_sorted_by_name() -> None:
+    result = compiled(plugin("c"), plugin("not-valid"), plugin("a"), plugin("other", "another-agent"))
+    assert [status.plugin.name for status in result.statuses] == ["a", "c", "not-valid"]
 
 
 @pytest.mark.parametrize(
@@ -162,7 +162,7 @@ def test_every_selected_plugin_has_a_status_in_name_order() -> None:
     ],
 )
 @pytest.mark.parametrize("name", ["p", "not-valid"])
-def test_an_agent_is_appended_once_to_the_manifests_own_targets(
+def test_agent_is_appended_to_target_agents_once(
     name: str, known: tuple[str, ...], targets: tuple[str, ...]
 ) -> None:
     (status,) = compiled(plugin(name, target_agents=known)).statuses
@@ -170,12 +170,12 @@ def test_an_agent_is_appended_once_to_the_manifests_own_targets(
 
 
 @pytest.mark.parametrize("generation", [None, 1, 7])
-def test_a_status_is_of_the_manifests_generation(generation: int | None) -> None:
+def test_observed_generation(generation: int | None) -> None:
     (status,) = compiled(plugin("p", generation=generation)).statuses
     assert status.observed_generation == generation
 
 
-def test_an_orphan_has_no_targets() -> None:
+def test_orphan_status() -> None:
     lost = plugin("not-valid", "gone", generation=3, target_agents=("gone",))
     (status,) = orphan_statuses([lost])
     assert (status.phase, status.reason, status.target_agents) == ("Degraded", "AgentNotFound", None)
@@ -186,12 +186,12 @@ def test_an_orphan_has_no_targets() -> None:
     )
 
 
-def test_a_plugin_that_names_no_agent_has_no_status() -> None:
+def test_empty_agent_ref_gives_no_status() -> None:
     assert orphan_statuses([plugin("p", "")]) == ()
 
 
 @pytest.mark.parametrize("cause", ["{agent}", "100% {0}", "'quoted'"])
-def test_a_cause_is_taken_as_it_is(cause: str) -> None:
+def test_pull_error_is_not_treated_as_format_string(cause: str) -> None:
     found = plugin("p")
     (status,) = compiled(found, images={found.image: PullFailure(found.image, cause)}).statuses
     assert status.message.endswith(f"from starting: {cause}")

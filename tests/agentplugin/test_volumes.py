@@ -17,7 +17,7 @@ OTHER = "sha256:" + "b" * 64
         ("/srv/agent", "cluster-prod-us-east1", "/opt/agent-plugins/cluster-prod-us-east1/myplugin"),
     ],
 )
-def test_a_plugin_is_mounted_outside_of_the_profiles_tree(home: str, profile: str, path: str) -> None:
+def test_mount_path_is_outside_profile_directory(home: str, profile: str, path: str) -> None:
     assert mount_path(home, plugin("myplugin", profile=profile)) == path
     assert "/profiles/" not in path
 
@@ -32,7 +32,7 @@ def test_a_plugin_is_mounted_outside_of_the_profiles_tree(home: str, profile: st
         ("", None, ""),
     ],
 )
-def test_a_reference_is_pinned_once(reference: str, digest: str | None, written: str) -> None:
+def test_digest_is_appended_only_if_missing(reference: str, digest: str | None, written: str) -> None:
     assert pin_reference(reference, PluginImage(reference, digest) if digest else None) == written
 
 
@@ -40,15 +40,15 @@ def test_a_reference_is_pinned_once(reference: str, digest: str | None, written:
     ("policy", "written"),
     [(None, "IfNotPresent"), ("Always", "Always"), ("Never", "Never"), ("IfNotPresent", "IfNotPresent")],
 )
-def test_the_pull_policy_is_the_plugins_own_or_if_not_present(policy: str | None, written: str) -> None:
+def test_pull_policy_defaults_to_if_not_present(policy: str | None, written: str) -> None:
     (volume,) = compiled(plugin("p", pull_policy=policy)).volumes
     assert volume.pull_policy == written
 
 
-def test_there_is_one_volume_per_plugin_in_name_order_whatever_its_profile() -> None:
+def test_volumes_are_sorted_by_plugin_name() -> None:
     plugins = plugin("myplugin"), plugin("anotherplugin"), plugin("between", profile="platform")
-    made = compiled(*plugins, images=image(plugins[0]))
-    assert [(volume.name, volume.reference, volume.mount_path) for volume in made.volumes] == [
+    result = compiled(*plugins, images=image(plugins[0]))
+    assert [(volume.name, volume.reference, volume.mount_path) for volume in result.volumes] == [
         (
             "plugin-anotherplugin",
             "registry.example.com/anotherplugin:v1",
@@ -59,15 +59,15 @@ def test_there_is_one_volume_per_plugin_in_name_order_whatever_its_profile() -> 
     ]
 
 
-def test_without_image_volumes_there_is_no_volume() -> None:
+def test_no_volumes_without_image_volume_support() -> None:
     assert compiled(plugin("p"), kube_version="1.34").volumes == ()
 
 
-def test_a_plugin_without_an_image_has_a_volume_without_a_reference() -> None:
+def test_empty_image_gives_empty_reference() -> None:
     (volume,) = compiled(plugin("p", image="")).volumes
     assert volume.reference == ""
 
 
-def test_the_agents_home_is_where_plugins_are_mounted() -> None:
+def test_mount_path_uses_agent_home() -> None:
     (volume,) = compiled(plugin("p"), of=agent(home="/srv/")).volumes
     assert volume.mount_path == "/srv//plugins/p"

@@ -1,4 +1,4 @@
-"""`explain` says for each value of the output which line of which file it comes from."""
+"""Tests for `explain` on pairs."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from tests.cli.team import PAIR, edit
 from tests.running import EXAMPLE, run, tree
@@ -17,10 +18,9 @@ CONFIG = "spec.containers[0].env[KAGENT_CONFIG_JSON]"
 
 @pytest.fixture(scope="module")
 def entries(rendered_team: Path) -> list[dict[str, Any]]:
-    """Everything that is explained of the pair."""
-    done = run("explain", PAIR, "-o", "json", cwd=rendered_team)
-    assert done.status == 0
-    found: list[dict[str, Any]] = done.json
+    result = run("explain", PAIR, "-o", "json", cwd=rendered_team)
+    assert result.status == 0
+    found: list[dict[str, Any]] = result.json
     return found
 
 
@@ -87,7 +87,7 @@ SOURCES: dict[str, tuple[str, str, list[tuple[str, str]]]] = {
 
 
 @pytest.mark.parametrize(("boundary", "field", "sources"), SOURCES.values(), ids=SOURCES.keys())
-def test_each_value_has_its_sources(
+def test_value_sources(
     rendered_team: Path,
     entries: list[dict[str, Any]],
     boundary: str,
@@ -96,18 +96,18 @@ def test_each_value_has_its_sources(
 ) -> None:
     found = [entry for entry in entries if (entry["boundary"], entry["field"]) == (boundary, field)]
     assert len(found) == 1
-    places = [(source["source"]["path"], source["source"]["line"]) for source in found[0]["sources"]]
-    assert places == [(path, place(rendered_team, path, text)) for path, text in sources]
+    locations = [(source["source"]["path"], source["source"]["line"]) for source in found[0]["sources"]]
+    assert locations == [(path, place(rendered_team, path, text)) for path, text in sources]
 
 
 def place(directory: Path, path: str, text: str) -> int:
-    """The line on which the first occurrence of a text begins."""
+    """Return the line number of the first occurrence of `text` in a file."""
     content = (directory / path).read_text()
     assert text in content
     return content.count("\n", 0, content.index(text)) + 1
 
 
-def test_every_value_names_its_actor_template_and_has_a_source_or_a_rule(
+def test_every_value_has_actor_template_and_origin(
     entries: list[dict[str, Any]], rendered_team: Path
 ) -> None:
     written = {Path(path).stem for path in tree(rendered_team) if f"{PAIR}/actortemplates/" in path}
@@ -117,13 +117,13 @@ def test_every_value_names_its_actor_template_and_has_a_source_or_a_rule(
         assert entry["sources"] or entry["note"], entry
 
 
-def test_a_default_is_told_as_one(entries: list[dict[str, Any]]) -> None:
+def test_default_value_has_note(entries: list[dict[str, Any]]) -> None:
     tools = next(entry for entry in entries if entry["field"].endswith("env[KAGENT_TOOLS_URL]"))
     assert tools["sources"] == []
     assert tools["note"] == "the default of RenderConfig's spec.tools.url"
 
 
-def explained(directory: Path, field: str) -> list[str]:
+def explain_fields(directory: Path, field: str) -> list[str]:
     return [entry["field"] for entry in run("explain", PAIR, field, "-o", "json", cwd=directory).json]
 
 
@@ -134,70 +134,61 @@ def explained(directory: Path, field: str) -> list[str]:
         pytest.param("spec.containers[0].env[LEVEL]", 2, "env[LEVEL]", id="a variable by name"),
         pytest.param("egress", 8, "egress[", id="a part"),
         pytest.param("instruction", 3, ".instruction", id="a word"),
-        pytest.param(f"{CONFIG}.sub_agents[0]", 4, "sub_agents[0].", id="what is below a field"),
-        pytest.param("INSTRUCTION", 3, ".instruction", id="in any case"),
+        pytest.param(f"{CONFIG}.sub_agents[0]", 4, "sub_agents[0].", id="nested fields"),
+        pytest.param("INSTRUCTION", 3, ".instruction", id="case-insensitive"),
     ],
 )
-def test_a_field_selects(rendered_team: Path, field: str, count: int, part: str) -> None:
-    found = explained(rendered_team, field)
+def test_field_filter(rendered_team: Path, field: str, count: int, part: str) -> None:
+    found = explain_fields(rendered_team, field)
     assert len(found) == count
     assert all(part in entry for entry in found)
 
 
-def test_a_variable_may_be_given_by_its_index_in_the_manifest(rendered_team: Path) -> None:
-    names = [entry for entry in explained(rendered_team, "spec.containers[0].env") if "]." not in entry[19:]]
-    by_index = explained(rendered_team, "spec.containers[0].env[3]")
+def test_variable_can_be_selected_by_index(rendered_team: Path) -> None:
+    names = [
+        entry for entry in explain_fields(rendered_team, "spec.containers[0].env") if "]." not in entry[19:]
+    ]
+    by_index = explain_fields(rendered_team, "spec.containers[0].env[3]")
     assert by_index == [names[3]] or names[3] in by_index
-    assert explained(rendered_team, "env[3]")[0] == names[3]
+    assert explain_fields(rendered_team, "env[3]")[0] == names[3]
 
 
-@pytest.mark.parametrize(
-    ("pair", "hint"),
-    [
-        pytest.param("team/runtime/laed", "did you mean `team/runtime/lead`?", id="a near one"),
-        pytest.param("lead", "did you mean `team/runtime/lead`?", id="a template's name"),
-        pytest.param(
-            "nothing-like-it",
-            "write a pair as `namespace/harness/template`, a platform agent as `namespace/name`",
-            id="a far one",
-        ),
-    ],
-)
-def test_an_unknown_pair_is_status_2_with_a_hint(team: Path, pair: str, hint: str) -> None:
-    done = run("explain", pair, cwd=team)
-    assert done.status == 2
-    assert done.err == f"error: no pair `{pair}`\n  hint: {hint}\n"
+@pytest.mark.parametrize("pair", ["team/runtime/laed", "lead", "nothing-like-it"])
+def test_unknown_pair(team: Path, pair: str, snapshot: SnapshotAssertion) -> None:
+    result = run("explain", pair, cwd=team)
+    assert result.status == 2
+    assert result.err == snapshot
 
 
-def test_an_unknown_field_is_status_2_with_a_hint(team: Path) -> None:
-    done = run("explain", PAIR, "spec.replicas", cwd=team)
-    assert done.status == 2
-    assert f"run `kagent-render explain {PAIR}` to see all fields" in done.err
+def test_unknown_field(team: Path) -> None:
+    result = run("explain", PAIR, "spec.replicas", cwd=team)
+    assert result.status == 2
+    assert f"run `kagent-render explain {PAIR}` to see all fields" in result.err
 
 
-def test_a_pair_that_fails_is_explained_by_its_diagnostics(team: Path) -> None:
+def test_failed_pair_prints_diagnostics(team: Path) -> None:
     edit(team / "lead.yaml", "name: search}", "name: serch}")
-    done = run("explain", PAIR, cwd=team)
-    assert done.status == 1
-    assert done.out == ""
-    assert "error[MCPServerNotFound]" in done.err
+    result = run("explain", PAIR, cwd=team)
+    assert result.status == 1
+    assert result.out == ""
+    assert "error[MCPServerNotFound]" in result.err
     document = run("explain", PAIR, "-o", "json", cwd=team)
     assert document.status == 1
-    assert [fault["reason"] for fault in document.errors] == ["MCPServerNotFound"]
+    assert [diagnostic["reason"] for diagnostic in document.errors] == ["MCPServerNotFound"]
     assert [pair["template"] for pair in document.json["pairs"]] == ["lead"]
     assert run("explain", "team/runtime/critic", cwd=team).status == 0
 
 
-def test_text_has_paths_that_open_from_the_working_directory(rendered_team: Path) -> None:
-    done = run("explain", PAIR, "spec.pauseImage", "..", cwd=rendered_team / "rendered")
-    assert done.err == ""
-    lines = done.out.splitlines()
+def test_paths_are_relative_to_working_directory(rendered_team: Path) -> None:
+    result = run("explain", PAIR, "spec.pauseImage", "..", cwd=rendered_team / "rendered")
+    assert result.err == ""
+    lines = result.out.splitlines()
     assert lines[0].startswith("ActorTemplate lead-runtime-")
     assert lines[1].startswith("  spec.pauseImage = registry.example.com/pause@sha256:")
     assert lines[2] == "      ../kagent-render.yaml:10:5  RenderConfig spec.substrate.pauseImage"
 
 
-def test_text_puts_each_value_on_one_line(team: Path) -> None:
+def test_multiline_values_are_shown_on_one_line(team: Path) -> None:
     edit(team / "lead.yaml", "You lead.", "You lead.\n    On\ttwo lines. " + "x" * 200)
     (line,) = [
         line for line in run("explain", PAIR, "instruction", cwd=team).out.splitlines() if "You lead" in line
@@ -206,7 +197,7 @@ def test_text_puts_each_value_on_one_line(team: Path) -> None:
     assert "⏎On" in line
 
 
-def test_an_image_is_whole_however_long(team: Path) -> None:
+def test_image_is_not_truncated(team: Path) -> None:
     image = f"registry.example.com/{'folder/' * 20}runtime@sha256:{'0' * 64}"
     text = (team / "harness.yaml").read_text()
     (team / "harness.yaml").write_text(re.sub("image: .*", f"image: {image}", text))
@@ -214,7 +205,7 @@ def test_an_image_is_whole_however_long(team: Path) -> None:
     assert {entry["value"] for entry in found} == {image}
 
 
-def test_credentials_are_the_variables_that_refer_to_secrets(rendered_team: Path) -> None:
+def test_credentials_lists_secret_variables(rendered_team: Path) -> None:
     found = run("explain", PAIR, "credentials", "-o", "json", cwd=rendered_team).json
     assert {entry["field"]: entry["value"] for entry in found} == {
         f"spec.containers[0].env[{name}]": f"key {name} of Secret aws"
@@ -228,18 +219,18 @@ def test_explain_writes_nothing(team: Path) -> None:
     assert tree(team) == before
 
 
-def test_the_literal_headers_of_a_model_are_not_shown(tmp_path: Path) -> None:
+def test_literal_model_headers_are_hidden(tmp_path: Path) -> None:
     root = shutil.copytree(EXAMPLE.parent / "variants/claude", tmp_path / "claude")
     headers = "  defaultHeaders: {X-Plain: hunter2}\n  provider: Anthropic"
     edit(root / "runtime.yaml", "  provider: Anthropic", headers)
-    done = run("explain", "release-team/runtime/release-manager", cwd=root)
-    assert "env[ANTHROPIC_CUSTOM_HEADERS] = a literal, not shown" in done.out
-    assert "hunter2" not in done.out + done.err
+    result = run("explain", "release-team/runtime/release-manager", cwd=root)
+    assert "env[ANTHROPIC_CUSTOM_HEADERS] = a literal, not shown" in result.out
+    assert "hunter2" not in result.out + result.err
 
 
-def test_a_fault_that_another_pair_has_too_is_told_of_each(team: Path) -> None:
+def test_shared_error_is_reported_for_each_pair(team: Path) -> None:
     edit(team / "critic.yaml", "runtime: python", "runtime: other")
     for pair in ("team/runtime/critic", "team/runtime/lead"):
-        done = run("explain", pair, cwd=team)
-        assert done.status == 1
-        assert "error[NotAdmitted]" in done.err
+        result = run("explain", pair, cwd=team)
+        assert result.status == 1
+        assert "error[NotAdmitted]" in result.err

@@ -1,4 +1,4 @@
-"""Where each value of a PlatformAgent's Component comes from, to the line of a plugin's config."""
+"""Tests for `explain` on PlatformAgents."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ spec:
     platforms: {slack: {extra: {threads: false, api_key: ghp_%(digest)s}}}
     platform_toolsets:
       slack: [two]
-""" % {"digest": "a" * 64}  # noqa: UP031  (braces stand in the text)
+""" % {"digest": "a" * 64}  # noqa: UP031  (the text contains braces)
 
 
 @pytest.fixture
@@ -68,16 +68,16 @@ def root(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def explained(root: Path, field: str) -> list[tuple[str, list[str]]]:
-    """The values of a field with the places that they come from."""
-    done = run("explain", "team/ops", field, "--offline", "-o", "json", cwd=root)
-    assert "ghp_" not in done.out + done.err
+def explain(root: Path, field: str) -> list[tuple[str, list[str]]]:
+    """Return (value, source locations) for each value that matches a field."""
+    result = run("explain", "team/ops", field, "--offline", "-o", "json", cwd=root)
+    assert "ghp_" not in result.out + result.err
     return [
         (
             entry["value"],
             [f"{source['source']['path']}:{source['source']['line']}" for source in entry["sources"]],
         )
-        for entry in json.loads(done.out)
+        for entry in json.loads(result.out)
     ]
 
 
@@ -109,31 +109,29 @@ MANAGED, PLATFORM = "data[managed-config.yaml]", "data[profile-platform.overlay.
         ("spec.imageVolumes", "supported", ["kagent-render.yaml:3"]),
     ],
 )
-def test_a_value_comes_from_the_line_that_decides_it(
-    root: Path, field: str, value: str, places: list[str]
-) -> None:
-    assert explained(root, field) == [(value, places)]
+def test_value_sources(root: Path, field: str, value: str, places: list[str]) -> None:
+    assert explain(root, field) == [(value, places)]
 
 
-def test_a_list_comes_from_all_who_add_to_it(root: Path) -> None:
-    [(value, places)] = explained(root, f"{PLATFORM}.platform_toolsets.slack")
+def test_list_has_all_contributors_as_sources(root: Path) -> None:
+    [(value, places)] = explain(root, f"{PLATFORM}.platform_toolsets.slack")
     assert json.loads(value)[-2:] == ["one", "two"]
     assert places == ["agent.yaml:11", "plugins.yaml:13", "plugins.yaml:28"]
 
 
-def test_enablement_comes_from_the_front_door_and_from_every_plugin(root: Path) -> None:
-    [(_, places)] = explained(root, f"{PLATFORM}.plugins.enabled")
+def test_enabled_list_comes_from_front_door_and_plugins(root: Path) -> None:
+    [(_, places)] = explain(root, f"{PLATFORM}.plugins.enabled")
     assert places == ["agent.yaml:11", "plugins.yaml:3", "plugins.yaml:17"]
 
 
-def test_every_field_of_the_component_is_explained_in_text(root: Path) -> None:
-    done = run("explain", "team/ops", "--offline", cwd=root)
-    headings = [line for line in done.out.splitlines() if not line.startswith(" ")]
+def test_text_output_covers_every_file(root: Path) -> None:
+    result = run("explain", "team/ops", "--offline", cwd=root)
+    headings = [line for line in result.out.splitlines() if not line.startswith(" ")]
     assert headings == ["configmap.yaml", "gateway.yaml", "revision.lock.yaml", "status.yaml"]
-    assert "ghp_" not in done.out + done.err
+    assert "ghp_" not in result.out + result.err
 
 
-def test_what_no_reader_would_take_back_is_explained(root: Path) -> None:
+def test_data_that_cannot_be_parsed_again_is_explained(root: Path) -> None:
     tags = "".join(f"      t{number}: '%TAG'\n" for number in range(60))
     for name in ("one", "two"):
         config = f"  config: |\n    platforms:\n      {name}:\n{tags.replace('      ', '        ')}"
@@ -142,7 +140,7 @@ def test_what_no_reader_would_take_back_is_explained(root: Path) -> None:
     (root / "agent.yaml").write_text(
         AGENT.replace("{enabled: true}", '{enabled: true, allowedUsers: ["a\\nb"]}')
     )
-    done = run("explain", "team/ops", "--offline", cwd=root)
-    assert done.status == 0, done.err
-    assert "data[managed-config.yaml].platforms.two.t59 = %TAG" in done.out
-    assert "data[managed.env].SLACK_ALLOWED_USERS" in done.out
+    result = run("explain", "team/ops", "--offline", cwd=root)
+    assert result.status == 0, result.err
+    assert "data[managed-config.yaml].platforms.two.t59 = %TAG" in result.out
+    assert "data[managed.env].SLACK_ALLOWED_USERS" in result.out

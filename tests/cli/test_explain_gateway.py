@@ -1,4 +1,4 @@
-"""`explain` says of a credential that it is a placeholder, and which field makes the gateway put it where."""
+"""Tests for `explain` on targets whose egress gateway injects credentials."""
 
 from __future__ import annotations
 
@@ -47,28 +47,28 @@ VALUES: dict[str, tuple[str, str, str | None, list[tuple[str, str]]]] = {
     "a model's binding": (
         f"bindings[authorization of {HOST}]",
         f"Bearer {KEY}",
-        "in place of what stands in containers[0].env[AWS_BEARER_TOKEN_BEDROCK]",
+        "replaces the placeholder in containers[0].env[AWS_BEARER_TOKEN_BEDROCK]",
         [("inputs.yaml", "apiKeySecret:")],
     ),
     "a server's binding": (
         "bindings[x-key of search.example.com]",
         "key header of Secret search",
-        "in place of what stands in containers[0].env[KAGENT_CREDENTIAL_",
+        "replaces the placeholder in containers[0].env[KAGENT_CREDENTIAL_",
         [("inputs.yaml", "- {name: X-Key")],
     ),
     "a host with a credential": (
         f"egress[https://{HOST}:443]",
-        "allowed, with authorization put in",
+        "allowed, with authorization injected",
         None,
         [("inputs.yaml", "provider:")],
     ),
-    "a host without": (
+    "host without credential": (
         "egress[http://kagent-controller.kagent:8083]",
         "allowed",
         None,
         [("kagent-render.yaml", "controller:")],
     ),
-    "what every runtime of the target has": (
+    "fixed variable": (
         "containers[0].env[SSL_CERT_FILE]",
         "/run/kagent/egress/trust-bundle.pem",
         "the same for every boundary of this target",
@@ -84,7 +84,7 @@ VALUES: dict[str, tuple[str, str, str | None, list[tuple[str, str]]]] = {
 
 
 @pytest.mark.parametrize(("field", "value", "note", "sources"), VALUES.values(), ids=VALUES.keys())
-def test_a_value_has_its_source_and_what_becomes_of_it(
+def test_value_note_and_sources(
     root: Path,
     entries: list[dict[str, Any]],
     field: str,
@@ -96,15 +96,15 @@ def test_a_value_has_its_source_and_what_becomes_of_it(
     assert found["value"] == value
     assert (found["note"] or "").startswith(note or "")
     assert (found["note"] is None) == (note is None)
-    places = [(source["source"]["path"], source["source"]["line"]) for source in found["sources"]]
-    assert places == [(path, place(root, path, text)) for path, text in sources]
+    locations = [(source["source"]["path"], source["source"]["line"]) for source in found["sources"]]
+    assert locations == [(path, place(root, path, text)) for path, text in sources]
 
 
-def test_every_value_has_a_source_or_a_rule(entries: list[dict[str, Any]]) -> None:
+def test_every_value_has_source_or_note(entries: list[dict[str, Any]]) -> None:
     assert [entry["field"] for entry in entries if not entry["sources"] and not entry["note"]] == []
 
 
-def test_a_field_may_be_called_as_that_of_a_custom_resource(root: Path) -> None:
+def test_spec_prefix_is_optional(root: Path) -> None:
     found = [
         run("explain", PAIR, field, "-o", "json", cwd=root).json
         for field in ("containers[0].image", "spec.containers[0].image")
@@ -113,15 +113,15 @@ def test_a_field_may_be_called_as_that_of_a_custom_resource(root: Path) -> None:
 
 
 @pytest.mark.parametrize("field", ["bindings", f"authorization of {HOST}", "search.example.com"])
-def test_a_binding_is_found_by_what_one_knows_of_it(root: Path, field: str) -> None:
+def test_binding_is_found_by_header_or_host(root: Path, field: str) -> None:
     found = run("explain", PAIR, field, "-o", "json", cwd=root).json
     assert {entry["field"].partition("[")[0] for entry in found} >= {"bindings"}
 
 
-def test_credentials_are_the_placeholders_and_the_headers_of_both_runtimes(root: Path) -> None:
+def test_credentials_lists_placeholders_and_headers(root: Path) -> None:
     found = run("explain", PAIR, "credentials", "-o", "json", cwd=root).json
     notes = {entry["field"].partition("[")[0]: entry["note"].partition(" ")[0] for entry in found}
-    assert notes == {"containers": "a", "bindings": "in"}
+    assert notes == {"containers": "a", "bindings": "replaces"}
     assert {entry["value"] for entry in found} == {
         "kagent-credential-injected",
         f"Bearer {KEY}",

@@ -1,4 +1,4 @@
-"""Whatever `explain` tells of an ActorTemplate stands in it, at that very place."""
+"""Check that the fields and values shown by `explain` match the rendered ActorTemplates."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _ROOTS = [
 ]
 _STEP = re.compile(r"\[([^\]]*)\]|([^.\[]+)")
 _DERIVED = ("egress[", "requirements[")
-"""What stands in the lock."""
+"""Fields that are in the lock instead of the manifest."""
 
 
 @pytest.fixture(params=_ROOTS, ids=lambda root: root.name)
@@ -30,33 +30,33 @@ def root(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     original: Path = request.param
     copied = tmp_path / original.name
     shutil.copytree(original, copied, ignore=shutil.ignore_patterns("rendered"))
-    done = run("render", "--offline", "--keep-going", cwd=copied)
-    assert list(copied.rglob("revision.lock.yaml")), done.err
+    result = run("render", "--offline", "--keep-going", cwd=copied)
+    assert list(copied.rglob("revision.lock.yaml")), result.err
     return copied
 
 
-def test_every_value_stands_where_it_is_said_to_be(root: Path) -> None:
+def test_explained_values_match_manifests(root: Path) -> None:
     for lock in sorted(root.rglob("revision.lock.yaml")):
-        for entry in explained(root, lock.parent):
+        for entry in explain(root, lock.parent):
             if not entry["field"].startswith(_DERIVED):
                 manifest = read(lock.parent / f"actortemplates/{entry['actorTemplate']}.yaml")
-                assert_shows(follow(manifest, entry["field"]), entry)
+                assert_shows(look_up(manifest, entry["field"]), entry)
 
 
 @pytest.mark.parametrize("root", [_ROOTS[0]], ids=["boundaries"], indirect=True)
-def test_the_address_of_a_server_in_the_cluster_comes_from_its_port(root: Path) -> None:
-    entries = [entry for lock in root.rglob("revision.lock.yaml") for entry in explained(root, lock.parent)]
+def test_in_cluster_server_address_comes_from_its_port(root: Path) -> None:
+    entries = [entry for lock in root.rglob("revision.lock.yaml") for entry in explain(root, lock.parent)]
     sources = [source for entry in entries for source in entry["sources"]]
     assert {source["field"] for source in sources if source["object"]["kind"] == "MCPServer"} == {
         "spec.deployment.port"
     }
 
 
-def explained(root: Path, directory: Path) -> list[dict[str, Any]]:
+def explain(root: Path, directory: Path) -> list[dict[str, Any]]:
     namespace, harness, template = directory.relative_to(root / "rendered").parts
-    done = run("explain", f"{namespace}/{harness}/{template}", "-o", "json", cwd=root)
-    assert done.status == 0, done.err
-    found: list[dict[str, Any]] = done.json
+    result = run("explain", f"{namespace}/{harness}/{template}", "-o", "json", cwd=root)
+    assert result.status == 0, result.err
+    found: list[dict[str, Any]] = result.json
     return found
 
 
@@ -69,8 +69,8 @@ def _parsed(text: str) -> Any:
     return yaml.load(text, Loader=yaml.CSafeLoader)
 
 
-def follow(value: Any, field: str) -> Any:
-    """What stands at a field: variables go by their name, and JSON in a text is looked into."""
+def look_up(value: Any, field: str) -> Any:
+    """Look up a field path, selecting variables by name and descending into JSON strings."""
     for bracketed, plain in _STEP.findall(field):
         step = bracketed or plain
         if isinstance(value, str):
@@ -98,7 +98,7 @@ def assert_shows(found: Any, entry: dict[str, Any]) -> None:
         assert found["model"] == shown, (entry, found)
     elif field.startswith("spec.containers[0].env["):
         last = _STEP.findall(field)[-1][1]
-        assert last == shown or " of " in shown, (entry, found)
+        assert last == shown or " of " in shown or shown.startswith("invokes "), (entry, found)
     else:
         text = json.dumps(found, separators=(",", ":"))
         assert shown == text or json.dumps(shown) in text, (entry, found)

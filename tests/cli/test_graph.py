@@ -1,4 +1,4 @@
-"""`graph` draws what there is, prepared or not, and says what an object reaches."""
+"""Tests for the `graph` command."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ import xml.etree.ElementTree as ET
 from pathlib import Path
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.cli.graph import FORMATS
 from tests.cli.platform import AGENT_FILES
@@ -20,8 +21,8 @@ from tests.support import REPOSITORY
 
 
 @pytest.fixture(scope="module")
-def both(rendered_team: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A root with pairs and PlatformAgents, which nothing here changes."""
+def project(rendered_team: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A project with both pairs and PlatformAgents. Tests must not modify it."""
     directory = shutil.copytree(rendered_team, tmp_path_factory.mktemp("graph") / "both")
     for name, text in AGENT_FILES.items():
         (directory / name).write_text(text)
@@ -33,49 +34,15 @@ def graph(directory: Path, *args: str) -> Run:
     return run("graph", "--offline", *args, cwd=directory)
 
 
-def names(done: Run) -> list[str]:
-    """The pairs and PlatformAgents that text output has a heading for."""
-    return [line.split()[0] for line in done.out.splitlines() if line.count("/") and line[0].isalpha()]
+def headings(result: Run) -> list[str]:
+    return [line.split()[0] for line in result.out.splitlines() if line.count("/") and line[0].isalpha()]
 
 
-TREE = """\
-team/runtime/lead  ✓
-│  Harness          runtime (python)
-│  Image            registry.example.com/runtime@sha256:000000000000
-│  ActorTemplate    lead-runtime-
-│    egress         http://kagent-controller.kagent:8083
-│                   http://kagent-controller.kagent:8084
-│                   https://bedrock-runtime.eu-central-1.amazonaws.com:443
-│                   https://kagent-apply.kagent:8085
-│                   https://search.example.com:443
-│  ModelConfig      aws (some-model, Bedrock)
-│    Secret         aws [AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY]
-│  RemoteMCPServer  search (find, open)
-│  ConfigMap        texts [rules]
-├─ helper  Shared     helper, in its parent's runtime
-│     ModelConfig      aws (some-model, Bedrock)
-│       Secret         aws [AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY]
-└─ critic  Dedicated  critic, a runtime of its own
-      ActorTemplate    lead-runtime-critic-
-"""
-
-
-def test_a_tree_shows_its_runtimes_and_what_each_agent_uses(both: Path) -> None:
-    done = graph(both, PAIR)
-    assert done.status == 0
-    shown = [
-        line.rstrip("0123456789abcdef") if "-runtime-" in line else line for line in done.out.splitlines()
-    ]
-    wanted = [line.rstrip("0123456789abcdef") if "-runtime-" in line else line for line in TREE.splitlines()]
-    assert shown[: len(wanted)] == wanted
-
-
-def test_a_brief_tree_shows_agents_alone(both: Path) -> None:
-    assert graph(both, PAIR, "--brief").out == (
-        "team/runtime/lead  ✓\n"
-        "├─ helper  Shared     helper, in its parent's runtime\n"
-        "└─ critic  Dedicated  critic, a runtime of its own\n"
-    )
+@pytest.mark.parametrize("flags", [[], ["--brief"]], ids=["full", "brief"])
+def test_text_output(project: Path, flags: list[str], snapshot: SnapshotAssertion) -> None:
+    result = graph(project, PAIR, *flags)
+    assert result.status == 0
+    assert result.out == snapshot
 
 
 ALL = ["team/runtime/critic", "team/runtime/helper", PAIR, "lab/keeper", "ops/platform-agent"]
@@ -90,33 +57,29 @@ SUBJECTS = [
 
 
 @pytest.mark.parametrize(("args", "expected"), SUBJECTS)
-def test_directories_and_names_choose_what_is_drawn(
-    both: Path, args: tuple[str, ...], expected: list[str]
-) -> None:
-    assert names(graph(both, "--brief", *args)) == expected
+def test_arguments_select_subjects(project: Path, args: tuple[str, ...], expected: list[str]) -> None:
+    assert headings(graph(project, "--brief", *args)) == expected
 
 
-REFUSED = [
-    (("team/runtime/laed",), "did you mean `team/runtime/lead`?"),
-    (("none",), "write a pair as `namespace/harness/template`"),
-    (("\x1b[31m",), "neither a pair"),
-    (("--impact", "ModelConfig/asw"), "did you mean `ModelConfig/aws`?"),
-    (("--impact", "\x1b]0;x"), "no manifest has or uses"),
-    (("--impact", "../../etc/passwd"), "no manifest has or uses"),
-]
+UNKNOWN = {
+    "misspelled pair": ("team/runtime/laed",),
+    "unknown name": ("none",),
+    "escape in name": ("\x1b[31m",),
+    "misspelled object": ("--impact", "ModelConfig/asw"),
+    "escape in object": ("--impact", "\x1b]0;x"),
+    "outside path": ("--impact", "../../etc/passwd"),
+}
 
 
-@pytest.mark.parametrize(("args", "said"), REFUSED, ids=[ascii(args) for args, _ in REFUSED])
-def test_a_name_that_nothing_has_is_refused_with_the_nearest(
-    both: Path, args: tuple[str, ...], said: str
-) -> None:
-    done = graph(both, *args)
-    assert (done.status, done.out) == (2, "")
-    assert said in done.err
-    assert "\x1b" not in done.err
+@pytest.mark.parametrize("args", UNKNOWN.values(), ids=UNKNOWN)
+def test_unknown_name(project: Path, args: tuple[str, ...], snapshot: SnapshotAssertion) -> None:
+    result = graph(project, *args)
+    assert (result.status, result.out) == (2, "")
+    assert result.err == snapshot
+    assert "\x1b" not in result.err
 
 
-QUESTIONS = [
+QUERIES = [
     ("ModelConfig/aws", ["team/runtime/critic", "team/runtime/helper", PAIR]),
     ("RemoteMCPServer/search", [PAIR]),
     ("ConfigMap/texts/rules", [PAIR]),
@@ -128,29 +91,29 @@ QUESTIONS = [
 ]
 
 
-@pytest.mark.parametrize(("query", "expected"), QUESTIONS, ids=[query for query, _ in QUESTIONS])
-def test_impact_names_what_an_object_reaches(both: Path, query: str, expected: list[str]) -> None:
-    done = graph(both, "--impact", query)
-    assert done.status == 0
-    assert names(done) == expected
+@pytest.mark.parametrize(("query", "expected"), QUERIES, ids=[query for query, _ in QUERIES])
+def test_impact_lists_dependents(project: Path, query: str, expected: list[str]) -> None:
+    result = graph(project, "--impact", query)
+    assert result.status == 0
+    assert headings(result) == expected
 
 
-def test_a_key_that_nobody_reads_reaches_nothing(both: Path) -> None:
-    done = graph(both, "--impact", "Secret/aws/AWS_SESSION_TOKEN")
-    assert done.status == 2
-    done = graph(both, "--impact", "AgentTemplate/critic", "ops/platform-agent")
-    assert (done.status, done.out, done.err) == (0, "", "AgentTemplate/critic reaches nothing\n")
+def test_impact_without_dependents(project: Path) -> None:
+    result = graph(project, "--impact", "Secret/aws/AWS_SESSION_TOKEN")
+    assert result.status == 2
+    result = graph(project, "--impact", "AgentTemplate/critic", "ops/platform-agent")
+    assert (result.status, result.out, result.err) == (0, "", "AgentTemplate/critic affects nothing\n")
 
 
-def test_a_way_shows_each_object_and_the_binding(both: Path) -> None:
-    out = graph(both, "--impact", "Secret/aws/AWS_ACCESS_KEY_ID", PAIR).out
+def test_impact_shows_chain_and_binding(project: Path) -> None:
+    out = graph(project, "--impact", "Secret/aws/AWS_ACCESS_KEY_ID", PAIR).out
     chain = "Secret/aws/AWS_ACCESS_KEY_ID → ModelConfig/aws → AgentTemplate"
     assert f"├─ {chain}/lead\n" in out
     assert f"├─ {chain}/helper, bound as helper\n" in out
 
 
-def test_json_has_every_agent_with_all_that_it_uses(both: Path) -> None:
-    document = graph(both, "-o", "json").json
+def test_json_output(project: Path) -> None:
+    document = graph(project, "-o", "json").json
     assert list(document) == ["pairs", "platformAgents", "diagnostics", "changed"]
     lead = next(pair for pair in document["pairs"] if pair["template"] == "lead")
     assert [(agent["path"], agent["isolation"], agent["runtime"]) for agent in lead["agents"]] == [
@@ -171,8 +134,8 @@ def test_json_has_every_agent_with_all_that_it_uses(both: Path) -> None:
     assert [use["kind"] for use in plugins["stockout"]["uses"]] == ["Image", "Secret"]
 
 
-def test_json_of_an_impact_has_every_way(both: Path) -> None:
-    document = graph(both, "-o", "json", "--impact", "RemoteMCPServer/search").json
+def test_impact_json_output(project: Path) -> None:
+    document = graph(project, "-o", "json", "--impact", "RemoteMCPServer/search").json
     assert document["of"] == ["team/RemoteMCPServer/search"]
     ways = [{"through": ["RemoteMCPServer/search", "AgentTemplate/lead"], "agent": ""}]
     assert document["reaches"] == [{"name": PAIR, "kind": "Pair", "ways": ways}]
@@ -184,19 +147,19 @@ BROKEN: list[tuple[str, str, str, str, list[str]]] = [
     ("a missing template", "lead.yaml", "Ref: {name: helper}", "Ref: {name: x}", ["lead", "critic"]),
     ("a cycle", "helper.yaml", "  harnesses:", f"{CYCLE}  harnesses:", ["lead", "helper", "critic"]),
     ("an invalid root", "lead.yaml", "description: Leads.", "descripton: x", []),
-    ("a refused label", "critic.yaml", "runtime: python", "runtime: other", ["lead", "helper", "critic"]),
+    ("label not admitted", "critic.yaml", "runtime: python", "runtime: other", ["lead", "helper", "critic"]),
 ]  # fmt: skip
 
 
 @pytest.mark.parametrize(("_", "file", "old", "new", "agents"), BROKEN, ids=[case[0] for case in BROKEN])
-def test_a_pair_that_cannot_be_prepared_is_drawn_as_far_as_it_is_known(
+def test_failed_pair_is_shown_partially(
     team: Path, _: str, file: str, old: str, new: str, agents: list[str]
 ) -> None:
     edit(team / file, old, new)
-    done = graph(team, "-o", "json", PAIR)
-    assert done.status == 1
-    assert done.errors
-    [pair] = done.json["pairs"]
+    result = graph(team, "-o", "json", PAIR)
+    assert result.status == 1
+    assert result.errors
+    [pair] = result.json["pairs"]
     assert pair["problem"]
     assert [agent["name"] for agent in pair["agents"]] == agents
     text = graph(team, PAIR)
@@ -204,13 +167,13 @@ def test_a_pair_that_cannot_be_prepared_is_drawn_as_far_as_it_is_known(
     assert text.out.startswith(f"{PAIR}  ✗ {pair['problem']}\n")
 
 
-def test_a_reference_to_nothing_is_an_impact_all_the_same(team: Path) -> None:
+def test_impact_includes_dangling_references(team: Path) -> None:
     edit(team / "lead.yaml", "name: aws", "name: none")
-    done = graph(team, "--impact", "ModelConfig/none")
-    assert names(done) == [PAIR]
+    result = graph(team, "--impact", "ModelConfig/none")
+    assert headings(result) == [PAIR]
 
 
-def test_a_plugin_of_an_agent_that_fails_is_drawn(platform: Path) -> None:
+def test_failed_agent_still_shows_plugins(platform: Path) -> None:
     edit(platform / "lab.yaml", "location: europe-west1, ", "")
     document = graph(platform, "-o", "json", "lab/keeper").json
     assert [plugin["name"] for plugin in document["platformAgents"][0]["plugins"]] == ["probe"]
@@ -218,49 +181,50 @@ def test_a_plugin_of_an_agent_that_fails_is_drawn(platform: Path) -> None:
 
 
 @pytest.mark.parametrize("form", FORMATS)
-def test_every_format_is_the_same_again_and_writes_nothing(both: Path, form: str) -> None:
-    before = sorted(path.as_posix() for path in both.rglob("*"))
-    first, second = graph(both, "-o", form), graph(both, "-o", form)
+def test_formats_are_deterministic_and_write_no_files(project: Path, form: str) -> None:
+    before = sorted(path.as_posix() for path in project.rglob("*"))
+    first, second = graph(project, "-o", form), graph(project, "-o", form)
     assert first.status == 0
     assert first.out == second.out
-    assert str(both) not in first.out
-    assert sorted(path.as_posix() for path in both.rglob("*")) == before
+    assert str(project) not in first.out
+    assert sorted(path.as_posix() for path in project.rglob("*")) == before
 
 
-def test_an_svg_is_well_formed_and_has_every_pair(both: Path) -> None:
-    root = ET.fromstring(graph(both, "-o", "svg").out)
+def test_svg_is_well_formed_and_complete(project: Path) -> None:
+    root = ET.fromstring(graph(project, "-o", "svg").out)
     headings = [found.text for found in root.findall("{http://www.w3.org/2000/svg}text")]
     assert headings == ALL
 
 
-def test_several_roots_are_told_apart(both: Path, tmp_path: Path) -> None:
+def test_multiple_projects_are_labelled(project: Path, tmp_path: Path) -> None:
     for name in ("one", "two"):
-        shutil.copytree(both, tmp_path / name)
-    done = run("graph", "--offline", "--brief", "one", "two", "one", cwd=tmp_path)
-    assert [line for line in done.out.splitlines() if line.startswith("#")] == ["# one", "# two"]
+        shutil.copytree(project, tmp_path / name)
+    result = run("graph", "--offline", "--brief", "one", "two", "one", cwd=tmp_path)
+    assert [line for line in result.out.splitlines() if line.startswith("#")] == ["# one", "# two"]
     page = run("graph", "--offline", "-o", "html", cwd=tmp_path).out
     assert "<h2>one</h2>" in page
     identities = [part.partition('"')[0] for part in page.split(' id="')[1:]]
     assert len(identities) == len(set(identities))
 
 
-def test_a_revision_is_drawn_as_it_was(committed: Path) -> None:
+def test_rev_and_staged(committed: Path) -> None:
     (committed / "lead.yaml").unlink()
-    assert names(run("graph", "--brief", "--rev", "HEAD", cwd=committed)) == ALL[:3]
-    assert names(run("graph", "--brief", cwd=committed)) == ALL[:2]
+    assert headings(run("graph", "--brief", "--rev", "HEAD", cwd=committed)) == ALL[:3]
+    assert headings(run("graph", "--brief", cwd=committed)) == ALL[:2]
     git(committed, "add", "--all")
-    assert names(run("graph", "--brief", "--staged", cwd=committed)) == ALL[:2]
+    assert headings(run("graph", "--brief", "--staged", cwd=committed)) == ALL[:2]
 
 
-def test_a_root_without_configuration_is_told(tmp_path: Path) -> None:
-    done = run("graph", cwd=tmp_path)
-    assert done.status == 2
-    assert "ConfigInvalid" in done.err
+def test_missing_config(tmp_path: Path) -> None:
+    result = run("graph", cwd=tmp_path)
+    assert result.status == 2
+    assert "ConfigInvalid" in result.err
 
 
-def test_only_a_question_loads_the_library_of_graphs(both: Path) -> None:
+@pytest.mark.process
+def test_networkx_is_not_imported_without_impact(project: Path) -> None:
     command = [sys.executable, "-X", "importtime", "-m", "kagent_render", "graph", "--brief", "--offline"]
     environment = {**os.environ, "PYTHONPATH": str(REPOSITORY)}
-    done = subprocess.run(command, cwd=both, env=environment, capture_output=True, text=True, check=True)
-    assert "kagent_render.explain.overview" in done.stderr
-    assert "networkx" not in done.stderr
+    result = subprocess.run(command, cwd=project, env=environment, capture_output=True, text=True, check=True)
+    assert "kagent_render.explain.overview" in result.stderr
+    assert "networkx" not in result.stderr

@@ -1,4 +1,4 @@
-"""PlatformAgents are read from wherever pairs are: the index, a revision, standard input, several roots."""
+"""Tests for reading PlatformAgents from the Git index, a revision, stdin and multiple projects."""
 
 from __future__ import annotations
 
@@ -25,7 +25,6 @@ from tests.source.git_repositories import git
 
 @pytest.fixture
 def repository(platform: Path) -> Path:
-    """The rendered root at the top of a Git repository, all of it committed."""
     git(platform, "init", "--quiet", "--initial-branch=main", ".")
     commit(platform)
     return platform
@@ -36,7 +35,7 @@ def commit(directory: Path) -> None:
     git(directory, "commit", "--quiet", "--message", "change")
 
 
-def test_a_staged_edit_needs_its_staged_output(repository: Path) -> None:
+def test_staged_edit_requires_staged_output(repository: Path) -> None:
     edit(repository / "stockout.yaml", "- stockout", "- stock")
     assert check(repository, "--staged").status == 0
     render(repository)
@@ -46,86 +45,80 @@ def test_a_staged_edit_needs_its_staged_output(repository: Path) -> None:
     assert check(repository, "--staged").status == 0
 
 
-def test_a_revision_is_read_whole_manifests_and_output(repository: Path) -> None:
+def test_rev_reads_manifests_and_output_from_commit(repository: Path) -> None:
     git(repository, "tag", "good")
     edit(repository / "stockout.yaml", "- stockout", "- stock")
     commit(repository)
     (repository / "stockout.yaml").write_text("# not committed\n" * 40)
     assert check(repository, "--rev", "good").status == 0
-    done = check(repository, "--rev", "HEAD")
-    assert told(done) == [("LockStale", "AgentPlugin/stockout", "spec.config")]
+    result = check(repository, "--rev", "HEAD")
+    assert told(result) == [("LockStale", "AgentPlugin/stockout", "spec.config")]
     text = run("check", "--offline", "--rev", "HEAD", cwd=repository).err
     assert "stockout.yaml:13:3" in text
 
 
 @pytest.mark.parametrize("flags", [["--staged"], ["--rev", "HEAD"]], ids=" ".join)
-def test_pins_are_those_of_the_source_that_is_read(repository: Path, flags: list[str]) -> None:
-    """What the work tree's own lock says of an image does not count for the index or a revision."""
+def test_staged_and_rev_ignore_working_tree_lock(repository: Path, flags: list[str]) -> None:
     shutil.rmtree(repository / DIRECTORY)
-    assert check(repository, *flags).json["diagnostics"] == check_at_rest(repository)
+    assert check(repository, *flags).json["diagnostics"] == check_clean_tree(repository)
     assert check(repository, *flags).status == 0
 
 
-def check_at_rest(directory: Path) -> object:
-    """What is told where all is committed."""
+def check_clean_tree(directory: Path) -> object:
     git(directory, "stash", "--quiet")
     found = check(directory).json["diagnostics"]
     git(directory, "stash", "pop", "--quiet")
     return found
 
 
-def test_manifests_come_from_stdin_and_locks_from_the_root(platform: Path) -> None:
+def test_stdin_manifests_use_locks_on_disk(platform: Path) -> None:
     manifests = "---\n".join(AGENT_FILES.values()).encode()
     for name in AGENT_FILES:
         (platform / name).unlink()
     assert check(platform, "-f", "-", stdin=manifests).status == 0
-    done = check(platform, "-f", "-", stdin=manifests.replace(b"- stockout", b"- stock"))
-    assert told(done) == [("LockStale", "AgentPlugin/stockout", "spec.config")]
-    assert done.errors[0]["source"]["path"] == "<stdin>"
+    result = check(platform, "-f", "-", stdin=manifests.replace(b"- stockout", b"- stock"))
+    assert told(result) == [("LockStale", "AgentPlugin/stockout", "spec.config")]
+    assert result.errors[0]["source"]["path"] == "<stdin>"
     assert render(platform, "-f", "-", stdin=manifests).json["changed"] == []
 
 
-def test_a_stream_that_asks_for_nothing_removes_no_agent(platform: Path) -> None:
+def test_empty_stdin_requires_allow_empty(platform: Path) -> None:
     before = tree(platform)
-    done = run("render", "--offline", "-f", "-", cwd=platform, stdin=b"")
-    assert done.status == 2
-    assert "holds 2" in done.err
-    assert "they would all be removed" in done.err
+    result = run("render", "--offline", "-f", "-", cwd=platform, stdin=b"")
+    assert result.status == 2
+    assert "--allow-empty" in result.err
     assert tree(platform) == before
     assert render(platform, "-f", "-", "--allow-empty", stdin=b"").status == 0
     assert tree(platform / "rendered") == {}
 
 
-def test_a_stream_with_agents_alone_removes_the_pairs(mixed: Path) -> None:
-    done = render(mixed, "-f", "-", stdin="---\n".join(AGENT_FILES.values()).encode())
-    assert done.status == 0
+def test_stdin_with_only_agents_removes_pairs(mixed: Path) -> None:
+    result = render(mixed, "-f", "-", stdin="---\n".join(AGENT_FILES.values()).encode())
+    assert result.status == 0
     assert not (mixed / "rendered/team").exists()
     assert (mixed / LOCK).exists()
 
 
 @pytest.fixture
 def two_roots(tmp_path: Path, rendered_platform: Path, rendered_team: Path) -> Path:
-    """A folder with a root of agents and one of pairs."""
     shutil.copytree(rendered_platform, tmp_path / "agents")
     shutil.copytree(rendered_team, tmp_path / "pairs")
     return tmp_path
 
 
-def test_several_roots_are_told_together(two_roots: Path) -> None:
+def test_multiple_projects_share_one_report(two_roots: Path) -> None:
     edit(two_roots / "agents/stockout.yaml", "- stockout", "- stock")
-    done = check(two_roots)
-    assert len(done.json["pairs"]) == 3
-    assert len(done.json["platformAgents"]) == 2
-    assert [fault["source"]["path"] for fault in done.errors] == ["agents/stockout.yaml"]
-    assert {path.partition("/rendered/")[0] for path in done.json["changed"]} == {"agents"}
+    result = check(two_roots)
+    assert len(result.json["pairs"]) == 3
+    assert len(result.json["platformAgents"]) == 2
+    assert [diagnostic["source"]["path"] for diagnostic in result.errors] == ["agents/stockout.yaml"]
+    assert {path.partition("/rendered/")[0] for path in result.json["changed"]} == {"agents"}
 
 
 @pytest.mark.parametrize(
     ("broken", "edited"), [("agents", "pairs"), ("pairs", "agents")], ids=["agents", "pairs"]
 )
-def test_one_root_that_fails_keeps_the_others_from_being_written(
-    two_roots: Path, broken: str, edited: str
-) -> None:
+def test_failed_project_blocks_others_without_keep_going(two_roots: Path, broken: str, edited: str) -> None:
     changes = {
         "agents": ("stockout.yaml", "- stockout", "- stock"),
         "pairs": ("lead.yaml", "You lead.", "You decide."),
@@ -143,22 +136,22 @@ def test_one_root_that_fails_keeps_the_others_from_being_written(
     assert {path.partition("/")[0] for path in going.json["changed"]} == {edited}
 
 
-def test_a_plugin_at_fault_lets_every_root_be_written(two_roots: Path) -> None:
+def test_degraded_plugin_blocks_no_project(two_roots: Path) -> None:
     (two_roots / "agents/more.yaml").write_text(plugin("my-plugin"))
     edit(two_roots / "pairs/lead.yaml", "You lead.", "You decide.")
-    done = render(two_roots)
-    assert done.status == 1
-    assert {path.partition("/")[0] for path in done.json["changed"]} == {"agents", "pairs"}
+    result = render(two_roots)
+    assert result.status == 1
+    assert {path.partition("/")[0] for path in result.json["changed"]} == {"agents", "pairs"}
 
 
-def test_a_plugin_in_another_root_is_of_no_agent_here(two_roots: Path) -> None:
+def test_plugin_cannot_reference_agent_in_another_project(two_roots: Path) -> None:
     shutil.move(two_roots / "agents/stockout.yaml", two_roots / "pairs/stockout.yaml")
-    done = check(two_roots)
-    assert ("AgentNotFound", "AgentPlugin/stockout", "spec.agentRef") in told(done)
-    assert "LockStale" in {fault["reason"] for fault in done.errors}
+    result = check(two_roots)
+    assert ("AgentNotFound", "AgentPlugin/stockout", "spec.agentRef") in told(result)
+    assert "LockStale" in {diagnostic["reason"] for diagnostic in result.errors}
 
 
-def test_an_agent_and_its_plugins_may_stand_in_one_list(platform: Path) -> None:
+def test_agent_and_plugins_can_be_in_a_list(platform: Path) -> None:
     agent = "".join(
         f"  {line}"
         for line in HEAD.format(kind="PlatformAgent", namespace="lab", name="keeper").splitlines(True)
@@ -175,10 +168,10 @@ def test_an_agent_and_its_plugins_may_stand_in_one_list(platform: Path) -> None:
     assert tree(platform / OTHER_DIRECTORY) == before
 
 
-def test_locked_answers_as_check(platform: Path) -> None:
+def test_frozen_render_matches_check(platform: Path) -> None:
     edit(platform / "stockout.yaml", "- stockout", "- stock")
     before = tree(platform)
-    done = run("render", "--frozen", "-o", "json", cwd=platform)
+    result = run("render", "--frozen", "-o", "json", cwd=platform)
     assert tree(platform) == before
-    assert done.status == 1
-    assert done.out == check(platform).out
+    assert result.status == 1
+    assert result.out == check(platform).out

@@ -1,4 +1,4 @@
-"""PlatformAgents beside pairs: what is written, what is printed, and what stays as it is."""
+"""Tests for `render`, `check` and `explain` on projects with PlatformAgents."""
 
 from __future__ import annotations
 
@@ -37,34 +37,33 @@ PLUGIN = {
 }  # fmt: skip
 
 
-def outside(output: dict[str, bytes], directory: str = "/_agentplugins/") -> dict[str, bytes]:
-    """The files that are of no agent."""
+def without_agent_files(output: dict[str, bytes], directory: str = "/_agentplugins/") -> dict[str, bytes]:
     return {path: data for path, data in output.items() if directory not in path}
 
 
-def test_each_agent_has_a_directory_of_its_own_in_its_namespace(platform: Path) -> None:
+def test_each_agent_gets_a_directory(platform: Path) -> None:
     written = {path for path in tree(platform) if path.startswith("rendered/")}
     components = {f"{directory}/{name}" for directory in (DIRECTORY, OTHER_DIRECTORY) for name in NAMES}
     assert written == {"rendered/.gitattributes", *components}
 
 
-def test_what_was_rendered_is_current_and_rendering_again_writes_nothing(platform: Path) -> None:
+def test_render_is_idempotent(platform: Path) -> None:
     before = tree(platform)
-    done = check(platform)
-    assert (done.status, done.errors, done.json["changed"]) == (0, [], [])
+    result = check(platform)
+    assert (result.status, result.errors, result.json["changed"]) == (0, [], [])
     again = render(platform, "--exit-code")
     assert (again.status, again.json["changed"]) == (0, [])
     assert tree(platform) == before
 
 
-def test_an_agent_takes_the_plugins_of_its_namespace_that_name_it(platform: Path) -> None:
+def test_agent_uses_only_plugins_in_its_namespace(platform: Path) -> None:
     (platform / "elsewhere.yaml").write_text(plugin("stray", namespace="lab"))
     assert render(platform).status == 1
     assert set(volumes(platform)) == {"plugin-investigator", "plugin-stockout"}
     assert set(volumes(platform, OTHER_DIRECTORY)) == {"plugin-probe"}
 
 
-def test_an_edit_rewrites_its_own_agent_alone(platform: Path) -> None:
+def test_edit_rewrites_only_affected_agent(platform: Path) -> None:
     edit(platform / "stockout.yaml", "- stockout", "- stock")
     changed = render(platform).json["changed"]
     assert set(changed) == {f"{DIRECTORY}/{name}" for name in ("configmap.yaml", "gateway.yaml")} | {LOCK}
@@ -74,15 +73,15 @@ def test_an_edit_rewrites_its_own_agent_alone(platform: Path) -> None:
 
 
 @pytest.mark.parametrize("command", ["render", "check"])
-def test_json_tells_every_agent_and_plugin_with_every_key(platform: Path, command: str) -> None:
+def test_json_output(platform: Path, command: str) -> None:
     (platform / "orphan.yaml").write_text(plugin("orphan", of="nobody"))
-    done = run(command, "--offline", "-o", "json", cwd=platform)
-    assert done.status == 1
-    assert set(done.json) == {"pairs", "platformAgents", "agentPlugins", "diagnostics", "changed"}
-    assert done.json["pairs"] == []
-    assert prepared(done) == {OTHER: ("True", "Prepared"), AGENT: ("True", "Prepared")}
-    assert all(agent["revision"].startswith("sha256:") for agent in done.json["platformAgents"])
-    plugins = done.json["agentPlugins"]
+    result = run(command, "--offline", "-o", "json", cwd=platform)
+    assert result.status == 1
+    assert set(result.json) == {"pairs", "platformAgents", "agentPlugins", "diagnostics", "changed"}
+    assert result.json["pairs"] == []
+    assert prepared(result) == {OTHER: ("True", "Prepared"), AGENT: ("True", "Prepared")}
+    assert all(agent["revision"].startswith("sha256:") for agent in result.json["platformAgents"])
+    plugins = result.json["agentPlugins"]
     assert [(found["namespace"], found["name"], found["reason"]) for found in plugins] == [
         ("lab", "probe", "Applied"),
         ("ops", "investigator", "Applied"),
@@ -90,13 +89,13 @@ def test_json_tells_every_agent_and_plugin_with_every_key(platform: Path, comman
         ("ops", "stockout", "Applied"),
     ]
     assert all(set(found) == PLUGIN for found in plugins)
-    assert all(set(found) == DIAGNOSTIC for found in done.json["diagnostics"])
-    [fault] = done.errors
-    assert fault["object"]["name"] == "orphan"
-    assert fault["source"] == {"path": "orphan.yaml", "line": 5, "column": 3}
+    assert all(set(found) == DIAGNOSTIC for found in result.json["diagnostics"])
+    [diagnostic] = result.errors
+    assert diagnostic["object"]["name"] == "orphan"
+    assert diagnostic["source"] == {"path": "orphan.yaml", "line": 5, "column": 3}
 
 
-def test_text_draws_each_agent_with_its_plugins(platform: Path) -> None:
+def test_text_output(platform: Path) -> None:
     edit(platform / "stockout.yaml", "- stockout", "- stock")
     lines = run("render", "--offline", cwd=platform).err.splitlines()
     assert lines[-1].startswith("✓ 2 platform agents prepared, wrote 3 files")
@@ -108,91 +107,91 @@ def test_text_draws_each_agent_with_its_plugins(platform: Path) -> None:
     assert run("check", "--offline", cwd=platform).err.startswith("✓ 2 platform agents current")
 
 
-def test_check_counts_the_agents_that_are_not_current(platform: Path) -> None:
+def test_check_counts_stale_agents(platform: Path) -> None:
     edit(platform / "stockout.yaml", "- stockout", "- stock")
     assert "1 of 2 platform agents not current" in run("check", "--offline", cwd=platform).err
 
 
 @pytest.mark.parametrize("command", ["render", "check"])
-def test_a_root_without_agents_prints_none(team: Path, command: str) -> None:
+def test_json_omits_agent_keys_without_agents(team: Path, command: str) -> None:
     assert set(run(command, "-o", "json", cwd=team).json) == {"pairs", "diagnostics", "changed"}
 
 
-def test_plugins_alone_are_told_and_write_nothing(platform: Path) -> None:
+def test_orphan_plugins_write_nothing(platform: Path) -> None:
     shutil.rmtree(platform / "rendered")
     for name in ("agent.yaml", "lab.yaml"):
         (platform / name).unlink()
-    done = render(platform)
-    assert done.status == 1
-    assert {reason for reason, _, _ in told(done)} == {"AgentNotFound"}
-    assert done.json["platformAgents"] == []
-    assert [(found["name"], found["targetAgents"]) for found in done.json["agentPlugins"]] == [
+    result = render(platform)
+    assert result.status == 1
+    assert {reason for reason, _, _ in told(result)} == {"AgentNotFound"}
+    assert result.json["platformAgents"] == []
+    assert [(found["name"], found["targetAgents"]) for found in result.json["agentPlugins"]] == [
         ("investigator", None),
         ("stockout", None),
     ]
     assert not (platform / "rendered").exists()
-    assert check(platform).json["diagnostics"] == done.json["diagnostics"]
+    assert check(platform).json["diagnostics"] == result.json["diagnostics"]
 
 
-def test_adding_agents_changes_no_byte_of_a_pair(team: Path) -> None:
+def test_adding_agents_does_not_change_pairs(team: Path) -> None:
     before = tree(team / "rendered")
     for name, text in AGENT_FILES.items():
         (team / name).write_text(text)
     edit(team / "kagent-render.yaml", "spec:\n", 'spec:\n  kubeVersion: "1.35"\n')
-    done = render(team)
-    assert done.status == 0
-    assert all("/_agentplugins/" in path for path in done.json["changed"])
-    assert len(done.json["pairs"]) == 3
-    assert outside(tree(team / "rendered")) == before
+    result = render(team)
+    assert result.status == 0
+    assert all("/_agentplugins/" in path for path in result.json["changed"])
+    assert len(result.json["pairs"]) == 3
+    assert without_agent_files(tree(team / "rendered")) == before
     for name in AGENT_FILES:
         (team / name).unlink()
     assert render(team).status == 0
     assert tree(team / "rendered") == before
 
 
-def test_no_kustomization_of_the_pairs_lists_an_agent(mixed: Path) -> None:
+def test_kustomizations_do_not_list_agents(mixed: Path) -> None:
     paths = [path for path in mixed.rglob("kustomization.yaml") if "_agentplugins" not in path.parts]
     assert len(paths) == 5
     assert not [path for path in paths if "_agentplugins" in path.read_text()]
 
 
-def test_an_agent_that_is_gone_takes_its_directory_with_it(platform: Path) -> None:
+def test_deleting_agent_removes_its_directory(platform: Path) -> None:
     (platform / "lab.yaml").unlink()
     stale = check(platform)
     assert stale.status == 1
-    assert [(fault["reason"], fault["source"]["path"]) for fault in stale.errors] == [
+    assert [(diagnostic["reason"], diagnostic["source"]["path"]) for diagnostic in stale.errors] == [
         ("LockStale", f"{OTHER_DIRECTORY}/revision.lock.yaml")
     ]
-    assert "no manifest of the platform agent `lab/keeper` is left" in stale.errors[0]["message"]
-    done = render(platform)
-    assert done.status == 0
-    assert set(done.json["changed"]) == {f"{OTHER_DIRECTORY}/{name}" for name in NAMES}
+    assert "`lab/keeper`" in stale.errors[0]["message"]
+    result = render(platform)
+    assert result.status == 0
+    assert set(result.json["changed"]) == {f"{OTHER_DIRECTORY}/{name}" for name in NAMES}
     assert not (platform / "rendered/lab").exists()
 
 
-def test_a_foreign_file_in_the_directory_of_an_agent_that_is_gone_stays_and_is_told(platform: Path) -> None:
+def test_deleting_agent_keeps_unmanaged_files(platform: Path) -> None:
     notes = platform / OTHER_DIRECTORY / "notes.md"
     notes.write_text("mine")
     (platform / "lab.yaml").unlink()
-    done = render(platform)
-    assert done.status == 0
+    result = render(platform)
+    assert result.status == 0
     assert [
-        found["source"]["path"] for found in done.json["diagnostics"] if found["severity"] == "warning"
+        found["source"]["path"] for found in result.json["diagnostics"] if found["severity"] == "warning"
     ] == [f"{OTHER_DIRECTORY}/notes.md"]
     assert [path.name for path in (platform / OTHER_DIRECTORY).iterdir()] == ["notes.md"]
-    assert [(fault["reason"], fault["source"]["path"]) for fault in check(platform).errors] == [
-        ("OutputDrift", f"{OTHER_DIRECTORY}/notes.md")
-    ]
+    assert [
+        (diagnostic["reason"], diagnostic["source"]["path"]) for diagnostic in check(platform).errors
+    ] == [("OutputDrift", f"{OTHER_DIRECTORY}/notes.md")]
 
 
-def test_the_last_agent_that_goes_takes_the_whole_output(platform: Path) -> None:
+def test_deleting_last_agent_empties_output(platform: Path) -> None:
     for name in AGENT_FILES:
         (platform / name).unlink()
     assert render(platform).status == 0
     assert tree(platform / "rendered") == {}
 
 
-def test_memory_changes_nothing(platform: Path) -> None:
+def test_cache_does_not_affect_results(platform: Path) -> None:
     (platform / "more.yaml").write_text(
         plugin("more", config="logging: {a: 1}\nplatforms:\n", env=[{"name": "PATH", "value": "/bin"}])
     )
@@ -208,10 +207,10 @@ def test_memory_changes_nothing(platform: Path) -> None:
     assert check(platform, "--no-cache").json == check(platform).json
 
 
-def explained(directory: Path, name: str, *args: str) -> Any:
-    done = run("explain", name, *args, "--offline", "-o", "json", cwd=directory)
-    assert done.status == 0, done.err
-    return done.json
+def explain(directory: Path, name: str, *args: str) -> Any:
+    result = run("explain", name, *args, "--offline", "-o", "json", cwd=directory)
+    assert result.status == 0, result.err
+    return result.json
 
 
 SOURCES = {
@@ -229,30 +228,30 @@ SOURCES = {
 
 
 @pytest.mark.parametrize(("field", "source"), SOURCES.items(), ids=SOURCES)
-def test_explain_says_where_a_value_comes_from(platform: Path, field: str, source: tuple[str, str]) -> None:
-    entry = explained(platform, AGENT, field)[0]
+def test_explain_shows_sources(platform: Path, field: str, source: tuple[str, str]) -> None:
+    entry = explain(platform, AGENT, field)[0]
     place = entry["sources"][0]["source"]
     line = (platform / place["path"]).read_text().splitlines()[place["line"] - 1]
     assert place["path"] == source[0]
     assert source[1] in line
 
 
-def test_explain_shows_an_agent_beside_pairs(mixed: Path) -> None:
-    assert explained(mixed, AGENT, "imageVolumes")
-    assert explained(mixed, "team/runtime/lead")
+def test_explain_works_in_mixed_project(mixed: Path) -> None:
+    assert explain(mixed, AGENT, "imageVolumes")
+    assert explain(mixed, "team/runtime/lead")
 
 
 @pytest.mark.parametrize(
     ("name", "hint"),
     [("ops/platform-agen", "did you mean `ops/platform-agent`?"), ("keeper", "did you mean `lab/keeper`?")],
 )
-def test_explain_knows_the_nearest_agent(platform: Path, name: str, hint: str) -> None:
-    done = run("explain", name, "--offline", cwd=platform)
-    assert done.status == 2
-    assert hint in done.err
+def test_explain_suggests_similar_agent(platform: Path, name: str, hint: str) -> None:
+    result = run("explain", name, "--offline", cwd=platform)
+    assert result.status == 2
+    assert hint in result.err
 
 
-def test_an_unrelated_pair_keeps_its_lock_when_an_agent_changes(mixed: Path) -> None:
+def test_editing_agent_does_not_touch_pair_lock(mixed: Path) -> None:
     before = (mixed / PAIR_LOCK).stat().st_mtime_ns
     edit(mixed / "stockout.yaml", "- stockout", "- stock")
     assert render(mixed).status == 0

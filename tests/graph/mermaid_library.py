@@ -1,4 +1,4 @@
-"""The drawing library that a browser of the tests loads from a file."""
+"""Download Mermaid for the browser tests."""
 
 from __future__ import annotations
 
@@ -18,18 +18,18 @@ _MEMBER = "package/dist/mermaid.min.js"
 
 
 def mermaid_library() -> str:
-    """Mermaid's one file, got with npm once and held against the digest that its registry published."""
+    """Return Mermaid's source, downloading it with npm once and verifying its checksum."""
     npm = find_program("npm")
     directory = Path(tempfile.gettempdir()) / f"kagent-mermaid-{MERMAID}"
     directory.mkdir(exist_ok=True)
     package = directory / f"mermaid-{MERMAID}.tgz"
-    with open(directory / "lock", "w") as turn:
-        fcntl.flock(turn, fcntl.LOCK_EX)
+    with open(directory / "lock", "w") as lock_file:
+        fcntl.flock(lock_file, fcntl.LOCK_EX)
         if not package.exists():
             command = [npm, "pack", f"mermaid@{MERMAID}"]
-            done = subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=300)
-            if done.returncode:
-                skip_or_fail(f"npm could not get Mermaid: {done.stderr[-2000:]}")
+            result = subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=300)
+            if result.returncode:
+                skip_or_fail(f"npm could not get Mermaid: {result.stderr[-2000:]}")
     digest = base64.b64encode(hashlib.sha512(package.read_bytes()).digest()).decode()
     assert digest == _INTEGRITY
     with tarfile.open(package) as archive:

@@ -1,4 +1,4 @@
-"""Overviews made by hand, with names that only a hostile repository has."""
+"""Sample overviews, including some with hostile names."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ HOSTILE = (
 
 
 def hostile(text: str) -> Overview:
-    """An overview in which every name is the same text."""
+    """Build an overview that uses `text` for every name."""
     use = Dependency(text, text, (text,), (text,), "", text, (text,))
     through = Dependency(text, f"{text}x", (), (), f"{text}/{text}")
     inner = AgentView("x", text, text, Isolation.DEDICATED, "", "x", text, (use, through))

@@ -1,3 +1,5 @@
+"""Tests for diagram structure, and for escaping in Mermaid and HTML output."""
+
 from __future__ import annotations
 
 import re
@@ -17,20 +19,20 @@ WRITERS = {
 }
 
 
-def test_an_object_is_one_vertex_however_many_use_it() -> None:
+def test_shared_object_has_one_vertex() -> None:
     diagram = build_diagram([TEAM])
     labels = [vertex.lines for vertex in diagram.vertices if vertex.kind == "object"]
     assert len(labels) == len(set(labels)) == 5
     assert len(diagram.arrows) == len(set(diagram.arrows))
 
 
-def test_a_brief_diagram_has_agents_alone() -> None:
+def test_brief_diagram_omits_dependencies() -> None:
     diagram = build_diagram([TEAM], brief=True)
     assert {vertex.kind for vertex in diagram.vertices} == {"agent", "plugin"}
     assert {arrow.kind for arrow in diagram.arrows} == {"Shared", "Dedicated"}
 
 
-def test_an_agent_stands_in_the_box_of_its_runtime_and_its_pair() -> None:
+def test_agent_is_nested_in_runtime_and_pair_boxes() -> None:
     diagram = build_diagram([TEAM])
     boxes = {box.id: box for box in diagram.boxes}
     for vertex in diagram.vertices:
@@ -40,12 +42,12 @@ def test_an_agent_stands_in_the_box_of_its_runtime_and_its_pair() -> None:
 
 
 @pytest.mark.parametrize("form", WRITERS)
-def test_the_same_overview_gives_the_same_bytes(form: str) -> None:
+def test_output_is_deterministic(form: str) -> None:
     assert WRITERS[form](TEAM) == WRITERS[form](TEAM)
 
 
 @pytest.mark.parametrize("text", HOSTILE, ids=ascii)
-def test_mermaid_labels_hold_no_markup(text: str) -> None:
+def test_mermaid_labels_are_escaped(text: str) -> None:
     for line in WRITERS["mermaid"](hostile(text)).splitlines():
         for label in re.findall(r'"([^"]*)"', line):
             assert re.fullmatch(r"(?:[\w ./:,@()=?-]|#\d+;|<br/>)*", label), label
@@ -53,7 +55,7 @@ def test_mermaid_labels_hold_no_markup(text: str) -> None:
 
 
 @pytest.mark.parametrize("text", HOSTILE, ids=ascii)
-def test_a_page_holds_no_script_and_allows_none(text: str) -> None:
+def test_page_has_no_scripts_or_external_resources(text: str) -> None:
     page = WRITERS["html"](hostile(text))
     assert "<script" not in page
     assert "default-src 'none'" in page

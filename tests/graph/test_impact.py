@@ -1,3 +1,5 @@
+"""Tests for dependency graph queries."""
+
 from __future__ import annotations
 
 import pytest
@@ -13,11 +15,11 @@ def dependencies() -> DependencyGraph:
     return DependencyGraph(TEAM)
 
 
-def reached(impact: Impact) -> dict[str, list[str | None]]:
-    return {reach.subject: [way.agent for way in reach.chains] for reach in impact.dependents}
+def affected_agents(impact: Impact) -> dict[str, list[str | None]]:
+    return {dependent.subject: [chain.agent for chain in dependent.chains] for dependent in impact.dependents}
 
 
-QUESTIONS = [
+QUERIES = [
     ("ModelConfig/aws", {LEAD: ["", "helper"]}),
     ("modelconfig/aws", {LEAD: ["", "helper"]}),
     ("team/ModelConfig/aws", {LEAD: ["", "helper"]}),
@@ -41,13 +43,13 @@ QUESTIONS = [
 ]
 
 
-@pytest.mark.parametrize(("query", "expected"), QUESTIONS, ids=[query for query, _ in QUESTIONS])
-def test_a_question_reaches_what_depends_on_its_object(
+@pytest.mark.parametrize(("query", "expected"), QUERIES, ids=[query for query, _ in QUERIES])
+def test_query_finds_dependents(
     dependencies: DependencyGraph, query: str, expected: dict[str, list[str | None]]
 ) -> None:
     origins = dependencies.find(query)
     assert origins
-    assert reached(dependencies.impact(origins)) == expected
+    assert affected_agents(dependencies.impact(origins)) == expected
 
 
 UNKNOWN = [
@@ -62,7 +64,7 @@ UNKNOWN = [
 
 
 @pytest.mark.parametrize("query", UNKNOWN, ids=repr)
-def test_what_nothing_has_or_uses_is_not_found(dependencies: DependencyGraph, query: str) -> None:
+def test_unknown_query_matches_nothing(dependencies: DependencyGraph, query: str) -> None:
     assert dependencies.find(query) == []
 
 
@@ -75,13 +77,13 @@ FILES = [
 
 
 @pytest.mark.parametrize(("path", "expected"), FILES)
-def test_a_file_reaches_what_its_objects_reach(
+def test_file_query_covers_its_objects(
     dependencies: DependencyGraph, path: str, expected: dict[str, list[str | None]]
 ) -> None:
-    assert reached(dependencies.impact(dependencies.find_file(path))) == expected
+    assert affected_agents(dependencies.impact(dependencies.find_file(path))) == expected
 
 
-def test_a_way_names_each_object_from_the_first_to_the_last(dependencies: DependencyGraph) -> None:
+def test_chain_lists_each_object(dependencies: DependencyGraph) -> None:
     impact = dependencies.impact(dependencies.find("Secret/aws"))
     assert impact.origins == ("team/Secret/aws",)
     assert impact.dependents[0].chains == (
@@ -92,6 +94,6 @@ def test_a_way_names_each_object_from_the_first_to_the_last(dependencies: Depend
     )
 
 
-def test_what_is_reached_stands_out_in_drawings(dependencies: DependencyGraph) -> None:
+def test_affected_agents_are_marked(dependencies: DependencyGraph) -> None:
     impact = dependencies.impact(dependencies.find("ConfigMap/texts/tone"))
     assert impact.marked == {(LEAD, "helper"), (OTHER, "")}

@@ -1,4 +1,4 @@
-"""`graph --impact` against brute force: what an edit makes stale or faulty is among what it said."""
+"""Verify `graph --impact` by editing every object and running `check`."""
 
 from __future__ import annotations
 
@@ -18,26 +18,26 @@ pytestmark = pytest.mark.process
 
 NAMES = ["boundaries", "platform-agents", "providers", "upstream"]
 _EDITS = 2
-"""How many fields of each object are edited, one after the other."""
+"""The number of fields to edit in each object."""
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_an_edit_reaches_nothing_that_impact_does_not_name(name: str, tmp_path: Path) -> None:
+def test_impact_predicts_every_affected_subject(name: str, tmp_path: Path) -> None:
     root = shutil.copytree(REPOSITORIES / name, tmp_path / name)
     files = {path: list(yaml.safe_load_all(path.read_text())) for path in sorted(root.glob("*.yaml"))}
     for path, documents in files.items():
         path.write_text(yaml.safe_dump_all(documents))
     assert run("render", "--offline", cwd=root).status == 0
-    known, hit = _at_fault(root, faulty=False), set()
+    known, hit = _check_subjects(root, only_failed=False), set()
     for path, documents in files.items():
         for index, document in enumerate(documents):
-            reached = _impact(root, document)
-            for field in _some(list(_texts(document.get("spec", {})))):
+            predicted = _impact(root, document)
+            for field in _sample(list(_string_paths(document.get("spec", {})))):
                 edited = copy.deepcopy(documents)
-                _extend(edited[index]["spec"], field)
+                _edit_string(edited[index]["spec"], field)
                 path.write_text(yaml.safe_dump_all(edited))
-                found = _at_fault(root) & known
-                assert found <= reached, (document["kind"], document.get("metadata"), field)
+                found = _check_subjects(root) & known
+                assert found <= predicted, (document["kind"], document.get("metadata"), field)
                 hit |= found
             path.write_text(yaml.safe_dump_all(documents))
     assert hit == known
@@ -46,37 +46,36 @@ def test_an_edit_reaches_nothing_that_impact_does_not_name(name: str, tmp_path: 
 def _impact(root: Path, document: dict[str, Any]) -> set[str]:
     metadata = document.get("metadata", {})
     parts = [metadata.get("namespace"), document["kind"], metadata.get("name", "kagent-render")]
-    done = run("graph", "--offline", "-o", "json", "--impact", "/".join(filter(None, parts)), cwd=root)
-    assert done.status == 0, done.err
-    return {reach["name"] for reach in done.json["reaches"]}
+    result = run("graph", "--offline", "-o", "json", "--impact", "/".join(filter(None, parts)), cwd=root)
+    assert result.status == 0, result.err
+    return {dependent["name"] for dependent in result.json["reaches"]}
 
 
-def _at_fault(root: Path, *, faulty: bool = True) -> set[str]:
-    """Pairs and PlatformAgents with a condition that is not True; all of them unless `faulty`."""
+def _check_subjects(root: Path, *, only_failed: bool = True) -> set[str]:
+    """Return the pairs and PlatformAgents that fail `check`, or all of them if `only_failed` is false."""
     found = run("check", "--offline", "-o", "json", cwd=root).json
     return {
         "/".join(subject[key] for key in ("namespace", "harness", "template", "name") if subject.get(key))
         for subject in [*found["pairs"], *found.get("platformAgents", [])]
-        if not faulty or any(condition["status"] != "True" for condition in subject["conditions"])
+        if not only_failed or any(condition["status"] != "True" for condition in subject["conditions"])
     }
 
 
-def _texts(value: Any, field: tuple[Any, ...] = ()) -> Iterator[tuple[Any, ...]]:
-    """Where the texts of a specification are."""
+def _string_paths(value: Any, field: tuple[Any, ...] = ()) -> Iterator[tuple[Any, ...]]:
     entries = (
         value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
     )
     for key, part in entries:
-        yield from _texts(part, (*field, key))
+        yield from _string_paths(part, (*field, key))
     if isinstance(value, str):
         yield field
 
 
-def _some(fields: list[tuple[Any, ...]]) -> list[tuple[Any, ...]]:
+def _sample(fields: list[tuple[Any, ...]]) -> list[tuple[Any, ...]]:
     return fields[:: max(1, len(fields) // _EDITS)][:_EDITS]
 
 
-def _extend(spec: Any, field: tuple[Any, ...]) -> None:
+def _edit_string(spec: Any, field: tuple[Any, ...]) -> None:
     for key in field[:-1]:
         spec = spec[key]
     spec[field[-1]] += "x"

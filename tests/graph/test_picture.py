@@ -1,3 +1,5 @@
+"""Tests for SVG layout and drawing."""
+
 from __future__ import annotations
 
 import xml.etree.ElementTree as ET
@@ -36,7 +38,7 @@ def chain(length: int, *, dedicated: bool) -> PictureNode:
 
 @st.composite
 def trees(draw: st.DrawFn) -> PictureNode:
-    """A tree of up to 64 nodes, each below an earlier one."""
+    """Generate a tree with up to 64 nodes."""
     count = draw(st.integers(1, 64))
     parents = [draw(st.integers(0, max(0, index - 1))) for index in range(count)]
     grown: dict[int, PictureNode] = {}
@@ -69,7 +71,7 @@ def inside(one: Rectangle, other: Rectangle) -> bool:
 
 
 def crosses(points: tuple[tuple[float, float], ...], area: Rectangle) -> bool:
-    """Whether a line has a corner or a vertical part within an area."""
+    """Return whether a vertical segment of the polyline passes through the area."""
     for (x, start), (other, end) in pairwise(points):
         within = area.x < x == other < area.x + area.width
         if within and min(start, end) < area.y + area.height and max(start, end) > area.y:
@@ -79,7 +81,7 @@ def crosses(points: tuple[tuple[float, float], ...], area: Rectangle) -> bool:
 
 @settings(max_examples=25, deadline=None)
 @given(trees())
-def test_nothing_overlaps_and_every_node_is_drawn_once_in_its_box(tree: PictureNode) -> None:
+def test_nodes_fit_their_boxes_without_overlap(tree: PictureNode) -> None:
     drawing = lay_out_tree(tree, WIDTH)
     boxes = [area for _, area in drawing.boxes]
     nodes = [area for _, area in drawing.nodes]
@@ -95,7 +97,7 @@ def test_nothing_overlaps_and_every_node_is_drawn_once_in_its_box(tree: PictureN
 
 @settings(max_examples=25, deadline=None)
 @given(trees())
-def test_lines_to_runtimes_never_cross(tree: PictureNode) -> None:
+def test_dedicated_edges_never_cross(tree: PictureNode) -> None:
     lines = [edge.points for edge in lay_out_tree(tree, WIDTH).edges if edge.dedicated]
     for one, other in combinations(lines, 2):
         assert not _cross(one, other), (one, other)
@@ -103,7 +105,7 @@ def test_lines_to_runtimes_never_cross(tree: PictureNode) -> None:
 
 
 def _cross(one: tuple[tuple[float, float], ...], other: tuple[tuple[float, float], ...]) -> bool:
-    """Whether the vertical of one meets a horizontal of the other within both."""
+    """Return whether the vertical segment of `one` crosses a horizontal segment of `other`."""
     (x, top), (_, bottom) = one[1], one[2]
     horizontals = ((other[0], other[1]), (other[2], other[3]))
     return any(
@@ -113,7 +115,7 @@ def _cross(one: tuple[tuple[float, float], ...], other: tuple[tuple[float, float
 
 
 @pytest.mark.parametrize("make", [lambda: chain(64, dedicated=True), lambda: chain(64, dedicated=False)])
-def test_the_deepest_tree_fits(make: Callable[[], PictureNode]) -> None:
+def test_deepest_tree_keeps_minimum_node_width(make: Callable[[], PictureNode]) -> None:
     drawing = lay_out_tree(make(), WIDTH)
     assert min(area.width for _, area in drawing.nodes) >= MIN_NODE_WIDTH - 1e-6
 
@@ -130,7 +132,7 @@ HOSTILE = [
 
 
 @pytest.mark.parametrize("text", HOSTILE, ids=ascii)
-def test_no_name_is_markup(text: str) -> None:
+def test_names_are_escaped(text: str) -> None:
     tree = PictureNode(text, text, (text,), caption=text, children=(PictureNode(text, dedicated=True),))
     svg = draw_tree(tree, text, embed_style=True)
     root = ET.fromstring(svg)
@@ -141,12 +143,12 @@ def test_no_name_is_markup(text: str) -> None:
     svg.encode()
 
 
-def test_the_bytes_depend_on_the_values_alone() -> None:
+def test_output_is_deterministic() -> None:
     tree = node("a", node("b", mark=Mark.CHANGED), node("c", dedicated=True, mark=Mark.ADDED))
     assert draw_tree(tree, "t") == draw_tree(node("a", *tree.children), "t")
 
 
-def test_a_picture_says_what_it_shows_to_who_cannot_see_it() -> None:
+def test_svg_has_accessible_description() -> None:
     root = ET.fromstring(draw_tree(node("lead", node("helper"), node("critic", dedicated=True)), "A"))
     named = [root.find(f"{SVG}title"), root.find(f"{SVG}desc")]
     assert root.get("role") == "img"
@@ -155,13 +157,13 @@ def test_a_picture_says_what_it_shows_to_who_cannot_see_it() -> None:
     )
     assert [found.text for found in named if found is not None] == [
         "A",
-        "One runtime runs lead with helper. lead calls critic in a runtime of its own. "
+        "One runtime runs lead with helper. lead calls critic in a separate runtime. "
         "One runtime runs critic.",
     ]
 
 
 @pytest.mark.parametrize("mark", Mark)
-def test_a_mark_is_a_sign_and_a_word_and_not_only_a_colour(mark: Mark) -> None:
+def test_marks_do_not_rely_on_colour(mark: Mark) -> None:
     svg = draw_tree(PictureNode("lead", mark=mark, boundary_mark=mark), "t")
     assert f'class="kr-agent kr-{mark}"' in svg
     assert f'class="kr-boundary kr-{mark}"' in svg
@@ -169,7 +171,7 @@ def test_a_mark_is_a_sign_and_a_word_and_not_only_a_colour(mark: Mark) -> None:
     assert svg.count('class="kr-sign"') == 2
 
 
-def test_a_picture_asks_for_nothing_and_styles_only_itself() -> None:
+def test_style_is_self_contained_and_scoped() -> None:
     assert "url(" not in STYLE
     assert "@import" not in STYLE
     selectors = [part.split("}")[-1].strip() for part in STYLE.replace("@media", "}@media").split("{")[:-1]]
@@ -187,11 +189,11 @@ CUTS = [
 
 
 @pytest.mark.parametrize(("text", "cells", "shown"), CUTS)
-def test_a_long_name_is_cut_to_its_room(text: str, cells: int, shown: str) -> None:
+def test_truncate_text(text: str, cells: int, shown: str) -> None:
     assert truncate_text(text, cells) == shown
 
 
-def test_what_was_cut_is_in_the_title() -> None:
+def test_tooltip_has_full_text() -> None:
     name = "a-name-of-an-agent-" * 6
     root = ET.fromstring(draw_tree(PictureNode(name, "template"), "t"))
     assert name not in [found.text for found in root.iter(f"{SVG}text")]

@@ -1,4 +1,4 @@
-"""What the tools themselves make of the drawings: Graphviz, Mermaid and a browser."""
+"""Load the diagrams in real Graphviz, Mermaid and Chromium."""
 
 from __future__ import annotations
 
@@ -30,9 +30,9 @@ NAMES = ["team", *map(ascii, HOSTILE)]
 def test_graphviz_reads_every_vertex_with_its_label(overview: Overview) -> None:
     diagram = build_diagram([overview])
     dot = find_program("dot")
-    done = subprocess.run([dot, "-Tjson"], input=format_dot(diagram), capture_output=True, text=True)
-    assert (done.returncode, done.stderr) == (0, "")
-    objects = json.loads(done.stdout)["objects"]
+    result = subprocess.run([dot, "-Tjson"], input=format_dot(diagram), capture_output=True, text=True)
+    assert (result.returncode, result.stderr) == (0, "")
+    objects = json.loads(result.stdout)["objects"]
     drawn = {found["name"]: found for found in objects}
     for vertex in diagram.vertices:
         texts = [part["text"] for part in drawn[vertex.id]["_ldraw_"] if part["op"] == "T"]
@@ -97,7 +97,7 @@ LONG = PictureNode("W" * 200, "w" * 200, ("m" * 200,), True, caption="M" * 200)
 
 
 @pytest.mark.parametrize("overview", OVERVIEWS, ids=NAMES)
-def test_a_page_fits_narrow_and_wide_windows_light_and_dark(browser: Browser, overview: Overview) -> None:
+def test_page_fits_viewport_in_light_and_dark_themes(browser: Browser, overview: Overview) -> None:
     text = render_page([overview], "Agents")
     backgrounds = set()
     for width, dark in ((400, False), (1_400, True)):
@@ -110,6 +110,6 @@ def test_a_page_fits_narrow_and_wide_windows_light_and_dark(browser: Browser, ov
     assert len(backgrounds) == 2
 
 
-def test_the_longest_names_stay_in_their_boxes(browser: Browser) -> None:
+def test_long_names_stay_inside_boxes(browser: Browser) -> None:
     with open_html(browser, draw_tree(LONG, "t", embed_style=True), 400) as visit:
         assert visit.page.evaluate(MEASURE)["overflowing"] == []

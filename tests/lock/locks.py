@@ -1,4 +1,4 @@
-"""A lock that uses every field, and smaller ones, for tests."""
+"""A sample pair lock."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ TEMPLATE_SPEC = {"modelConfig": {"name": "gpt"}, "systemPrompt": "You plan.\n"}
 
 
 def full_lock() -> Lock:
-    """A lock in which every list and every optional field is used, out of order."""
+    """Build a lock that uses the optional fields and has unsorted lists."""
     return seal_lock(
         Lock(
             pair=PairRef("team", "py", "planner"),
@@ -99,7 +99,6 @@ def full_lock() -> Lock:
 def template(
     path: str, name: str, labels: dict[str, str] | None = None, description: str = ""
 ) -> LockedTemplate:
-    """A node of the tree."""
     return LockedTemplate(
         path=path,
         name=name,
@@ -112,7 +111,6 @@ def template(
 
 
 def boundary(path: str, name: str) -> LockedBoundary:
-    """A boundary with its ActorTemplate."""
     return LockedBoundary(
         path, LockedAdapter("python", "adk/1"), ("skills", "mcpInjection"), name, json_digest(name)
     )

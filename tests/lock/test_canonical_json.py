@@ -1,4 +1,4 @@
-"""RFC 8785 and compact JSON: numbers, keys, text, refusals."""
+"""Tests for RFC 8785 canonical JSON and compact JSON."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.formats.json import (
     CanonicalFormError,
@@ -84,7 +85,7 @@ def test_doubles_are_written_as_rfc_8785_appendix_b(bits: str, text: str) -> Non
         ({"a": "1.5", "b": ":1.5e3", "c": "NaN"}, '{"a":"1.5","b":":1.5e3","c":"NaN"}'),
     ],
 )
-def test_values_have_one_spelling(value: Any, text: str) -> None:
+def test_canonical_encoding(value: Any, text: str) -> None:
     assert canonical_json(value).decode() == text
 
 
@@ -95,32 +96,33 @@ def test_keys_are_ordered_by_utf_16_units() -> None:
 
 
 @pytest.mark.parametrize(
-    ("value", "path", "problem"),
+    ("value", "path"),
     [
-        ({"a": [0, float("nan")]}, ("a", 1), "is not a finite number"),
-        ({"a": float("inf")}, ("a",), "is not a finite number"),
-        ([-float("inf")], (0,), "is not a finite number"),
-        ({"a": {"b": 2**53 + 1}}, ("a", "b"), "is an integer beyond 2^53"),
-        (-(2**53) - 1, (), "is an integer beyond 2^53"),
-        ({"a": ["\ud800"]}, ("a", 0), "holds half a surrogate pair"),
-        ({"a": {"\udfff": 1}}, ("a",), "has a key with half a surrogate pair"),
-        ({"a": {b"k": 1}}, ("a",), "has a key that is not text"),
-        ({"a": {1, 2}}, ("a",), "is no plain data but `set`"),
+        ({"a": [0, float("nan")]}, ("a", 1)),
+        ({"a": float("inf")}, ("a",)),
+        ([-float("inf")], (0,)),
+        ({"a": {"b": 2**53 + 1}}, ("a", "b")),
+        (-(2**53) - 1, ()),
+        ({"a": ["\ud800"]}, ("a", 0)),
+        ({"a": {"\udfff": 1}}, ("a",)),
+        ({"a": {b"k": 1}}, ("a",)),
+        ({"a": {1, 2}}, ("a",)),
     ],
 )
-def test_what_has_no_canonical_form_is_refused_by_path(value: Any, path: Any, problem: str) -> None:
+def test_unrepresentable_value_is_rejected(value: Any, path: Any, snapshot: SnapshotAssertion) -> None:
     with pytest.raises(CanonicalFormError) as caught:
         json_digest(value)
-    assert (caught.value.path, caught.value.problem) == (path, problem)
+    assert caught.value.path == path
+    assert caught.value.problem == snapshot
 
 
-def test_a_refusal_names_the_field_as_kubernetes_writes_it() -> None:
+def test_error_message_includes_field_path() -> None:
     with pytest.raises(CanonicalFormError, match=r"^`spec\.a\[1\]` is not a finite number$"):
         canonical_json({"spec": {"a": [1, float("nan")]}})
 
 
 @pytest.mark.parametrize("encode", [canonical_json, compact_json])
-def test_endless_and_very_deep_values_are_refused(encode: Any) -> None:
+def test_cyclic_and_deep_values_are_rejected(encode: Any) -> None:
     loop: list[Any] = []
     loop.append(loop)
     deep: list[Any] = []
@@ -131,7 +133,7 @@ def test_endless_and_very_deep_values_are_refused(encode: Any) -> None:
             encode(value)
 
 
-def test_a_digest_is_sha256_over_the_canonical_form() -> None:
+def test_digest_is_sha256_of_canonical_form() -> None:
     assert json_digest({}) == "sha256:44136fa355b3678a1146ad16f7e8649e94fb4fc21fe77e8310c060f61caaff8a"
 
 
@@ -143,21 +145,22 @@ def test_compact_keeps_the_order_of_keys_and_exact_integers() -> None:
 
 
 @given(PLAIN_DATA)
-def test_every_spelling_reads_back_as_the_same_value(value: Any) -> None:
+def test_round_trip(value: Any) -> None:
     assert json.loads(canonical_json(value), parse_int=float) == value
     assert json.loads(compact_json(value), parse_int=float) == value
 
 
 @given(st.dictionaries(TEXT, PLAIN_DATA), st.randoms())
-def test_the_order_of_keys_does_not_count(value: dict[str, Any], chance: Any) -> None:
+def test_key_order_does_not_affect_output(value: dict[str, Any], rng: Any) -> None:
     shuffled = list(value.items())
-    chance.shuffle(shuffled)
+    rng.shuffle(shuffled)
     assert canonical_json(dict(shuffled)) == canonical_json(value)
 
 
+@pytest.mark.oracle
 @settings(max_examples=8, deadline=None)
 @given(st.lists(PLAIN_DATA, min_size=20, max_size=40))
-def test_an_ecmascript_engine_writes_the_same(values: list[Any]) -> None:
+def test_output_matches_node_js(values: list[Any]) -> None:
     node = shutil.which("node")
     if node is None:
         skip_or_fail("no ECMAScript engine on PATH to compare with")
@@ -168,7 +171,7 @@ def test_an_ecmascript_engine_writes_the_same(values: list[Any]) -> None:
       : JSON.stringify(v);
     process.stdout.write(order(JSON.parse(require('fs').readFileSync(0, 'utf8'))));
     """
-    done = subprocess.run(
+    result = subprocess.run(
         [str(node), "-e", program], input=json.dumps(values).encode(), capture_output=True, check=True
     )
-    assert canonical_json(values) == done.stdout
+    assert canonical_json(values) == result.stdout

@@ -1,4 +1,4 @@
-"""Canonical YAML: style rules, and every reader giving back what was written."""
+"""Tests for the style of canonical YAML, and for reading it back with several parsers."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ import ruamel.yaml
 import yaml
 from hypothesis import Phase, example, given, settings
 from hypothesis import strategies as st
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.formats.json import CanonicalFormError
 from kagent_render.formats.yaml_reader import read_yaml
@@ -149,7 +150,7 @@ PLAIN = [
 
 
 @pytest.mark.parametrize("text", [*AMBIGUOUS, *INDICATORS], ids=repr)
-def test_text_that_a_reader_could_mistake_is_double_quoted(text: str) -> None:
+def test_ambiguous_strings_are_quoted(text: str) -> None:
     wanted = f"'{text}'" if '"' in text else json.dumps(text, ensure_ascii=False)
     assert dump_yaml({"v": text}) == f"v: {wanted}\n"
 
@@ -159,9 +160,9 @@ def test_text_that_a_reader_could_mistake_is_double_quoted(text: str) -> None:
     [
         pytest.param('{"a":"b"}', """'{"a":"b"}'""", id="JSON"),
         pytest.param("""{"a":"it's"}""", """'{"a":"it''s"}'""", id="single quotes are doubled"),
-        pytest.param('"\\d"', """'"\\d"'""", id="a backslash stays one"),
-        pytest.param('"a"\tb', '"\\"a\\"\\tb"', id="what needs an escape is double-quoted"),
-        pytest.param('"a"\x85', '"\\"a\\"\\u0085"', id="so is a line break of YAML 1.1"),
+        pytest.param('"\\d"', """'"\\d"'""", id="backslash is not escaped"),
+        pytest.param('"a"\tb', '"\\"a\\"\\tb"', id="tab needs double quotes"),
+        pytest.param('"a"\x85', '"\\"a\\"\\u0085"', id="U+0085 needs double quotes"),
     ],
 )
 def test_quotes_and_backslashes_are_kept_readable(text: str, written: str) -> None:
@@ -169,7 +170,7 @@ def test_quotes_and_backslashes_are_kept_readable(text: str, written: str) -> No
 
 
 @pytest.mark.parametrize("text", INVISIBLE, ids=repr)
-def test_text_that_a_reader_or_a_reviewer_could_lose_is_escaped(text: str) -> None:
+def test_invisible_characters_are_escaped(text: str) -> None:
     written = dump_yaml({"v": text})
     assert written.isascii()
     assert written.startswith('v: "')
@@ -177,7 +178,7 @@ def test_text_that_a_reader_or_a_reviewer_could_lose_is_escaped(text: str) -> No
 
 
 @pytest.mark.parametrize("text", PLAIN, ids=repr)
-def test_text_that_no_reader_mistakes_is_plain(text: str) -> None:
+def test_unambiguous_strings_are_plain(text: str) -> None:
     assert dump_yaml({"v": text}) == f"v: {text}\n"
 
 
@@ -205,7 +206,7 @@ def test_text_that_no_reader_mistakes_is_plain(text: str) -> None:
         ("a\n\x1bb", 'v: "a\\n\\u001bb"\n'),
     ],
 )
-def test_text_of_several_lines_is_a_literal_block_where_that_loses_nothing(text: str, written: str) -> None:
+def test_multiline_strings_use_literal_blocks_when_lossless(text: str, written: str) -> None:
     assert dump_yaml({"v": text}) == written
 
 
@@ -228,31 +229,31 @@ def test_text_of_several_lines_is_a_literal_block_where_that_loses_nothing(text:
         ({"a": (1, 2)}, "a:\n- 1\n- 2\n"),
     ],
 )
-def test_structure_has_one_layout(value: Any, written: str) -> None:
+def test_collection_layout(value: Any, written: str) -> None:
     assert dump_yaml(value) == written
 
 
 @pytest.mark.parametrize(
-    ("value", "problem"),
+    "value",
     [
-        (float("nan"), "is not a finite number"),
-        (float("-inf"), "is not a finite number"),
-        (1e16, "is a whole number beyond 2^53"),
-        (2**64, "is an integer beyond 64 bits"),
-        (-(2**63) - 1, "is an integer beyond 64 bits"),
-        ("\ud800", "holds half a surrogate pair"),
-        ("a\n\udfff", "holds half a surrogate pair"),
-        ({1: 2}, "has a key that is not text"),
-        (b"x", "is no plain data but `bytes`"),
+        float("nan"),
+        float("-inf"),
+        1e16,
+        2**64,
+        -(2**63) - 1,
+        "\ud800",
+        "a\n\udfff",
+        {1: 2},
+        b"x",
     ],
 )
-def test_what_readers_disagree_on_is_refused(value: Any, problem: str) -> None:
+def test_non_portable_value_is_rejected(value: Any, snapshot: SnapshotAssertion) -> None:
     with pytest.raises(CanonicalFormError) as caught:
         dump_yaml({"v": [value]})
-    assert caught.value.problem == problem
+    assert caught.value.problem == snapshot
 
 
-def test_a_value_that_holds_itself_is_refused() -> None:
+def test_cyclic_value_is_rejected() -> None:
     loop: dict[str, Any] = {}
     loop["a"] = loop
     with pytest.raises(CanonicalFormError, match="nested too deeply"):
@@ -282,7 +283,7 @@ VALUES = st.recursive(
 @example({"a": "x\n  "})
 @example({"a": "x\n  ", "b": ["x\n\n \n", "y"]})
 @example({"x" * 2000: {"\u00e9" * 700: ["\n" * 3]}})
-def test_yaml_1_1_readers_read_back_the_value(value: Any) -> None:
+def test_round_trip_with_pyyaml(value: Any) -> None:
     text = dump_yaml(value)
     assert yaml.load(text, yaml.SafeLoader) == value
     assert yaml.load(text.encode(), yaml.CSafeLoader) == value
@@ -290,7 +291,7 @@ def test_yaml_1_1_readers_read_back_the_value(value: Any) -> None:
 
 @settings(max_examples=200, deadline=None)
 @given(VALUES)
-def test_a_yaml_1_2_reader_reads_back_the_value(value: Any) -> None:
+def test_round_trip_with_ruamel(value: Any) -> None:
     reader = ruamel.yaml.YAML(typ="safe", pure=True)
     assert reader.load(io.StringIO(dump_yaml(value))) == value
 
@@ -298,21 +299,21 @@ def test_a_yaml_1_2_reader_reads_back_the_value(value: Any) -> None:
 @settings(max_examples=200, deadline=None)
 @given(VALUES)
 @example({"x" * 2000: {"\u00e9" * 700: ["\n" * 3]}})
-def test_our_reader_of_manifests_reads_back_the_value(value: Any) -> None:
+def test_round_trip_with_manifest_reader(value: Any) -> None:
     [document] = read_yaml(dump_yaml({"v": value}).encode())
     assert document.value == {"v": value}
 
 
 @settings(max_examples=200, deadline=None)
 @given(VALUES)
-def test_writing_what_was_read_changes_no_byte(value: Any) -> None:
+def test_rewriting_is_idempotent(value: Any) -> None:
     text = dump_yaml({"v": value})
     assert dump_yaml(yaml.load(text, yaml.CSafeLoader)) == text
     assert dump_yaml(read_yaml(text.encode())[0].value) == text
 
 
 @given(VALUES)
-def test_no_line_holds_what_git_or_an_editor_would_change(value: Any) -> None:
+def test_output_uses_only_lf_line_endings(value: Any) -> None:
     text = dump_yaml({"v": value})
     assert "\r" not in text
     assert text.endswith("\n")
@@ -322,10 +323,12 @@ def test_no_line_holds_what_git_or_an_editor_would_change(value: Any) -> None:
 @pytest.mark.oracle
 @settings(max_examples=15, deadline=None, phases=[Phase.generate])
 @given(st.lists(VALUES, min_size=60, max_size=80))
-def test_kubernetes_own_reader_reads_back_the_value(values: list[Any]) -> None:
+def test_round_trip_with_kubernetes_reader(values: list[Any]) -> None:
     documents = [dump_yaml({"v": value}).encode() for value in values]
-    questions = "".join(json.dumps({"yaml": base64.b64encode(each).decode()}) for each in documents)
-    done = subprocess.run([go_program("kubeyaml")], input=questions.encode(), capture_output=True, check=True)
-    answers = [json.loads(line) for line in done.stdout.splitlines()]
-    for value, answer in zip(values, answers, strict=True):
-        assert answer.get("json", answer) == {"v": value}
+    requests = "".join(json.dumps({"yaml": base64.b64encode(each).decode()}) for each in documents)
+    result = subprocess.run(
+        [go_program("kubeyaml")], input=requests.encode(), capture_output=True, check=True
+    )
+    responses = [json.loads(line) for line in result.stdout.splitlines()]
+    for value, response in zip(values, responses, strict=True):
+        assert response.get("json", response) == {"v": value}

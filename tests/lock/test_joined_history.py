@@ -1,5 +1,3 @@
-"""What a merge of two locks retains: every revision of either side, once, the latest first."""
-
 from __future__ import annotations
 
 import pytest
@@ -7,7 +5,7 @@ import pytest
 from kagent_render.lock.retention import LockHistory, RetainedRevision, merge_histories
 
 
-def history(revisions: str) -> LockHistory:
+def history_from_letters(revisions: str) -> LockHistory:
     current, *retained = (RetainedRevision(name, (f"template-{name}",)) for name in revisions)
     return LockHistory(current, tuple(retained))
 
@@ -25,5 +23,7 @@ def history(revisions: str) -> LockHistory:
         ("cb", "dcb", "cdb"),
     ],
 )
-def test_the_sides_are_joined(ours: str, theirs: str, joined: str) -> None:
-    assert merge_histories(history(ours), history(theirs)) == history(joined)
+def test_merge_histories(ours: str, theirs: str, joined: str) -> None:
+    assert merge_histories(history_from_letters(ours), history_from_letters(theirs)) == history_from_letters(
+        joined
+    )

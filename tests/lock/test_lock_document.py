@@ -1,5 +1,3 @@
-"""The lock's document: layout, order, and what the revision is a digest of."""
-
 from __future__ import annotations
 
 import dataclasses
@@ -28,7 +26,7 @@ HASHED = (
 )
 
 
-def test_the_document_has_the_designs_keys_in_the_designs_order() -> None:
+def test_top_level_key_order() -> None:
     document = to_document(full_lock())
     assert list(document) == ["apiVersion", "kind", "metadata", "spec"]
     assert document["metadata"] == {"namespace": "team", "name": "planner-py"}
@@ -52,7 +50,7 @@ def test_the_document_has_the_designs_keys_in_the_designs_order() -> None:
         ("retained", ["revision", "actorTemplates"]),
     ],
 )
-def test_a_list_item_has_its_keys_in_order(field: str, keys: list[str]) -> None:
+def test_list_item_key_order(field: str, keys: list[str]) -> None:
     items = to_document(full_lock())["spec"][field]
     assert max(map(list, items), key=len) == keys
 
@@ -75,7 +73,7 @@ def test_lists_start_with_the_root_and_are_sorted() -> None:
     assert [skill["name"] for skill in spec["artifacts"][1]["skills"]] == ["one", "two"]
 
 
-def test_absent_optional_fields_are_left_out_and_empty_lists_stay() -> None:
+def test_defaults_are_omitted_but_empty_lists_are_kept() -> None:
     lock = dataclasses.replace(full_lock(), retained=(), artifacts=())
     spec = to_document(lock)["spec"]
     assert (spec["retained"], spec["artifacts"]) == ([], [])
@@ -85,32 +83,32 @@ def test_absent_optional_fields_are_left_out_and_empty_lists_stay() -> None:
     assert "optional" not in spec["credentials"][1]
 
 
-def test_the_order_in_which_a_lock_was_built_changes_no_byte() -> None:
+def test_input_order_does_not_affect_text() -> None:
     lock = full_lock()
     shuffled: dict[str, Any] = {}
-    chance = random.Random(5)
+    rng = random.Random(5)
     for field in dataclasses.fields(Lock):
         value = getattr(lock, field.name)
         if isinstance(value, tuple) and field.name != "retained":
-            shuffled[field.name] = tuple(chance.sample(value, len(value)))
+            shuffled[field.name] = tuple(rng.sample(value, len(value)))
     assert dump_lock(seal_lock(dataclasses.replace(lock, **shuffled))) == dump_lock(lock)
 
 
-def test_the_text_is_plain_yaml_of_the_document() -> None:
+def test_text_parses_to_document() -> None:
     lock = full_lock()
     assert yaml.safe_load(dump_lock(lock)) == to_document(lock)
     assert "    text: |\n      You plan.\n\n        Well\n" in dump_lock(lock)
     assert '      app.example/tier: "on"\n' in dump_lock(lock)
 
 
-def without_people(template: dict[str, Any]) -> dict[str, Any]:
+def without_informational_fields(template: dict[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in template.items() if name not in ("labels", "description")}
 
 
-def test_the_revision_is_the_digest_that_the_design_describes() -> None:
+def test_revision_covers_documented_fields() -> None:
     spec = to_document(full_lock())["spec"]
     content = {name: spec[name] for name in HASHED}
-    content["templates"] = [without_people(template) for template in spec["templates"]]
+    content["templates"] = [without_informational_fields(template) for template in spec["templates"]]
     content["boundaries"] = [{"path": b["path"], "specDigest": b["specDigest"]} for b in spec["boundaries"]]
     assert spec["revision"] == json_digest(content)
 
@@ -144,18 +142,18 @@ OTHER_REVISION = {
 
 
 @pytest.mark.parametrize("changes", SAME_REVISION.values(), ids=SAME_REVISION)
-def test_what_does_not_change_how_a_pair_runs_keeps_its_revision(changes: dict[str, Any]) -> None:
+def test_informational_fields_do_not_change_revision(changes: dict[str, Any]) -> None:
     changed = dataclasses.replace(LOCK, **changes)
     assert dump_lock(changed) != dump_lock(LOCK)
     assert seal_lock(changed).revision == LOCK.revision
 
 
 @pytest.mark.parametrize("changes", OTHER_REVISION.values(), ids=OTHER_REVISION)
-def test_whatever_a_pair_runs_with_changes_its_revision(changes: dict[str, Any]) -> None:
+def test_runtime_inputs_change_revision(changes: dict[str, Any]) -> None:
     assert seal_lock(dataclasses.replace(LOCK, **changes)).revision != LOCK.revision
 
 
-def test_the_revision_of_a_document_is_that_of_its_lock() -> None:
+def test_document_revision_matches_lock() -> None:
     assert document_revision(yaml.safe_load(dump_lock(LOCK))["spec"]) == LOCK.revision
 
 
@@ -167,7 +165,7 @@ def test_field_digests_name_the_edited_field() -> None:
     assert before["systemPrompt"] == json_digest("a").removeprefix("sha256:")[:12]
 
 
-def test_a_prompt_keeps_every_byte_of_its_text() -> None:
+def test_prompt_whitespace_is_preserved() -> None:
     for text in ("", " ", "\n", "a\r\nb", "a\n\n\n", "\ta", "x: #\u2028", "a \n \n"):
         lock = seal_lock(
             dataclasses.replace(LOCK, prompts=(LockedPrompt("", False, json_digest(text), text),))

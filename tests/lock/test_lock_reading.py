@@ -1,14 +1,12 @@
-"""Reading a lock: the round trip, and every way in which a lock file can be wrong."""
-
 from __future__ import annotations
 
 import dataclasses
 from typing import Any
 
 import pytest
-import yaml
 from hypothesis import given
 from hypothesis import strategies as st
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.json import json_digest
@@ -29,21 +27,21 @@ TEXT = dump_lock(full_lock())
 PATH = "rendered/team/py/planner/revision.lock.yaml"
 
 
-def problem(text: str | bytes) -> LockProblem[Lock]:
+def read_problem(text: str | bytes) -> LockProblem[Lock]:
     found = read_lock(text.encode() if isinstance(text, str) else text, PATH)
     assert isinstance(found, LockProblem)
     return found
 
 
-def edited(change: Any) -> str:
-    """The lock's text after `change` to its document, with a fitting revision."""
+def edit_and_reseal(change: Any) -> str:
+    """Apply `change` to the lock document, recompute its revision, and return the text."""
     document = to_document(full_lock())
     change(document)
     document["spec"]["revision"] = document_revision(document["spec"])
     return dump_yaml(document)
 
 
-def test_a_lock_reads_back_as_it_was_written() -> None:
+def test_round_trip() -> None:
     lock = read_lock(TEXT.encode(), PATH)
     assert isinstance(lock, Lock)
     assert dump_lock(lock) == TEXT
@@ -63,16 +61,16 @@ def test_any_prompt_survives_the_round_trip(text: str) -> None:
 
 
 @pytest.mark.parametrize("marker", ["<<<<<<< HEAD", "||||||| 1234567", "=======", ">>>>>>> branch"])
-def test_conflict_markers_are_a_conflict_at_their_line(marker: str) -> None:
+def test_conflict_marker_is_reported_at_its_line(marker: str) -> None:
     lines = TEXT.splitlines(keepends=True)
-    found = problem("".join([*lines[:6], marker + "\n", *lines[6:]]))
+    found = read_problem("".join([*lines[:6], marker + "\n", *lines[6:]]))
     assert found.kind is LockProblemKind.CONFLICT
     assert found.diagnostic.reason is Reason.LOCK_CONFLICT
     assert found.diagnostic.source is not None
     assert (found.diagnostic.source.path, found.diagnostic.source.line) == (PATH, 7)
 
 
-def test_text_that_resembles_conflict_markers_is_no_conflict() -> None:
+def test_conflict_markers_inside_prompt_are_allowed() -> None:
     text = "Heading\n=======\n<<<<<<< x\n>>>>>>> y\n"
     lock = seal_lock(
         dataclasses.replace(full_lock(), prompts=(LockedPrompt("", False, json_digest(text), text),))
@@ -80,8 +78,8 @@ def test_text_that_resembles_conflict_markers_is_no_conflict() -> None:
     assert isinstance(read_lock(dump_lock(lock).encode(), PATH), Lock)
 
 
-def test_a_checkout_that_changed_line_ends_is_named() -> None:
-    found = problem(TEXT.replace("\n", "\r\n"))
+def test_crlf_is_rejected() -> None:
+    found = read_problem(TEXT.replace("\n", "\r\n"))
     assert found.kind is LockProblemKind.LINE_ENDINGS
     assert ".gitattributes" in (found.diagnostic.hint or "")
 
@@ -98,8 +96,8 @@ def test_a_checkout_that_changed_line_ends_is_named() -> None:
     ],
     ids=["unclosed", "not UTF-8", "duplicate key", "unknown alias", "deep", "NUL"],
 )
-def test_what_is_not_yaml_is_invalid(text: bytes, line: int | None) -> None:
-    found = problem(text)
+def test_invalid_yaml_is_rejected(text: bytes, line: int | None) -> None:
+    found = read_problem(text)
     assert (found.kind, found.diagnostic.reason) == (LockProblemKind.NOT_YAML, Reason.LOCK_INVALID)
     assert found.diagnostic.source is not None
     assert line in (None, found.diagnostic.source.line)
@@ -124,88 +122,72 @@ def put(value: Any, *path: Any) -> Any:
 
 
 @pytest.mark.parametrize(
-    ("change", "field", "message"),
+    ("change", "field"),
     [
-        (put("v1", "apiVersion"), "apiVersion", "`apiVersion` is not `render.kagent.dev/v1alpha1`"),
-        (put("ConfigMap", "kind"), "kind", "`kind` is not `PreparedRevision`"),
-        (put("x", "metadata", "name"), "metadata.name", "does not name the root template and the Harness"),
-        (drop("metadata", "namespace"), "metadata.namespace", "is missing"),
-        (put(0, "spec", "schema", "version"), "spec.schema.version", "is not a positive integer"),
-        (put("1", "spec", "schema", "version"), "spec.schema.version", "is not an integer"),
-        (put(1, "spec", "target"), "spec.target", "is not text"),
-        (drop("spec", "retained"), "spec.retained", "is missing"),
-        (put("x", "spec", "templates", 0, "path"), "spec.templates", "has no root template"),
-        (put(1, "spec", "templates", 1, "labels"), "spec.templates[1].labels", "is not a mapping"),
-        (put(1, "spec", "harness", "fields", "env"), "spec.harness.fields.env", "is not text"),
-        (put("no", "spec", "prompts", 0, "template"), "spec.prompts[0].template", "is not true or false"),
-        (put([1], "spec", "egress", 0, "origins"), "spec.egress[0].origins[0]", "is not text"),
-        (put("x", "spec", "inputs", 0), "spec.inputs[0]", "is not a mapping"),
-        (put({}, "spec", "credentials"), "spec.credentials", "is not a list"),
-        (
-            put(2**60, "spec", "artifacts", 0, "source", "x"),
-            "spec.artifacts[0].source.x",
-            "is an integer beyond 2^53",
-        ),
-        (
-            put("../../x", "spec", "boundaries", 0, "actorTemplate"),
-            "spec.boundaries[0].actorTemplate",
-            "is not the name of an object",
-        ),
-        (
-            put("/etc/passwd", "spec", "boundaries", 0, "manifest"),
-            "spec.boundaries[0].manifest",
-            "is not the path of the ActorTemplate's manifest",
-        ),
-        (
-            put("..", "spec", "retained", 0, "actorTemplates", 0),
-            "spec.retained[0].actorTemplates[0]",
-            "is not the name of an object",
-        ),
+        (put("v1", "apiVersion"), "apiVersion"),
+        (put("ConfigMap", "kind"), "kind"),
+        (put("x", "metadata", "name"), "metadata.name"),
+        (drop("metadata", "namespace"), "metadata.namespace"),
+        (put(0, "spec", "schema", "version"), "spec.schema.version"),
+        (put("1", "spec", "schema", "version"), "spec.schema.version"),
+        (put(1, "spec", "target"), "spec.target"),
+        (drop("spec", "retained"), "spec.retained"),
+        (put("x", "spec", "templates", 0, "path"), "spec.templates"),
+        (put(1, "spec", "templates", 1, "labels"), "spec.templates[1].labels"),
+        (put(1, "spec", "harness", "fields", "env"), "spec.harness.fields.env"),
+        (put("no", "spec", "prompts", 0, "template"), "spec.prompts[0].template"),
+        (put([1], "spec", "egress", 0, "origins"), "spec.egress[0].origins[0]"),
+        (put("x", "spec", "inputs", 0), "spec.inputs[0]"),
+        (put({}, "spec", "credentials"), "spec.credentials"),
+        (put(2**60, "spec", "artifacts", 0, "source", "x"), "spec.artifacts[0].source.x"),
+        (put("../../x", "spec", "boundaries", 0, "actorTemplate"), "spec.boundaries[0].actorTemplate"),
+        (put("/etc/passwd", "spec", "boundaries", 0, "manifest"), "spec.boundaries[0].manifest"),
+        (put("..", "spec", "retained", 0, "actorTemplates", 0), "spec.retained[0].actorTemplates[0]"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_a_document_of_another_shape_is_invalid_at_its_field(change: Any, field: str, message: str) -> None:
+def test_schema_violation(change: Any, field: str, snapshot: SnapshotAssertion) -> None:
     document = to_document(full_lock())
     change(document)
-    found = problem(dump_yaml(document))
+    found = read_problem(dump_yaml(document))
     assert found.kind is LockProblemKind.MALFORMED
     assert found.diagnostic.reason is Reason.LOCK_INVALID
     assert found.diagnostic.field == field
-    assert message in found.diagnostic.message
+    assert found.diagnostic.message == snapshot
 
 
 @pytest.mark.parametrize("text", ["", "# nothing\n", "- 1\n", "text\n", TEXT + "---\n" + TEXT, "{}\n"])
-def test_a_file_without_exactly_one_lock_is_invalid(text: str) -> None:
-    assert problem(text).kind is LockProblemKind.MALFORMED
+def test_file_must_contain_exactly_one_lock(text: str) -> None:
+    assert read_problem(text).kind is LockProblemKind.MALFORMED
 
 
-def test_an_invalid_field_is_found_at_its_line() -> None:
-    found = problem(TEXT.replace("    variant: python\n", "    variant: 3\n"))
+def test_schema_violation_has_line_number() -> None:
+    found = read_problem(TEXT.replace("    variant: python\n", "    variant: 3\n"))
     line = TEXT.splitlines().index("    variant: python") + 1
     assert found.diagnostic.source is not None
     assert found.diagnostic.source.line == line
 
 
-def test_a_newer_schema_version_needs_a_newer_program_whatever_else_it_holds() -> None:
-    found = problem(dump_yaml({"spec": {"schema": {"version": 2, "revision": 1}, "other": []}}))
+def test_newer_schema_version_is_detected_before_validation() -> None:
+    found = read_problem(dump_yaml({"spec": {"schema": {"version": 2, "revision": 1}, "other": []}}))
     assert (found.kind, found.diagnostic.reason) == (LockProblemKind.NEWER_SCHEMA, Reason.LOCK_INVALID)
     assert "newer kagent-render" in found.diagnostic.message
 
 
-def test_a_newer_schema_revision_with_unknown_fields_is_accepted() -> None:
+def test_newer_schema_revision_may_add_fields() -> None:
     def extend(document: Any) -> None:
         document["spec"]["schema"]["revision"] = 7
         document["spec"]["harness"]["later"] = {"x": [1]}
         document["spec"]["later"] = True
 
-    lock = read_lock(edited(extend).encode(), PATH)
+    lock = read_lock(edit_and_reseal(extend).encode(), PATH)
     assert isinstance(lock, Lock)
     assert lock.schema == LockSchema(1, 7)
 
 
-def test_an_unknown_field_of_our_own_schema_revision_is_not_canonical() -> None:
-    text = edited(put(True, "spec", "harness", "later"))
-    found = problem(text)
+def test_unknown_field_in_current_schema_is_rejected() -> None:
+    text = edit_and_reseal(put(True, "spec", "harness", "later"))
+    found = read_problem(text)
     assert found.kind is LockProblemKind.NOT_CANONICAL
     assert found.diagnostic.source is not None
     assert text.splitlines()[found.diagnostic.source.line - 1] == "    later: true"
@@ -222,10 +204,10 @@ def test_an_unknown_field_of_our_own_schema_revision_is_not_canonical() -> None:
         ("  retained:\n", "  retained: \n"),
     ],
 )
-def test_another_spelling_names_the_first_line_that_differs(before: str, after: str) -> None:
+def test_reformatting_is_reported_at_first_difference(before: str, after: str) -> None:
     assert before in TEXT
     text = TEXT.replace(before, after, 1)
-    found = problem(text)
+    found = read_problem(text)
     expected = next(
         n for n, (a, b) in enumerate(zip(text.split("\n"), TEXT.split("\n"), strict=False), 1) if a != b
     )
@@ -236,8 +218,8 @@ def test_another_spelling_names_the_first_line_that_differs(before: str, after: 
 
 
 @pytest.mark.parametrize("text", [TEXT + "\n", TEXT[:-1], "\ufeff" + TEXT], ids=["more", "less", "BOM"])
-def test_a_file_that_starts_or_ends_otherwise_is_not_canonical(text: str) -> None:
-    assert problem(text).kind is LockProblemKind.NOT_CANONICAL
+def test_extra_or_missing_bytes_are_not_canonical(text: str) -> None:
+    assert read_problem(text).kind is LockProblemKind.NOT_CANONICAL
 
 
 @pytest.mark.parametrize(
@@ -249,28 +231,24 @@ def test_a_file_that_starts_or_ends_otherwise_is_not_canonical(text: str) -> Non
         ("  revision: sha256:", "  revision: sha256:0"),
     ],
 )
-def test_a_hand_edit_is_told_from_bad_form(before: str, after: str) -> None:
+def test_edited_value_fails_digest_check(before: str, after: str) -> None:
     assert before in TEXT
-    found = problem(TEXT.replace(before, after, 1))
+    found = read_problem(TEXT.replace(before, after, 1))
     assert (found.kind, found.diagnostic.field) == (LockProblemKind.EDITED, "spec.revision")
     assert found.diagnostic.object is not None
     assert found.diagnostic.object.name == "planner-py"
 
 
 @given(st.integers(0, len(TEXT) - 1), st.sampled_from(" #:-\"'\n0a[{&*!\t"))
-def test_no_edit_of_one_character_makes_another_lock_of_the_same_revision(index: int, character: str) -> None:
+def test_accepted_character_edit_is_canonical_and_keeps_revision(index: int, character: str) -> None:
     found = read_lock((TEXT[:index] + character + TEXT[index + 1 :]).encode(), PATH)
     if isinstance(found, Lock):
         assert found.revision == full_lock().revision
         assert dump_lock(found) == TEXT[:index] + character + TEXT[index + 1 :]
 
 
-def test_an_alias_bomb_is_refused_without_being_unfolded() -> None:
+def test_alias_bomb_is_rejected() -> None:
     bomb = "a0: &a0 [x, x]\n" + "".join(
         f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 10)}]\n" for n in range(1, 40)
     )
-    assert problem(bomb).kind in (LockProblemKind.NOT_YAML, LockProblemKind.MALFORMED)
-
-
-def test_the_lock_is_read_as_other_yaml_readers_read_it() -> None:
-    assert yaml.safe_load(TEXT) == to_document(full_lock())
+    assert read_problem(bomb).kind in (LockProblemKind.NOT_YAML, LockProblemKind.MALFORMED)

@@ -1,5 +1,3 @@
-"""What a lock retains, as a table of histories; the program's own tests hold it against Git."""
-
 from __future__ import annotations
 
 import dataclasses
@@ -25,7 +23,6 @@ from tests.lock.locks import boundary, full_lock
 
 
 def lock(revision: str, *names: str) -> Lock:
-    """A lock with a revision and ActorTemplates, which are what counts here."""
     boundaries = tuple(boundary(f"b{index}", name) for index, name in enumerate(names))
     return dataclasses.replace(
         full_lock(), revision=json_digest(revision), boundaries=boundaries, retained=()
@@ -48,32 +45,34 @@ NEW = lock("new", "new-1")
     ("committed", "revisions", "in_use", "expected"),
     [
         pytest.param(None, 3, (), [], id="nothing was committed"),
-        pytest.param(history(A), 1, (), [], id="the current one counts"),
-        pytest.param(history(A), 2, (), [A], id="one earlier one"),
+        pytest.param(history(A), 1, (), [], id="limit includes current revision"),
+        pytest.param(history(A), 2, (), [A], id="one earlier revision"),
         pytest.param(history(C, B, A), 3, (), [C, B], id="the newest ones"),
         pytest.param(history(C, B, A), 9, (), [C, B, A], id="all that are known"),
-        pytest.param(history(C, B, A), 1, ("a-1",), [A], id="what is in use stays beyond the number"),
+        pytest.param(history(C, B, A), 1, ("a-1",), [A], id="in use beyond the limit"),
         pytest.param(history(C, B, A), 2, ("a-1", "x"), [C, A], id="in use and recent"),
         pytest.param(history(revision("new", "new-1"), B, A), 3, (), [B, A], id="the same revision again"),
         pytest.param(
-            history(B, revision("new", "new-1"), A), 3, (), [B, A], id="an earlier one current again"
+            history(B, revision("new", "new-1"), A), 3, (), [B, A], id="reverted to earlier revision"
         ),
-        pytest.param(history(revision("b", "b-1", "new-1")), 3, (), [B], id="what is written now anyway"),
-        pytest.param(history(revision("b", "new-1")), 3, (), [], id="a revision that has nothing of its own"),
+        pytest.param(
+            history(revision("b", "b-1", "new-1")), 3, (), [B], id="current ActorTemplate is excluded"
+        ),
+        pytest.param(history(revision("b", "new-1")), 3, (), [], id="all ActorTemplates are current"),
         pytest.param(
             history(revision("b", "b-1", "b-2")), 1, ("b-2",), [revision("b", "b-2")], id="one of two"
         ),
         pytest.param(history(B, B, A), 3, (), [B, A], id="one revision twice"),
     ],
 )
-def test_history_decides_what_is_retained(
+def test_select_retained(
     committed: LockHistory | None, revisions: int, in_use: tuple[str, ...], expected: list[RetainedRevision]
 ) -> None:
     assert list(select_retained(NEW, committed, revisions, frozenset(in_use))) == expected
 
 
 @given(st.lists(st.sampled_from("abcdef"), max_size=6, unique=True), st.integers(1, 8))
-def test_retaining_again_after_the_commit_changes_nothing(names: list[str], revisions: int) -> None:
+def test_retention_is_stable_after_commit(names: list[str], revisions: int) -> None:
     earlier = [revision(name, f"{name}-1") for name in names]
     committed = history(earlier[0], *earlier[1:]) if earlier else None
     once = select_retained(NEW, committed, revisions)
@@ -81,13 +80,13 @@ def test_retaining_again_after_the_commit_changes_nothing(names: list[str], revi
     assert select_retained(NEW, history(revision("new", "new-1"), *once), revisions) == once
 
 
-LET_GO = [
+PRUNED = [
     pytest.param(history(C, B, A), history(C, B, A), (), [B, A], id="the same lock"),
-    pytest.param(history(C, B, A), history(C, B), (), [B], id="the oldest let go"),
-    pytest.param(history(C, B, A), history(D, C, B), (), [B], id="let go and rendered anew"),
-    pytest.param(history(C, B, A), history(C), (), [], id="all let go"),
-    pytest.param(history(C, B, A), history(C), ("a-1",), [A], id="what is in use is never let go"),
-    pytest.param(history(C, B, A), history(D, B), (), [B, A], id="a lock that does not go on from it"),
+    pytest.param(history(C, B, A), history(C, B), (), [B], id="oldest pruned"),
+    pytest.param(history(C, B, A), history(D, C, B), (), [B], id="pruned and then edited"),
+    pytest.param(history(C, B, A), history(C), (), [], id="all pruned"),
+    pytest.param(history(C, B, A), history(C), ("a-1",), [A], id="in use is kept"),
+    pytest.param(history(C, B, A), history(D, B), (), [B, A], id="unrelated lock"),
     pytest.param(history(C, B, A), history(B, A), (), [B, A], id="an older lock"),
     pytest.param(
         history(C, B, A),
@@ -101,13 +100,13 @@ LET_GO = [
         history(revision("e", "a-1"), C, B),
         (),
         [B, A],
-        id="what the present one writes itself",
+        id="ActorTemplate is current again",
     ),
 ]
 
 
-@pytest.mark.parametrize(("committed", "present", "in_use", "expected"), LET_GO)
-def test_a_lock_that_goes_on_from_the_committed_one_decides_what_stays(
+@pytest.mark.parametrize(("committed", "present", "in_use", "expected"), PRUNED)
+def test_drop_pruned(
     committed: LockHistory, present: LockHistory, in_use: tuple[str, ...], expected: list[RetainedRevision]
 ) -> None:
     remaining = drop_pruned(committed, present, 4, frozenset(in_use))
@@ -115,10 +114,7 @@ def test_a_lock_that_goes_on_from_the_committed_one_decides_what_stays(
 
 
 @given(st.integers(1, 6), st.integers(1, 6), st.lists(st.integers(0, 7), max_size=4))
-def test_edits_that_are_taken_back_before_the_commit_let_nothing_go(
-    count: int, revisions: int, edits: list[int]
-) -> None:
-    """However many revisions are rendered on top, the committed one retains what it did."""
+def test_reverted_edits_prune_nothing(count: int, revisions: int, edits: list[int]) -> None:
     known = [revision(f"r{index}", f"r{index}-1") for index in range(8)]
     committed = history(known[0], *select_retained(known[0], history(known[0], *known[1:count]), revisions))
     present = committed
@@ -138,14 +134,13 @@ NAMES = st.frozensets(st.sampled_from(["n1", "n2", "n3", "n4", "n5"]), min_size=
     st.integers(1, 6),
     st.frozensets(st.sampled_from(["n1", "n2", "n3", "n4", "n5"]), max_size=3),
 )
-def test_what_was_pruned_stays_pruned_and_nothing_else_goes(
+def test_render_agrees_with_prune_before_and_after_commit(
     sets: list[frozenset[str]],
     edited: frozenset[str] | None,
     revisions: int,
     keep: int,
     in_use: frozenset[str],
 ) -> None:
-    """Pruning to fewer revisions gives what the next render and check give, rendered anew or not."""
     earlier = [revision(f"r{index}", *sorted(names)) for index, names in enumerate(sets)]
     committed = history(
         earlier[0], *select_retained(earlier[0], history(earlier[0], *earlier[1:]), revisions, in_use)
@@ -164,7 +159,7 @@ def test_what_was_pruned_stays_pruned_and_nothing_else_goes(
     assert select_retained(current, after, revisions, in_use) == pruned.retained
 
 
-def test_history_is_read_from_a_lock_s_text() -> None:
+def test_read_history() -> None:
     full = full_lock()
     found = read_history(dump_lock(full).encode())
     assert found is not None
@@ -176,11 +171,11 @@ def test_history_is_read_from_a_lock_s_text() -> None:
 
 
 @pytest.mark.parametrize("text", [b"", b"kind: Other\n", b"\xff\xfe", b"spec:\n  revision: none\n"])
-def test_what_is_no_lock_has_no_history(text: bytes) -> None:
+def test_non_lock_has_no_history(text: bytes) -> None:
     assert read_history(text) is None
 
 
-def test_a_prompt_cannot_pretend_to_be_history() -> None:
+def test_prompt_cannot_spoof_history() -> None:
     entry = f"  - revision: {json_digest('spoof')}\n    actorTemplates:\n    - spoof-1\n"
     spoof = f"x\n  revision: {json_digest('spoof')}\n  retained:\n{entry}"
     full = full_lock()
@@ -193,6 +188,6 @@ def test_a_prompt_cannot_pretend_to_be_history() -> None:
     }
 
 
-def test_histories_survive_being_kept() -> None:
+def test_history_cache_round_trip() -> None:
     histories = {"a": history(C, B, A), "b": history(D)}
     assert decode_histories(encode_histories(histories)) == histories

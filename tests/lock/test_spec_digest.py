@@ -1,4 +1,4 @@
-"""Every object of our own kinds has a digest, or is told and broken."""
+"""Tests for spec digests."""
 
 from __future__ import annotations
 
@@ -24,14 +24,13 @@ spec: {harness: {clusterName: c, location: l, projectId: p}, limit: %s}
 
 
 def digested(*texts: str) -> tuple[DigestedInventory, list[tuple[str, str | None]]]:
-    """The digests of manifests that decode, and what is told of them."""
-    found, faults = digest_specs(decode_documents(documents(*texts))[0])
-    return found, told(faults)
+    found, diagnostics = digest_specs(decode_documents(documents(*texts))[0])
+    return found, told(diagnostics)
 
 
-def test_every_object_of_ours_has_a_digest() -> None:
-    found, faults = digested(HARNESS, PLUGIN % "a", AGENT % 1)
-    assert faults == []
+def test_every_object_has_a_digest() -> None:
+    found, diagnostics = digested(HARNESS, PLUGIN % "a", AGENT % 1)
+    assert diagnostics == []
     assert sorted(str(ref) for ref in found.digests.by_ref) == [
         "AgentPlugin/stockout",
         "Harness/runtime",
@@ -39,18 +38,18 @@ def test_every_object_of_ours_has_a_digest() -> None:
     ]
 
 
-def test_a_profile_that_is_empty_has_the_digest_of_none() -> None:
+def test_empty_and_null_profile_have_same_digest() -> None:
     (empty, _), (none, _) = digested(PLUGIN % "''"), digested(PLUGIN % "~")
     assert empty.digests.by_ref == none.digests.by_ref
 
 
 @pytest.mark.parametrize(("text", "kind"), [(PLUGIN % "a", "AgentPlugin"), (AGENT % 1, "PlatformAgent")])
-def test_what_has_no_canonical_form_is_told_and_broken(text: str, kind: str) -> None:
+def test_undigestable_spec_is_reported_and_marked_broken(text: str, kind: str) -> None:
     (document,) = documents(text)
     field = "config" if kind == "AgentPlugin" else "limit"
     value = {**document.value, "spec": {**document.value["spec"], field: "half a pair: \ud800"}}
-    inventory, faults = decode_documents([Document("a.yaml", value, document.locator)])
-    assert faults == []
-    found, faults = digest_specs(inventory)
-    assert told(faults) == [("InvalidSpec", f"spec.{field}")]
+    inventory, diagnostics = decode_documents([Document("a.yaml", value, document.locator)])
+    assert diagnostics == []
+    found, diagnostics = digest_specs(inventory)
+    assert told(diagnostics) == [("InvalidSpec", f"spec.{field}")]
     assert [broken[0] for broken in found.inventory.broken] == [kind]

@@ -1,4 +1,4 @@
-"""Each input that differs between two locks is one cause, and what follows from it is none."""
+"""Tests for explaining the differences between two pair locks."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.formats.json import json_digest
 from kagent_render.lock.inputs import field_digests
@@ -67,11 +68,11 @@ def entry(kind: str, name: str, key: str | None = None, **changes: Any) -> Chang
     return change
 
 
-def another(*entries: LockedInput) -> Change:
+def add_inputs(*entries: LockedInput) -> Change:
     return lambda lock: dataclasses.replace(lock, inputs=(*lock.inputs, *entries))
 
 
-def without(kind: str, name: str) -> Change:
+def remove_input(kind: str, name: str) -> Change:
     return lambda lock: dataclasses.replace(
         lock, inputs=tuple(known for known in lock.inputs if (known.kind, known.name) != (kind, name))
     )
@@ -95,15 +96,15 @@ SETTING = LockedInput(
     ("",),
     key="spec.tools.url",
 )
-START = another(SETTING)(full_lock())
+START = add_inputs(SETTING)(full_lock())
 
 CAUSES: dict[str, tuple[Change, list[tuple[str, str, tuple[str, ...]]]]] = {
-    # what was changed, (kind, name, field) of each cause
+    # (change, the expected (kind, name, field) of each cause)
     "a template's field": (
         template("coder", {**TEMPLATE_SPEC, "systemPrompt": "Other."}),
         [("AgentTemplate", "coder", ("spec", "systemPrompt"))],
     ),
-    "a field more and a field less": (
+    "field added and field removed": (
         template("coder", {"modelConfig": {"name": "gpt"}, "tools": []}),
         [
             ("AgentTemplate", "coder", ("spec", "systemPrompt")),
@@ -149,15 +150,15 @@ CAUSES: dict[str, tuple[Change, list[tuple[str, str, tuple[str, ...]]]]] = {
     ),
     "a ConfigMap's key": (entry("ConfigMap", "texts", "a"), [("ConfigMap", "texts", ("data", "a"))]),
     "the keys of a Secret": (entry("Secret", "openai"), [("Secret", "openai", ())]),
-    "a Secret whose manifest went": (without("Secret", "openai"), [("Secret", "openai", ())]),
-    "a Secret that came with a reference to it": (
-        lambda lock: another(LockedInput("v1", "Secret", "new", json_digest("n"), ("",)))(
+    "Secret manifest removed": (remove_input("Secret", "openai"), [("Secret", "openai", ())]),
+    "Secret added with its reference": (
+        lambda lock: add_inputs(LockedInput("v1", "Secret", "new", json_digest("n"), ("",)))(
             template("coder", {**TEMPLATE_SPEC, "modelConfig": {"name": "b"}})(lock)
         ),
         [("AgentTemplate", "coder", ("spec", "modelConfig"))],
     ),
-    "an ExternalSecret for what had no manifest": (
-        another(LockedInput("external-secrets.io/v1", "ExternalSecret", "z", json_digest("k"), ("",))),
+    "ExternalSecret manifest added": (
+        add_inputs(LockedInput("external-secrets.io/v1", "ExternalSecret", "z", json_digest("k"), ("",))),
         [("ExternalSecret", "z", ())],
     ),
     "a setting": (
@@ -165,8 +166,8 @@ CAUSES: dict[str, tuple[Change, list[tuple[str, str, tuple[str, ...]]]]] = {
         [("RenderConfig", "kagent-render", ("spec", "tools", "url"))],
     ),
     "the target": (replace(target="ateapi/v0.4"), [("RenderConfig", "kagent-render", ("spec", "target"))]),
-    "an input that came with an edit": (
-        lambda lock: another(LockedInput("v1", "ConfigMap", "new", json_digest("n"), ("",), key="k"))(
+    "input added by an edit": (
+        lambda lock: add_inputs(LockedInput("v1", "ConfigMap", "new", json_digest("n"), ("",), key="k"))(
             template("coder", {**TEMPLATE_SPEC, "systemPrompt": "Other."})(lock)
         ),
         [("AgentTemplate", "coder", ("spec", "systemPrompt"))],
@@ -180,10 +181,10 @@ CAUSES: dict[str, tuple[Change, list[tuple[str, str, tuple[str, ...]]]]] = {
         replace(capabilities=LockedCapabilities("ours", "1", json_digest("r"))),
         [("CapabilityRecord", "ours", ())],
     ),
-    "what is retained": (replace(retained=(RetainedRevision(json_digest("x"), ("a",)),)), [("", "", ())]),
+    "retained revisions": (replace(retained=(RetainedRevision(json_digest("x"), ("a",)),)), [("", "", ())]),
     "the schema's revision": (replace(schema=LockSchema(revision=99)), [("", "", ())]),
-    "something that nothing explains": (replace(egress=()), [("", "", ())]),
-    "an edit, and what is retained in consequence": (
+    "no known cause": (replace(egress=()), [("", "", ())]),
+    "edit also changes retention": (
         lambda lock: replace(retained=())(entry("ModelConfig", "gpt")(lock)),
         [("ModelConfig", "gpt", ("spec",))],
     ),
@@ -191,38 +192,15 @@ CAUSES: dict[str, tuple[Change, list[tuple[str, str, tuple[str, ...]]]]] = {
 
 
 @pytest.mark.parametrize(("change", "expected"), CAUSES.values(), ids=CAUSES.keys())
-def test_each_difference_is_named(change: Change, expected: list[tuple[str, str, tuple[str, ...]]]) -> None:
+def test_stale_causes(
+    change: Change, expected: list[tuple[str, str, tuple[str, ...]]], snapshot: SnapshotAssertion
+) -> None:
     causes = find_causes(START, change(START))
     assert [(cause.kind, cause.name, cause.field) for cause in causes] == expected
-    assert all(cause.message and not cause.message.endswith(".") for cause in causes)
+    assert "; ".join(cause.message for cause in causes) == snapshot
 
 
-MESSAGES: dict[str, tuple[Change, str]] = {
-    "an edit": (
-        template("coder", {**TEMPLATE_SPEC, "systemPrompt": "Other."}),
-        "`spec.systemPrompt` was edited in AgentTemplate `coder`",
-    ),
-    "an addition": (
-        template("coder", {**TEMPLATE_SPEC, "tools": []}),
-        "`spec.tools` was added to AgentTemplate `coder`",
-    ),
-    "a removal": (harness({"python": {}}), "`spec.env` was removed from Harness `py`"),
-    "a key": (entry("ConfigMap", "texts", "a"), "the key `a` of ConfigMap `texts` was edited"),
-    "a Secret": (entry("Secret", "openai"), "Secret `openai` has other keys"),
-    "a target": (replace(target="b"), "the target changed from `ate.dev/v1alpha1` to `b`"),
-    "a format": (
-        boundaries(LockedAdapter("python", "adk/2")),
-        "the adapter `python` writes format adk/2, the lock has `python` format adk/1",
-    ),
-}
-
-
-@pytest.mark.parametrize(("change", "message"), MESSAGES.values(), ids=MESSAGES.keys())
-def test_a_cause_says_in_one_clause_what_happened(change: Change, message: str) -> None:
-    assert [cause.message for cause in find_causes(START, change(START))] == [message]
-
-
-def test_a_template_that_stands_at_two_places_is_edited_once() -> None:
+def test_template_bound_twice_is_reported_once() -> None:
     twice = dataclasses.replace(
         START, templates=(*START.templates, dataclasses.replace(START.templates[0], path="other"))
     )
@@ -231,7 +209,7 @@ def test_a_template_that_stands_at_two_places_is_edited_once() -> None:
     assert len(causes) == len(set(causes)) == 2
 
 
-def test_what_another_release_writes_stands_beside_an_edit() -> None:
+def test_renderer_change_is_reported_with_source_edit() -> None:
     changed = boundaries(LockedAdapter("python", "adk/2"))(entry("ModelConfig", "gpt")(START))
     assert [cause.kind for cause in find_causes(START, changed)] == ["ModelConfig", ""]
 
@@ -263,38 +241,38 @@ WHOLE, ONE = ("tree", ("one", "", "1"), ("two", "", "2")), ("other tree", ("one"
             [(None, json_digest("tree"), json_digest("changed"))],
             id="other content of the same selection",
         ),
-        pytest.param(WHOLE, ONE, [], id="a skill less"),
-        pytest.param(ONE, WHOLE, [], id="a skill more"),
+        pytest.param(WHOLE, ONE, [], id="skill removed"),
+        pytest.param(ONE, WHOLE, [], id="skill added"),
         pytest.param(
             WHOLE,
             ("t", ("one", "", "x")),
             [("one", json_digest("1"), json_digest("x"))],
-            id="a skill less, one changed",
+            id="skill removed and another changed",
         ),
         pytest.param(
             ONE,
             ("t", ("one", "", "x"), ("two", "", "2")),
             [("one", json_digest("1"), json_digest("x"))],
-            id="a skill more, one changed",
+            id="skill added and another changed",
         ),
         pytest.param(
             ONE,
             ("t", ("one", "elsewhere", "x")),
             [(None, json_digest("other tree"), json_digest("t"))],
-            id="another place in the tree",
+            id="different binding path",
         ),
     ],
 )
-def test_content_of_a_pinned_source_may_not_change(
+def test_changed_artifacts(
     old: tuple[Any, ...], new: tuple[Any, ...], expected: list[tuple[str | None, str, str]]
 ) -> None:
     assert differing(artifact(*old), artifact(*new)) == expected
 
 
-def test_another_source_has_its_own_content() -> None:
+def test_different_sources_are_not_compared() -> None:
     other = artifact("t", ("one", "", "x"), source={"oci": "r.example/plugin@sha256:" + "c" * 64})
     assert differing(artifact(*ONE), other) == []
 
 
-def test_a_manifest_of_a_secret_that_went_is_no_other_release() -> None:
-    assert not only_renderer_changed(START, without("Secret", "openai")(START))
+def test_removed_secret_manifest_counts_as_source_change() -> None:
+    assert not only_renderer_changed(START, remove_input("Secret", "openai")(START))

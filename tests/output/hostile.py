@@ -1,4 +1,4 @@
-"""Texts that a careless writer of YAML, or a careless reader, changes."""
+"""Hypothesis strategies for strings that YAML writers and readers tend to corrupt."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from kagent_render.formats.yaml_writer import dump_yaml
 
 ESCAPED = re.compile("[\0-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028\u2029\ufffe\uffff]")
-"""Characters that no file of ours has as they are: kustomize refuses some, and makes line feeds of others."""
+"""Characters that canonical YAML always escapes. kustomize rejects them or turns them into newlines."""
 
 TEXTS = (
     "", "\n", "\n\n", "a", "a\n", "a\n\n", " a", "\ta", "a ", "a \n", "a\t\nb", "\n a\nb", "  a\n b\n",
@@ -23,17 +23,14 @@ TEXTS = (
 
 
 def texts() -> st.SearchStrategy[str]:
-    """Any text that a file can hold, often made of what is troublesome."""
     anything = st.text(st.characters(exclude_categories=["Cs"]), max_size=40)
     return st.lists(st.sampled_from(TEXTS) | anything, max_size=4).map("".join)
 
 
 def documents() -> st.SearchStrategy[dict[str, Any]]:
-    """Values that this program could write."""
     return st.dictionaries(texts(), texts() | st.booleans() | st.integers(0, 9), min_size=1, max_size=4)
 
 
 def contents() -> st.SearchStrategy[bytes]:
-    """Files of UTF-8: as this program writes them, below a comment, or anything."""
     written = documents().map(dump_yaml)
     return (written | written.map("# binding path: critic\n{}".format) | texts()).map(str.encode)

@@ -1,4 +1,4 @@
-"""Pairs with real locks and manifests for tests, and the promises that any output folder has to keep."""
+"""Sample output plans, an in-memory output directory, and crash-consistency checks."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 @functools.cache
 def pair_output(namespace: str, harness: str, name: str, content: str, retained: str = "") -> PairOutput:
-    """A pair whose two ActorTemplates depend on `content`; `retained` is an earlier content."""
+    """Build a pair with two ActorTemplates derived from `content`, retaining those from `retained`."""
     pair = PairRef(namespace, harness, name)
     manifests = actor_templates(pair, content)
     earlier = actor_templates(pair, retained) if retained else {}
@@ -47,7 +47,7 @@ def pair_output(namespace: str, harness: str, name: str, content: str, retained:
 
 
 def carried_output(namespace: str, harness: str, name: str, content: str, retained: str = "") -> PairOutput:
-    """The same for a target whose manifests are no objects: they say no kind, and one has a comment."""
+    """Build a pair like `pair_output`, but for a target that uses ConfigMap packaging."""
     output = pair_output(namespace, harness, name, content, retained)
     return dataclasses.replace(
         output,
@@ -66,7 +66,6 @@ def _without_kinds(manifests: Mapping[str, bytes]) -> dict[str, bytes]:
 
 @functools.cache
 def agent_output(namespace: str, name: str, content: str) -> AgentOutput:
-    """A PlatformAgent with a plugin, each of whose files depends on `content`."""
     plugin = agent_plugin(content, namespace=namespace)
     compiled = compiled_agent(plugin, agent=platform_agent(name, namespace), data={"managed.env": content})
     files = component_files(compiled)
@@ -75,19 +74,18 @@ def agent_output(namespace: str, name: str, content: str) -> AgentOutput:
 
 
 def actor_templates(pair: PairRef, content: str) -> dict[str, dict[str, Any]]:
-    """Two ActorTemplates by name, which depends on their content as in DESIGN 12."""
-    made = {}
+    result = {}
     for suffix in ("", "-critic"):
         spec = {"image": content + suffix}
         name = f"{pair.template}-{pair.harness}{suffix}-{json_digest(spec)[7:19]}"
         metadata = {"name": name, "namespace": pair.namespace}
-        made[name] = {
+        result[name] = {
             "apiVersion": "ate.dev/v1alpha1",
             "kind": "ActorTemplate",
             "metadata": metadata,
             "spec": spec,
         }
-    return made
+    return result
 
 
 def _texts(manifests: Mapping[str, dict[str, Any]]) -> dict[str, bytes]:
@@ -95,7 +93,7 @@ def _texts(manifests: Mapping[str, dict[str, Any]]) -> dict[str, bytes]:
 
 
 def plan_of(*pairs: tuple[str, str, str, str], kept: tuple[PairRef, ...] = ()) -> OutputPlan:
-    """A plan for pairs given as namespace, harness, template and content."""
+    """Plan the output for (namespace, harness, template, content) tuples."""
     return plan_output((pair_output(*pair) for pair in pairs), kept)
 
 
@@ -110,19 +108,21 @@ AFTER = plan_output(
 
 
 def broken_promises(files: Mapping[str, bytes]) -> list[str]:
-    """What a kill must never leave: a lock without its manifests, or a kustomization of what is not there."""
+    """List references from locks and kustomizations to files that are missing or have the wrong digest."""
     broken = []
     for path, content in files.items():
-        place = classify_path(path)
+        info = classify_path(path)
         directory = path.rpartition("/")[0]
-        if place and place.role is FileRole.LOCK:
+        if info and info.role is FileRole.LOCK:
             lock = yaml.load(content, yaml.CSafeLoader)["spec"]
             broken += _missing_manifests(files, directory, lock) if "boundaries" in lock else []
-        if place and place.role is FileRole.KUSTOMIZATION:
+        if info and info.role is FileRole.KUSTOMIZATION:
             kustomization = yaml.load(content, yaml.CSafeLoader)
             patches = [patch["path"] for patch in kustomization.get("patches", ())]
-            carried = [name for made in kustomization.get("configMapGenerator", ()) for name in made["files"]]
-            for resource in [*kustomization.get("resources", ()), *patches, *carried]:
+            packaged = [
+                name for result in kustomization.get("configMapGenerator", ()) for name in result["files"]
+            ]
+            for resource in [*kustomization.get("resources", ()), *patches, *packaged]:
                 found = f"{directory}/{resource}".removeprefix("/")
                 if found not in files and f"{found}/{KUSTOMIZATION}" not in files:
                     broken.append(f"{path} lists {resource}")

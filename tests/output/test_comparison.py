@@ -1,5 +1,3 @@
-"""Sorting what an output folder holds into planned, ours and foreign."""
-
 from __future__ import annotations
 
 from typing import Any
@@ -18,18 +16,18 @@ ONE = plan_of(("a", "py", "one", "v1"))
 OLD = "a/py/one/actortemplates/one-py-ffffffffffff.yaml"
 
 
-def compared(plan: Any, **extra: bytes) -> Any:
+def compare_with_extra(plan: Any, **extra: bytes) -> Any:
     return compare_output(plan, MemoryOutput({**plan.files, **extra}))
 
 
-def test_a_directory_as_planned_has_only_unchanged_files() -> None:
-    comparison = compared(BEFORE)
+def test_current_directory_has_no_differences() -> None:
+    comparison = compare_with_extra(BEFORE)
     assert comparison.unchanged == tuple(BEFORE.files)
     assert comparison.stale == ()
     assert report_unmanaged(comparison, "rendered") == []
 
 
-def test_a_missing_a_changed_and_an_unchanged_file_are_told_apart() -> None:
+def test_missing_changed_and_unchanged_files() -> None:
     files = dict(ONE.files)
     first, second, *rest = files
     del files[first]
@@ -39,7 +37,7 @@ def test_a_missing_a_changed_and_an_unchanged_file_are_told_apart() -> None:
     assert comparison.unchanged == tuple(rest)
 
 
-def test_only_files_of_pairs_that_are_gone_are_orphaned() -> None:
+def test_files_of_deleted_pairs_are_orphaned() -> None:
     comparison = compare_output(AFTER, MemoryOutput(BEFORE.files))
     gone = {path for path in BEFORE.files if path.startswith(("a/py/two/", "b/"))}
     assert set(comparison.orphaned) == gone
@@ -57,8 +55,8 @@ def test_only_files_of_pairs_that_are_gone_are_orphaned() -> None:
         (EMPTY, ".gitattributes", HEADER.encode()),
     ],
 )
-def test_what_only_we_write_is_orphaned_when_unplanned(plan: Any, path: str, content: bytes) -> None:
-    assert compared(plan, **{path: content}).orphaned == (path,)
+def test_unplanned_generated_file_is_orphaned(plan: Any, path: str, content: bytes) -> None:
+    assert compare_with_extra(plan, **{path: content}).orphaned == (path,)
 
 
 @pytest.mark.parametrize(
@@ -75,21 +73,21 @@ def test_what_only_we_write_is_orphaned_when_unplanned(plan: Any, path: str, con
         (EMPTY, ".gitattributes"),
     ],
 )
-def test_what_somebody_else_may_have_written_is_foreign_and_drift(plan: Any, path: str) -> None:
-    comparison = compared(plan, **{path: b"theirs"})
-    assert (comparison.foreign, comparison.orphaned) == ((path,), ())
+def test_unrecognized_file_is_unmanaged(plan: Any, path: str) -> None:
+    comparison = compare_with_extra(plan, **{path: b"theirs"})
+    assert (comparison.unmanaged, comparison.orphaned) == ((path,), ())
     [diagnostic] = report_unmanaged(comparison, "out")
     assert diagnostic.reason is Reason.OUTPUT_DRIFT
     assert diagnostic.source is not None
     assert diagnostic.source.path == f"out/{path}"
 
 
-def test_a_pair_directory_without_lock_is_ours_while_it_holds_our_manifests() -> None:
+def test_manifests_mark_directory_as_managed_without_lock() -> None:
     files = {path: text for path, text in ONE.files.items() if not path.endswith("lock.yaml")}
     assert set(compare_output(EMPTY, MemoryOutput(files)).orphaned) == files.keys()
 
 
-def test_a_kept_pair_is_not_judged() -> None:
+def test_kept_pair_is_not_compared() -> None:
     kept = PairRef("a", "py", "one")
     plan = plan_output([], [kept])
     files = {**ONE.files, **plan.files, OLD: b""}
@@ -106,7 +104,7 @@ AGENT = PlatformAgentRef("a", "ops")
 COMPONENT = {f"a/_agentplugins/ops/{name}": b"c" for name in agent_files(b"")}
 
 
-def test_a_component_is_planned_beside_pairs_and_listed_by_nothing() -> None:
+def test_component_is_compared_but_not_listed() -> None:
     plan = plan_output([], agents=[AgentOutput(AGENT, agent_files(b"c"))])
     assert plan.files.keys() == {*COMPONENT, ".gitattributes"}
     assert set(plan.locks) == {"a/_agentplugins/ops/revision.lock.yaml"}
@@ -115,22 +113,24 @@ def test_a_component_is_planned_beside_pairs_and_listed_by_nothing() -> None:
     assert (comparison.changed, comparison.orphaned) == (("a/_agentplugins/ops/gateway.yaml",), ())
 
 
-def test_a_component_of_an_agent_that_is_gone_is_orphaned_and_a_stranger_beside_it_is_not() -> None:
+def test_deleted_agent_orphans_only_generated_files() -> None:
     notes = "a/_agentplugins/ops/notes.md"
-    comparison = compared(ONE, **COMPONENT, **{notes: b"", "a/_agentplugins/other/kustomization.yaml": b""})
+    comparison = compare_with_extra(
+        ONE, **COMPONENT, **{notes: b"", "a/_agentplugins/other/kustomization.yaml": b""}
+    )
     assert comparison.orphaned == tuple(sorted(COMPONENT))
-    assert comparison.foreign == (notes, "a/_agentplugins/other/kustomization.yaml")
+    assert comparison.unmanaged == (notes, "a/_agentplugins/other/kustomization.yaml")
 
 
-def test_a_kept_component_is_not_judged() -> None:
+def test_kept_agent_is_not_compared() -> None:
     plan = plan_output([], [AGENT])
     comparison = compare_output(plan, MemoryOutput({**plan.files, **COMPONENT}))
     assert comparison.stale == ()
 
 
-def test_what_a_killed_run_left_is_known() -> None:
+def test_temporary_file_is_a_leftover() -> None:
     left = "a/py/one/.revision.lock.yaml.kagent-render~"
-    assert compared(ONE, **{left: b"ha"}).leftovers == (left,)
+    assert compare_with_extra(ONE, **{left: b"ha"}).leftovers == (left,)
 
 
 @pytest.mark.parametrize(
@@ -144,9 +144,7 @@ def test_what_a_killed_run_left_is_known() -> None:
         ("k/py/kept", OutputEntryKind.OTHER),
     ],
 )
-def test_what_stands_where_a_file_or_directory_should_be_is_blocking(
-    path: str, kind: OutputEntryKind
-) -> None:
+def test_entry_of_wrong_type_is_blocking(path: str, kind: OutputEntryKind) -> None:
     plan = plan_of(("a", "py", "one", "v1"), kept=(PairRef("k", "py", "kept"),))
     output = MemoryOutput({path: b""} if kind is OutputEntryKind.FILE else {})
     output.others.update({OutputEntry(path, kind)} - {OutputEntry(path)})
@@ -156,13 +154,13 @@ def test_what_stands_where_a_file_or_directory_should_be_is_blocking(
     assert [diagnostic.reason for diagnostic in report_unmanaged(comparison, "out")] == [Reason.OUTPUT_DRIFT]
 
 
-def test_a_link_elsewhere_is_foreign() -> None:
+def test_unplanned_symlink_is_unmanaged() -> None:
     output = MemoryOutput(ONE.files)
     output.others.add(OutputEntry("a/py/one/link", OutputEntryKind.OTHER))
     assert compare_output(ONE, output).unmanaged == ("a/py/one/link",)
 
 
-def test_no_foreign_file_is_read() -> None:
+def test_unmanaged_files_are_not_read() -> None:
     class Watched(MemoryOutput):
         def read(self, path: str, limit: int) -> bytes:
             assert path in ONE.files

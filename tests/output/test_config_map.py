@@ -1,4 +1,4 @@
-"""The ConfigMap that carries a pair: its name, what selects it, and every byte of its files."""
+"""Tests for packaging a pair in a ConfigMap."""
 
 from __future__ import annotations
 
@@ -34,8 +34,8 @@ NAMES = st.from_regex(
 )
 
 
-def data_of(made: PairConfigMap) -> dict[str, Any]:
-    return yaml.load(made.text, yaml.CSafeLoader)["data"] or {}
+def data_of(result: PairConfigMap) -> dict[str, Any]:
+    return yaml.load(result.text, yaml.CSafeLoader)["data"] or {}
 
 
 @pytest.mark.parametrize(
@@ -48,29 +48,29 @@ def data_of(made: PairConfigMap) -> dict[str, Any]:
         (PairRef("team", "b.c", "t" * 47), "t" * 47 + "-b-"),
     ],
 )
-def test_a_name_is_the_pairs_cut_to_50_characters_and_12_digits(pair: PairRef, readable: str) -> None:
+def test_name_is_truncated_prefix_plus_hash(pair: PairRef, readable: str) -> None:
     assert re.fullmatch(re.escape(readable) + "[0-9a-f]{12}", config_map_name(pair))
 
 
-def test_the_digits_are_those_that_anybody_can_compute() -> None:
+def test_name_hash_matches_sha256sum() -> None:
     """`printf '{"harness":"py","namespace":"team","template":"planner"}' | sha256sum | cut -c1-12`."""
     assert config_map_name(PAIR) == "planner-py-610b8c3cee50"
 
 
-def test_pairs_that_read_the_same_have_other_names() -> None:
+def test_pairs_with_same_prefix_get_different_names() -> None:
     same = [PairRef("team", "c", "a-b"), PairRef("team", "b-c", "a"), PairRef("other", "c", "a-b")]
     assert len({config_map_name(pair) for pair in same}) == 3
     assert len({config_map_name(pair).rpartition("-")[0] for pair in same}) == 1
 
 
 @given(NAMES, NAMES)
-def test_every_name_is_one_that_an_object_can_have(harness: str, template: str) -> None:
+def test_name_is_always_valid(harness: str, template: str) -> None:
     name = config_map_name(PairRef("team", harness, template))
     assert DNS_SUBDOMAIN.fullmatch(name)
     assert len(name) <= 63
 
 
-def test_the_revision_changes_data_alone() -> None:
+def test_new_revision_changes_only_data() -> None:
     first, second = (
         package_pair(PAIR, lock, {name: b"a"}, {}) for lock, name in ((b"1", "x-1"), (b"2", "x-2"))
     )
@@ -79,7 +79,7 @@ def test_the_revision_changes_data_alone() -> None:
 
 
 @pytest.mark.parametrize("length", [1, 63, 64, 253])
-def test_a_label_holds_the_names_that_fit_and_an_annotation_all(length: int) -> None:
+def test_long_names_are_omitted_from_labels(length: int) -> None:
     pair = PairRef("team", "h" * length, "t" * length)
     metadata = package_pair(pair, b"", {}, {}).document["metadata"]
     assert all(LABEL_VALUE.fullmatch(value) for value in metadata["labels"].values())
@@ -90,7 +90,7 @@ def test_a_label_holds_the_names_that_fit_and_an_annotation_all(length: int) -> 
     assert metadata["annotations"]["render.kagent.dev/pair"] == str(pair)
 
 
-def test_argocd_is_told_to_apply_on_the_server() -> None:
+def test_server_side_apply_is_enabled() -> None:
     annotations = package_pair(PAIR, b"", {}, {}).document["metadata"]["annotations"]
     assert annotations["argocd.argoproj.io/sync-options"] == "ServerSideApply=true"
 
@@ -98,34 +98,34 @@ def test_argocd_is_told_to_apply_on_the_server() -> None:
 @pytest.mark.parametrize(
     ("texts", "kept"), [(["a"], False), (["a", "${b}"], True), (["$", "{b}"], False), (["$(b) $b"], False)]
 )
-def test_flux_is_kept_from_substituting_where_any_text_has_a_variable(texts: list[str], kept: bool) -> None:
-    made = package_pair(
+def test_flux_substitution_is_disabled_when_needed(texts: list[str], kept: bool) -> None:
+    result = package_pair(
         PAIR, texts[0].encode(), {str(i): text.encode() for i, text in enumerate(texts[1:])}, {}
     )
-    told = made.document["metadata"]["annotations"].get("kustomize.toolkit.fluxcd.io/substitute")
-    assert told == ("disabled" if kept else None)
+    annotation = result.document["metadata"]["annotations"].get("kustomize.toolkit.fluxcd.io/substitute")
+    assert annotation == ("disabled" if kept else None)
 
 
-def test_a_retained_text_counts_for_flux_only_where_it_is_carried() -> None:
+def test_omitted_manifest_does_not_affect_flux_annotation() -> None:
     retained = {"x-1": b"${b}"}
     assert "disabled" in package_pair(PAIR, b"", {}, retained).document["metadata"]["annotations"].values()
-    foreign = package_pair(PAIR, b"", {}, retained, {"x-1"})
-    assert "disabled" not in foreign.document["metadata"]["annotations"].values()
+    other_target = package_pair(PAIR, b"", {}, retained, {"x-1"})
+    assert "disabled" not in other_target.document["metadata"]["annotations"].values()
 
 
 @given(contents(), contents(), contents())
-def test_what_is_printed_has_the_bytes_of_the_files(lock: bytes, current: bytes, earlier: bytes) -> None:
-    made = package_pair(PAIR, lock, {"x-2": current}, {"x-1": earlier})
+def test_data_preserves_file_bytes(lock: bytes, current: bytes, earlier: bytes) -> None:
+    result = package_pair(PAIR, lock, {"x-2": current}, {"x-1": earlier})
     expected = {"revision.lock.yaml": lock, "x-2.yaml": current, "x-1.yaml": earlier}
-    for document in (yaml.load(made.text, yaml.CSafeLoader), read_yaml(made.text)[0].value):
+    for document in (yaml.load(result.text, yaml.CSafeLoader), read_yaml(result.text)[0].value):
         assert {key: text.encode() for key, text in document["data"].items()} == expected
-        assert document == made.document
+        assert document == result.document
 
 
 @given(documents())
-def test_what_this_program_writes_is_read_back_by_who_reads_the_config_map(value: object) -> None:
-    made = package_pair(PAIR, dump_yaml(value).encode(), {}, {})
-    assert read_yaml(data_of(made)["revision.lock.yaml"].encode())[0].value == value
+def test_packaged_yaml_round_trip(value: object) -> None:
+    result = package_pair(PAIR, dump_yaml(value).encode(), {}, {})
+    assert read_yaml(data_of(result)["revision.lock.yaml"].encode())[0].value == value
 
 
 KEPT: dict[str, tuple[int, dict[str, bytes], list[str]]] = {
@@ -139,10 +139,12 @@ KEPT: dict[str, tuple[int, dict[str, bytes], list[str]]] = {
 
 
 @pytest.mark.parametrize(("size", "retained", "kept"), KEPT.values(), ids=KEPT)
-def test_retained_manifests_fill_what_is_left(size: int, retained: dict[str, bytes], kept: list[str]) -> None:
-    made = package_pair(PAIR, b"l" * 7, {"x": b"m" * (size - 7)}, retained)
-    carried = [path.removeprefix("actortemplates/").removesuffix(".yaml") for path in made.files]
-    assert sorted(carried) == sorted(["x", "revision.lock", *kept])
+def test_retained_manifests_fill_remaining_space(
+    size: int, retained: dict[str, bytes], kept: list[str]
+) -> None:
+    result = package_pair(PAIR, b"l" * 7, {"x": b"m" * (size - 7)}, retained)
+    packaged = [path.removeprefix("actortemplates/").removesuffix(".yaml") for path in result.files]
+    assert sorted(packaged) == sorted(["x", "revision.lock", *kept])
 
 
 @given(
@@ -150,29 +152,29 @@ def test_retained_manifests_fill_what_is_left(size: int, retained: dict[str, byt
         st.sampled_from("abcdefg"), st.integers(0, MAX_CONFIG_MAP_BYTES).map(lambda n: b"x" * n), max_size=7
     )
 )
-def test_nothing_that_is_carried_is_ever_too_large(retained: Mapping[str, bytes]) -> None:
-    made = package_pair(PAIR, b"lock", {"x": b"y" * 1000}, retained)
-    assert sum(map(len, made.files.values())) <= MAX_CONFIG_MAP_BYTES
+def test_retained_manifests_never_exceed_size_limit(retained: Mapping[str, bytes]) -> None:
+    result = package_pair(PAIR, b"lock", {"x": b"y" * 1000}, retained)
+    assert sum(map(len, result.files.values())) <= MAX_CONFIG_MAP_BYTES
     assert packaged_size(b"lock", {"x": b"y" * 1000}) == 1004
 
 
 LEFT_OUT = {
-    "of another generation": ({"x-1": b"a"}, {"x-1"}),
-    "no text": ({"x-1": b"\xff"}, set[str]()),
-    "a name that is no key": ({"x" * 249: b"a"}, set[str]()),
-    "current anyway": ({"x-2": b"other"}, set[str]()),
+    "different target": ({"x-1": b"a"}, {"x-1"}),
+    "not UTF-8": ({"x-1": b"\xff"}, set[str]()),
+    "name too long": ({"x" * 249: b"a"}, set[str]()),
+    "also current": ({"x-2": b"other"}, set[str]()),
 }
 
 
-@pytest.mark.parametrize(("retained", "foreign"), LEFT_OUT.values(), ids=LEFT_OUT)
-def test_what_a_config_map_cannot_hold_is_left_out(retained: dict[str, bytes], foreign: set[str]) -> None:
-    made = package_pair(PAIR, b"l", {"x-2": b"current"}, retained, foreign)
-    assert data_of(made) == {"revision.lock.yaml": "l", "x-2.yaml": "current"}
+@pytest.mark.parametrize(("retained", "other_target"), LEFT_OUT.values(), ids=LEFT_OUT)
+def test_unsuitable_retained_manifest_is_omitted(retained: dict[str, bytes], other_target: set[str]) -> None:
+    result = package_pair(PAIR, b"l", {"x-2": b"current"}, retained, other_target)
+    assert data_of(result) == {"revision.lock.yaml": "l", "x-2.yaml": "current"}
 
 
-def test_a_longest_name_is_a_key() -> None:
+def test_longest_valid_key_is_accepted() -> None:
     assert list(data_of(package_pair(PAIR, None, {}, {"x" * 248: b"a"}))) == ["x" * 248 + ".yaml"]
 
 
-def test_of_a_pair_that_is_gone_only_what_instances_need_is_carried() -> None:
+def test_deleted_pair_packages_only_retained_manifests() -> None:
     assert data_of(package_pair(PAIR, None, {}, {"x-1": b"a"})) == {"x-1.yaml": "a"}

@@ -1,5 +1,3 @@
-"""The output folder on disk: links, modes, failures, a real kill."""
-
 from __future__ import annotations
 
 import errno
@@ -41,8 +39,7 @@ def files(root: Path) -> dict[str, bytes]:
     }
 
 
-def open_handles() -> int:
-    """Handles of this process, counted without a listing of the system's own."""
+def count_open_descriptors() -> int:
     handles = 0
     for handle in range(256):
         with suppress(OSError):
@@ -51,13 +48,13 @@ def open_handles() -> int:
     return handles
 
 
-def lay_out(root: Path, content: Mapping[str, bytes]) -> None:
+def create_files(root: Path, content: Mapping[str, bytes]) -> None:
     for path, text in content.items():
         (root / path).parent.mkdir(parents=True, exist_ok=True)
         (root / path).write_bytes(text)
 
 
-def test_a_plan_written_to_disk_is_there(tmp_path: Path, output: DiskOutput) -> None:
+def test_write_plan_to_disk(tmp_path: Path, output: DiskOutput) -> None:
     write_plan(BEFORE, output)
     assert files(tmp_path / "rendered") == BEFORE.files
     write_plan(AFTER, output)
@@ -65,16 +62,14 @@ def test_a_plan_written_to_disk_is_there(tmp_path: Path, output: DiskOutput) -> 
     assert write_plan(AFTER, output).paths == ()
 
 
-def test_directories_that_became_empty_go_and_the_output_directory_stays(
-    tmp_path: Path, output: DiskOutput
-) -> None:
+def test_empty_subdirectories_are_removed(tmp_path: Path, output: DiskOutput) -> None:
     write_plan(BEFORE, output)
     (tmp_path / "rendered/z/y").mkdir(parents=True)
     write_plan(plan_of(), output)
     assert list((tmp_path / "rendered").iterdir()) == []
 
 
-def test_an_unchanged_file_is_not_touched(tmp_path: Path, output: DiskOutput) -> None:
+def test_unchanged_file_is_not_rewritten(tmp_path: Path, output: DiskOutput) -> None:
     write_plan(ONE, output)
     path = tmp_path / "rendered/a/kustomization.yaml"
     before = path.stat()
@@ -84,7 +79,7 @@ def test_an_unchanged_file_is_not_touched(tmp_path: Path, output: DiskOutput) ->
     assert (after.st_ino, after.st_mtime_ns) == (before.st_ino, before.st_mtime_ns)
 
 
-def test_new_files_have_one_mode_under_every_umask(tmp_path: Path, output: DiskOutput) -> None:
+def test_file_mode_ignores_umask(tmp_path: Path, output: DiskOutput) -> None:
     umask = os.umask(0o077)
     try:
         write_plan(ONE, output)
@@ -94,12 +89,12 @@ def test_new_files_have_one_mode_under_every_umask(tmp_path: Path, output: DiskO
     assert modes == {0o644}
 
 
-def test_entries_are_files_links_empty_directories_and_too_deep_directories(
-    tmp_path: Path, output: DiskOutput
-) -> None:
+def test_entry_kinds(tmp_path: Path, output: DiskOutput) -> None:
     assert list(output.entries()) == []
     root = tmp_path / "rendered"
-    lay_out(root, {"a/b.yaml": b"", "a/_agentplugins/x.yaml": b"", "1/2/3/4/5/6/x": b"", "1/2/3/4/y": b""})
+    create_files(
+        root, {"a/b.yaml": b"", "a/_agentplugins/x.yaml": b"", "1/2/3/4/5/6/x": b"", "1/2/3/4/y": b""}
+    )
     (root / "empty/inner").mkdir(parents=True)
     (root / "link").symlink_to(tmp_path)
     os.mkfifo(root / "pipe")
@@ -114,13 +109,13 @@ def test_entries_are_files_links_empty_directories_and_too_deep_directories(
     ]
 
 
-def test_a_name_that_is_not_utf_8_is_shown_readably(tmp_path: Path, output: DiskOutput) -> None:
+def test_non_utf8_name_is_displayable(tmp_path: Path, output: DiskOutput) -> None:
     (tmp_path / "rendered").mkdir()
     (tmp_path / "rendered" / os.fsdecode(b"\xff.yaml")).write_bytes(b"")
     assert compare_output(ONE, output).unmanaged == ("\ufffd.yaml",)
 
 
-def test_a_root_reached_through_a_link_is_fine(tmp_path: Path) -> None:
+def test_root_may_be_a_symlink(tmp_path: Path) -> None:
     (tmp_path / "real").mkdir()
     (tmp_path / "link").symlink_to("real")
     with DiskOutput(tmp_path / "link", "out/rendered") as output:
@@ -132,7 +127,7 @@ def test_a_root_reached_through_a_link_is_fine(tmp_path: Path) -> None:
     "link",
     ["rendered", "rendered/a", "rendered/a/py", "rendered/a/py/one", "rendered/a/py/one/actortemplates"],
 )
-def test_no_link_to_a_directory_is_followed(tmp_path: Path, output: DiskOutput, link: str) -> None:
+def test_directory_symlink_is_not_followed(tmp_path: Path, output: DiskOutput, link: str) -> None:
     outside = tmp_path / "outside"
     outside.mkdir()
     (tmp_path / link).parent.mkdir(parents=True, exist_ok=True)
@@ -144,7 +139,7 @@ def test_no_link_to_a_directory_is_followed(tmp_path: Path, output: DiskOutput, 
 
 
 @pytest.mark.parametrize("link", ["kustomization.yaml", "a/py/one/revision.lock.yaml"])
-def test_no_link_to_a_file_is_followed(tmp_path: Path, output: DiskOutput, link: str) -> None:
+def test_file_symlink_is_not_followed(tmp_path: Path, output: DiskOutput, link: str) -> None:
     outside = tmp_path / "outside.yaml"
     outside.write_bytes(b"theirs")
     (tmp_path / "rendered" / link).parent.mkdir(parents=True, exist_ok=True)
@@ -154,7 +149,7 @@ def test_no_link_to_a_file_is_followed(tmp_path: Path, output: DiskOutput, link:
     assert outside.read_bytes() == b"theirs"
 
 
-def test_a_link_that_appears_while_writing_is_not_followed(tmp_path: Path) -> None:
+def test_symlink_created_during_write_is_not_followed(tmp_path: Path) -> None:
     outside = tmp_path / "outside"
     outside.mkdir()
 
@@ -171,7 +166,7 @@ def test_a_link_that_appears_while_writing_is_not_followed(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("path", ["", "..", "../x", "a/../b", "/etc/x", "a//b", "a/", "./a", "a\0b"])
-def test_a_path_that_is_not_plain_is_refused(tmp_path: Path, output: DiskOutput, path: str) -> None:
+def test_unsafe_path_is_rejected(tmp_path: Path, output: DiskOutput, path: str) -> None:
     with pytest.raises(ValueError, match=r"plain relative path|not enough values"):
         output.create(path, b"")
     if path:
@@ -186,10 +181,10 @@ def test_a_path_that_is_not_plain_is_refused(tmp_path: Path, output: DiskOutput,
         (errno.EDQUOT, "the disk is full"),
         (errno.EACCES, "permission denied"),
         (errno.EROFS, "permission denied"),
-        (errno.EIO, "cannot be reached"),
+        (errno.EIO, "cannot be accessed"),
     ],
 )
-def test_a_failing_disk_is_one_clear_error_and_leaves_no_half_file(
+def test_write_error_leaves_no_partial_file(
     tmp_path: Path, output: DiskOutput, monkeypatch: pytest.MonkeyPatch, number: int, problem: str
 ) -> None:
     write_plan(BEFORE, output)
@@ -214,7 +209,7 @@ def test_a_failing_disk_is_one_clear_error_and_leaves_no_half_file(
     assert files(tmp_path / "rendered") == AFTER.files
 
 
-def test_a_program_stays_one_under_every_umask(tmp_path: Path, output: DiskOutput) -> None:
+def test_executable_mode_ignores_umask(tmp_path: Path, output: DiskOutput) -> None:
     umask = os.umask(0o077)
     try:
         output.create("bin/run", b"#!/bin/sh\n", executable=True)
@@ -223,9 +218,7 @@ def test_a_program_stays_one_under_every_umask(tmp_path: Path, output: DiskOutpu
     assert stat.S_IMODE((tmp_path / "rendered/bin/run").stat().st_mode) == 0o755
 
 
-def test_a_directory_takes_the_place_of_nothing_and_of_nothing_else(
-    tmp_path: Path, output: DiskOutput
-) -> None:
+def test_replace_does_not_overwrite_directory(tmp_path: Path, output: DiskOutput) -> None:
     output.create("new/a/b", b"new")
     output.replace("new", "old")
     output.create("new/a/b", b"newer")
@@ -234,32 +227,30 @@ def test_a_directory_takes_the_place_of_nothing_and_of_nothing_else(
     assert files(tmp_path / "rendered") == {"old/a/b": b"new", "new/a/b": b"newer"}
 
 
-def test_a_tree_goes_with_everything_in_it_and_nothing_behind_its_links(
-    tmp_path: Path, output: DiskOutput
-) -> None:
+def test_remove_tree_does_not_follow_symlinks(tmp_path: Path, output: DiskOutput) -> None:
     outside = tmp_path / "outside"
-    lay_out(tmp_path, {"outside/theirs": b"", "rendered/a/b/c/d/e/f/g": b"", "rendered/b": b""})
+    create_files(tmp_path, {"outside/theirs": b"", "rendered/a/b/c/d/e/f/g": b"", "rendered/b": b""})
     (tmp_path / "rendered/a/link").symlink_to(outside)
     (tmp_path / "rendered/link").symlink_to(outside)
     os.mkfifo(tmp_path / "rendered/a/pipe")
     os.mkfifo(tmp_path / "rendered/pipe")
-    before = open_handles()
+    before = count_open_descriptors()
     for path in ("a", "b", "link", "pipe"):
         output.remove_tree(path)
     assert list((tmp_path / "rendered").iterdir()) == []
     assert files(outside) == {"theirs": b""}
-    assert open_handles() <= before + 1
+    assert count_open_descriptors() <= before + 1
 
 
-def test_a_tree_below_a_link_stays(tmp_path: Path, output: DiskOutput) -> None:
-    lay_out(tmp_path, {"outside/a/theirs": b"", "rendered/x": b""})
+def test_remove_tree_rejects_symlinked_parent(tmp_path: Path, output: DiskOutput) -> None:
+    create_files(tmp_path, {"outside/a/theirs": b"", "rendered/x": b""})
     (tmp_path / "rendered/link").symlink_to(tmp_path / "outside")
     with pytest.raises(OutputBlockedError):
         output.remove_tree("link/a")
     assert files(tmp_path / "outside") == {"a/theirs": b""}
 
 
-def test_a_tree_deeper_than_any_path_goes_or_is_an_error(tmp_path: Path, output: DiskOutput) -> None:
+def test_very_deep_tree_raises_no_recursion_error(tmp_path: Path, output: DiskOutput) -> None:
     (tmp_path / "rendered").mkdir()
     below = os.open(tmp_path / "rendered", os.O_RDONLY)
     for _ in range(1_500):
@@ -274,8 +265,8 @@ def test_a_tree_deeper_than_any_path_goes_or_is_an_error(tmp_path: Path, output:
         subprocess.run(["rm", "-rf", str(tmp_path / "rendered")], check=True)
 
 
-def test_only_as_many_levels_are_listed_as_are_asked_for(tmp_path: Path) -> None:
-    lay_out(tmp_path, {"store/a/b/c": b"", "store/d": b""})
+def test_listing_stops_at_max_depth(tmp_path: Path) -> None:
+    create_files(tmp_path, {"store/a/b/c": b"", "store/d": b""})
     with DiskOutput(tmp_path, "store", max_depth=1) as directory:
         assert sorted(directory.entries()) == [OutputEntry("a", OutputEntryKind.OTHER), OutputEntry("d")]
 
@@ -287,8 +278,8 @@ def test_a_missing_root_is_an_error(tmp_path: Path) -> None:
 
 KILLED_RUN = """
 import os, signal, sys
-from kagent_render.emit.disk import DiskOutput
-from kagent_render.emit.writer import write_plan
+from kagent_render.output.disk import DiskOutput
+from kagent_render.output.sync import write_plan
 from tests.output.outputs import AFTER, BEFORE
 
 class Killed(DiskOutput):
@@ -316,31 +307,32 @@ with Killed(sys.argv[1], "rendered") as output:
 """
 
 
+@pytest.mark.process
 @pytest.mark.parametrize("moment", [1, 4, 11, 17, 22, 30])
-def test_a_killed_process_leaves_every_promise_kept_and_the_next_run_repairs(
+def test_sigkill_leaves_output_consistent_and_repairable(
     tmp_path: Path, output: DiskOutput, moment: int
 ) -> None:
     write_plan(BEFORE, output)
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", KILLED_RUN, str(tmp_path), str(moment)], cwd=REPOSITORY, check=False
     )
-    assert done.returncode == -signal.SIGKILL
+    assert result.returncode == -signal.SIGKILL
     assert broken_promises(files(tmp_path / "rendered")) == []
     write_plan(AFTER, output)
     assert files(tmp_path / "rendered") == AFTER.files
 
 
-def test_comparing_opens_no_handle_that_it_does_not_close(tmp_path: Path, output: DiskOutput) -> None:
+def test_descriptors_are_not_leaked(tmp_path: Path, output: DiskOutput) -> None:
     write_plan(BEFORE, output)
     compare_output(BEFORE, output)
-    before = open_handles()
+    before = count_open_descriptors()
     for plan in (BEFORE, AFTER, BEFORE):
         write_plan(plan, output)
         compare_output(plan, output)
-    assert open_handles() <= before
+    assert count_open_descriptors() <= before
 
 
-def test_a_large_plan_is_written_whole(tmp_path: Path, output: DiskOutput) -> None:
+def test_large_plan(tmp_path: Path, output: DiskOutput) -> None:
     plan: OutputPlan = plan_of(*(("a", "py", f"t{number}", "v1") for number in range(120)))
     write_plan(plan, output)
     assert files(tmp_path / "rendered") == plan.files

@@ -1,4 +1,4 @@
-"""The output folder in Git and under kustomize: merges, line ends, what is applied."""
+"""Tests for how Git merges and checks out the output directory."""
 
 from __future__ import annotations
 
@@ -39,13 +39,14 @@ def repository(tmp_path: Path) -> Path:
 
 
 def kustomize(directory: Path) -> list[str]:
-    done = subprocess.run(
+    result = subprocess.run(
         [find_program("kubectl"), "kustomize", str(directory)], capture_output=True, check=False
     )
-    assert done.returncode == 0, done.stderr.decode()
-    return sorted(item["metadata"]["name"] for item in yaml.safe_load_all(done.stdout) if item)
+    assert result.returncode == 0, result.stderr.decode()
+    return sorted(item["metadata"]["name"] for item in yaml.safe_load_all(result.stdout) if item)
 
 
+@pytest.mark.server
 def test_branches_that_add_neighbouring_pairs_merge_with_plain_git(repository: Path) -> None:
     left, right = ("a", "py", "two", "v1"), ("a", "py", "three", "v1")
     git(repository, "checkout", "-qb", "left")
@@ -66,21 +67,22 @@ EDITS = {
     "both edit": (("v2",), ("v3",)),
     "both edit and retain": (("v2", "v1"), ("v3", "v1")),
     "one retains": (("v2",), ("v3", "v1")),
-    "one brings a variable": (("v2 ${X}",), ("v3",)),
-    "both bring a variable": (("v2 ${X}", "v1"), ("v3 ${Y}", "v1")),
+    "one adds a Flux variable": (("v2 ${X}",), ("v3",)),
+    "both add a Flux variable": (("v2 ${X}", "v1"), ("v3 ${Y}", "v1")),
 }
 
 
 def objects(directory: Path) -> list[Any]:
-    done = subprocess.run(
+    result = subprocess.run(
         [find_program("kubectl"), "kustomize", str(directory)], capture_output=True, check=False
     )
-    assert done.returncode == 0, done.stderr.decode()
-    return list(yaml.safe_load_all(done.stdout))
+    assert result.returncode == 0, result.stderr.decode()
+    return list(yaml.safe_load_all(result.stdout))
 
 
+@pytest.mark.server
 @pytest.mark.parametrize(("left", "right"), EDITS.values(), ids=EDITS)
-def test_what_two_branches_carry_is_never_merged_to_what_cannot_be_built(
+def test_packaged_pair_merge_conflicts_or_still_builds(
     tmp_path: Path, left: tuple[str, ...], right: tuple[str, ...]
 ) -> None:
     git(tmp_path, "init", "-q", "-b", "main")
@@ -95,15 +97,15 @@ def test_what_two_branches_carry_is_never_merged_to_what_cannot_be_built(
     assert "rendered/a/py/one/revision.lock.yaml" in conflicts
     if "rendered/a/py/one/kustomization.yaml" not in conflicts:
         git(tmp_path, "checkout", "--theirs", "rendered/a/py/one/revision.lock.yaml")
-        (made,) = objects(tmp_path / "rendered")
+        (result,) = objects(tmp_path / "rendered")
         files = sorted(path.name for path in (tmp_path / "rendered/a/py/one/actortemplates").iterdir())
-        assert sorted(made["data"]) == sorted([*files, "revision.lock.yaml"])
+        assert sorted(result["data"]) == sorted([*files, "revision.lock.yaml"])
 
 
-@pytest.mark.parametrize(("carried", "merge"), [(False, "union"), (True, "set")])
-def test_a_union_is_for_lists_alone(tmp_path: Path, carried: bool, merge: str) -> None:
+@pytest.mark.parametrize(("packaged", "merge"), [(False, "union"), (True, "set")])
+def test_union_merge_is_disabled_for_packaged_pairs(tmp_path: Path, packaged: bool, merge: str) -> None:
     git(tmp_path, "init", "-q", "-b", "main")
-    make = carried_output if carried else pair_output
+    make = carried_output if packaged else pair_output
     commit(tmp_path, plan_output([make("a", "py", "one", "v1")]))
     paths = (
         "rendered/kustomization.yaml",
@@ -114,7 +116,8 @@ def test_a_union_is_for_lists_alone(tmp_path: Path, carried: bool, merge: str) -
     assert [line.rpartition(": ")[2] for line in lines] == ["union", "union", merge]
 
 
-def test_a_merge_across_a_switch_of_the_generation_stops_at_the_lock(tmp_path: Path) -> None:
+@pytest.mark.server
+def test_merge_across_target_change_conflicts_on_lock(tmp_path: Path) -> None:
     git(tmp_path, "init", "-q", "-b", "main")
     commit(tmp_path, plan_of(ONE))
     git(tmp_path, "checkout", "-qb", "switch")
@@ -122,27 +125,28 @@ def test_a_merge_across_a_switch_of_the_generation_stops_at_the_lock(tmp_path: P
     commit(tmp_path, switched)
     git(tmp_path, "checkout", "-qb", "edit", "main")
     commit(tmp_path, plan_of(("a", "py", "one", "v2")))
-    done = subprocess.run(["git", "-C", str(tmp_path), "merge", "switch"], capture_output=True, check=False)
-    assert done.returncode == 1
+    result = subprocess.run(["git", "-C", str(tmp_path), "merge", "switch"], capture_output=True, check=False)
+    assert result.returncode == 1
     assert "UU rendered/a/py/one/revision.lock.yaml" in git(tmp_path, "status", "--porcelain").splitlines()
     with DiskOutput(tmp_path, "rendered") as output:
         write_plan(switched, output)
     assert len(objects(tmp_path / "rendered")) == 1
 
 
-@pytest.mark.parametrize("carried", [False, True])
-def test_switching_the_generation_of_a_pair_replaces_what_is_applied(tmp_path: Path, carried: bool) -> None:
+@pytest.mark.server
+@pytest.mark.parametrize("packaged", [False, True])
+def test_changing_target_replaces_applied_objects(tmp_path: Path, packaged: bool) -> None:
     plans = plan_of(ONE), plan_output([carried_output("a", "py", "one", "v3")])
-    before, after = plans if carried else reversed(plans)
+    before, after = plans if packaged else reversed(plans)
     with DiskOutput(tmp_path, "rendered") as output:
         write_plan(before, output)
         write_plan(after, output)
         assert compare_output(after, output).stale == ()
     kinds = {found["kind"] for found in objects(tmp_path / "rendered")}
-    assert kinds == {"ConfigMap" if carried else "ActorTemplate"}
+    assert kinds == {"ConfigMap" if packaged else "ActorTemplate"}
 
 
-def test_a_checkout_that_converts_line_ends_keeps_every_byte(repository: Path, tmp_path: Path) -> None:
+def test_autocrlf_does_not_change_output(repository: Path, tmp_path: Path) -> None:
     clone = tmp_path / "clone"
     git(
         tmp_path, "-c", "core.autocrlf=true", "clone", "-q", "--config", "core.autocrlf=true", ".", str(clone)
@@ -163,14 +167,13 @@ def test_a_checkout_that_converts_line_ends_keeps_every_byte(repository: Path, t
         ("a/kustomization.yaml", {"linguist-generated": "unspecified", "merge": "union", "eol": "lf"}),
     ],
 )
-def test_git_sees_generated_files_as_such_and_locks_as_text_to_review(
-    repository: Path, path: str, attributes: dict[str, str]
-) -> None:
+def test_git_attributes(repository: Path, path: str, attributes: dict[str, str]) -> None:
     lines = git(repository, "check-attr", *attributes, "--", f"rendered/{path}").splitlines()
     assert [line.rpartition(": ")[2] for line in lines] == list(attributes.values())
 
 
-def test_kustomize_yields_what_is_planned_and_nothing_else(tmp_path: Path) -> None:
+@pytest.mark.server
+def test_kustomize_builds_exactly_the_planned_manifests(tmp_path: Path) -> None:
     plan = plan_of(ONE, ("a", "py.x", "two", "v1"), ("github-com", "github.com", "org", "v1"))
     with DiskOutput(tmp_path, "rendered") as output:
         write_plan(plan, output)

@@ -1,4 +1,4 @@
-"""Paths of the output folder, and which paths are ours."""
+"""Tests for building and classifying output paths."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ AGENT = PlatformAgentRef("team", "ops.agent")
 HASH = "0123456789ab"
 
 
-def test_a_pair_has_one_directory_with_lock_and_manifests() -> None:
+def test_pair_paths() -> None:
     assert pair_directory(PAIR) == "team/py/planner"
     assert lock_path(PAIR) == "team/py/planner/revision.lock.yaml"
     assert (
@@ -53,20 +53,20 @@ def test_a_pair_has_one_directory_with_lock_and_manifests() -> None:
     ],
     ids=str,
 )
-def test_a_name_that_would_leave_its_directory_has_none(pair: PairRef) -> None:
+def test_unsafe_pair_name_is_rejected(pair: PairRef) -> None:
     assert not has_valid_path(pair)
-    with pytest.raises(ValueError, match="has no folder"):
+    with pytest.raises(ValueError, match="directory path"):
         pair_directory(pair)
 
 
 @pytest.mark.parametrize("name", ["", "..", "a/b", "../../x", "A", "a\n"])
-def test_a_manifest_is_named_for_an_object(name: str) -> None:
-    with pytest.raises(ValueError, match="is not the name of an object"):
+def test_unsafe_manifest_name_is_rejected(name: str) -> None:
+    with pytest.raises(ValueError, match="valid object name"):
         manifest_path(PAIR, name)
 
 
 @pytest.mark.parametrize(
-    ("path", "place"),
+    ("path", "expected"),
     [
         ("kustomization.yaml", PathInfo(FileRole.KUSTOMIZATION)),
         (".gitattributes", PathInfo(FileRole.ATTRIBUTES)),
@@ -103,12 +103,12 @@ def test_a_manifest_is_named_for_an_object(name: str) -> None:
         ("", None),
     ],
 )
-def test_a_path_is_ours_by_its_shape(path: str, place: PathInfo | None) -> None:
-    assert classify_path(path) == place
+def test_classify_path(path: str, expected: PathInfo | None) -> None:
+    assert classify_path(path) == expected
 
 
 @pytest.mark.parametrize("path", ["kustomization.yaml", "team/kustomization.yaml", lock_path(PAIR)])
-def test_a_temporary_file_stands_beside_its_target_and_is_known_again(path: str) -> None:
+def test_temporary_path_round_trip(path: str) -> None:
     temporary = temporary_path(path)
     assert temporary.rpartition("/")[0] == path.rpartition("/")[0]
     assert temporary_target(temporary) == path
@@ -118,16 +118,16 @@ def test_a_temporary_file_stands_beside_its_target_and_is_known_again(path: str)
 @pytest.mark.parametrize(
     "path", ["a.kagent-render~", ".notes.md.kagent-render~", "x/.a.yaml.kagent-render~", "a"]
 )
-def test_another_file_is_no_temporary_file_of_ours(path: str) -> None:
+def test_unrelated_file_is_not_temporary(path: str) -> None:
     assert temporary_target(path) is None
 
 
-def test_an_agent_has_one_directory_that_no_pair_can_have() -> None:
+def test_agent_paths() -> None:
     assert owner_directory(AGENT) == agent_directory(AGENT) == "team/_agentplugins/ops.agent"
     assert lock_path(AGENT) == "team/_agentplugins/ops.agent/revision.lock.yaml"
 
 
 @pytest.mark.parametrize("agent", [("", "a"), ("..", "a"), ("team", ".."), ("team", "a/b"), ("team", "A")])
-def test_an_agent_whose_name_would_leave_its_directory_has_none(agent: tuple[str, str]) -> None:
-    with pytest.raises(ValueError, match="has no folder"):
+def test_unsafe_agent_name_is_rejected(agent: tuple[str, str]) -> None:
+    with pytest.raises(ValueError, match="directory path"):
         agent_directory(PlatformAgentRef(*agent))

@@ -1,4 +1,4 @@
-"""Which files an output folder should hold."""
+"""Tests for planning the contents of the output directory."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def resources(text: bytes) -> list[str]:
     return listed
 
 
-def test_a_plan_holds_each_pairs_files_and_the_kustomizations_above_them() -> None:
+def test_plan_contains_pair_files_and_parent_kustomizations() -> None:
     plan = plan_of(("team", "py", "planner", "v1"))
     manifests = sorted(plan.manifests)
     assert list(plan.files) == [
@@ -41,7 +41,7 @@ def test_kustomizations_list_directories_down_to_the_manifests() -> None:
     ]
 
 
-def test_a_kustomization_is_one_line_per_entry_below_a_fixed_head() -> None:
+def test_kustomization_text() -> None:
     assert BEFORE.files["a/kustomization.yaml"].decode() == (
         f"{HEADER}apiVersion: kustomize.config.k8s.io/v1beta1\nkind: Kustomization\n"
         "resources:\n- py/one\n- py/two\n"
@@ -55,7 +55,7 @@ def test_retained_manifests_are_planned_and_listed() -> None:
     assert broken_promises(plan.files) == []
 
 
-def test_a_carried_pair_has_a_generator_of_one_config_map() -> None:
+def test_packaged_pair_has_config_map_generator() -> None:
     plan = plan_output([carried_output("a", "py", "one", "v1")])
     first, second = sorted(plan.manifests)
     assert plan.files["a/py/one/kustomization.yaml"].decode() == (
@@ -81,16 +81,16 @@ def test_a_carried_pair_has_a_generator_of_one_config_map() -> None:
     assert broken_promises(plan.files) == []
 
 
-def test_only_the_files_of_data_change_with_the_revision() -> None:
+def test_new_revision_changes_only_generator_file_list() -> None:
     plans = [plan_output([carried_output("a", "py", "one", *of)]) for of in (("v1",), ("v2", "v1"))]
     first, second = (plan.files["a/py/one/kustomization.yaml"].partition(b"  files:\n") for plan in plans)
     assert first[0] == second[0]
     assert set(first[2].splitlines()) < set(second[2].splitlines())
 
 
-@pytest.mark.parametrize("carried", [False, True])
-def test_manifests_of_another_generation_stay_and_reach_no_cluster(carried: bool) -> None:
-    make = carried_output if carried else pair_output
+@pytest.mark.parametrize("packaged", [False, True])
+def test_manifests_for_other_target_are_kept_but_not_applied(packaged: bool) -> None:
+    make = carried_output if packaged else pair_output
     output = make("a", "py", "one", "v2", "v1")
     plan = plan_output([dataclasses.replace(output, other_target=frozenset(output.retained))])
     assert len(plan.manifests) == 4
@@ -103,7 +103,7 @@ def test_manifests_of_another_generation_stay_and_reach_no_cluster(carried: bool
     assert keys.isdisjoint(f"{name}.yaml" for name in output.retained)
 
 
-def test_a_pair_with_nothing_to_carry_yields_nothing() -> None:
+def test_pair_with_nothing_to_package_applies_nothing() -> None:
     output = carried_output("a", "py", "one", "v2", "v1")
     gone = dataclasses.replace(output, lock=None, manifests={}, other_target=frozenset(output.retained))
     plan = plan_output([gone])
@@ -112,32 +112,32 @@ def test_a_pair_with_nothing_to_carry_yields_nothing() -> None:
     assert len(plan.manifests) == 2
 
 
-def test_a_kept_pair_stays_listed_and_has_no_planned_files() -> None:
+def test_kept_pair_is_listed_but_not_rewritten() -> None:
     kept = PairRef("a", "py", "old")
     plan = plan_of(("a", "py", "one", "v1"), kept=(kept,))
     assert resources(plan.files["a/kustomization.yaml"]) == ["py/old", "py/one"]
     assert not any(path.startswith("a/py/old/") for path in plan.files)
 
 
-def test_without_pairs_nothing_should_exist() -> None:
+def test_plan_without_pairs_is_empty() -> None:
     assert plan_output([]).files == {}
 
 
-def test_the_order_of_pairs_changes_no_byte() -> None:
+def test_pair_order_does_not_affect_plan() -> None:
     pairs = [pair_output("a", "py", name, "v1") for name in ("one", "two", "three")]
     assert plan_output(pairs).files == plan_output(reversed(pairs)).files
 
 
-def test_a_name_that_is_no_path_is_refused() -> None:
+def test_unsafe_names_are_rejected() -> None:
     output = pair_output("a", "py", "one", "v1")
     for name in ("../x", "key=value", "a\nb", ""):
-        with pytest.raises(ValueError, match="is not the name of an object"):
+        with pytest.raises(ValueError, match="valid object name"):
             plan_output([dataclasses.replace(output, manifests={name: b""}, packaged=True)])
-    with pytest.raises(ValueError, match="has no folder"):
+    with pytest.raises(ValueError, match="directory path"):
         plan_output([dataclasses.replace(output, pair=PairRef("a", "..", "one"))])
 
 
-def test_what_is_applied_is_what_kustomizations_list() -> None:
+def test_applied_objects_match_kustomizations() -> None:
     retaining = pair_output("a", "py", "one", "v2", retained="v1")
     plan = plan_output([carried_output("a", "py", "two", "v1"), retaining])
     manifests = [path for path in plan.manifests if path.startswith("a/py/one/")]
@@ -145,6 +145,6 @@ def test_what_is_applied_is_what_kustomizations_list() -> None:
     assert [found.kind for found in plan.applied] == ["ActorTemplate"] * 4 + ["ConfigMap"]
     for found in plan.applied[:4]:
         assert found.text == plan.manifests[found.path]
-    carried = yaml.safe_load(plan.applied[4].text)
-    assert carried["metadata"]["name"] == plan.applied[4].name
-    assert carried["data"]["revision.lock.yaml"].encode() == plan.locks["a/py/two/revision.lock.yaml"]
+    packaged = yaml.safe_load(plan.applied[4].text)
+    assert packaged["metadata"]["name"] == plan.applied[4].name
+    assert packaged["data"]["revision.lock.yaml"].encode() == plan.locks["a/py/two/revision.lock.yaml"]

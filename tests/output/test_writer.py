@@ -1,5 +1,3 @@
-"""Writing a plan: order, repair, and a kill between any two changes."""
-
 from __future__ import annotations
 
 from typing import Any
@@ -28,7 +26,7 @@ EMPTY = plan_output([])
 
 
 class Journal(MemoryOutput):
-    """Notes every path that gets its final content, or goes."""
+    """Records the order in which paths are written and removed."""
 
     def __init__(self, files: Any = None) -> None:
         super().__init__(files)
@@ -45,7 +43,7 @@ class Journal(MemoryOutput):
         super().remove(path)
 
 
-def test_writing_makes_the_directory_hold_the_plan() -> None:
+def test_write_makes_directory_match_plan() -> None:
     output = MemoryOutput()
     written = write_plan(BEFORE, output)
     assert output.files == BEFORE.files
@@ -56,7 +54,7 @@ def test_writing_makes_the_directory_hold_the_plan() -> None:
     assert "kustomization.yaml" in written.changed
 
 
-def test_writing_again_changes_nothing() -> None:
+def test_write_is_idempotent() -> None:
     output = MemoryOutput(BEFORE.files)
     assert write_plan(BEFORE, output).paths == ()
     assert output.changes == 0
@@ -70,21 +68,21 @@ def test_only_files_that_differ_are_written() -> None:
     assert not any(BEFORE.files.get(path) == AFTER.files[path] for path in output.written)
 
 
-def test_manifests_come_before_locks_and_kustomizations_from_the_deepest_up() -> None:
+def test_write_order() -> None:
     output = Journal(BEFORE.files)
     write_plan(AFTER, output)
-    places = [classify_path(path) for path in output.written]
+    locations = [classify_path(path) for path in output.written]
     ranks = [
-        [FileRole.MANIFEST, FileRole.LOCK, FileRole.KUSTOMIZATION].index(place.role)
-        for place in places
-        if place
+        [FileRole.MANIFEST, FileRole.LOCK, FileRole.KUSTOMIZATION].index(info.role)
+        for info in locations
+        if info
     ]
     assert ranks == sorted(ranks)
     depths = [path.count("/") for path in output.written if path.endswith("/kustomization.yaml")]
     assert depths == sorted(depths, reverse=True)
 
 
-def test_a_lock_goes_first_and_the_manifests_that_mark_the_directory_last() -> None:
+def test_removal_order() -> None:
     output = Journal(BEFORE.files)
     write_plan(EMPTY, output)
     assert output.files == {}
@@ -94,7 +92,7 @@ def test_a_lock_goes_first_and_the_manifests_that_mark_the_directory_last() -> N
     assert gone[-1] == ".gitattributes"
 
 
-def changes(before: OutputPlan, after: OutputPlan) -> int:
+def count_operations(before: OutputPlan, after: OutputPlan) -> int:
     output = MemoryOutput(before.files)
     write_plan(after, output)
     return output.changes
@@ -116,20 +114,18 @@ STEPS = {
     "undo": (AFTER, BEFORE),
     "last pair gone": (BEFORE, EMPTY),
     "one pair failed": (BEFORE, KEPT),
-    "agents come": (BEFORE, AGENTS),
-    "agents change, come and go": (AGENTS, OTHER_AGENTS),
-    "agents go": (AGENTS, EMPTY),
+    "agents added": (BEFORE, AGENTS),
+    "agents edited, added and removed": (AGENTS, OTHER_AGENTS),
+    "agents removed": (AGENTS, EMPTY),
     "one agent failed": (AGENTS, FAILED_AGENT),
 }
 
 
 @pytest.mark.parametrize(("before", "after"), STEPS.values(), ids=STEPS)
-def test_a_kill_at_any_point_leaves_every_promise_kept_and_the_next_run_repairs(
-    before: OutputPlan, after: OutputPlan
-) -> None:
+def test_crash_at_any_step_is_consistent_and_repairable(before: OutputPlan, after: OutputPlan) -> None:
     finished = MemoryOutput(before.files)
     write_plan(after, finished)
-    for moment in range(changes(before, after)):
+    for moment in range(count_operations(before, after)):
         output = MemoryOutput(before.files, dies_before=moment)
         with pytest.raises(InterruptedRunError):
             write_plan(after, output)
@@ -141,7 +137,7 @@ def test_a_kill_at_any_point_leaves_every_promise_kept_and_the_next_run_repairs(
 
 
 def every_file_is_whole(files: dict[str, bytes], before: OutputPlan, after: OutputPlan) -> bool:
-    """Whether each file under its own name is that of one of the plans."""
+    """Return whether every non-temporary file has its complete old or new contents."""
     known = [before.files, after.files]
     return all(
         any(plan.get(path) == content for plan in known)
@@ -151,11 +147,12 @@ def every_file_is_whole(files: dict[str, bytes], before: OutputPlan, after: Outp
 
 
 @pytest.mark.parametrize(
-    "step", ["first run", "edit", "undo", "last pair gone", "agents come", "agents change, come and go"]
+    "step",
+    ["first run", "edit", "undo", "last pair gone", "agents added", "agents edited, added and removed"],
 )
-def test_a_killed_run_whose_edit_was_taken_back_leaves_nothing_behind(step: str) -> None:
+def test_reverting_after_crash_leaves_no_extra_files(step: str) -> None:
     before, after = STEPS[step]
-    for moment in range(changes(before, after)):
+    for moment in range(count_operations(before, after)):
         output = MemoryOutput(before.files, dies_before=moment)
         with pytest.raises(InterruptedRunError):
             write_plan(after, output)
@@ -178,7 +175,7 @@ PAIRS = st.lists(
 
 @settings(deadline=None)
 @given(PAIRS, PAIRS, PAIRS, st.data())
-def test_any_history_of_killed_runs_is_repaired(first: Any, second: Any, third: Any, data: Any) -> None:
+def test_repeated_crashes_are_repaired(first: Any, second: Any, third: Any, data: Any) -> None:
     output = MemoryOutput()
     for pairs in (first, second):
         output.changes, output.dies_before = 0, data.draw(st.integers(0, 40))
@@ -191,14 +188,14 @@ def test_any_history_of_killed_runs_is_repaired(first: Any, second: Any, third: 
     assert output.files == plan_of(*third).files
 
 
-def test_foreign_files_survive_every_run() -> None:
-    foreign = {"README.md": b"r", "b/py/one/notes.md": b"n", "b/_agentplugins/x/kustomization.yaml": b"k"}
-    output = MemoryOutput({**BEFORE.files, **foreign})
+def test_unmanaged_files_are_never_removed() -> None:
+    unmanaged = {"README.md": b"r", "b/py/one/notes.md": b"n", "b/_agentplugins/x/kustomization.yaml": b"k"}
+    output = MemoryOutput({**BEFORE.files, **unmanaged})
     write_plan(EMPTY, output)
-    assert output.files == foreign
+    assert output.files == unmanaged
 
 
-def test_a_kept_pair_keeps_its_files() -> None:
+def test_kept_pair_is_unchanged() -> None:
     output = MemoryOutput(BEFORE.files)
     write_plan(KEPT, output)
     kept = {path: text for path, text in BEFORE.files.items() if path.startswith("a/py/one/")}
@@ -206,7 +203,7 @@ def test_a_kept_pair_keeps_its_files() -> None:
     assert broken_promises(output.files) == []
 
 
-def test_a_kept_agent_keeps_its_files() -> None:
+def test_kept_agent_is_unchanged() -> None:
     output = MemoryOutput(AGENTS.files)
     write_plan(FAILED_AGENT, output)
     kept = {path: text for path, text in AGENTS.files.items() if path.startswith("a/_agentplugins/ops/")}
@@ -215,7 +212,7 @@ def test_a_kept_agent_keeps_its_files() -> None:
 
 
 @pytest.mark.parametrize("before", [EMPTY, AGENTS], ids=["first", "again"])
-def test_the_lock_of_an_agent_comes_after_the_files_that_it_has_the_digests_of(before: OutputPlan) -> None:
+def test_agent_lock_is_written_after_its_patches(before: OutputPlan) -> None:
     output = Journal(before.files)
     write_plan(OTHER_AGENTS, output)
     directory = "a/_agentplugins/ops/"
@@ -223,16 +220,16 @@ def test_the_lock_of_an_agent_comes_after_the_files_that_it_has_the_digests_of(b
     assert written[:4] == [*COMPONENT_FILES, "revision.lock.yaml"]
 
 
-def test_a_planned_path_that_is_blocked_is_refused_before_anything_is_written() -> None:
+def test_blocked_path_fails_before_any_write() -> None:
     output = MemoryOutput({"left": b""})
     output.others.add(OutputEntry("a", OutputEntryKind.OTHER))
-    with pytest.raises(OutputBlockedError, match="`a` stands where"):
+    with pytest.raises(OutputBlockedError, match="`a` blocks"):
         write_plan(BEFORE, output)
     assert output.files == {"left": b""}
 
 
 @pytest.mark.parametrize("moment", range(0, 30, 5))
-def test_a_full_disk_leaves_every_promise_kept(moment: int) -> None:
+def test_full_disk_leaves_output_consistent(moment: int) -> None:
     class Full(MemoryOutput):
         def create(self, path: str, data: bytes, *, executable: bool = False) -> None:
             if self.changes >= moment:
