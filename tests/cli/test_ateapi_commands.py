@@ -1,4 +1,4 @@
-"""Every command works in a repository that `init --target ateapi/v0.4` began."""
+"""Smoke tests for every command in an `ateapi/v0.4` project."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+import yaml
 
 from kagent_render.cli.main import COMMANDS
 from tests.cli.team import edit
@@ -18,8 +19,7 @@ LOCK = f"rendered/{PAIR}/revision.lock.yaml"
 
 
 @pytest.fixture(scope="module")
-def begun(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A repository with one commit, as `init` and `render` leave it."""
+def initialized(tmp_path_factory: pytest.TempPathFactory) -> Path:
     root = tmp_path_factory.mktemp("begun") / "root"
     root.mkdir()
     git(root, "init", "--quiet", "--initial-branch=main", ".")
@@ -32,12 +32,12 @@ def begun(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture
-def root(begun: Path, tmp_path: Path) -> Path:
-    return Path(shutil.copytree(begun, tmp_path / "root"))
+def root(initialized: Path, tmp_path: Path) -> Path:
+    return Path(shutil.copytree(initialized, tmp_path / "root"))
 
 
 CALLS: dict[str, tuple[tuple[str, ...], str]] = {
-    # command, and what it says
+    # (arguments, expected output)
     "check": (("check", "--frozen", "--strict"), "1 pair current"),
     "diff": (("diff",), "No agent changed"),
     "explain": (("explain", PAIR, "bindings"), "authorization of api.openai.com"),
@@ -56,22 +56,22 @@ CALLS: dict[str, tuple[tuple[str, ...], str]] = {
 }
 
 
-@pytest.mark.parametrize(("call", "said"), CALLS.values(), ids=CALLS.keys())
-def test_a_command_works(root: Path, call: tuple[str, ...], said: str) -> None:
+@pytest.mark.parametrize(("call", "expected"), CALLS.values(), ids=CALLS.keys())
+def test_command_succeeds(root: Path, call: tuple[str, ...], expected: str) -> None:
     done = run(*call, cwd=root)
     assert done.status == 0, done.err
-    assert said in done.out + done.err
+    assert expected in done.out + done.err
 
 
-def test_every_command_that_reads_a_root_is_called_here() -> None:
+def test_covers_every_project_command() -> None:
     called = {call[0] for call, _ in CALLS.values()} | {"init", "render", "krm"}
-    assert set(COMMANDS) - called == {"watch", "cache", "completion"}  # they know nothing of a target
+    assert set(COMMANDS) - called == {"watch", "cache", "completion"}  # independent of the target
 
 
-def test_an_edit_is_stale_then_rendered_then_reviewed(root: Path) -> None:
+def test_edit_check_render_and_diff(root: Path) -> None:
     edit(root / "agents" / "assistant.yaml", "apiKeySecretKey: token", "apiKeySecretKey: other")
     stale = run("check", "--frozen", "-o", "json", cwd=root)
-    assert [fault["reason"] for fault in stale.errors] == ["LockStale"]
+    assert [diagnostic["reason"] for diagnostic in stale.errors] == ["LockStale"]
     assert run("render", "--offline", cwd=root).status == 0
     found = run("diff", "-o", "json", cwd=root).json["pairs"][0]["changes"]
     assert {(it["topic"], it["name"], it["effect"]) for it in found if it["topic"] != "retained"} == {
@@ -80,8 +80,7 @@ def test_an_edit_is_stale_then_rendered_then_reviewed(root: Path) -> None:
     }
 
 
-def test_a_new_key_of_a_secret_changes_the_policy_and_not_the_actor_template(root: Path) -> None:
-    """The container has a placeholder whatever the key is called."""
+def test_secret_key_change_affects_only_lock(root: Path) -> None:
     before = {path.name for path in (root / "rendered" / PAIR / "actortemplates").iterdir()}
     edit(root / "agents" / "assistant.yaml", "apiKeySecretKey: token", "apiKeySecretKey: other")
     assert run("render", "--offline", cwd=root).status == 0
@@ -89,7 +88,7 @@ def test_a_new_key_of_a_secret_changes_the_policy_and_not_the_actor_template(roo
     assert "model-credentials/other" in (root / LOCK).read_text()
 
 
-def test_a_resource_list_is_prepared(root: Path) -> None:
+def test_krm_renders_resource_list(root: Path) -> None:
     items = [*read_items(root / "agents")]
     config = read_items(root)[0]
     wanted = {"apiVersion": "config.kubernetes.io/v1", "kind": "ResourceList", "items": items}
@@ -100,8 +99,6 @@ def test_a_resource_list_is_prepared(root: Path) -> None:
 
 
 def read_items(directory: Path) -> list[object]:
-    import yaml
-
     return [
         document
         for path in sorted(directory.glob("*.yaml"))
@@ -109,8 +106,8 @@ def read_items(directory: Path) -> list[object]:
     ]
 
 
-def test_a_policy_that_was_edited_in_the_lock_is_found(root: Path) -> None:
+def test_detects_edited_egress_policy(root: Path) -> None:
     edit(root / LOCK, "- api.openai.com\n        ports", "- evil.example\n        ports")
     done: Run = run("check", "--frozen", "-o", "json", cwd=root)
-    assert [fault["reason"] for fault in done.errors] == ["LockInvalid"]
+    assert [diagnostic["reason"] for diagnostic in done.errors] == ["LockInvalid"]
     assert run("generate", cwd=root).status == 1

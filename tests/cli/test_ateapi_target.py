@@ -1,4 +1,4 @@
-"""A root whose target is Substrate's own API, as `render` and `check` see it."""
+"""Tests for `render` and `check` with the target `ateapi/v0.4`."""
 
 from __future__ import annotations
 
@@ -21,14 +21,13 @@ from tests.cli.team import (
     write_team,
 )
 from tests.running import run, tree
-from tests.source.git_repositories import git
 
 BEARER = INPUTS.replace("AWS_ACCESS_KEY_ID", "AWS_BEARER_TOKEN_BEDROCK")
 NEW = CONFIG.replace("ate.dev/v1alpha1", "ateapi/v0.4")
 
 
 def write_root(directory: Path, **texts: str) -> Path:
-    """The team for the new target; `texts` replace its files by their names without `.yaml`."""
+    """Write the test project for `ateapi/v0.4`. `texts` replaces files, keyed by name without `.yaml`."""
     write_team(directory)
     for name, text in {"kagent-render": NEW, "inputs": BEARER, **texts}.items():
         (directory / f"{name}.yaml").write_text(text)
@@ -53,7 +52,7 @@ def manifests(directory: Path) -> list[Any]:
     return [read_yaml(path.read_bytes())[0].value for path in found]
 
 
-def test_no_manifest_refers_to_a_secret_and_the_lock_binds_each_credential_where_it_goes(
+def test_manifests_use_placeholders_and_lock_has_bindings(
     rendered: Path,
 ) -> None:
     for manifest in manifests(rendered):
@@ -94,7 +93,7 @@ spec:
 """
 
 
-def test_a_variable_lists_a_header_that_it_shares_with_another_beside_its_own(tmp_path: Path) -> None:
+def test_lock_lists_shared_header_for_each_variable(tmp_path: Path) -> None:
     of_server = SHARED_HEADER.partition("---\n")[2]
     elsewhere = of_server.replace("name: a}", "name: b}").replace("a.example", "b.example")
     rest = BEARER.partition("---\n")[2]
@@ -114,7 +113,7 @@ def test_a_variable_lists_a_header_that_it_shares_with_another_beside_its_own(tm
     assert "env[ANTHROPIC_API_KEY] and containers[0].env[KAGENT_CREDENTIAL_" in " ".join(explained.split())
 
 
-def test_every_origin_has_one_rule_and_the_bound_one_its_credential(rendered: Path) -> None:
+def test_lock_has_one_rule_per_origin(rendered: Path) -> None:
     for egress in lock_spec(rendered)["egress"]:
         rules = [
             f"{scheme}://{rule['hostnames'][0]}:{rule['ports']['numbers'][0]}"
@@ -134,21 +133,21 @@ def test_every_origin_has_one_rule_and_the_bound_one_its_credential(rendered: Pa
         ]
 
 
-def test_a_root_is_current_after_it_was_rendered(root: Path) -> None:
+def test_render_is_idempotent(root: Path) -> None:
     assert run("check", "--frozen", cwd=root).status == 0
     before = tree(root)
     assert run("render", "--offline", cwd=root).status == 0
     assert tree(root) == before
 
 
-def test_a_pause_image_is_neither_needed_nor_an_input(root: Path) -> None:
+def test_ignores_pause_image(root: Path) -> None:
     (line,) = [line for line in NEW.splitlines(keepends=True) if "pauseImage" in line]
     edit(root / "kagent-render.yaml", line, "")
     assert run("check", "--frozen", cwd=root).status == 0
     assert "spec.substrate.pauseImage" not in {found.get("key") for found in lock_spec(root)["inputs"]}
 
 
-def test_protection_changes_no_manifest(root: Path) -> None:
+def test_ignores_protection(root: Path) -> None:
     edit(root / "kagent-render.yaml", "protect: true", "protect: false")
     assert run("check", "--frozen", cwd=root).status == 0
 
@@ -161,14 +160,14 @@ def test_protection_changes_no_manifest(root: Path) -> None:
         ("port: 8081", "port: 1"),
     ],
 )
-def test_an_edited_manifest_is_told(root: Path, old: str, new: str) -> None:
+def test_detects_edited_manifest(root: Path, old: str, new: str) -> None:
     (path,) = (root / PAIR_DIRECTORY / "actortemplates").glob("*critic*")
     path.write_text(path.read_text().replace(old, new, 1))
     done = run("check", "--frozen", "-o", "json", cwd=root)
-    assert [fault["reason"] for fault in done.errors] == ["OutputDrift"]
+    assert [diagnostic["reason"] for diagnostic in done.errors] == ["OutputDrift"]
 
 
-def test_a_manifest_of_an_earlier_revision_stays_and_is_watched(root: Path) -> None:
+def test_detects_edited_retained_manifest(root: Path) -> None:
     run("render", "--offline", cwd=root)
     earlier = actor_templates(root)
     edit(root / "lead.yaml", "You lead.", "You lead them.")
@@ -179,14 +178,16 @@ def test_a_manifest_of_an_earlier_revision_stays_and_is_watched(root: Path) -> N
     path = root / PAIR_DIRECTORY / "actortemplates" / f"{gone}.yaml"
     path.write_text(path.read_text().replace("port: 8081", "port: 1"))
     done = run("check", "--frozen", "-o", "json", cwd=root)
-    assert [(fault["reason"], fault["severity"]) for fault in done.errors] == [("OutputDrift", "error")]
+    assert [(diagnostic["reason"], diagnostic["severity"]) for diagnostic in done.errors] == [
+        ("OutputDrift", "error")
+    ]
 
 
 AWS = ("CredentialUnsupported", "ModelConfig/aws", "spec.apiKeySecret")
 
 
 @pytest.mark.parametrize(
-    ("texts", "told"),
+    ("texts", "expected"),
     [
         ({"inputs": INPUTS}, [AWS]),
         (
@@ -244,43 +245,32 @@ AWS = ("CredentialUnsupported", "ModelConfig/aws", "spec.apiKeySecret")
         ),
     ],
 )
-def test_what_the_target_cannot_carry_is_told_where_it_is_written(
-    texts: dict[str, str], told: list[tuple[str, str, str]], tmp_path: Path
+def test_rejects_unsupported_configuration(
+    texts: dict[str, str], expected: list[tuple[str, str, str]], tmp_path: Path
 ) -> None:
     done = run("check", "--offline", "-o", "json", cwd=write_root(tmp_path / "root", **texts))
     found = {
-        (fault["reason"], f"{fault['object']['kind']}/{fault['object']['name']}", fault["field"])
-        for fault in done.errors
-        if fault["severity"] == "error" and fault["object"] is not None
+        (
+            diagnostic["reason"],
+            f"{diagnostic['object']['kind']}/{diagnostic['object']['name']}",
+            diagnostic["field"],
+        )
+        for diagnostic in done.errors
+        if diagnostic["severity"] == "error" and diagnostic["object"] is not None
     }
-    assert found == set(told)
-    assert done.status == (2 if told[0][0] == "ConfigInvalid" else 1)
+    assert found == set(expected)
+    assert done.status == (2 if expected[0][0] == "ConfigInvalid" else 1)
 
 
 @pytest.mark.parametrize("name", ["SSL_CERT_FILE", "SSL_CERT_DIR", "KAGENT_API_URL"])
-def test_another_target_does_not_reserve_what_this_one_does(name: str, tmp_path: Path) -> None:
+def test_v1alpha1_allows_variables_reserved_by_v0_4(name: str, tmp_path: Path) -> None:
     texts = {"kagent-render": CONFIG, "harness": HARNESS.replace("LEVEL", name)}
     done = run("render", "--offline", cwd=write_root(tmp_path / "root", **texts))
     assert done.status == 0, done.err
 
 
-def test_the_pre_release_is_a_target_of_its_own_and_keeps_what_the_other_wrote(root: Path) -> None:
-    git(root, "init", "--quiet", "--template=", ".")
-    git(root, "add", "--all", ".")
-    git(root, "commit", "--quiet", "--message", "start")
-    newer = actor_templates(root)
+def test_rejects_alpha_target(root: Path) -> None:
     edit(root / "kagent-render.yaml", "ateapi/v0.4", "ateapi/v0.4.0-alpha1")
-    assert run("check", "--frozen", cwd=root).status == 1
-    assert run("render", "--offline", cwd=root).status == 0
-    assert run("check", "--frozen", cwd=root).status == 0
-    assert newer < actor_templates(root)
-    for found in lock_spec(root)["boundaries"]:
-        path = root / PAIR_DIRECTORY / found["manifest"]
-        assert (
-            read_yaml(path.read_bytes())[0].value["snapshotConfig"]["onPause"]
-            == "SNAPSHOT_CONTENT_SCOPE_FULL"
-        )
-    review = run("diff", "-o", "json", cwd=root)
-    (changed,) = review.json["roots"]
-    shapes = [change["name"] for change in changed["changes"] if change["topic"] == "shape"]
-    assert sorted(shapes) == ["snapshots", "variables", "volumes"]
+    done = run("check", "-o", "json", cwd=root)
+    assert done.status == 2
+    assert [(error["reason"], error["field"]) for error in done.errors] == [("ConfigInvalid", "spec.target")]

@@ -1,4 +1,4 @@
-"""A root that changes its target: what comes back, what stays for instances, and what is done about edits."""
+"""Tests for changing a project's target."""
 
 from __future__ import annotations
 
@@ -16,12 +16,10 @@ from tests.golden.test_golden import NEW, OLD, set_target
 from tests.running import copy_example, run, tree
 from tests.source.git_repositories import git
 
-ALPHA = "ateapi/v0.4.0-alpha1"
 TARGETS = pytest.mark.parametrize(("first", "second"), [(OLD, NEW), (NEW, OLD)], ids=["to-new", "to-old"])
 
 
 def render(root: Path, target: str) -> dict[str, bytes]:
-    """The output of a root for a target."""
     set_target(root, target)
     done = run("render", "--offline", cwd=root)
     assert done.status == 0, done.err
@@ -35,7 +33,7 @@ def commit(root: Path) -> None:
 
 @pytest.fixture(scope="module")
 def switched(tmp_path_factory: pytest.TempPathFactory) -> dict[tuple[str, str], Path]:
-    """A committed root of each target, with the other one's output rendered over it."""
+    """Create projects that were committed with one target and then rendered for the other."""
     made = {}
     for first, second in ((OLD, NEW), (NEW, OLD)):
         root = write_root(tmp_path_factory.mktemp("switched") / "root", inputs=BEARER)
@@ -47,7 +45,7 @@ def switched(tmp_path_factory: pytest.TempPathFactory) -> dict[tuple[str, str], 
     return made
 
 
-def own(root: Path, switched: dict[tuple[str, str], Path], first: str, second: str) -> Path:
+def copy_project(root: Path, switched: dict[tuple[str, str], Path], first: str, second: str) -> Path:
     return Path(shutil.copytree(switched[first, second], root))
 
 
@@ -55,18 +53,16 @@ def retained(root: Path) -> set[str]:
     return {name for found in lock_spec(root)["retained"] for name in found["actorTemplates"]}
 
 
-def applied(root: Path) -> str:
-    """Every kustomization of the output, as one text."""
+def read_kustomizations(root: Path) -> str:
     return "".join(path.read_text() for path in sorted((root / "rendered").rglob("kustomization.yaml")))
 
 
-def of_target(content: bytes) -> str:
-    """The target that a manifest was written for."""
+def manifest_target(content: bytes) -> str:
     value: Any = read_yaml(content)[0].value
     return OLD if "apiVersion" in value else NEW
 
 
-def test_without_retention_switching_back_gives_the_very_bytes_of_before(tmp_path: Path) -> None:
+def test_switching_back_restores_output(tmp_path: Path) -> None:
     root = copy_example(tmp_path / "incident")
     before = tree(root / "rendered")
     after = render(root, NEW)
@@ -77,7 +73,7 @@ def test_without_retention_switching_back_gives_the_very_bytes_of_before(tmp_pat
 
 
 @TARGETS
-def test_the_other_generations_manifests_stay_as_they_are_and_are_listed(
+def test_retains_previous_target_manifests(
     switched: dict[tuple[str, str], Path], first: str, second: str
 ) -> None:
     root = switched[first, second]
@@ -88,44 +84,44 @@ def test_the_other_generations_manifests_stay_as_they_are_and_are_listed(
     assert len(kept) == len(current) == 2
     for name in kept | current:
         content = (directory / f"{name}.yaml").read_bytes()
-        assert of_target(content) == (first if name in kept else second)
+        assert manifest_target(content) == (first if name in kept else second)
         if name in kept:
             path = f"{PAIR_DIRECTORY}/actortemplates/{name}.yaml"
             assert git(root, "show", f"HEAD:{path}").encode() == content.rstrip(b"\n")
 
 
 @TARGETS
-def test_no_tool_is_given_the_other_generations_manifests(
+def test_does_not_apply_previous_target_manifests(
     switched: dict[tuple[str, str], Path], first: str, second: str
 ) -> None:
     root = switched[first, second]
     current = {found["actorTemplate"] for found in lock_spec(root)["boundaries"]}
-    text = applied(root)
+    text = read_kustomizations(root)
     assert {name for name in current | retained(root) if f"actortemplates/{name}.yaml" in text} == current
-    assert given(run("generate", cwd=root).out) & (current | retained(root)) == current
+    assert generated_names(run("generate", cwd=root).out) & (current | retained(root)) == current
 
 
-def given(text: str) -> set[str]:
-    """The ActorTemplates that printed objects are or carry."""
+def generated_names(text: str) -> set[str]:
+    """Return the ActorTemplate names in `generate` output, including those packaged in ConfigMaps."""
     names: set[str] = set()
     for document in read_yaml(text.encode()):
         value: Any = document.value
-        carried = {key.removesuffix(".yaml") for key in value.get("data", {})} - {"revision.lock"}
-        names |= carried if value["kind"] == "ConfigMap" else {value["metadata"]["name"]}
+        packaged = {key.removesuffix(".yaml") for key in value.get("data", {})} - {"revision.lock"}
+        names |= packaged if value["kind"] == "ConfigMap" else {value["metadata"]["name"]}
     return names
 
 
 @TARGETS
-def test_a_round_trip_keeps_both_and_gives_the_first_revision_again(
+def test_round_trip_restores_first_revision(
     switched: dict[tuple[str, str], Path], tmp_path: Path, first: str, second: str
 ) -> None:
-    root = own(tmp_path / "root", switched, first, second)
+    root = copy_project(tmp_path / "root", switched, first, second)
     before = lock_spec(root)
     commit(root)
     render(root, first)
     after = lock_spec(root)
-    assert {found["actorTemplate"] for found in after["boundaries"]} == retained_of(before)
-    assert retained_of(after) == {found["actorTemplate"] for found in before["boundaries"]}
+    assert {found["actorTemplate"] for found in after["boundaries"]} == retained_names(before)
+    assert retained_names(after) == {found["actorTemplate"] for found in before["boundaries"]}
     assert [found["revision"] for found in before["retained"]] == [after["revision"]]
     commit(root)
     done = run("check", "--frozen", cwd=root)
@@ -133,22 +129,22 @@ def test_a_round_trip_keeps_both_and_gives_the_first_revision_again(
     assert run("verify", "--offline", cwd=root).status == 0
 
 
-def retained_of(spec: Any) -> set[str]:
+def retained_names(spec: Any) -> set[str]:
     return {name for found in spec["retained"] for name in found["actorTemplates"]}
 
 
 @TARGETS
-def test_prune_lets_the_other_generation_go(
+def test_prune_removes_previous_target(
     switched: dict[tuple[str, str], Path], tmp_path: Path, first: str, second: str
 ) -> None:
-    root = own(tmp_path / "root", switched, first, second)
+    root = copy_project(tmp_path / "root", switched, first, second)
     commit(root)
     done = run("prune", "--keep", "1", cwd=root)
     assert done.status == 0, done.err
     assert retained(root) == set()
-    assert {of_target(path.read_bytes()) for path in (root / PAIR_DIRECTORY).rglob("actortemplates/*")} == {
-        second
-    }
+    assert {
+        manifest_target(path.read_bytes()) for path in (root / PAIR_DIRECTORY).rglob("actortemplates/*")
+    } == {second}
     assert run("check", "--frozen", cwd=root).status == 0
 
 
@@ -167,10 +163,10 @@ EDITED.remove((NEW, OLD, "another version"))  # only the custom resource has a v
 
 
 @pytest.mark.parametrize(("first", "second", "edit"), EDITED)
-def test_an_edit_of_a_manifest_of_the_other_generation_is_found(
+def test_detects_edited_retained_manifest(
     switched: dict[tuple[str, str], Path], tmp_path: Path, first: str, second: str, edit: str
 ) -> None:
-    root = own(tmp_path / "root", switched, first, second)
+    root = copy_project(tmp_path / "root", switched, first, second)
     old, new = EDITS[edit]
     name = sorted(retained(root))[0]
     path = root / PAIR_DIRECTORY / "actortemplates" / f"{name}.yaml"
@@ -179,32 +175,31 @@ def test_an_edit_of_a_manifest_of_the_other_generation_is_found(
     path.write_text(text.replace(old, new, 1))
     done = run("check", "--frozen", "-o", "json", cwd=root)
     assert done.status == 1
-    assert [(fault["reason"], fault["source"]["path"]) for fault in done.errors] == [
+    assert [(diagnostic["reason"], diagnostic["source"]["path"]) for diagnostic in done.errors] == [
         ("OutputDrift", path.relative_to(root).as_posix())
     ]
 
 
-def test_the_older_resource_cannot_pass_for_a_resource_of_the_newer_one(
+def test_detects_manifest_swapped_between_targets(
     switched: dict[tuple[str, str], Path], tmp_path: Path
 ) -> None:
-    """A retained file that is swapped for one of the other generation under its name is not intact."""
-    root = own(tmp_path / "root", switched, OLD, NEW)
+    root = copy_project(tmp_path / "root", switched, OLD, NEW)
     directory = root / PAIR_DIRECTORY / "actortemplates"
     current = sorted(found["actorTemplate"] for found in lock_spec(root)["boundaries"])
     (directory / f"{sorted(retained(root))[0]}.yaml").write_bytes(
         (directory / f"{current[0]}.yaml").read_bytes()
     )
     done = run("check", "--frozen", "-o", "json", cwd=root)
-    assert [fault["reason"] for fault in done.errors] == ["OutputDrift"]
+    assert [diagnostic["reason"] for diagnostic in done.errors] == ["OutputDrift"]
 
 
-def test_nothing_but_the_target_has_to_be_edited(switched: dict[tuple[str, str], Path]) -> None:
+def test_only_config_needs_editing(switched: dict[tuple[str, str], Path]) -> None:
     there, back = (switched[pair] for pair in ((OLD, NEW), (NEW, OLD)))
     sources = [{path: data for path, data in tree(root).items() if "/" not in path} for root in (there, back)]
     assert {path for path in sources[0] if sources[0][path] != sources[1][path]} == {"kagent-render.yaml"}
 
 
-def test_platform_agents_have_no_target(tmp_path: Path) -> None:
+def test_platform_agent_output_is_independent_of_target(tmp_path: Path) -> None:
     root = write_root(tmp_path / "root", inputs=BEARER)
     for name, text in AGENT_FILES.items():
         (root / name).write_text(text)
@@ -220,7 +215,7 @@ def test_platform_agents_have_no_target(tmp_path: Path) -> None:
     assert run("diff", "-o", "json", cwd=root).json["platformAgents"] == []
 
 
-def test_output_of_another_target_is_no_edit_where_nothing_can_be_prepared_for_the_new_one(
+def test_failed_switch_does_not_report_drift(
     tmp_path: Path,
 ) -> None:
     root = write_root(tmp_path / "root", inputs=INPUTS)
@@ -232,28 +227,22 @@ def test_output_of_another_target_is_no_edit_where_nothing_can_be_prepared_for_t
 
 
 @TARGETS
-def test_attributes_of_another_target_alone_are_told_as_that(
+def test_reports_gitattributes_from_previous_target(
     switched: dict[tuple[str, str], Path], tmp_path: Path, first: str, second: str
 ) -> None:
-    root = own(tmp_path / "root", switched, first, second)
+    root = copy_project(tmp_path / "root", switched, first, second)
     before = git(root, "show", "HEAD:rendered/.gitattributes") + "\n"
     (root / "rendered/.gitattributes").write_text(before)
     done = run("check", "-o", "json", cwd=root)
     assert done.status == 1
-    assert [(found["reason"], found["message"]) for found in done.errors] == [
-        ("OutputDrift", "`rendered/.gitattributes` is what another `spec.target` gives")
-    ]
+    (error,) = done.errors
+    assert error["reason"] == "OutputDrift"
+    assert "`rendered/.gitattributes`" in error["message"]
+    assert "`spec.target`" in error["message"]
 
 
-RELEASES = pytest.mark.parametrize(
-    ("first", "second"), [(ALPHA, NEW), (NEW, ALPHA)], ids=["to-new", "to-alpha"]
-)
-
-
-@RELEASES
-def test_no_config_map_carries_the_manifests_of_another_release(
-    tmp_path: Path, first: str, second: str
-) -> None:
+@TARGETS
+def test_in_use_manifests_are_kept_but_not_applied(tmp_path: Path, first: str, second: str) -> None:
     root = write_root(tmp_path / "root", inputs=BEARER)
     git(root, "init", "--quiet", "--initial-branch=main", ".")
     render(root, first)
@@ -263,7 +252,7 @@ def test_no_config_map_carries_the_manifests_of_another_release(
     current = {found["actorTemplate"] for found in lock_spec(root)["boundaries"]}
     assert retained(root) == earlier
     assert actor_templates(root) == earlier | current
-    assert given(run("generate", cwd=root).out) & (earlier | current) == current
+    assert generated_names(run("generate", cwd=root).out) & (earlier | current) == current
     commit(root)
     assert run("check", "--frozen", cwd=root).status == 0
     (root / ".kagent/in-use").mkdir(parents=True)
@@ -275,4 +264,4 @@ def test_no_config_map_carries_the_manifests_of_another_release(
     done = run("prune", "--keep", "1", cwd=root)
     assert done.status == 0, done.err
     assert actor_templates(root) == earlier | current
-    assert f"actortemplates/{min(earlier)}.yaml" not in applied(root)
+    assert f"actortemplates/{min(earlier)}.yaml" not in read_kustomizations(root)

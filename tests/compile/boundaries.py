@@ -1,4 +1,4 @@
-"""A namespace's manifests compiled as far as a test needs: a template resolved, or a boundary compiled."""
+"""Helpers that build manifests and run them through each stage of compilation."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ Packages = Mapping[ArtifactSource, Package | ArtifactError]
 
 
 def template(name: str, spec: str = "", prompt: str = "systemPrompt: Act.") -> str:
-    """An AgentTemplate of the Harness `runtime` with further lines of its spec."""
+    """Build an AgentTemplate for the Harness `runtime`. `spec` adds YAML lines to its spec."""
     lines = "".join(f"  {line}\n" for line in spec.splitlines())
     return (
         f"apiVersion: kagent.dev/v1alpha2\nkind: AgentTemplate\nmetadata: {{namespace: team, name: {name}}}\n"
@@ -38,7 +38,7 @@ def template(name: str, spec: str = "", prompt: str = "systemPrompt: Act.") -> s
 
 
 def agent(name: str, isolation: str = "Shared", *, of: str = "", description: str = "Helps.") -> str:
-    """A binding for `tools`, in flow style."""
+    """Build a `tools` entry that binds the template `of`, which defaults to `name`."""
     return (
         f"{{agent: {{name: {name}, description: {description}, isolation: {isolation},"
         f" templateRef: {{name: {of or name}}}}}}}"
@@ -46,9 +46,8 @@ def agent(name: str, isolation: str = "Shared", *, of: str = "", description: st
 
 
 def resolve(*texts: str, name: str = "lead", packages: Packages | None = None) -> Resolution:
-    """One template of the manifests, resolved."""
-    digested, faults = digest_specs(inventory(*texts))
-    assert not faults
+    digested, diagnostics = digest_specs(inventory(*texts))
+    assert not diagnostics
     found = digested.inventory
     return resolve_template(found.templates["team", name], found, digested.digests.by_ref, packages or {})
 
@@ -62,7 +61,7 @@ def bundle(
     variant: str = "python",
     env: str = "",
 ) -> Bundle:
-    """The bundle of one boundary of the pair whose root template is `name`; `env` is the Harness's."""
+    """Assemble the boundary at `path` under the root template `name`. `env` sets the Harness's `spec.env`."""
     runtime = HARNESS.replace("python: {}", f"{variant}: {{}}") + (f"  env: {env}\n" if env else "")
     digested, _ = digest_specs(inventory(runtime, MODEL, *texts))
     found = digested.inventory
@@ -81,7 +80,7 @@ def bundle(
 
 
 def record(**values: Any) -> CapabilityRecord:
-    """A record in which everything is proven but `values`."""
+    """Build a capability record that supports everything, with `values` as overrides."""
     known: dict[str, Any] = {
         "nativeAgentTools": True,
         "maxNativeAgentDepth": 1,
@@ -106,22 +105,21 @@ def record(**values: Any) -> CapabilityRecord:
 def compiled(
     *texts: str, path: str = "", policy: Policy = POLICY, packages: Packages | None = None
 ) -> tuple[CompiledBoundary, list[Diagnostic]]:
-    """One boundary of the pair whose root is `lead`."""
+    """Compile a boundary of the root template `lead`."""
     return compile_boundary(bundle(*texts, path=path, policy=policy, packages=packages), record(), policy)
 
 
 def documents_of(boundary: CompiledBoundary) -> dict[str, Any]:
-    """The JSON of a boundary's documents by the name of their variable."""
+    """Parse a boundary's JSON documents, keyed by variable name."""
     return {variable.name: json.loads(str(variable.value)) for variable in boundary.adapter.documents}
 
 
 def env_of(boundary: CompiledBoundary) -> dict[str, str | SecretKeyRef]:
-    """The environment of a boundary, documents left out, in its order."""
+    """Return a boundary's environment without the JSON documents."""
     documents = {variable.name for variable in boundary.adapter.documents}
     return {variable.name: variable.value for variable in boundary.env if variable.name not in documents}
 
 
 def skill(name: str, directory: str = "") -> Package:
-    """A package that holds one skill."""
     text = f"---\nname: {name}\ndescription: Does it.\n---\nText.\n"
     return Package({f"{directory}SKILL.md": PackageFile(text.encode())})

@@ -1,4 +1,4 @@
-"""Boundaries of a `claude` Harness, compiled with the shipped record or with one that proves all."""
+"""Helpers that compile boundaries for a `claude` Harness."""
 
 from __future__ import annotations
 
@@ -19,27 +19,24 @@ ANTHROPIC = "{provider: Anthropic, model: m, apiKeySecret: llm, apiKeySecretKey:
 def claude(
     *texts: str, llm: str = ANTHROPIC, path: str = "", packages: Packages | None = None, proven: bool = True
 ) -> tuple[CompiledBoundary, list[Diagnostic]]:
-    """One boundary of `lead` on Claude Code; `proven` is a record that denies nothing."""
+    """Compile `lead` with a permissive capability record, or the built-in one if `proven` is False."""
     known = model(llm, "claude")
     manifests = [text.replace("modelConfig: {name: model}", "modelConfig: {name: claude}") for text in texts]
     found = bundle(known, *manifests, path=path, packages=packages, variant="claude")
-    shipped = choose_record(load_catalog(), "claude", "")
-    assert shipped is not None
-    return compile_boundary(found, record() if proven else shipped, POLICY)
+    built_in = choose_record(load_catalog(), "claude", "")
+    assert built_in is not None
+    return compile_boundary(found, record() if proven else built_in, POLICY)
 
 
-def sound(*texts: str, **more: Any) -> CompiledBoundary:
-    """A boundary that has no faults."""
-    boundary, faults = claude(*texts, **more)
-    assert faults == []
+def compile_valid(*texts: str, **more: Any) -> CompiledBoundary:
+    boundary, diagnostics = claude(*texts, **more)
+    assert diagnostics == []
     return boundary
 
 
 def config_of(boundary: CompiledBoundary) -> Any:
-    """KAGENT_CONFIG_JSON."""
     return documents_of(boundary)[CONFIG_VARIABLE]
 
 
 def file_of(boundary: CompiledBoundary, path: str) -> Any:
-    """One file of CLAUDE_CONFIG_DIR, parsed."""
     return json.loads(documents_of(boundary)[FILES_VARIABLE][path])

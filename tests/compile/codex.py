@@ -1,4 +1,4 @@
-"""Boundaries of a `codex` Harness, compiled with the shipped record or with one that proves all."""
+"""Helpers that compile boundaries for a `codex` Harness."""
 
 from __future__ import annotations
 
@@ -20,21 +20,19 @@ OPENAI = "{model: m, apiKeySecret: llm, apiKeySecretKey: token, openAI: {apiForm
 def codex(
     *texts: str, llm: str = OPENAI, path: str = "", packages: Packages | None = None, proven: bool = True
 ) -> tuple[CompiledBoundary, list[Diagnostic]]:
-    """One boundary of `lead` on Codex; `proven` is a record that denies nothing."""
+    """Compile `lead` with a permissive capability record, or the built-in one if `proven` is False."""
     known = model(llm).replace("name: model", "name: gpt")
     manifests = [text.replace("modelConfig: {name: model}", "modelConfig: {name: gpt}") for text in texts]
     found = bundle(known, *manifests, path=path, packages=packages, variant="codex")
-    shipped = choose_record(load_catalog(), "codex", "")
-    assert shipped is not None
-    return compile_boundary(found, record() if proven else shipped, POLICY)
+    built_in = choose_record(load_catalog(), "codex", "")
+    assert built_in is not None
+    return compile_boundary(found, record() if proven else built_in, POLICY)
 
 
 def config_of(boundary: CompiledBoundary) -> Any:
-    """KAGENT_CONFIG_JSON."""
     return documents_of(boundary)[CONFIG_VARIABLE]
 
 
 def file_of(boundary: CompiledBoundary, path: str) -> Any:
-    """One file of CODEX_HOME, parsed."""
     text = documents_of(boundary)[FILES_VARIABLE][path]
     return tomllib.loads(text) if path.endswith(".toml") else json.loads(text)

@@ -1,4 +1,4 @@
-"""The credential bindings of a boundary of the root template `lead`, whatever its runtime."""
+"""Helpers that compute and summarize credential bindings."""
 
 from __future__ import annotations
 
@@ -14,60 +14,54 @@ from tests.compile.boundaries import POLICY, Packages, bundle, record
 from tests.manifests import model
 
 KEY = "apiKeySecret: llm, apiKeySecretKey: token"
-Told = tuple[str, str, str]
+Summary = tuple[str, str, str]
 
 
 @dataclass(frozen=True)
-class Bound:
-    """What was bound, and what was said; `boundary` is what it was bound for."""
-
+class BindingResult:
     bindings: tuple[CredentialBinding, ...]
-    faults: list[Diagnostic]
+    diagnostics: list[Diagnostic]
     boundary: CompiledBoundary
 
     @property
     def bundle(self) -> Bundle:
-        """The boundary's bundle."""
         return self.boundary.bundle
 
     @property
     def texts(self) -> list[str]:
-        """The bindings as one text each."""
-        return [text_of(binding) for binding in self.bindings]
+        return [format_binding(binding) for binding in self.bindings]
 
     @property
-    def told(self) -> list[Told]:
-        """The faults by severity, object and field."""
-        return [told(fault) for fault in self.faults]
+    def summaries(self) -> list[Summary]:
+        return [summarize(diagnostic) for diagnostic in self.diagnostics]
 
 
-def text_of(binding: CredentialBinding) -> str:
-    """A binding on one line: host, header, value, variable."""
+def format_binding(binding: CredentialBinding) -> str:
     value = f"{binding.prefix}<{binding.secret.name}/{binding.secret.key}>"
     return f"{binding.hostname} {binding.header}: {value} = {', '.join(binding.variables)}"
 
 
-def told(fault: Diagnostic) -> Told:
-    """A fault by severity, object and field."""
+def summarize(diagnostic: Diagnostic) -> Summary:
+    """Return a diagnostic's severity, object and field."""
     return (
-        fault.severity.value,
-        f"{fault.object and fault.object.kind}/{fault.object and fault.object.name}",
-        (fault.field or ""),
+        diagnostic.severity.value,
+        f"{diagnostic.object and diagnostic.object.kind}/{diagnostic.object and diagnostic.object.name}",
+        (diagnostic.field or ""),
     )
 
 
-def bound(
+def bind(
     *texts: str,
     llm: str = "",
     variant: str = "python",
     env: str = "",
     policy: Policy = POLICY,
     packages: Packages | None = None,
-) -> Bound:
-    """The bindings of `lead`'s boundary; `llm` is the spec of the ModelConfig that takes Ollama's place."""
-    if llm:  # a document of the same name would be there twice
+) -> BindingResult:
+    """Bind the credentials of `lead`. `llm` is a ModelConfig spec that replaces the default model."""
+    if llm:  # use a new name, because `bundle` always adds the default model
         texts = (model(llm, "chosen"), *(text.replace("{name: model}", "{name: chosen}") for text in texts))
     found = bundle(*texts, variant=variant, env=env, policy=policy, packages=packages)
     boundary, _ = compile_boundary(found, record(), policy)
-    bindings, faults = bind_credentials(found, get_adapter(found.harness.variant), boundary.env, policy)
-    return Bound(bindings, faults, boundary)
+    bindings, diagnostics = bind_credentials(found, get_adapter(found.harness.variant), boundary.env, policy)
+    return BindingResult(bindings, diagnostics, boundary)

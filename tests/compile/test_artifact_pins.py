@@ -1,4 +1,4 @@
-"""Skills and plugins of a template: what is selected, pinned and told at which field."""
+"""Tests for selecting and pinning skills and plugins."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import json
 from collections.abc import Mapping
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.api.hub import ArtifactSource, OciSource
 from kagent_render.artifacts.errors import ArtifactError
@@ -37,17 +38,17 @@ def pin(
     return pin_artifacts(found, packages)
 
 
-def a_skill(name: str, source: str = "") -> str:
+def skill_entry(name: str, source: str = "") -> str:
     return f"{{name: {name}, source: {{oci: '{REFERENCE}'{source}}}}}"
 
 
-def a_plugin(*skills: str, source: str = "") -> str:
+def plugin_entry(*skills: str, source: str = "") -> str:
     return f"{{source: {{oci: '{REFERENCE}'{source}}}, skills: [{', '.join(skills)}]}}"
 
 
-def test_a_standalone_skill_is_pinned_by_its_own_content() -> None:
-    content, faults = pin(f"skills: [{a_skill('one')}]", {WHOLE: skill("one")})
-    assert faults == []
+def test_pins_standalone_skill() -> None:
+    content, diagnostics = pin(f"skills: [{skill_entry('one')}]", {WHOLE: skill("one")})
+    assert diagnostics == []
     (found,), (artifact,) = content.skills, content.artifacts
     assert (found.name, found.source, format_field(found.provenance.field)) == (
         "one",
@@ -62,13 +63,15 @@ def test_a_standalone_skill_is_pinned_by_its_own_content() -> None:
 @pytest.mark.parametrize(
     ("source", "key", "path"),
     [
-        pytest.param("", WHOLE, "skills/one", id="at the artifact's root"),
-        pytest.param(", path: plugins/one", INSIDE, "plugins/one/skills/one", id="at a path"),
+        pytest.param("", WHOLE, "skills/one", id="artifact root"),
+        pytest.param(", path: plugins/one", INSIDE, "plugins/one/skills/one", id="subdirectory"),
     ],
 )
-def test_a_plugin_s_skill_becomes_a_skill_of_its_own(source: str, key: ArtifactSource, path: str) -> None:
-    content, faults = pin(f"plugins: [{a_plugin('one', source=source)}]", {key: plugin("one", "two")})
-    assert faults == []
+def test_pins_plugin_skill_by_subpath(source: str, key: ArtifactSource, path: str) -> None:
+    content, diagnostics = pin(
+        f"plugins: [{plugin_entry('one', source=source)}]", {key: plugin("one", "two")}
+    )
+    assert diagnostics == []
     (found,), (artifact,) = content.skills, content.artifacts
     assert found.source == ArtifactSource(ORIGIN, path)
     assert format_field(found.provenance.field) == "spec.plugins[0].skills[0]"
@@ -76,105 +79,105 @@ def test_a_plugin_s_skill_becomes_a_skill_of_its_own(source: str, key: ArtifactS
     assert [(pinned.name, pinned.digest) for pinned in artifact.skills] == [("one", found.digest)]
 
 
-def test_what_is_not_selected_counts_for_nothing() -> None:
-    spec = f"plugins: [{a_plugin('one')}]"
+def test_unselected_skills_do_not_affect_digests() -> None:
+    spec = f"plugins: [{plugin_entry('one')}]"
     alone, beside = (pin(spec, {WHOLE: plugin(*names)})[0] for names in (["one"], ["one", "two"]))
     assert alone.artifacts == beside.artifacts
     assert [found.digest for found in alone.skills] == [found.digest for found in beside.skills]
 
 
-def test_content_of_the_selection_counts() -> None:
+def test_selected_content_affects_digests() -> None:
     other = dict(plugin("one").files)
     other["skills/one/notes.md"] = PackageFile(b"more")
-    spec = f"plugins: [{a_plugin('one')}]"
+    spec = f"plugins: [{plugin_entry('one')}]"
     before, after = (pin(spec, {WHOLE: package})[0] for package in (plugin("one"), Package(other)))
     assert before.artifacts[0].tree_digest != after.artifacts[0].tree_digest
     assert before.skills[0].digest != after.skills[0].digest
 
 
-def test_skills_stand_in_the_template_s_order() -> None:
-    spec = f"skills: [{a_skill('third')}]\nplugins: [{a_plugin('second', 'first')}]"
-    content, faults = pin(
+def test_skills_keep_declaration_order() -> None:
+    spec = f"skills: [{skill_entry('third')}]\nplugins: [{plugin_entry('second', 'first')}]"
+    content, diagnostics = pin(
         spec.replace(REFERENCE, REFERENCE.replace("0", "1"), 1),
         {
             ArtifactSource(OciSource(REFERENCE.replace("0", "1"))): skill("third"),
             WHOLE: plugin("first", "second"),
         },
     )
-    assert faults == []
+    assert diagnostics == []
     assert [found.name for found in content.skills] == ["third", "second", "first"]
 
 
-FAILURE = ArtifactError(Reason.ARTIFACT_FETCH_FAILED, "it cannot be had", "try again")
+FAILURE = ArtifactError(Reason.ARTIFACT_FETCH_FAILED, "download failed", "try again")
 
 
 @pytest.mark.parametrize(
     ("spec", "package", "expected"),
     [
         pytest.param(
-            f"skills: [{a_skill('one')}]",
+            f"skills: [{skill_entry('one')}]",
             FAILURE,
             [("ArtifactFetchFailed", "spec.skills[0].source")],
-            id="a skill that cannot be had",
+            id="skill fetch fails",
         ),
         pytest.param(
-            f"plugins: [{a_plugin('one')}]",
+            f"plugins: [{plugin_entry('one')}]",
             FAILURE,
             [("ArtifactFetchFailed", "spec.plugins[0].source")],
-            id="a plugin that cannot be had",
+            id="plugin fetch fails",
         ),
         pytest.param(
-            f"plugins: [{a_plugin('one', 'two')}]",
+            f"plugins: [{plugin_entry('one', 'two')}]",
             plugin("one"),
             [("SkillNotFound", "spec.plugins[0].skills[1]")],
-            id="a skill that the plugin has not",
+            id="skill missing from plugin",
         ),
         pytest.param(
-            f"plugins: [{a_plugin('one')}]",
+            f"plugins: [{plugin_entry('one')}]",
             Package({"README.md": PackageFile(b"")}),
             [("PluginManifestInvalid", "spec.plugins[0].source")],
-            id="no plugin",
+            id="missing plugin manifest",
         ),
         pytest.param(
-            f"skills: [{a_skill('other')}]",
+            f"skills: [{skill_entry('other')}]",
             skill("one"),
             [("SkillInvalid", "spec.skills[0]")],
-            id="a skill of another name",
+            id="skill name mismatch",
         ),
         pytest.param(
-            f"skills: [{a_skill('one')}]\nplugins: [{a_plugin('one')}]",
+            f"skills: [{skill_entry('one')}]\nplugins: [{plugin_entry('one')}]",
             Package({**plugin("one").files, **skill("one").files}),
             [("DuplicateSkillName", "spec.plugins[0].skills[0]")],
-            id="one name from two places",
+            id="duplicate in skill and plugin",
         ),
         pytest.param(
-            f"plugins: [{a_plugin('one')}, {a_plugin('two', 'one', source=', path: more')}]",
+            f"plugins: [{plugin_entry('one')}, {plugin_entry('two', 'one', source=', path: more')}]",
             plugin("one", "two"),
             [("DuplicateSkillName", "spec.plugins[1].skills[1]")],
-            id="one name from two plugins",
+            id="duplicate in two plugins",
         ),
         pytest.param(
-            f"plugins: [{a_plugin(chr(0xFC), 'u' + chr(0x308))}]",
+            f"plugins: [{plugin_entry(chr(0xFC), 'u' + chr(0x308))}]",
             plugin("\u00fc"),
             [("DuplicateSkillName", "spec.plugins[0].skills[1]")],
-            id="one name in two spellings",
+            id="duplicate after normalization",
         ),
     ],
 )
-def test_what_is_wrong_is_told_at_the_field_that_names_it(
+def test_reports_error_at_source_field(
     spec: str, package: Package | ArtifactError, expected: list[tuple[str, str]]
 ) -> None:
-    _, faults = pin(spec, {WHOLE: package, ArtifactSource(ORIGIN, "more"): package})
-    assert told(faults) == expected
+    _, diagnostics = pin(spec, {WHOLE: package, ArtifactSource(ORIGIN, "more"): package})
+    assert told(diagnostics) == expected
 
 
-def test_a_fetch_s_failure_keeps_its_words() -> None:
-    (fault,) = pin(f"skills: [{a_skill('one')}]", {WHOLE: FAILURE})[1]
-    assert (fault.message, fault.hint) == (FAILURE.message, FAILURE.hint)
+def test_preserves_fetch_error_message() -> None:
+    (diagnostic,) = pin(f"skills: [{skill_entry('one')}]", {WHOLE: FAILURE})[1]
+    assert (diagnostic.message, diagnostic.hint) == (FAILURE.message, FAILURE.hint)
 
 
-def test_every_field_that_names_a_source_is_known() -> None:
-    spec = f"skills: [{a_skill('one')}]\nplugins: [{a_plugin('two', source=', path: plugins/one')}]"
+def test_lists_artifact_fields() -> None:
+    spec = f"skills: [{skill_entry('one')}]\nplugins: [{plugin_entry('two', source=', path: plugins/one')}]"
     (found,) = inventory(template("lead", spec)).templates.values()
     assert list(artifact_fields(found)) == [
         (("spec", "skills", 0, "source"), WHOLE),
@@ -183,32 +186,38 @@ def test_every_field_that_names_a_source_is_known() -> None:
 
 
 IGNORED = "PluginManifestIgnored"
-NOTED = plugin("one")
-NOTED = Package({**NOTED.files, "mcp.json": PackageFile(b"{}"), "skills/two/SKILL.md": PackageFile(b"")})
+PLUGIN_WITH_WARNINGS = plugin("one")
+PLUGIN_WITH_WARNINGS = Package(
+    {**PLUGIN_WITH_WARNINGS.files, "mcp.json": PackageFile(b"{}"), "skills/two/SKILL.md": PackageFile(b"")}
+)
 
 
-def test_everything_ignored_of_one_plugin_is_one_note_of_its_source() -> None:
+def test_merges_ignored_plugin_content_into_one_warning() -> None:
     manifest = json.dumps(
         {"$schema": SCHEMA, "name": "practices", "mcpServers": {}, "extensions": {"a.b": {}}}
     )
-    package = Package({**NOTED.files, "plugin.json": PackageFile(manifest.encode())})
-    _, faults = pin(f"plugins: [{a_plugin('one')}]", {WHOLE: package})
-    assert told(faults) == [(IGNORED, "spec.plugins[0].source"), ("SkillInvalid", "spec.plugins[0].source")]
-    ignored = faults[0]
+    package = Package({**PLUGIN_WITH_WARNINGS.files, "plugin.json": PackageFile(manifest.encode())})
+    _, diagnostics = pin(f"plugins: [{plugin_entry('one')}]", {WHOLE: package})
+    assert told(diagnostics) == [
+        (IGNORED, "spec.plugins[0].source"),
+        ("SkillInvalid", "spec.plugins[0].source"),
+    ]
+    ignored = diagnostics[0]
     assert ignored.severity is Severity.WARNING
     assert ignored.message.startswith(f"`{REFERENCE}`: ")
     for text in ("`mcpServers`", "`extensions`", "`mcp.json`"):
         assert text in ignored.message
 
 
-def test_notes_of_a_plugin_are_said_once_however_many_templates_use_it() -> None:
-    packages = {WHOLE: NOTED, INSIDE: NOTED}
-    twice = f"plugins: [{a_plugin('one')}, {a_plugin(source=', path: plugins/one')}]"
+def test_deduplicates_plugin_warnings_across_templates() -> None:
+    packages = {WHOLE: PLUGIN_WITH_WARNINGS, INSIDE: PLUGIN_WITH_WARNINGS}
+    twice = f"plugins: [{plugin_entry('one')}, {plugin_entry(source=', path: plugins/one')}]"
     texts = [template(name, twice) for name in ("one", "two", "three")]
     found = inventory(*texts).templates.values()
-    faults = [fault for each in found for fault in pin_artifacts(each, packages)[1]]
+    diagnostics = [diagnostic for each in found for diagnostic in pin_artifacts(each, packages)[1]]
     noted = [
-        (fault.object and fault.object.name, fault.reason.value, fault.field) for fault in deduplicate(faults)
+        (diagnostic.object and diagnostic.object.name, diagnostic.reason.value, diagnostic.field)
+        for diagnostic in deduplicate(diagnostics)
     ]
     assert noted == [
         ("one", IGNORED, "spec.plugins[0].source"),
@@ -221,24 +230,24 @@ def test_notes_of_a_plugin_are_said_once_however_many_templates_use_it() -> None
     ]
 
 
-def test_errors_of_a_plugin_are_said_wherever_it_is_used() -> None:
-    texts = [template(name, f"plugins: [{a_plugin('two')}]") for name in ("one", "two")]
-    faults = [
-        fault
+def test_reports_plugin_errors_for_each_template() -> None:
+    texts = [template(name, f"plugins: [{plugin_entry('two')}]") for name in ("one", "two")]
+    diagnostics = [
+        diagnostic
         for each in inventory(*texts).templates.values()
-        for fault in pin_artifacts(each, {WHOLE: NOTED})[1]
+        for diagnostic in pin_artifacts(each, {WHOLE: PLUGIN_WITH_WARNINGS})[1]
     ]
-    errors = [fault for fault in deduplicate(faults) if fault.is_error]
+    errors = [diagnostic for diagnostic in deduplicate(diagnostics) if diagnostic.is_error]
     assert told(errors) == [("SkillInvalid", "spec.plugins[0].skills[0]")] * 2
 
 
-def test_locks_that_pin_two_contents_are_told_with_both() -> None:
-    away = ArtifactError(Reason.ARTIFACT_UNAVAILABLE_OFFLINE, "not at hand", hint="fetch it")
+def test_reports_conflicting_lock_digests(snapshot: SnapshotAssertion) -> None:
+    unavailable = ArtifactError(Reason.ARTIFACT_UNAVAILABLE_OFFLINE, "not cached", hint="fetch it")
     pinned = (
         PinnedSelection("sha256:1", {"one": "sha256:1"}),
         PinnedSelection("sha256:2", {"one": "sha256:2"}),
     )
-    _, faults = pin(f"skills: [{a_skill('one')}]", {WHOLE: LockedContent(away, pinned)})
-    assert told(faults) == [("ArtifactDigestMismatch", "spec.skills[0].source")]
-    assert "expected `sha256:1` by one, got `sha256:2` from another" in faults[0].message
-    assert "kagent-render verify" in (faults[0].hint or "")
+    _, diagnostics = pin(f"skills: [{skill_entry('one')}]", {WHOLE: LockedContent(unavailable, pinned)})
+    assert told(diagnostics) == [("ArtifactDigestMismatch", "spec.skills[0].source")]
+    assert diagnostics[0].message == snapshot
+    assert "kagent-render verify" in (diagnostics[0].hint or "")

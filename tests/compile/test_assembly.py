@@ -1,4 +1,4 @@
-"""From a tree's boundary to its bundle: who runs in it, with which names, tools and egress."""
+"""Tests for assembling a boundary's bundle and environment."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ OLLAMA = "http://ollama:11434"
 TOOLS = "https://kagent-apply.kagent:8085"
 
 
-def test_the_root_has_its_template_s_name_and_description() -> None:
+def test_root_uses_template_name_and_description() -> None:
     found = bundle(template("lead", "description: Leads."))
     assert (found.path, found.agent.name, found.agent.description) == ("", "lead", "Leads.")
     assert (found.namespace, found.root_template, found.image) == ("team", "lead", found.harness.image)
 
 
-def test_a_bound_agent_has_its_binding_s_name_and_description() -> None:
+def test_shared_agent_uses_binding_name_and_description() -> None:
     lead = template("lead", f"tools: [{agent('one', of='helper', description='Bound.')}]")
     (child,) = bundle(lead, template("helper", "description: Own.")).agent.children
     assert (child.path, child.name, child.description, child.template.name) == (
@@ -35,14 +35,14 @@ def test_a_bound_agent_has_its_binding_s_name_and_description() -> None:
     )
 
 
-def test_a_dedicated_boundary_begins_with_its_binding_s_name_and_description() -> None:
+def test_dedicated_agent_uses_binding_name_and_description() -> None:
     lead = template("lead", f"tools: [{agent('one', 'Dedicated', of='helper', description='Bound.')}]")
     found = bundle(lead, template("helper", "description: Own."), path="one")
     assert (found.path, found.agent.name, found.agent.description) == ("one", "one", "Bound.")
     assert found.root_template == "lead"
 
 
-def test_tools_keep_their_order_and_shared_agents_are_children() -> None:
+def test_separates_tools_from_shared_agents() -> None:
     tools = f"{agent('far', 'Dedicated', of='x')}, {MCP}, {agent('near', of='x')}, {MCP.replace('a, b', 'c')}"
     found = bundle(template("lead", f"tools: [{tools}]"), template("x"), SERVER).agent
     assert [type(tool) for tool in found.tools] == [DedicatedTool, McpTool, McpTool]
@@ -55,7 +55,7 @@ def test_tools_keep_their_order_and_shared_agents_are_children() -> None:
     ]
 
 
-def test_one_template_bound_twice_is_two_agents() -> None:
+def test_template_bound_twice_yields_two_agents() -> None:
     lead = template("lead", f"tools: [{agent('one', of='x')}, {agent('two', of='x')}]")
     members = bundle(lead, template("x")).agent.members()
     assert [(member.path, member.template.name) for member in members] == [
@@ -65,7 +65,7 @@ def test_one_template_bound_twice_is_two_agents() -> None:
     ]
 
 
-def test_a_shared_child_s_dedicated_agent_is_the_boundary_s_tool() -> None:
+def test_includes_dedicated_agents_of_shared_children() -> None:
     lead = template("lead", f"tools: [{agent('near', of='x')}]")
     near = template("x", f"tools: [{agent('far', 'Dedicated', of='aide')}]")
     found = bundle(lead, near, template("aide"))
@@ -73,7 +73,7 @@ def test_a_shared_child_s_dedicated_agent_is_the_boundary_s_tool() -> None:
     assert bundle(lead, near, template("aide"), path="near/far").dedicated == ()
 
 
-def test_egress_is_what_the_boundary_contacts_once_and_sorted() -> None:
+def test_egress_is_sorted_and_unique() -> None:
     lead = template("lead", f"tools: [{MCP}, {agent('near', of='x')}, {agent('far', 'Dedicated', of='x')}]")
     assert bundle(lead, template("x"), SERVER).egress == (
         *CONTROLLER,
@@ -116,7 +116,7 @@ ZEROS = "0" * 64
         ),
     ],
 )
-def test_egress_holds_what_skills_are_read_from(
+def test_egress_includes_skill_sources(
     source: str, origin: OciSource | GitSource | S3Source, expected: str
 ) -> None:
     policy = dataclasses.replace(POLICY, s3_region="eu-1", insecure_registries=("plain:5000",))
@@ -125,7 +125,7 @@ def test_egress_holds_what_skills_are_read_from(
     assert set(found.egress) == {*CONTROLLER, OLLAMA, expected}
 
 
-def test_the_controller_and_the_tools_address_are_the_configuration_s() -> None:
+def test_egress_uses_configured_controller_and_tools_url() -> None:
     policy = dataclasses.replace(
         POLICY, controller_name="c", controller_namespace="n", tools_url="http://tools.example/x"
     )

@@ -1,4 +1,4 @@
-"""The shipped capability records: complete, each value shown by something that is there."""
+"""Tests for the built-in capability records."""
 
 from __future__ import annotations
 
@@ -33,12 +33,12 @@ def test_every_pinned_runtime_has_a_record() -> None:
 
 
 @each_record
-def test_a_record_names_every_capability(record: CapabilityRecord) -> None:
+def test_record_lists_every_capability(record: CapabilityRecord) -> None:
     assert list(record.capabilities) == list(CAPABILITY_TYPES)
 
 
 @each_record
-def test_what_is_proven_names_tests_that_there_are(record: CapabilityRecord) -> None:
+def test_evidence_cites_existing_tests(record: CapabilityRecord) -> None:
     for name, capability in record.capabilities.items():
         if capability.value in (False, UNPROVEN, ()):
             continue

@@ -1,4 +1,4 @@
-"""What the Claude runtime reads, and what Claude Code itself does."""
+"""Tests for the configuration generated for Claude Code."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 from kagent_render.api.hub import ArtifactSource, OciSource, SecretKeyRef
 from kagent_render.compile.adapters import claude as adapter
 from tests.compile.boundaries import Packages, agent, bundle, documents_of, env_of, skill, template
-from tests.compile.claude import ANTHROPIC, claude, config_of, file_of, sound
+from tests.compile.claude import ANTHROPIC, claude, compile_valid, config_of, file_of
 from tests.manifests import model, server
 
 SERVER = server("{description: d, url: 'https://mcp.example.com/mcp'}")
@@ -24,16 +24,16 @@ def mcp(*tools: str, name: str = "server") -> str:
     return f"{{mcp: {{server: {{kind: RemoteMCPServer, name: {name}}}, tools: [{', '.join(tools)}]}}}}"
 
 
-def uses(name: str, source: ArtifactSource) -> str:
+def skill_spec(name: str, source: ArtifactSource) -> str:
     assert isinstance(source.origin, OciSource)
     return f"skills: [{{name: {name}, source: {{oci: '{source.origin.reference}'}}}}]"
 
 
-def test_the_runtime_is_told_the_boundary_in_order() -> None:
+def test_config_keys_and_order() -> None:
     lead = template("lead", f"tools: [{mcp('find')}, {agent('near', of='aide', description='Bound.')}]")
     aide = template("aide", prompt="systemPrompt: Obey.")
-    headed = SERVER.replace("url:", f"headersFrom: {HEADERS}, url:")
-    assert list(config_of(sound(lead, aide, headed)).items()) == [
+    server_with_headers = SERVER.replace("url:", f"headersFrom: {HEADERS}, url:")
+    assert list(config_of(compile_valid(lead, aide, server_with_headers)).items()) == [
         ("version", 4),
         ("claude_executable", "claude"),
         ("expected_claude_version", "1"),
@@ -57,20 +57,22 @@ def test_the_runtime_is_told_the_boundary_in_order() -> None:
     ]
 
 
-def test_what_a_boundary_lacks_is_left_out() -> None:
-    assert not {"agents", "skill_resources", "mcp_servers"} & config_of(sound(template("lead"))).keys()
+def test_omits_empty_sections() -> None:
+    assert (
+        not {"agents", "skill_resources", "mcp_servers"} & config_of(compile_valid(template("lead"))).keys()
+    )
 
 
-def test_the_documents_are_the_configuration_the_card_and_three_files() -> None:
-    found = documents_of(sound(template("lead")))
+def test_document_and_file_names() -> None:
+    found = documents_of(compile_valid(template("lead")))
     assert list(found) == ["KAGENT_CONFIG_JSON", "KAGENT_AGENT_CARD_JSON", "KAGENT_FILES_JSON"]
     assert list(found["KAGENT_FILES_JSON"]) == ["agents.json", "mcp.json", "settings.json"]
 
 
-def test_the_root_is_an_agent_of_its_own_and_every_agent_lists_its_tools() -> None:
+def test_each_agent_lists_its_tools() -> None:
     lead = template("lead", f"tools: [{mcp('b', 'a')}, {agent('near', of='aide')}, {agent('by', of='x')}]")
     aide, other = template("aide", f"tools: [{mcp('c')}]"), template("x")
-    assert list(file_of(sound(lead, aide, other, SERVER), "agents.json").items()) == [
+    assert list(file_of(compile_valid(lead, aide, other, SERVER), "agents.json").items()) == [
         (
             "kagent.root",
             {
@@ -85,10 +87,10 @@ def test_the_root_is_an_agent_of_its_own_and_every_agent_lists_its_tools() -> No
     ]
 
 
-def test_settings_allow_what_is_selected_and_shut_everything_else() -> None:
+def test_settings_allow_only_selected_tools() -> None:
     lead = template("lead", f"tools: [{mcp('b', 'a')}, {agent('near', of='aide')}]")
     aide = template("aide", f"tools: [{mcp('a', 'c')}]")
-    assert file_of(sound(lead, aide, SERVER), "settings.json") == {
+    assert file_of(compile_valid(lead, aide, SERVER), "settings.json") == {
         "agent": "kagent.root",
         "env": {
             "ANTHROPIC_DEFAULT_FABLE_MODEL": "m",
@@ -116,9 +118,9 @@ def test_settings_allow_what_is_selected_and_shut_everything_else() -> None:
     }
 
 
-def test_the_root_loads_its_skills_and_a_child_s_come_with_its_definition() -> None:
-    lead = template("lead", f"tools: [{agent('near', of='aide')}]\n{uses('one', SOURCE)}")
-    boundary = sound(lead, template("aide", uses("two", OTHER)), packages=PACKAGES)
+def test_root_loads_skills_and_child_preloads_them() -> None:
+    lead = template("lead", f"tools: [{agent('near', of='aide')}]\n{skill_spec('one', SOURCE)}")
+    boundary = compile_valid(lead, template("aide", skill_spec("two", OTHER)), packages=PACKAGES)
     agents = file_of(boundary, "agents.json")
     assert agents["kagent.root"]["tools"] == ["Agent(near)", "Skill"]
     assert "skills" not in agents["kagent.root"]
@@ -137,14 +139,14 @@ def test_the_root_loads_its_skills_and_a_child_s_come_with_its_definition() -> N
         pytest.param(", timeout: 1500ms", {"type": "http", "url": "https://h", "timeout": 1500}, id="ms"),
     ],
 )
-def test_a_server_has_its_settings(spec: str, entry: dict[str, Any]) -> None:
+def test_server_entry(spec: str, entry: dict[str, Any]) -> None:
     lead = template("lead", f"tools: [{mcp('find')}]")
-    boundary = sound(lead, server(f"{{description: d, url: 'https://h'{spec}}}"))
+    boundary = compile_valid(lead, server(f"{{description: d, url: 'https://h'{spec}}}"))
     assert file_of(boundary, "mcp.json") == {"mcpServers": {"server": entry}}
 
 
-def test_a_dedicated_agent_is_one_loopback_server_with_an_hour() -> None:
-    boundary = sound(template("lead", f"tools: [{agent('far', 'Dedicated', of='x')}]"), template("x"))
+def test_dedicated_agent_is_loopback_server() -> None:
+    boundary = compile_valid(template("lead", f"tools: [{agent('far', 'Dedicated', of='x')}]"), template("x"))
     assert file_of(boundary, "mcp.json")["mcpServers"] == {
         "far": {"type": "http", "url": "http://127.0.0.1:8082/mcp/far", "timeout": 3600000}
     }
@@ -193,14 +195,14 @@ VERTEX = "{provider: AnthropicVertexAI, model: m, anthropicVertexAI: {projectID:
         ),
     ],
 )
-def test_a_provider_brings_its_variables(llm: str, env: dict[str, Any]) -> None:
-    found = env_of(sound(template("lead"), llm=llm))
+def test_provider_variables(llm: str, env: dict[str, Any]) -> None:
+    found = env_of(compile_valid(template("lead"), llm=llm))
     assert [(name, found[name]) for name in list(found)[: len(env)]] == list(env.items())
 
 
-def test_the_credentials_of_headers_are_references_under_the_cli_s_own_prefix() -> None:
+def test_header_secrets_use_claude_prefix() -> None:
     lead = template("lead", f"tools: [{mcp('find')}]")
-    boundary = sound(lead, SERVER.replace("url:", f"headersFrom: {HEADERS}, url:"))
+    boundary = compile_valid(lead, SERVER.replace("url:", f"headersFrom: {HEADERS}, url:"))
     assert env_of(boundary)[CREDENTIAL] == SecretKeyRef("s", "k")
 
 
@@ -229,20 +231,26 @@ def test_the_credentials_of_headers_are_references_under_the_cli_s_own_prefix() 
         "VERTEX_REGION_CLAUDE_4_0_OPUS",
     ],
 )
-def test_a_variable_that_configures_the_cli_is_reserved(name: str) -> None:
+def test_reserves_cli_variables(name: str) -> None:
     assert adapter.is_reserved_env(name)
 
 
 @pytest.mark.parametrize(
     "name", ["ANTHROPIC_API_KEY", "AWS_REGION", "LOG_LEVEL", "HTTPS_PROXY", "HOMEPAGE", "PATHS"]
 )
-def test_other_variables_are_a_harness_s_own(name: str) -> None:
+def test_allows_other_variables(name: str) -> None:
     assert not adapter.is_reserved_env(name)
 
 
-def test_every_value_has_a_place() -> None:
-    lead = template("lead", f"tools: [{mcp('find')}, {agent('near', of='aide')}]\n{uses('one', SOURCE)}")
-    texts = [lead.replace("{name: model}", "{name: claude}"), template("aide", uses("two", OTHER)), SERVER]
+def test_config_paths() -> None:
+    lead = template(
+        "lead", f"tools: [{mcp('find')}, {agent('near', of='aide')}]\n{skill_spec('one', SOURCE)}"
+    )
+    texts = [
+        lead.replace("{name: model}", "{name: claude}"),
+        template("aide", skill_spec("two", OTHER)),
+        SERVER,
+    ]
     found = adapter.config_paths(
         bundle(*texts, model(ANTHROPIC, "claude"), packages=PACKAGES, variant="claude")
     )
@@ -256,7 +264,7 @@ def test_every_value_has_a_place() -> None:
     assert near.skills == ("env[KAGENT_CONFIG_JSON].skill_resources[1]",)
 
 
-def test_the_shipped_record_takes_what_the_adapter_writes() -> None:
+def test_built_in_record_accepts_shared_agents_and_tools() -> None:
     lead = template("lead", f"tools: [{mcp('find')}, {agent('near', of='aide')}]")
-    _, faults = claude(lead, template("aide", f"tools: [{mcp('other')}]"), SERVER, proven=False)
-    assert faults == []
+    _, diagnostics = claude(lead, template("aide", f"tools: [{mcp('other')}]"), SERVER, proven=False)
+    assert diagnostics == []

@@ -1,4 +1,4 @@
-"""What the Codex runtime reads, and what Codex itself does."""
+"""Tests for the configuration generated for Codex."""
 
 from __future__ import annotations
 
@@ -25,18 +25,18 @@ def mcp(*tools: str, name: str = "server") -> str:
     return f"{{mcp: {{server: {{kind: RemoteMCPServer, name: {name}}}, tools: [{', '.join(tools)}]}}}}"
 
 
-def sound(*texts: str, **more: Any) -> Any:
-    boundary, faults = codex(*texts, **more)
-    assert faults == []
+def compile_valid(*texts: str, **more: Any) -> Any:
+    boundary, diagnostics = codex(*texts, **more)
+    assert diagnostics == []
     return boundary
 
 
-def test_the_runtime_is_told_the_boundary_in_order() -> None:
+def test_config_keys_and_order() -> None:
     tools = mcp("find")
     lead = template("lead", f"tools: [{tools}, {agent('near', of='aide', description='Bound.')}]")
     aide = template("aide", f"tools: [{tools}]", prompt="systemPrompt: Obey.")
-    headed = SERVER.replace("url:", f"headersFrom: {HEADERS}, url:")
-    assert list(config_of(sound(lead, aide, headed)).items()) == [
+    server_with_headers = SERVER.replace("url:", f"headersFrom: {HEADERS}, url:")
+    assert list(config_of(compile_valid(lead, aide, server_with_headers)).items()) == [
         ("version", 3),
         ("codex_executable", "codex"),
         ("expected_codex_version", "1"),
@@ -61,18 +61,20 @@ def test_the_runtime_is_told_the_boundary_in_order() -> None:
     ]
 
 
-def test_what_a_boundary_lacks_is_left_out() -> None:
-    assert not {"agents", "skill_resources", "mcp_servers"} & config_of(sound(template("lead"))).keys()
+def test_omits_empty_sections() -> None:
+    assert (
+        not {"agents", "skill_resources", "mcp_servers"} & config_of(compile_valid(template("lead"))).keys()
+    )
 
 
-def test_an_agent_alone_needs_two_files_and_has_no_agents() -> None:
-    boundary = sound(template("lead"))
+def test_single_agent_disables_spawning() -> None:
+    boundary = compile_valid(template("lead"))
     assert list(documents_of(boundary)["KAGENT_FILES_JSON"]) == ["config.toml", "models.json"]
     assert file_of(boundary, "config.toml")["agents"] == {"enabled": False}
 
 
-def test_a_shared_agent_is_a_file_and_codex_s_own_cannot_be_spawned() -> None:
-    boundary = sound(template("lead", f"tools: [{agent('worker', of='aide')}]"), template("aide"))
+def test_writes_shared_agents_and_disables_built_in_ones() -> None:
+    boundary = compile_valid(template("lead", f"tools: [{agent('worker', of='aide')}]"), template("aide"))
     assert list(documents_of(boundary)["KAGENT_FILES_JSON"]) == [
         "AGENTS.md",
         "agents/worker.toml",
@@ -92,11 +94,11 @@ def test_a_shared_agent_is_a_file_and_codex_s_own_cannot_be_spawned() -> None:
     assert file_of(boundary, "unavailable.toml") == {"model": "m", "model_reasoning_effort": "unavailable"}
 
 
-def test_a_server_has_exactly_the_selected_tools_and_needs_no_approval() -> None:
+def test_server_table() -> None:
     spec = (
         f"{{description: d, url: 'https://h/mcp', timeout: 5s, sseReadTimeout: 90s, headersFrom: {HEADERS}}}"
     )
-    boundary = sound(template("lead", f"tools: [{mcp('find', 'open')}]"), server(spec))
+    boundary = compile_valid(template("lead", f"tools: [{mcp('find', 'open')}]"), server(spec))
     assert file_of(boundary, "config.toml")["mcp_servers"] == {
         "server": {
             "url": "https://h/mcp",
@@ -112,8 +114,10 @@ def test_a_server_has_exactly_the_selected_tools_and_needs_no_approval() -> None
     assert env_of(boundary)[CREDENTIAL] == SecretKeyRef("s", "k")
 
 
-def test_a_dedicated_agent_is_a_server_of_the_runtime_s_own_that_may_take_an_hour() -> None:
-    boundary = sound(template("lead", f"tools: [{agent('far', 'Dedicated', of='aide')}]"), template("aide"))
+def test_dedicated_agent_is_loopback_server() -> None:
+    boundary = compile_valid(
+        template("lead", f"tools: [{agent('far', 'Dedicated', of='aide')}]"), template("aide")
+    )
     assert file_of(boundary, "config.toml")["mcp_servers"] == {
         "far": {
             "url": "http://127.0.0.1:8082/mcp/far",
@@ -161,29 +165,27 @@ def test_a_dedicated_agent_is_a_server_of_the_runtime_s_own_that_may_take_an_hou
         ),
     ],
 )
-def test_a_model_is_called_where_and_as_its_modelconfig_says(
-    llm: str, name: str, table: dict[str, Any]
-) -> None:
-    config = file_of(sound(template("lead"), llm=llm), "config.toml")
+def test_provider_table(llm: str, name: str, table: dict[str, Any]) -> None:
+    config = file_of(compile_valid(template("lead"), llm=llm), "config.toml")
     assert config["model_provider"] == name
     assert config["model_providers"] == {name: table}
 
 
-def test_a_key_that_only_the_harness_gives_is_used() -> None:
+def test_uses_api_key_from_harness() -> None:
     endpoint = model_endpoint(bundle(template("lead"), variant="codex").agent.provider)
     unkeyed = dataclasses.replace(endpoint, base_url="https://h")
     assert "env_key" not in provider_table(unkeyed, [])
     assert provider_table(unkeyed, ["OPENAI_API_KEY"])["env_key"] == "OPENAI_API_KEY"
 
 
-def test_a_boundary_on_bedrock_contacts_the_host_that_codex_does() -> None:
+def test_bedrock_egress_uses_mantle_host() -> None:
     llm = "{provider: Bedrock, model: openai.gpt-5.5, bedrock: {region: eu-central-1}}"
-    egress = sound(template("lead"), llm=llm).bundle.egress
+    egress = compile_valid(template("lead"), llm=llm).bundle.egress
     assert "https://bedrock-mantle.eu-central-1.api.aws:443" in egress
     assert not [origin for origin in egress if "bedrock-runtime" in origin]
 
 
-def test_every_model_is_listed_with_the_efforts_that_agents_ask_of_it() -> None:
+def test_catalog_lists_models_and_efforts() -> None:
     lead = template("lead", f"tools: [{agent('a', of='one')}, {agent('b', of='two')}]")
     others = [
         model(
@@ -194,7 +196,7 @@ def test_every_model_is_listed_with_the_efforts_that_agents_ask_of_it() -> None:
     ]
     one = template("one").replace("{name: model}", "{name: high}")
     two = template("two").replace("{name: model}", "{name: other}")
-    catalog = file_of(sound(lead, one, two, *others), "models.json")["models"]
+    catalog = file_of(compile_valid(lead, one, two, *others), "models.json")["models"]
     assert [
         (entry["slug"], [level["effort"] for level in entry["supported_reasoning_levels"]])
         for entry in catalog
@@ -204,16 +206,16 @@ def test_every_model_is_listed_with_the_efforts_that_agents_ask_of_it() -> None:
     ]
 
 
-def test_each_skill_of_a_boundary_is_a_resource_once() -> None:
+def test_deduplicates_skill_resources() -> None:
     reference = f"r.example/a@sha256:{'a' * 64}"
     packages: Packages = {ArtifactSource(OciSource(reference)): skill("one")}
     skills = f"skills: [{{name: one, source: {{oci: '{reference}'}}}}]"
     lead = template("lead", f"tools: [{agent('near', of='aide')}]\n{skills}")
-    boundary, faults = codex(lead, template("aide", skills), packages=packages)
-    assert {fault.reason.value for fault in faults} == {"CapabilityUnsupported"}
+    boundary, diagnostics = codex(lead, template("aide", skills), packages=packages)
+    assert {diagnostic.reason.value for diagnostic in diagnostics} == {"CapabilityUnsupported"}
     assert [resource["name"] for resource in config_of(boundary)["skill_resources"]] == ["one"]
-    places = adapter.config_paths(boundary.bundle)
-    assert places[""].skills == places["near"].skills == ("env[KAGENT_CONFIG_JSON].skill_resources[0]",)
+    paths = adapter.config_paths(boundary.bundle)
+    assert paths[""].skills == paths["near"].skills == ("env[KAGENT_CONFIG_JSON].skill_resources[0]",)
 
 
 EVENTS = "{description: d, url: 'https://mcp.example.com/sse', protocol: SSE}"
@@ -228,31 +230,30 @@ EVENTS = "{description: d, url: 'https://mcp.example.com/sse', protocol: SSE}"
         ("", "", ", openAI: {apiFormat: responses, temperature: '1'}", "modelOptions=OpenAI.temperature"),
     ],
 )
-def test_what_no_file_can_say_is_refused_whatever_a_record_says(
-    tools: str, child: str, llm: str, need: str
-) -> None:
+def test_record_cannot_enable_inexpressible_capability(tools: str, child: str, llm: str, need: str) -> None:
     texts = [template("lead", f"tools: [{tools}]"), template("aide", f"tools: [{child}]"), SERVER]
     if llm:
         texts[0] = texts[0].replace("{name: model}", "{name: other}")
         texts.append(model(f"{{model: m{llm}}}", "other"))
-    _, faults = codex(*texts, server(EVENTS, "events"))
-    (fault,) = (fault for fault in faults if fault.is_error)
-    assert fault.reason.value == "CapabilityUnsupported"
-    assert f"`{need}`, which no configuration of the `codex` runtime can say" in fault.message
+    _, diagnostics = codex(*texts, server(EVENTS, "events"))
+    (diagnostic,) = (diagnostic for diagnostic in diagnostics if diagnostic.is_error)
+    assert diagnostic.reason.value == "CapabilityUnsupported"
+    assert f"`{need}`" in diagnostic.message
+    assert "`codex` adapter" in diagnostic.message
 
 
-def test_every_place_leads_to_its_value() -> None:
+def test_config_paths() -> None:
     tools = mcp("find")
     lead = template("lead", f"description: Leads.\ntools: [{tools}, {agent('near', of='aide')}]")
     found = bundle(lead, template("aide", f"tools: [{tools}]"), SERVER, variant="codex")
-    places = adapter.config_paths(found)
-    assert (places[""].name, places[""].description) == (
+    paths = adapter.config_paths(found)
+    assert (paths[""].name, paths[""].description) == (
         "env[KAGENT_AGENT_CARD_JSON].name",
         "env[KAGENT_AGENT_CARD_JSON].description",
     )
-    assert places[""].instruction == "env[KAGENT_CONFIG_JSON].developer_instruction"
-    assert places["near"].instruction == "env[KAGENT_CONFIG_JSON].agents.near.instruction"
-    assert places["near"].tools == places[""].tools == ("env[KAGENT_CONFIG_JSON].mcp_servers.server",)
+    assert paths[""].instruction == "env[KAGENT_CONFIG_JSON].developer_instruction"
+    assert paths["near"].instruction == "env[KAGENT_CONFIG_JSON].agents.near.instruction"
+    assert paths["near"].tools == paths[""].tools == ("env[KAGENT_CONFIG_JSON].mcp_servers.server",)
 
 
 @pytest.mark.parametrize(
@@ -274,11 +275,11 @@ def test_every_place_leads_to_its_value() -> None:
         ("LEVEL", False),
     ],
 )
-def test_variables_that_decide_what_codex_does_are_reserved(name: str, reserved: bool) -> None:
+def test_reserved_variables(name: str, reserved: bool) -> None:
     assert adapter.is_reserved_env(name) is reserved
 
 
-def test_agents_with_two_keys_do_not_fit_into_one_process() -> None:
+def test_rejects_agents_with_different_keys() -> None:
     lead = template("lead", f"tools: [{agent('near', of='aide')}]")
     aide = template("aide").replace("{name: model}", "{name: other}")
     other = model(OPENAI.replace("apiKeySecret: llm", "apiKeySecret: llm2"), "other")

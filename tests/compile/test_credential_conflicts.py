@@ -1,21 +1,22 @@
-"""What one header of one host cannot be, and what no Secret may be: each at the field that asks for it."""
+"""Tests for conflicting and invalid credential bindings."""
 
 from __future__ import annotations
 
 import dataclasses
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.api.hub import SecretKeyRef
 from kagent_render.compile.mcp import credential_name
 from kagent_render.diagnostics.model import Severity
 from tests.compile.boundaries import POLICY, agent, template
-from tests.compile.credentials import KEY, Told, bound
+from tests.compile.credentials import KEY, Summary, bind
 from tests.manifests import model, server
 
 HOST = "https://h.example.com"
 OPENAI = f"{{model: m, {KEY}, openAI: {{baseUrl: '{HOST}/v1'}}}}"
-PASSING = f"{{model: m, apiKeyPassthrough: true, openAI: {{baseUrl: '{HOST}/v1'}}}}"
+PASSTHROUGH = f"{{model: m, apiKeyPassthrough: true, openAI: {{baseUrl: '{HOST}/v1'}}}}"
 KEYLESS = f"{{model: m, openAI: {{baseUrl: '{HOST}/v1'}}}}"
 
 
@@ -44,231 +45,232 @@ CONFIG_MAP = (
 )
 FROM_CONFIG = "{name: x-a, valueFrom: {type: ConfigMap, name: texts, key: language}}"
 A, B, LLM = "RemoteMCPServer/a", "RemoteMCPServer/b", "ModelConfig/chosen"
-ONE = "headersFrom[0].valueFrom"
+FIRST_HEADER = "headersFrom[0].valueFrom"
 
-CONFLICTS: dict[str, tuple[str, tuple[str, ...], Told]] = {
-    "another Secret": (
+CONFLICTS: dict[str, tuple[str, tuple[str, ...], Summary]] = {
+    "different Secret": (
         "",
         (remote("a", secret("X-A")), remote("b", secret("x-a", "t"))),
-        ("error", B, f"spec.{ONE}"),
+        ("error", B, f"spec.{FIRST_HEADER}"),
     ),
-    "another key of one Secret": (
+    "different key": (
         "",
         (remote("a", secret("X-A")), remote("b", secret("x-a", "s", "l"))),
-        ("error", B, f"spec.{ONE}"),
+        ("error", B, f"spec.{FIRST_HEADER}"),
     ),
-    "another port of one host": (
+    "different port": (
         "",
         (remote("a", secret("X-A")), remote("b", secret("x-a", "t"), url=f"{HOST}:8443")),
-        ("error", B, f"spec.{ONE}"),
+        ("error", B, f"spec.{FIRST_HEADER}"),
     ),
-    "another spelling of one host": (
+    "host differs in case": (
         "",
         (remote("a", secret("X-A")), remote("b", secret("x-a", "t"), url="https://H.Example.com./mcp")),
-        ("error", B, f"spec.{ONE}"),
+        ("error", B, f"spec.{FIRST_HEADER}"),
     ),
-    "twice in one server": (
+    "duplicate in one server": (
         "",
         (remote("a", secret("X-A"), secret("X-A", "t")), remote("b")),
         ("error", A, "spec.headersFrom[1].valueFrom"),
     ),
-    "another prefix": (
+    "different prefix": (
         OPENAI,
         (remote("a", secret("Authorization", "llm", "token")), remote("b")),
-        ("error", A, f"spec.{ONE}"),
+        ("error", A, f"spec.{FIRST_HEADER}"),
     ),
-    "a literal of another server": (
+    "literal in later server": (
         "",
         (remote("a", secret("x-a")), remote("b", literal("X-A"))),
         ("error", B, "spec.headersFrom[0]"),
     ),
-    "a literal of an earlier server": (
+    "literal in earlier server": (
         "",
         (remote("a", literal("x-a")), remote("b", secret("X-A"))),
         ("error", A, "spec.headersFrom[0]"),
     ),
-    "a ConfigMap's value": (
+    "ConfigMap value": (
         "",
         (remote("a", secret("X-A")), remote("b", FROM_CONFIG), CONFIG_MAP),
         ("error", B, "spec.headersFrom[0]"),
     ),
-    "a literal of the same server": (
+    "literal in same server": (
         "",
         (remote("a", secret("X-A"), literal("x-a")), remote("b")),
         ("error", A, "spec.headersFrom[1]"),
     ),
-    "a header of every request to a model": (
+    "model default header": (
         f"{{model: m, defaultHeaders: {{X-A: x}}, openAI: {{baseUrl: '{HOST}'}}}}",
         (remote("a", secret("x-a")), remote("b")),
         ("error", LLM, "spec.defaultHeaders.X-A"),
     ),
-    "a model's own literal in the place of its key": (
+    "default header overrides API key": (
         f"{{model: m, {KEY}, defaultHeaders: {{Authorization: x}}}}",
         (remote("a"), remote("b")),
         ("error", LLM, "spec.defaultHeaders.Authorization"),
     ),
-    "keys of callers": (
-        PASSING,
+    "passthrough": (
+        PASSTHROUGH,
         (remote("a", secret("x-a")), remote("b")),
         ("error", LLM, "spec.apiKeyPassthrough"),
     ),
-    "the same host without TLS": (
+    "same host without TLS": (
         "",
         (remote("a", secret("x-a")), remote("b", url="http://h.example.com:8080")),
         ("error", B, "spec.url"),
     ),
-    "a model without TLS": (
+    "model without TLS": (
         "{provider: Ollama, model: m, ollama: {host: h.example.com}}",
         (remote("a", secret("x-a")), remote("b")),
         ("error", LLM, "spec.ollama.host"),
     ),
-    "a header of the connection": (
+    "connection header": (
         "",
         (remote("a", secret("Host")), remote("b")),
         ("error", A, "spec.headersFrom[0].name"),
     ),
-    "no header at all": (
+    "invalid header name": (
         "",
         (remote("a", secret("'X A'")), remote("b")),
         ("error", A, "spec.headersFrom[0].name"),
     ),
-    "a pseudo-header": (
+    "pseudo-header": (
         "",
         (remote("a", secret("':authority'")), remote("b")),
         ("error", A, "spec.headersFrom[0].name"),
     ),
-    "a Secret that cannot be": (
+    "invalid Secret name": (
         "",
         (remote("a", secret("X-A", "S/../t")), remote("b")),
-        ("error", A, f"spec.{ONE}"),
+        ("error", A, f"spec.{FIRST_HEADER}"),
     ),
-    "a key that would leave its Secret": (
+    "path traversal in key": (
         "",
         (remote("a", secret("X-A", "s", "'..'")), remote("b")),
-        ("error", A, f"spec.{ONE}"),
+        ("error", A, f"spec.{FIRST_HEADER}"),
     ),
 }
 
 
-@pytest.mark.parametrize(("llm", "texts", "told"), CONFLICTS.values(), ids=CONFLICTS)
-def test_a_header_of_a_host_has_one_value(llm: str, texts: tuple[str, ...], told: Told) -> None:
-    assert bound(lead("a", "b"), *texts, llm=llm).told == [told]
+@pytest.mark.parametrize(("llm", "texts", "expected"), CONFLICTS.values(), ids=CONFLICTS)
+def test_rejects_conflicting_or_invalid_header(llm: str, texts: tuple[str, ...], expected: Summary) -> None:
+    assert bind(lead("a", "b"), *texts, llm=llm).summaries == [expected]
 
 
-def test_a_conflict_names_header_host_and_both_objects() -> None:
-    (fault,) = bound(lead("a", "b"), remote("a", secret("X-A")), remote("b", secret("x-a", "t"))).faults
-    assert fault.message == (
-        "the egress gateway has one value for header `x-a` of `h.example.com`: RemoteMCPServer `b` wants key"
-        " `k` of Secret `t`, and RemoteMCPServer `a` key `k` of Secret `s`"
-    )
+def test_conflict_message(snapshot: SnapshotAssertion) -> None:
+    (diagnostic,) = bind(
+        lead("a", "b"), remote("a", secret("X-A")), remote("b", secret("x-a", "t"))
+    ).diagnostics
+    assert diagnostic.message == snapshot
 
 
-@pytest.mark.parametrize("name", [name for name in CONFLICTS if name.startswith(("a literal", "the same"))])
-def test_every_conflict_names_both_objects(name: str) -> None:
+@pytest.mark.parametrize(
+    "name", [name for name in CONFLICTS if name.startswith(("literal", "same host without"))]
+)
+def test_conflict_names_both_objects(name: str) -> None:
     llm, texts, _ = CONFLICTS[name]
-    (fault,) = bound(lead("a", "b"), *texts, llm=llm).faults
-    assert "`h.example.com`" in fault.message
-    assert "`x-a`" in fault.message
-    assert fault.message.count("RemoteMCPServer `") == 2
+    (diagnostic,) = bind(lead("a", "b"), *texts, llm=llm).diagnostics
+    assert "`h.example.com`" in diagnostic.message
+    assert "`x-a`" in diagnostic.message
+    assert diagnostic.message.count("RemoteMCPServer `") == 2
 
 
-def test_a_literal_key_of_the_harness_is_not_overwritten_by_a_server_s_secret() -> None:
+def test_server_secret_conflicts_with_harness_api_key() -> None:
     env = "[{name: OPENAI_API_KEY, value: x}]"
-    found = bound(lead("a"), remote("a", secret("Authorization")), llm=KEYLESS, env=env)
-    assert found.told == [("error", "Harness/runtime", "spec.env[0].value")]
+    found = bind(lead("a"), remote("a", secret("Authorization")), llm=KEYLESS, env=env)
+    assert found.summaries == [("error", "Harness/runtime", "spec.env[0].value")]
 
 
-def test_a_literal_of_the_harness_for_one_server_is_not_overwritten_by_another_s_secret() -> None:
+def test_server_secret_conflicts_with_harness_header() -> None:
     env = f"[{{name: {credential_name('team', SecretKeyRef('s', 'k'))}, value: x}}]"
     texts = (remote("a", secret("X-A")), remote("b", secret("x-a", "t")))
-    assert bound(lead("a", "b"), *texts, env=env).told == [("error", "Harness/runtime", "spec.env[0].value")]
+    assert bind(lead("a", "b"), *texts, env=env).summaries == [
+        ("error", "Harness/runtime", "spec.env[0].value")
+    ]
 
 
-def test_two_secrets_of_one_variable_are_told_by_the_environment_alone() -> None:
+def test_leaves_variable_collision_to_environment_check() -> None:
     child = template("child").replace("{name: model}", "{name: second}")
     spec = OPENAI.replace("apiKeySecret: llm", "apiKeySecret: other").replace(HOST, "https://g.example.com")
     root = template("lead", f"tools: [{agent('child')}]")
-    found = bound(root, child, model(spec, "second"), llm=OPENAI)
-    assert found.faults == []
+    found = bind(root, child, model(spec, "second"), llm=OPENAI)
+    assert found.diagnostics == []
     assert found.texts == ["g.example.com authorization: Bearer <other/token> = OPENAI_API_KEY"]
 
 
 @pytest.mark.parametrize(
     ("isolation", "url", "expected"),
     [
-        ("Dedicated", "https://tools:9000/mcp", [("error", A, f"spec.{ONE}")]),
+        ("Dedicated", "https://tools:9000/mcp", [("error", A, f"spec.{FIRST_HEADER}")]),
         ("Dedicated", "https://elsewhere/mcp", []),
         ("Shared", "https://tools:9000/mcp", []),
     ],
 )
-def test_no_secret_takes_the_place_of_the_token_for_dedicated_agents(
-    isolation: str, url: str, expected: list[Told]
-) -> None:
+def test_rejects_binding_on_tools_host(isolation: str, url: str, expected: list[Summary]) -> None:
     root = template("lead", f"tools: [{mcp('a')}, {agent('child', isolation)}]")
     policy = dataclasses.replace(POLICY, tools_url="https://Tools:8085")
-    found = bound(root, template("child"), remote("a", secret("X-A"), url=url), policy=policy)
-    assert found.told == expected
+    found = bind(root, template("child"), remote("a", secret("X-A"), url=url), policy=policy)
+    assert found.summaries == expected
 
 
-def test_a_literal_elsewhere_is_left_alone() -> None:
+def test_allows_literal_on_different_host() -> None:
     texts = (remote("a", secret("X-A")), remote("b", literal("x-a"), url="https://other.example.com"))
-    found = bound(lead("a", "b"), *texts, llm=PASSING.replace(HOST, "https://llm.example.com"))
-    assert found.faults == []
+    found = bind(lead("a", "b"), *texts, llm=PASSTHROUGH.replace(HOST, "https://llm.example.com"))
+    assert found.diagnostics == []
 
 
 @pytest.mark.parametrize("count", [16, 17, 18])
-def test_a_host_has_at_most_sixteen_headers(count: int) -> None:
-    found = bound(lead("a"), remote("a", *(secret(f"X-{number:02}") for number in range(count))))
+def test_limits_bound_headers(count: int) -> None:
+    found = bind(lead("a"), remote("a", *(secret(f"X-{number:02}") for number in range(count))))
     expected = [("error", A, "spec.headersFrom[16].valueFrom")] if count > 16 else []
-    assert found.told == expected
+    assert found.summaries == expected
     assert len(found.bindings) == 16
 
 
-def test_sixteen_are_counted_for_each_host() -> None:
+def test_header_limit_is_per_host() -> None:
     headers = [secret(f"X-{number}") for number in range(9)]
     texts = (remote("a", *headers), remote("b", *headers, url="https://other.example.com"))
-    assert bound(lead("a", "b"), *texts).faults == []
+    assert bind(lead("a", "b"), *texts).diagnostics == []
 
 
 @pytest.mark.parametrize(
-    ("llm", "texts", "told"),
+    ("llm", "texts", "expected"),
     [
         pytest.param(
-            "", (remote("a", secret("X-A"), url="http://h"),), (A, f"spec.{ONE}"), id="an MCP server"
+            "", (remote("a", secret("X-A"), url="http://h"),), (A, f"spec.{FIRST_HEADER}"), id="an MCP server"
         ),
         pytest.param(
             OPENAI.replace("https", "http"), (remote("a"),), (LLM, "spec.apiKeySecret"), id="a model"
         ),
     ],
 )
-def test_a_secret_without_tls_is_a_warning(llm: str, texts: tuple[str, ...], told: tuple[str, str]) -> None:
-    found = bound(lead("a"), *(text.replace("https://h.example.com", "http://g") for text in texts), llm=llm)
-    assert found.told == [("warning", *told)]
+def test_warns_about_secret_without_tls(llm: str, texts: tuple[str, ...], expected: tuple[str, str]) -> None:
+    found = bind(lead("a"), *(text.replace("https://h.example.com", "http://g") for text in texts), llm=llm)
+    assert found.summaries == [("warning", *expected)]
     assert len(found.bindings) == 1
 
 
-def test_an_error_takes_the_place_of_a_warning_at_the_same_field() -> None:
+def test_error_replaces_warning_at_same_field() -> None:
     texts = (remote("a", secret("X-A"), url="http://h"), remote("b", secret("x-a", "t"), url="http://h"))
-    found = bound(lead("a", "b"), *texts)
-    assert found.told == [("warning", A, f"spec.{ONE}"), ("error", B, f"spec.{ONE}")]
+    found = bind(lead("a", "b"), *texts)
+    assert found.summaries == [("warning", A, f"spec.{FIRST_HEADER}"), ("error", B, f"spec.{FIRST_HEADER}")]
 
 
-def test_an_address_is_left_to_the_check_of_egress() -> None:
-    found = bound(lead("a"), remote("a", secret("X-A"), url="https://10.0.0.1/mcp"))
-    assert (found.bindings, found.faults) == ((), [])
+def test_leaves_ip_address_to_egress_check() -> None:
+    found = bind(lead("a"), remote("a", secret("X-A"), url="https://10.0.0.1/mcp"))
+    assert (found.bindings, found.diagnostics) == ((), [])
 
 
 @pytest.mark.parametrize(
     "name",
     ["Connection", "Content-Length", "TE", "Transfer-Encoding", "Upgrade", "Proxy-Authorization", "Trailer"],
 )
-def test_a_header_of_the_connection_is_refused_by_name(name: str) -> None:
-    (fault,) = bound(lead("a"), remote("a", secret(name))).faults
-    assert f"`{name.lower()}`" in fault.message
+def test_rejects_connection_header(name: str) -> None:
+    (diagnostic,) = bind(lead("a"), remote("a", secret(name))).diagnostics
+    assert f"`{name.lower()}`" in diagnostic.message
 
 
-def test_no_line_with_a_literal_is_shown() -> None:
+def test_literal_conflict_is_marked_sensitive() -> None:
     texts = (remote("a", secret("X-A")), remote("b", literal("x-a")))
-    (fault,) = bound(lead("a", "b"), *texts).faults
-    assert fault.sensitive
-    assert fault.severity is Severity.ERROR
+    (diagnostic,) = bind(lead("a", "b"), *texts).diagnostics
+    assert diagnostic.sensitive
+    assert diagnostic.severity is Severity.ERROR

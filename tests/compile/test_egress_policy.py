@@ -1,4 +1,4 @@
-"""The egress policy of a boundary: one rule for each origin, and hosts that no rule can name."""
+"""Tests for building egress rules and rejecting hosts that they cannot express."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.api.hub import ArtifactSource, GitSource, OciSource, S3Source, SecretKeyRef
 from kagent_render.compile.adapters import get_adapter
@@ -23,7 +24,7 @@ from kagent_render.compile.origins import (
 from kagent_render.compile.policy import Policy
 from kagent_render.target.ateapi_rules import is_host_pattern
 from tests.compile.boundaries import POLICY, Packages, agent, bundle, skill, template
-from tests.compile.credentials import KEY, Told, bound, told
+from tests.compile.credentials import KEY, Summary, bind, summarize
 from tests.manifests import inventory, model, server
 
 SECRET = SecretKeyRef("s", "k")
@@ -33,7 +34,7 @@ def binding(hostname: str, header: str, prefix: str = "") -> CredentialBinding:
     return CredentialBinding(hostname, header, prefix, ("TOKEN",), SECRET)
 
 
-def test_an_origin_is_a_rule() -> None:
+def test_one_rule_per_origin() -> None:
     origins = ("http://a.team:3000", "https://b.example.com:443")
     assert egress_rules("team", origins, ()) == [
         {"http": {"hostnames": ["a.team"], "ports": {"numbers": [3000]}}},
@@ -41,7 +42,7 @@ def test_an_origin_is_a_rule() -> None:
     ]
 
 
-def test_bindings_go_by_host_and_stand_in_the_order_of_their_headers() -> None:
+def test_rules_list_host_bindings_by_header() -> None:
     origins = ("https://a:443", "https://a:8443", "https://b:443")
     bindings = (binding("a", "x-b"), binding("a", "authorization", "Bearer "), binding("c", "x-c"))
     headers = [
@@ -62,12 +63,12 @@ def test_bindings_go_by_host_and_stand_in_the_order_of_their_headers() -> None:
     assert list(first["https"]) == ["hostnames", "ports", "effects"]
 
 
-def test_a_host_without_tls_has_its_bindings_too() -> None:
+def test_http_rule_includes_bindings() -> None:
     (rule,) = egress_rules("team", ("http://a:80",), (binding("a", "x-a"),))
     assert [header["header"] for header in rule["http"]["effects"]["replaceHeaders"]] == ["x-a"]
 
 
-def test_one_host_in_two_spellings_is_one_rule() -> None:
+def test_ignores_trailing_dot() -> None:
     assert egress_rules("team", ("https://a.example.com.:443", "https://a.example.com:443"), ()) == [
         {"https": {"hostnames": ["a.example.com"], "ports": {"numbers": [443]}}}
     ]
@@ -94,7 +95,7 @@ _BINDINGS = st.builds(
     st.lists(_BINDINGS, max_size=6, unique_by=lambda found: (found.hostname, found.header)),
     st.randoms(use_true_random=False),
 )
-def test_the_order_of_origins_and_bindings_never_matters(
+def test_rules_are_independent_of_input_order(
     origins: list[str], bindings: list[CredentialBinding], random: Random
 ) -> None:
     rules = egress_rules("team", tuple(origins), tuple(bindings))
@@ -104,7 +105,7 @@ def test_the_order_of_origins_and_bindings_never_matters(
 
 
 @given(st.lists(_ORIGINS, max_size=12))
-def test_no_two_rules_match_one_scheme_host_and_port(origins: list[str]) -> None:
+def test_rules_do_not_overlap(origins: list[str]) -> None:
     matched = [
         (scheme, hostname, port)
         for rule in egress_rules("team", tuple(origins), ())
@@ -131,11 +132,14 @@ def check(
     policy: Policy = POLICY,
     packages: Packages | None = None,
     variant: str = "python",
-) -> list[Told]:
+) -> list[Summary]:
     if llm:
         texts = (model(llm, "chosen"), *(text.replace("{name: model}", "{name: chosen}") for text in texts))
     found = bundle(*texts, policy=policy, packages=packages, variant=variant)
-    return [told(fault) for fault in check_egress(found, get_adapter(found.harness.variant), policy)]
+    return [
+        summarize(diagnostic)
+        for diagnostic in check_egress(found, get_adapter(found.harness.variant), policy)
+    ]
 
 
 ADDRESSES = [
@@ -163,7 +167,7 @@ ADDRESSES = [
     "[fe80::1%25eth0]",
     "[fe80::1%eth0]",
 ]
-NO_NAMES = [
+INVALID_NAMES = [
     "a_b.example.com",
     "_dmarc.example.com",
     "a..b",
@@ -187,52 +191,50 @@ NAMES = [
 ]
 
 
-@pytest.mark.parametrize("host", [*ADDRESSES, *NO_NAMES])
-def test_what_is_no_dns_name_is_refused_where_it_is_written(host: str) -> None:
+@pytest.mark.parametrize("host", [*ADDRESSES, *INVALID_NAMES])
+def test_rejects_non_dns_host(host: str) -> None:
     for url in (f"https://{host}/mcp", f"http://{host}:8080"):
-        if url_origin(url) is not None:  # what has no origin is refused as no address at all
+        if url_origin(url) is not None:  # invalid URLs are rejected earlier
             assert check(LEAD, remote(url)) == [("error", "RemoteMCPServer/server", "spec.url")]
 
 
 @pytest.mark.parametrize("host", [host for host in ADDRESSES if host != "[fe80::1%eth0]"])
-def test_an_address_is_called_one(host: str) -> None:
+def test_detects_ip_address_notation(host: str) -> None:
     origin = url_origin(f"https://{host}")
     assert origin is not None
     assert is_ip_address(parse_destination(origin).host)
 
 
 @pytest.mark.parametrize("host", NAMES)
-def test_a_dns_name_is_allowed(host: str) -> None:
+def test_accepts_dns_name(host: str) -> None:
     assert check(LEAD, remote(f"https://{host}/mcp")) == []
     assert config_egress_problem(f"https://{host}:8085") is None
 
 
-@pytest.mark.parametrize("host", [*ADDRESSES, *NO_NAMES])
-def test_an_address_of_renderconfig_is_judged_alike(host: str) -> None:
+@pytest.mark.parametrize("host", [*ADDRESSES, *INVALID_NAMES])
+def test_rejects_non_dns_host_in_config(host: str) -> None:
     assert config_egress_problem(f"https://{host}") is not None
 
 
 @pytest.mark.parametrize("url", ["", "kagent-apply:8085", "ftp://a", "https://", "https://a:0"])
-def test_what_is_no_address_of_renderconfig_is_told(url: str) -> None:
+def test_rejects_invalid_url_in_config(url: str) -> None:
     assert config_egress_problem(url) is not None
 
 
-def test_a_problem_shows_no_user_and_no_password() -> None:
+def test_message_omits_url_credentials(snapshot: SnapshotAssertion) -> None:
     problem = config_egress_problem("https://user:word@10.0.0.1/path?token=t")
-    assert problem == (
-        "`10.0.0.1` is an IP address, and an egress policy allows hosts by their DNS names alone"
-    )
+    assert problem == snapshot
 
 
 @given(st.from_regex(r"[a-c0-2_.x-]{1,12}", fullmatch=True))
-def test_what_is_not_refused_is_a_host_of_a_rule(text: str) -> None:
+def test_accepted_host_is_valid_in_rule(text: str) -> None:
     origin = url_origin(f"https://{text}")
     host = parse_destination(origin).host if origin is not None else "-"
     assert host_problem(host) is not None or is_host_pattern(host)
 
 
 @given(st.ip_addresses())
-def test_every_address_is_one(address: Any) -> None:
+def test_rejects_every_ip_address(address: Any) -> None:
     assert host_problem(str(address)) is not None
 
 
@@ -262,15 +264,15 @@ MODELS: dict[str, tuple[str, str]] = {
         " deployment: d}}",
         "spec.foundry.endpointFrom",
     ),
-    "SAP's API": (
+    "SAP baseUrl": (
         f"{{provider: SAPAICore, model: m, sapAICore: {{baseUrl: '{IP}', authUrl: 'https://a'}}}}",
         "spec.sapAICore.baseUrl",
     ),
-    "SAP's token": (
+    "SAP authUrl": (
         f"{{provider: SAPAICore, model: m, sapAICore: {{baseUrl: 'https://a', authUrl: '{IP}'}}}}",
         "spec.sapAICore.authUrl",
     ),
-    "SAP's both": (
+    "SAP both URLs": (
         f"{{provider: SAPAICore, model: m, sapAICore: {{baseUrl: '{IP}', authUrl: '{IP}/token'}}}}",
         "spec.sapAICore.baseUrl",
     ),
@@ -279,13 +281,13 @@ ENDPOINT = f"apiVersion: v1\nkind: ConfigMap\nmetadata: {{namespace: team, name:
 
 
 @pytest.mark.parametrize(("llm", "field"), MODELS.values(), ids=MODELS)
-def test_an_endpoint_is_told_at_its_field(llm: str, field: str) -> None:
+def test_reports_model_endpoint_field(llm: str, field: str) -> None:
     assert check(template("lead"), ENDPOINT, llm=llm) == [("error", "ModelConfig/chosen", field)]
 
 
-def test_the_host_is_the_one_that_the_adapter_calls() -> None:
+def test_uses_adapter_specific_host() -> None:
     llm = "{provider: Bedrock, model: openai.gpt-5.5, bedrock: {region: eu-west-1}}"
-    found = bound(template("lead"), llm=llm, variant="codex").bundle
+    found = bind(template("lead"), llm=llm, variant="codex").bundle
     (use,) = egress_uses(found, get_adapter(found.harness.variant))
     assert use.destination.host == "bedrock-mantle.eu-west-1.api.aws"
     assert use.host_field is not None
@@ -318,40 +320,37 @@ SOURCES: dict[str, tuple[ArtifactSource, str, str]] = {
 
 
 @pytest.mark.parametrize(("source", "text", "field"), SOURCES.values(), ids=SOURCES)
-def test_a_source_is_told_at_its_field(source: ArtifactSource, text: str, field: str) -> None:
+def test_reports_skill_source_field(source: ArtifactSource, text: str, field: str) -> None:
     lead = template("lead", f"skills:\n- name: find\n  source: {{{text}}}")
     policy = Policy("ateapi/v0.4", s3_endpoint=IP)
     found = check(lead, policy=policy, packages={source: skill("find")})
     assert found == [("error", "AgentTemplate/lead", f"spec.skills[0].source.{field}")]
 
 
-def test_one_port_has_one_scheme_told_at_the_second() -> None:
+def test_rejects_mixed_schemes_on_one_port(snapshot: SnapshotAssertion) -> None:
     lead = LEAD.replace(
         "tools: [t]}}]", "tools: [t]}}, {mcp: {server: {kind: RemoteMCPServer, name: b}, tools: [u]}}]"
     )
     texts = (remote("https://h:8443"), remote("http://H.:8443", "b"))
     found = bundle(lead, *texts)
-    (fault,) = check_egress(found, get_adapter(found.harness.variant), POLICY)
-    assert told(fault) == ("error", "RemoteMCPServer/b", "spec.url")
-    assert fault.message == (
-        "RemoteMCPServer `b` calls port 8443 of `h` over `http`, and RemoteMCPServer `server` over `https`,"
-        " which no egress policy allows together"
-    )
+    (diagnostic,) = check_egress(found, get_adapter(found.harness.variant), POLICY)
+    assert summarize(diagnostic) == ("error", "RemoteMCPServer/b", "spec.url")
+    assert diagnostic.message == snapshot
 
 
-def test_two_ports_may_have_two_schemes() -> None:
+def test_allows_different_schemes_on_different_ports() -> None:
     lead = LEAD.replace(
         "tools: [t]}}]", "tools: [t]}}, {mcp: {server: {kind: RemoteMCPServer, name: b}, tools: [u]}}]"
     )
     assert check(lead, remote("https://h:8443"), remote("http://h:8080", "b")) == []
 
 
-def test_the_controller_s_port_has_its_scheme_already() -> None:
-    (fault,) = check(LEAD, remote("https://kagent-controller.kagent:8083"))
-    assert fault == ("error", "RemoteMCPServer/server", "spec.url")
+def test_rejects_https_on_controller_port() -> None:
+    (diagnostic,) = check(LEAD, remote("https://kagent-controller.kagent:8083"))
+    assert diagnostic == ("error", "RemoteMCPServer/server", "spec.url")
 
 
-def test_a_dedicated_agent_brings_the_tools_address() -> None:
+def test_dedicated_agent_adds_tools_url() -> None:
     policy = Policy("ateapi/v0.4", tools_url="https://kagent-controller.kagent:8083")
     lead = template("lead", f"tools: [{agent('far', 'Dedicated')}]")
     assert check(lead, template("far"), policy=policy) == [
@@ -360,7 +359,7 @@ def test_a_dedicated_agent_brings_the_tools_address() -> None:
     assert check(template("lead"), policy=policy) == []
 
 
-def test_an_address_of_renderconfig_is_told_by_who_has_its_document() -> None:
+def test_config_urls_are_checked_separately() -> None:
     policy = Policy("ateapi/v0.4", tools_url="https://10.0.0.1:8085", controller_name="a_b")
     lead = template("lead", f"tools: [{agent('far', 'Dedicated')}]")
     assert check(lead, template("far"), policy=policy) == []
@@ -375,11 +374,11 @@ KMCP = (
 LEAD_KMCP = LEAD.replace("kind: RemoteMCPServer, name: server", "kind: MCPServer, name: kmcp")
 
 
-def test_a_server_of_the_cluster_is_allowed_by_its_service() -> None:
+def test_accepts_in_cluster_server() -> None:
     assert check(LEAD_KMCP, KMCP) == []
 
 
-def test_a_server_of_the_cluster_is_told_at_its_port() -> None:
+def test_reports_in_cluster_server_at_port() -> None:
     lead = LEAD_KMCP.replace("}}]", "}}, {mcp: {server: {kind: RemoteMCPServer, name: server}, tools: [u]}}]")
     assert check(lead, KMCP, remote("https://kmcp.team:3000")) == [
         ("error", "RemoteMCPServer/server", "spec.url")
@@ -390,7 +389,7 @@ def test_a_server_of_the_cluster_is_told_at_its_port() -> None:
     ]
 
 
-def test_a_server_of_the_cluster_has_its_host_by_its_name() -> None:
+def test_in_cluster_host_comes_from_name() -> None:
     text = KMCP.replace("namespace: team, name: kmcp", "namespace: '1', name: '0x7f'")
     (use,) = server_uses(inventory(text).mcp_servers["MCPServer", "1", "0x7f"])
     assert use.destination == Destination("http", "0x7f.1", 3000)
@@ -399,7 +398,7 @@ def test_a_server_of_the_cluster_has_its_host_by_its_name() -> None:
     assert use.host_field.field == ("metadata", "name")
 
 
-def test_a_provider_without_an_address_is_told_as_a_whole() -> None:
+def test_reports_fixed_endpoint_at_provider_field() -> None:
     root = LEAD.replace("}}]", f"}}}}, {agent('child')}]")
     child = template("child").replace("{name: model}", "{name: gemini}")
     gemini = model(f"{{provider: Gemini, model: m, {KEY}}}", "gemini")
@@ -408,8 +407,8 @@ def test_a_provider_without_an_address_is_told_as_a_whole() -> None:
 
 
 @pytest.mark.parametrize("count", [254, 255])
-def test_a_policy_has_at_most_256_rules(count: int) -> None:
-    names = [f"s{number:03}" for number in range(count - 1)]  # beside the controller's two and the model's
+def test_limits_rule_count(count: int) -> None:
+    names = [f"s{number:03}" for number in range(count - 1)]  # the controller and model add three
     parts = [names[start : start + 45] for start in range(0, len(names), 45)]
     children = [f"c{number}" for number in range(len(parts))]
     texts = [
@@ -429,14 +428,14 @@ def test_a_policy_has_at_most_256_rules(count: int) -> None:
     assert check(lead, *texts, *servers) == expected
 
 
-def test_one_host_is_told_once_at_each_field() -> None:
+def test_reports_each_field_once() -> None:
     lead = LEAD.replace("tools: [t]}}]", f"tools: [t]}}}}, {agent('child')}]")
     child = LEAD.replace("name: lead", "name: child")
     assert check(lead, child, remote("http://10.0.0.1")) == [("error", "RemoteMCPServer/server", "spec.url")]
 
 
 @pytest.mark.parametrize("variant", ["python", "claude", "codex"])
-def test_a_boundary_has_a_rule_for_each_origin_and_each_binding(variant: str) -> None:
+def test_rules_cover_all_origins_and_bindings(variant: str) -> None:
     llm = {
         "python": f"{{model: m, {KEY}}}",
         "claude": f"{{provider: Anthropic, model: m, {KEY}}}",
@@ -444,7 +443,7 @@ def test_a_boundary_has_a_rule_for_each_origin_and_each_binding(variant: str) ->
     }[variant]
     header = "{name: X-A, valueFrom: {type: Secret, name: s, key: k}}"
     texts = server(f"{{description: d, url: 'https://h.example.com', headersFrom: [{header}]}}")
-    found = bound(LEAD, texts, llm=llm, variant=variant)
+    found = bind(LEAD, texts, llm=llm, variant=variant)
     rules = egress_rules("team", found.bundle.egress, found.bindings)
     (kinds,) = {len(rule) for rule in rules}
     bodies = [rule.get("http") or rule["https"] for rule in rules]

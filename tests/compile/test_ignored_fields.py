@@ -1,4 +1,4 @@
-"""What the `python` runtime is not told of a ModelConfig or an MCP server, as a diagnostic at each field."""
+"""Tests for warnings about fields that the python runtime ignores."""
 
 from __future__ import annotations
 
@@ -25,45 +25,45 @@ _KEY = "apiKeySecret: s, apiKeySecretKey: k"
                 "spec.geminiVertexAI.candidateCount",
                 "spec.geminiVertexAI.responseMimeType",
             ],
-            id="Gemini on Vertex AI has a maximum of tokens alone",
+            id="Gemini Vertex options",
         ),
         pytest.param(
             f"{{provider: AnthropicVertexAI, model: m, anthropicVertexAI: {{{_VERTEX}, maxTokens: 9}}}}",
             ["spec.anthropicVertexAI.maxTokens"],
-            id="Anthropic on Vertex AI has no settings",
+            id="Anthropic Vertex options",
         ),
         pytest.param(
             f"{{model: m, {_KEY}, openAI: {{'n': 0, seed: 0, timeout: 1, temperature: '0'}}}}",
             ["spec.openAI.n", "spec.openAI.seed"],
-            id="a number of 0 is written as none",
+            id="zero values",
         ),
         pytest.param(
             f"{{provider: Ollama, model: m, {_KEY}, ollama: {{host: 'http://o'}}}}",
             ["spec.apiKeySecret", "spec.apiKeySecretKey"],
-            id="Ollama has no key",
+            id="Ollama API key",
         ),
         pytest.param(
             f"{{provider: SAPAICore, model: m, {_KEY}, sapAICore: {{baseUrl: 'https://h'}}}}",
             ["spec.apiKeySecretKey"],
-            id="the keys of SAP AI Core have names of their own",
+            id="SAP apiKeySecretKey",
         ),
         pytest.param(
             f"{{provider: Foundry, model: m, {_KEY}, defaultHeaders: {{}}, tls: {{disableVerify: false}},"
             " apiKeyPassthrough: false, foundry: {endpoint: 'https://h', deployment: d}}",
             [],
-            id="what is empty or false says nothing",
+            id="empty and false values",
         ),
         pytest.param(
             f"{{provider: Anthropic, model: m, {_KEY}, anthropic: {{temperature: '', topP: ''}}}}",
             [],
-            id="an empty number says nothing",
+            id="empty numbers",
         ),
     ],
 )
-def test_a_setting_of_a_model_that_the_runtime_is_not_told_is_said(spec: str, fields: list[str]) -> None:
-    _, faults = compiled(template("lead").replace("{name: model}", "{name: own}"), model(spec, "own"))
-    assert told(faults) == [("FieldIgnored", field) for field in fields]
-    assert not any(fault.is_error for fault in faults)
+def test_warns_about_ignored_model_field(spec: str, fields: list[str]) -> None:
+    _, diagnostics = compiled(template("lead").replace("{name: model}", "{name: own}"), model(spec, "own"))
+    assert told(diagnostics) == [("FieldIgnored", field) for field in fields]
+    assert not any(diagnostic.is_error for diagnostic in diagnostics)
 
 
 _SERVED = """\
@@ -80,17 +80,17 @@ spec: {{deployment: {{port: 80}}, transportType: http, httpTransport: {{targetPo
         pytest.param(
             server("{description: d, url: 'https://h', protocol: SSE, terminateOnClose: false}"),
             ["spec.terminateOnClose"],
-            id="SSE has nothing to terminate",
+            id="SSE terminateOnClose",
         ),
         pytest.param(
             server("{description: d, url: 'https://h', protocol: SSE, sseReadTimeout: 1s, timeout: 1s}"),
             [],
-            id="SSE has both time-outs",
+            id="SSE timeouts",
         ),
         pytest.param(
             server("{description: d, url: 'https://h', sseReadTimeout: 1s, terminateOnClose: false}"),
             [],
-            id="HTTP has every setting",
+            id="HTTP settings",
         ),
         pytest.param(
             server(
@@ -98,15 +98,15 @@ spec: {{deployment: {{port: 80}}, transportType: http, httpTransport: {{targetPo
                 " headersFrom: [{name: A, value: x}, {name: B, value: x}, {name: A, value: z}]}"
             ),
             ["spec.headersFrom[0]"],
-            id="a header that is set again",
+            id="duplicate header",
         ),
-        pytest.param(_SERVED.format(path="/tools"), ["spec.httpTransport.path"], id="a path of its own"),
-        pytest.param(_SERVED.format(path="/mcp"), [], id="the path that is called"),
+        pytest.param(_SERVED.format(path="/tools"), ["spec.httpTransport.path"], id="custom path"),
+        pytest.param(_SERVED.format(path="/mcp"), [], id="default path"),
     ],
 )
-def test_a_setting_of_a_server_that_the_runtime_is_not_told_is_said(manifest: str, fields: list[str]) -> None:
+def test_warns_about_ignored_server_field(manifest: str, fields: list[str]) -> None:
     kind = "MCPServer" if "kind: MCPServer" in manifest else "RemoteMCPServer"
     binding = f"{{mcp: {{server: {{kind: {kind}, name: server}}, tools: [a]}}}}"
-    _, faults = compiled(template("lead", f"tools: [{binding}]"), manifest)
-    assert told(faults) == [("FieldIgnored", field) for field in fields]
-    assert not any(fault.is_error for fault in faults)
+    _, diagnostics = compiled(template("lead", f"tools: [{binding}]"), manifest)
+    assert told(diagnostics) == [("FieldIgnored", field) for field in fields]
+    assert not any(diagnostic.is_error for diagnostic in diagnostics)

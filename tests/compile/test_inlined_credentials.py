@@ -1,4 +1,4 @@
-"""Credentials that a manifest holds in clear although a reference is at hand: told, and never shown."""
+"""MERGED."""
 
 from __future__ import annotations
 
@@ -26,27 +26,27 @@ KEY = "sk-" + "Qw3rTy9x" * 4
         ),
     ],
 )
-def test_a_credential_in_the_query_of_an_address_is_told(manifest: str, field: str) -> None:
-    _, faults = decode_documents(documents(manifest))
-    assert told(faults) == [("CredentialLiteral", field)]
-    assert faults[0].severity is Severity.WARNING
-    assert faults[0].sensitive
+def test_warns_about_credential_in_url_query(manifest: str, field: str) -> None:
+    _, diagnostics = decode_documents(documents(manifest))
+    assert told(diagnostics) == [("CredentialLiteral", field)]
+    assert diagnostics[0].severity is Severity.WARNING
+    assert diagnostics[0].sensitive
 
 
 @pytest.mark.parametrize("query", ["", "?", "?page=2", "?key=short", "?token=${TOKEN}"])
-def test_an_ordinary_address_is_not(query: str) -> None:
-    _, faults = decode_documents(
+def test_accepts_ordinary_query(query: str) -> None:
+    _, diagnostics = decode_documents(
         documents(server(f"{{description: d, url: 'https://mcp.example.com/mcp{query}'}}"))
     )
-    assert not faults
+    assert not diagnostics
 
 
-def test_a_header_that_a_config_map_gives_is_judged_by_its_value() -> None:
+def test_warns_about_credential_in_config_map_header() -> None:
     headers = "headersFrom: [{name: Authorization, valueFrom: {type: ConfigMap, name: c, key: k}}]"
     found = inventory(server(f"{{description: d, url: 'https://mcp.example.com', {headers}}}"))
     subject = found.mcp_servers["RemoteMCPServer", "team", "server"]
-    resolved, faults = resolve_server(subject, lambda *_: f"Bearer {KEY}")
+    resolved, diagnostics = resolve_server(subject, lambda *_: f"Bearer {KEY}")
     assert resolved is not None
-    assert told(faults) == [("CredentialLiteral", "spec.headersFrom[0].valueFrom")]
-    assert KEY not in faults[0].message
+    assert told(diagnostics) == [("CredentialLiteral", "spec.headersFrom[0].valueFrom")]
+    assert KEY not in diagnostics[0].message
     assert resolve_server(subject, lambda *_: "Bearer of news")[1] == []

@@ -1,7 +1,4 @@
-"""What kagent-adk 0.10.4 loses in silence, and that its record tells each loss at the field that asks for it.
-
-That it loses them is seen in `tests/runtimes/adk`.
-"""
+"""MERGED."""
 
 from __future__ import annotations
 
@@ -13,7 +10,7 @@ from kagent_render.target.boundary import compile_boundary
 from tests.compile.boundaries import POLICY, agent, bundle, skill, template
 from tests.manifests import ZEROS, model, server, told
 
-(RECORD,) = (record for record in load_catalog() if record.runtime_name == "kagent-adk")
+(KAGENT_ADK,) = (record for record in load_catalog() if record.runtime_name == "kagent-adk")
 MCP = "{mcp: {server: {kind: RemoteMCPServer, name: server}, tools: [t]}}"
 IMAGE = f"r.example/skills@sha256:{ZEROS}"
 SKILL = f"{{name: one, source: {{oci: '{IMAGE}'}}}}"
@@ -23,16 +20,16 @@ SERVER = server(f"{{description: d, url: 'https://mcp.example.com', {SECRET}}}")
 KEY = "apiKeySecret: llm, apiKeySecretKey: token"
 GUARDRAIL = "guardrail: {identifier: g, version: '1'}"
 
-LOSSES = {
+KAGENT_ADK_GAPS = {
     "sub_agents": (f"tools: [{agent('one')}]", "", {("CapabilityUnsupported", "spec.tools[0].agent")}),
     "agent_plugins": (f"skills: [{SKILL}]", "", {("CapabilityUnsupported", "spec.skills[0].name")}),
-    "an endpoint for Dedicated agents": (
+    "Dedicated agent": (
         f"tools: [{agent('one', 'Dedicated')}]",
         "",
         {("CapabilityUnsupported", "spec.tools[0].agent")},
     ),
-    "a header out of a Secret": (f"tools: [{MCP}]", "", {("CapabilityUnsupported", "spec.tools[0].mcp")}),
-    "options of Anthropic": (
+    "Secret header": (f"tools: [{MCP}]", "", {("CapabilityUnsupported", "spec.tools[0].mcp")}),
+    "Anthropic options": (
         "",
         f"{{provider: Anthropic, model: m, {KEY}, anthropic: {{maxTokens: 9, temperature: '0.5'}}}}",
         {
@@ -40,18 +37,18 @@ LOSSES = {
             ("CapabilityUnsupported", "spec.anthropic.temperature"),
         },
     ),
-    "a guardrail of Bedrock": (
+    "Bedrock guardrail": (
         "",
         f"{{provider: Bedrock, model: m, bedrock: {{region: eu-central-1, {GUARDRAIL}}}}}",
         {("CapabilityUnsupported", "spec.bedrock.guardrail")},
     ),
-    "headers of Vertex": (
+    "Vertex headers": (
         "",
         "{provider: GeminiVertexAI, model: m, defaultHeaders: {A: b},"
         " geminiVertexAI: {projectID: p, location: l}}",
         {("CapabilityUnsupported", "spec.defaultHeaders")},
     ),
-    "the whole of Foundry": (
+    "Foundry": (
         "",
         f"{{provider: Foundry, model: m, {KEY}, foundry: {{endpoint: 'https://f.example', deployment: d}}}}",
         {("CapabilityUnsupported", "spec.modelConfig.name")},
@@ -59,14 +56,18 @@ LOSSES = {
 }
 
 
-@pytest.mark.parametrize(("spec", "llm", "expected"), LOSSES.values(), ids=LOSSES)
-def test_what_kagent_adk_loses_is_refused_where_its_record_holds(
+@pytest.mark.parametrize(("spec", "llm", "expected"), KAGENT_ADK_GAPS.values(), ids=KAGENT_ADK_GAPS)
+def test_kagent_adk_record_rejects_ignored_features(
     spec: str, llm: str, expected: set[tuple[str, str | None]]
 ) -> None:
     lead = template("lead", spec)
     if llm:
         lead = lead.replace("{name: model}", "{name: other}")
     found = bundle(lead, template("one"), SERVER, *([model(llm, "other")] if llm else []), packages=PACKAGES)
-    _, faults = compile_boundary(found, RECORD, POLICY)
-    assert {place for place, fault in zip(told(faults), faults, strict=True) if fault.is_error} == expected
-    assert all(RECORD.name in fault.message for fault in faults if fault.is_error)
+    _, diagnostics = compile_boundary(found, KAGENT_ADK, POLICY)
+    assert {
+        summary
+        for summary, diagnostic in zip(told(diagnostics), diagnostics, strict=True)
+        if diagnostic.is_error
+    } == expected
+    assert all(KAGENT_ADK.name in diagnostic.message for diagnostic in diagnostics if diagnostic.is_error)

@@ -1,4 +1,4 @@
-"""What is too long is told where it was written."""
+"""Tests for attributing an oversized configuration to its largest source field."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ SHORT = template("lead", "tools: [{mcp: {server: {kind: RemoteMCPServer, name: s
 SERVED = "{description: d, url: 'https://h'}"
 
 
-def test_the_longest_prompt_of_a_boundary_is_where_to_cut() -> None:
+def test_finds_largest_prompt() -> None:
     lead = template("lead", f"tools: [{agent('near', of='x')}]", prompt="systemPrompt: Short.")
     found = largest_field(bundle(lead, template("x", prompt=f"systemPrompt: {LONG}")))
     assert (found.document.ref.name, found.field) == ("x", ("spec", "systemPrompt"))
 
 
-def test_a_text_counts_by_the_bytes_that_it_takes() -> None:
+def test_measures_size_in_bytes() -> None:
     wide = template("lead", f"description: {'日' * 20}", prompt=f"systemPrompt: {'a' * 50}")
     assert largest_field(bundle(wide)).field == ("spec", "description")
 
@@ -34,22 +34,22 @@ def test_a_text_counts_by_the_bytes_that_it_takes() -> None:
             (SHORT.replace("find", LONG), server(SERVED)),
             "lead",
             ("spec", "tools", 0, "mcp", "tools", 0),
-            id="a tool",
+            id="tool",
         ),
         pytest.param(
-            (SHORT, server(SERVED.replace("//h", f"//h/{LONG}"))), "server", ("spec", "url"), id="an address"
+            (SHORT, server(SERVED.replace("//h", f"//h/{LONG}"))), "server", ("spec", "url"), id="URL"
         ),
         pytest.param(
             (SHORT, server(SERVED.replace("}", f", headersFrom: [{{name: X, value: {LONG}}}]}}"))),
             "server",
             ("spec", "headersFrom", 0),
-            id="a header of a server",
+            id="server header",
         ),
         pytest.param(
             (template("lead").replace("name: model", "name: gpt"), model(f"{{model: {LONG}}}", "gpt")),
             "gpt",
             ("spec", "model"),
-            id="a model",
+            id="model",
         ),
         pytest.param(
             (
@@ -58,18 +58,16 @@ def test_a_text_counts_by_the_bytes_that_it_takes() -> None:
             ),
             "gpt",
             ("spec", "defaultHeaders", "X"),
-            id="a header of a model",
+            id="model header",
         ),
     ],
 )
-def test_every_text_may_be_the_longest(
-    texts: tuple[str, ...], name: str, field: tuple[str | int, ...]
-) -> None:
+def test_considers_every_text_field(texts: tuple[str, ...], name: str, field: tuple[str | int, ...]) -> None:
     found = largest_field(bundle(*texts, variant="codex"))
     assert (found.document.ref.name, found.field) == (name, field)
 
 
-def test_a_card_is_as_long_as_its_description() -> None:
+def test_card_is_attributed_to_description() -> None:
     boundary, _ = claude(template("lead", "description: Leads.", prompt=f"systemPrompt: {LONG}"))
     origins = {variable.name: variable.origin for variable in boundary.adapter.documents}
     assert {name: origin and origin.field for name, origin in origins.items()} == {
@@ -79,8 +77,10 @@ def test_a_card_is_as_long_as_its_description() -> None:
     }
 
 
-def test_a_header_that_is_too_long_is_not_shown() -> None:
+def test_oversized_header_is_marked_sensitive() -> None:
     spec = SERVED.replace("}", f", headersFrom: [{{name: X, value: {'h' * MAX_ENV_BYTES}}}]}}")
     boundary, _ = claude(SHORT, server(spec))
-    faults = list(check_environment(boundary.env, boundary.adapter.documents))
-    assert {(fault.field, fault.sensitive) for fault in faults} == {("spec.headersFrom[0]", True)}
+    diagnostics = list(check_environment(boundary.env, boundary.adapter.documents))
+    assert {(diagnostic.field, diagnostic.sensitive) for diagnostic in diagnostics} == {
+        ("spec.headersFrom[0]", True)
+    }

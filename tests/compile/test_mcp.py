@@ -1,4 +1,4 @@
-"""MCP servers: headers by value or reference, the variable that carries a credential, what cannot be had."""
+"""Tests for resolving MCP servers and detecting inline credentials."""
 
 from __future__ import annotations
 
@@ -33,31 +33,31 @@ def header(name: str, kind: str, of: str = "texts", key: str = "k") -> str:
     ("spec", "headers"),
     [
         pytest.param(f"{{{URL}}}", (), id="none"),
-        pytest.param(f"{{{URL}, headersFrom: [{{name: A, value: x}}]}}", (("A", "x"),), id="a literal"),
+        pytest.param(f"{{{URL}, headersFrom: [{{name: A, value: x}}]}}", (("A", "x"),), id="literal"),
         pytest.param(
-            f"{{{URL}, headersFrom: [{header('A', 'ConfigMap')}]}}", (("A", "value of k"),), id="a ConfigMap"
+            f"{{{URL}, headersFrom: [{header('A', 'ConfigMap')}]}}", (("A", "value of k"),), id="ConfigMap"
         ),
         pytest.param(
             f"{{{URL}, headersFrom: [{header('A', 'Secret', 's')}]}}",
             (("A", SecretKeyRef("s", "k")),),
-            id="a Secret stays a reference",
+            id="Secret stays a reference",
         ),
         pytest.param(
             f"{{{URL}, headersFrom: [{header('B', 'Secret', 's')}, {{name: A, value: x}}]}}",
             (("B", SecretKeyRef("s", "k")), ("A", "x")),
-            id="the manifest's order",
+            id="manifest's order",
         ),
     ],
 )
-def test_headers_are_looked_up(spec: str, headers: tuple[tuple[str, object], ...]) -> None:
-    found, faults = resolve(spec)
-    assert faults == []
+def test_resolves_headers(spec: str, headers: tuple[tuple[str, object], ...]) -> None:
+    found, diagnostics = resolve(spec)
+    assert diagnostics == []
     assert found is not None
     assert found.headers == headers
     assert found.origin == "https://mcp.example.com:443"
 
 
-def test_the_configmap_keys_that_were_used_are_known() -> None:
+def test_records_used_config_map_keys() -> None:
     found, _ = resolve(f"{{{URL}, headersFrom: [{header('A', 'ConfigMap')}, {header('B', 'Secret', 's')}]}}")
     assert found is not None
     assert found.used == (ConfigMapKeyRef("texts", "k"),)
@@ -69,17 +69,17 @@ def test_the_configmap_keys_that_were_used_are_known() -> None:
         pytest.param(
             f"{{{URL}, headersFrom: [{{name: A, value: x}}, {header('B', 'ConfigMap', 'none')}]}}",
             [("ConfigMapNotFound", "spec.headersFrom[1].valueFrom.name")],
-            id="a ConfigMap that is not there",
+            id="missing ConfigMap",
         ),
         pytest.param(
             f"{{{URL}, tls: {{caCertSecretRef: s, caCertSecretKey: k}}}}",
             [("VolumeRequired", "spec.tls.caCertSecretRef")],
-            id="a CA certificate needs a volume",
+            id="CA certificate needs a volume",
         ),
         pytest.param(
             "{description: d, url: mcp.example.com/mcp}",
             [("InvalidSpec", "spec.url")],
-            id="a URL without scheme",
+            id="URL without scheme",
         ),
         pytest.param(
             "{description: d, url: 'ftp://mcp.example.com'}",
@@ -87,28 +87,25 @@ def test_the_configmap_keys_that_were_used_are_known() -> None:
             id="another scheme",
         ),
         pytest.param(
-            "{description: d, url: 'http://'}", [("InvalidSpec", "spec.url")], id="a URL without host"
+            "{description: d, url: 'http://'}", [("InvalidSpec", "spec.url")], id="URL without host"
         ),
         pytest.param(
-            "{description: d, url: 'http://h:99999'}", [("InvalidSpec", "spec.url")], id="a port that is none"
+            "{description: d, url: 'http://h:99999'}", [("InvalidSpec", "spec.url")], id="invalid port"
         ),
         pytest.param(
             f"{{description: d, url: x, headersFrom: [{header('B', 'ConfigMap', 'none')}]}}",
             [("InvalidSpec", "spec.url"), ("ConfigMapNotFound", "spec.headersFrom[0].valueFrom.name")],
-            id="every fault at once",
+            id="multiple errors",
         ),
     ],
 )
-def test_what_a_runtime_cannot_use_is_a_fault_at_its_field(
-    spec: str, expected: list[tuple[str, str]]
-) -> None:
-    found, faults = resolve(spec)
+def test_rejects_invalid_server(spec: str, expected: list[tuple[str, str]]) -> None:
+    found, diagnostics = resolve(spec)
     assert found is None
-    assert told(faults) == expected
+    assert told(diagnostics) == expected
 
 
-def test_a_credential_s_variable_is_named_by_namespace_secret_and_key() -> None:
-    """The digest is over the three names with NUL between them (facts 2.2), so that none are confused."""
+def test_credential_name_depends_on_namespace_secret_and_key() -> None:
     name = credential_name("team", SecretKeyRef("s", "k"))
     assert name == "KAGENT_CREDENTIAL_999298F4463E2BD9"
     others = [
@@ -122,7 +119,7 @@ def test_a_credential_s_variable_is_named_by_namespace_secret_and_key() -> None:
     assert len(names | {name}) == len(others) + 1
 
 
-def test_each_secret_reference_becomes_a_variable_that_knows_its_field() -> None:
+def test_credential_variables_record_source_field() -> None:
     headers = ", ".join(["{name: A, value: x}", header("B", "Secret", "s"), header("C", "Secret", "t")])
     found, _ = resolve(f"{{{URL}, headersFrom: [{headers}]}}")
     assert found is not None

@@ -1,4 +1,4 @@
-"""Egress origins: scheme, host and port, whatever a URL or a reference leaves to defaults."""
+"""Tests for deriving egress origins."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ DIGEST = "sha256:" + "0" * 64
         ("\x00https://a.example", None),
     ],
 )
-def test_an_origin_is_scheme_host_and_port(url: str, origin: str | None) -> None:
+def test_url_origin(url: str, origin: str | None) -> None:
     assert url_origin(url) == origin
 
 
@@ -48,9 +48,9 @@ def test_an_origin_is_scheme_host_and_port(url: str, origin: str | None) -> None
         (S3Source("b", "k", "v"), "http://s3:9000", "eu-north-1", "http://s3:9000"),
         (S3Source("b", "k", "v", endpoint="http://own"), "http://s3:9000", None, "http://own"),
     ],
-    ids=["the default region", "the region", "its own region", "the endpoint", "its own endpoint"],
+    ids=["default", "project region", "source region", "project endpoint", "source endpoint"],
 )
-def test_an_object_is_read_from_the_nearest_setting(
+def test_s3_endpoint_precedence(
     source: S3Source, endpoint: str | None, region: str | None, expected: str
 ) -> None:
     assert s3_endpoint(source, endpoint, region) == expected
@@ -69,5 +69,5 @@ def test_an_object_is_read_from_the_nearest_setting(
     ],
     ids=["Git", "Git with a port", "S3", "OCI", "OCI without TLS", "OCI with a port", "OCI of Docker Hub"],
 )
-def test_an_artifact_has_the_origin_that_serves_it(source: Origin, expected: str) -> None:
+def test_artifact_origin(source: Origin, expected: str) -> None:
     assert artifact_origin(source, None, "eu-1", ("plain:5000",)) == expected

@@ -1,4 +1,4 @@
-"""Model providers: environment, endpoint and settings of each, and what none of them can have."""
+"""Tests for resolving each model provider."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ TOKEN = SecretKeyRef("llm", "token")
                 "top_p": 1.0,
                 "api_format": "chatCompletions",
             },
-            id="OpenAI with a base URL reaches only that",
+            id="OpenAI with base URL",
         ),
         pytest.param(
             f"{{provider: Anthropic, model: claude-sonnet-4-5, {KEY}, anthropic: {{topK: 5}}}}",
@@ -84,7 +84,7 @@ TOKEN = SecretKeyRef("llm", "token")
                 "deployment": "gpt4o",
                 "api_version": "2024-10-21",
             },
-            id="AzureOpenAI is called by its deployment",
+            id="AzureOpenAI",
         ),
         pytest.param(
             "{provider: Ollama, model: qwen3, ollama: {host: 'ollama.models:11434',"
@@ -92,7 +92,7 @@ TOKEN = SecretKeyRef("llm", "token")
             {"OLLAMA_API_BASE": "http://ollama.models:11434"},
             ("http://ollama.models:11434",),
             {"type": "ollama", "model": "qwen3", "options": {"num_ctx": "8192"}},
-            id="Ollama without a scheme is http",
+            id="Ollama defaults to http",
         ),
         pytest.param(
             f"{{provider: Gemini, model: g, {KEY}, gemini: {{maxOutputTokens: 9}}}}",
@@ -170,22 +170,22 @@ TOKEN = SecretKeyRef("llm", "token")
                 "api_key_passthrough": True,
                 "base_url": "",
             },
-            id="passthrough has no credential, and TLS settings come together",
+            id="passthrough and TLS settings",
         ),
     ],
 )
-def test_each_provider_has_its_environment_origin_and_settings(
+def test_provider_environment_origins_and_settings(
     spec: str, env: dict[str, EnvValue], origins: tuple[str, ...], settings: dict[str, Any]
 ) -> None:
-    provider, faults = resolve(spec)
-    assert not faults
+    provider, diagnostics = resolve(spec)
+    assert not diagnostics
     assert provider is not None
     assert env_of(provider) == env
     assert provider.origins == origins
-    written, wrong = model_settings(provider)
-    assert not wrong
+    written, errors = model_settings(provider)
+    assert not errors
     assert written == settings
-    assert list(written) == list(settings), "the key order is the reference's"
+    assert list(written) == list(settings), "key order must match kagent"
 
 
 SECRET = """\
@@ -215,17 +215,17 @@ BEDROCK = "{provider: Bedrock, model: m, apiKeySecret: aws, bedrock: {region: eu
         (["unrelated"], ["AWS_BEARER_TOKEN_BEDROCK"], True),
     ],
 )
-def test_bedrock_reads_the_key_names_of_its_secret(
+def test_bedrock_credential_type_follows_secret_keys(
     keys: list[str] | None, expected: list[str], warned: bool
 ) -> None:
     others = [] if keys is None else [SECRET % ", ".join(f"{key}: czNjcmV0" for key in keys)]
-    provider, faults = resolve(BEDROCK, *others)
+    provider, diagnostics = resolve(BEDROCK, *others)
     assert list(env_of(provider)) == ["AWS_REGION", *expected]
-    assert told(faults) == ([("CredentialKeysUnknown", "spec.apiKeySecret")] if warned else [])
-    assert not any(fault.is_error for fault in faults)
+    assert told(diagnostics) == ([("CredentialKeysUnknown", "spec.apiKeySecret")] if warned else [])
+    assert not any(diagnostic.is_error for diagnostic in diagnostics)
 
 
-def test_foundry_takes_its_endpoint_from_a_config_map() -> None:
+def test_foundry_endpoint_from_config_map() -> None:
     config_map = (
         "apiVersion: v1\nkind: ConfigMap\nmetadata: {namespace: team, name: f}\n"
         "data: {url: 'https://f.example.com'}\n"
@@ -278,59 +278,57 @@ def test_foundry_takes_its_endpoint_from_a_config_map() -> None:
         ),
     ],
 )
-def test_what_a_runtime_cannot_use_is_told_at_its_field(spec: str, reason: str, field: str) -> None:
-    provider, faults = resolve(spec)
+def test_rejects_unsupported_model_config(spec: str, reason: str, field: str) -> None:
+    provider, diagnostics = resolve(spec)
     assert provider is None
-    assert told(faults) == [(reason, field)]
-    assert "planted-token" not in faults[0].message + (faults[0].hint or "")
+    assert told(diagnostics) == [(reason, field)]
+    assert "planted-token" not in diagnostics[0].message + (diagnostics[0].hint or "")
 
 
 @pytest.mark.parametrize(
     "value", ["", "ftp://f.example.com", "https://f.example.com\\nhttps://g.example.com"]
 )
-def test_a_config_map_s_value_that_is_no_endpoint_is_told_where_it_is_taken_from(value: str) -> None:
+def test_rejects_invalid_endpoint_from_config_map(value: str) -> None:
     config_map = (
         f'apiVersion: v1\nkind: ConfigMap\nmetadata: {{namespace: team, name: f}}\ndata: {{url: "{value}"}}\n'
     )
-    provider, faults = resolve(
+    provider, diagnostics = resolve(
         "{provider: Foundry, model: m, foundry: {endpointFrom: {name: f, key: url}, deployment: d}}",
         config_map,
     )
     assert provider is None
-    assert told(faults) == [("ProviderUnsupported", "spec.foundry.endpointFrom")]
+    assert told(diagnostics) == [("ProviderUnsupported", "spec.foundry.endpointFrom")]
 
 
-@pytest.mark.parametrize("place", ["", "x/y", "a@example.com/", "example.com#", "eu.west", "eu west"])
+@pytest.mark.parametrize("region", ["", "x/y", "a@example.com/", "example.com#", "eu.west", "eu west"])
 @pytest.mark.parametrize(
     ("spec", "field"),
     [
-        ("{provider: Bedrock, model: m, bedrock: {region: 'PLACE'}}", "spec.bedrock.region"),
+        ("{provider: Bedrock, model: m, bedrock: {region: 'REGION'}}", "spec.bedrock.region"),
         (
-            "{provider: GeminiVertexAI, model: m, geminiVertexAI: {projectID: p, location: 'PLACE'}}",
+            "{provider: GeminiVertexAI, model: m, geminiVertexAI: {projectID: p, location: 'REGION'}}",
             "spec.geminiVertexAI.location",
         ),
         (
-            "{provider: AnthropicVertexAI, model: m, anthropicVertexAI: {projectID: p, location: 'PLACE'}}",
+            "{provider: AnthropicVertexAI, model: m, anthropicVertexAI: {projectID: p, location: 'REGION'}}",
             "spec.anthropicVertexAI.location",
         ),
     ],
 )
-def test_a_region_is_one_part_of_the_endpoint_s_host(spec: str, field: str, place: str) -> None:
-    provider, faults = resolve(spec.replace("PLACE", place))
+def test_region_must_be_dns_label(spec: str, field: str, region: str) -> None:
+    provider, diagnostics = resolve(spec.replace("REGION", region))
     assert provider is None
-    assert told(faults) == [("ProviderUnsupported", field)]
+    assert told(diagnostics) == [("ProviderUnsupported", field)]
 
 
 @pytest.mark.parametrize("url", ["https://bücher.example/v1", "https://a:99999", "ftp://a", "a.b/v1"])
-def test_an_address_that_cannot_be_called_is_told_for_what_it_is(url: str) -> None:
-    _, (fault,) = resolve(f"{{model: m, openAI: {{baseUrl: '{url}'}}}}")
-    assert fault.message == (
-        "`baseUrl` gives no `http` or `https` address with a host and a port that can be called"
-    )
+def test_rejects_invalid_base_url(url: str) -> None:
+    _, (diagnostic,) = resolve(f"{{model: m, openAI: {{baseUrl: '{url}'}}}}")
+    assert told([diagnostic]) == [("ProviderUnsupported", "spec.openAI.baseUrl")]
 
 
 @pytest.mark.parametrize("number", ["warm", "1_0", " 1", "0x1p3", "nan", "inf", "1e999"])
-def test_a_setting_that_is_no_decimal_number_is_told(number: str) -> None:
+def test_rejects_invalid_decimal(number: str) -> None:
     provider, _ = resolve(f"{{model: m, openAI: {{temperature: '{number}'}}}}")
     assert provider is not None
     assert told(model_settings(provider)[1]) == [("ProviderUnsupported", "spec.openAI.temperature")]

@@ -1,4 +1,4 @@
-"""The `python` adapter: keys, order and values of the AgentConfig (facts 3), and the private card."""
+"""Tests for the AgentConfig and agent card of the python adapter."""
 
 from __future__ import annotations
 
@@ -29,14 +29,13 @@ MODEL_SETTINGS = {"type": "ollama", "model": "llm"}
 
 
 def config(*texts: str, **options: Any) -> dict[str, Any]:
-    """The AgentConfig of a boundary that has no faults."""
-    boundary, faults = compiled(*texts, **options)
-    assert faults == []
+    boundary, diagnostics = compiled(*texts, **options)
+    assert diagnostics == []
     found: dict[str, Any] = documents_of(boundary)[CONFIG_VARIABLE]
     return found
 
 
-def test_the_smallest_configuration_has_these_keys_in_this_order() -> None:
+def test_minimal_config() -> None:
     found = config(template("lead-agent", "description: Leads.").replace("lead-agent", "lead"))
     assert list(found.items()) == [
         ("model", MODEL_SETTINGS),
@@ -52,7 +51,7 @@ def mcp(name: str, tools: str = "a, b") -> str:
     return f"{{mcp: {{server: {{kind: RemoteMCPServer, name: {name}}}, tools: [{tools}]}}}}"
 
 
-def test_a_full_configuration_has_every_key_in_the_reference_s_order() -> None:
+def test_full_config_key_order() -> None:
     source = ArtifactSource(OciSource("r.example/a@sha256:" + "0" * 64))
     lead = template(
         "lead",
@@ -119,25 +118,27 @@ def test_a_full_configuration_has_every_key_in_the_reference_s_order() -> None:
         ),
     ],
 )
-def test_a_server_s_connection_has_its_settings_in_order(spec: str, params: dict[str, Any]) -> None:
+def test_server_connection_params(spec: str, params: dict[str, Any]) -> None:
     found = config(template("lead", f"tools: [{mcp('server')}]"), server(f"{{description: d, {spec}}}"))
     assert list(found["http_tools"][0]["params"].items()) == list(params.items())
 
 
-def test_headers_are_sorted_and_a_secret_is_a_placeholder_for_its_variable() -> None:
+def test_sorts_headers_and_references_secrets() -> None:
     headers = (
         "[{name: X-B, value: literal}, {name: Authorization, valueFrom: {type: Secret, name: s, key: k}}]"
     )
     lead = template("lead", f"tools: [{mcp('server')}]")
-    boundary, faults = compiled(lead, server(f"{{description: d, url: 'https://h', headersFrom: {headers}}}"))
-    assert faults == []
+    boundary, diagnostics = compiled(
+        lead, server(f"{{description: d, url: 'https://h', headersFrom: {headers}}}")
+    )
+    assert diagnostics == []
     name = "KAGENT_CREDENTIAL_999298F4463E2BD9"
     sent = documents_of(boundary)[CONFIG_VARIABLE]["http_tools"][0]["params"]["headers"]
     assert list(sent.items()) == [("Authorization", f"__KAGENT_ENV[{name}]__"), ("X-B", "literal")]
     assert env_of(boundary)[name] == SecretKeyRef("s", "k")
 
 
-def test_a_dedicated_agent_is_one_loopback_server_with_the_tool_invoke() -> None:
+def test_dedicated_agent_is_loopback_server() -> None:
     lead = template("lead", f"tools: [{agent('near', of='x')}]")
     near = template("x", f"tools: [{agent('far', 'Dedicated', of='aide')}]")
     found = config(lead, near, template("aide"))["sub_agents"][0]
@@ -155,13 +156,13 @@ def test_a_dedicated_agent_is_one_loopback_server_with_the_tool_invoke() -> None
     ]
 
 
-def test_only_a_boundary_that_calls_another_one_knows_the_tools_address() -> None:
+def test_sets_tools_url_only_for_dedicated_agents() -> None:
     lead = template("lead", f"tools: [{agent('far', 'Dedicated', of='x')}]")
     assert "KAGENT_TOOLS_URL" in env_of(compiled(lead, template("x"))[0])
     assert "KAGENT_TOOLS_URL" not in env_of(compiled(lead, template("x"), path="far")[0])
 
 
-def test_sub_agents_are_whole_configurations_with_names_that_are_identifiers() -> None:
+def test_sub_agent_config() -> None:
     lead = template("lead", f"tools: [{agent('near-by', of='x', description='Bound.')}]")
     found = config(lead, template("x", prompt="systemPrompt: Obey."))["sub_agents"]
     assert found == [
@@ -178,7 +179,7 @@ def test_sub_agents_are_whole_configurations_with_names_that_are_identifiers() -
 
 SHA = "a" * 64
 REFERENCE = f"r.example/a@sha256:{SHA}"
-REMAINING: list[tuple[str, ArtifactSource, dict[str, Any]]] = [
+SKILL_SOURCES: list[tuple[str, ArtifactSource, dict[str, Any]]] = [
     (f"oci: '{REFERENCE}'", ArtifactSource(OciSource(REFERENCE)), {"oci": REFERENCE}),
     (
         f"oci: '{REFERENCE}', path: a/b",
@@ -220,11 +221,9 @@ REMAINING: list[tuple[str, ArtifactSource, dict[str, Any]]] = [
 
 
 @pytest.mark.parametrize(
-    ("spec", "source", "written"), REMAINING, ids=["OCI", "a path", "Git", "S3", "S3 elsewhere"]
+    ("spec", "source", "written"), SKILL_SOURCES, ids=["OCI", "a path", "Git", "S3", "S3 elsewhere"]
 )
-def test_a_skill_is_told_with_its_source_and_its_digest(
-    spec: str, source: ArtifactSource, written: dict[str, Any]
-) -> None:
+def test_skill_source_and_digest(spec: str, source: ArtifactSource, written: dict[str, Any]) -> None:
     packages: Packages = {source: skill("one")}
     policy = dataclasses.replace(POLICY, s3_region="eu-1")
     lead = template("lead", f"skills: [{{name: one, source: {{{spec}}}}}]")
@@ -235,7 +234,7 @@ def test_a_skill_is_told_with_its_source_and_its_digest(
     assert len(found["sha256"]) == 64
 
 
-def test_the_card_is_private_to_the_actor() -> None:
+def test_agent_card() -> None:
     boundary, _ = compiled(template("lead", "description: Leads."))
     assert list(documents_of(boundary)[CARD_VARIABLE].items()) == [
         ("name", "lead"),
@@ -252,7 +251,7 @@ def test_the_card_is_private_to_the_actor() -> None:
     ]
 
 
-def test_documents_are_compact_and_escape_nothing_for_html() -> None:
+def test_documents_are_compact_without_html_escapes() -> None:
     boundary, _ = compiled(template("lead", prompt='systemPrompt: "<a> & ü \\u2028"'))
     text = str(boundary.env[-2].value)
     assert '"instruction":"<a> & ü \u2028"' in text
@@ -260,16 +259,16 @@ def test_documents_are_compact_and_escape_nothing_for_html() -> None:
     assert [variable.name for variable in boundary.env[-2:]] == [CONFIG_VARIABLE, CARD_VARIABLE]
 
 
-def test_agents_of_one_boundary_may_not_need_two_keys_under_one_name() -> None:
+def test_rejects_agents_with_different_keys() -> None:
     def keyed(name: str) -> str:
         return model(f"{{model: m, apiKeySecret: {name}, apiKeySecretKey: token}}", name)
 
     lead = template("lead", f"tools: [{agent('near', of='x')}]").replace("{name: model}", "{name: one}")
     near = template("x").replace("{name: model}", "{name: two}")
-    _, faults = compiled(lead, near, keyed("one"), keyed("two"))
-    assert [(fault.reason.value, str(fault.object), fault.field) for fault in faults] == [
-        ("CredentialUnsupported", "AgentTemplate/x", "spec.modelConfig.name")
-    ]
+    _, diagnostics = compiled(lead, near, keyed("one"), keyed("two"))
+    assert [
+        (diagnostic.reason.value, str(diagnostic.object), diagnostic.field) for diagnostic in diagnostics
+    ] == [("CredentialUnsupported", "AgentTemplate/x", "spec.modelConfig.name")]
     apart = lead.replace("isolation: Shared", "isolation: Dedicated")
     assert compiled(apart, near, keyed("one"), keyed("two"))[1] == []
 
@@ -284,13 +283,13 @@ def test_agents_of_one_boundary_may_not_need_two_keys_under_one_name() -> None:
         ("class", []),
     ],
 )
-def test_a_root_has_a_name_with_which_the_adk_starts(name: str, fields: list[str]) -> None:
+def test_validates_root_name(name: str, fields: list[str]) -> None:
     found = bundle(template(name), name=name)
-    _, faults = compile_boundary(found, record(), POLICY)
-    assert told(faults) == [("NameInvalid", field) for field in fields]
+    _, diagnostics = compile_boundary(found, record(), POLICY)
+    assert told(diagnostics) == [("NameInvalid", field) for field in fields]
 
 
-def test_an_agent_is_named_by_its_binding_below_the_root() -> None:
+def test_child_template_names_are_unrestricted() -> None:
     lead = template("lead", f"tools: [{agent('helper', of='user')}, {agent('critic', 'Dedicated', of='3d')}]")
     for path in ("", "critic"):
         assert compiled(lead, template("user"), template("3d"), path=path)[1] == []

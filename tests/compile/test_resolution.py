@@ -1,4 +1,4 @@
-"""What a template refers to is looked up, pinned by digest, and told when it is not there."""
+"""Tests for resolving a template's references."""
 
 from __future__ import annotations
 
@@ -30,11 +30,11 @@ def inputs(found: Resolution) -> list[tuple[str, str | None, str | None]]:
 @pytest.mark.parametrize(
     ("texts", "expected"),
     [
-        pytest.param([template("lead")], [("ModelConfig", "model", None)], id="the model"),
+        pytest.param([template("lead")], [("ModelConfig", "model", None)], id="model"),
         pytest.param(
             [template("lead", MCP % "server"), SERVER],
             [("ModelConfig", "model", None), ("RemoteMCPServer", "server", None)],
-            id="an MCP server",
+            id="MCP server",
         ),
         pytest.param(
             [template("lead", prompt=INCLUDE % "rules"), TEXTS],
@@ -44,17 +44,15 @@ def inputs(found: Resolution) -> list[tuple[str, str | None, str | None]]:
         pytest.param(
             [template("lead", prompt="systemPromptFrom: {name: texts, key: rules}"), TEXTS],
             [("ModelConfig", "model", None), ("ConfigMap", "texts", "rules")],
-            id="a prompt by reference",
+            id="prompt by reference",
         ),
     ],
 )
-def test_everything_that_is_used_is_an_input(
-    texts: list[str], expected: list[tuple[str, str | None, str | None]]
-) -> None:
+def test_records_used_inputs(texts: list[str], expected: list[tuple[str, str | None, str | None]]) -> None:
     assert inputs(resolve(*texts, MODEL)) == expected
 
 
-def test_a_server_s_headers_are_inputs_by_key() -> None:
+def test_records_header_config_map_keys() -> None:
     headers = "headersFrom: [{name: A, valueFrom: {type: ConfigMap, name: texts, key: rules}}]"
     found = resolve(
         template("lead", MCP % "server"),
@@ -65,7 +63,7 @@ def test_a_server_s_headers_are_inputs_by_key() -> None:
     assert ("ConfigMap", "texts", "rules") in inputs(found)
 
 
-def test_the_key_names_of_a_bedrock_secret_are_an_input_and_those_of_others_are_not() -> None:
+def test_records_secret_key_names_only_for_bedrock() -> None:
     metadata = "metadata: {namespace: team, name: s}\ndata: {AWS_BEARER_TOKEN_BEDROCK: ''}\n"
     secret = f"apiVersion: v1\nkind: Secret\n{metadata}"
     bedrock = model("{provider: Bedrock, model: m, apiKeySecret: s, bedrock: {region: r}}")
@@ -85,7 +83,7 @@ MISSING = [
         [template("lead"), model("{model: m}", "modell")],
         [("ModelConfigNotFound", "spec.modelConfig.name")],
         "modell",
-        id="a model with nearly that name",
+        id="misspelled model",
     ),
     pytest.param(
         [template("lead", MCP % "serve"), MODEL, SERVER],
@@ -112,15 +110,13 @@ MISSING = [
             ("MCPServerNotFound", "spec.tools[0].mcp.server.name"),
         ],
         "",
-        id="all that is missing at once",
+        id="multiple missing",
     ),
 ]
 
 
 @pytest.mark.parametrize(("texts", "expected", "hint"), MISSING)
-def test_what_is_missing_is_told_at_the_reference(
-    texts: list[str], expected: list[tuple[str, str]], hint: str
-) -> None:
+def test_reports_missing_reference(texts: list[str], expected: list[tuple[str, str]], hint: str) -> None:
     found = resolve(*texts)
     assert found.resolved is None
     assert not found.blocked
@@ -145,7 +141,7 @@ def test_what_is_missing_is_told_at_the_reference(
         ),
     ],
 )
-def test_a_header_without_a_value_is_told_at_the_server(reference: str, expected: tuple[str, str]) -> None:
+def test_reports_missing_header_value_at_server(reference: str, expected: tuple[str, str]) -> None:
     headers = f"headersFrom: [{{name: A, valueFrom: {reference}}}]"
     remote = server(f"{{description: d, url: 'https://h', {headers}}}")
     found = resolve(template("lead", MCP % "server"), MODEL, TEXTS, remote)
@@ -156,22 +152,24 @@ def test_a_header_without_a_value_is_told_at_the_server(reference: str, expected
 @pytest.mark.parametrize(
     "broken",
     [
-        pytest.param([model("{provider: Nobody, model: m}"), SERVER, TEXTS], id="the model"),
-        pytest.param([MODEL, server("{description: d}"), TEXTS], id="the MCP server"),
-        pytest.param([MODEL, SERVER, TEXTS.replace("Be brief.", "[1]")], id="the ConfigMap"),
+        pytest.param([model("{provider: Nobody, model: m}"), SERVER, TEXTS], id="model"),
+        pytest.param([MODEL, server("{description: d}"), TEXTS], id="MCP server"),
+        pytest.param([MODEL, SERVER, TEXTS.replace("Be brief.", "[1]")], id="ConfigMap"),
     ],
 )
-def test_an_invalid_object_blocks_and_is_not_told_missing(broken: list[str]) -> None:
+def test_invalid_object_blocks_without_not_found_error(broken: list[str]) -> None:
     texts = [template("lead", MCP % "server", prompt=INCLUDE % "rules"), *broken]
     digested, _ = digest_specs(decode_documents(documents(*texts))[0])
     found = digested.inventory
     resolution = resolve_template(found.templates["team", "lead"], found, digested.digests.by_ref, {})
     assert resolution.blocked
     assert resolution.resolved is None
-    assert not [fault for fault in resolution.diagnostics if fault.reason.value.endswith("NotFound")]
+    assert not [
+        diagnostic for diagnostic in resolution.diagnostics if diagnostic.reason.value.endswith("NotFound")
+    ]
 
 
-def test_another_namespace_s_objects_do_not_count() -> None:
+def test_ignores_other_namespaces() -> None:
     found = resolve(template("lead"), MODEL.replace("namespace: team", "namespace: other"))
     assert told(list(found.diagnostics)) == [("ModelConfigNotFound", "spec.modelConfig.name")]
     assert found.diagnostics[0].hint == "commit the manifest of ModelConfig `model`"

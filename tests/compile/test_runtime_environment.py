@@ -1,4 +1,4 @@
-"""The environment of a boundary: what is fixed, in which order, and what collides (facts 4.1)."""
+"""MERGED."""
 
 from __future__ import annotations
 
@@ -23,7 +23,6 @@ from tests.manifests import HARNESS, documents, inventory, told
 
 
 def variables(*names: str, value: str = "") -> tuple[EnvVar, ...]:
-    """Variables whose origin is the Harness's entry with their index."""
     (document,) = documents(HARNESS)
     return tuple(
         EnvVar(name, value or name.lower(), Provenance(document, ("spec", "env", index, "name")))
@@ -32,7 +31,7 @@ def variables(*names: str, value: str = "") -> tuple[EnvVar, ...]:
 
 
 @pytest.mark.parametrize("tools", [True, False])
-def test_the_fixed_variables_stand_in_their_order(tools: bool) -> None:
+def test_fixed_variables(tools: bool) -> None:
     policy = Policy("t", controller_name="c", controller_namespace="n", tools_url="https://tools")
     found = {variable.name: variable.value for variable in fixed_variables("name", "ns", policy, tools=tools)}
     assert list(found) == list(FIXED_NAMES if tools else FIXED_NAMES[:-1])
@@ -48,7 +47,7 @@ def test_the_fixed_variables_stand_in_their_order(tools: bool) -> None:
     }
 
 
-def test_a_harness_s_entries_are_values_or_references_in_its_order() -> None:
+def test_harness_variables() -> None:
     reference = "credentialRef: {name: s, key: k, optional: true}"
     env = f"[{{name: B, value: x}}, {{name: A, {reference}}}, {{name: C, value: ''}}]"
     harness = inventory(HARNESS + f"  env: {env}\n").harnesses["team", "runtime"]
@@ -67,14 +66,12 @@ def test_a_harness_s_entries_are_values_or_references_in_its_order() -> None:
     ("adapter", "harness", "fixed", "expected"),
     [
         pytest.param("AB", "CD", "EF", "ABCDEF", id="adapter, Harness, fixed"),
-        pytest.param("AB", "BC", "C", "ABC", id="a name keeps its first place"),
-        pytest.param("AA", "", "A", "A", id="once"),
-        pytest.param("", "", "", "", id="nothing"),
+        pytest.param("AB", "BC", "C", "ABC", id="keeps first position"),
+        pytest.param("AA", "", "A", "A", id="duplicate"),
+        pytest.param("", "", "", "", id="empty"),
     ],
 )
-def test_each_name_stands_once_at_its_first_place(
-    adapter: str, harness: str, fixed: str, expected: str
-) -> None:
+def test_environment_order(adapter: str, harness: str, fixed: str, expected: str) -> None:
     parts = [
         [EnvVar(name, part) for name in names]
         for part, names in zip("123", (adapter, harness, fixed), strict=True)
@@ -82,27 +79,27 @@ def test_each_name_stands_once_at_its_first_place(
     assert "".join(variable.name for variable in order_environment(*parts)) == expected
 
 
-def test_the_last_value_of_a_name_counts() -> None:
+def test_last_value_wins() -> None:
     found = deduplicate([EnvVar("A", "1"), EnvVar("B", "2"), EnvVar("A", "3")])
     assert [(variable.name, variable.value) for variable in found] == [("A", "3"), ("B", "2")]
 
 
 @pytest.mark.parametrize("name", sorted(RESERVED_NAMES))
-def test_a_name_that_is_set_for_every_runtime_is_reserved(name: str) -> None:
+def test_rejects_reserved_name(name: str) -> None:
     assert told(list(check_harness_env((), variables("OTHER", name), python, {}))) == [
         ("ReservedEnvName", "spec.env[1].name")
     ]
 
 
-def test_a_provider_s_variable_may_be_overridden_with_a_warning() -> None:
-    (fault,) = check_harness_env(
+def test_warns_when_harness_overrides_provider() -> None:
+    (diagnostic,) = check_harness_env(
         variables("OPENAI_API_KEY", value="ours"), variables("LEVEL", "OPENAI_API_KEY"), python, {}
     )
-    assert told([fault]) == [("EnvOverridesProvider", "spec.env[1].name")]
-    assert fault.severity is Severity.WARNING
+    assert told([diagnostic]) == [("EnvOverridesProvider", "spec.env[1].name")]
+    assert diagnostic.severity is Severity.WARNING
 
 
-def test_two_agents_may_need_a_variable_with_one_value_only() -> None:
+def test_detects_conflicting_values() -> None:
     document = documents(HARNESS)[0]
     first, second = (Provenance(document, ("spec", "tools", index)) for index in range(2))
     same = [ModelVariable(EnvVar("A", "x"), first), ModelVariable(EnvVar("A", "x"), second)]
@@ -121,5 +118,5 @@ def test_two_agents_may_need_a_variable_with_one_value_only() -> None:
         (EnvVar("A", SecretKeyRef("a-long-name", "key")), 2),
     ],
 )
-def test_a_size_is_in_bytes_of_name_and_value(variable: EnvVar, size: int) -> None:
+def test_variable_size_in_bytes(variable: EnvVar, size: int) -> None:
     assert variable.size == size

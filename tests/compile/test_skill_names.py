@@ -1,8 +1,9 @@
-"""Skills of one name in one runtime boundary: of one source they are one skill, of two an error."""
+"""Tests for skill name conflicts within a boundary."""
 
 from __future__ import annotations
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.api.hub import ArtifactSource, OciSource
 from kagent_render.artifacts.package import Package, PackageFile
@@ -33,38 +34,38 @@ DIFFERENT = [("DuplicateSkillName", "spec.skills[0].name")]
 @pytest.mark.parametrize(
     ("root", "child", "isolation", "expected"),
     [
-        pytest.param(ONE_SKILL, ONE_SKILL, "Shared", SAME, id="one source"),
-        pytest.param(ONE_OF_PLUGIN, ONE_OF_PLUGIN, "Shared", SAME, id="one plugin"),
-        pytest.param(ONE_OF_PLUGIN, ONE_SKILL, "Shared", DIFFERENT, id="one content from a plugin and alone"),
-        pytest.param(ONE_SKILL, OTHER_SKILL, "Shared", DIFFERENT, id="two contents"),
-        pytest.param(ONE_OF_PLUGIN, OTHER_SKILL, "Shared", DIFFERENT, id="two contents, one of a plugin"),
+        pytest.param(ONE_SKILL, ONE_SKILL, "Shared", SAME, id="same source"),
+        pytest.param(ONE_OF_PLUGIN, ONE_OF_PLUGIN, "Shared", SAME, id="same plugin"),
+        pytest.param(ONE_OF_PLUGIN, ONE_SKILL, "Shared", DIFFERENT, id="same content from different sources"),
+        pytest.param(ONE_SKILL, OTHER_SKILL, "Shared", DIFFERENT, id="different content"),
+        pytest.param(ONE_OF_PLUGIN, OTHER_SKILL, "Shared", DIFFERENT, id="root uses plugin"),
         pytest.param(
             OTHER_SKILL,
             ONE_OF_PLUGIN,
             "Shared",
             [("DuplicateSkillName", "spec.plugins[0].skills[0]")],
-            id="two contents, the child's of a plugin",
+            id="child uses plugin",
         ),
-        pytest.param(ONE_SKILL, OTHER_SKILL, "Dedicated", SAME, id="two contents in two runtimes"),
+        pytest.param(ONE_SKILL, OTHER_SKILL, "Dedicated", SAME, id="separate boundaries"),
     ],
 )
-def test_a_runtime_has_one_skill_under_a_name(
+def test_same_skill_name_requires_same_source(
     root: str, child: str, isolation: str, expected: list[tuple[str, str]]
 ) -> None:
     texts = (
         template("lead", f"tools: [{agent('child', isolation)}]\n{root}"),
         template("child", child),
     )
-    _, faults = compiled(*texts, packages=PACKAGES)
-    assert told(faults) == expected
+    _, diagnostics = compiled(*texts, packages=PACKAGES)
+    assert told(diagnostics) == expected
 
 
-def test_two_shared_children_may_not_differ_either() -> None:
+def test_rejects_conflict_between_siblings(snapshot: SnapshotAssertion) -> None:
     texts = (
         template("lead", f"tools: [{agent('first')}, {agent('second')}]"),
         template("first", ONE_SKILL),
         template("second", OTHER_SKILL),
     )
-    _, faults = compiled(*texts, packages=PACKAGES)
-    assert told(faults) == DIFFERENT
-    assert "AgentTemplate `first` has another skill `review` from another source" in faults[0].message
+    _, diagnostics = compiled(*texts, packages=PACKAGES)
+    assert told(diagnostics) == DIFFERENT
+    assert diagnostics[0].message == snapshot

@@ -1,4 +1,4 @@
-"""TOML that any reader takes back as what was given."""
+"""MERGED."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ TABLES = st.recursive(
 
 @settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(TABLES)
-def test_what_is_written_is_read_back(table: dict[str, Any]) -> None:
+def test_toml_round_trip(table: dict[str, Any]) -> None:
     assert tomllib.loads(dump_toml(table)) == table
 
 
@@ -42,5 +42,5 @@ def test_what_is_written_is_read_back(table: dict[str, Any]) -> None:
         pytest.param({"a": 30.0, "b": 0.5}, "a = 30.0\nb = 0.5\n", id="seconds"),
     ],
 )
-def test_the_same_data_has_one_spelling(table: dict[str, Any], expected: str) -> None:
+def test_toml_formatting(table: dict[str, Any], expected: str) -> None:
     assert dump_toml(table) == expected

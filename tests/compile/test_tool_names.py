@@ -1,4 +1,4 @@
-"""Tools of one agent that the ADK could not tell apart."""
+"""MERGED."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.manifests import server, told
 SERVERS = [server("{description: d, url: 'https://h'}", name) for name in ("one", "two")]
 
 
-def mcp(name: str, *tools: str) -> str:
+def select_tools(name: str, *tools: str) -> str:
     return f"{{mcp: {{server: {{kind: RemoteMCPServer, name: {name}}}, tools: [{', '.join(tools)}]}}}}"
 
 
@@ -18,38 +18,46 @@ def mcp(name: str, *tools: str) -> str:
     ("tools", "fields"),
     [
         pytest.param(
-            [mcp("one", "a", "b"), mcp("two", "c", "b")], ["spec.tools[1].mcp.tools[1]"], id="servers"
+            [select_tools("one", "a", "b"), select_tools("two", "c", "b")],
+            ["spec.tools[1].mcp.tools[1]"],
+            id="two servers",
         ),
         pytest.param(
-            [mcp("one", "a"), mcp("one", "b", "a")], ["spec.tools[1].mcp.tools[1]"], id="one server"
+            [select_tools("one", "a"), select_tools("one", "b", "a")],
+            ["spec.tools[1].mcp.tools[1]"],
+            id="one server",
         ),
         pytest.param(
-            [agent("aide_x", of="aide"), mcp("one", "aide_x")],
+            [agent("aide_x", of="aide"), select_tools("one", "aide_x")],
             ["spec.tools[0].agent.name"],
-            id="a Shared agent",
+            id="Shared agent",
         ),
         pytest.param(
-            [agent("aide-x", of="aide"), mcp("one", "aide_x")],
+            [agent("aide-x", of="aide"), select_tools("one", "aide_x")],
             ["spec.tools[0].agent.name"],
-            id="a Shared agent under the name that the runtime knows",
+            id="normalized Shared agent name",
         ),
-        pytest.param([mcp("one", "a"), mcp("one", "b"), mcp("two", "A")], [], id="other names"),
+        pytest.param(
+            [select_tools("one", "a"), select_tools("one", "b"), select_tools("two", "A")],
+            [],
+            id="distinct names",
+        ),
         pytest.param(
             [
                 agent("x", "Dedicated", of="aide"),
                 agent("z", "Dedicated", of="aide"),
-                mcp("one", "x", "invoke"),
+                select_tools("one", "x", "invoke"),
             ],
             [],
             id="Dedicated agents",
         ),
     ],
 )
-def test_two_tools_of_one_name_are_a_fault_at_the_second(tools: list[str], fields: list[str]) -> None:
-    _, faults = compiled(template("lead", f"tools: [{', '.join(tools)}]"), template("aide"), *SERVERS)
-    assert told(faults) == [("NameInvalid", field) for field in fields]
+def test_rejects_duplicate_tool_name(tools: list[str], fields: list[str]) -> None:
+    _, diagnostics = compiled(template("lead", f"tools: [{', '.join(tools)}]"), template("aide"), *SERVERS)
+    assert told(diagnostics) == [("NameInvalid", field) for field in fields]
 
 
-def test_a_tool_of_another_agent_is_no_other_tool() -> None:
-    lead = template("lead", f"tools: [{mcp('one', 'a')}, {agent('near', of='aide')}]")
-    assert compiled(lead, template("aide", f"tools: [{mcp('two', 'a')}]"), *SERVERS)[1] == []
+def test_allows_same_tool_name_in_different_agents() -> None:
+    lead = template("lead", f"tools: [{select_tools('one', 'a')}, {agent('near', of='aide')}]")
+    assert compiled(lead, template("aide", f"tools: [{select_tools('two', 'a')}]"), *SERVERS)[1] == []

@@ -1,62 +1,46 @@
-"""The tables of `docs/capabilities.md`, out of vocabulary and catalog; run as a module, it writes them."""
+"""Generate the tables in the runtime reference. Run this module to update the page."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable
 
-from kagent_render.compile.capabilities import (
-    CAPABILITY_DESCRIPTIONS,
-    CAPABILITY_TYPES,
-    COUNT,
-    MEMBERS,
-    CapabilityRecord,
-    format_capability,
-)
+from kagent_render.compile.adapters import claude, codex
+from kagent_render.compile.capabilities import CAPABILITY_DESCRIPTIONS, CAPABILITY_TYPES, COUNT, FLAG, MEMBERS, format_capability
 from kagent_render.compile.capabilities.loader import load_catalog
-from tests.docs.markdown import read_page
+from tests.docs.target_table import fill_page, format_table
 from tests.support import REPOSITORY
 
-PAGE = "docs/capabilities.md"
-_KINDS = {COUNT: "a number", MEMBERS: "members"}
+PAGE = "docs/reference/runtimes.md"
+_TYPE_NAMES = {FLAG: "boolean", COUNT: "number", MEMBERS: "list"}
 
 
-def tables() -> dict[str, str]:
-    """Each table by the name of its place."""
-    return {"vocabulary": "\n".join(_vocabulary()), "records": "\n\n".join(map(_record, load_catalog()))}
+def generate_page() -> str:
+    return fill_page(PAGE, capabilities=_capabilities(), records=_records(), reserved=_reserved_variables())
 
 
-def placed(name: str, text: str) -> str:
-    """What stands between the marks of one place."""
-    return text.partition(f"<!-- {name} -->\n")[2].partition(f"<!-- /{name} -->")[0].strip()
+def _capabilities() -> str:
+    rows = ((f"`{name}`", _TYPE_NAMES[kind], CAPABILITY_DESCRIPTIONS[name]) for name, kind in CAPABILITY_TYPES.items())
+    return format_table(("Capability", "Type", "Meaning"), rows)
 
 
-def _vocabulary() -> Iterator[str]:
-    yield "| capability | value | what it says |\n|---|---|---|"
-    for name, kind in CAPABILITY_TYPES.items():
-        yield f"| `{name}` | {_KINDS.get(kind, 'yes or no')} | {CAPABILITY_DESCRIPTIONS[name]} |"
+def _records() -> str:
+    records = load_catalog()
+    names = [f"`{record.name}`" + (" (default)" if record.default else "") for record in records]
+    rows = ((f"`{name}`", *(format_capability(record.capability(name)) for record in records)) for name in CAPABILITY_TYPES)
+    return format_table(("Capability", *names), rows)
 
 
-def _record(record: CapabilityRecord) -> str:
-    holds = f", the default of the adapter `{record.adapter}`" if record.default else ""
-    head = f"### {record.name}\n\n{record.runtime}{holds}. Version {record.version}.\n"
-    rows = [f"| `{name}` | {_value(record, name)} |" for name in CAPABILITY_TYPES]
-    return "\n".join([head, "| capability | value | evidence |\n|---|---|---|", *rows])
+def _reserved_variables() -> str:
+    rows = (
+        (f"`{adapter.NAME}`", _join(adapter.RESERVED_ENV_PREFIXES), _join(adapter.RESERVED_ENV_NAMES), _join(adapter.OVERRIDABLE_ENV))
+        for adapter in (claude, codex)
+    )
+    return format_table(("Adapter", "Reserved prefixes", "Reserved names", "Exceptions"), rows)
 
 
-def _value(record: CapabilityRecord, name: str) -> str:
-    found = record.capability(name)
-    evidence = f"`{found.evidence}`" if found.evidence.startswith("tests/") else found.evidence
-    return f"{format_capability(found)} | {evidence}".rstrip()
-
-
-def record() -> None:
-    """Write every table to its place."""
-    text = read_page(PAGE)
-    for name, table in tables().items():
-        before, _, rest = text.partition(f"<!-- {name} -->\n")
-        text = f"{before}<!-- {name} -->\n{table}\n<!-- /{name} -->{rest.partition(f'<!-- /{name} -->')[2]}"
-    (REPOSITORY / PAGE).write_text(text, encoding="utf-8")
+def _join(names: Iterable[str]) -> str:
+    return ", ".join(f"`{name}`" for name in sorted(names))
 
 
 if __name__ == "__main__":
-    record()
+    (REPOSITORY / PAGE).write_text(generate_page(), encoding="utf-8")

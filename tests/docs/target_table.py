@@ -1,9 +1,7 @@
-"""The tables in `docs/targets.md`, out of the golden directories; run as a module, it writes them.
-
-Which rows there are is `tests/golden/differences.py`; what they show is what the recorded manifests have.
-"""
+"""Generate the tables in the target reference from the golden files. Run this module to update the page."""
 
 from __future__ import annotations
+from collections.abc import Sequence
 
 import functools
 from collections.abc import Iterable, Iterator
@@ -25,34 +23,32 @@ from tests.golden.differences import (
 from tests.golden.test_golden import NEW, OLD
 from tests.support import REPOSITORY
 
-PAGE = "docs/targets.md"
-_MARKS = {name: (f"<!-- {name} -->\n", f"<!-- /{name} -->\n") for name in ("manifests", "locks")}
+PAGE = "docs/reference/targets.md"
+_MAX_VALUE_LENGTH = 40
 
-
-def tables() -> dict[str, str]:
-    """The rows about ActorTemplates, and those about locks."""
+def generate_page() -> str:
+    header = ("Field", f"`{OLD}`", f"`{NEW}`")
     rows = (*MANIFEST, LITERAL, CREDENTIAL, TARGET_VARIABLES)
-    return {"manifests": _table(_manifest(row) for row in rows), "locks": _table(map(_lock, LOCK))}
+    return fill_page(PAGE, manifests=format_table(header, map(_manifest, rows)), locks=format_table(header, map(_lock, LOCK)))
+
+def fill_page(page: str, **tables: str) -> str:
+    """Return a page's text with each table inserted between `<!-- name -->` and `<!-- /name -->`."""
+    text = read_page(page)
+    for name, table in tables.items():
+        start, end = text.index(f"<!-- {name} -->"), text.index(f"<!-- /{name} -->")
+        text = f"{text[:start]}<!-- {name} -->\n\n{table}\n{text[end:]}"
+    return text
+
+def format_table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    return "".join(f"| {' | '.join(row)} |\n" for row in (header, ["---"] * len(header), *rows))
 
 
-def placed() -> dict[str, str]:
-    """What stands between the marks on the page."""
-    text = read_page(PAGE)
-    return {name: text.partition(begin)[2].partition(end)[0] for name, (begin, end) in _MARKS.items()}
 
 
-def record() -> None:
-    """Write the tables to their places."""
-    text = read_page(PAGE)
-    for name, (begin, end) in _MARKS.items():
-        before, _, rest = text.partition(begin)
-        text = f"{before}{begin}{tables()[name]}{end}{rest.partition(end)[2]}"
-    (REPOSITORY / PAGE).write_text(text, encoding="utf-8")
 
 
-def _table(rows: Iterable[tuple[str, str, str]]) -> str:
-    head = f"| what | `{OLD}` | `{NEW}` |\n|---|---|---|\n"
-    return head + "".join(f"| {what} | {old} | {new} |\n" for what, old, new in rows)
+
+
 
 
 def _lock(row: Row) -> tuple[str, str, str]:
@@ -60,33 +56,32 @@ def _lock(row: Row) -> tuple[str, str, str]:
 
 
 def _manifest(row: Row) -> tuple[str, str, str]:
-    told = _TOLD[row.what]() if row.what in _TOLD else _constant(NEW, row.new)
+    note = _COMPUTED_NOTES[row.what]() if row.what in _COMPUTED_NOTES else _constant(NEW, row.new)
     return (
         row.what,
         _cell(row.old, row.notes[0] or _constant(OLD, row.old)),
-        _cell(row.new, row.notes[1] or told),
+        _cell(row.new, row.notes[1] or note),
     )
 
 
-def _cell(path: str, told: str) -> str:
+def _cell(path: str, note: str) -> str:
     if not path:
-        return told or "none"
-    return f"`{path}`: {told}" if told else f"`{path}`"
+        return note or "none"
+    return f"`{path}`: {note}" if note else f"`{path}`"
 
 
 def _constant(target: str, path: str) -> str:
-    """The value at a path where every recorded manifest has the same."""
+    """Format the value at a path if it is short and identical in every manifest."""
     if not path or "[]" in path:
         return ""
     found = {compact_json(value_at(manifest, path)) for manifest in _manifests(target)}
     if len(found) != 1:
         return ""
     (text,) = found
-    return f"`{text.strip(chr(34))}`"
+    return f"`{text.strip(chr(34))}`" if len(text) <= _MAX_VALUE_LENGTH else ""
 
 
 def _placeholder() -> str:
-    """What stands for every credential."""
     old, new = (map(_environment, _manifests(target)) for target in (OLD, NEW))
     (found,) = {
         after[name]
@@ -97,20 +92,19 @@ def _placeholder() -> str:
     return f"`{found}`"
 
 
-def _given() -> str:
-    """The variables that every manifest of the newer target has and no one of the older, by their values."""
+def _target_variables() -> str:
     old, new = (list(map(_environment, _manifests(target))) for target in (OLD, NEW))
     names = [name for name in new[0] if name not in old[0]]
     values = dict.fromkeys(new[0][name] for name in names)
     parts = (", ".join(f"`{name}`" for name in names if new[0][name] == value) for value in values)
-    return "; ".join(f"{some} as `{value}`" for some, value in zip(parts, values, strict=True))
+    return "; ".join(f"{some} set to `{value}`" for some, value in zip(parts, values, strict=True))
 
 
 def _environment(manifest: Any) -> dict[str, Any]:
     return environment(manifest.get("spec", manifest)["containers"][0])
 
 
-_TOLD = {CREDENTIAL.what: _placeholder, TARGET_VARIABLES.what: _given}
+_COMPUTED_NOTES = {CREDENTIAL.what: _placeholder, TARGET_VARIABLES.what: _target_variables}
 
 
 @functools.cache
@@ -125,4 +119,4 @@ def _read(target: str) -> Iterator[Any]:
 
 
 if __name__ == "__main__":
-    record()
+    (REPOSITORY / PAGE).write_text(generate_page(), encoding="utf-8")

@@ -1,4 +1,4 @@
-"""Random templates by grammar: every construct of the language, and much that is wrong with it."""
+"""A grammar-based generator of valid and invalid templates."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     import random
     from collections.abc import Sequence
 
-# One item a line keeps these tables readable; blanks are part of no item but those of TEXTS.
+
 TEXTS = ("a", " ", "\n", " \n\t", "é", "😀", "{", "}", "{ {", "\u00a0", "\r\n", "x y", "\u2028", "-", "")
 FIELDS = (".AgentTemplateName", ".AgentTemplateNamespace", ".Description", ".ToolNames")
 WRONG_FIELDS = (".Nope", ".agentTemplateName", ".ToolNames.Len", ".Description.X", ".é", "._", ".1", "..")
@@ -49,7 +49,7 @@ WRONG_VARIABLES = ("$x.Foo", "$nope", "$1", "$-", "$$")
 WRONG_OPERANDS = (*WRONG_FIELDS, "true.X", '"a".X', "nil.X", "1.X", "$x.Y", "(.).Description", *"@#,/")
 WRONG = (WRONG_NUMBERS, WRONG_CHARACTERS, WRONG_STRINGS, WRONG_VARIABLES, WRONG_OPERANDS)
 WORDS = ("true", "false", "nil", ".", ".", "(.)", '(index "é" 0)', '(slice "é" 1)')
-ALIKE: Sequence[Sequence[str]] = (
+COMPARABLE: Sequence[Sequence[str]] = (
     *(NUMBERS[:8], STRINGS, FIELDS[:3], ("true", "false"), ("1.5", ".5", "1e3")),
     ("'a'", '(index "a" 0)', "97"),
 )
@@ -67,7 +67,7 @@ RANGES = (
     ),
     *('"ab"', ".", "1.5", "true"),
 )
-SPLINTERS = (
+FRAGMENTS = (
     *("", "", "{{", "}}", " ", "-", "|", "(", ")", ".", "$", '"', "'", "`", ",", ":=", "=", "%", "1", "a"),
     *("\n", "\\", "/*", "*/", "é", "end", "[", "]"),
 )
@@ -81,51 +81,46 @@ RANGE_DECLARATIONS = ("", "", "$x := ", "$x, $y := ", "$x = ", "$x, $y = ", "$x,
 
 @dataclass
 class Grammar:
-    """A source of templates: `random` decides everything, so a seed repeats them.
-
-    About a third are `wild`: they hold what does not parse or does not evaluate.
-    """
+    """Generates reproducible templates. About a third set `allow_errors` and may be invalid."""
 
     random: random.Random
-    wild: bool = True
+    allow_errors: bool = True
     callable: tuple[str, ...] = ("t", "u", "none")
     blocks: int = 0
 
     def template(self) -> str:
-        """One whole template."""
-        self.wild = self.chance(0.3)
+        self.allow_errors = self.chance(0.3)
         parts = [self.variables(), self.nodes(3)]
         if self.chance(0.3):
             parts.insert(self.random.choice((0, 2)), self.definition("t", ("u",)))
         if self.chance(0.2):
             parts.append(self.definition(self.one(("u", "u", "t", "systemPrompt")), ()))
         text = "".join(parts)
-        return self.mutated(text) if self.wild and self.chance(0.3) else text
+        return self.mutate(text) if self.allow_errors and self.chance(0.3) else text
 
-    def mutated(self, text: str) -> str:
-        """`text` with a few characters dropped, doubled, swapped or replaced."""
+    def mutate(self, text: str) -> str:
+        """Insert, delete or replace a few characters."""
         for _ in range(self.random.randint(1, 3)):
             at = self.random.randrange(len(text) + 1)
-            text = text[:at] + self.one(SPLINTERS) + text[at + self.random.randint(0, 2) :]
+            text = text[:at] + self.one(FRAGMENTS) + text[at + self.random.randint(0, 2) :]
         return text
 
     def chance(self, share: float) -> bool:
         return self.random.random() < share
 
-    def one(self, choices: Sequence[str], *wild: str) -> str:
-        """One of `choices`, or of `wild` too in a wild template."""
-        return self.random.choice((*choices, *wild) if self.wild else choices)
+    def one(self, choices: Sequence[str], *invalid: str) -> str:
+        """Pick one of `choices`. The extra arguments are candidates only if errors are allowed."""
+        return self.random.choice((*choices, *invalid) if self.allow_errors else choices)
 
-    def times(self, least: int, most: int) -> range:
-        return range(self.random.randint(least, most))
+    def times(self, minimum: int, maximum: int) -> range:
+        return range(self.random.randint(minimum, maximum))
 
     def variables(self) -> str:
-        """Declarations of what expressions use; a wild template does without."""
         value = self.one(("2", '"s"', "1.5", "true"))
-        return "" if self.wild else f"{{{{$x := .}}}}{{{{$y := {value}}}}}{{{{$é := 1}}}}"
+        return "" if self.allow_errors else f"{{{{$x := .}}}}{{{{$y := {value}}}}}{{{{$é := 1}}}}"
 
     def definition(self, name: str, callable_names: tuple[str, ...]) -> str:
-        """A definition that calls only later ones: endless recursion costs Go too much memory to compare."""
+        """Build a non-recursive definition, because infinite recursion uses too much memory in Go."""
         before, self.callable = self.callable, callable_names
         text = self.action(f'define "{name}"') + self.variables() + self.nodes(2) + self.action("end")
         self.callable = before
@@ -158,11 +153,11 @@ class Grammar:
         if keyword == "range" and self.chance(0.3):
             text += self.action(self.one(("break", "continue"))) + self.nodes(1)
         chained = self.one((keyword,), "if", "with")
-        if self.chance(0.2) and (self.wild or chained != "range"):
+        if self.chance(0.2) and (self.allow_errors or chained != "range"):
             text += self.action(f"else {chained} {self.statement()}") + self.nodes(depth - 1)
         if self.chance(0.4):
             text += self.action("else") + self.nodes(depth - 1)
-        return text + ("" if self.wild and self.chance(0.05) else self.action("end"))
+        return text + ("" if self.allow_errors and self.chance(0.05) else self.action("end"))
 
     def range_head(self) -> str:
         declared = self.one(RANGE_DECLARATIONS, "$x, ", "$x, $y, $z := ")
@@ -177,7 +172,7 @@ class Grammar:
 
     def pipeline(self, depth: int) -> str:
         later = self.random.choice((0, 0, 0, 0, 1, 2))
-        stages = [self.command(depth) if self.wild else self.one(STAGES) for _ in range(later)]
+        stages = [self.command(depth) if self.allow_errors else self.one(STAGES) for _ in range(later)]
         return self.one((" | ", "|", " |")).join([self.command(depth), *stages])
 
     def command(self, depth: int) -> str:
@@ -188,20 +183,20 @@ class Grammar:
             return self.formatted(depth)
         name = self.one(FUNCTIONS, "default")
         if name in COMPARISONS and self.chance(0.7):
-            alike = self.random.choice(ALIKE)
+            alike = self.random.choice(COMPARABLE)
             return f"{name} {self.one(alike)} {self.one(alike)}"
         if name == "include" and self.chance(0.8):
             return f"include {self.one(INCLUDES)}"
         if name in ("index", "slice") and self.chance(0.9):
             return self.indexed(name)
-        most = {"not": 1, "len": 1, "include": 1, "and": 3, "or": 3}.get(name, 2)
-        count = most if self.chance(0.7) else self.random.randint(0, 4)
+        maximum = {"not": 1, "len": 1, "include": 1, "and": 3, "or": 3}.get(name, 2)
+        count = maximum if self.chance(0.7) else self.random.randint(0, 4)
         return " ".join([name, *(self.operand(depth) for _ in range(count))])
 
     def indexed(self, name: str) -> str:
         item = self.one((".ToolNames", '"héllo"', "$x", "(slice .ToolNames 1 2)"))
-        places = [self.one(("0", "1", "2", "3", "(len .ToolNames)")) for _ in self.times(0, len(name) - 2)]
-        return " ".join([name, item, *places])
+        indexes = [self.one(("0", "1", "2", "3", "(len .ToolNames)")) for _ in self.times(0, len(name) - 2)]
+        return " ".join([name, item, *indexes])
 
     def formatted(self, depth: int) -> str:
         pieces = (
@@ -227,7 +222,7 @@ class Grammar:
             return f"({declared}{self.pipeline(depth - 1)}){chain}"
         if kind < 0.27:
             return self.one(("print", "html", "println"), *FUNCTIONS)
-        if self.wild and self.chance(0.08):
+        if self.allow_errors and self.chance(0.08):
             return self.one(self.random.choice(WRONG))
         return self.one(
             self.random.choice((NUMBERS, CHARACTERS, STRINGS, FIELDS, FIELDS, FIELDS, VARIABLES, WORDS))

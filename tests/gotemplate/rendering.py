@@ -1,4 +1,4 @@
-"""Prompts rendered for tests: one context, two sources, and the verdict of a render."""
+"""Helpers that render templates with a fixed context and data sources."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ SOURCES = {"p/a": "text {{.X}}\n", "q/b": "é"}
 
 
 @dataclass(frozen=True)
-class Verdict:
-    """What a render came to: an output, or the stage that failed with its message, line and column."""
+class RenderResult:
+    """The output of a render, or the stage and position at which it failed."""
 
     stage: str
     output: str = ""
@@ -31,31 +31,30 @@ class Verdict:
     column: int = 0
 
 
-def judge(text: str, context: TemplateContext = CONTEXT, limits: TemplateLimits = DEFAULT_LIMITS) -> Verdict:
-    """Parse and render `text` with the sources of all tests."""
+def try_render(
+    text: str, context: TemplateContext = CONTEXT, limits: TemplateLimits = DEFAULT_LIMITS
+) -> RenderResult:
     try:
-        return Verdict("ok", parse_template(text).render(context, SOURCES, limits))
+        return RenderResult("ok", parse_template(text).render(context, SOURCES, limits))
     except TemplateSyntaxError as error:
-        return Verdict("parse", "", error.message, error.line, error.column)
+        return RenderResult("parse", "", error.message, error.line, error.column)
     except TemplateExecutionError as error:
-        return Verdict("execute", "", error.message, error.line, error.column)
+        return RenderResult("execute", "", error.message, error.line, error.column)
 
 
 def render(text: str, context: TemplateContext = CONTEXT, limits: TemplateLimits = DEFAULT_LIMITS) -> str:
-    """The output of `text`, which has to render."""
-    verdict = judge(text, context, limits)
-    assert verdict.stage == "ok", verdict
-    return verdict.output
+    result = try_render(text, context, limits)
+    assert result.stage == "ok", result
+    return result.output
 
 
 def vectors() -> list[dict[str, Any]]:
-    """The prompt templates with what Go 1.27.3 made of them."""
+    """Load the test cases recorded from Go 1.27.3."""
     found: list[dict[str, Any]] = json.loads((TESTS / "vectors" / "gotemplate.json").read_text("utf-8"))
     return found
 
 
-def context_of(case: dict[str, Any]) -> TemplateContext:
-    """The context of a vector or of a case for the Go program."""
+def parse_context(case: dict[str, Any]) -> TemplateContext:
     return TemplateContext(
         case["AgentTemplateName"],
         case["AgentTemplateNamespace"],
@@ -64,8 +63,7 @@ def context_of(case: dict[str, Any]) -> TemplateContext:
     )
 
 
-def fields_of(context: TemplateContext) -> dict[str, Any]:
-    """A context as the Go program reads it."""
+def dump_context(context: TemplateContext) -> dict[str, Any]:
     return {
         "AgentTemplateName": context.agent_template_name,
         "AgentTemplateNamespace": context.agent_template_namespace,

@@ -1,4 +1,4 @@
-"""The composition of an AgentTemplate's system prompt out of its text and its ConfigMaps."""
+"""Tests for building system prompts from inline text and ConfigMaps."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.api.hub import (
     AgentBinding,
@@ -29,9 +30,7 @@ TOOLS = (
 )
 
 
-class Nowhere:
-    """A locator that finds every field at one place."""
-
+class FixedLocator:
     def locate(self, field: FieldPath) -> tuple[int, int]:
         return 7, 3
 
@@ -45,7 +44,7 @@ def document(kind: str, name: str) -> Document:
         "kind": kind,
         "metadata": {"namespace": "team", "name": name},
     }
-    return Document("agent.yaml", value, Nowhere())
+    return Document("agent.yaml", value, FixedLocator())
 
 
 def agent(
@@ -80,73 +79,73 @@ MAPS = {
 }
 
 
-def composed(template: AgentTemplate) -> Prompt:
+def compose(template: AgentTemplate) -> Prompt:
     prompt = compose_prompt(template, MAPS.get)
     assert isinstance(prompt, Prompt), prompt
     return prompt
 
 
-def faults(template: AgentTemplate) -> list[tuple[Reason, str | None, str]]:
+def diagnostics(template: AgentTemplate) -> list[tuple[Reason, str | None, str]]:
     found = compose_prompt(template, MAPS.get)
     assert not isinstance(found, Prompt)
-    return [(fault.reason, fault.field, fault.message) for fault in found]
+    return [(diagnostic.reason, diagnostic.field, diagnostic.message) for diagnostic in found]
 
 
-def only_fault(template: AgentTemplate) -> Diagnostic:
+def single_error(template: AgentTemplate) -> Diagnostic:
     found = compose_prompt(template, MAPS.get)
     assert not isinstance(found, Prompt)
     assert len(found) == 1
     return found[0]
 
 
-def test_without_a_prompt_template_the_text_passes_through_with_its_braces() -> None:
+def test_plain_prompt_is_not_rendered() -> None:
     text = "{{ not a template }} {{"
-    assert composed(agent(text, templated=False)) == Prompt(text, templated=False, used=())
+    assert compose(agent(text, templated=False)) == Prompt(text, templated=False, used=())
 
 
-def test_an_empty_prompt_template_counts() -> None:
-    assert composed(agent("{{.AgentTemplateName}}")) == Prompt("helper", templated=True, used=())
+def test_empty_prompt_template_enables_rendering() -> None:
+    assert compose(agent("{{.AgentTemplateName}}")) == Prompt("helper", templated=True, used=())
 
 
-def test_the_data_is_that_of_the_template_itself() -> None:
+def test_context_fields() -> None:
     text = "{{.AgentTemplateName}} {{.AgentTemplateNamespace}} {{.Description}} {{.ToolNames}}"
-    assert composed(agent(text)).text == "helper team Helps. [get list query get]"
+    assert compose(agent(text)).text == "helper team Helps. [get list query get]"
 
 
-def test_tool_names_are_those_of_mcp_bindings_in_document_order() -> None:
+def test_tool_names_in_declaration_order() -> None:
     assert tool_names(agent("")) == ("get", "list", "query", "get")
     bare = dataclasses.replace(agent("{{range .ToolNames}}{{else}}none{{end}}"), tools=TOOLS[1:2])
     assert tool_names(bare) == ()
-    assert composed(bare).text == "none"
+    assert compose(bare).text == "none"
 
 
-def test_an_include_reads_a_source_by_the_name_of_its_config_map() -> None:
-    prompt = composed(agent('{{include "prompts/safety"}}', PromptSource("prompts")))
+def test_include_by_config_map_name() -> None:
+    prompt = compose(agent('{{include "prompts/safety"}}', PromptSource("prompts")))
     assert prompt == Prompt("Never {{.X}}.", templated=True, used=(("prompts", "safety"),))
 
 
-def test_an_alias_replaces_the_name() -> None:
+def test_alias_replaces_name() -> None:
     source = PromptSource("prompts", "p")
-    assert composed(agent('{{include "p/style"}}', source)).used == (("prompts", "style"),)
-    fault = only_fault(agent('{{include "prompts/style"}}', source))
-    assert fault.reason is Reason.PROMPT_RENDER_FAILED
-    assert "`p/style`" in fault.message
+    assert compose(agent('{{include "p/style"}}', source)).used == (("prompts", "style"),)
+    diagnostic = single_error(agent('{{include "prompts/style"}}', source))
+    assert diagnostic.reason is Reason.PROMPT_RENDER_FAILED
+    assert "`p/style`" in diagnostic.message
 
 
-def test_only_what_was_included_is_used() -> None:
+def test_records_only_included_keys() -> None:
     text = '{{if false}}{{include "prompts/safety"}}{{end}}{{$unused := include "more/tone"}}'
-    prompt = composed(agent(text, PromptSource("prompts"), PromptSource("more")))
+    prompt = compose(agent(text, PromptSource("prompts"), PromptSource("more")))
     assert prompt.used == (("more", "tone"),)
 
 
-def test_a_prompt_out_of_a_config_map_is_rendered_and_used() -> None:
-    own = ConfigMapKeyRef("more", "own")
-    assert composed(agent(own)) == Prompt("Dear helper", templated=True, used=(("more", "own"),))
-    passed = composed(agent(own, templated=False))
+def test_prompt_from_config_map() -> None:
+    reference = ConfigMapKeyRef("more", "own")
+    assert compose(agent(reference)) == Prompt("Dear helper", templated=True, used=(("more", "own"),))
+    passed = compose(agent(reference, templated=False))
     assert passed == Prompt("Dear {{.AgentTemplateName}}", templated=False, used=(("more", "own"),))
 
 
-def test_used_keys_are_sorted_and_distinct() -> None:
+def test_used_keys_are_sorted_and_unique() -> None:
     maps = {**MAPS, "more": config_map("more", {"own": '{{include "more/own"}}{{include "alone/a"}}'})}
     template = agent(ConfigMapKeyRef("more", "own"), PromptSource("more"), PromptSource("alone"))
     prompt = compose_prompt(template, maps.get)
@@ -154,131 +153,105 @@ def test_used_keys_are_sorted_and_distinct() -> None:
     assert prompt.used == (("alone", "a"), ("more", "own"))
 
 
-def test_two_sources_may_share_an_identifier_as_long_as_their_keys_differ() -> None:
+def test_sources_can_share_alias_if_keys_differ() -> None:
     template = agent(
         '{{include "p/a"}}{{include "p/style"}}', PromptSource("alone", "p"), PromptSource("prompts", "p")
     )
-    assert composed(template).text == "ABe brief."
-
-
-DUPLICATE = "duplicate identifier/key across sources: an earlier source already has `p/safety`"
+    assert compose(template).text == "ABe brief."
 
 
 @pytest.mark.parametrize(
-    ("sources", "field", "message"),
+    ("sources", "field"),
     [
         (
             (PromptSource("prompts", "p"), PromptSource("more", "p")),
             "spec.promptTemplate.dataSources[1].alias",
-            DUPLICATE,
         ),
         (
             (PromptSource("more", "prompts"), PromptSource("alone"), PromptSource("prompts")),
             "spec.promptTemplate.dataSources[2].name",
-            DUPLICATE.replace("p/", "prompts/"),
         ),
-        (
-            (PromptSource("prompts"), PromptSource("prompts")),
-            "spec.promptTemplate.dataSources[1].name",
-            DUPLICATE.replace("`p/safety`", "`prompts/safety`, `prompts/style`"),
-        ),
+        ((PromptSource("prompts"), PromptSource("prompts")), "spec.promptTemplate.dataSources[1].name"),
     ],
     ids=["alias", "name", "twice"],
 )
-def test_a_path_of_two_sources_is_a_fault_of_the_second(
-    sources: tuple[PromptSource, ...], field: str, message: str
+def test_rejects_duplicate_include_path(
+    sources: tuple[PromptSource, ...], field: str, snapshot: SnapshotAssertion
 ) -> None:
-    assert faults(agent("x", *sources)) == [(Reason.DUPLICATE_PROMPT_SOURCE, field, message)]
+    diagnostic = single_error(agent("x", *sources))
+    assert (diagnostic.reason, diagnostic.field) == (Reason.DUPLICATE_PROMPT_SOURCE, field)
+    assert diagnostic.message == snapshot
 
 
 @pytest.mark.parametrize(
-    ("template", "reason", "field", "message"),
+    ("template", "reason", "field"),
     [
-        (
-            agent(ConfigMapKeyRef("gone", "k")),
-            Reason.CONFIG_MAP_NOT_FOUND,
-            "spec.systemPromptFrom.name",
-            "there is no ConfigMap `gone` in namespace `team`",
-        ),
+        (agent(ConfigMapKeyRef("gone", "k")), Reason.CONFIG_MAP_NOT_FOUND, "spec.systemPromptFrom.name"),
         (
             agent(ConfigMapKeyRef("prompts", "stile")),
             Reason.CONFIG_MAP_KEY_NOT_FOUND,
             "spec.systemPromptFrom.key",
-            "ConfigMap `prompts` has no key `stile`",
         ),
         (
             agent(ConfigMapKeyRef("prompts", "logo")),
             Reason.CONFIG_MAP_KEY_NOT_FOUND,
             "spec.systemPromptFrom.key",
-            "key `logo` of ConfigMap `prompts` is binary data, which is no text",
         ),
         (
             agent("x", PromptSource("alone"), PromptSource("gone", "g")),
             Reason.CONFIG_MAP_NOT_FOUND,
             "spec.promptTemplate.dataSources[1].name",
-            "there is no ConfigMap `gone` in namespace `team`",
         ),
-        (
-            agent("a\n{{upper .Description}}"),
-            Reason.PROMPT_TEMPLATE_INVALID,
-            "spec.systemPrompt",
-            "line 2, column 3 of the template: there is no function `upper`",
-        ),
-        (
-            agent("a\n\n {{.SkillNames}}"),
-            Reason.PROMPT_RENDER_FAILED,
-            "spec.systemPrompt",
-            "line 3, column 4 of the template: there is no field `.SkillNames`; the fields are"
-            " `.AgentTemplateName`, `.AgentTemplateNamespace`, `.Description`, `.ToolNames`",
-        ),
+        (agent("a\n{{upper .Description}}"), Reason.PROMPT_TEMPLATE_INVALID, "spec.systemPrompt"),
+        (agent("a\n\n {{.SkillNames}}"), Reason.PROMPT_RENDER_FAILED, "spec.systemPrompt"),
         (
             agent('{{include "alone/b"}}', PromptSource("alone")),
             Reason.PROMPT_RENDER_FAILED,
             "spec.systemPrompt",
-            "line 1, column 3 of the template: `include` finds no `alone/b`; available are `alone/a`",
         ),
         (
             agent(ConfigMapKeyRef("prompts", "safety")),
             Reason.PROMPT_RENDER_FAILED,
             "spec.systemPromptFrom.key",
-            "line 1, column 9 of key `safety` of ConfigMap `prompts`: there is no field `.X`; the fields are"
-            " `.AgentTemplateName`, `.AgentTemplateNamespace`, `.Description`, `.ToolNames`",
         ),
     ],
-    ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_a_fault_names_its_field(template: AgentTemplate, reason: Reason, field: str, message: str) -> None:
-    assert faults(template) == [(reason, field, message)]
+def test_reports_error_at_field(
+    template: AgentTemplate, reason: Reason, field: str, snapshot: SnapshotAssertion
+) -> None:
+    diagnostic = single_error(template)
+    assert (diagnostic.reason, diagnostic.field) == (reason, field)
+    assert diagnostic.message == snapshot
 
 
-def test_every_missing_config_map_is_told_at_once_and_nothing_is_rendered() -> None:
+def test_reports_all_missing_config_maps_before_rendering() -> None:
     template = agent(ConfigMapKeyRef("gone", "k"), PromptSource("lost"), PromptSource("alone"))
-    assert [(reason, field) for reason, field, _ in faults(template)] == [
+    assert [(reason, field) for reason, field, _ in diagnostics(template)] == [
         (Reason.CONFIG_MAP_NOT_FOUND, "spec.systemPromptFrom.name"),
         (Reason.CONFIG_MAP_NOT_FOUND, "spec.promptTemplate.dataSources[0].name"),
     ]
     broken = agent("{{if}}", PromptSource("lost"))
-    assert [reason for reason, _, _ in faults(broken)] == [Reason.CONFIG_MAP_NOT_FOUND]
+    assert [reason for reason, _, _ in diagnostics(broken)] == [Reason.CONFIG_MAP_NOT_FOUND]
 
 
-def test_a_fault_stands_at_the_template_and_says_what_to_do() -> None:
-    fault = only_fault(agent(ConfigMapKeyRef("prompts", "stile")))
-    assert fault.hint == "did you mean `style`?"
-    assert str(fault.object) == "AgentTemplate/helper"
-    assert str(fault.source) == "agent.yaml:7:3"
-    assert only_fault(agent(ConfigMapKeyRef("alone", "zzz"))).hint == "add `zzz` to ConfigMap `alone`"
+def test_missing_key_position_and_hints() -> None:
+    diagnostic = single_error(agent(ConfigMapKeyRef("prompts", "stile")))
+    assert diagnostic.hint == "did you mean `style`?"
+    assert str(diagnostic.object) == "AgentTemplate/helper"
+    assert str(diagnostic.source) == "agent.yaml:7:3"
+    assert single_error(agent(ConfigMapKeyRef("alone", "zzz"))).hint == "add `zzz` to ConfigMap `alone`"
     assert (
-        only_fault(agent(ConfigMapKeyRef("prompts", "logo"))).hint
+        single_error(agent(ConfigMapKeyRef("prompts", "logo"))).hint
         == "move `logo` from `binaryData` to `data`"
     )
 
 
-def test_sources_are_not_read_where_there_is_no_prompt_template() -> None:
-    asked: list[str] = []
+def test_plain_prompt_does_not_read_sources() -> None:
+    requested: list[str] = []
 
     def lookup(name: str) -> ConfigMap | None:
-        asked.append(name)
+        requested.append(name)
         return None
 
     assert isinstance(compose_prompt(agent("x", PromptSource("gone"), templated=False), lookup), Prompt)
-    assert asked == []
+    assert requested == []

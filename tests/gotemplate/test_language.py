@@ -1,13 +1,13 @@
-"""What templates of every construct write, and at which stage they fail, as Go 1.27.3 answered."""
+"""Tests for each language construct. The expected results come from Go 1.27.3."""
 
-# One case is one line, however long.
+# Keep each case on one line.
 # ruff: noqa: E501
 
 from __future__ import annotations
 
 import pytest
 
-from tests.gotemplate.rendering import judge, render
+from tests.gotemplate.rendering import render, try_render
 
 CONTROL = (
     ("{{range 3}}{{range 0}}{{else}}{{break}}{{end}}{{.}}{{end}}", "012"),
@@ -303,10 +303,10 @@ def rows(tables: dict[str, tuple[tuple[str, str], ...]]) -> list[object]:
 
 
 @pytest.mark.parametrize(("text", "output"), rows(WRITTEN))
-def test_a_template_writes_what_go_writes(text: str, output: str) -> None:
+def test_output_matches_go(text: str, output: str) -> None:
     assert render(text) == output
 
 
 @pytest.mark.parametrize(("text", "stage"), rows(FAILING))
-def test_a_template_fails_at_the_stage_at_which_go_fails(text: str, stage: str) -> None:
-    assert judge(text).stage == stage
+def test_failure_stage_matches_go(text: str, stage: str) -> None:
+    assert try_render(text).stage == stage

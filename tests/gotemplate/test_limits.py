@@ -1,4 +1,4 @@
-"""Hostile templates: they reach no Python object, and end at a limit in bounded time and memory."""
+"""Tests that hostile templates cannot reach Python objects or exhaust resources."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import tracemalloc
 import pytest
 
 from kagent_render.gotemplate.errors import DEFAULT_LIMITS, TemplateLimits
-from tests.gotemplate.rendering import judge, render
+from tests.gotemplate.rendering import render, try_render
 
 SMALL = TemplateLimits(depth=50, steps=20_000, output=10_000)
 
@@ -37,9 +37,9 @@ PYTHON_FORMATS = (
     ('{{printf "%(name)s" 1}}', "%!((int=1)name)s"),
     ('{{print "{}" "$x" "${x}"}}', "{}$x${x}"),
 )
-OUTPUT = "the template makes more than 10000 bytes"
+OUTPUT = "the template produces more than 10000 bytes"
 STEPS = "the template takes more than 20000 steps"
-DEPTH = "templates call each other more than 50 deep"
+DEPTH = "template calls are nested more than 50 deep"
 BOMBS = (
     ("{{range 1000000000000}}{{end}}", STEPS),
     ("{{range 1000000000000}}{{``}}{{end}}", STEPS),
@@ -64,7 +64,7 @@ BOMBS = (
 
 
 def doubled(levels: int, leaf: str) -> str:
-    """A template that calls another twice, which calls another twice, and so on."""
+    """Build a chain of templates in which each calls the next one twice."""
     pairs = (
         f'{{{{define "x{n}"}}}}{{{{template "x{n - 1}"}}}}{{{{template "x{n - 1}"}}}}{{{{end}}}}'
         for n in range(1, levels)
@@ -73,42 +73,44 @@ def doubled(levels: int, leaf: str) -> str:
 
 
 @pytest.mark.parametrize("text", ATTRIBUTES)
-def test_no_attribute_of_a_python_object_is_reachable(text: str) -> None:
-    verdict = judge(text)
-    assert verdict.stage == "execute"
-    assert "no field" in verdict.message
+def test_cannot_access_python_attributes(text: str) -> None:
+    result = try_render(text)
+    assert result.stage == "execute"
+    assert "no field" in result.message
 
 
 @pytest.mark.parametrize(("text", "output"), PYTHON_FORMATS, ids=[text for text, _ in PYTHON_FORMATS])
-def test_no_format_of_python_is_understood(text: str, output: str) -> None:
+def test_ignores_python_format_syntax(text: str, output: str) -> None:
     assert render(text) == output
 
 
 @pytest.mark.parametrize(("text", "message"), BOMBS, ids=[text for text, _ in BOMBS])
-def test_a_bomb_ends_at_a_limit(text: str, message: str) -> None:
-    verdict = judge(text, limits=SMALL)
-    assert (verdict.stage, verdict.message) == ("execute", message)
+def test_expensive_template_hits_limit(text: str, message: str) -> None:
+    result = try_render(text, limits=SMALL)
+    assert (result.stage, result.message) == ("execute", message)
 
 
 @pytest.mark.parametrize(("leaf", "message"), [("laughing", OUTPUT), ("", STEPS)])
-def test_doubling_calls_end_at_a_limit(leaf: str, message: str) -> None:
-    assert judge(doubled(40, leaf), limits=SMALL).message == message
+def test_exponential_calls_hit_limit(leaf: str, message: str) -> None:
+    assert try_render(doubled(40, leaf), limits=SMALL).message == message
 
 
-def test_the_default_limits_are_those_of_the_design() -> None:
+def test_default_limits() -> None:
     assert dataclasses.asdict(DEFAULT_LIMITS) == {"depth": 1_000, "steps": 10_000_000, "output": 1 << 20}
 
 
-def test_the_limits_are_reached_only_beyond_them() -> None:
+def test_limits_are_inclusive() -> None:
     assert len(render("{{range 10}}" + "x" * 1000 + "{{end}}", limits=SMALL)) == SMALL.output
     counting = '{{define "x"}}{{if lt (len .) 49}}{{template "x" (print . "a")}}{{else}}{{.}}{{end}}{{end}}'
     assert render(counting + '{{template "x" ""}}', limits=SMALL) == "a" * 49
-    assert judge(counting.replace("49", "50") + '{{template "x" ""}}', limits=SMALL).message == DEPTH
+    assert try_render(counting.replace("49", "50") + '{{template "x" ""}}', limits=SMALL).message == DEPTH
 
 
-def test_a_bomb_of_intermediate_values_stays_small_in_memory() -> None:
+def test_intermediate_values_use_bounded_memory() -> None:
     tracemalloc.start()
-    judge('{{range 100000}}{{$x := printf "%1000000d" 1}}{{end}}', limits=TemplateLimits(steps=1_000_000))
+    try_render(
+        '{{range 100000}}{{$x := printf "%1000000d" 1}}{{end}}', limits=TemplateLimits(steps=1_000_000)
+    )
     peak = tracemalloc.get_traced_memory()[1]
     tracemalloc.stop()
     assert peak < 20 << 20
@@ -138,14 +140,14 @@ def test_a_bomb_of_intermediate_values_stays_small_in_memory() -> None:
             + "{{end}}" * 9_001
             + '{{template "x"}}',
             "execute",
-            "the template nests too deep",
+            "the template is nested too deeply",
         ),
     ],
     ids=lambda value: value if len(value) < 60 else value[:24],
 )
-def test_nesting_never_meets_the_stack_of_python(text: str, stage: str, message: str) -> None:
-    verdict = judge(text)
-    assert (verdict.stage, verdict.output, verdict.message) == (stage, "1" if stage == "ok" else "", message)
+def test_deep_nesting_does_not_overflow_stack(text: str, stage: str, message: str) -> None:
+    result = try_render(text)
+    assert (result.stage, result.output, result.message) == (stage, "1" if stage == "ok" else "", message)
 
 
 @pytest.mark.parametrize(
@@ -169,8 +171,8 @@ def test_nesting_never_meets_the_stack_of_python(text: str, stage: str, message:
     ],
     ids=lambda text: text[:5],
 )
-def test_a_long_broken_text_is_a_syntax_error(text: str) -> None:
-    assert judge(text).stage == "parse"
+def test_long_malformed_template_is_syntax_error(text: str) -> None:
+    assert try_render(text).stage == "parse"
 
 
 @pytest.mark.parametrize(
@@ -178,10 +180,10 @@ def test_a_long_broken_text_is_a_syntax_error(text: str) -> None:
     [("%[" * 50_000, "%[" * 25_000), ("%[" * 50_000 + "]", "%!(NOVERB)")],
     ids=["never closed", "closed at the end"],
 )
-def test_a_long_broken_format_is_read_once(text: str, output: str) -> None:
+def test_long_malformed_format(text: str, output: str) -> None:
     assert render(f'{{{{printf "{text}"}}}}') == output
 
 
-def test_ten_thousand_variables_are_found_at_once() -> None:
+def test_many_variables() -> None:
     declared = "".join(f"{{{{$v{n} := {n}}}}}" for n in range(10_000))
     assert render(declared + "{{$v0}}{{$v9999}}") == "09999"

@@ -1,4 +1,4 @@
-"""Our engine beside Go's own text/template, on templates that nobody chose."""
+"""Differential tests against Go's text/template."""
 
 from __future__ import annotations
 
@@ -13,7 +13,15 @@ import pytest
 from kagent_render.gotemplate import runes
 from tests.gotemplate import expressions
 from tests.gotemplate.grammar import Grammar
-from tests.gotemplate.rendering import CONTEXT, EMPTY, SOURCES, Verdict, fields_of, judge, vectors
+from tests.gotemplate.rendering import (
+    CONTEXT,
+    EMPTY,
+    SOURCES,
+    RenderResult,
+    dump_context,
+    try_render,
+    vectors,
+)
 from tests.support import go_program
 
 if TYPE_CHECKING:
@@ -23,77 +31,77 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.oracle
 
 BATCH = 2_000
-NOT_TEXT = Verdict("execute", message="the output is not valid UTF-8, so it is no text")
+INVALID_UTF8 = RenderResult("execute", message="the output is not valid UTF-8")
 
 
-def answers(cases: list[dict[str, Any]]) -> Iterator[Verdict]:
-    """What Go makes of each case; an output that is no text counts as our refusal of it."""
+def render_with_go(cases: list[dict[str, Any]]) -> Iterator[RenderResult]:
+    """Render each case with Go, treating invalid UTF-8 output as an execution error."""
     lines = "".join(json.dumps(case) + "\n" for case in cases)
     done = subprocess.run([go_program("gotemplate")], input=lines, capture_output=True, text=True, check=True)
     for line in done.stdout.splitlines():
         answer = json.loads(line)
         if "stage" in answer:
-            yield Verdict(answer["stage"], message=answer["error"])
+            yield RenderResult(answer["stage"], message=answer["error"])
             continue
         try:
-            yield Verdict("ok", base64.b64decode(answer["output"] or "").decode())
+            yield RenderResult("ok", base64.b64decode(answer["output"] or "").decode())
         except UnicodeDecodeError:
-            yield NOT_TEXT
+            yield INVALID_UTF8
 
 
-def disagreements(templates: list[str]) -> list[tuple[str, Verdict, Verdict]]:
-    """The templates that we and Go treat differently; what we name as unsupported is none of them."""
-    contexts = [CONTEXT if place % 2 else EMPTY for place in range(len(templates))]
+def disagreements(templates: list[str]) -> list[tuple[str, RenderResult, RenderResult]]:
+    """Return the templates whose result differs from Go's, except for explicitly unsupported features."""
+    contexts = [CONTEXT if index % 2 else EMPTY for index in range(len(templates))]
     cases = [
-        {"template": text, "context": fields_of(context), "sources": SOURCES}
+        {"template": text, "context": dump_context(context), "sources": SOURCES}
         for text, context in zip(templates, contexts, strict=True)
     ]
     found = []
-    for text, context, theirs in zip(templates, contexts, answers(cases), strict=True):
-        ours = judge(text, context)
-        unsupported = ours.stage == "execute" and ours.message.endswith("not supported")
-        if not unsupported and (ours.stage, ours.output) != (theirs.stage, theirs.output):
-            found.append((text, ours, theirs))
+    for text, context, expected in zip(templates, contexts, render_with_go(cases), strict=True):
+        actual = try_render(text, context)
+        unsupported = actual.stage == "execute" and actual.message.endswith("not supported")
+        if not unsupported and (actual.stage, actual.output) != (expected.stage, expected.output):
+            found.append((text, actual, expected))
     return found
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_random_templates_render_as_in_go(seed: int) -> None:
+def test_random_templates_match_go(seed: int) -> None:
     grammar = Grammar(random.Random(seed))
     assert disagreements([grammar.template() for _ in range(BATCH)]) == []
 
 
 @pytest.mark.parametrize("make", expressions.MAKERS, ids=lambda make: make.__name__)
-def test_random_expressions_render_as_in_go(make: Callable[[random.Random], str]) -> None:
+def test_random_expressions_match_go(make: Callable[[random.Random], str]) -> None:
     source = random.Random(make.__name__)
     assert disagreements([make(source) for _ in range(BATCH)]) == []
 
 
-def test_mutated_vectors_render_as_in_go() -> None:
+def test_mutated_vectors_match_go() -> None:
     source = random.Random(7)
     grammar = Grammar(source)
-    # Go takes its deep recursion from memory that it does not give back in time.
+    # Skip infinite recursion, which uses too much memory in Go.
     texts = [vector["template"] for vector in vectors() if vector["name"] != "recursion"]
     assert disagreements([grammar.mutated(source.choice(texts)) for _ in range(BATCH)]) == []
 
 
-def test_the_vectors_are_what_go_writes() -> None:
+def test_recorded_vectors_match_go() -> None:
     cases = [{key: case[key] for key in ("template", "context", "sources")} for case in vectors()]
-    for case, theirs in zip(vectors(), answers(cases), strict=True):
-        assert theirs.stage == case.get("error_stage", "ok"), case["name"]
-        assert theirs.output == case.get("want", ""), case["name"]
+    for case, expected in zip(vectors(), render_with_go(cases), strict=True):
+        assert expected.stage == case.get("error_stage", "ok"), case["name"]
+        assert expected.output == case.get("want", ""), case["name"]
 
 
 @pytest.mark.parametrize("name", ["letters", "digits", "printable"])
-def test_classes_of_code_points_are_those_of_go(name: str) -> None:
+def test_unicode_tables_match_go(name: str) -> None:
     done = subprocess.run([go_program("gotemplate"), "runes"], capture_output=True, text=True, check=True)
     answer = json.loads(done.stdout)
-    theirs = {rune for first, last in answer[name] for rune in range(first, last + 1) if rune >= 0x80}
-    ours = set(code_point_set(getattr(runes, name.upper())))
-    # Go 1.27 has Unicode 17; an older Go can only tell that nothing it knows is missing.
-    assert theirs <= ours
+    expected = {rune for first, last in answer[name] for rune in range(first, last + 1) if rune >= 0x80}
+    actual = set(code_point_set(getattr(runes, name.upper())))
+    # The tables are for Unicode 17. An older Go knows only a subset.
+    assert expected <= actual
     if answer["unicode"] == "17.0.0":
-        assert theirs == ours
+        assert expected == actual
 
 
 def code_point_set(text: str) -> Iterator[int]:

@@ -1,4 +1,4 @@
-"""The small parts of the engine that templates reach only together."""
+"""Unit tests for the template engine's internal components."""
 
 from __future__ import annotations
 
@@ -20,16 +20,16 @@ def depth(levels: int) -> Step[int]:
     return inner + 1
 
 
-def test_steps_go_deeper_than_pythons_stack() -> None:
+def test_steps_exceed_python_recursion_limit() -> None:
     assert run_steps(depth(50_000), RuntimeError) == 50_001
 
 
-def test_steps_end_at_their_own_depth() -> None:
+def test_steps_have_depth_limit() -> None:
     with pytest.raises(EvaluationError, match="deep"):
         run_steps(depth(parse.MAX_STACK_DEPTH), lambda: EvaluationError("too deep"))
 
 
-def test_a_scope_shows_the_last_variable_of_a_name_until_it_is_released() -> None:
+def test_scope_shadowing_and_release() -> None:
     scope: Scope[int] = Scope(0)
     mark = scope.mark()
     scope.declare("$x", 1)
@@ -44,7 +44,7 @@ def test_a_scope_shows_the_last_variable_of_a_name_until_it_is_released() -> Non
     assert scope.last(0) == []
 
 
-def test_a_budget_counts_steps_and_sizes() -> None:
+def test_budget_limits() -> None:
     budget = Budget(TemplateLimits(steps=10, output=5))
     budget.spend(10)
     budget.check_size(5)
@@ -54,7 +54,7 @@ def test_a_budget_counts_steps_and_sizes() -> None:
         budget.check_size(6)
 
 
-def test_tokens_tell_where_they_stand() -> None:
+def test_token_offsets() -> None:
     assert [(token.kind, token.text, token.offset) for token in tokenize("é {{- $x :=(.A|b) -}} c")] == [
         (TokenKind.TEXT, "é", 0),
         (TokenKind.OPEN, "{{", 2),
@@ -72,7 +72,7 @@ def test_tokens_tell_where_they_stand() -> None:
     ]
 
 
-def test_a_stream_gives_tokens_back_in_order_and_ends_for_ever() -> None:
+def test_stream_push_back_and_end() -> None:
     stream = TokenStream("{{ a")
     opening, space, word = stream.next(), stream.next(), stream.peek()
     stream.push_back(space, opening)
@@ -98,22 +98,22 @@ def test_a_stream_gives_tokens_back_in_order_and_ends_for_ever() -> None:
     ],
     ids=str,
 )
-def test_what_is_empty_is_false(value: None, truth: bool) -> None:
+def test_truthiness(value: None, truth: bool) -> None:
     assert is_true(value) is truth
 
 
-def test_the_type_of_the_data_has_no_name() -> None:
+def test_struct_type_name_is_unsupported() -> None:
     assert type_name(Byte(1)) == b"uint8"
     with pytest.raises(EvaluationError, match="not supported"):
         type_name(Struct({}))
 
 
-def test_only_keys_that_an_include_reached_are_told() -> None:
+def test_records_only_included_keys() -> None:
     template = parse_template('{{$x := include "q/b"}}{{if false}}{{include "p/a"}}{{end}}{{include "q/b"}}')
     rendering = template.render_with_uses(CONTEXT, SOURCES)
     assert (rendering.text, rendering.included) == ("é", ("q/b",))
 
 
-def test_a_template_renders_again_with_other_values() -> None:
+def test_template_is_reusable() -> None:
     template = parse_template("{{$n := 0}}{{range .ToolNames}}{{$n = len .}}{{end}}{{$n}}")
     assert [template.render(CONTEXT, SOURCES) for _ in range(2)] == ["5", "5"]

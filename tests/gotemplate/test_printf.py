@@ -1,13 +1,13 @@
-"""fmt's verbs, flags and complaints, as Go 1.27.3 wrote them."""
+"""Tests for format verbs, flags and error markers. The expected results come from Go 1.27.3."""
 
-# One case is one line, however long.
+# Keep each case on one line.
 # ruff: noqa: E501
 
 from __future__ import annotations
 
 import pytest
 
-from tests.gotemplate.rendering import judge, render
+from tests.gotemplate.rendering import render, try_render
 
 PRINTED = (
     (
@@ -118,13 +118,13 @@ UNSUPPORTED = (
 
 
 @pytest.mark.parametrize(("text", "output"), PRINTED, ids=[text for text, _ in PRINTED])
-def test_values_are_printed_as_go_prints_them(text: str, output: str) -> None:
+def test_output_matches_go(text: str, output: str) -> None:
     assert render(text) == output
 
 
 @pytest.mark.parametrize(("text", "named"), UNSUPPORTED, ids=[text for text, _ in UNSUPPORTED])
-def test_what_cannot_be_repeated_is_named_and_never_printed(text: str, named: str) -> None:
-    verdict = judge(text)
-    assert verdict.stage == "execute"
-    assert named in verdict.message
-    assert verdict.message.endswith("not supported")
+def test_rejects_unsupported_format(text: str, named: str) -> None:
+    result = try_render(text)
+    assert result.stage == "execute"
+    assert named in result.message
+    assert result.message.endswith("not supported")

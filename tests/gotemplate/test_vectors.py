@@ -1,4 +1,4 @@
-"""The prompt templates whose output Go 1.27.3 recorded."""
+"""Tests against output recorded from Go 1.27.3."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import pytest
 
 from kagent_render.gotemplate.errors import TemplateExecutionError, TemplateSyntaxError
 from kagent_render.gotemplate.exec import parse_template
-from tests.gotemplate.rendering import context_of, vectors
+from tests.gotemplate.rendering import parse_context, vectors
 
 RENDERED = [vector for vector in vectors() if "want" in vector]
 UNPARSED = [vector for vector in vectors() if vector.get("error_stage") == "parse"]
@@ -24,19 +24,19 @@ def test_every_vector_is_tested() -> None:
 
 
 @pytest.mark.parametrize("vector", RENDERED, ids=name)
-def test_output_is_byte_for_byte_that_of_go(vector: dict[str, Any]) -> None:
+def test_output_matches_go(vector: dict[str, Any]) -> None:
     template = parse_template(vector["template"])
-    assert template.render(context_of(vector["context"]), vector["sources"]) == vector["want"]
+    assert template.render(parse_context(vector["context"]), vector["sources"]) == vector["want"]
 
 
 @pytest.mark.parametrize("vector", UNPARSED, ids=name)
-def test_what_go_does_not_parse_is_a_syntax_error(vector: dict[str, Any]) -> None:
+def test_syntax_errors_match_go(vector: dict[str, Any]) -> None:
     with pytest.raises(TemplateSyntaxError):
         parse_template(vector["template"])
 
 
 @pytest.mark.parametrize("vector", UNRENDERED, ids=name)
-def test_what_go_does_not_execute_parses_and_is_an_execution_error(vector: dict[str, Any]) -> None:
+def test_execution_errors_match_go(vector: dict[str, Any]) -> None:
     template = parse_template(vector["template"])
     with pytest.raises(TemplateExecutionError):
-        template.render(context_of(vector["context"]), vector["sources"])
+        template.render(parse_context(vector["context"]), vector["sources"])

@@ -1,7 +1,9 @@
-"""What an actor finds in its environment, once its ActorTemplate's Secret references are looked up."""
+"""Read container environments from rendered ActorTemplates and resolve their Secrets."""
 
 from __future__ import annotations
 
+import dataclasses
+import json
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -9,15 +11,46 @@ from typing import Any
 from kagent_render.formats.yaml_reader import read_yaml
 
 Secrets = Mapping[tuple[str, str], str]
-"""Values by the name of their Secret and their key."""
+"""Maps (Secret name, key) to a value."""
 
 
 UNKNOWN = "some-secret"
-"""The value of a Secret that nobody gave one."""
+"""The value of any Secret that a test does not define."""
+
+
+@dataclasses.dataclass(frozen=True)
+class CliActor:
+    """The environment of a Claude Code or Codex container."""
+
+    env: Mapping[str, str]
+
+    @property
+    def config(self) -> Any:
+        return json.loads(self.env["KAGENT_CONFIG_JSON"])
+
+    @property
+    def files(self) -> dict[str, str]:
+        return dict(json.loads(self.env["KAGENT_FILES_JSON"]))
+
+    @property
+    def cli_env(self) -> dict[str, str]:
+        return {name: value for name, value in self.env.items() if not name.endswith("_JSON")}
+
+    def install(self, directory: Path) -> Path:
+        """Write the configuration files and return their directory."""
+        home = directory / "config"
+        for path, text in self.files.items():
+            write_file(home / path, text.encode())
+        return home
+
+
+def write_file(path: Path, data: bytes) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_bytes(data)
 
 
 def actor_environments(root: Path, secrets: Secrets) -> dict[str, dict[str, str]]:
-    """The environment of each rendered boundary, by its `KAGENT_NAME`."""
+    """Return the environment of each rendered boundary, keyed by KAGENT_NAME."""
     found = {}
     for path in sorted(root.glob("rendered/*/*/*/actortemplates/*.yaml")):
         (container,) = read_yaml(path.read_bytes())[0].value["spec"]["containers"]

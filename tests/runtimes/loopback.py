@@ -1,4 +1,4 @@
-"""Addresses that a runtime's configuration fixes, brought to servers of a test."""
+"""Route a runtime's fixed addresses to local test servers."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from tests.servers import Request, ScriptedServer, serving
 
 
 @contextlib.contextmanager
-def held_port(port: int) -> Iterator[int]:
-    """Keep a fixed port to this test, whichever process the others run in."""
-    with open(Path(tempfile.gettempdir()) / f"kagent-port-{port}.lock", "w") as turn:
-        fcntl.flock(turn, fcntl.LOCK_EX)
+def lock_port(port: int) -> Iterator[int]:
+    """Hold an exclusive lock on a fixed port across test processes."""
+    with open(Path(tempfile.gettempdir()) / f"kagent-port-{port}.lock", "w") as lock_file:
+        fcntl.flock(lock_file, fcntl.LOCK_EX)
         yield port
 
 
 @contextlib.contextmanager
-def tunnelling(port: int) -> Iterator[ScriptedServer]:
-    """A proxy that leads every CONNECT, whichever host it names, to one port of the loopback interface."""
+def tunnel_proxy(port: int) -> Iterator[ScriptedServer]:
+    """Run a proxy that forwards every CONNECT request to a local port."""
 
-    def lead(request: Request) -> None:
+    def forward(request: Request) -> None:
         request.send_response(200)
         request.end_headers()
         with socket.create_connection(("127.0.0.1", port)) as server:
@@ -35,12 +35,11 @@ def tunnelling(port: int) -> Iterator[ScriptedServer]:
             back.join()
         request.close_connection = True
 
-    with serving(lead) as proxy:
+    with serving(forward) as proxy:
         yield proxy
 
 
 def _pump(source: socket.socket, target: socket.socket) -> None:
-    """Hand on what one side says until it has said all."""
     with contextlib.suppress(OSError):
         while data := source.recv(65536):
             target.sendall(data)

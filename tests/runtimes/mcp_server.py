@@ -1,4 +1,4 @@
-"""A real MCP server on loopback: named tools that answer with their call, and a record of who asked what."""
+"""A real MCP server whose tools record and echo their arguments."""
 
 from __future__ import annotations
 
@@ -20,8 +20,6 @@ PATHS = {"streamable-http": "/mcp", "sse": "/sse"}
 
 @dataclass(frozen=True)
 class ToolCall:
-    """One tool as it was called; `meta` is what the client says of the call besides."""
-
     tool: str
     arguments: Mapping[str, Any]
     meta: Mapping[str, Any] = field(default_factory=dict, compare=False)
@@ -29,7 +27,7 @@ class ToolCall:
 
 @dataclass
 class McpServer:
-    """A running server; `calls` in their order, `headers` of every HTTP request with lower-case names."""
+    """A running server with its tool calls and the lowercase headers of each request."""
 
     url: str
     calls: list[ToolCall] = field(default_factory=list)
@@ -37,7 +35,6 @@ class McpServer:
 
     @property
     def called(self) -> list[str]:
-        """The names of the tools that were called."""
         return [call.tool for call in self.calls]
 
 
@@ -45,14 +42,14 @@ class McpServer:
 def serving_mcp(
     tools: Sequence[str], *, transport: str = "streamable-http", path: str | None = None, port: int = 0
 ) -> Iterator[McpServer]:
-    """Serve `tools`, each with one text argument `task`; `transport` is `streamable-http` or `sse`."""
+    """Serve `tools` over `streamable-http` or `sse`. Each tool takes the argument `task`."""
     where = path or PATHS[transport]
     with socket.socket() as listener:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         listener.bind(("127.0.0.1", port))
-        listener.listen()  # a port that is only bound is still there for others to bind
+        listener.listen()  # listen now, or another socket could still bind the port
         served = McpServer(f"http://127.0.0.1:{listener.getsockname()[1]}{where}")
-        app = _noting_headers(_application(tools, served, transport, where), served)
+        app = _record_headers(_application(tools, served, transport, where), served)
         server = uvicorn.Server(uvicorn.Config(app, log_level="error", timeout_graceful_shutdown=1))
         thread = threading.Thread(target=server.run, kwargs={"sockets": [listener]}, daemon=True)
         thread.start()
@@ -73,13 +70,13 @@ def _wait(server: uvicorn.Server, thread: threading.Thread) -> None:
 def _application(tools: Sequence[str], served: McpServer, transport: str, path: str) -> ASGIApp:
     server = MCPServer("scripted")
     for name in tools:
-        server.add_tool(_answering(name, served), name=name, description=f"The tool {name}")
+        server.add_tool(_echo_tool(name, served), name=name, description=f"The tool {name}")
     if transport == "sse":
         return server.sse_app(sse_path=path)
     return server.streamable_http_app(streamable_http_path=path)
 
 
-def _answering(name: str, served: McpServer) -> Any:
+def _echo_tool(name: str, served: McpServer) -> Any:
     def answer(context: Context, task: str = "") -> str:
         meta = context.request_context.meta
         served.calls.append(ToolCall(name, {"task": task}, dict(meta or {})))
@@ -88,10 +85,10 @@ def _answering(name: str, served: McpServer) -> Any:
     return answer
 
 
-def _noting_headers(app: ASGIApp, served: McpServer) -> ASGIApp:
-    async def noting(scope: Scope, receive: Receive, send: Send) -> None:
+def _record_headers(app: ASGIApp, served: McpServer) -> ASGIApp:
+    async def middleware(scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "http":
             served.headers.append({name.decode(): value.decode() for name, value in scope["headers"]})
         await app(scope, receive, send)
 
-    return noting
+    return middleware

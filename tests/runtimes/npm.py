@@ -1,4 +1,4 @@
-"""Programs that npm installs, once per content of their lock, beside other temporary files."""
+"""Install npm packages in the temporary directory, once per version of their lock file."""
 
 from __future__ import annotations
 
@@ -12,23 +12,22 @@ from pathlib import Path
 
 from tests.support import skip_or_fail
 
-_MINUTES = 10
+_TIMEOUT_MINUTES = 10
 _FILES = ("package.json", "package-lock.json")
 
 
-def installed(source: Path, name: str) -> Path:
-    """The folder with what the lock in `source` pins; `name` says to a person what that is."""
+def npm_install(source: Path, name: str) -> Path:
+    """Install the packages locked in `source` and return the directory. `name` is used in errors."""
     lock = (source / "package-lock.json").read_bytes()
     target = Path(tempfile.gettempdir()) / f"kagent-{source.name}-{hashlib.sha256(lock).hexdigest()[:16]}"
-    with open(target.with_suffix(".lock"), "w") as turn:
-        fcntl.flock(turn, fcntl.LOCK_EX)
+    with open(target.with_suffix(".lock"), "w") as lock_file:
+        fcntl.flock(lock_file, fcntl.LOCK_EX)
         if not target.exists():
             _install(source, target, name)
     return target
 
 
 def _install(source: Path, target: Path, name: str) -> None:
-    """`npm ci` in a folder that becomes `target` when all went well."""
     npm = shutil.which("npm")
     if npm is None:
         skip_or_fail(f"no `npm` on PATH to install {name}")
@@ -41,7 +40,7 @@ def _install(source: Path, target: Path, name: str) -> None:
         cwd=partial,
         capture_output=True,
         text=True,
-        timeout=60 * _MINUTES,
+        timeout=60 * _TIMEOUT_MINUTES,
         check=False,
     )
     if done.returncode:

@@ -1,4 +1,4 @@
-"""Manifests for real runtimes, rendered by the real program, and the environment of each actor."""
+"""Build and render manifests for the runtime tests."""
 
 from __future__ import annotations
 
@@ -30,16 +30,14 @@ spec:
   allowedAgentTemplates: {{{{selector: {{{{}}}}}}}}
 """
 ROOT = "lead-runtime"
-"""The boundary of the root in these repositories, by its KAGENT_NAME."""
+"""The KAGENT_NAME of the root boundary."""
 
 
 def harness(variant: str) -> str:
-    """A Harness that admits every template."""
     return _HARNESS.format(variant=variant)
 
 
 def mcp_server(url: str, name: str, spec: str = "") -> str:
-    """A RemoteMCPServer with further lines of its spec."""
     more = "".join(f"  {line}\n" for line in spec.splitlines())
     return (
         "apiVersion: kagent.dev/v1alpha2\nkind: RemoteMCPServer\n"
@@ -50,7 +48,6 @@ def mcp_server(url: str, name: str, spec: str = "") -> str:
 def template(
     name: str, prompt: str, tools: str = "", llm: str = "model", skills: tuple[str, ...] = ()
 ) -> str:
-    """An AgentTemplate; `prompt` is plain text, `tools` a flow sequence, `skills` names in one bucket."""
     used = ", ".join(
         f"{{name: {skill}, source: {{bucket: {{s3: {{bucket: agent-content, key: skills/{skill}.zip,"
         " versionId: v1}}}}"
@@ -58,31 +55,28 @@ def template(
     )
     return (
         f"apiVersion: kagent.dev/v1alpha2\nkind: AgentTemplate\nmetadata: {{namespace: team, name: {name}}}\n"
-        f"spec:\n  modelConfig: {{name: {llm}}}\n  systemPrompt: {quoted(prompt)}\n"
+        f"spec:\n  modelConfig: {{name: {llm}}}\n  systemPrompt: {yaml_string(prompt)}\n"
         f"  tools: [{tools}]\n  skills: [{used}]\n  harnesses: {{include: [{{name: runtime}}]}}\n"
     )
 
 
-def quoted(text: str) -> str:
-    """A YAML scalar that holds any text in one line."""
+def yaml_string(text: str) -> str:
     return json.dumps(text, ensure_ascii=False).replace("\u2028", "\\u2028")
 
 
-def selects(server: str, *tools: str) -> str:
-    """An entry of `tools` for an MCP server."""
+def mcp_binding(server: str, *tools: str) -> str:
     return f"{{mcp: {{server: {{kind: RemoteMCPServer, name: {server}}}, tools: {json.dumps(tools)}}}}}"
 
 
-def binds(name: str, of: str, description: str = "Helps.", isolation: str = "Shared") -> str:
-    """An entry of `tools` for an agent."""
+def agent_binding(name: str, of: str, description: str = "Helps.", isolation: str = "Shared") -> str:
     return (
-        f"{{agent: {{name: {name}, description: {quoted(description)}, isolation: {isolation},"
+        f"{{agent: {{name: {name}, description: {yaml_string(description)}, isolation: {isolation},"
         f" templateRef: {{name: {of}}}}}}}"
     )
 
 
 def render_manifests(directory: Path, variant: str, secrets: Secrets, *manifests: str) -> dict[str, str]:
-    """Render manifests whose root is `lead` on one runtime and give the environment of its own boundary."""
+    """Render manifests for a variant and return the environment of the root template `lead`."""
     source = directory / "source"
     source.mkdir()
     (source / "kagent-render.yaml").write_text(CONFIG)
@@ -91,10 +85,10 @@ def render_manifests(directory: Path, variant: str, secrets: Secrets, *manifests
 
 
 def render_repository(directory: Path, source: Path, secrets: Secrets) -> dict[str, dict[str, str]]:
-    """The environment of every boundary of a repository that is rendered in `folder`, by KAGENT_NAME."""
+    """Render a copy of `source` and return each boundary's environment, keyed by KAGENT_NAME."""
     root = directory / "repository"
     shutil.copytree(source, root)
-    # Not `--offline`: that keeps the whole process from the sockets that servers of the test just open.
+    # Do not use `--offline`, which would also block the test servers' sockets in this process.
     done = run("render", "-o", "json", cwd=root)
     assert done.status == 0, done.out
     return actor_environments(root, secrets)

@@ -1,3 +1,5 @@
+"""Tests for the MCP test server."""
+
 import anyio
 import pytest
 from mcp.client.client import Client
@@ -9,7 +11,7 @@ pytestmark = pytest.mark.server
 
 
 @pytest.mark.parametrize("transport", ["streamable-http", "sse"])
-def test_each_transport_serves_the_named_tools_and_records_their_calls(transport: str) -> None:
+def test_serves_tools_and_records_calls(transport: str) -> None:
     with serving_mcp(["search", "fetch"], transport=transport) as server:
 
         async def use() -> list[str]:

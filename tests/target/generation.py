@@ -1,4 +1,4 @@
-"""`python -m tests.target.generation` has protoc write every message out of `proto/` again: `make proto`."""
+"""Regenerate the Python modules for `proto/`. Run this with `make proto`."""
 
 from __future__ import annotations
 
@@ -14,19 +14,18 @@ from tests.support import REPOSITORY
 
 @dataclass(frozen=True)
 class Messages:
-    """What one run of protoc makes: `files` as others import them from `roots`, for a folder of the program.
+    """One protoc run, which compiles `files` from the include directories `roots` into `package`.
 
-    `written` is the folder below protoc's output; Python finds the modules where `package` says.
+    `output_subdirectory` is where protoc writes the modules, relative to its output directory.
     """
 
     package: str
     roots: tuple[str, ...]
     files: tuple[str, ...]
-    written: str = ""
+    output_subdirectory: str = ""
 
     @property
     def directory(self) -> Path:
-        """Where the modules are committed."""
         return REPOSITORY / self.package.replace(".", "/")
 
 
@@ -35,7 +34,7 @@ SUBSTRATE = Messages(
     ("proto/ateapi", "proto/ateapi_june"),
     ("ateapi.proto", "ateapi_june.proto"),
 )
-"""One file for each generation, of different names: by a file's name protobuf knows its descriptors."""
+"""The file names must differ, because protobuf identifies descriptors by file name."""
 
 _KAGENT = "kagent/api/v1alpha1"
 KAGENT = Messages(
@@ -44,36 +43,38 @@ KAGENT = Messages(
     tuple(f"{_KAGENT}/{name}.proto" for name in ("agent_instances", "checkpoints", "common")),
     _KAGENT,
 )
-"""Files that import each other by the path that clients of kagent know them by."""
 
 _GITOPS = "kagent_gitops/v1alpha1"
 GITOPS = Messages("kagent_apply.api.gitops.v1alpha1", ("proto",), (f"{_GITOPS}/revisions.proto",), _GITOPS)
-"""Messages of our own, which use some of kagent's."""
 
 ALL = {"substrate": SUBSTRATE, "kagent": KAGENT, "gitops": GITOPS}
 
 
 def generate(messages: Messages, directory: Path) -> dict[str, bytes]:
-    """The modules and their types, by name; protoc writes them into a folder first."""
-    places = [f"--proto_path={REPOSITORY / root}" for root in messages.roots]
+    """Run protoc in `directory` and return the generated modules and stubs by file name."""
+    includes = [f"--proto_path={REPOSITORY / root}" for root in messages.roots]
     outputs = [f"--python_out={directory}", f"--pyi_out={directory}"]
-    command = [sys.executable, "-m", "grpc_tools.protoc", *places, *outputs, *messages.files]
+    command = [sys.executable, "-m", "grpc_tools.protoc", *includes, *outputs, *messages.files]
     subprocess.run(command, check=True)
-    return {path.name: _imported(path) for path in (directory / messages.written).glob("*_pb2.py*")}
+    return {
+        path.name: _rewrite_imports(path)
+        for path in (directory / messages.output_subdirectory).glob("*_pb2.py*")
+    }
 
 
-def _imported(path: Path) -> bytes:
-    """A module that finds others in our packages: protoc lets no one choose where it imports from."""
+def _rewrite_imports(path: Path) -> bytes:
+    """Point a generated module's imports at this project's packages. protoc has no option for this."""
     text = path.read_text()
     for messages in ALL.values():
-        if messages.written:
-            written = re.escape(messages.written.replace("/", "."))
-            text = re.sub(f"^from {written} import ", f"from {messages.package} import ", text, flags=re.M)
+        if messages.output_subdirectory:
+            output_subdirectory = re.escape(messages.output_subdirectory.replace("/", "."))
+            text = re.sub(
+                f"^from {output_subdirectory} import ", f"from {messages.package} import ", text, flags=re.M
+            )
     return text.encode()
 
 
 def main() -> None:
-    """Write what is committed."""
     for messages in ALL.values():
         with tempfile.TemporaryDirectory() as directory:
             for name, data in generate(messages, Path(directory)).items():

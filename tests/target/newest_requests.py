@@ -1,29 +1,29 @@
-"""One request per call of the newest generation: the messages, the bytes, what they say."""
+"""One hand-encoded request for each RPC of Substrate v0.4."""
 
 from __future__ import annotations
 
 from tests.target.parts import (
     GLOBAL,
-    GLOBAL_SAYS,
+    GLOBAL_DECODED,
     METADATA,
-    METADATA_SAYS,
+    METADATA_DECODED,
     OPTIONS,
-    OPTIONS_SAY,
+    OPTIONS_DECODED,
     PAGE,
-    PAGE_SAYS,
+    PAGE_DECODED,
     POLICY,
-    POLICY_SAYS,
+    POLICY_DECODED,
     REF,
-    REF_SAYS,
+    REF_DECODED,
     RULE,
-    RULE_SAYS,
+    RULE_DECODED,
     Case,
 )
-from tests.target.template_message import TEMPLATE, TEMPLATE_SAYS
+from tests.target.template_message import TEMPLATE, TEMPLATE_DECODED
 from tests.target.wire import entry, inner, number, text
 
-NEWEST: dict[str, Case] = {
-    "GetActor": ("GetActorRequest", "Actor", inner(1, REF), {"actor": REF_SAYS}),
+V0_4: dict[str, Case] = {
+    "GetActor": ("GetActorRequest", "Actor", inner(1, REF), {"actor": REF_DECODED}),
     "CreateActor": (
         "CreateActorRequest",
         "Actor",
@@ -32,8 +32,8 @@ NEWEST: dict[str, Case] = {
         ),
         {
             "actor": {
-                "metadata": REF_SAYS,
-                "actor_template": REF_SAYS,
+                "metadata": REF_DECODED,
+                "actor_template": REF_DECODED,
                 "worker_selector": {"match_labels": {"pool": "small"}},
                 "source_tag": {"name": "golden"},
             }
@@ -45,33 +45,33 @@ NEWEST: dict[str, Case] = {
         inner(1, inner(1, METADATA), inner(7, number(1, 9), inner(9, text(1, "out of memory")))),
         {
             "actor": {
-                "metadata": METADATA_SAYS,
+                "metadata": METADATA_DECODED,
                 "status": {"state": "ACTOR_STATE_REVERTING", "crash": {"message": "out of memory"}},
             }
         },
     ),
-    "SuspendActor": ("SuspendActorRequest", "SuspendActorResponse", inner(1, REF), {"actor": REF_SAYS}),
-    "PauseActor": ("PauseActorRequest", "PauseActorResponse", inner(1, REF), {"actor": REF_SAYS}),
-    "ResumeActor": ("ResumeActorRequest", "ResumeActorResponse", inner(1, REF), {"actor": REF_SAYS}),
-    "RevertActor": ("RevertActorRequest", "RevertActorResponse", inner(1, REF), {"actor": REF_SAYS}),
+    "SuspendActor": ("SuspendActorRequest", "SuspendActorResponse", inner(1, REF), {"actor": REF_DECODED}),
+    "PauseActor": ("PauseActorRequest", "PauseActorResponse", inner(1, REF), {"actor": REF_DECODED}),
+    "ResumeActor": ("ResumeActorRequest", "ResumeActorResponse", inner(1, REF), {"actor": REF_DECODED}),
+    "RevertActor": ("RevertActorRequest", "RevertActorResponse", inner(1, REF), {"actor": REF_DECODED}),
     "DeleteActor": (
         "DeleteActorRequest",
         "Actor",
         inner(1, REF) + number(2, 1) + inner(3, OPTIONS),
-        {"actor": REF_SAYS, "any_state": True, "options": OPTIONS_SAY},
+        {"actor": REF_DECODED, "any_state": True, "options": OPTIONS_DECODED},
     ),
-    "ListActors": ("ListActorsRequest", "ListActorsResponse", PAGE, PAGE_SAYS),
+    "ListActors": ("ListActorsRequest", "ListActorsResponse", PAGE, PAGE_DECODED),
     "GetActorEgressPolicy": (
         "GetActorEgressPolicyRequest",
         "EgressPolicy",
         inner(1, REF),
-        {"actor": REF_SAYS},
+        {"actor": REF_DECODED},
     ),
     "CreateActorEgressPolicy": (
         "CreateActorEgressPolicyRequest",
         "EgressPolicy",
         inner(1, REF) + inner(2, inner(1, text(2, "default")), inner(2, RULE)),
-        {"actor": REF_SAYS, "egress_policy": {"metadata": {"name": "default"}, "rules": [RULE_SAYS]}},
+        {"actor": REF_DECODED, "egress_policy": {"metadata": {"name": "default"}, "rules": [RULE_DECODED]}},
     ),
     "UpdateActorEgressPolicy": (
         "UpdateActorEgressPolicyRequest",
@@ -90,7 +90,7 @@ NEWEST: dict[str, Case] = {
             inner(2, inner(3, text(1, "b.dev"), inner(2, inner(1)))),
         ),
         {
-            "actor": REF_SAYS,
+            "actor": REF_DECODED,
             "egress_policy": {
                 "rules": [
                     {
@@ -115,7 +115,7 @@ NEWEST: dict[str, Case] = {
         "DeleteActorEgressPolicyRequest",
         "EgressPolicy",
         inner(1, REF) + inner(2, OPTIONS),
-        {"actor": REF_SAYS, "options": OPTIONS_SAY},
+        {"actor": REF_DECODED, "options": OPTIONS_DECODED},
     ),
     "MintActorJWT": (
         "MintActorJWTRequest",
@@ -123,7 +123,7 @@ NEWEST: dict[str, Case] = {
         text(1, "https://a") + inner(5, REF) + text(7, "c0ffee") + number(8, 600),
         {
             "audience": ["https://a"],
-            "actor": REF_SAYS,
+            "actor": REF_DECODED,
             "actor_uid": "c0ffee",
             "expiration_seconds": "600",
         },
@@ -132,16 +132,16 @@ NEWEST: dict[str, Case] = {
         "MintActorCertificateRequest",
         "MintActorCertificateResponse",
         text(2, b"\x30\x82") + inner(6, REF) + text(7, "c0ffee"),
-        {"certificate_signing_request": "MII=", "actor": REF_SAYS, "actor_uid": "c0ffee"},
+        {"certificate_signing_request": "MII=", "actor": REF_DECODED, "actor_uid": "c0ffee"},
     ),
     "CreateTag": (
         "CreateTagRequest",
         "Tag",
         inner(1, inner(1, REF), number(3, 2), inner(4, REF)),
-        {"tag": {"metadata": REF_SAYS, "scope": "TAG_SCOPE_PUBLISHED", "source_actor": REF_SAYS}},
+        {"tag": {"metadata": REF_DECODED, "scope": "TAG_SCOPE_PUBLISHED", "source_actor": REF_DECODED}},
     ),
-    "GetTag": ("GetTagRequest", "Tag", inner(1, REF), {"tag": REF_SAYS}),
-    "ListTags": ("ListTagsRequest", "ListTagsResponse", PAGE, PAGE_SAYS),
+    "GetTag": ("GetTagRequest", "Tag", inner(1, REF), {"tag": REF_DECODED}),
+    "ListTags": ("ListTagsRequest", "ListTagsResponse", PAGE, PAGE_DECODED),
     "UpdateTag": (
         "UpdateTagRequest",
         "Tag",
@@ -167,7 +167,7 @@ NEWEST: dict[str, Case] = {
         "DeleteTagRequest",
         "Tag",
         inner(1, REF) + inner(2, OPTIONS),
-        {"tag": REF_SAYS, "options": OPTIONS_SAY},
+        {"tag": REF_DECODED, "options": OPTIONS_DECODED},
     ),
     "ListWorkers": (
         "ListWorkersRequest",
@@ -175,7 +175,7 @@ NEWEST: dict[str, Case] = {
         number(1, 500) + text(2, "next"),
         {"page_size": 500, "page_token": "next"},
     ),
-    "GetWorker": ("GetWorkerRequest", "Worker", inner(1, GLOBAL), {"worker": GLOBAL_SAYS}),
+    "GetWorker": ("GetWorkerRequest", "Worker", inner(1, GLOBAL), {"worker": GLOBAL_DECODED}),
     "CreateWorker": (
         "CreateWorkerRequest",
         "Worker",
@@ -232,22 +232,22 @@ NEWEST: dict[str, Case] = {
         "DeleteWorkerRequest",
         "Worker",
         inner(1, GLOBAL) + inner(2, OPTIONS),
-        {"worker": GLOBAL_SAYS, "options": OPTIONS_SAY},
+        {"worker": GLOBAL_DECODED, "options": OPTIONS_DECODED},
     ),
-    "DrainWorker": ("DrainWorkerRequest", "Worker", inner(1, GLOBAL), {"worker": GLOBAL_SAYS}),
+    "DrainWorker": ("DrainWorkerRequest", "Worker", inner(1, GLOBAL), {"worker": GLOBAL_DECODED}),
     "ListWorkerActorAssignments": (
         "ListWorkerActorAssignmentsRequest",
         "ListWorkerActorAssignmentsResponse",
         inner(1, GLOBAL) + number(2, 500) + text(3, "next"),
-        {"worker": GLOBAL_SAYS, "page_size": 500, "page_token": "next"},
+        {"worker": GLOBAL_DECODED, "page_size": 500, "page_token": "next"},
     ),
     "CreateAtespace": (
         "CreateAtespaceRequest",
         "Atespace",
         inner(1, inner(1, GLOBAL)),
-        {"atespace": {"metadata": GLOBAL_SAYS}},
+        {"atespace": {"metadata": GLOBAL_DECODED}},
     ),
-    "GetAtespace": ("GetAtespaceRequest", "Atespace", inner(1, GLOBAL), {"atespace": GLOBAL_SAYS}),
+    "GetAtespace": ("GetAtespaceRequest", "Atespace", inner(1, GLOBAL), {"atespace": GLOBAL_DECODED}),
     "ListAtespaces": (
         "ListAtespacesRequest",
         "ListAtespacesResponse",
@@ -258,62 +258,62 @@ NEWEST: dict[str, Case] = {
         "DeleteAtespaceRequest",
         "Atespace",
         inner(1, GLOBAL) + inner(2, OPTIONS),
-        {"atespace": GLOBAL_SAYS, "options": OPTIONS_SAY},
+        {"atespace": GLOBAL_DECODED, "options": OPTIONS_DECODED},
     ),
     "CreateActorTemplate": (
         "CreateActorTemplateRequest",
         "ActorTemplate",
         TEMPLATE,
-        TEMPLATE_SAYS,
+        TEMPLATE_DECODED,
     ),
     "GetActorTemplate": (
         "GetActorTemplateRequest",
         "ActorTemplate",
         inner(1, REF),
-        {"actor_template": REF_SAYS},
+        {"actor_template": REF_DECODED},
     ),
-    "ListActorTemplates": ("ListActorTemplatesRequest", "ListActorTemplatesResponse", PAGE, PAGE_SAYS),
+    "ListActorTemplates": ("ListActorTemplatesRequest", "ListActorTemplatesResponse", PAGE, PAGE_DECODED),
     "DeleteActorTemplate": (
         "DeleteActorTemplateRequest",
         "ActorTemplate",
         inner(1, REF) + inner(2, OPTIONS),
-        {"actor_template": REF_SAYS, "options": OPTIONS_SAY},
+        {"actor_template": REF_DECODED, "options": OPTIONS_DECODED},
     ),
     "GetGlobalAccessPolicy": ("GetGlobalAccessPolicyRequest", "AccessPolicy", b"", {}),
     "CreateGlobalAccessPolicy": (
         "CreateGlobalAccessPolicyRequest",
         "AccessPolicy",
         inner(1, POLICY),
-        {"access_policy": POLICY_SAYS},
+        {"access_policy": POLICY_DECODED},
     ),
     "UpdateGlobalAccessPolicy": (
         "UpdateGlobalAccessPolicyRequest",
         "AccessPolicy",
         inner(1, POLICY),
-        {"access_policy": POLICY_SAYS},
+        {"access_policy": POLICY_DECODED},
     ),
     "GetAtespaceAccessPolicy": (
         "GetAtespaceAccessPolicyRequest",
         "AccessPolicy",
         inner(1, GLOBAL),
-        {"atespace": GLOBAL_SAYS},
+        {"atespace": GLOBAL_DECODED},
     ),
     "CreateAtespaceAccessPolicy": (
         "CreateAtespaceAccessPolicyRequest",
         "AccessPolicy",
         inner(1, GLOBAL) + inner(2, POLICY),
-        {"atespace": GLOBAL_SAYS, "access_policy": POLICY_SAYS},
+        {"atespace": GLOBAL_DECODED, "access_policy": POLICY_DECODED},
     ),
     "UpdateAtespaceAccessPolicy": (
         "UpdateAtespaceAccessPolicyRequest",
         "AccessPolicy",
         inner(1, GLOBAL) + inner(2, POLICY),
-        {"atespace": GLOBAL_SAYS, "access_policy": POLICY_SAYS},
+        {"atespace": GLOBAL_DECODED, "access_policy": POLICY_DECODED},
     ),
     "DeleteAtespaceAccessPolicy": (
         "DeleteAtespaceAccessPolicyRequest",
         "AccessPolicy",
         inner(1, GLOBAL) + inner(2, OPTIONS),
-        {"atespace": GLOBAL_SAYS, "options": OPTIONS_SAY},
+        {"atespace": GLOBAL_DECODED, "options": OPTIONS_DECODED},
     ),
 }

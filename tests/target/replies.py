@@ -1,4 +1,4 @@
-"""Replies of both generations, and what earlier and later releases send: the bytes, what they say."""
+"""Hand-encoded responses from both Substrate APIs."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from typing import Any
 from google.protobuf.message import Message
 
 from kagent_render.target.messages import ateapi_june_pb2, ateapi_pb2
-from tests.target.parts import GLOBAL, GLOBAL_SAYS, REF, REF_SAYS
+from tests.target.parts import GLOBAL, GLOBAL_DECODED, REF, REF_DECODED
 from tests.target.wire import entry, inner, number, text
 
 REPLIES: dict[str, tuple[type[Message], bytes, dict[str, Any]]] = {
-    "newest, an Actor that runs": (
+    "v0.4 running Actor": (
         ateapi_pb2.ResumeActorResponse,
         inner(
             1,
@@ -44,7 +44,7 @@ REPLIES: dict[str, tuple[type[Message], bytes, dict[str, Any]]] = {
                         "worker_pod": "q",
                         "worker_pod_uid": "u",
                         "worker_pod_ips": ["::1"],
-                        "worker": GLOBAL_SAYS,
+                        "worker": GLOBAL_DECODED,
                         "node_name": "node",
                         "worker_epoch": "2",
                     },
@@ -70,7 +70,7 @@ REPLIES: dict[str, tuple[type[Message], bytes, dict[str, Any]]] = {
             "resumed": True,
         },
     ),
-    "newest, a template as v0.4.0-alpha1 has it": (
+    "v0.4 deprecated fields": (
         ateapi_pb2.ActorTemplate,
         inner(4, text(1, "info"), inner(5, inner(1, inner(2, text(1, "egress-mitm.ate.dev"), text(2, "a")))))
         + inner(5, number(1, 1), number(2, 2), inner(3, number(1, 2)), text(4, "s3://a")),
@@ -91,7 +91,7 @@ REPLIES: dict[str, tuple[type[Message], bytes, dict[str, Any]]] = {
             },
         },
     ),
-    "newest, a worker's Actors": (
+    "v0.4 worker assignments": (
         ateapi_pb2.ListWorkerActorAssignmentsResponse,
         inner(
             1,
@@ -106,28 +106,28 @@ REPLIES: dict[str, tuple[type[Message], bytes, dict[str, Any]]] = {
         {
             "actor_assignments": [
                 {
-                    "actor": REF_SAYS,
+                    "actor": REF_DECODED,
                     "actor_uid": "u",
-                    "actor_template_ref": REF_SAYS,
+                    "actor_template_ref": REF_DECODED,
                     "resources": {"limits": [{"name": "cpu", "quantity": "2"}]},
-                    "metadata": GLOBAL_SAYS,
+                    "metadata": GLOBAL_DECODED,
                     "worker_epoch": "2",
                 }
             ],
             "next_page_token": "next",
         },
     ),
-    "newest, a token": (
+    "v0.4 token": (
         ateapi_pb2.MintActorJWTResponse,
         text(1, "a.b.c") + inner(2, number(1, 1_790_000_000)),
         {"actor_jwt": "a.b.c", "expires_at": "2026-09-21T14:13:20Z"},
     ),
-    "newest, a certificate": (
+    "v0.4 certificate": (
         ateapi_pb2.MintActorCertificateResponse,
         text(1, b"\x30\x82"),
         {"actor_certificates": ["MII="]},
     ),
-    "June, an Actor that is suspended": (
+    "v1alpha1 suspended Actor": (
         ateapi_june_pb2.GetActorResponse,
         inner(
             1,
@@ -168,7 +168,7 @@ REPLIES: dict[str, tuple[type[Message], bytes, dict[str, Any]]] = {
             }
         },
     ),
-    "June, a status of July": (
+    "v1alpha1 unknown status": (
         ateapi_june_pb2.PauseActorResponse,
         inner(1, number(5, 7), inner(12, inner(3, text(1, "s"), text(2, "node")))),
         {
@@ -180,7 +180,7 @@ REPLIES: dict[str, tuple[type[Message], bytes, dict[str, Any]]] = {
             }
         },
     ),
-    "June, workers": (
+    "v1alpha1 workers": (
         ateapi_june_pb2.ListWorkersResponse,
         inner(
             1,
@@ -201,7 +201,7 @@ REPLIES: dict[str, tuple[type[Message], bytes, dict[str, Any]]] = {
                     "worker_pod": "q",
                     "assignment": {
                         "actor_template": {"namespace": "payments", "name": "tmpl"},
-                        "actor": REF_SAYS,
+                        "actor": REF_DECODED,
                     },
                     "ip": "::1",
                     "version": "7",

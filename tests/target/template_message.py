@@ -1,10 +1,10 @@
-"""An ActorTemplate to be created, with each of its messages: the bytes, and what they say."""
+"""MERGED."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from tests.target.parts import REF, REF_SAYS, RULE, RULE_SAYS
+from tests.target.parts import REF, REF_DECODED, RULE, RULE_DECODED
 from tests.target.wire import entry, inner, number, text
 
 TEMPLATE = inner(
@@ -42,9 +42,9 @@ TEMPLATE = inner(
     inner(9, inner(1, RULE)),
 )
 
-TEMPLATE_SAYS: dict[str, Any] = {
+TEMPLATE_DECODED: dict[str, Any] = {
     "actor_template": {
-        "metadata": REF_SAYS,
+        "metadata": REF_DECODED,
         "worker_selector": {"match_labels": {"pool": "small"}},
         "containers": [
             {
@@ -88,7 +88,7 @@ TEMPLATE_SAYS: dict[str, Any] = {
             "config_name": "gvisor-default",
         },
         "resources": {"limits": [{"name": "memory", "quantity": "1Gi"}]},
-        "status": {"golden_snapshot_status": {"golden_tag": REF_SAYS, "error_message": "never"}},
-        "default_egress_policy": {"rules": [RULE_SAYS]},
+        "status": {"golden_snapshot_status": {"golden_tag": REF_DECODED, "error_message": "never"}},
+        "default_egress_policy": {"rules": [RULE_DECODED]},
     }
 }

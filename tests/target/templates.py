@@ -1,4 +1,4 @@
-"""An ActorTemplate of `ateapi` as a document, and documents that differ from it in one place."""
+"""A valid `ateapi` ActorTemplate and egress rules for validation tests to modify."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from typing import Any
 DIGEST = "sha256:" + "0" * 64
 IMAGE = f"registry.example.com/agent@{DIGEST}"
 ABSENT = object()
-"""Stands for a field that is taken away."""
 
 TEMPLATE: dict[str, Any] = {
     "metadata": {"atespace": "payments", "name": "triage-ops-0123456789ab"},
@@ -89,19 +88,19 @@ RULES: list[dict[str, Any]] = [
 ]
 
 
-def changed(document: Any, path: str, value: Any) -> Any:
-    """A copy with one field set, at a path such as `containers.0.image`, or taken away."""
+def with_field(document: Any, path: str, value: Any) -> Any:
+    """Return a copy with the field at a dotted path set to `value`, or removed if it is ABSENT."""
     document = copy.deepcopy(document)
     if not path:
         return value
     *steps, last = (int(step) if step.isdecimal() else step for step in path.split("."))
-    holder = document
+    parent = document
     for step in steps:
-        holder = holder[step]
+        parent = parent[step]
     if value is ABSENT:
-        del holder[last]
-    elif isinstance(holder, list) and last == len(holder):
-        holder.append(value)
+        del parent[last]
+    elif isinstance(parent, list) and last == len(parent):
+        parent.append(value)
     else:
-        holder[last] = value
+        parent[last] = value
     return document

@@ -1,4 +1,4 @@
-"""The fields of the custom resource of June 2026: what the API server takes, and what it refuses."""
+"""Tests for validating the `ate.dev/v1alpha1` custom resource."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ MANIFESTS = sorted((EXAMPLE / "rendered").rglob("actortemplates/*.yaml"))
 Spec = dict[str, Any]
 
 
-def written() -> Spec:
+def load_manifest() -> Spec:
     value: Spec = read_yaml(MANIFESTS[0].read_bytes())[0].value
     return copy.deepcopy(value)
 
 
 @pytest.mark.parametrize("path", MANIFESTS, ids=lambda path: path.stem)
-def test_what_is_rendered_has_no_fault(path: Any) -> None:
+def test_accepts_rendered_manifests(path: Any) -> None:
     assert validate_resource(read_yaml(path.read_bytes())[0].value) == []
 
 
@@ -35,7 +35,7 @@ def variable(**entry: Any) -> Callable[[Spec], Any]:
 
 
 SECRET = {"secretKeyRef": {"name": "a", "key": "b"}}
-FAULTS: dict[str, Callable[[Spec], Any]] = {
+ERRORS: dict[str, Callable[[Spec], Any]] = {
     "spec.pauseImage": lambda spec: spec.update(pauseImage="registry.example.com/pause"),
     "spec.hostPath": lambda spec: spec.update(hostPath="/"),
     "spec.sandboxClass": lambda spec: spec.update(sandboxClass="none"),
@@ -64,21 +64,21 @@ FAULTS: dict[str, Callable[[Spec], Any]] = {
 }
 
 
-@pytest.mark.parametrize("field", FAULTS)
-def test_each_fault_is_told_at_its_field(field: str) -> None:
-    value = written()
+@pytest.mark.parametrize("field", ERRORS)
+def test_reports_invalid_field(field: str) -> None:
+    value = load_manifest()
     value["spec"]["containers"][0]["env"] = value["spec"]["containers"][0]["env"][:8]
-    FAULTS[field](value["spec"])
-    assert [fault.path for fault in validate_resource(value)] == [field]
+    ERRORS[field](value["spec"])
+    assert [violation.path for violation in validate_resource(value)] == [field]
 
 
 @pytest.mark.parametrize("spec", [None, [], "x", {}])
-def test_what_is_no_spec_is_refused(spec: Any) -> None:
+def test_rejects_malformed_spec(spec: Any) -> None:
     assert validate_resource({"spec": spec})
 
 
-def test_a_key_that_could_be_a_secret_is_not_repeated() -> None:
-    value = written()
+def test_does_not_print_unsafe_key() -> None:
+    value = load_manifest()
     value["spec"]["<script>"] = 1
-    (fault,) = validate_resource(value)
-    assert "script" not in fault.path + fault.message
+    (violation,) = validate_resource(value)
+    assert "script" not in violation.path + violation.message

@@ -1,4 +1,4 @@
-"""Each field and enum value has the number that facts 10.2 to 10.4 give it."""
+"""Tests for the field numbers, wire format and generated code of Substrate's messages."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import pytest
 
 from kagent_render.target.messages import ateapi_june_pb2, ateapi_pb2
 
-NEWEST = {
+V0_4_FIELDS = {
     "ActorTemplate": "metadata=1 worker_selector=2 containers=3 volumes=4 snapshot_config=5 sandbox_config=6"
     " resources=7 status=8 default_egress_policy=9",
     "Selector": "match_labels=1",
@@ -62,7 +62,7 @@ NEWEST = {
     "Atespace": "metadata=1",
 }
 
-JUNE = {
+V1ALPHA1_FIELDS = {
     "ActorRef": "atespace=1 name=2",
     "Actor": "actor_id=1 version=2 actor_template_namespace=3 actor_template_name=4 status=5"
     " ateom_pod_namespace=6 ateom_pod_name=7 ateom_pod_ip=8 in_progress_snapshot=10 ateom_pod_uid=11"
@@ -76,7 +76,7 @@ JUNE = {
 
 FIELDS = [
     pytest.param(file, message, fields, id=f"{file.package}.{message}")
-    for file, table in ((ateapi_pb2.DESCRIPTOR, NEWEST), (ateapi_june_pb2.DESCRIPTOR, JUNE))
+    for file, table in ((ateapi_pb2.DESCRIPTOR, V0_4_FIELDS), (ateapi_june_pb2.DESCRIPTOR, V1ALPHA1_FIELDS))
     for message, fields in table.items()
 ]
 
@@ -93,20 +93,20 @@ ENUMS = {
 
 
 @pytest.mark.parametrize(("file", "message", "fields"), FIELDS)
-def test_a_message_has_these_numbers_and_no_others(file: object, message: str, fields: str) -> None:
+def test_field_numbers(file: object, message: str, fields: str) -> None:
     descriptor = file.message_types_by_name[message]  # type: ignore[attr-defined]
     assert " ".join(f"{field.name}={field.number}" for field in descriptor.fields) == fields
 
 
 @pytest.mark.parametrize("enum", ENUMS)
-def test_the_values_of_an_enum_count_from_zero(enum: str) -> None:
+def test_enum_numbers(enum: str) -> None:
     prefix = "".join(f"_{letter}" if letter.isupper() else letter.upper() for letter in enum)[1:]
     values = ateapi_pb2.DESCRIPTOR.enum_types_by_name[enum].values
     expected = [(f"{prefix}_{name}", number) for number, name in enumerate(ENUMS[enum].split())]
     assert [(value.name, value.number) for value in values] == expected
 
 
-def test_an_actor_of_june_has_six_states() -> None:
+def test_v1alpha1_actor_states() -> None:
     names = ("UNSPECIFIED", "RESUMING", "RUNNING", "SUSPENDING", "SUSPENDED", "PAUSING", "PAUSED")
     values = ateapi_june_pb2.Actor.Status.DESCRIPTOR.values
     assert [(value.name, value.number) for value in values] == [
@@ -114,7 +114,7 @@ def test_an_actor_of_june_has_six_states() -> None:
     ]
 
 
-def test_no_field_of_a_fork_is_in_the_messages() -> None:
+def test_excludes_fields_from_forks() -> None:
     numbers = [
         field.number
         for message in ateapi_pb2.DESCRIPTOR.message_types_by_name.values()
@@ -123,7 +123,7 @@ def test_no_field_of_a_fork_is_in_the_messages() -> None:
     assert max(numbers) < 10001
 
 
-def test_what_v0_4_0_has_not_is_marked() -> None:
+def test_removed_fields_are_deprecated() -> None:
     marked = {
         f"{message.name}.{field.name}"
         for message in ateapi_pb2.DESCRIPTOR.message_types_by_name.values()

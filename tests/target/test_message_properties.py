@@ -1,4 +1,4 @@
-"""Messages made of their descriptors survive protojson; documents made of anything are read or told of."""
+"""Property tests for protobuf round trips and `ateapi` validation."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from kagent_render.target.ateapi_rules import FORMER_NAMES, RELEASED
 from kagent_render.target.ateapi_validation import check_shape, read_rules, read_template
 from kagent_render.target.messages import ateapi_june_pb2, ateapi_pb2
-from tests.target.templates import RULES, TEMPLATE, changed
+from tests.target.templates import RULES, TEMPLATE, with_field
 
 KINDS = [
     message
@@ -40,7 +40,7 @@ def value(field: Any, *, current: bool) -> st.SearchStrategy[Any]:
 
 @st.composite
 def messages(draw: st.DrawFn, kind: Any, *, current: bool = False) -> Message:
-    """A message with any of its fields; with `current`, none that only an earlier release has."""
+    """Generate an arbitrary message. `current` excludes deprecated fields."""
     message = GetMessageClass(kind)()
     if kind.full_name == "google.protobuf.Timestamp":
         return GetMessageClass(kind)(seconds=draw(st.integers(0, 4_000_000_000)), nanos=draw(st.just(500)))
@@ -58,13 +58,13 @@ def messages(draw: st.DrawFn, kind: Any, *, current: bool = False) -> Message:
 
 
 @given(st.sampled_from(KINDS).flatmap(messages))
-def test_a_message_survives_protojson_and_the_wire(message: Message) -> None:
+def test_message_round_trip(message: Message) -> None:
     assert ParseDict(MessageToDict(message), type(message)()) == message
     assert type(message).FromString(message.SerializeToString()) == message
 
 
 @given(messages(ateapi_pb2.ActorTemplate.DESCRIPTOR, current=True))
-def test_the_protojson_of_a_template_has_the_shape_of_one(message: Message) -> None:
+def test_shape_check_accepts_protojson_output(message: Message) -> None:
     assert list(check_shape(MessageToDict(message), message.DESCRIPTOR, RELEASED)) == []  # type: ignore[arg-type]
 
 
@@ -84,38 +84,41 @@ ANYTHING = st.recursive(
 )
 
 
-def places(document: Any, path: tuple[str, ...] = ()) -> list[str]:
-    """Every path of a document."""
+def field_paths(document: Any, path: tuple[str, ...] = ()) -> list[str]:
     inner = document.items() if isinstance(document, dict) else enumerate(document)
     found = []
     for step, below in inner:
         at = (*path, str(step))
-        # A label's key may have dots, which paths of these tests are split at.
+        # Skip label keys with dots, which `with_field` would split.
         if "." not in str(step):
             found.append(".".join(at))
-            found += places(below, at) if isinstance(below, dict | list) else []
+            found += field_paths(below, at) if isinstance(below, dict | list) else []
     return found
 
 
-@given(st.sampled_from(places(TEMPLATE)), ANYTHING)
-def test_whatever_stands_in_a_template_is_read_or_told_of(path: str, content: Any) -> None:
-    read = read_template(changed(TEMPLATE, path, content))
+@given(st.sampled_from(field_paths(TEMPLATE)), ANYTHING)
+def test_template_validation_never_raises(path: str, content: Any) -> None:
+    read = read_template(with_field(TEMPLATE, path, content))
     assert isinstance(read, ateapi_pb2.ActorTemplate) or read
 
 
-@given(st.sampled_from(places(RULES)), ANYTHING)
-def test_whatever_stands_in_rules_is_read_or_told_of(path: str, content: Any) -> None:
-    read = read_rules(changed(RULES, path, content))
+@given(st.sampled_from(field_paths(RULES)), ANYTHING)
+def test_rule_validation_never_raises(path: str, content: Any) -> None:
+    read = read_rules(with_field(RULES, path, content))
     assert isinstance(read, ateapi_pb2.EgressPolicyTemplate) or read
 
 
 SECRET = "Zq7-vX9"
-LOOKS = ["{}", "s3://{}@a", "/{}", "{}=x", "<b>{}</b>", "a\n{}", "{}.DEV"]
+VALUE_FORMATS = ["{}", "s3://{}@a", "/{}", "{}=x", "<b>{}</b>", "a\n{}", "{}.DEV"]
 
 
-@given(st.sampled_from(places(TEMPLATE)), st.sampled_from(LOOKS), st.booleans())
-def test_no_fault_shows_a_value(path: str, look: str, within: bool) -> None:
-    content = look.format(SECRET)
-    read = read_template(changed(TEMPLATE, path, {"metadata": content} if within else content))
-    told = [f"{fault.path} {fault.message} {fault.hint}" for fault in read] if isinstance(read, list) else []
-    assert SECRET not in " ".join(told)
+@given(st.sampled_from(field_paths(TEMPLATE)), st.sampled_from(VALUE_FORMATS), st.booleans())
+def test_violations_never_contain_values(path: str, value_format: str, within: bool) -> None:
+    content = value_format.format(SECRET)
+    read = read_template(with_field(TEMPLATE, path, {"metadata": content} if within else content))
+    output = (
+        [f"{violation.path} {violation.message} {violation.hint}" for violation in read]
+        if isinstance(read, list)
+        else []
+    )
+    assert SECRET not in " ".join(output)

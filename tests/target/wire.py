@@ -1,4 +1,4 @@
-"""Protocol buffers' wire format by hand, for tests that must not believe the code that they test."""
+"""A minimal protobuf encoder, so that wire format tests do not depend on generated code."""
 
 from __future__ import annotations
 
@@ -12,26 +12,26 @@ def _varint(number: int) -> bytes:
 
 
 def number(field: int, value: int) -> bytes:
-    """A field that holds a whole number, a truth value or an enum's."""
+    """Encode an integer, boolean or enum field."""
     return _varint(field << 3) + _varint(value)
 
 
 def text(field: int, value: str | bytes) -> bytes:
-    """A field that holds a string or bytes."""
+    """Encode a string or bytes field."""
     data = value.encode() if isinstance(value, str) else value
     return _varint(field << 3 | 2) + _varint(len(data)) + data
 
 
 def inner(field: int, *fields: bytes) -> bytes:
-    """A field that holds a message, or an entry of a map, or numbers packed."""
+    """Encode a nested message from its encoded fields."""
     return text(field, b"".join(fields))
 
 
 def packed(field: int, *values: int) -> bytes:
-    """A field that holds several whole numbers."""
+    """Encode a packed list of integers."""
     return inner(field, *(_varint(value) for value in values))
 
 
 def entry(field: int, key: str, value: str) -> bytes:
-    """One entry of a map from strings to strings."""
+    """Encode one entry of a string-to-string map."""
     return inner(field, text(1, key), text(2, value))

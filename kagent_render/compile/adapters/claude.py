@@ -118,7 +118,7 @@ RESERVED_ENV_NAMES = frozenset(
         "XDG_CONFIG_HOME",
     }
 )
-_OVERRIDABLE_ENV = frozenset({"ANTHROPIC_API_KEY"})
+OVERRIDABLE_ENV = frozenset({"ANTHROPIC_API_KEY"})
 """Variables that a Harness may set although they have a reserved prefix."""
 
 _PROVIDERS = ("Anthropic", "AnthropicVertexAI", "Bedrock")
@@ -223,7 +223,7 @@ def config_paths(bundle: Bundle) -> dict[str, ConfigPaths]:
 
 def is_reserved_env(name: str) -> bool:
     """Return whether a variable could override the generated Claude Code configuration."""
-    return name not in _OVERRIDABLE_ENV and (
+    return name not in OVERRIDABLE_ENV and (
         name in RESERVED_ENV_NAMES or name.startswith(RESERVED_ENV_PREFIXES)
     )
 

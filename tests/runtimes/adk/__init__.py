@@ -1,1 +1,1 @@
-"""The `python` adapter's output against google-adk and kagent-adk themselves."""
+"""Tests of the python adapter's output with google-adk and kagent-adk."""

@@ -1,4 +1,4 @@
-"""A scripted model that speaks OpenAI's chat completions: it calls the tools it is told to, then answers."""
+"""A scripted model server for OpenAI's Chat Completions API."""
 
 from __future__ import annotations
 
@@ -11,42 +11,40 @@ from typing import Any
 from tests.servers import Request, serving
 
 Call = tuple[str, Mapping[str, Any]]
-"""A tool by the name that the model knows, and its arguments."""
+"""A tool name and its arguments."""
 
 
 @dataclass(frozen=True)
-class Asked:
-    """One request as the model saw it; `heard` are the results of the tools it called before."""
-
+class ModelRequest:
     instruction: str
     user: str
     tools: tuple[str, ...]
-    heard: tuple[str, ...]
+    tool_results: tuple[str, ...]
     body: Mapping[str, Any]
     headers: Mapping[str, str]
 
 
 @dataclass
 class ChatModel:
-    """A running model; `script` is by the agent's instruction, in the order of its calls."""
+    """A running server. `script` maps an agent's instruction to the tool calls that it should make."""
 
     script: Mapping[str, Sequence[Call]]
     url: str = ""
-    asked: list[Asked] = field(default_factory=list)
+    requests: list[ModelRequest] = field(default_factory=list)
 
-    def of(self, instruction: str) -> list[Asked]:
-        """What the agent with this instruction asked."""
-        return [asked for asked in self.asked if asked.instruction == instruction]
+    def of(self, instruction: str) -> list[ModelRequest]:
+        """Return the requests from the agent with this instruction."""
+        return [model_request for model_request in self.requests if model_request.instruction == instruction]
 
     def answer(self, request: Request) -> None:
-        """Call the next tool of the script, or say what was heard; as a stream where that is asked for."""
-        asked = _asked(request)
-        self.asked.append(asked)
-        calls = self.script.get(asked.instruction, ())
-        step = len(asked.heard)
-        message = _call(calls[step], step) if step < len(calls) else {"content": _said(asked)}
+        """Make the next scripted tool call, or echo the tool results if no calls remain."""
+        model_request = _parse_request(request)
+        self.requests.append(model_request)
+        calls = self.script.get(model_request.instruction, ())
+        step = len(model_request.tool_results)
+        message = _call(calls[step], step) if step < len(calls) else {"content": _final_reply(model_request)}
         choice = {"index": 0, "finish_reason": "tool_calls" if step < len(calls) else "stop"}
-        if asked.body.get("stream"):
+        if model_request.body.get("stream"):
             _reply_stream(request, choice, message)
         else:
             answered = {**choice, "message": {"role": "assistant", "content": None, **message}}
@@ -56,14 +54,13 @@ class ChatModel:
 
 @contextlib.contextmanager
 def serving_chat_model(script: Mapping[str, Sequence[Call]]) -> Iterator[ChatModel]:
-    """Serve the model while the test runs."""
     model = ChatModel(script)
     with serving(model.answer) as server:
         model.url = f"{server.url}/v1"
         yield model
 
 
-def _asked(request: Request) -> Asked:
+def _parse_request(request: Request) -> ModelRequest:
     body = json.loads(request.body)
     texts: dict[str, list[str]] = {"system": [], "user": [], "assistant": [], "tool": []}
     for message in body["messages"]:
@@ -71,11 +68,13 @@ def _asked(request: Request) -> Asked:
     tools = [tool["function"]["name"] for tool in body.get("tools", ())]
     headers = {name.lower(): value for name, value in request.headers.items()}
     system = "\n".join(texts["system"]).split("\n")[0]
-    return Asked(system, texts["user"][0], tuple(tools), tuple(texts["tool"]), body, headers)
+    return ModelRequest(system, texts["user"][0], tuple(tools), tuple(texts["tool"]), body, headers)
 
 
-def _said(asked: Asked) -> str:
-    return f"{asked.instruction} <{asked.user}> heard: {' | '.join(asked.heard)}"
+def _final_reply(model_request: ModelRequest) -> str:
+    return (
+        f"{model_request.instruction} <{model_request.user}> heard: {' | '.join(model_request.tool_results)}"
+    )
 
 
 def _call(call: Call, step: int) -> dict[str, Any]:
@@ -89,7 +88,7 @@ def _completion(kind: str, choice: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _reply_stream(request: Request, choice: Mapping[str, Any], message: Mapping[str, Any]) -> None:
-    """A tool's call in one piece, a text in two."""
+    """Stream a tool call as one chunk, or text as two."""
     head, colon, rest = str(message.get("content", "")).partition(":")
     deltas = [{"content": head + colon}, {"content": rest}] if colon else [message]
     pieces = [{**choice, "finish_reason": None, "delta": delta} for delta in deltas]

@@ -1,4 +1,4 @@
-"""A Python of its own for google-adk and kagent-adk, and scripts that run in it."""
+"""Install ADK in a separate virtual environment and run scripts in it."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ LOCK = HERE / "requirements.lock"
 
 @functools.cache
 def adk_python() -> Path:
-    """The interpreter that has what the lock pins, installed once for each content of the lock."""
+    """Return the environment's interpreter, installing it once per version of the lock file."""
     version = f"{sys.version_info.major}.{sys.version_info.minor}"
     digest = hashlib.sha256(LOCK.read_bytes()).hexdigest()[:16]
     target = Path(tempfile.gettempdir()) / f"kagent-adk-{version}-{digest}"
@@ -34,7 +34,7 @@ def adk_python() -> Path:
 
 
 def _install(target: Path) -> None:
-    """Build the environment aside and move it to its place, where another process may have been quicker."""
+    """Build the environment and rename it into place, tolerating a concurrent install."""
     partial = target.with_name(f"{target.name}.{os.getpid()}")
     try:
         _uv("venv", "--relocatable", "--python", sys.executable, str(partial))
@@ -55,15 +55,15 @@ def _uv(*arguments: str) -> None:
 
 
 def bare_environment(home: Path, env: Mapping[str, str]) -> dict[str, str]:
-    """`env` with what a process needs to start, and nothing else of this one."""
+    """Return `env` plus the minimum variables that a process needs."""
     return {"PATH": os.defpath, "HOME": str(home), "PYTHONWARNINGS": "ignore", **env}
 
 
-def answer_of(script: str, question: object, home: Path) -> Any:
-    """What a script of this folder prints as JSON, when it reads `question` as JSON."""
+def run_script(script: str, payload: object, home: Path) -> Any:
+    """Run a script from this directory with JSON on stdin, and parse its JSON output."""
     done = subprocess.run(
         [adk_python(), HERE / script],
-        input=json.dumps(question),
+        input=json.dumps(payload),
         env=bare_environment(home, {}),
         cwd=home,
         capture_output=True,

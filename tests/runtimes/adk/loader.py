@@ -1,8 +1,8 @@
-"""A reference for runtimes: builds google-adk agents from `KAGENT_CONFIG_JSON` and runs one turn.
+"""A reference runtime that builds google-adk agents from KAGENT_CONFIG_JSON.
 
-Run by the environment's own Python. Reads `[{"env": {...}, "task": "..."}]`, prints for each what came of it.
-A Shared agent becomes a tool of its parent, so that its answer comes back to the parent's model. The tools of
-Dedicated agents are all `invoke`: each is offered with the name of its binding before it.
+This script runs in the ADK environment. It reads `[{"env": {...}, "task": "..."}]` and prints the result of
+each turn. Shared agents become tools of their parent. Each Dedicated agent's `invoke` tool is prefixed with
+its binding name.
 """
 
 from __future__ import annotations
@@ -27,7 +27,6 @@ _TRANSPORTS = {"http_tools": StreamableHTTPConnectionParams, "sse_tools": SseCon
 
 
 def build_agent(config: dict[str, Any]) -> LlmAgent:
-    """One agent with its sub-agents."""
     toolsets = [_toolset(kind, tool) for key, kind in _TRANSPORTS.items() for tool in config.get(key, ())]
     children = [AgentTool(build_agent(child)) for child in config.get("sub_agents", ())]
     return LlmAgent(
@@ -52,13 +51,13 @@ def _toolset(kind: Any, tool: dict[str, Any]) -> McpToolset:
 
 
 def _expand(headers: dict[str, str]) -> dict[str, str]:
-    """Placeholders that are a whole value, as variables of the environment; a missing one is an error."""
+    """Replace header placeholders with the values of their environment variables."""
     matched = {name: _PLACEHOLDER.fullmatch(value) for name, value in headers.items()}
     return {name: os.environ[match[1]] if match else headers[name] for name, match in matched.items()}
 
 
 async def run_turn(task: str) -> dict[str, Any]:
-    """Send one message to the agent of this process's environment; its texts, or the error that ended it."""
+    """Send one message to the agent and return its replies and any error."""
     runner = InMemoryRunner(build_agent(json.loads(os.environ["KAGENT_CONFIG_JSON"])), app_name="app")
     session = await runner.session_service.create_session(app_name="app", user_id="user")
     message = types.Content(role="user", parts=[types.Part.from_text(text=task)])
@@ -74,7 +73,6 @@ async def run_turn(task: str) -> dict[str, Any]:
 
 
 def main() -> None:
-    """Run each turn in the environment that it says."""
     answers = []
     for turn in json.load(sys.stdin):
         os.environ.update(turn["env"])

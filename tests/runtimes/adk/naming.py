@@ -1,4 +1,4 @@
-"""Reads names and prints those that google-adk lets an agent have. Run by the environment's own Python."""
+"""Print the input names that google-adk accepts. This script runs in the ADK environment."""
 
 from __future__ import annotations
 
@@ -8,8 +8,7 @@ import sys
 from google.adk.agents import LlmAgent
 
 
-def is_taken(name: str) -> bool:
-    """Whether an agent of that name can be made."""
+def is_accepted(name: str) -> bool:
     try:
         LlmAgent(name=name, model="any")
     except ValueError:
@@ -18,4 +17,4 @@ def is_taken(name: str) -> bool:
 
 
 if __name__ == "__main__":
-    json.dump([name for name in json.load(sys.stdin) if is_taken(name)], sys.stdout)
+    json.dump([name for name in json.load(sys.stdin) if is_accepted(name)], sys.stdout)

@@ -1,8 +1,8 @@
-"""What kagent-adk makes of an AgentConfig, and which of its values it takes no notice of.
+"""Find the AgentConfig values that kagent-adk ignores.
 
-Run by the environment's own Python. Reads `[{"config": {...}, "card": {...}}]`. Each value of a configuration
-is changed by itself: one that leaves the parsed configuration as it was is not read, one that leaves the
-agent that is built of it as it was is not used.
+This script runs in the ADK environment. It reads `[{"config": {...}, "card": {...}}]` and changes one value
+at a time. A value is unread if the parsed configuration stays the same, and unused if the resulting agent
+does.
 """
 
 from __future__ import annotations
@@ -18,30 +18,28 @@ from kagent.adk import AgentConfig
 from pydantic import ValidationError
 
 
-def places(value: Any, path: str = "") -> Iterator[str]:
-    """Every value that is no mapping and no list of mappings, as dotted steps."""
+def leaf_paths(value: Any, path: str = "") -> Iterator[str]:
     if isinstance(value, dict) and value:
         for key, below in value.items():
-            yield from places(below, f"{path}.{key}" if path else key)
+            yield from leaf_paths(below, f"{path}.{key}" if path else key)
     elif isinstance(value, list) and value and isinstance(value[0], dict):
         for index, below in enumerate(value):
-            yield from places(below, f"{path}.{index}")
+            yield from leaf_paths(below, f"{path}.{index}")
     else:
         yield path
 
 
-def with_another(config: Any, path: str) -> Any:
-    """The configuration with another value of the same type at one place."""
+def mutate(config: Any, path: str) -> Any:
     changed = copy.deepcopy(config)
     *above, last = path.split(".")
     holder = changed
     for step in above:
         holder = holder[int(step) if isinstance(holder, list) else step]
-    holder[last] = _another(holder[last])
+    holder[last] = _different_value(holder[last])
     return changed
 
 
-def _another(value: Any) -> Any:
+def _different_value(value: Any) -> Any:
     if isinstance(value, bool):
         return not value
     if isinstance(value, (int, float)):
@@ -51,18 +49,16 @@ def _another(value: Any) -> Any:
     return {"another": "another"} if isinstance(value, dict) else f"{value}-another"
 
 
-def parsed(config: Any) -> str:
-    """The configuration as kagent-adk holds it."""
+def describe_config(config: Any) -> str:
     try:
-        return repr(_validated(config))
+        return repr(_validate(config))
     except ValidationError as error:
         return f"refused: {error}"
 
 
-def built(config: Any) -> str:
-    """The agent that kagent-adk builds of the configuration, with what its server takes of it."""
+def describe_agent(config: Any) -> str:
     try:
-        known = _validated(config)
+        known = _validate(config)
         agent = known.to_agent("agent")
     except ValueError as error:
         return f"refused: {error}"
@@ -71,8 +67,8 @@ def built(config: Any) -> str:
     return repr((_attributes(agent.model), toolsets, instruction))
 
 
-def _validated(config: Any) -> AgentConfig:
-    return AgentConfig.model_validate(copy.deepcopy(config))  # it writes into what it is given
+def _validate(config: Any) -> AgentConfig:
+    return AgentConfig.model_validate(copy.deepcopy(config))  # validation mutates its input
 
 
 def _attributes(value: Any) -> Any:
@@ -83,29 +79,27 @@ def _attributes(value: Any) -> Any:
     if not hasattr(value, "__dict__") or callable(value):
         return repr(value)
     kept = {"_connection_params", "tool_filter", "header_provider"}
-    own = {name: below for name, below in vars(value).items() if name in kept or name[0] != "_"}
-    return type(value).__name__, {name: _attributes(below) for name, below in own.items()}
+    attributes = {name: below for name, below in vars(value).items() if name in kept or name[0] != "_"}
+    return type(value).__name__, {name: _attributes(below) for name, below in attributes.items()}
 
 
-def look(config: Any, card: Any) -> dict[str, Any]:
-    """What of one configuration and its card is refused, not read, and read but not used."""
-    before, agent = parsed(config), built(config)
+def analyze(config: Any, card: Any) -> dict[str, Any]:
+    before, agent = describe_config(config), describe_agent(config)
     if before.startswith("refused"):
-        return {"refused": before, "unread": [], "unused": [], "card": _refusal(card)}
-    unread = [path for path in places(config) if parsed(with_another(config, path)) == before]
-    unused = [path for path in places(config) if built(with_another(config, path)) == agent]
+        return {"refused": before, "unread": [], "unused": [], "card": _invalid_card_fields(card)}
+    unread = [path for path in leaf_paths(config) if describe_config(mutate(config, path)) == before]
+    unused = [path for path in leaf_paths(config) if describe_agent(mutate(config, path)) == agent]
     return {
         "refused": "",
         "unread": unread,
         "unused": sorted(set(unused) - set(unread)),
-        "card": _refusal(card),
+        "card": _invalid_card_fields(card),
     }
 
 
-def _refusal(card: Any) -> list[str]:
-    """The fields of an agent card that A2A 0.3 cannot do without, or cannot read."""
+def _invalid_card_fields(card: Any) -> list[str]:
     try:
-        # The environment that this runs in has the SDK of A2A 0.3.
+        # The ADK environment has the A2A 0.3 SDK.
         AgentCard.model_validate(card)  # type: ignore[attr-defined]
     except ValidationError as error:
         return [".".join(str(step) for step in one["loc"]) for one in error.errors()]
@@ -113,8 +107,7 @@ def _refusal(card: Any) -> list[str]:
 
 
 def main() -> None:
-    """Look at each configuration of the input."""
-    json.dump([look(one["config"], one["card"]) for one in json.load(sys.stdin)], sys.stdout)
+    json.dump([analyze(one["config"], one["card"]) for one in json.load(sys.stdin)], sys.stdout)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""A repository whose agents use whatever the `python` adapter writes, at the addresses of running servers."""
+"""Build and render manifests that use every feature of the python adapter."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ OPTIONS = {
     "n": 1,
     "reasoning_effort": "low",
 }
-"""What the options of `model` are in a request."""
+"""The request parameters that the options in `_MODEL` should produce."""
 
 _MODEL = """\
 ---
@@ -71,33 +71,27 @@ spec:
 
 
 def manifest(kind: str, name: str, spec: str) -> str:
-    """Any object, with its spec as a flow mapping."""
     head = f"apiVersion: kagent.dev/v1alpha2\nkind: {kind}\nmetadata: {{namespace: team, name: {name}}}\n"
     return f"---\n{head}spec: {spec}\n"
 
 
 def model(name: str, url: str) -> str:
-    """A ModelConfig at a scripted model, which is named like it."""
     return _MODEL.format(name=name, url=url)
 
 
 def server(name: str, url: str, protocol: str = "STREAMABLE_HTTP") -> str:
-    """A RemoteMCPServer with a literal header and one from a Secret."""
     return _SERVER.format(name=name, url=url, protocol=protocol)
 
 
 def template(name: str, *tools: str, model: str = "gpt-lead", skills: str = "") -> str:
-    """An AgentTemplate whose prompt is `I am NAME`."""
     return _TEMPLATE.format(name=name, model=model, tools=", ".join(tools), skills=skills)
 
 
 def mcp(server: str, *tools: str) -> str:
-    """A binding to tools of an MCP server."""
     return f"{{mcp: {{server: {{kind: RemoteMCPServer, name: {server}}}, tools: [{', '.join(tools)}]}}}}"
 
 
 def agent(name: str, of: str, isolation: str = "Shared") -> str:
-    """A binding to another template."""
     return (
         f"{{agent: {{name: {name}, description: {of} as {name}, isolation: {isolation},"
         f" templateRef: {{name: {of}}}}}}}"
@@ -105,7 +99,6 @@ def agent(name: str, of: str, isolation: str = "Shared") -> str:
 
 
 def render(root: Path, *manifests: str) -> Path:
-    """Write the repository and prepare it with the program itself."""
     (root / "kagent-render.yaml").write_text(CONFIG)
     (root / "agents.yaml").write_text(harness("python") + "".join(manifests))
     done = run("render", "--offline", cwd=root)

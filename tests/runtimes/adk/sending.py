@@ -1,7 +1,7 @@
-"""Which headers carry the key that each client of models finds in the environment.
+"""Find the header in which each model client sends its API key.
 
-Run by the environment's own Python. Reads a key as JSON and prints, by the variable that held it, every
-header that ends in the key, in lower case, with what stands before it.
+This script runs in the ADK environment. It reads a key as JSON and prints the matching headers and their
+value prefixes for each environment variable.
 """
 
 from __future__ import annotations
@@ -21,9 +21,7 @@ SENT: dict[str, str] = {}
 """The headers of the last request."""
 
 
-class Refusing(BaseHTTPRequestHandler):
-    """Notes the headers of every request and answers none."""
-
+class RecordingHandler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         SENT.update(self.headers.items())
         self.send_error(400)
@@ -52,13 +50,13 @@ def call_gemini(url: str) -> None:
 
 
 def call_bedrock(_: str) -> None:
-    """Have the request looked at before it is sent, since the client sends a token with TLS alone."""
+    """Intercept the request before it is sent, because the client sends its token only over TLS."""
     client = import_module("boto3").client("bedrock-runtime", region_name="eu-central-1")
-    client.meta.events.register("before-send.bedrock-runtime.Converse", _note)
+    client.meta.events.register("before-send.bedrock-runtime.Converse", _record_headers)
     client.converse(modelId="m", messages=[{"role": "user", "content": [{"text": "Hello."}]}])
 
 
-def _note(request: Any, **_: object) -> None:
+def _record_headers(request: Any, **_: object) -> None:
     SENT.update((name, v.decode() if isinstance(v, bytes) else v) for name, v in request.headers.items())
     raise ConnectionAbortedError
 
@@ -72,12 +70,11 @@ CLIENTS: Mapping[str, Callable[[str], None]] = {
 }
 
 
-def carried(url: str, key: str) -> Iterator[tuple[str, dict[str, str]]]:
-    """The headers that carry the key, by the variable that alone holds it."""
+def key_headers(url: str, key: str) -> Iterator[tuple[str, dict[str, str]]]:
     for variable, call in CLIENTS.items():
         SENT.clear()
         os.environ[variable] = key
-        with contextlib.suppress(Exception):  # whatever a client makes of a refusal
+        with contextlib.suppress(Exception):  # each client raises a different error for HTTP 400
             call(url)
         del os.environ[variable]
         yield (
@@ -87,8 +84,8 @@ def carried(url: str, key: str) -> Iterator[tuple[str, dict[str, str]]]:
 
 
 if __name__ == "__main__":
-    with HTTPServer(("127.0.0.1", 0), Refusing) as server:
+    with HTTPServer(("127.0.0.1", 0), RecordingHandler) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
-        found = dict(carried(f"http://127.0.0.1:{server.server_port}", json.load(sys.stdin)))
+        found = dict(key_headers(f"http://127.0.0.1:{server.server_port}", json.load(sys.stdin)))
         server.shutdown()
     json.dump(found, sys.stdout)

@@ -1,4 +1,4 @@
-"""The names that the `python` adapter refuses are those with which google-adk makes no agent."""
+"""Test that the python adapter and google-adk accept the same agent names."""
 
 from __future__ import annotations
 
@@ -9,17 +9,17 @@ import pytest
 from kagent_render.compile.adapters.base import runtime_name
 from kagent_render.target.boundary import compile_boundary
 from tests.compile.boundaries import POLICY, bundle, record, template
-from tests.runtimes.adk.environment import answer_of
+from tests.runtimes.adk.environment import run_script
 
 pytestmark = pytest.mark.server
 
 NAMES = ("lead", "user", "users", "3scale-helper", "a.b", "class", "a3")
 
 
-def test_the_adapter_takes_the_names_that_google_adk_takes(tmp_path: Path) -> None:
-    sound = [
+def test_name_validation_matches_google_adk(tmp_path: Path) -> None:
+    accepted = [
         runtime_name(name)
         for name in NAMES
         if not compile_boundary(bundle(template(name), name=name), record(), POLICY)[1]
     ]
-    assert answer_of("naming.py", [runtime_name(name) for name in NAMES], tmp_path) == sound
+    assert run_script("naming.py", [runtime_name(name) for name in NAMES], tmp_path) == accepted

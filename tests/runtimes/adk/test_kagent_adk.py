@@ -1,4 +1,4 @@
-"""kagent-adk 0.10.4 started on what is rendered for it, and asked one thing over A2A."""
+"""Tests that call kagent-adk 0.10.4 over A2A with a rendered configuration."""
 
 from __future__ import annotations
 
@@ -23,8 +23,6 @@ SCRIPT = {"I am lead": [("find", {"task": "outage"}), ("watch", {"task": "metric
 
 @dataclass(frozen=True)
 class Turn:
-    """Two messages, the second one streamed, and all that came of them."""
-
     model: ChatModel
     search: McpServer
     events: McpServer
@@ -35,15 +33,15 @@ class Turn:
 
 @pytest.fixture(scope="module")
 def turn(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Turn]:
-    """The turn of an agent with an HTTP and an SSE server, and with a Shared child."""
+    """Send one regular and one streaming message to an agent with two MCP servers and a Shared agent."""
     root, directory = tmp_path_factory.mktemp("root"), tmp_path_factory.mktemp("adk")
     with ExitStack() as stack:
-        scripted = stack.enter_context(serving_chat_model(SCRIPT))
+        model_server = stack.enter_context(serving_chat_model(SCRIPT))
         search = stack.enter_context(serving_mcp(["find", "drop"]))
         events = stack.enter_context(serving_mcp(["watch", "erase"], transport="sse"))
         render(
             root,
-            model("gpt-lead", scripted.url),
+            model("gpt-lead", model_server.url),
             server("search", search.url),
             server("events", events.url, "SSE"),
             template("lead", mcp("search", "find"), mcp("events", "watch"), agent("one", "helper")),
@@ -52,7 +50,7 @@ def turn(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Turn]:
         actor = actor_environments(root, SECRETS)["lead-runtime"]
         url = stack.enter_context(serving_kagent_adk(directory, actor))
         task, streamed = send_message(url, "Help."), stream_message(url, "Again.")
-        yield Turn(scripted, search, events, task, streamed, directory)
+        yield Turn(model_server, search, events, task, streamed, directory)
 
 
 def test_the_selected_tools_are_called_and_the_answer_comes_back(turn: Turn) -> None:
@@ -72,25 +70,25 @@ def test_a_turn_is_streamed_as_it_comes(turn: Turn) -> None:
 
 
 def test_no_tool_but_the_selected_ones_is_offered_and_one_of_its_own(turn: Turn) -> None:
-    assert {asked.tools for asked in turn.model.asked} == {("find", "watch", "ask_user")}
+    assert {model_request.tools for model_request in turn.model.requests} == {("find", "watch", "ask_user")}
 
 
-def test_a_shared_child_is_dropped_without_a_word(turn: Turn) -> None:
+def test_silently_ignores_shared_agent(turn: Turn) -> None:
     assert turn.model.of("I am helper") == []
     log = (turn.directory / "log").read_text()
     assert "sub_agents" not in log
 
 
-def test_the_model_has_its_settings_and_streams(turn: Turn) -> None:
-    for asked in turn.model.asked:
-        assert {name: asked.body.get(name) for name in OPTIONS} == OPTIONS
-        assert (asked.body["model"], asked.body["stream"]) == ("gpt-lead", True)
-        assert asked.headers["x-model"] == "gpt-lead"
-        assert asked.headers["authorization"] == "Bearer key-of-the-model"
+def test_model_receives_options(turn: Turn) -> None:
+    for model_request in turn.model.requests:
+        assert {name: model_request.body.get(name) for name in OPTIONS} == OPTIONS
+        assert (model_request.body["model"], model_request.body["stream"]) == ("gpt-lead", True)
+        assert model_request.headers["x-model"] == "gpt-lead"
+        assert model_request.headers["authorization"] == "Bearer key-of-the-model"
 
 
 @pytest.mark.parametrize("name", ["search", "events"])
-def test_a_secret_header_is_sent_as_its_placeholder(turn: Turn, name: str) -> None:
+def test_does_not_expand_secret_header(turn: Turn, name: str) -> None:
     requests = {"search": turn.search, "events": turn.events}[name].headers
     assert requests
     for headers in requests:
@@ -98,5 +96,5 @@ def test_a_secret_header_is_sent_as_its_placeholder(turn: Turn, name: str) -> No
         assert headers["authorization"].startswith("__KAGENT_ENV[KAGENT_CREDENTIAL_")
 
 
-def test_sessions_are_kept_in_the_database_that_is_configured(turn: Turn) -> None:
+def test_uses_configured_session_database(turn: Turn) -> None:
     assert (turn.directory / "sessions.db").stat().st_size

@@ -1,7 +1,4 @@
-"""Which values of an AgentConfig kagent-adk 0.10.4 reads and uses; the rest it drops without a word.
-
-A value that stands in no table below is read and used: another value makes another agent.
-"""
+"""Tests that record which AgentConfig values kagent-adk 0.10.4 ignores."""
 
 from __future__ import annotations
 
@@ -13,7 +10,7 @@ import pytest
 
 from kagent_render.api.hub import PROVIDER_BLOCKS, ArtifactSource, S3Source
 from tests.compile.boundaries import skill
-from tests.runtimes.adk.environment import answer_of
+from tests.runtimes.adk.environment import run_script
 from tests.runtimes.adk.repository import agent, manifest, mcp, render, template
 from tests.runtimes.environments import actor_environments
 from tests.vendored import vendor_package
@@ -45,31 +42,30 @@ MODELS = {
     "SAPAICore": "apiKeySecret: sap, sapAICore: {baseUrl: 'https://h', resourceGroup: g, authUrl: 'https://a'}",
     "Foundry": f"{_KEY}, foundry: {{endpoint: 'https://h', deployment: d, apiVersion: v}}",
 }
-"""Every setting of a provider that the `python` adapter writes."""
+"""Every provider setting that the python adapter writes."""
 
 _TLS = {"model.tls_insecure_skip_verify", "model.tls_ca_cert_path", "model.tls_disable_system_cas"}
 UNREAD: dict[str, set[str]] = {
     "Anthropic": {"model.max_tokens", "model.temperature", "model.top_p", "model.top_k"},
     "AzureOpenAI": {
         *("model.max_tokens", "model.temperature", "model.top_p"),
-        *("model.endpoint", "model.deployment", "model.api_version"),  # its variables say these
+        *("model.endpoint", "model.deployment", "model.api_version"),  # read from the environment
     },
     "Bedrock": {"model.guardrail.identifier", "model.guardrail.version", "model.guardrail.trace"},
 }
-"""What kagent-adk has no key for; of every agent it ignores the name, too."""
+"""Fields that kagent-adk does not parse, in addition to `name`."""
 
 UNUSED: dict[str, set[str]] = {
     "GeminiVertexAI": {"model.headers.X-A", *_TLS},
     "AnthropicVertexAI": {"model.headers.X-A", *_TLS},
-    "Bedrock": {"model.region"},  # AWS_REGION says it
+    "Bedrock": {"model.region"},  # read from AWS_REGION
     "SAPAICore": {"model.headers.X-A"},
 }
-"""What kagent-adk reads and gives to no model."""
+"""Fields that kagent-adk parses but does not pass to the model."""
 
 
 @pytest.fixture(scope="module")
-def looked(tmp_path_factory: pytest.TempPathFactory) -> dict[str, dict[str, Any]]:
-    """What kagent-adk makes of a configuration for each provider, and of one that uses everything else."""
+def analysis(tmp_path_factory: pytest.TempPathFactory) -> dict[str, dict[str, Any]]:
     root = tmp_path_factory.mktemp("root")
     vendor_package(root, ArtifactSource(_SOURCE), skill("one"))
     source = "bucket: {s3: {bucket: content, key: one.zip, versionId: '1', region: eu-1, endpoint: '%s'}}"
@@ -93,50 +89,50 @@ def looked(tmp_path_factory: pytest.TempPathFactory) -> dict[str, dict[str, Any]
     actors = actor_environments(root, defaultdict(str))
     names = [*models, "lead"]
     envs = [actors[f"{name.lower()}-runtime"] for name in names]
-    question = [
+    payload = [
         {"config": json.loads(env["KAGENT_CONFIG_JSON"]), "card": json.loads(env["KAGENT_AGENT_CARD_JSON"])}
         for env in envs
     ]
-    answers = answer_of("reading.py", question, tmp_path_factory.mktemp("home"))
+    answers = run_script("reading.py", payload, tmp_path_factory.mktemp("home"))
     return dict(zip(names, answers, strict=True))
 
 
-def test_every_provider_is_looked_at() -> None:
+def test_covers_every_provider() -> None:
     assert set(MODELS) == set(PROVIDER_BLOCKS)
 
 
 @pytest.mark.parametrize("provider", [name for name in MODELS if name != "Foundry"])
 def test_the_settings_of_a_provider_are_read_and_used_but_these(
-    looked: dict[str, dict[str, Any]], provider: str
+    analysis: dict[str, dict[str, Any]], provider: str
 ) -> None:
-    found = looked[provider]
+    found = analysis[provider]
     assert not found["refused"]
     assert set(found["unread"]) == {"name", *UNREAD.get(provider, ())}
     assert set(found["unused"]) == UNUSED.get(provider, set())
 
 
-def test_a_key_that_the_caller_brings_is_read_and_used(looked: dict[str, dict[str, Any]]) -> None:
-    assert (looked["Passing"]["unread"], looked["Passing"]["unused"]) == (["name"], [])
+def test_supports_api_key_passthrough(analysis: dict[str, dict[str, Any]]) -> None:
+    assert (analysis["Passing"]["unread"], analysis["Passing"]["unused"]) == (["name"], [])
 
 
-def test_foundry_is_refused(looked: dict[str, dict[str, Any]]) -> None:
-    assert "Input tag 'foundry' found using 'type' does not match" in looked["Foundry"]["refused"]
+def test_rejects_foundry(analysis: dict[str, dict[str, Any]]) -> None:
+    assert "Input tag 'foundry' found using 'type' does not match" in analysis["Foundry"]["refused"]
 
 
-def test_of_servers_everything_is_read_and_shared_agents_and_skills_are_not(
-    looked: dict[str, dict[str, Any]],
+def test_reads_servers_but_not_sub_agents_or_skills(
+    analysis: dict[str, dict[str, Any]],
 ) -> None:
-    found = looked["lead"]
+    found = analysis["lead"]
     roots = {path.split(".")[0] for path in found["unread"]}
     assert roots == {"name", "sub_agents", "agent_plugins"}
     assert {"sub_agents.0.instruction", "sub_agents.0.model.model"} <= set(found["unread"])
     assert {"agent_plugins.skills.0.name", "agent_plugins.skills.0.sha256"} <= set(found["unread"])
     assert {path.split(".", 2)[2] for path in found["unused"]} <= {
-        # with `disableVerify` there is nothing left that these could say
+        # These have no effect when `disableVerify` is set.
         "params.tls_ca_cert_path",
         "params.tls_disable_system_cas",
     }
 
 
-def test_the_private_card_lacks_what_a2a_before_1_0_needs(looked: dict[str, dict[str, Any]]) -> None:
-    assert looked["lead"]["card"] == ["url"]
+def test_agent_card_lacks_url_for_a2a_0_3(analysis: dict[str, dict[str, Any]]) -> None:
+    assert analysis["lead"]["card"] == ["url"]

@@ -1,4 +1,4 @@
-"""The clients of models that kagent-adk is installed with send a key in a header that is bound."""
+"""Test that the real model clients send their keys in the headers that the adapter binds."""
 
 from __future__ import annotations
 
@@ -7,25 +7,24 @@ from typing import Any
 import pytest
 
 from kagent_render.compile.adapters.python import KEY_HEADERS
-from tests.runtimes.adk.environment import answer_of
+from tests.runtimes.adk.environment import run_script
 
 pytestmark = pytest.mark.server
 
-UNCALLED = ("FOUNDRY_API_KEY",)
-"""kagent-adk takes no model of Foundry."""
+UNTESTED = ("FOUNDRY_API_KEY",)
+"""kagent-adk does not support Foundry."""
 
 
 @pytest.fixture(scope="module")
-def carried(tmp_path_factory: pytest.TempPathFactory) -> Any:
-    """The headers that carry a placeholder, by the variable that holds it."""
-    return answer_of("sending.py", "kagent-credential-injected", tmp_path_factory.mktemp("home"))
+def key_headers(tmp_path_factory: pytest.TempPathFactory) -> Any:
+    return run_script("sending.py", "kagent-credential-injected", tmp_path_factory.mktemp("home"))
 
 
-def test_every_client_is_looked_at(carried: Any) -> None:
-    assert {*carried, *UNCALLED} == set(KEY_HEADERS)
+def test_covers_every_client(key_headers: Any) -> None:
+    assert {*key_headers, *UNTESTED} == set(KEY_HEADERS)
 
 
-@pytest.mark.parametrize("variable", [name for name in KEY_HEADERS if name not in UNCALLED])
-def test_a_key_is_sent_in_one_header_that_is_bound(carried: Any, variable: str) -> None:
-    (sent,) = carried[variable].items()
+@pytest.mark.parametrize("variable", [name for name in KEY_HEADERS if name not in UNTESTED])
+def test_key_is_sent_in_bound_header(key_headers: Any, variable: str) -> None:
+    (sent,) = key_headers[variable].items()
     assert sent in KEY_HEADERS[variable]

@@ -1,1 +1,1 @@
-"""The real Claude Code on what the adapter writes, against a scripted model and real MCP servers."""
+"""Tests of the claude adapter's output with the real Claude Code CLI."""

@@ -1,4 +1,4 @@
-"""Claude Code as its runtime starts it: its own folders, an explicit environment, one turn."""
+"""Run one turn of Claude Code with an isolated home directory and environment."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _POLICY = ("--managed-settings", json.dumps({"blockedMarketplaces": [{"source": 
 
 @dataclass(frozen=True)
 class Turn:
-    """How one turn ended: its exit status, the objects of its stream, and what it wrote to stderr."""
+    """The exit code, JSON events and stderr of one turn."""
 
     status: int
     events: list[dict[str, Any]]
@@ -27,41 +27,43 @@ class Turn:
 
     @property
     def init(self) -> dict[str, Any]:
-        """What the CLI says of itself before it asks the model."""
         return next(event for event in self.events if event.get("subtype") == "init")
 
     @property
     def text(self) -> str:
-        """The root's last word."""
         return str(next(event["result"] for event in self.events if event["type"] == "result"))
 
     @property
-    def complaints(self) -> list[str]:
-        """Everything that the CLI said against what it was given, but that it does not know a model."""
-        said = [line for line in self.err.splitlines() if "unrecognized_model" not in line]
+    def errors(self) -> list[str]:
+        """All errors and warnings, except for the warning about an unrecognized model."""
+        stderr = [line for line in self.err.splitlines() if "unrecognized_model" not in line]
         servers = self.init["mcp_servers"] if self.events else []
         unconnected = [f"{server}" for server in servers if server["status"] != "connected"]
         failed = [str(event) for event in self.events if event.get("is_error")]
-        return [*filter(None, said), *unconnected, *failed]
+        return [*filter(None, stderr), *unconnected, *failed]
 
 
 def run_claude(
-    config: Path, prompt: str, env: Mapping[str, str], seconds: float, walls: tuple[str, ...] | None = None
+    config: Path,
+    prompt: str,
+    env: Mapping[str, str],
+    seconds: float,
+    tool_flags: tuple[str, ...] | None = None,
 ) -> Turn:
-    """One turn of the root whose files are in `config`; `walls` replace `--tools Agent,Skill`."""
+    """Run one turn with the files in `config`. `tool_flags` replaces `--tools Agent,Skill`."""
     directories = {name: config.parent / name for name in ("workspace", "user")}
     for directory in directories.values():
         directory.mkdir(exist_ok=True)
-    own = {"HOME": str(directories["user"]), "CLAUDE_CONFIG_DIR": str(config)}
+    home_env = {"HOME": str(directories["user"]), "CLAUDE_CONFIG_DIR": str(config)}
     files = ("--agents", str(config / "agents.json"), "--mcp-config", str(config / "mcp.json"))
-    tools = ("--tools", "Agent,Skill") if walls is None else walls
-    text = f" {prompt}" if prompt.startswith("/") else prompt  # not a command of the CLI
-    said = {"type": "user", "message": {"role": "user", "content": text}}
+    tools = ("--tools", "Agent,Skill") if tool_flags is None else tool_flags
+    text = f" {prompt}" if prompt.startswith("/") else prompt  # escape slash commands
+    message = {"type": "user", "message": {"role": "user", "content": text}}
     done = subprocess.run(
         [str(claude_program()), *_STREAM, *_SOURCES, *files, "--strict-mcp-config", *_POLICY, *tools],
-        input=json.dumps(said),
+        input=json.dumps(message),
         cwd=directories["workspace"],
-        env={"PATH": "/usr/bin:/bin", **env, **own},
+        env={"PATH": "/usr/bin:/bin", **env, **home_env},
         capture_output=True,
         text=True,
         timeout=seconds,

@@ -1,4 +1,4 @@
-"""A scripted model that speaks the Messages API: it records what it is asked and answers by a script."""
+"""A scripted model server for Anthropic's Messages API that records its requests."""
 
 from __future__ import annotations
 
@@ -13,8 +13,6 @@ from tests.servers import Request, serving
 
 @dataclass(frozen=True)
 class ToolUse:
-    """The model's wish to call a tool."""
-
     name: str
     input: Mapping[str, Any] = field(default_factory=dict)
 
@@ -22,15 +20,14 @@ class ToolUse:
 Reply = str | ToolUse
 
 
-Lines = Mapping[str, Sequence[Reply]]
-"""What agents say, by the first words of their prompt: one reply for each request."""
-Script = Callable[["Asked"], Reply]
-"""What the model answers to a request."""
+Replies = Mapping[str, Sequence[Reply]]
+"""Maps the start of an agent's prompt to its replies, one per request."""
+Script = Callable[["ModelRequest"], Reply]
 
 
 @dataclass(frozen=True)
-class Asked:
-    """One request for a message; header names are lower-case."""
+class ModelRequest:
+    """A recorded request. Header names are lowercase."""
 
     path: str
     headers: Mapping[str, str]
@@ -38,23 +35,20 @@ class Asked:
 
     @property
     def system(self) -> str:
-        """The system prompt with every block of it."""
         system = self.body.get("system", "")
         return system if isinstance(system, str) else "\n".join(block["text"] for block in system)
 
     @property
     def prompt(self) -> str:
-        """The last block of the system prompt: the agent's own, for a Shared agent with the CLI's notes."""
+        """The last system block, which starts with the agent's prompt."""
         return str(self.body["system"][-1]["text"])
 
     @property
     def tools(self) -> list[str]:
-        """The names of the tools that the model may call."""
         return [tool["name"] for tool in self.body.get("tools", ())]
 
     @property
     def results(self) -> list[Mapping[str, Any]]:
-        """What the calls of tools gave until now."""
         return [
             block
             for message in self.body["messages"]
@@ -64,29 +58,28 @@ class Asked:
         ]
 
     @property
-    def said(self) -> str:
-        """Every text of the conversation, with what the client adds."""
+    def conversation(self) -> str:
         return "\n".join(_texts(self.body["messages"]))
 
 
 @dataclass
 class ModelServer:
-    """A running scripted model and the requests it has had."""
-
     url: str
-    asked: list[Asked] = field(default_factory=list)
+    requests: list[ModelRequest] = field(default_factory=list)
 
-    def of(self, start: str) -> list[Asked]:
-        """The requests of the agent whose prompt starts so."""
-        return [asked for asked in self.asked if asked.prompt.startswith(start)]
+    def of(self, start: str) -> list[ModelRequest]:
+        """Return the requests from the agent whose prompt begins with `start`."""
+        return [model_request for model_request in self.requests if model_request.prompt.startswith(start)]
 
 
-def by_agent(lines: Lines) -> Script:
-    """Play each agent its own lines, the last one again and again."""
+def by_agent(lines: Replies) -> Script:
+    """Return a script that plays each agent's replies in order and repeats the last one."""
 
-    def play(asked: Asked) -> Reply:
-        (said,) = (said for start, said in lines.items() if asked.prompt.startswith(start))
-        return said[min(len(asked.results), len(said) - 1)]
+    def play(model_request: ModelRequest) -> Reply:
+        (conversation,) = (
+            conversation for start, conversation in lines.items() if model_request.prompt.startswith(start)
+        )
+        return conversation[min(len(model_request.results), len(conversation) - 1)]
 
     return play
 
@@ -100,16 +93,15 @@ def _texts(messages: Sequence[Mapping[str, Any]]) -> Iterator[str]:
 
 @contextlib.contextmanager
 def serving_model(script: Script) -> Iterator[ModelServer]:
-    """Serve the model that `script` plays while the test runs."""
 
     def answer(request: Request) -> None:
         if request.command != "POST" or "/v1/messages" not in request.path:
             request.reply(status=404)
             return
         headers = {name.lower(): value for name, value in request.headers.items()}
-        asked = Asked(request.path, headers, json.loads(request.body))
-        model.asked.append(asked)
-        events = _events(script(asked), str(asked.body["model"]))
+        model_request = ModelRequest(request.path, headers, json.loads(request.body))
+        model.requests.append(model_request)
+        events = _events(script(model_request), str(model_request.body["model"]))
         request.reply(b"".join(events), Content_Type="text/event-stream")
 
     with serving(answer) as server:
@@ -117,13 +109,11 @@ def serving_model(script: Script) -> Iterator[ModelServer]:
         yield model
 
 
-def refused(asked: Asked, index: int) -> bool:
-    """Whether the client said that it has no tool of this name, or may not call it."""
-    return asked.results[index].get("is_error") is True
+def is_tool_error(model_request: ModelRequest, index: int) -> bool:
+    return model_request.results[index].get("is_error") is True
 
 
 def _events(reply: Reply, model: str) -> Iterator[bytes]:
-    """One message as the stream of events that the API sends."""
     usage = {"input_tokens": 1, "output_tokens": 1}
     start = {"id": "msg_1", "type": "message", "role": "assistant", "model": model, "content": []}
     yield _event("message_start", message={**start, "usage": usage, "stop_reason": None})

@@ -1,4 +1,4 @@
-"""Every recorded tree for Claude, started with its addresses on loopback and nothing else changed."""
+"""Test that Claude Code accepts every golden configuration."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ TREES = REPOSITORIES / "ten-trees-claude"
 
 
 def on_loopback(actor: Actor, model: str, addresses: dict[str, str]) -> Actor:
-    """The same files with all models at one address and the MCP servers of a type at another."""
+    """Point the model and MCP server URLs at local test servers."""
     servers = json.loads(actor.files["mcp.json"])["mcpServers"]
     moved = {name: {**server, "url": addresses[server["type"]]} for name, server in servers.items()}
     files = json.dumps({**actor.files, "mcp.json": json.dumps({"mcpServers": moved})})
@@ -28,7 +28,7 @@ def on_loopback(actor: Actor, model: str, addresses: dict[str, str]) -> Actor:
     )
 
 
-def test_claude_code_takes_every_tree_as_it_is_rendered(tmp_path: Path) -> None:
+def test_runs_every_golden_tree(tmp_path: Path) -> None:
     actors = rendered_actors(tmp_path, TREES)
     assert len(actors) >= 10
     for name, actor in actors.items():
@@ -38,16 +38,16 @@ def test_claude_code_takes_every_tree_as_it_is_rendered(tmp_path: Path) -> None:
         with (
             serving_mcp(tools) as http,
             serving_mcp(tools, transport="sse") as events,
-            serving_model(lambda _: "Done.") as scripted,
+            serving_model(lambda _: "Done.") as model_server,
         ):
             addresses = {"http": http.url, "sse": events.url}
-            turn = on_loopback(actor, scripted.url, addresses).start(tmp_path / name)
-        assert (turn.status, turn.complaints) == (0, []), name
-        (request,) = scripted.asked
+            turn = on_loopback(actor, model_server.url, addresses).start(tmp_path / name)
+        assert (turn.status, turn.errors) == (0, []), name
+        (request,) = model_server.requests
         assert request.body["model"] == config["model"]
         assert request.prompt == config["append_system_prompt"]
         selected = [tool.partition("(")[0] for tool in agents["kagent.root"]["tools"]]
         assert sorted(request.tools) == sorted(selected), name
         assert sorted(turn.init["agents"]) == sorted(agents)
-        for agent, told in config.get("agents", {}).items():
-            assert f"- {agent}: {told['description']} (Tools: " in request.said, name
+        for agent, expected in config.get("agents", {}).items():
+            assert f"- {agent}: {expected['description']} (Tools: " in request.conversation, name

@@ -1,4 +1,4 @@
-"""What a caller writes is text for the real Claude Code, and nothing else."""
+"""Tests that Claude Code treats caller messages as plain text."""
 
 from __future__ import annotations
 
@@ -14,21 +14,21 @@ pytestmark = pytest.mark.server
 
 
 @pytest.mark.parametrize("mention", ["@{}", "see @{} now", '@"{}"'])
-def test_a_file_that_a_message_names_is_not_read(mention: str, tmp_path: Path) -> None:
+def test_does_not_read_mentioned_file(mention: str, tmp_path: Path) -> None:
     (tmp_path / "environ").write_text("model-key")
-    with serving_model(by_agent({"You lead.": ["Done."]})) as scripted:
-        actor = render_actor(tmp_path, model(scripted.url), template("lead", "You lead."))
+    with serving_model(by_agent({"You lead.": ["Done."]})) as model_server:
+        actor = render_actor(tmp_path, model(model_server.url), template("lead", "You lead."))
         actor.start(tmp_path, mention.format(tmp_path / "environ"))
-    (asked,) = scripted.asked
-    assert str(tmp_path / "environ") in asked.said
-    assert "model-key" not in asked.said
+    (model_request,) = model_server.requests
+    assert str(tmp_path / "environ") in model_request.conversation
+    assert "model-key" not in model_request.conversation
 
 
 @pytest.mark.parametrize("text", ["/config theme=dark", "/init", "/clear", "!id", "#remember"])
-def test_a_message_is_no_command(text: str, tmp_path: Path) -> None:
-    with serving_model(by_agent({"You lead.": ["Done."]})) as scripted:
-        actor = render_actor(tmp_path, model(scripted.url), template("lead", "You lead."))
+def test_does_not_run_message_as_command(text: str, tmp_path: Path) -> None:
+    with serving_model(by_agent({"You lead.": ["Done."]})) as model_server:
+        actor = render_actor(tmp_path, model(model_server.url), template("lead", "You lead."))
         turn = actor.start(tmp_path, text)
-    (asked,) = scripted.asked
-    assert asked.said.strip().startswith(text)
+    (model_request,) = model_server.requests
+    assert model_request.conversation.strip().startswith(text)
     assert turn.text == "Done."

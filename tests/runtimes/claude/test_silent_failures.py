@@ -1,6 +1,7 @@
-"""What the real Claude Code loses, widens or changes and goes on, next to what is said of it at compile time.
+"""Confirm that each adapter error matches a silent failure in Claude Code.
 
-Each boundary is started although its pair would be refused, so that a Claude Code that does better is seen.
+Each case runs despite its error. If a newer CLI fixes the behavior, the test fails and the check can be
+removed.
 """
 
 from __future__ import annotations
@@ -18,9 +19,9 @@ from tests.manifests import model, server
 from tests.runtimes.claude.actor import Actor
 from tests.runtimes.claude.dialogues import delegate
 from tests.runtimes.claude.launcher import Turn
-from tests.runtimes.claude.model_server import Asked, Reply, serving_model
+from tests.runtimes.claude.model_server import ModelRequest, Reply, serving_model
 from tests.runtimes.mcp_server import McpServer, serving_mcp
-from tests.runtimes.repository import selects
+from tests.runtimes.repository import mcp_binding
 
 pytestmark = pytest.mark.server
 
@@ -31,40 +32,34 @@ TEMPLATE, CONFIG, REMOTE = "AgentTemplate/lead", "ModelConfig/claude", "RemoteMC
 
 
 @dataclass(frozen=True)
-class Seen:
-    """One turn: how it ended, what the model was asked and what the MCP server was."""
-
+class Observation:
     turn: Turn
-    asked: list[Asked]
+    requests: list[ModelRequest]
     server: McpServer
 
     @property
-    def root(self) -> Asked:
-        """What the root's model was asked first."""
-        return self.asked[0]
+    def root(self) -> ModelRequest:
+        return self.requests[0]
 
     @property
-    def child(self) -> Asked:
-        """What the Shared agent's model was asked first."""
-        return next(asked for asked in self.asked if "Help." in asked.prompt)
+    def child(self) -> ModelRequest:
+        return next(model_request for model_request in self.requests if "Help." in model_request.prompt)
 
     @property
     def connected(self) -> list[str]:
-        """The MCP servers that the CLI knows."""
         return [found["name"] for found in self.turn.init["mcp_servers"]]
 
 
 @dataclass(frozen=True)
-class Loss:
-    """What is written, what is said of it as (reason, object, field), and how Claude Code shows the loss.
+class Case:
+    """A configuration, its expected (reason, object, field), and a predicate that detects the failure.
 
-    `tools` and `prompt` are the root's; `name`, `query` and `headers` the MCP server's; `llm` and `more` the
-    root's ModelConfig and its block's entries; `child` the Shared agent's ModelConfig, without its end, and
-    `child_llm` its model.
+    `name`, `query` and `headers` configure the MCP server. `llm`, `more` and `block` configure the root's
+    model. `child` and `child_llm` configure the Shared agent's model.
     """
 
-    told: tuple[str, str, str]
-    shows: Callable[[Seen], bool]
+    expected: tuple[str, str, str]
+    is_observed: Callable[[Observation], bool]
     tools: tuple[str, ...] = ("find",)
     name: str = "server"
     query: str = ""
@@ -77,7 +72,7 @@ class Loss:
     child_llm: str = "m"
 
     def manifests(self, model_url: str, mcp_url: str) -> tuple[str, ...]:
-        tools = [selects(self.name, *self.tools)]
+        tools = [mcp_binding(self.name, *self.tools)]
         if self.child is not None:
             tools.append(agent("near", of="aide"))
         endpoint = f"anthropic: {{baseUrl: '{model_url}'}}"
@@ -97,98 +92,98 @@ class Loss:
         )
 
 
-LOSSES = {
-    "a server of a name that is kept": Loss(
+CASES = {
+    "reserved server is dropped": Case(
         (INVALID, TEMPLATE, "spec.tools[0].mcp"), lambda seen: seen.connected == [], name="workspace"
     ),
-    "the tools of a server of a name that is kept": Loss(
+    "reserved server loses its tools": Case(
         (INVALID, TEMPLATE, "spec.tools[0].mcp"),
         lambda seen: (seen.connected, seen.root.tools) == (["ide"], []),
         name="ide",
     ),
-    "the name of a tool": Loss(
+    "tool is renamed": Case(
         (INVALID, TEMPLATE, "spec.tools[0].mcp.tools[0]"),
         lambda seen: "mcp__server__a.b" not in seen.root.tools,
         tools=("a.b",),
     ),
-    "a tool with a long name": Loss(
+    "long tool name is dropped": Case(
         (INVALID, TEMPLATE, "spec.tools[0].mcp.tools[0]"),
         lambda seen: (seen.connected, seen.root.tools) == (["server"], []),
         tools=(LONG,),
     ),
-    "the text of a header": Loss(
+    "header variable is expanded": Case(
         (UNSUPPORTED, REMOTE, "spec.headersFrom[0]"),
         lambda seen: seen.server.headers[0]["x"].startswith("/"),
         headers="{name: X, value: '${HOME}'}",
     ),
-    "white space around a header": Loss(
+    "header is trimmed": Case(
         (UNSUPPORTED, REMOTE, "spec.headersFrom[0]"),
         lambda seen: seen.server.headers[0]["x"] == "a",
         headers="{name: X, value: ' a '}",
     ),
-    "a server by the name of a header": Loss(
+    "invalid header disables server": Case(
         (UNSUPPORTED, REMOTE, "spec.headersFrom[0]"),
         lambda seen: seen.root.tools == [],
         headers="{name: 'X Y', value: a}",
     ),
-    "a header that is its own": Loss(
+    "reserved header is overwritten": Case(
         (UNSUPPORTED, REMOTE, "spec.headersFrom[0]"),
         lambda seen: seen.server.headers[0]["content-type"] == "application/json",
         headers="{name: Content-Type, value: text/plain}",
     ),
-    "a child's model by an alias": Loss(
+    "child model alias is replaced": Case(
         (PROVIDER, "ModelConfig/other", "spec.model"),
         lambda seen: seen.child.body["model"] == "m",
         child="apiKeySecret: llm, apiKeySecretKey: token, ",
         child_llm="haiku",
     ),
-    "the end of a model's name": Loss(
+    "model suffix is removed": Case(
         (PROVIDER, CONFIG, "spec.model"), lambda seen: seen.root.body["model"] == "m", llm="m[1m]"
     ),
-    "a part of a model's name": Loss(
+    "model infix is removed": Case(
         (PROVIDER, CONFIG, "spec.model"), lambda seen: seen.root.body["model"] == "mx", llm="m[2m]x"
     ),
-    "white space at the end of an alias": Loss(
+    "model name is trimmed": Case(
         (PROVIDER, CONFIG, "spec.model"),
         lambda seen: seen.root.body["model"] == "haiku",
         llm="haiku\ufeff",
     ),
-    "a header of a model that is its own": Loss(
+    "reserved model header is overwritten": Case(
         (UNSUPPORTED, CONFIG, "spec.defaultHeaders.Anthropic-Beta"),
         lambda seen: "mine" not in seen.root.headers["anthropic-beta"],
         more=", defaultHeaders: {Anthropic-Beta: mine}",
     ),
-    "the key by a header of a model": Loss(
+    "header overrides API key": Case(
         (UNSUPPORTED, CONFIG, "spec.defaultHeaders.X-Api-Key"),
         lambda seen: seen.root.headers["x-api-key"] == "mine",
         more=", defaultHeaders: {X-Api-Key: mine}",
     ),
-    "a header of a model that is there twice": Loss(
+    "duplicate model header is dropped": Case(
         (UNSUPPORTED, CONFIG, "spec.defaultHeaders.x-a"),
         lambda seen: seen.root.headers["x-a"] == "b",
         more=", defaultHeaders: {X-A: a, x-a: b}",
     ),
-    "one header of a model for two": Loss(
+    "newline injects a header": Case(
         (UNSUPPORTED, CONFIG, "spec.defaultHeaders.X"),
         lambda seen: seen.root.headers["y"] == "b",
         more=', defaultHeaders: {X: "a\\nY: b"}',
     ),
-    "an option of a model": Loss(
+    "model option is ignored": Case(
         (UNSUPPORTED, CONFIG, "spec.anthropic.temperature"),
         lambda seen: "temperature" not in seen.root.body,
         block=", temperature: '0.5'",
     ),
-    "an empty prompt": Loss(
+    "empty prompt is replaced": Case(
         (UNSUPPORTED, TEMPLATE, "spec.systemPrompt"),
         lambda seen: "Assist with authorized security testing" in seen.root.prompt,
         prompt="",
     ),
-    "that a child has no key": Loss(
+    "child inherits key": Case(
         (PROVIDER, "AgentTemplate/aide", "spec.modelConfig.name"),
         lambda seen: seen.child.headers["x-api-key"] == "key",
         child="",
     ),
-    "a child's own key": Loss(
+    "child key is ignored": Case(
         ("CredentialUnsupported", "AgentTemplate/aide", "spec.modelConfig.name"),
         lambda seen: seen.child.headers["x-api-key"] == seen.root.headers["x-api-key"],
         child="apiKeySecret: own, apiKeySecretKey: token, ",
@@ -196,19 +191,21 @@ LOSSES = {
 }
 
 
-@pytest.mark.parametrize("loss", LOSSES.values(), ids=LOSSES)
-def test_what_claude_code_loses_in_silence_is_told(loss: Loss, tmp_path: Path) -> None:
-    def script(asked: Asked) -> Reply:
-        return delegate("near") if "Agent" in asked.tools and not asked.results else "Done."
+@pytest.mark.parametrize("case", CASES.values(), ids=CASES)
+def test_adapter_reports_silent_failure(case: Case, tmp_path: Path) -> None:
+    def script(model_request: ModelRequest) -> Reply:
+        return delegate("near") if "Agent" in model_request.tools and not model_request.results else "Done."
 
-    with serving_mcp(SERVED) as mcp, serving_model(script) as scripted:
-        manifests = loss.manifests(scripted.url, mcp.url)
-        boundary, faults = claude(*manifests, llm=loss.model(scripted.url), proven=False)
+    with serving_mcp(SERVED) as mcp, serving_model(script) as model_server:
+        manifests = case.manifests(model_server.url, mcp.url)
+        boundary, diagnostics = claude(*manifests, llm=case.model(model_server.url), proven=False)
         env = {
             variable.name: "key" if isinstance(variable.value, SecretKeyRef) else variable.value
             for variable in boundary.env
         }
         turn = Actor(env).start(tmp_path)
-    assert [(fault.reason.value, str(fault.object), fault.field) for fault in faults] == [loss.told]
+    assert [
+        (diagnostic.reason.value, str(diagnostic.object), diagnostic.field) for diagnostic in diagnostics
+    ] == [case.expected]
     assert turn.status == 0
-    assert loss.shows(Seen(turn, scripted.asked, mcp))
+    assert case.is_observed(Observation(turn, model_server.requests, mcp))

@@ -1,1 +1,1 @@
-"""The real Codex CLI on loopback: a scripted model, a launcher, and what the two show."""
+"""Tests of the codex adapter's output with the real Codex CLI."""

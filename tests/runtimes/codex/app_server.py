@@ -1,4 +1,4 @@
-"""The JSON-RPC interface of Codex, as the runtime drives it: one thread, one turn."""
+"""A minimal JSON-RPC client for `codex app-server`."""
 
 from __future__ import annotations
 
@@ -14,29 +14,26 @@ from tests.runtimes.codex.launcher import start_codex
 
 @dataclass(frozen=True)
 class _Client:
-    """Both ends of the pipe to a running server."""
-
     requests: IO[str]
-    answers: IO[str]
+    responses: IO[str]
 
-    def ask(self, number: int, method: str, **params: Any) -> Any:
-        """The result of one request; what comes before it is passed over."""
+    def call(self, number: int, method: str, **params: Any) -> Any:
+        """Send a request and return its result, skipping notifications."""
         self.requests.write(json.dumps({"id": number, "method": method, "params": params}) + "\n")
         self.requests.flush()
-        return self.until(lambda message: message.get("id") == number)["result"]
+        return self.wait_for(lambda message: message.get("id") == number)["result"]
 
-    def until(self, wanted: Callable[[Any], bool]) -> Any:
-        """The first message that is wanted."""
-        return next(message for message in map(json.loads, self.answers) if wanted(message))
+    def wait_for(self, wanted: Callable[[Any], bool]) -> Any:
+        return next(message for message in map(json.loads, self.responses) if wanted(message))
 
 
 def take_turn(home: Path, prompt: str, env: Mapping[str, str]) -> Any:
-    """One turn of a new thread; its completion as the server tells it."""
+    """Run one turn in a new thread and return the completed turn."""
     with start_codex(home, ("app-server", "--strict-config"), env, subprocess.PIPE) as process:
         assert process.stdin is not None
         assert process.stdout is not None
         client = _Client(process.stdin, process.stdout)
-        client.ask(1, "initialize", clientInfo={"name": "runtime", "version": "1"})
-        thread = client.ask(2, "thread/start")["thread"]["id"]
-        client.ask(3, "turn/start", threadId=thread, input=[{"type": "text", "text": prompt}])
-        return client.until(lambda message: message.get("method") == "turn/completed")["params"]["turn"]
+        client.call(1, "initialize", clientInfo={"name": "runtime", "version": "1"})
+        thread = client.call(2, "thread/start")["thread"]["id"]
+        client.call(3, "turn/start", threadId=thread, input=[{"type": "text", "text": prompt}])
+        return client.wait_for(lambda message: message.get("method") == "turn/completed")["params"]["turn"]

@@ -1,4 +1,4 @@
-"""Scripts of a root that hands its task to a Shared agent and says what came of it."""
+"""Model scripts in which the root delegates a task to a Shared agent."""
 
 from __future__ import annotations
 
@@ -10,25 +10,25 @@ from tests.runtimes.codex.model_server import Call, ModelRequest, Script, Step, 
 AGENTS = "multi_agent_v1"
 TASK = "The task of the Shared agent."
 RESOURCE_READERS = {"list_mcp_resources", "list_mcp_resource_templates", "read_mcp_resource"}
-"""What Codex offers besides, as soon as one MCP server is there; nothing turns them off."""
+"""Tools that Codex always adds if any MCP server is configured."""
 
 
 def is_shared(request: ModelRequest) -> bool:
-    """Whether a request is the Shared agent's, which alone is given the task."""
-    return TASK in request.said("user")
+    """Return whether a request comes from the Shared agent."""
+    return TASK in request.conversation("user")
 
 
 def delegation(name: str | None, steps: Sequence[Step]) -> Script:
-    """The root spawns an agent by its name and waits for it; the spawned one takes `steps`."""
-    own = by_turn(steps)
-    asked = {"message": TASK} if name is None else {"agent_type": name, "message": TASK}
+    """Return a script in which the root spawns the agent `name`, which then follows `steps`."""
+    child_script = by_turn(steps)
+    arguments = {"message": TASK} if name is None else {"agent_type": name, "message": TASK}
 
     def script(request: ModelRequest) -> Step:
         if is_shared(request):
-            return own(request)
+            return child_script(request)
         outputs = request.outputs
         if not outputs:
-            return Call("spawn_agent", asked, AGENTS)
+            return Call("spawn_agent", arguments, AGENTS)
         spawned = outputs[0]
         if "agent_id" in spawned and len(outputs) == 1:
             agent = json.loads(spawned)["agent_id"]

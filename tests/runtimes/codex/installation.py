@@ -1,11 +1,11 @@
-"""The pinned Codex CLI."""
+"""Install the pinned version of the Codex CLI."""
 
 from __future__ import annotations
 
 import functools
 from pathlib import Path
 
-from tests.runtimes.npm import installed
+from tests.runtimes.npm import npm_install
 from tests.support import skip_or_fail
 
 _SOURCE = Path(__file__).parent
@@ -13,9 +13,9 @@ _SOURCE = Path(__file__).parent
 
 @functools.cache
 def codex_program() -> Path:
-    """The CLI's own binary, which starts without Node.js."""
-    directory = installed(_SOURCE, "the Codex CLI")
+    """Return the path of the native binary, which does not need Node.js."""
+    directory = npm_install(_SOURCE, "the Codex CLI")
     found = sorted(directory.glob("node_modules/@openai/codex-*/vendor/*/bin/codex"))
     if not found:
-        skip_or_fail("the Codex CLI has no binary for this machine")
+        skip_or_fail("the Codex CLI has no binary for this platform")
     return found[0]

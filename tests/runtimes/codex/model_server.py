@@ -1,4 +1,4 @@
-"""A scripted Responses API on loopback: what each agent says next, and every request that was made."""
+"""A scripted model server for OpenAI's Responses API that records its requests."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from tests.servers import Request, serving
 
 @dataclass(frozen=True)
 class Text:
-    """The model answers, and its turn ends."""
+    """A final reply that ends the turn."""
 
     text: str
 
 
 @dataclass(frozen=True)
 class Call:
-    """The model calls a tool; `namespace` is the group that the tool was offered in."""
+    """A tool call. `namespace` is the tool's group, if it has one."""
 
     name: str
     arguments: Mapping[str, Any]
@@ -34,31 +34,26 @@ Step = Text | Call
 
 @dataclass(frozen=True)
 class ModelRequest:
-    """One request for the model's next step."""
-
     body: Mapping[str, Any]
     headers: Mapping[str, str]
     path: str
 
     @property
     def model(self) -> str:
-        """The model that was asked."""
         return str(self.body["model"])
 
     @property
     def instructions(self) -> str:
-        """The base instructions."""
         return str(self.body.get("instructions") or "")
 
     @property
     def tools(self) -> list[str]:
-        """The names of the tools that were offered, `namespace.name` where they are grouped."""
+        """The offered tools, with grouped tools written as `namespace.name`."""
         added = [tool for item in self.body["input"] for tool in item.get("tools") or ()]
         return [name for tool in (*(self.body.get("tools") or ()), *added) for name in _names(tool)]
 
     @property
     def messages(self) -> list[tuple[str, str]]:
-        """Every text of the input with its role, in order."""
         return [
             (str(item["role"]), str(part["text"]))
             for item in self.body["input"]
@@ -66,18 +61,16 @@ class ModelRequest:
             for part in item["content"]
         ]
 
-    def said(self, role: str) -> str:
-        """Every text of the input by one role."""
+    def conversation(self, role: str) -> str:
         return "\n".join(text for by, text in self.messages if by == role)
 
     @property
     def outputs(self) -> list[str]:
-        """What the tools that were called so far gave, in order."""
         outputs = [item["output"] for item in self.body["input"] if "output" in item]
         return [found if isinstance(found, str) else json.dumps(found) for found in outputs]
 
     def offered(self, name: str) -> Mapping[str, Any]:
-        """The definition of one offered tool, grouped or not."""
+        """Return the definition of an offered tool."""
         tools = [inner for tool in self.body["tools"] for inner in tool.get("tools") or (tool,)]
         return next(tool for tool in tools if tool.get("name") == name)
 
@@ -89,12 +82,11 @@ def _names(tool: Mapping[str, Any]) -> list[str]:
 
 
 Script = Callable[[ModelRequest], Step]
-"""What the model does next, from what it was asked."""
 
 
 @dataclass
 class ModelServer:
-    """A running server; `requests` in their order, `others` the paths of all that asked for no step."""
+    """A running server. `others` lists requests to any other endpoint."""
 
     url: str
     requests: list[ModelRequest] = field(default_factory=list)
@@ -103,7 +95,7 @@ class ModelServer:
 
 @contextlib.contextmanager
 def serving_model(script: Script, context: ssl.SSLContext | None = None) -> Iterator[ModelServer]:
-    """Serve a model that follows `script`, over TLS with a context."""
+    """Serve a model that follows `script`, using TLS if `context` is given."""
     lock = threading.Lock()
     model: ModelServer
 
@@ -114,9 +106,9 @@ def serving_model(script: Script, context: ssl.SSLContext | None = None) -> Iter
             return
         with lock:
             headers = {name.lower(): value for name, value in request.headers.items()}
-            asked = ModelRequest(json.loads(request.body), headers, request.path)
-            model.requests.append(asked)
-            step, number = script(asked), len(model.requests)
+            model_request = ModelRequest(json.loads(request.body), headers, request.path)
+            model.requests.append(model_request)
+            step, number = script(model_request), len(model.requests)
         request.reply(_stream(step, number), Content_Type="text/event-stream")
 
     with serving(answer, context) as server:
@@ -125,7 +117,7 @@ def serving_model(script: Script, context: ssl.SSLContext | None = None) -> Iter
 
 
 def by_turn(steps: Sequence[Step]) -> Script:
-    """One agent's steps, in order; the last is repeated."""
+    """Return a script that plays `steps` in order and repeats the last one."""
 
     def script(request: ModelRequest) -> Step:
         return steps[min(len(request.outputs), len(steps) - 1)]
@@ -134,7 +126,6 @@ def by_turn(steps: Sequence[Step]) -> Script:
 
 
 def _stream(step: Step, number: int) -> bytes:
-    """The server-sent events of one step."""
     response = {"id": f"resp_{number}"}
     events: list[dict[str, Any]] = [
         {"type": "response.created", "response": response},

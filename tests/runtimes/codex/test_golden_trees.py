@@ -1,4 +1,4 @@
-"""Every recorded tree for Codex, started with its addresses on loopback and nothing else changed."""
+"""Test that Codex accepts every golden configuration."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ TREES = REPOSITORIES / "ten-trees-codex"
 
 
 def on_loopback(actor: Actor, model: str, mcp: str) -> Actor:
-    """The same files with all models at one address and all MCP servers at another."""
+    """Point the model and MCP server URLs at local test servers."""
     config = actor.files["config.toml"]
     for key, url in (("base_url", model), ("url", mcp)):
         config = re.sub(rf"^{key} = .*$", f'{key} = "{url}"', config, flags=re.MULTILINE)
@@ -30,7 +30,7 @@ def on_loopback(actor: Actor, model: str, mcp: str) -> Actor:
     return dataclasses.replace(actor, env={**actor.env, "KAGENT_FILES_JSON": files})
 
 
-def test_codex_takes_every_tree_as_it_is_rendered(tmp_path: Path) -> None:
+def test_runs_every_golden_tree(tmp_path: Path) -> None:
     if not TREES.exists():
         skip_or_fail("no trees for Codex are recorded")
     actors = rendered_actors(tmp_path, TREES)
@@ -39,12 +39,12 @@ def test_codex_takes_every_tree_as_it_is_rendered(tmp_path: Path) -> None:
         config = actor.config
         servers = config.get("mcp_servers", {})
         tools = sorted({tool for server in servers.values() for tool in server["enabled_tools"]})
-        with serving_mcp(tools) as mcp, serving_model(by_turn([Text("Done.")])) as scripted:
-            turn = on_loopback(actor, scripted.url, mcp.url).start(tmp_path / name)
-        assert (turn.status, turn.complaints) == (0, []), name
-        (request,) = scripted.requests
+        with serving_mcp(tools) as mcp, serving_model(by_turn([Text("Done.")])) as model_server:
+            turn = on_loopback(actor, model_server.url, mcp.url).start(tmp_path / name)
+        assert (turn.status, turn.errors) == (0, []), name
+        (request,) = model_server.requests
         assert request.model == config["model"]
-        assert request.said("developer") == config["developer_instruction"]
+        assert request.conversation("developer") == config["developer_instruction"]
         assert {tool for tool in request.tools if tool.startswith("mcp__")} == {
             f"mcp__{re.sub('[^A-Za-z0-9_]', '_', server)}.{re.sub('[^A-Za-z0-9_]', '_', tool)}"
             for server, found in servers.items()
@@ -55,7 +55,7 @@ def test_codex_takes_every_tree_as_it_is_rendered(tmp_path: Path) -> None:
         if agents := config.get("agents"):
             properties = request.offered("spawn_agent")["parameters"]["properties"]
             offered = properties["agent_type"]["description"]
-            for agent, told in agents.items():
-                assert f"{agent}: {{\n{told['description']}\n" in offered, name
+            for agent, expected in agents.items():
+                assert f"{agent}: {{\n{expected['description']}\n" in offered, name
         else:
             assert not [tool for tool in request.tools if tool.startswith("multi_agent_v1.")]

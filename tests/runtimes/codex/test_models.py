@@ -1,4 +1,4 @@
-"""How the real Codex calls the model: where, as whom, and with which options."""
+"""Tests for the model endpoint, credentials and options in Codex."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import trustme
 
 from tests.runtimes.codex.actor import model, render_actor
 from tests.runtimes.codex.model_server import Text, by_turn, serving_model
-from tests.runtimes.loopback import tunnelling
+from tests.runtimes.loopback import tunnel_proxy
 from tests.runtimes.repository import template
 from tests.servers import Request, serving
 
@@ -20,31 +20,31 @@ pytestmark = pytest.mark.server
 
 @pytest.mark.parametrize("effort", ["none", "minimal", "low", "medium", "high", "xhigh", "max"])
 def test_the_options_of_a_model_reach_its_request(tmp_path: Path, effort: str) -> None:
-    with serving_model(by_turn([Text("Done.")])) as scripted:
+    with serving_model(by_turn([Text("Done.")])) as model_server:
         spec = "defaultHeaders: {X-Team: 'a=b, \"c\"'}"
-        llm = model(scripted.url, spec=spec, block=f"reasoningEffort: {effort}, organization: acme")
+        llm = model(model_server.url, spec=spec, block=f"reasoningEffort: {effort}, organization: acme")
         turn = render_actor(tmp_path, llm, template("lead", "Lead.")).start(tmp_path)
-    assert turn.complaints == []
-    (request,) = scripted.requests
+    assert turn.errors == []
+    (request,) = model_server.requests
     assert request.path == "/v1/responses"
     assert request.body["reasoning"] == {"effort": effort}
     headers = [request.headers[name] for name in ("authorization", "openai-organization", "x-team")]
     assert headers == ["Bearer model-key", "acme", 'a=b, "c"']
 
 
-def test_codex_contacts_nothing_but_what_is_configured(tmp_path: Path) -> None:
-    asked: list[str] = []
+def test_contacts_only_configured_hosts(tmp_path: Path) -> None:
+    paths: list[str] = []
 
-    def refuse(request: Request) -> None:
-        asked.append(request.path)
+    def reject(request: Request) -> None:
+        paths.append(request.path)
         request.reply(status=502)
 
-    with serving(refuse) as proxy, serving_model(by_turn([Text("Done.")])) as scripted:
-        actor = render_actor(tmp_path, model(scripted.url), template("lead", "Lead."))
+    with serving(reject) as proxy, serving_model(by_turn([Text("Done.")])) as model_server:
+        actor = render_actor(tmp_path, model(model_server.url), template("lead", "Lead."))
         turn = actor.start(tmp_path, HTTPS_PROXY=proxy.url)
     assert turn.text == "Done."
-    assert asked == []
-    assert scripted.others == []
+    assert paths == []
+    assert model_server.others == []
 
 
 def test_bedrock_is_called_at_the_origin_that_is_derived_for_it_with_its_key_and_headers(
@@ -61,15 +61,15 @@ def test_bedrock_is_called_at_the_origin_that_is_derived_for_it_with_its_key_and
         " bedrock: {region: eu-central-1}, defaultHeaders: {X-Team: a}}\n"
     )
     with (
-        serving_model(by_turn([Text("Done.")]), context) as scripted,
-        tunnelling(urlsplit(scripted.url).port or 0) as proxy,
+        serving_model(by_turn([Text("Done.")]), context) as model_server,
+        tunnel_proxy(urlsplit(model_server.url).port or 0) as proxy,
     ):
         actor = render_actor(tmp_path, llm, template("lead", "Lead."))
         env = {"HTTPS_PROXY": proxy.url, "SSL_CERT_FILE": str(tmp_path / "ca.pem")}
         turn = actor.start(tmp_path, **env)
-    assert (turn.text, turn.complaints) == ("Done.", [])
+    assert (turn.text, turn.errors) == ("Done.", [])
     assert {request.path for request in proxy.requests} == {f"{host}:443"}
-    (request,) = scripted.requests
+    (request,) = model_server.requests
     assert (request.model, request.messages[0]) == ("openai.gpt-5.5", ("developer", "Lead."))
     assert [request.headers[name] for name in ("authorization", "x-team")] == ["Bearer aws-key", "a"]
     lock = (tmp_path / "repository/rendered/team/runtime/lead/revision.lock.yaml").read_text()
