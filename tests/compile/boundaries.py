@@ -102,7 +102,7 @@ def record(**values: Any) -> CapabilityRecord:
     return CapabilityRecord("some-record", "1", "python", "runtime", "1", frozenset(), True, capabilities, "")
 
 
-def compiled(
+def compile_lead(
     *texts: str, path: str = "", policy: Policy = POLICY, packages: Packages | None = None
 ) -> tuple[CompiledBoundary, list[Diagnostic]]:
     """Compile a boundary of the root template `lead`."""

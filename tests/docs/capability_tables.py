@@ -5,7 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from kagent_render.compile.adapters import claude, codex
-from kagent_render.compile.capabilities import CAPABILITY_DESCRIPTIONS, CAPABILITY_TYPES, COUNT, FLAG, MEMBERS, format_capability
+from kagent_render.compile.capabilities import (
+    CAPABILITY_DESCRIPTIONS,
+    CAPABILITY_TYPES,
+    COUNT,
+    FLAG,
+    MEMBERS,
+    format_capability,
+)
 from kagent_render.compile.capabilities.loader import load_catalog
 from tests.docs.target_table import fill_page, format_table
 from tests.support import REPOSITORY
@@ -19,20 +26,31 @@ def generate_page() -> str:
 
 
 def _capabilities() -> str:
-    rows = ((f"`{name}`", _TYPE_NAMES[kind], CAPABILITY_DESCRIPTIONS[name]) for name, kind in CAPABILITY_TYPES.items())
+    rows = (
+        (f"`{name}`", _TYPE_NAMES[kind], CAPABILITY_DESCRIPTIONS[name])
+        for name, kind in CAPABILITY_TYPES.items()
+    )
     return format_table(("Capability", "Type", "Meaning"), rows)
 
 
 def _records() -> str:
     records = load_catalog()
     names = [f"`{record.name}`" + (" (default)" if record.default else "") for record in records]
-    rows = ((f"`{name}`", *(format_capability(record.capability(name)) for record in records)) for name in CAPABILITY_TYPES)
+    rows = (
+        (f"`{name}`", *(format_capability(record.capability(name)) for record in records))
+        for name in CAPABILITY_TYPES
+    )
     return format_table(("Capability", *names), rows)
 
 
 def _reserved_variables() -> str:
     rows = (
-        (f"`{adapter.NAME}`", _join(adapter.RESERVED_ENV_PREFIXES), _join(adapter.RESERVED_ENV_NAMES), _join(adapter.OVERRIDABLE_ENV))
+        (
+            f"`{adapter.NAME}`",
+            _join(adapter.RESERVED_ENV_PREFIXES),
+            _join(adapter.RESERVED_ENV_NAMES),
+            _join(adapter.OVERRIDABLE_ENV),
+        )
         for adapter in (claude, codex)
     )
     return format_table(("Adapter", "Reserved prefixes", "Reserved names", "Exceptions"), rows)

@@ -1,10 +1,9 @@
 """Generate the tables in the target reference from the golden files. Run this module to update the page."""
 
 from __future__ import annotations
-from collections.abc import Sequence
 
 import functools
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 from kagent_render.formats.json import compact_json
@@ -26,10 +25,16 @@ from tests.support import REPOSITORY
 PAGE = "docs/reference/targets.md"
 _MAX_VALUE_LENGTH = 40
 
+
 def generate_page() -> str:
     header = ("Field", f"`{OLD}`", f"`{NEW}`")
     rows = (*MANIFEST, LITERAL, CREDENTIAL, TARGET_VARIABLES)
-    return fill_page(PAGE, manifests=format_table(header, map(_manifest, rows)), locks=format_table(header, map(_lock, LOCK)))
+    return fill_page(
+        PAGE,
+        manifests=format_table(header, map(_manifest, rows)),
+        locks=format_table(header, map(_lock, LOCK)),
+    )
+
 
 def fill_page(page: str, **tables: str) -> str:
     """Return a page's text with each table inserted between `<!-- name -->` and `<!-- /name -->`."""
@@ -39,16 +44,9 @@ def fill_page(page: str, **tables: str) -> str:
         text = f"{text[:start]}<!-- {name} -->\n\n{table}\n{text[end:]}"
     return text
 
+
 def format_table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     return "".join(f"| {' | '.join(row)} |\n" for row in (header, ["---"] * len(header), *rows))
-
-
-
-
-
-
-
-
 
 
 def _lock(row: Row) -> tuple[str, str, str]:

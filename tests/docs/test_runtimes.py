@@ -14,7 +14,9 @@ def test_generated_tables_are_current() -> None:
 
 
 def test_example_records_are_valid() -> None:
-    examples = [block.text for block in code_blocks(read_page(PAGE)) if "kind: CapabilityRecord" in block.text]
+    examples = [
+        block.text for block in code_blocks(read_page(PAGE)) if "kind: CapabilityRecord" in block.text
+    ]
     built_in = {record.name: record for record in load_catalog()}
     assert examples
     for example in examples:

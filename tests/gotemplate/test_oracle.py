@@ -71,7 +71,7 @@ def test_random_templates_match_go(seed: int) -> None:
     assert disagreements([grammar.template() for _ in range(BATCH)]) == []
 
 
-@pytest.mark.parametrize("make", expressions.MAKERS, ids=lambda make: make.__name__)
+@pytest.mark.parametrize("make", expressions.GENERATORS, ids=lambda make: make.__name__)
 def test_random_expressions_match_go(make: Callable[[random.Random], str]) -> None:
     source = random.Random(make.__name__)
     assert disagreements([make(source) for _ in range(BATCH)]) == []
@@ -82,7 +82,7 @@ def test_mutated_vectors_match_go() -> None:
     grammar = Grammar(source)
     # Skip infinite recursion, which uses too much memory in Go.
     texts = [vector["template"] for vector in vectors() if vector["name"] != "recursion"]
-    assert disagreements([grammar.mutated(source.choice(texts)) for _ in range(BATCH)]) == []
+    assert disagreements([grammar.mutate(source.choice(texts)) for _ in range(BATCH)]) == []
 
 
 def test_recorded_vectors_match_go() -> None:

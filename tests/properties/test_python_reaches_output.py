@@ -18,7 +18,7 @@ from kagent_render.api.decoding import decode_documents
 from kagent_render.api.hub import PROVIDER_BLOCKS
 from kagent_render.api.mcpserver import McpServerSpec, RemoteMCPServerSpec
 from kagent_render.api.modelconfig import ModelConfigSpecV1alpha2
-from tests.compile.boundaries import compiled, resolve, template
+from tests.compile.boundaries import compile_lead, resolve, template
 from tests.manifests import documents
 
 Fields = dict[str, st.SearchStrategy[Any]]
@@ -216,7 +216,7 @@ def observe(kind: str, values: Values) -> Observation:
     resolution = resolve(lead, text, _TEXTS, manifest("ModelConfig", "model", {"model": "m"}))
     found, output = list(resolution.diagnostics), None
     if resolution.resolved is not None:
-        boundary, more = compiled(lead, text, _TEXTS)
+        boundary, more = compile_lead(lead, text, _TEXTS)
         found, output = [*found, *more], (boundary.env, boundary.bundle.egress)
     covered = {
         diagnostic.field or "" for diagnostic in found if not diagnostic.reason.startswith("Capability")

@@ -7,8 +7,8 @@ from typing import Any
 from google.protobuf.message import Message
 
 from kagent_render.target.messages import ateapi_june_pb2, ateapi_pb2
-from tests.target.parts import GLOBAL, GLOBAL_DECODED, REF, REF_DECODED
 from tests.target.wire import entry, inner, number, text
+from tests.target.wire_fragments import GLOBAL, GLOBAL_DECODED, REF, REF_DECODED
 
 REPLIES: dict[str, tuple[type[Message], bytes, dict[str, Any]]] = {
     "v0.4 running Actor": (

@@ -2,9 +2,25 @@
 
 from __future__ import annotations
 
-import pytest
+import re
+import tomllib
+from pathlib import Path
+from typing import Any
 
-from kagent_render.target.messages import ateapi_june_pb2, ateapi_pb2
+import pytest
+from google.protobuf.json_format import MessageToDict
+from google.protobuf.message import Message
+from google.protobuf.message_factory import GetMessageClass
+
+from kagent_render.target.messages import SERVICE, ateapi_june_pb2, ateapi_pb2, call_path
+from tests.docs.markdown import read_page
+from tests.support import REPOSITORY
+from tests.target.generation import ALL, generate
+from tests.target.replies import REPLIES
+from tests.target.v0_4_requests import V0_4
+from tests.target.v1alpha1_requests import V1ALPHA1
+from tests.target.wire import inner, number, text
+from tests.target.wire_fragments import REF
 
 V0_4_FIELDS = {
     "ActorTemplate": "metadata=1 worker_selector=2 containers=3 volumes=4 snapshot_config=5 sandbox_config=6"
@@ -74,12 +90,6 @@ V1ALPHA1_FIELDS = {
     "SnapshotInfo": "type=1 external=2 local=3",
 }
 
-FIELDS = [
-    pytest.param(file, message, fields, id=f"{file.package}.{message}")
-    for file, table in ((ateapi_pb2.DESCRIPTOR, V0_4_FIELDS), (ateapi_june_pb2.DESCRIPTOR, V1ALPHA1_FIELDS))
-    for message, fields in table.items()
-]
-
 ENUMS = {
     "SandboxClass": "UNSPECIFIED GVISOR MICROVM",
     "SnapshotContentScope": "UNSPECIFIED FULL DATA",
@@ -90,6 +100,24 @@ ENUMS = {
     "TagScope": "UNSPECIFIED ATESPACE PUBLISHED",
     "WorkerState": "UNSPECIFIED ACTIVE DRAINING",
 }
+
+APIS = {"v0.4": (ateapi_pb2.DESCRIPTOR, V0_4), "v1alpha1": (ateapi_june_pb2.DESCRIPTOR, V1ALPHA1)}
+
+
+UNKNOWN_FIELDS = {
+    "field from a fork": (ateapi_pb2.SuspendActorRequest, inner(1, REF) + text(10001, "holder")),
+    "old LocalSnapshot fields": (
+        ateapi_pb2.LocalSnapshot,
+        text(1, "s") + text(2, "node") + number(3, 2),
+    ),
+    "new LocalSnapshot fields": (ateapi_pb2.LocalSnapshot, text(1, "s") + number(2, 2)),
+}
+
+FIELDS = [
+    pytest.param(file, message, fields, id=f"{file.package}.{message}")
+    for file, table in ((ateapi_pb2.DESCRIPTOR, V0_4_FIELDS), (ateapi_june_pb2.DESCRIPTOR, V1ALPHA1_FIELDS))
+    for message, fields in table.items()
+]
 
 
 @pytest.mark.parametrize(("file", "message", "fields"), FIELDS)
@@ -131,3 +159,66 @@ def test_removed_fields_are_deprecated() -> None:
         if field.GetOptions().deprecated
     }
     assert marked == {"SnapshotConfig.on_pause", "SnapshotConfig.on_resume", "TrustBundleDataSource.name"}
+
+
+REQUESTS = [
+    pytest.param(file.message_types_by_name[request], data, decoded, id=f"{api} {call}")
+    for api, (file, calls) in APIS.items()
+    for call, (request, _, data, decoded) in calls.items()
+]
+
+
+def _check(message: Message, data: bytes, decoded: dict[str, Any]) -> None:
+    message.ParseFromString(data)
+    assert MessageToDict(message, preserving_proto_field_name=True) == decoded
+    assert message.SerializeToString(deterministic=True) == data
+
+
+@pytest.mark.parametrize(("descriptor", "data", "decoded"), REQUESTS)
+def test_request_wire_format(descriptor: Any, data: bytes, decoded: dict[str, Any]) -> None:
+    _check(GetMessageClass(descriptor)(), data, decoded)
+
+
+@pytest.mark.parametrize(("kind", "data", "decoded"), REPLIES.values(), ids=REPLIES)
+def test_response_wire_format(kind: type[Message], data: bytes, decoded: dict[str, Any]) -> None:
+    _check(kind(), data, decoded)
+
+
+@pytest.mark.parametrize("api", APIS)
+def test_rpc_signatures(api: str) -> None:
+    file, calls = APIS[api]
+    (service,) = file.services_by_name.values()
+    declared = {call.name: (call.input_type.name, call.output_type.name) for call in service.methods}
+    assert declared == {name: case[:2] for name, case in calls.items()}
+
+
+def test_call_path() -> None:
+    assert ateapi_pb2.DESCRIPTOR.services_by_name["Control"].full_name == SERVICE
+    assert call_path("CreateActor") == "/ateapi.Control/CreateActor"
+
+
+@pytest.mark.parametrize(("kind", "data"), UNKNOWN_FIELDS.values(), ids=UNKNOWN_FIELDS)
+def test_preserves_unknown_fields(kind: type[Message], data: bytes) -> None:
+    assert kind.FromString(data).SerializeToString() == data
+
+
+@pytest.mark.parametrize("group", ALL)
+def test_generated_code_is_current(tmp_path: Path, group: str) -> None:
+    written = generate(ALL[group], tmp_path)
+    committed = {path.name: path.read_bytes() for path in ALL[group].directory.glob("*_pb2*.py*")}
+    assert committed.keys() == written.keys()
+    assert {name for name, data in written.items() if committed[name] != data} == set(), "run `make proto`"
+
+
+def test_every_proto_file_is_compiled() -> None:
+    sources = {path.name for path in (REPOSITORY / "proto").rglob("*.proto")}
+    assert sources == {Path(file).name for messages in ALL.values() for file in messages.files}
+
+
+@pytest.mark.parametrize("group", ALL)
+def test_generated_code_matches_minimum_protobuf_version(group: str) -> None:
+    allowed = tomllib.loads(read_page("pyproject.toml"))["project"]["dependencies"]
+    (oldest,) = (match[1] for line in allowed if (match := re.match(r"protobuf>=([0-9.]+)", line)))
+    for path in ALL[group].directory.glob("*_pb2.py"):
+        (made_for,) = re.findall(r"^# Protobuf Python Version: ([0-9.]+)$", path.read_text(), re.MULTILINE)
+        assert made_for == oldest, path.relative_to(REPOSITORY)

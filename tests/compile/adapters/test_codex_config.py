@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import dataclasses
+import tomllib
 from typing import Any
 
 import pytest
+from hypothesis import HealthCheck, given, settings
+from hypothesis import strategies as st
 
 from kagent_render.api.hub import ArtifactSource, OciSource, SecretKeyRef
 from kagent_render.compile.adapters import codex as adapter
-from kagent_render.compile.adapters.codex_config import model_endpoint, provider_table
+from kagent_render.compile.adapters.codex_config import dump_toml, model_endpoint, provider_table
 from tests.compile.boundaries import Packages, agent, bundle, documents_of, env_of, skill, template
 from tests.compile.codex import OPENAI, codex, config_of, file_of
 from tests.manifests import model, server, told
@@ -19,6 +22,11 @@ HEADERS = (
     "[{name: X-Literal, value: text}, {name: Authorization, valueFrom: {type: Secret, name: s, key: k}}]"
 )
 CREDENTIAL = "KAGENT_CODEX_MCP_CREDENTIAL_999298F4463E2BD9"
+
+
+EVENTS = "{description: d, url: 'https://mcp.example.com/sse', protocol: SSE}"
+
+TEXTS = st.text(st.characters(exclude_categories=["Cs"]))
 
 
 def mcp(*tools: str, name: str = "server") -> str:
@@ -218,9 +226,6 @@ def test_deduplicates_skill_resources() -> None:
     assert paths[""].skills == paths["near"].skills == ("env[KAGENT_CONFIG_JSON].skill_resources[0]",)
 
 
-EVENTS = "{description: d, url: 'https://mcp.example.com/sse', protocol: SSE}"
-
-
 @pytest.mark.parametrize(
     ("tools", "child", "llm", "need"),
     [
@@ -284,3 +289,37 @@ def test_rejects_agents_with_different_keys() -> None:
     aide = template("aide").replace("{name: model}", "{name: other}")
     other = model(OPENAI.replace("apiKeySecret: llm", "apiKeySecret: llm2"), "other")
     assert told(codex(lead, aide, other)[1]) == [("CredentialUnsupported", "spec.modelConfig.name")]
+
+
+SCALARS = (
+    TEXTS
+    | st.booleans()
+    | st.integers(-(2**63), 2**63 - 1)
+    | st.floats(allow_nan=False, allow_infinity=False)
+)
+TABLES = st.recursive(
+    st.dictionaries(TEXTS, SCALARS | st.lists(SCALARS)),
+    lambda tables: st.dictionaries(TEXTS, SCALARS | st.lists(SCALARS) | tables),
+)
+
+
+@settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
+@given(TABLES)
+def test_toml_round_trip(table: dict[str, Any]) -> None:
+    assert tomllib.loads(dump_toml(table)) == table
+
+
+@pytest.mark.parametrize(
+    ("table", "expected"),
+    [
+        pytest.param({}, "", id="nothing"),
+        pytest.param({"a": {"b": {}}}, "[a.b]\n", id="an empty table"),
+        pytest.param({"a": {"b": 1}, "c": True}, "c = true\n\n[a]\nb = 1\n", id="values before tables"),
+        pytest.param({"a b": {"ü": []}}, '["a b"]\n"ü" = []\n', id="keys in quotes where they need them"),
+        pytest.param({"a": 'q" \\ \n\x00\x7f'}, 'a = "q\\" \\\\ \\n\\u0000\\u007f"\n', id="escapes"),
+        pytest.param({"a": ["x]", "\n[b]"]}, 'a = ["x]", "\\n[b]"]\n', id="text that looks like a table"),
+        pytest.param({"a": 30.0, "b": 0.5}, "a = 30.0\nb = 0.5\n", id="seconds"),
+    ],
+)
+def test_toml_formatting(table: dict[str, Any], expected: str) -> None:
+    assert dump_toml(table) == expected

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from tests.target.parts import (
+from tests.target.wire import entry, inner, number, text
+from tests.target.wire_fragments import (
     GLOBAL,
     GLOBAL_DECODED,
     METADATA,
@@ -17,10 +18,10 @@ from tests.target.parts import (
     REF_DECODED,
     RULE,
     RULE_DECODED,
+    TEMPLATE,
+    TEMPLATE_DECODED,
     Case,
 )
-from tests.target.template_message import TEMPLATE, TEMPLATE_DECODED
-from tests.target.wire import entry, inner, number, text
 
 V0_4: dict[str, Case] = {
     "GetActor": ("GetActorRequest", "Actor", inner(1, REF), {"actor": REF_DECODED}),

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from tests.target.parts import GLOBAL_DECODED, PAGE_DECODED, REF, REF_DECODED, Case
 from tests.target.wire import entry, inner, number, text
+from tests.target.wire_fragments import GLOBAL_DECODED, PAGE_DECODED, REF, REF_DECODED, Case
 
-JUNE: dict[str, Case] = {
+V1ALPHA1: dict[str, Case] = {
     "GetActor": ("GetActorRequest", "GetActorResponse", inner(1, REF), {"actor_ref": REF_DECODED}),
     "CreateActor": (
         "CreateActorRequest",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.compile.boundaries import compiled, template
+from tests.compile.boundaries import compile_lead, template
 from tests.manifests import model, server, told
 
 _VERTEX = "projectID: p, location: l"
@@ -61,7 +61,9 @@ _KEY = "apiKeySecret: s, apiKeySecretKey: k"
     ],
 )
 def test_warns_about_ignored_model_field(spec: str, fields: list[str]) -> None:
-    _, diagnostics = compiled(template("lead").replace("{name: model}", "{name: own}"), model(spec, "own"))
+    _, diagnostics = compile_lead(
+        template("lead").replace("{name: model}", "{name: own}"), model(spec, "own")
+    )
     assert told(diagnostics) == [("FieldIgnored", field) for field in fields]
     assert not any(diagnostic.is_error for diagnostic in diagnostics)
 
@@ -107,6 +109,6 @@ spec: {{deployment: {{port: 80}}, transportType: http, httpTransport: {{targetPo
 def test_warns_about_ignored_server_field(manifest: str, fields: list[str]) -> None:
     kind = "MCPServer" if "kind: MCPServer" in manifest else "RemoteMCPServer"
     binding = f"{{mcp: {{server: {{kind: {kind}, name: server}}, tools: [a]}}}}"
-    _, diagnostics = compiled(template("lead", f"tools: [{binding}]"), manifest)
+    _, diagnostics = compile_lead(template("lead", f"tools: [{binding}]"), manifest)
     assert told(diagnostics) == [("FieldIgnored", field) for field in fields]
     assert not any(diagnostic.is_error for diagnostic in diagnostics)

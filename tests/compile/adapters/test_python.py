@@ -16,7 +16,7 @@ from tests.compile.boundaries import (
     Packages,
     agent,
     bundle,
-    compiled,
+    compile_lead,
     documents_of,
     env_of,
     record,
@@ -28,8 +28,13 @@ from tests.manifests import model, server, told
 MODEL_SETTINGS = {"type": "ollama", "model": "llm"}
 
 
+SHA = "a" * 64
+
+SERVERS = [server("{description: d, url: 'https://h'}", name) for name in ("one", "two")]
+
+
 def config(*texts: str, **options: Any) -> dict[str, Any]:
-    boundary, diagnostics = compiled(*texts, **options)
+    boundary, diagnostics = compile_lead(*texts, **options)
     assert diagnostics == []
     found: dict[str, Any] = documents_of(boundary)[CONFIG_VARIABLE]
     return found
@@ -128,7 +133,7 @@ def test_sorts_headers_and_references_secrets() -> None:
         "[{name: X-B, value: literal}, {name: Authorization, valueFrom: {type: Secret, name: s, key: k}}]"
     )
     lead = template("lead", f"tools: [{mcp('server')}]")
-    boundary, diagnostics = compiled(
+    boundary, diagnostics = compile_lead(
         lead, server(f"{{description: d, url: 'https://h', headersFrom: {headers}}}")
     )
     assert diagnostics == []
@@ -158,8 +163,8 @@ def test_dedicated_agent_is_loopback_server() -> None:
 
 def test_sets_tools_url_only_for_dedicated_agents() -> None:
     lead = template("lead", f"tools: [{agent('far', 'Dedicated', of='x')}]")
-    assert "KAGENT_TOOLS_URL" in env_of(compiled(lead, template("x"))[0])
-    assert "KAGENT_TOOLS_URL" not in env_of(compiled(lead, template("x"), path="far")[0])
+    assert "KAGENT_TOOLS_URL" in env_of(compile_lead(lead, template("x"))[0])
+    assert "KAGENT_TOOLS_URL" not in env_of(compile_lead(lead, template("x"), path="far")[0])
 
 
 def test_sub_agent_config() -> None:
@@ -177,7 +182,6 @@ def test_sub_agent_config() -> None:
     ]
 
 
-SHA = "a" * 64
 REFERENCE = f"r.example/a@sha256:{SHA}"
 SKILL_SOURCES: list[tuple[str, ArtifactSource, dict[str, Any]]] = [
     (f"oci: '{REFERENCE}'", ArtifactSource(OciSource(REFERENCE)), {"oci": REFERENCE}),
@@ -235,7 +239,7 @@ def test_skill_source_and_digest(spec: str, source: ArtifactSource, written: dic
 
 
 def test_agent_card() -> None:
-    boundary, _ = compiled(template("lead", "description: Leads."))
+    boundary, _ = compile_lead(template("lead", "description: Leads."))
     assert list(documents_of(boundary)[CARD_VARIABLE].items()) == [
         ("name", "lead"),
         ("description", "Leads."),
@@ -252,7 +256,7 @@ def test_agent_card() -> None:
 
 
 def test_documents_are_compact_without_html_escapes() -> None:
-    boundary, _ = compiled(template("lead", prompt='systemPrompt: "<a> & ü \\u2028"'))
+    boundary, _ = compile_lead(template("lead", prompt='systemPrompt: "<a> & ü \\u2028"'))
     text = str(boundary.env[-2].value)
     assert '"instruction":"<a> & ü \u2028"' in text
     assert ", " not in text.replace("& ü", "")
@@ -265,12 +269,12 @@ def test_rejects_agents_with_different_keys() -> None:
 
     lead = template("lead", f"tools: [{agent('near', of='x')}]").replace("{name: model}", "{name: one}")
     near = template("x").replace("{name: model}", "{name: two}")
-    _, diagnostics = compiled(lead, near, keyed("one"), keyed("two"))
+    _, diagnostics = compile_lead(lead, near, keyed("one"), keyed("two"))
     assert [
         (diagnostic.reason.value, str(diagnostic.object), diagnostic.field) for diagnostic in diagnostics
     ] == [("CredentialUnsupported", "AgentTemplate/x", "spec.modelConfig.name")]
     apart = lead.replace("isolation: Shared", "isolation: Dedicated")
-    assert compiled(apart, near, keyed("one"), keyed("two"))[1] == []
+    assert compile_lead(apart, near, keyed("one"), keyed("two"))[1] == []
 
 
 @pytest.mark.parametrize(
@@ -292,4 +296,59 @@ def test_validates_root_name(name: str, fields: list[str]) -> None:
 def test_child_template_names_are_unrestricted() -> None:
     lead = template("lead", f"tools: [{agent('helper', of='user')}, {agent('critic', 'Dedicated', of='3d')}]")
     for path in ("", "critic"):
-        assert compiled(lead, template("user"), template("3d"), path=path)[1] == []
+        assert compile_lead(lead, template("user"), template("3d"), path=path)[1] == []
+
+
+def select_tools(name: str, *tools: str) -> str:
+    return f"{{mcp: {{server: {{kind: RemoteMCPServer, name: {name}}}, tools: [{', '.join(tools)}]}}}}"
+
+
+@pytest.mark.parametrize(
+    ("tools", "fields"),
+    [
+        pytest.param(
+            [select_tools("one", "a", "b"), select_tools("two", "c", "b")],
+            ["spec.tools[1].mcp.tools[1]"],
+            id="two servers",
+        ),
+        pytest.param(
+            [select_tools("one", "a"), select_tools("one", "b", "a")],
+            ["spec.tools[1].mcp.tools[1]"],
+            id="one server",
+        ),
+        pytest.param(
+            [agent("aide_x", of="aide"), select_tools("one", "aide_x")],
+            ["spec.tools[0].agent.name"],
+            id="Shared agent",
+        ),
+        pytest.param(
+            [agent("aide-x", of="aide"), select_tools("one", "aide_x")],
+            ["spec.tools[0].agent.name"],
+            id="normalized Shared agent name",
+        ),
+        pytest.param(
+            [select_tools("one", "a"), select_tools("one", "b"), select_tools("two", "A")],
+            [],
+            id="distinct names",
+        ),
+        pytest.param(
+            [
+                agent("x", "Dedicated", of="aide"),
+                agent("z", "Dedicated", of="aide"),
+                select_tools("one", "x", "invoke"),
+            ],
+            [],
+            id="Dedicated agents",
+        ),
+    ],
+)
+def test_rejects_duplicate_tool_name(tools: list[str], fields: list[str]) -> None:
+    _, diagnostics = compile_lead(
+        template("lead", f"tools: [{', '.join(tools)}]"), template("aide"), *SERVERS
+    )
+    assert told(diagnostics) == [("NameInvalid", field) for field in fields]
+
+
+def test_allows_same_tool_name_in_different_agents() -> None:
+    lead = template("lead", f"tools: [{select_tools('one', 'a')}, {agent('near', of='aide')}]")
+    assert compile_lead(lead, template("aide", f"tools: [{select_tools('two', 'a')}]"), *SERVERS)[1] == []

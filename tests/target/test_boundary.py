@@ -8,7 +8,7 @@ from syrupy.assertion import SnapshotAssertion
 from kagent_render.api.hub import ArtifactSource, OciSource
 from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.artifacts.skills.plugin import SCHEMA
-from tests.compile.boundaries import Packages, agent, compiled, skill, template
+from tests.compile.boundaries import Packages, agent, compile_lead, skill, template
 from tests.manifests import told
 
 ONE, OTHER, PLUGIN = (f"r.example/{name}@sha256:{'0' * 64}" for name in ("one", "other", "plugin"))
@@ -56,7 +56,7 @@ def test_same_skill_name_requires_same_source(
         template("lead", f"tools: [{agent('child', isolation)}]\n{root}"),
         template("child", child),
     )
-    _, diagnostics = compiled(*texts, packages=PACKAGES)
+    _, diagnostics = compile_lead(*texts, packages=PACKAGES)
     assert told(diagnostics) == expected
 
 
@@ -66,6 +66,6 @@ def test_rejects_conflict_between_siblings(snapshot: SnapshotAssertion) -> None:
         template("first", ONE_SKILL),
         template("second", OTHER_SKILL),
     )
-    _, diagnostics = compiled(*texts, packages=PACKAGES)
+    _, diagnostics = compile_lead(*texts, packages=PACKAGES)
     assert told(diagnostics) == DIFFERENT
     assert diagnostics[0].message == snapshot

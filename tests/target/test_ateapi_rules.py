@@ -11,7 +11,7 @@ from kagent_render.target.ateapi_rules import RULES, UNCONSTRAINED
 from kagent_render.target.ateapi_validation import read_template
 from kagent_render.target.messages.ateapi_pb2 import ActorTemplate
 from tests.target.templates import ABSENT, DIGEST, IMAGE, TEMPLATE, with_field
-from tests.target.test_template_reading import violations
+from tests.target.test_ateapi_validation import violations
 
 
 def many(count: int, **entry: Any) -> list[dict[str, Any]]:
