@@ -1,4 +1,4 @@
-"""HTTP servers for tests that say exactly what they are told to, whatever the protocol above."""
+"""HTTP servers whose responses are scripted by tests."""
 
 from __future__ import annotations
 
@@ -11,26 +11,26 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 Answer = Callable[["Request"], None]
-"""Writes one answer to a request, or something that is none."""
+"""A function that writes a response, which need not be valid HTTP."""
 
 
 class Request(BaseHTTPRequestHandler):
-    """One request as a test sees it: `path`, `headers`, `body`; answers are written to `wfile`."""
+    """An incoming request. Respond with `reply`, or write raw bytes to `wfile`."""
 
     protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True  # an answer's head and body would wait for each other
+    disable_nagle_algorithm = True  # avoid a delay between the headers and the body
     body = b""
 
     def _answer(self) -> None:
         self.body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
         assert isinstance(self.server, ScriptedServer)
-        self.server.requests.append(copy.copy(self))  # one handler serves all requests of a connection
+        self.server.requests.append(copy.copy(self))  # the handler is reused for the whole connection
         self.server.answer(self)
 
     do_CONNECT = do_GET = do_HEAD = do_POST = do_PUT = _answer  # noqa: N815  (the names that http.server calls)
 
     def reply(self, body: bytes = b"", status: int = 200, length: int | None = None, **headers: str) -> None:
-        """Send an answer; `length` lies about the body's, `_` in a header's name is `-`."""
+        """Send a response. `length` overrides Content-Length, and `_` in header names becomes `-`."""
         self.send_response(status)
         self.send_header("Content-Length", str(len(body) if length is None else length))
         for name, value in headers.items():
@@ -46,7 +46,7 @@ class Request(BaseHTTPRequestHandler):
 
 
 class ScriptedServer(ThreadingHTTPServer):
-    """Gives every request to `answer`, on a free port of the loopback interface."""
+    """A server on a free loopback port that records each request and passes it to `answer`."""
 
     daemon_threads = True
 
@@ -65,16 +65,16 @@ class ScriptedServer(ThreadingHTTPServer):
 
     @property
     def url(self) -> str:
-        """The server's address without a path."""
+        """The server's base URL."""
         return f"{self.scheme}://{self.host}"
 
     def handle_error(self, request: object, client_address: object) -> None:
-        """A client that goes away is what these tests are about."""
+        """Ignore errors, because clients in these tests often disconnect early."""
 
 
 @contextmanager
 def serving(answer: Answer, context: ssl.SSLContext | None = None) -> Iterator[ScriptedServer]:
-    """A scripted server while the test runs."""
+    """Run a scripted server for the duration of the block."""
     with ScriptedServer(answer, context) as server:
         thread = threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True)
         thread.start()
@@ -86,7 +86,7 @@ def serving(answer: Answer, context: ssl.SSLContext | None = None) -> Iterator[S
 
 
 def stall(seconds: float) -> Answer:
-    """Take the request and say nothing for a while."""
+    """Return a handler that waits for `seconds` and then closes the connection without responding."""
 
     def answer(request: Request) -> None:
         threading.Event().wait(seconds)
@@ -96,7 +96,7 @@ def stall(seconds: float) -> Answer:
 
 
 def drip(head: bytes, piece: bytes, pause: float, times: int) -> Answer:
-    """Send a raw head, then one piece after another with pauses that no single read ever notices."""
+    """Return a handler that sends `head`, then repeats `piece` just often enough to avoid read timeouts."""
 
     def answer(request: Request) -> None:
         request.wfile.write(head)

@@ -1,4 +1,4 @@
-"""A vendored store filled package by package, for tests that need one."""
+"""Populate a vendored store for tests."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 def vendor_package(root: Path, source: ArtifactSource, package: Package) -> str:
-    """Add the package at a source's path to the store below `root`; gives its tree digest."""
+    """Add a package to the store of the project at `root` and return its tree digest."""
     digest, reader = tree_digest(package), WorkTree(root)
     with DiskOutput(root, STORE_DIRECTORY, max_depth=1) as directory:
         present = read_store(reader, [entry.path for entry in directory.entries()])

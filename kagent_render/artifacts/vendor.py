@@ -239,7 +239,7 @@ def check_vendorable(source: ArtifactSource, package: Package) -> None:
         raise _not_vendorable_error(
             source,
             f"`{sanitize_text(package.outside[0])}` links to a file outside `source.path`",
-            "replace the link with a regular file, or set `source.path` to a directory that includes its target",
+            "replace the link with a regular file, or choose a `source.path` that includes its target",
         )
     for path, file in package.files.items():
         _check_name(source, path)

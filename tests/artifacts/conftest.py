@@ -1,4 +1,4 @@
-"""A real versioned S3 server, and environments with and without credentials."""
+"""Fixtures for a SeaweedFS S3 server and isolated AWS environments."""
 
 from __future__ import annotations
 
@@ -24,21 +24,21 @@ _AMBIENT = ("AWS_PROFILE", "AWS_SESSION_TOKEN", "AWS_REGION", "AWS_DEFAULT_REGIO
 
 @dataclass(frozen=True)
 class S3Server:
-    """A running server with one bucket that keeps versions."""
+    """A running S3 server with one versioned bucket."""
 
     endpoint: str
     bucket: str
     client: Any
 
     def put(self, key: str, data: bytes) -> str:
-        """Store an object; gives its version."""
+        """Upload an object and return its version ID."""
         version: str = self.client.put_object(Bucket=self.bucket, Key=key, Body=data)["VersionId"]
         return version
 
 
 @pytest.fixture
 def aws(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> pytest.MonkeyPatch:
-    """An environment without any AWS settings; gives the patch to add some."""
+    """Clear all AWS settings from the environment."""
     for name in (*_AMBIENT, "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_ENDPOINT_URL_S3"):
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "config"))
@@ -50,7 +50,7 @@ def aws(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> pytest.MonkeyPatch:
 
 @pytest.fixture
 def credentials(aws: pytest.MonkeyPatch) -> pytest.MonkeyPatch:
-    """An environment with the real server's credentials."""
+    """Set the credentials of the test S3 server in the environment."""
     aws.setenv("AWS_ACCESS_KEY_ID", ACCESS_KEY)
     aws.setenv("AWS_SECRET_ACCESS_KEY", SECRET_KEY)
     return aws
@@ -58,8 +58,8 @@ def credentials(aws: pytest.MonkeyPatch) -> pytest.MonkeyPatch:
 
 @pytest.fixture(scope="session")
 def s3_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[S3Server]:
-    """SeaweedFS on free ports, for the whole run."""
-    program = _weed()
+    """Start SeaweedFS on free ports."""
+    program = _find_weed()
     ports = _free_ports(4)
     flags = [
         f"-{role}.port={port}" for role, port in zip(("master", "volume", "filer", "s3"), ports, strict=True)
@@ -79,7 +79,7 @@ def s3_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[S3Server]:
     with (directory / "log").open("wb") as log:
         process = subprocess.Popen(command, env=environment, cwd=directory, stdout=log, stderr=log)
     try:
-        yield _ready(f"http://127.0.0.1:{ports[3]}", process, directory / "log")
+        yield _wait_until_ready(f"http://127.0.0.1:{ports[3]}", process, directory / "log")
     finally:
         process.terminate()
         try:
@@ -89,7 +89,7 @@ def s3_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[S3Server]:
             process.wait()
 
 
-def _weed() -> str:
+def _find_weed() -> str:
     program = shutil.which(
         "weed", path=os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])
     )
@@ -99,7 +99,7 @@ def _weed() -> str:
 
 
 def _free_ports(count: int) -> list[int]:
-    """Ports whose companions 10,000 higher, which the server uses too, exist."""
+    """Return free ports that are low enough for SeaweedFS to also use port + 10,000."""
     ports: list[int] = []
     held = []
     while len(ports) < count:
@@ -113,7 +113,7 @@ def _free_ports(count: int) -> list[int]:
     return ports
 
 
-def _ready(endpoint: str, process: subprocess.Popen[bytes], log: Path) -> S3Server:
+def _wait_until_ready(endpoint: str, process: subprocess.Popen[bytes], log: Path) -> S3Server:
     import boto3
     from botocore.config import Config
     from botocore.exceptions import BotoCoreError, ClientError

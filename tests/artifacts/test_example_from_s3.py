@@ -1,4 +1,4 @@
-"""The example's plugin out of a real versioned bucket, on a copy with the version that the server gave."""
+"""Render and vendor the example project with its plugin served from SeaweedFS."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ LOCK = "rendered/agent-team/python-runtime/incident-coordinator/revision.lock.ya
 
 
 def plugin(marker: bytes = b"") -> bytes:
-    """The vendored content of the example as the archive that it came from."""
+    """Zip the example's vendored plugin, appending `marker` to each SKILL.md."""
     [content] = (EXAMPLE / ".kagent/artifacts").glob("sha256-*")
     written = io.BytesIO()
     with zipfile.ZipFile(written, "w", zipfile.ZIP_DEFLATED) as archive:
@@ -33,7 +33,7 @@ def plugin(marker: bytes = b"") -> bytes:
 
 
 def fetched_example(target: Path, server: S3Server, version: str) -> Path:
-    """The example without its vendored store, pinned to `version` of the object on `server`."""
+    """Copy the example without its vendored store and point it at `version` on `server`."""
     root = copy_example(target, rendered=False)
     for path in sorted((root / ".kagent").rglob("*"), reverse=True):
         path.rmdir() if path.is_dir() else path.unlink()
@@ -51,9 +51,7 @@ def artifact(root: Path) -> dict[str, object]:
     return {name: value for name, value in found.items() if name != "source"}
 
 
-def test_the_example_is_prepared_from_the_bucket_as_from_the_repository(
-    s3_server: S3Server, tmp_path: Path
-) -> None:
+def test_fetched_plugin_matches_vendored_plugin(s3_server: S3Server, tmp_path: Path) -> None:
     version = s3_server.put(KEY, plugin())
     root = fetched_example(tmp_path / "incident", s3_server, version)
     s3_server.put(KEY, plugin(b"\nand something else\n"))
@@ -67,7 +65,7 @@ def test_the_example_is_prepared_from_the_bucket_as_from_the_repository(
     assert "3 pairs verified" in verified.err
 
 
-def test_another_version_of_the_object_is_another_revision(s3_server: S3Server, tmp_path: Path) -> None:
+def test_new_object_version_makes_lock_stale(s3_server: S3Server, tmp_path: Path) -> None:
     first, second = s3_server.put(KEY, plugin()), s3_server.put(KEY, plugin(b"\nand something else\n"))
     root = fetched_example(tmp_path / "incident", s3_server, first)
     assert run("render", cwd=root).status == 0
@@ -79,7 +77,7 @@ def test_another_version_of_the_object_is_another_revision(s3_server: S3Server, 
     assert artifact(root) != artifact(EXAMPLE)
 
 
-def test_the_example_is_vendored_from_the_bucket_and_used_without_it(
+def test_vendored_plugin_works_offline_in_clone(
     s3_server: S3Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
@@ -100,7 +98,7 @@ def test_the_example_is_vendored_from_the_bucket_and_used_without_it(
     assert tree(tmp_path / "clone" / STORE) == tree(root / STORE)
 
 
-def test_a_bucket_that_lost_its_version_leaves_the_repository_as_it_was(
+def test_failed_vendor_changes_nothing(
     s3_server: S3Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
@@ -108,6 +106,6 @@ def test_a_bucket_that_lost_its_version_leaves_the_repository_as_it_was(
     root = fetched_example(tmp_path / "incident", s3_server, version)
     s3_server.client.delete_object(Bucket=s3_server.bucket, Key=KEY, VersionId=version)
     before = tree(root)
-    (fault,) = run("vendor", "-o", "json", cwd=root).errors
-    assert (fault["reason"], fault["field"]) == ("ArtifactNotFound", "spec.plugins[0].source")
+    (error,) = run("vendor", "-o", "json", cwd=root).errors
+    assert (error["reason"], error["field"]) == ("ArtifactNotFound", "spec.plugins[0].source")
     assert tree(root) == before

@@ -1,4 +1,4 @@
-"""Resolution: the store first, each origin once, every failure told, the same order at any parallelism."""
+"""Test source resolution, progress reporting and parallel downloads."""
 
 from __future__ import annotations
 
@@ -36,8 +36,8 @@ class MemoryStore:
         return found
 
 
-class UnsettledFetcher:
-    """A fetcher on which no setting has an influence."""
+class BaseFetcher:
+    """Base class for fake fetchers without settings."""
 
     reads_paths = False
 
@@ -45,8 +45,8 @@ class UnsettledFetcher:
         return {}
 
 
-class MemoryFetcher(UnsettledFetcher):
-    """Gives a package named for the key; keys that start with `missing` fail."""
+class MemoryFetcher(BaseFetcher):
+    """Returns a package that contains the object key, or fails if the key starts with `missing`."""
 
     def __init__(self) -> None:
         self.fetched: Counter[Origin] = Counter()
@@ -66,7 +66,7 @@ def reasons(outcomes: dict[ArtifactSource, Package | ArtifactError]) -> list[Rea
 
 
 @pytest.mark.parametrize("jobs", [1, 2, 16])
-def test_outcomes_are_in_input_order_and_no_failure_hides_another(jobs: int) -> None:
+def test_returns_every_outcome_in_input_order(jobs: int) -> None:
     sources = [ArtifactSource(s3(key)) for key in ("missing1", "z", "missing2", "a", "missing3", "m")]
     outcomes = resolve_sources(sources, FetchOptions(MemoryStore(), {S3Source: MemoryFetcher()}, jobs=jobs))
     missing = Reason.ARTIFACT_NOT_FOUND
@@ -74,7 +74,7 @@ def test_outcomes_are_in_input_order_and_no_failure_hides_another(jobs: int) -> 
     assert reasons(outcomes) == [missing, None, missing, None, missing, None]
 
 
-def test_an_origin_is_fetched_once_for_all_its_paths() -> None:
+def test_fetches_origin_once_for_all_paths() -> None:
     fetcher = MemoryFetcher()
     sources = [ArtifactSource(s3("k"), path) for path in ("a", "b", "", "a")]
     outcomes = resolve_sources(sources, FetchOptions(MemoryStore(), {S3Source: fetcher}))
@@ -83,7 +83,7 @@ def test_an_origin_is_fetched_once_for_all_its_paths() -> None:
     assert len(outcomes) == 3
 
 
-def test_what_the_store_holds_is_not_fetched() -> None:
+def test_does_not_fetch_vendored_source() -> None:
     fetcher = MemoryFetcher()
     held, other = ArtifactSource(s3("held"), "a"), ArtifactSource(s3("other"), "a")
     outcomes = resolve_sources(
@@ -93,7 +93,7 @@ def test_what_the_store_holds_is_not_fetched() -> None:
     assert fetcher.fetched == {s3("other"): 1}
 
 
-def test_a_store_that_was_tampered_with_is_not_replaced_by_the_network() -> None:
+def test_does_not_fetch_if_store_is_tampered() -> None:
     fetcher = MemoryFetcher()
     source = ArtifactSource(s3("held"))
     failure = ArtifactError(Reason.ARTIFACT_DIGEST_MISMATCH, "changed")
@@ -102,7 +102,7 @@ def test_a_store_that_was_tampered_with_is_not_replaced_by_the_network() -> None
     assert fetcher.fetched == {}
 
 
-def test_offline_nothing_is_fetched() -> None:
+def test_does_not_fetch_offline() -> None:
     fetcher = MemoryFetcher()
     held = ArtifactSource(s3("held"))
     sources = [ArtifactSource(s3("k"), "a"), held, ArtifactSource(s3("k"), "b")]
@@ -115,30 +115,30 @@ def test_offline_nothing_is_fetched() -> None:
     assert fetcher.fetched == {}
 
 
-def test_a_path_that_the_artifact_does_not_have_is_not_found() -> None:
+def test_reports_missing_path() -> None:
     source = ArtifactSource(s3("k"), "c")
     outcomes = resolve_sources([source], FetchOptions(MemoryStore(), {S3Source: MemoryFetcher()}))
     assert reasons(outcomes) == [Reason.ARTIFACT_NOT_FOUND]
     assert str(outcomes[source]) == "`s3://bucket/k` version `v1` has no directory `c`"
 
 
-def test_fetches_run_at_the_same_time() -> None:
+def test_fetches_in_parallel() -> None:
     together = threading.Barrier(3, timeout=10)
 
-    class Meeting(UnsettledFetcher):
+    class BarrierFetcher(BaseFetcher):
         def fetch(self, origin: Origin, paths: Sequence[str], context: FetchContext) -> Package:
             together.wait()
             return package("x")
 
     sources = [ArtifactSource(s3(key)) for key in "abc"]
     assert (
-        reasons(resolve_sources(sources, FetchOptions(MemoryStore(), {S3Source: Meeting()}, jobs=3)))
+        reasons(resolve_sources(sources, FetchOptions(MemoryStore(), {S3Source: BarrierFetcher()}, jobs=3)))
         == [None] * 3
     )
 
 
-def test_a_bug_in_a_fetcher_is_not_taken_for_a_failure() -> None:
-    class Broken(UnsettledFetcher):
+def test_unexpected_exception_propagates() -> None:
+    class Broken(BaseFetcher):
         def fetch(self, origin: Origin, paths: Sequence[str], context: FetchContext) -> Package:
             raise ZeroDivisionError
 
@@ -146,27 +146,27 @@ def test_a_bug_in_a_fetcher_is_not_taken_for_a_failure() -> None:
         resolve_sources([ArtifactSource(s3("k"))], FetchOptions(MemoryStore(), {S3Source: Broken()}))
 
 
-def test_nothing_to_resolve_is_nothing() -> None:
+def test_no_sources() -> None:
     assert resolve_sources([], FetchOptions(MemoryStore(), {})) == {}
 
 
 class MemoryCache:
-    """The cache's twin: `kept` by source and settings."""
+    """An in-memory `ArtifactCache`."""
 
     def __init__(self) -> None:
-        self.kept: dict[tuple[ArtifactSource, str], Package | ArtifactError] = {}
+        self.entries: dict[tuple[ArtifactSource, str], Package | ArtifactError] = {}
 
     def get(self, source: ArtifactSource, settings: Mapping[str, str]) -> Package | None:
-        found = self.kept.get((source, str(settings)))
+        found = self.entries.get((source, str(settings)))
         if isinstance(found, ArtifactError):
             raise found
         return found
 
     def put(self, source: ArtifactSource, settings: Mapping[str, str], package: Package) -> None:
-        self.kept[source, str(settings)] = package
+        self.entries[source, str(settings)] = package
 
 
-class SettledFetcher(MemoryFetcher):
+class EndpointFetcher(MemoryFetcher):
     def __init__(self, endpoint: str) -> None:
         super().__init__()
         self.endpoint = endpoint
@@ -175,7 +175,7 @@ class SettledFetcher(MemoryFetcher):
         return {"endpoint": self.endpoint}
 
 
-def test_what_was_fetched_once_is_not_fetched_again() -> None:
+def test_does_not_fetch_cached_source() -> None:
     cache, fetcher = MemoryCache(), MemoryFetcher()
     sources = [ArtifactSource(s3("k"), path) for path in ("a", "b")]
     first = resolve_sources(sources, FetchOptions(MemoryStore(), {S3Source: fetcher}, cache))
@@ -184,74 +184,74 @@ def test_what_was_fetched_once_is_not_fetched_again() -> None:
     assert fetcher.fetched == {s3("k"): 1}
 
 
-def test_failures_and_missing_paths_are_not_kept() -> None:
+def test_does_not_cache_failures() -> None:
     cache = MemoryCache()
     sources = [ArtifactSource(s3("k"), "nowhere"), ArtifactSource(s3("missing"))]
     resolve_sources(sources, FetchOptions(MemoryStore(), {S3Source: MemoryFetcher()}, cache))
-    assert cache.kept == {}
+    assert cache.entries == {}
 
 
-def test_other_settings_are_other_content() -> None:
+def test_settings_are_part_of_cache_key() -> None:
     cache = MemoryCache()
-    one, other = SettledFetcher("https://one"), SettledFetcher("https://other")
+    one, other = EndpointFetcher("https://one"), EndpointFetcher("https://other")
     for fetcher in (one, other, one, other):
         resolve_sources([ArtifactSource(s3("k"))], FetchOptions(MemoryStore(), {S3Source: fetcher}, cache))
     assert (one.fetched[s3("k")], other.fetched[s3("k")]) == (1, 1)
 
 
-def test_a_damaged_cache_is_told_and_not_replaced() -> None:
+def test_does_not_replace_corrupt_cache() -> None:
     cache, fetcher = MemoryCache(), MemoryFetcher()
     source = ArtifactSource(s3("k"))
     failure = ArtifactError(Reason.ARTIFACT_DIGEST_MISMATCH, "damaged")
-    cache.kept[source, "{}"] = failure
+    cache.entries[source, "{}"] = failure
     outcomes = resolve_sources([source], FetchOptions(MemoryStore(), {S3Source: fetcher}, cache))
     assert outcomes == {source: failure}
-    assert (fetcher.fetched, cache.kept) == ({}, {(source, "{}"): failure})
+    assert (fetcher.fetched, cache.entries) == ({}, {(source, "{}"): failure})
 
 
-def test_the_store_comes_before_the_cache() -> None:
+def test_store_takes_precedence_over_cache() -> None:
     cache, source = MemoryCache(), ArtifactSource(s3("k"))
-    cache.kept[source, "{}"] = package("cache")
-    means = FetchOptions(MemoryStore({source: package("store")}), {S3Source: MemoryFetcher()}, cache)
-    assert resolve_sources([source], means) == {source: package("store")}
+    cache.entries[source, "{}"] = package("cache")
+    options = FetchOptions(MemoryStore({source: package("store")}), {S3Source: MemoryFetcher()}, cache)
+    assert resolve_sources([source], options) == {source: package("store")}
 
 
-def test_the_wait_is_told() -> None:
-    told: list[tuple[str, float]] = []
-    means = FetchOptions(
+def test_reports_progress() -> None:
+    updates: list[tuple[str, float]] = []
+    options = FetchOptions(
         MemoryStore(),
         {S3Source: MemoryFetcher()},
         jobs=1,
-        on_progress=lambda text, share: told.append((text, share)),
+        on_progress=lambda text, share: updates.append((text, share)),
     )
-    resolve_sources([ArtifactSource(s3(key)) for key in "ab"], means)
-    assert told[-1] == ("Fetching artifacts: 2 of 2, 0 bytes", 1.0)
+    resolve_sources([ArtifactSource(s3(key)) for key in "ab"], options)
+    assert updates[-1] == ("Fetching artifacts: 2 of 2, 0 bytes", 1.0)
 
 
-class PathFetcher(UnsettledFetcher):
-    """Reads what is wanted; the path `bad` is unsafe."""
+class PathFetcher(BaseFetcher):
+    """Records the requested paths and rejects the path `bad` as unsafe."""
 
     reads_paths = True
 
     def __init__(self) -> None:
-        self.asked: list[list[str]] = []
+        self.requests: list[list[str]] = []
 
     def fetch(self, origin: Origin, paths: Sequence[str], context: FetchContext) -> Package:
-        self.asked.append(list(paths))
+        self.requests.append(list(paths))
         if "bad" in paths:
             raise ArtifactError(Reason.ARTIFACT_UNSAFE, "`bad/link` leads out")
         return package("x")
 
 
-def test_a_fault_below_one_path_is_none_of_another() -> None:
+def test_unsafe_path_does_not_fail_other_paths() -> None:
     fetcher = PathFetcher()
     sources = [ArtifactSource(s3("k"), path) for path in ("a", "bad", "b")]
     outcomes = resolve_sources(sources, FetchOptions(MemoryStore(), {S3Source: fetcher}))
     assert reasons(outcomes) == [None, Reason.ARTIFACT_UNSAFE, None]
-    assert fetcher.asked == [["a", "bad", "b"], ["a"], ["bad"], ["b"]]
+    assert fetcher.requests == [["a", "bad", "b"], ["a"], ["bad"], ["b"]]
 
 
-def test_a_fetcher_that_reads_everything_is_asked_once() -> None:
+def test_whole_artifact_fetcher_is_not_retried_per_path() -> None:
     class Whole(PathFetcher):
         reads_paths = False
 
@@ -261,4 +261,4 @@ def test_a_fetcher_that_reads_everything_is_asked_once() -> None:
         reasons(resolve_sources(sources, FetchOptions(MemoryStore(), {S3Source: fetcher})))
         == [Reason.ARTIFACT_UNSAFE] * 2
     )
-    assert len(fetcher.asked) == 1
+    assert len(fetcher.requests) == 1

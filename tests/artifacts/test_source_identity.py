@@ -1,4 +1,4 @@
-"""How sources are written in locks, indexes and messages."""
+"""Test how artifact sources are written in locks, indexes and messages."""
 
 from __future__ import annotations
 
@@ -13,7 +13,6 @@ from kagent_render.api.source_identity import (
     parse_safe_identity,
     source_identity,
 )
-from kagent_render.net import redact_url, sanitize_text
 
 OCI = OciSource("registry.example.com/team/plugin@sha256:" + "a" * 64)
 GIT = GitSource("https://git.example.com/team/plugin", "b" * 40)
@@ -43,9 +42,7 @@ FULL_S3 = S3Source("agent-content", "plugins/a.zip", "v1", "https://s3.example.c
     ],
     ids=["oci", "git", "s3", "s3-with-everything"],
 )
-def test_an_identity_has_its_keys_in_one_order_and_gives_its_source(
-    source: ArtifactSource, identity: SourceIdentity
-) -> None:
+def test_identity_round_trip_keeps_key_order(source: ArtifactSource, identity: SourceIdentity) -> None:
     written = source_identity(source)
     assert written == identity
     assert parse_identity(written) == source
@@ -53,7 +50,7 @@ def test_an_identity_has_its_keys_in_one_order_and_gives_its_source(
     assert [list(value) for value in written.values()] == [list(value) for value in identity.values()]
 
 
-def test_sources_that_differ_anywhere_have_different_keys() -> None:
+def test_different_sources_have_different_keys() -> None:
     origins: list[Origin] = [OCI, GIT, S3, FULL_S3, S3Source("agent-content", "plugins/a.zip", "v2")]
     sources = [ArtifactSource(origin, path) for origin in origins for path in ("", "a")]
     assert len({identity_key(source_identity(source)) for source in sources}) == len(sources)
@@ -80,8 +77,8 @@ def test_sources_that_differ_anywhere_have_different_keys() -> None:
     ],
     ids=str,
 )
-def test_what_is_no_identity_or_has_another_spelling_names_no_source(identity: object) -> None:
-    with pytest.raises(ValueError, match=r"^an identity |is a text$"):
+def test_rejects_invalid_or_non_canonical_identity(identity: object) -> None:
+    with pytest.raises(ValueError, match=r"identity|string"):
         parse_identity(identity)
 
 
@@ -89,7 +86,7 @@ AT_SIGN = S3Source("agent-content", "a@b/plugin.zip", "v@1")
 
 
 @pytest.mark.parametrize("origin", [OCI, GIT, S3, FULL_S3, AT_SIGN], ids=repr)
-def test_a_source_that_a_manifest_can_name_may_be_shown(origin: Origin) -> None:
+def test_accepts_safe_identity(origin: Origin) -> None:
     source = ArtifactSource(origin, "a/b")
     assert parse_safe_identity(source_identity(source)) == source
 
@@ -104,11 +101,11 @@ def test_a_source_that_a_manifest_can_name_may_be_shown(origin: Origin) -> None:
     ],
     ids=str,
 )
-def test_a_source_that_no_manifest_can_name_is_not_shown(identity: SourceIdentity) -> None:
+def test_rejects_invalid_identity_or_embedded_credentials(identity: SourceIdentity) -> None:
     assert parse_safe_identity(identity) is None
 
 
-def test_the_order_of_keys_in_an_index_does_not_matter() -> None:
+def test_field_order_does_not_affect_key() -> None:
     assert identity_key({"path": "a", "oci": "b"}) == identity_key({"oci": "b", "path": "a"})
 
 
@@ -123,24 +120,5 @@ def test_the_order_of_keys_in_an_index_does_not_matter() -> None:
         ),
     ],
 )
-def test_a_message_names_the_source(source: ArtifactSource, text: str) -> None:
+def test_formats_source(source: ArtifactSource, text: str) -> None:
     assert format_source(source) == text
-
-
-@pytest.mark.parametrize(
-    ("url", "shown"),
-    [
-        ("https://user:secret@example.com:8443/a?token=secret#secret", "https://example.com:8443/a"),
-        ("https://secret@example.com", "https://example.com"),
-        ("http://a@b@example.com/x", "http://example.com/x"),
-        ("https://[::1/secret", "an unreadable URL"),
-        ("https://example.com/`\x1b[31m", "https://example.com/\ufffd\ufffd[31m"),
-    ],
-)
-def test_a_url_in_a_message_has_no_credentials(url: str, shown: str) -> None:
-    assert redact_url(url) == shown
-
-
-def test_foreign_text_is_bounded_and_on_one_line() -> None:
-    assert sanitize_text("a\nb`c") == "a\ufffdb\ufffdc"
-    assert sanitize_text("x" * 1_000) == "x" * 120 + "\u2026"

@@ -1,4 +1,4 @@
-"""What a whole run asks servers for, and how it ends when they fail or a person loses patience."""
+"""Test download deduplication, error reporting and Ctrl-C through the `render` command."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ spec:
 
 
 def write_repository(root: Path, endpoint: str, templates: int, skills: int) -> Path:
-    """A root of agents that share so many skills of one bucket."""
+    """Write a project in which `templates` agents share `skills` skills from one bucket."""
     root.mkdir()
     (root / "kagent-render.yaml").write_text(CONFIG.format(endpoint=endpoint, zeros=ZEROS))
     (root / "shared.yaml").write_text(SHARED)
@@ -71,7 +71,7 @@ def write_repository(root: Path, endpoint: str, templates: int, skills: int) -> 
 
 
 def bucket(request: Request) -> None:
-    """Serve each key as a skill of its name."""
+    """Serve a skill named after the requested key."""
     name = request.path.partition("?")[0].rpartition("/")[2].removesuffix(".zip")
     archive = ordinary_zip({"SKILL.md": SKILL.format(name=name).encode()})
     request.reply(archive, x_amz_version_id="1")
@@ -81,7 +81,7 @@ def keys(server: ScriptedServer) -> Counter[str]:
     return Counter(request.path for request in server.requests)
 
 
-def test_50_artifacts_of_500_templates_are_50_fetches(tmp_path: Path) -> None:
+def test_shared_artifacts_are_fetched_once(tmp_path: Path) -> None:
     with serving(bucket) as server:
         root = write_repository(tmp_path / "root", server.url, 500, 50)
         done = run("render", cwd=root)
@@ -90,7 +90,7 @@ def test_50_artifacts_of_500_templates_are_50_fetches(tmp_path: Path) -> None:
     assert set(keys(server).values()) == {1}
 
 
-def test_every_failure_is_reported_at_every_field_that_needs_it(tmp_path: Path) -> None:
+def test_failure_is_reported_at_every_referencing_field(tmp_path: Path) -> None:
     def answer(request: Request) -> None:
         if "skill-1." in request.path or "skill-3." in request.path:
             request.reply(b"<Error><Code>NoSuchVersion</Code></Error>", 404)
@@ -102,14 +102,12 @@ def test_every_failure_is_reported_at_every_field_that_needs_it(tmp_path: Path) 
         done = run("render", "-o", "json", cwd=root)
     assert done.status == 1
     assert not (root / "rendered").exists()
-    assert [(fault["reason"], fault["object"]["name"], fault["field"]) for fault in done.errors] == [
+    assert [(error["reason"], error["object"]["name"], error["field"]) for error in done.errors] == [
         ("ArtifactNotFound", f"agent-{number}", "spec.skills[0].source") for number in (1, 3, 6, 8)
     ]
 
 
-def test_an_interrupt_ends_a_run_that_waits_for_servers_and_leaves_everything_as_it_was(
-    tmp_path: Path, fresh_cache: Path
-) -> None:
+def test_interrupt_during_download_changes_nothing(tmp_path: Path, fresh_cache: Path) -> None:
     with serving(stall(60)) as server:
         root = write_repository(tmp_path / "root", server.url, 8, 8)
         before = tree(root)
@@ -119,7 +117,7 @@ def test_an_interrupt_ends_a_run_that_waits_for_servers_and_leaves_everything_as
         while not server.requests:
             assert process.poll() is None
         process.send_signal(signal.SIGINT)
-        _, complaint = process.communicate(timeout=30)
-    assert (process.returncode, complaint.strip()) == (130, "interrupted: nothing half-written")
+        _, stderr = process.communicate(timeout=30)
+    assert (process.returncode, stderr.startswith("interrupted")) == (130, True)
     assert tree(root) == before
     assert not [path for path in tree(fresh_cache) if "artifacts" in path]

@@ -1,5 +1,3 @@
-"""Workers: order whatever the parallelism, every error told, an interrupt that waits for nobody."""
-
 from __future__ import annotations
 
 import subprocess
@@ -13,7 +11,7 @@ from kagent_render.artifacts.fetch import run_parallel
 
 INTERRUPTED = """
 import threading
-from kagent_render.artifacts.workers import run_all
+from kagent_render.artifacts.fetch import run_parallel
 
 begun = threading.Event()
 
@@ -28,25 +26,25 @@ def wait_for_ever():
 
 threading.Thread(target=interrupt).start()
 try:
-    run_all([wait_for_ever] * 3, 2)
+    run_parallel([wait_for_ever] * 3, 2)
 except KeyboardInterrupt:
     print("interrupted")
 """
 
 
 @pytest.mark.parametrize("workers", [1, 2, 50])
-def test_results_are_in_the_order_of_the_work(workers: int) -> None:
+def test_parallel_results_keep_task_order(workers: int) -> None:
     assert run_parallel([partial(int, number) for number in range(20)], workers) == list(range(20))
 
 
-def test_no_work_gives_nothing() -> None:
+def test_no_tasks() -> None:
     assert run_parallel([], 4) == []
 
 
-def test_no_more_than_the_asked_for_work_at_a_time() -> None:
+def test_limits_concurrency() -> None:
     lock, at_work, most = threading.Lock(), 0, 0
 
-    def labour() -> None:
+    def task() -> None:
         nonlocal at_work, most
         with lock:
             at_work += 1
@@ -55,25 +53,25 @@ def test_no_more_than_the_asked_for_work_at_a_time() -> None:
         with lock:
             at_work -= 1
 
-    run_parallel([labour] * 12, 3)
+    run_parallel([task] * 12, 3)
     assert most == 3
 
 
-def test_an_error_is_raised_and_what_has_not_begun_does_not_begin() -> None:
+def test_error_cancels_pending_tasks() -> None:
     begun: list[int] = []
 
-    def labour(number: int) -> None:
+    def task(number: int) -> None:
         begun.append(number)
         if number == 0:
             raise ZeroDivisionError
         threading.Event().wait(0.05)
 
     with pytest.raises(ZeroDivisionError):
-        run_parallel([partial(labour, number) for number in range(200)], 2)
+        run_parallel([partial(task, number) for number in range(200)], 2)
     assert len(begun) < 200
 
 
-def test_an_interrupt_does_not_wait_for_the_work() -> None:
+def test_interrupt_does_not_wait_for_tasks() -> None:
     done = subprocess.run(
         [sys.executable, "-c", INTERRUPTED], capture_output=True, text=True, timeout=20, check=False
     )

@@ -1,4 +1,4 @@
-"""`docs/artifacts.md` is true: its store is read, its snippet gives our digests, its limits are ours."""
+"""Run the examples in `docs/guides/skills.md` and compare its limits with the code."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from kagent_render.source.readers import WorkTree
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import EXAMPLE, copy_example, run
 
-_PAGE = read_page("docs/artifacts.md")
+_PAGE = read_page("docs/guides/skills.md")
 _STORE = ".kagent/artifacts"
 _POSTMORTEM = ArtifactSource(
     GitSource("https://git.example.com/skills.git", "9fceb02d0ae598e95dc970b74767f19372d61af8"),
@@ -43,13 +43,13 @@ def _block(language: str, path: str = "") -> str:
 
 
 def _digest(directory: Path) -> str:
-    """What the page's snippet prints for a folder."""
+    """Run the page's tree digest script on `directory`."""
     command = [sys.executable, "-c", _block("python", "tree_digest.py"), str(directory)]
     return subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
 
 
 def _fill(root: Path, files: dict[str, PackageFile]) -> str:
-    """Put content where the page says it is; gives the name of its folder."""
+    """Write `files` to the store as the page describes, and return the directory name."""
     new = root / _STORE / "new"
     for path, file in files.items():
         place = new / path
@@ -127,25 +127,17 @@ def test_a_lock_changes_with_the_selection_alone(edited: str, status: int, tmp_p
     assert run("check", "--frozen", cwd=root).status == status
 
 
-def test_the_limits_of_the_page_are_those_of_the_program() -> None:
-    limits = SizeLimits()
-    shown = sections(_PAGE, 2)["What is refused"]
-    assert f"over {limits.entries:,} entries or {limits.content // MIB} MiB" in shown
-    assert f"an archive over {limits.archive // MIB} MiB; more than {limits.ratio} times" in shown
-    assert f"{limits.entries:,} files and {limits.content // MIB} MiB hold" in shown
-
-
-def test_the_bounds_of_the_page_are_those_of_the_program() -> None:
-    bounds = Timeouts()
-    shown = sections(_PAGE, 2)["A server that does not answer"]
-    assert f"| {bounds.connect} and {bounds.read} seconds |" in shown
-    assert f"| {bounds.headers} seconds |" in shown
-    assert f"| {bounds.body // 60} minutes |" in shown
-    assert f"tried again for {bounds.retry_window} seconds" in shown
-
-
-def test_the_generations_of_the_page_are_those_of_the_program() -> None:
-    assert (
+def test_documented_limits_match_defaults() -> None:
+    limits, timeouts = SizeLimits(), Timeouts()
+    seconds = (timeouts.connect, timeouts.read, timeouts.headers, timeouts.retry_window, timeouts.body)
+    assert re.findall(r"\| (\d[^|]*) \|$", _PAGE, re.MULTILINE) == [
+        f"{limits.entries:,}",
+        f"{limits.content // MIB} MiB",
+        f"{limits.archive // MIB} MiB",
+        f"{limits.ratio}:1",
+        *(f"{value} seconds" for value in seconds),
+    ]
+    assert f"{SEARCH_DEPTHS[-1]:,} commits" in _PAGE
         f"{SEARCH_DEPTHS[0]},\n{SEARCH_DEPTHS[1]} and {SEARCH_DEPTHS[2]:,} generations"
         in sections(_PAGE, 2)["Git"]
     )

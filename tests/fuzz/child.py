@@ -1,7 +1,7 @@
-"""Feeds the readers of archives for some CPU seconds in a process that may not touch anything.
+"""Fuzz the archive readers in a process that may not use files, sockets or subprocesses.
 
-`python -m tests.fuzz.child SEED SECONDS [NUMBER]`, with NUMBER for that one input alone. Standard output
-always starts with the number of the input at hand.
+Usage: `python -m tests.fuzz.child SEED SECONDS [NUMBER]`. Pass NUMBER to replay one input. The number of the
+current input is written to the start of standard output.
 """
 
 from __future__ import annotations
@@ -41,12 +41,12 @@ FORBIDDEN = (
 
 
 class Forbidden(BaseException):
-    """The reader reached for something outside of itself."""
+    """A reader attempted a forbidden operation."""
 
 
 def main(seed: str, seconds: float, number: int | None) -> None:
     resource.setrlimit(resource.RLIMIT_AS, (MEMORY, MEMORY))
-    faulthandler.register(signal.SIGPROF, chain=True)  # tells where, and ends even what runs in C
+    faulthandler.register(signal.SIGPROF, chain=True)  # print a traceback and exit, even from C code
     warm_up()
     touched: list[str] = []
     sys.addaudithook(lambda event, _: _watch(event, touched))
@@ -67,13 +67,13 @@ def main(seed: str, seconds: float, number: int | None) -> None:
 
 
 def warm_up() -> None:
-    """Have everything imported that a reader imports when it needs it."""
+    """Trigger lazy imports before file access is forbidden."""
     for archive in ARCHIVES:
         read(archive, SMALL)
 
 
 def check(package: Package, limits: SizeLimits) -> None:
-    """Judge a package by its limits and the grammar of names, by other means than the reader's."""
+    """Check a package's sizes and paths independently of the reader."""
     assert len(package.files) <= limits.entries
     assert sum(len(file.data) for file in package.files.values()) <= limits.content
     plain = [path for path in package.files if path.isascii()]
@@ -94,8 +94,8 @@ def read(source: Input, limits: SizeLimits) -> Package | None:
         if isinstance(source, Archive):
             return read_archive(source.data, source.name, limits)
         return read_layers(source, limits)
-    except ArchiveError as refused:
-        message = refused.message
+    except ArchiveError as error:
+        message = error.message
     assert message.isprintable()
     assert len(message) < 300
     return None

@@ -1,4 +1,4 @@
-"""Inputs for the readers of archives: any of them is made again from its seed alone."""
+"""Generate reproducible inputs for the archive readers from a seed."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from tests.artifacts.archive.hostile import CASES
 from tests.artifacts.archive.hostile_layers import LAYERS, AnyLayer
 from tests.fuzz.mutations import mutated, with_checksums
 
-_LARGEST = 1 << 15
+_MAX_SEED_BYTES = 1 << 15
 _NAMES = [
     b"a", b"b", b"c", b"d", b"d/a", b"d/b", b"d/e/a", b"d/e/b", b"l", b"l/a", b"./a", b"m/n/o",
     "\u00e9".encode(), b".wh.l", b".wh.a", b".wh.d", b"d/.wh.a", b"d/.wh.e",
@@ -48,7 +48,7 @@ _ODD_KINDS = [b"\0", b"3", b"4", b"6", b"7", b"S", b"L", b"K", b"x", b"g"]
 
 @dataclass(frozen=True)
 class Archive:
-    """An archive under a name that promises its format."""
+    """An archive and a file name whose extension selects its format."""
 
     name: str
     data: bytes
@@ -70,21 +70,21 @@ def _seeds() -> tuple[Archive, ...]:
         Archive("a.tgz", gzip_of(tree[:600]) + gzip_of(tree[600:])),
         Archive("a.tar.zst", frames),
     ]
-    hostile = [Archive(name, data) for _, data, name, _ in CASES if len(data) < _LARGEST]
+    hostile = [Archive(name, data) for _, data, name, _ in CASES if len(data) < _MAX_SEED_BYTES]
     return (*ordinary * 20, *hostile)
 
 
 ARCHIVES = _seeds()
 BYTES = [archive.data for archive in ARCHIVES]
-STACKS = [case[1] for case in LAYERS if sum(len(layer.data) for layer in case[1]) < _LARGEST]
+STACKS = [case[1] for case in LAYERS if sum(len(layer.data) for layer in case[1]) < _MAX_SEED_BYTES]
 
 
 def input_of(seed: str) -> Input:
-    """The input that belongs to a seed."""
+    """Generate the input for `seed`."""
     random = Random(seed)
-    return random.choice([_mutated_archive, _mutated_archive, _made_zip, _made_tar, _made_layers, _stack])(
-        random
-    )
+    return random.choice(
+        [_mutated_archive, _mutated_archive, _random_zip, _random_tar, _random_layers, _mutated_layers]
+    )(random)
 
 
 def _mutated_archive(random: Random) -> Input:
@@ -95,7 +95,7 @@ def _mutated_archive(random: Random) -> Input:
 
 
 def _repacked(random: Random, archive: Archive) -> Archive:
-    """The archive with its tar stream changed below compression, checksums made right again."""
+    """Mutate the tar stream inside an archive, usually fixing its checksums, and compress it again."""
     try:
         stream = _UNPACK.get(archive.name.rpartition(".")[2], bytes)(archive.data)
     except (OSError, EOFError, zlib.error, zstd_module().ZstdError):
@@ -103,7 +103,7 @@ def _repacked(random: Random, archive: Archive) -> Archive:
     stream = mutated(random, stream[: 1 << 20], BYTES)
     if random.random() < 0.8:
         stream = with_checksums(stream)
-    return _packed(random, stream)
+    return _compress(random, stream)
 
 
 _PACK: dict[Compression, Callable[[bytes], bytes]] = {
@@ -118,7 +118,7 @@ _UNPACK: dict[str, Callable[[bytes], bytes]] = {
 }
 
 
-def _packed(random: Random, stream: bytes) -> Archive:
+def _compress(random: Random, stream: bytes) -> Archive:
     name, compression = random.choice(
         [("a.tar", Compression.NONE), ("a.tgz", Compression.GZIP), ("a.tar.zst", Compression.ZSTD)]
     )
@@ -129,7 +129,7 @@ def _pick(random: Random, usual: Sequence[bytes], odd: Sequence[bytes]) -> bytes
     return random.choice(usual if random.random() < 0.95 else odd)
 
 
-def _made_zip(random: Random) -> Input:
+def _random_zip(random: Random) -> Input:
     archive = zip_of(*(_zip_entry(random) for _ in range(random.randrange(5))))
     return Archive("a.zip", archive if random.random() < 0.5 else mutated(random, archive, BYTES))
 
@@ -146,8 +146,8 @@ def _content(random: Random) -> bytes:
     return random.randbytes(random.randrange(40)) * random.choice([1, 1, 99])
 
 
-def _made_tar(random: Random) -> Input:
-    return _packed(random, _tar(random))
+def _random_tar(random: Random) -> Input:
+    return _compress(random, _tar(random))
 
 
 def _tar(random: Random) -> bytes:
@@ -166,7 +166,7 @@ def _tar(random: Random) -> bytes:
     return tar_of(*members)
 
 
-def _made_layers(random: Random) -> Input:
+def _random_layers(random: Random) -> Input:
     layers: list[AnyLayer] = []
     for _ in range(random.randrange(1, 5)):
         compression = random.choice(list(Compression))
@@ -177,7 +177,7 @@ def _made_layers(random: Random) -> Input:
     return tuple(layers)
 
 
-def _stack(random: Random) -> Input:
+def _mutated_layers(random: Random) -> Input:
     layers = list(random.choice(STACKS)) or [TarLayer(END, Compression.NONE)]
     at = random.randrange(len(layers))
     changed = layers[at]

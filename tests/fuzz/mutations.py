@@ -1,4 +1,4 @@
-"""Changes of an archive's bytes: flips, lying length fields, pieces moved, cut off or put together."""
+"""Random mutations of archive bytes: flips, wrong lengths, splices and truncation."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _NUMBERS = [
 
 
 def mutated(random: Random, data: bytes, others: Sequence[bytes]) -> bytes:
-    """`data` after one to four changes of any kind, with pieces of `others`."""
+    """Apply one to four mutations to `data`, possibly splicing in parts of `others`."""
     for _ in range(random.randrange(1, 5)):
         if random.random() < 0.2:
             data = random.choice([_concatenate, _splice])(random, data, random.choice([data, *others]))
@@ -39,7 +39,7 @@ def mutated(random: Random, data: bytes, others: Sequence[bytes]) -> bytes:
 
 
 def with_checksums(stream: bytes) -> bytes:
-    """A tar stream whose header checksums are right, wherever a block may be a header."""
+    """Recompute the checksum of every block that looks like a tar header."""
     blocks = []
     for start in range(0, len(stream), BLOCK):
         block = stream[start : start + BLOCK]
@@ -50,15 +50,15 @@ def with_checksums(stream: bytes) -> bytes:
     return b"".join(blocks)
 
 
-def _place(random: Random, data: bytes) -> int:
-    """A place in `data`, mostly one in or near a header."""
+def _random_offset(random: Random, data: bytes) -> int:
+    """Choose an offset, with a bias toward headers."""
     marks = [at for at in (data.find(b"PK", random.randrange(len(data) + 1)), 0) if at >= 0]
     near = random.choice([*marks, BLOCK * random.randrange(len(data) // BLOCK + 1)]) + random.randrange(BLOCK)
     return random.choice([random.randrange(len(data) + 1), min(near, len(data))])
 
 
 def _flip(random: Random, data: bytes) -> bytes:
-    at = _place(random, data)
+    at = _random_offset(random, data)
     value = random.choice([random.randrange(256), 0, 0x7F, 0x80, 0xFF, ord("/"), ord("."), ord("\\")])
     return data[:at] + bytes([value]) + data[at + 1 :]
 
@@ -67,7 +67,7 @@ def _edit_number(random: Random, data: bytes) -> bytes:
     value = random.choice([*_NUMBERS, len(data), len(data) - 22, random.getrandbits(32)]) & 0xFFFFFFFF
     form = random.choice(["<H", "<L", "<Q", ">L"])
     field = struct.pack(form, value & 0xFFFF if form == "<H" else value)
-    at = _place(random, data)
+    at = _random_offset(random, data)
     return data[:at] + field + data[at + len(field) :]
 
 
@@ -80,7 +80,7 @@ def _edit_octal(random: Random, data: bytes) -> bytes:
 
 
 def _truncate(random: Random, data: bytes) -> bytes:
-    return data[: _place(random, data)]
+    return data[: _random_offset(random, data)]
 
 
 def _concatenate(random: Random, data: bytes, other: bytes) -> bytes:
@@ -88,9 +88,9 @@ def _concatenate(random: Random, data: bytes, other: bytes) -> bytes:
 
 
 def _splice(random: Random, data: bytes, other: bytes) -> bytes:
-    """A piece of the other in place of a piece of this one, either of which may be empty."""
-    first, last = sorted(_place(random, other) for _ in range(2))
-    at = _place(random, data)
+    """Replace a random slice of `data` with a random slice of `other`."""
+    first, last = sorted(_random_offset(random, other) for _ in range(2))
+    at = _random_offset(random, data)
     dropped = random.choice([0, last - first, random.randrange(BLOCK)])
     return data[:at] + other[first:last] + data[at + dropped :]
 

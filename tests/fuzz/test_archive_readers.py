@@ -1,6 +1,6 @@
-"""A minute of random archives: each is read within its limits or refused, and nothing else happens.
+"""Fuzz the archive readers: each input must be read within its limits or rejected, without side effects.
 
-`FUZZ_SEED=SEED:NUMBER`, as a failure prints it, makes one input again; `FUZZ_SECONDS` is the CPU time of all.
+`FUZZ_SECONDS` sets the total CPU time. To replay a failure, set the `FUZZ_SEED=SEED:NUMBER` that it prints.
 """
 
 from __future__ import annotations
@@ -25,14 +25,14 @@ PROCESSES = 1 if NUMBER else 2
 
 @dataclass(frozen=True)
 class Child:
-    """A process that reads in an empty folder of its own."""
+    """A fuzzing process that runs in an empty directory."""
 
     seed: str
     directory: Path
     process: subprocess.Popen[bytes]
 
     def end(self, seconds: float) -> str | None:
-        """How it failed; None where it did not."""
+        """Wait for the process and return a description of its failure, or None."""
         try:
             status = self.process.wait(seconds)
         except subprocess.TimeoutExpired:
@@ -43,8 +43,8 @@ class Child:
         if status == 0 and not left:
             return None
         number = int((self.directory.parent / f"{self.directory.name}.out").read_bytes() or b"0")
-        told = (self.directory.parent / f"{self.directory.name}.err").read_text()[-3_000:]
-        return f"FUZZ_SEED={self.seed}:{number} ended with {status}, left {left}\n{told}"
+        output = (self.directory.parent / f"{self.directory.name}.err").read_text()[-3_000:]
+        return f"FUZZ_SEED={self.seed}:{number} ended with {status}, left {left}\n{output}"
 
 
 def start(seed: str, directory: Path, *command: str) -> Child:
@@ -58,7 +58,7 @@ def start(seed: str, directory: Path, *command: str) -> Child:
     return Child(seed, directory, process)
 
 
-def test_every_archive_is_read_or_refused_and_nothing_else_happens(tmp_path: Path) -> None:
+def test_random_archives_are_read_or_rejected(tmp_path: Path) -> None:
     share = SECONDS / PROCESSES
     children = []
     for part in range(PROCESSES):
@@ -73,7 +73,7 @@ PLANTED = {
     "writes": ("open('x', 'w')", "Forbidden"),
     "reads": ("open('/etc/hostname')", "Forbidden"),
     "writes-and-hides-it": ("hidden()", "Forbidden"),
-    "makes-a-folder": ("__import__('os').mkdir('x')", "Forbidden"),
+    "makes-a-directory": ("__import__('os').mkdir('x')", "Forbidden"),
     "connects": ("__import__('socket').socket()", "Forbidden"),
     "hangs": ("[0 for _ in iter(int, 1) if _]", "ended with -27"),
     "hangs-in-c": ("all(itertools.repeat(1))", "ended with -27"),
@@ -84,8 +84,8 @@ PLANTED = {
 }
 
 
-@pytest.mark.parametrize(("fault", "told"), PLANTED.values(), ids=PLANTED.keys())
-def test_a_reader_at_fault_is_found(tmp_path: Path, fault: str, told: str) -> None:
+@pytest.mark.parametrize(("bug", "output"), PLANTED.values(), ids=PLANTED.keys())
+def test_fuzzer_detects_injected_bug(tmp_path: Path, bug: str, output: str) -> None:
     program = f"""
 import contextlib, itertools, socket
 from kagent_render.artifacts.package import Package, PackageFile
@@ -95,10 +95,10 @@ def hidden():
         open('x', 'w')
 child.SECONDS_OF_ONE_INPUT = 0.2
 child.warm_up = lambda: None
-child.read = lambda *_: {fault}
+child.read = lambda *_: {bug}
 child.main('1', 20, None)
 """
     failure = start("1", tmp_path / "planted", "-c", program).end(60)
     assert failure is not None
-    assert told in failure
+    assert output in failure
     assert failure.startswith("FUZZ_SEED=1:0 ")

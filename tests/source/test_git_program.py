@@ -1,4 +1,4 @@
-"""What Git and remotes say is made safe before it is told."""
+"""Test running `git` and sanitizing its error output."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _REPLACED = "\N{REPLACEMENT CHARACTER}"
 
 
 @pytest.mark.parametrize(
-    ("said", "told"),
+    ("stderr", "expected"),
     [
         (b"fatal: no\n", ["fatal: no"]),
         (b"remote: a\rremote: b\r\n\n", ["remote: a", "remote: b"]),
@@ -25,20 +25,18 @@ _REPLACED = "\N{REPLACEMENT CHARACTER}"
         (b"\xff\xfe", [_REPLACED * 2]),
     ],
 )  # fmt: skip
-def test_what_a_remote_says_is_cleaned(said: bytes, told: list[str]) -> None:
-    assert list(sanitize_stderr(said)) == told
+def test_sanitizes_stderr(stderr: bytes, expected: list[str]) -> None:
+    assert list(sanitize_stderr(stderr)) == expected
 
 
-def test_what_a_remote_says_is_bounded() -> None:
+def test_truncates_stderr() -> None:
     lines = sanitize_stderr(b"".join(b"%d %s\n" % (number, b"x" * 5000) for number in range(1000)))
     assert len(lines) == 12
     assert max(map(len, lines)) == 500
     assert lines[-1].startswith("999 ")
 
 
-def test_the_surroundings_of_a_hook_lead_to_no_other_repository(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_ignores_repository_variables_from_hook(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     git(tmp_path, "init", "--quiet", "here")
     git(tmp_path, "init", "--quiet", "there")
     monkeypatch.setenv("GIT_DIR", str(tmp_path / "there" / ".git"))
@@ -47,7 +45,7 @@ def test_the_surroundings_of_a_hook_lead_to_no_other_repository(
     assert found.text == str(tmp_path / "here")
 
 
-def test_a_machine_without_git_is_told_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_reports_missing_git(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(GitCommandError, match="not installed"):
         GitRunner(tmp_path).run("status")

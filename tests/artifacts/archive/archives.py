@@ -1,4 +1,4 @@
-"""Archives built byte by byte, so that a test can make any field lie."""
+"""Build archives byte by byte, so that tests can corrupt any field."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ END = bytes(2 * BLOCK)
 
 @dataclass(frozen=True)
 class ZipEntry:
-    """One entry; `local` and `descriptor` override fields of the local header and data descriptor.
+    """A zip entry. `local` and `descriptor` override the local header and the data descriptor.
 
-    `system` is that of the writer, 3 being Unix.
+    `system` is the creator system, where 3 means Unix.
     """
 
     name: bytes = b"a"
@@ -62,7 +62,7 @@ class ZipEntry:
 
 
 def streamed(entry: ZipEntry, form: str = "<4s3L", magic: tuple[bytes, ...] = (b"PK\x07\x08",)) -> ZipEntry:
-    """The entry as a writer that cannot seek writes it: sizes follow the data in a descriptor."""
+    """Move an entry's sizes to a data descriptor, as a streaming writer does."""
     known = entry.fields
     descriptor = struct.pack(form, *magic, known["crc"], known["packed"], known["size"])
     return replace(
@@ -71,20 +71,20 @@ def streamed(entry: ZipEntry, form: str = "<4s3L", magic: tuple[bytes, ...] = (b
 
 
 def local_part(entry: ZipEntry) -> bytes:
-    told = {**entry.fields, **entry.local}
-    name = told["name"]
+    fields = {**entry.fields, **entry.local}
+    name = fields["name"]
     assert isinstance(name, bytes)
     header = struct.pack(
         "<4s5H3L2H",
         b"PK\x03\x04",
         20,
-        told["flags"],
-        told["method"],
+        fields["flags"],
+        fields["method"],
         0,
         0,
-        told["crc"],
-        told["packed"],
-        told["size"],
+        fields["crc"],
+        fields["packed"],
+        fields["size"],
         len(name),
         len(entry.local_extra),
     )
@@ -92,19 +92,19 @@ def local_part(entry: ZipEntry) -> bytes:
 
 
 def central_part(entry: ZipEntry, offset: int) -> bytes:
-    told = entry.fields
+    fields = entry.fields
     header = struct.pack(
         "<4s6H3L5H2L",
         b"PK\x01\x02",
         entry.system << 8 | 20,
         20,
-        told["flags"],
-        told["method"],
+        fields["flags"],
+        fields["method"],
         0,
         0,
-        told["crc"],
-        told["packed"],
-        told["size"],
+        fields["crc"],
+        fields["packed"],
+        fields["size"],
         len(entry.name),
         len(entry.extra),
         0,
@@ -123,7 +123,7 @@ def zip_end(entries: int, size: int, start: int, comment: bytes = b"", disk: int
 
 
 def zip_of(*entries: ZipEntry, between: bytes = b"", tail: bytes = b"", comment: bytes = b"") -> bytes:
-    """A zip archive; `between` goes before the central directory, `tail` after everything."""
+    """Build a zip archive, with `between` before the central directory and `tail` at the end."""
     body, directory = b"", b""
     for entry in entries:
         directory += central_part(entry, len(body))
@@ -132,28 +132,35 @@ def zip_of(*entries: ZipEntry, between: bytes = b"", tail: bytes = b"", comment:
     return body + directory + zip_end(len(entries), len(directory), len(body), comment) + tail
 
 
-def zip64_of(entry: ZipEntry, **lies: int) -> bytes:
-    """A zip archive whose end records are ZIP64, with some of their fields replaced."""
+def zip64_of(entry: ZipEntry, **overrides: int) -> bytes:
+    """Build a zip archive with ZIP64 end records, overriding some of their fields."""
     body, directory = local_part(entry), central_part(entry, 0)
-    told = {"entries": 1, "size": len(directory), "start": len(body), "length": 44, "at": 0, "plain": 0xFFFF}
-    told.update(lies)
-    at = len(body) + len(directory)
+    fields = {
+        "entries": 1,
+        "size": len(directory),
+        "start": len(body),
+        "length": 44,
+        "at": 0,
+        "plain": 0xFFFF,
+    }
+    fields.update(overrides)
+    offset = len(body) + len(directory)
     end64 = struct.pack(
         "<4sQ2H2L4Q",
         b"PK\x06\x06",
-        told["length"],
+        fields["length"],
         45,
         45,
         0,
         0,
         1,
-        told["entries"],
-        told["size"],
-        told["start"],
+        fields["entries"],
+        fields["size"],
+        fields["start"],
     )
-    locator = struct.pack("<4sLQL", b"PK\x06\x07", 0, at + told["at"], 1)
+    locator = struct.pack("<4sLQL", b"PK\x06\x07", 0, offset + fields["at"], 1)
     end = struct.pack(
-        "<4s4H2LH", b"PK\x05\x06", 0, 0, told["plain"], told["plain"], 0xFFFFFFFF, 0xFFFFFFFF, 0
+        "<4s4H2LH", b"PK\x05\x06", 0, 0, fields["plain"], fields["plain"], 0xFFFFFFFF, 0xFFFFFFFF, 0
     )
     return body + directory + end64 + locator + end
 
@@ -171,11 +178,11 @@ def tar_entry(
     checksum: int | None = None,
     patch: tuple[int, bytes] = (0, b""),
 ) -> bytes:
-    """One tar member: its header block and its padded data; `patch` puts bytes at a place of the header."""
+    """Build a tar header and its padded data. `patch` overwrites bytes at an offset in the header."""
     number = b"%011o\0" % len(data) if size is None else size
     block = bytearray(BLOCK)
-    for at, value in ((0, name), (100, b"%07o\0" % mode), (124, number), (156, kind), (157, link)):
-        block[at : at + len(value)] = value
+    for offset, value in ((0, name), (100, b"%07o\0" % mode), (124, number), (156, kind), (157, link)):
+        block[offset : offset + len(value)] = value
     block[257 : 257 + len(magic)] = magic
     block[345 : 345 + len(prefix)] = prefix
     block[patch[0] : patch[0] + len(patch[1])] = patch[1]
@@ -185,7 +192,7 @@ def tar_entry(
 
 
 def pax(**records: str) -> bytes:
-    """The data of a pax extension header; `__` in a key stands for a dot."""
+    """Encode pax records, replacing `__` in keys with a dot."""
     data = b""
     for key, value in records.items():
         record = f" {key.replace('__', '.')}={value}\n".encode()
@@ -203,24 +210,23 @@ def gzip_of(data: bytes) -> bytes:
 
 
 def zstd_of(data: bytes, **options: int) -> bytes:
-    """One zstd frame; `options` are compression parameters by name."""
+    """Compress `data` into one zstd frame with the given compression parameters."""
     zstd = zstd_module()
     chosen = {zstd.CompressionParameter[name]: value for name, value in options.items()}
     return bytes(zstd.compress(data, options={zstd.CompressionParameter.checksum_flag: 1, **chosen}))
 
 
 def zstd_module() -> Any:
-    """Python's own zstd module, or its backport."""
     return importlib.import_module("compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd")
 
 
 def skippable(data: bytes, kind: int = 0) -> bytes:
-    """A zstd frame that readers skip."""
+    """Build a skippable zstd frame."""
     return struct.pack("<2L", 0x184D2A50 + kind, len(data)) + data
 
 
 def ordinary_zip(files: dict[str, bytes]) -> bytes:
-    """A zip archive as Python's own writer makes it."""
+    """Build a zip archive with the standard library."""
     buffer = io.BytesIO()
     with zipfile.ZipFile(buffer, "w", zipfile.ZIP_DEFLATED) as archive:
         for name, data in files.items():
@@ -229,7 +235,7 @@ def ordinary_zip(files: dict[str, bytes]) -> bytes:
 
 
 def ordinary_tar(files: dict[str, bytes], mode: str = "w:gz", form: int = tarfile.PAX_FORMAT) -> bytes:
-    """A tar archive as Python's own writer makes it."""
+    """Build a tar archive with the standard library."""
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode=mode, format=form) as archive:  # type: ignore[call-overload]
         for name, data in files.items():

@@ -1,4 +1,4 @@
-"""Hostile archives: one or more for every refusal, as (id, archive, object name, refusal)."""
+"""Hostile archives for each violation, as (test ID, archive, file name, violation)."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ NAMES: list[tuple[str, bytes, Violation]] = [
     ("git-hfs", ".g\u200cit/config".encode(), Violation.GIT_DIRECTORY),
     ("git-hfs-bom", "\ufeff.git/config".encode(), Violation.GIT_DIRECTORY),
     ("git-file", b"a/.git", Violation.GIT_DIRECTORY),
-    ("git-short-name-of-another", b"git~20/config", Violation.GIT_DIRECTORY),
+    ("git-short-unsupported-extension", b"git~20/config", Violation.GIT_DIRECTORY),
     ("git-short-name-dot", b"GiT~1. /config", Violation.GIT_DIRECTORY),
     ("git-short-name-stream", b"git~1:x", Violation.GIT_DIRECTORY),
     ("git-dots-and-spaces", b".git . ./config", Violation.GIT_DIRECTORY),
@@ -75,19 +75,19 @@ LONG_NAMES: list[tuple[str, bytes, Violation]] = [
 
 
 def _named_zips() -> Iterator[Case]:
-    for label, name, refusal in [*NAMES, *LONG_NAMES, ("empty", b"", Violation.EMPTY_NAME)]:
-        yield f"zip-{label}", zip_of(ZipEntry(name)), "a.zip", refusal
+    for label, name, violation in [*NAMES, *LONG_NAMES, ("empty", b"", Violation.EMPTY_NAME)]:
+        yield f"zip-{label}", zip_of(ZipEntry(name)), "a.zip", violation
 
 
 def _named_tars() -> Iterator[Case]:
-    for label, name, refusal in [*NAMES, ("empty", b"", Violation.EMPTY_NAME)]:
-        yield f"tar-{label}", tar_of(tar_entry(name)), "a.tar", refusal
-    for label, name, refusal in [*NAMES, *LONG_NAMES]:
+    for label, name, violation in [*NAMES, ("empty", b"", Violation.EMPTY_NAME)]:
+        yield f"tar-{label}", tar_of(tar_entry(name)), "a.tar", violation
+    for label, name, violation in [*NAMES, *LONG_NAMES]:
         long_name = tar_entry(b"././@LongLink", name + b"\0", b"L", magic=b"ustar  \0")
-        yield f"tar-gnu-{label}", tar_of(long_name, tar_entry(b"a")), "a.tar", refusal
-        if refusal is not Violation.NOT_UTF8:
+        yield f"tar-gnu-{label}", tar_of(long_name, tar_entry(b"a")), "a.tar", violation
+        if violation is not Violation.NOT_UTF8:
             path = tar_entry(b"x", pax(path=name.decode()), b"x")
-            yield f"tar-pax-{label}", tar_of(path, tar_entry(b"a")), "a.tar", refusal
+            yield f"tar-pax-{label}", tar_of(path, tar_entry(b"a")), "a.tar", violation
     yield (
         "tar-pax-nul",
         tar_of(tar_entry(b"x", pax(path="a\0b"), b"x"), tar_entry(b"a")),
@@ -116,9 +116,9 @@ def _trees() -> Iterator[Case]:
         ("file-then-directory", (b"a", b"a/b"), Violation.FILE_AND_DIRECTORY),
         ("directory-then-file", (b"a/b", b"a"), Violation.FILE_AND_DIRECTORY),
     ]
-    for label, names, refusal in pairs:
-        yield f"zip-{label}", zip_of(*map(ZipEntry, names)), "a.zip", refusal
-        yield f"tar-{label}", tar_of(*map(tar_entry, names)), "a.tar", refusal
+    for label, names, violation in pairs:
+        yield f"zip-{label}", zip_of(*map(ZipEntry, names)), "a.zip", violation
+        yield f"tar-{label}", tar_of(*map(tar_entry, names)), "a.tar", violation
     links = [
         ("out", [(b"l", b"../a")], Violation.LINK_ESCAPES),
         ("out-and-in-again", [(b"d/l", b"../../x/a")], Violation.LINK_ESCAPES),
@@ -135,12 +135,12 @@ def _trees() -> Iterator[Case]:
         ("long-chain", [(b"%d" % n, b"%d" % (n + 1)) for n in range(45)], Violation.LINK_CYCLE),
         ("overlong", [(b"l", b"a/" * 600)], Violation.PATH_TOO_LONG),
     ]
-    for label, pointing, refusal in links:
+    for label, link_entries, violation in links:
         if label != "overlong":
-            members = [tar_entry(b"a"), *(_link(*one) for one in pointing)]
-            yield f"tar-link-{label}", tar_of(*members), "a.tar", refusal
-        entries = [ZipEntry(b"a"), *(_zip_link(*one) for one in pointing)]
-        yield f"zip-link-{label}", zip_of(*entries), "a.zip", refusal
+            members = [tar_entry(b"a"), *(_link(*one) for one in link_entries)]
+            yield f"tar-link-{label}", tar_of(*members), "a.tar", violation
+        entries = [ZipEntry(b"a"), *(_zip_link(*one) for one in link_entries)]
+        yield f"zip-link-{label}", zip_of(*entries), "a.zip", violation
     below = tar_of(tar_entry(b"d/x"), _link(b"l", b"d"), tar_entry(b"l/y"))
     yield "tar-file-below-a-link", below, "a.tar", Violation.FILE_AND_DIRECTORY
     yield "zip-empty-link", zip_of(_zip_link(b"l", b"")), "a.zip", Violation.LINK_DANGLING
@@ -161,8 +161,8 @@ def _tars() -> Iterator[Case]:
         (b"M", Violation.UNSUPPORTED_KIND),
         (b"\xff", Violation.UNSUPPORTED_KIND),
     ]
-    for kind, refusal in kinds:
-        yield f"tar-kind-{kind!r}", tar_of(tar_entry(b"a", kind=kind)), "a.tar", refusal
+    for kind, violation in kinds:
+        yield f"tar-kind-{kind!r}", tar_of(tar_entry(b"a", kind=kind)), "a.tar", violation
     good = tar_entry(b"a", b"text")
     yield (
         "tar-sparse-pax",
@@ -295,8 +295,8 @@ def _zstds() -> Iterator[Case]:
         ("bomb-after-end", zstd_of(hidden), Violation.RATIO),
         ("only-skippable", skippable(b"x"), Violation.FORMAT_MISMATCH),
     ]
-    for label, archive, refusal in cases:
-        yield f"zstd-{label}", archive, "a.tar.zst", refusal
+    for label, archive, violation in cases:
+        yield f"zstd-{label}", archive, "a.tar.zst", violation
 
 
 def _zip_headers() -> Iterator[Case]:
@@ -310,7 +310,7 @@ def _zip_headers() -> Iterator[Case]:
     other_name = struct.pack("<2HBL", 0x7075, 6, 1, 0) + b"b"
     no_zip64, short_zip64 = struct.pack("<2H", 1, 0), struct.pack("<2HL", 1, 4, 4)
     small_zip64, huge_zip64 = struct.pack("<2HQ", 1, 8, 4), struct.pack("<2HQ", 1, 8, 1 << 62)
-    lies: list[tuple[str, ZipEntry, Violation]] = [
+    cases: list[tuple[str, ZipEntry, Violation]] = [
         ("encrypted", replace(plain, flags=1), Violation.ENCRYPTED),
         ("strong-encryption", replace(plain, flags=0x41), Violation.ENCRYPTED),
         ("masked", replace(plain, flags=0x2000), Violation.ENCRYPTED),
@@ -360,8 +360,8 @@ def _zip_headers() -> Iterator[Case]:
         ("directory-with-data", replace(plain, name=b"a/", mode=stat.S_IFDIR), Violation.NOT_EMPTY),
         ("bomb", ZipEntry(b"a", bytes(2 << 20)), Violation.RATIO),
     ]  # fmt: skip
-    for label, entry, refusal in lies:
-        yield f"zip-{label}", zip_of(entry), "a.zip", refusal
+    for label, entry, violation in cases:
+        yield f"zip-{label}", zip_of(entry), "a.zip", violation
 
 
 def _zip_layouts() -> Iterator[Case]:
@@ -379,8 +379,8 @@ def _zip_layouts() -> Iterator[Case]:
     end = zip_end(1, len(directory), len(body))
     yield "zip-two-ends", good + end, "a.zip", Violation.LAYOUT
     yield "zip-end-in-comment", body + directory + end[:-2] + b"\x16\0" + end, "a.zip", Violation.LAYOUT
-    carrier = ZipEntry(b"c", body + directory + end[:-2] + struct.pack("<H", 22 + 47), method=0)
-    yield "zip-in-an-entry-with-the-rest-as-comment", zip_of(carrier), "a.zip", Violation.LAYOUT
+    outer = ZipEntry(b"c", body + directory + end[:-2] + struct.pack("<H", 22 + 47), method=0)
+    yield "zip-in-an-entry-with-the-rest-as-comment", zip_of(outer), "a.zip", Violation.LAYOUT
     yield "zip-twice", good + good, "a.zip", Violation.LAYOUT
     yield "zip-after-tar", tar_of(tar_entry(b"a")) + good, "a.zip", Violation.FORMAT_MISMATCH
     yield "zip-before-tar", good + tar_of(tar_entry(b"a")), "a.zip", Violation.TRAILING_DATA
@@ -389,13 +389,13 @@ def _zip_layouts() -> Iterator[Case]:
     wrong = central_part(plain, 3)
     yield "zip-offset", body + wrong + zip_end(1, len(wrong), len(body)), "a.zip", Violation.LAYOUT
     yield (
-        "zip-fewer-entries-told",
+        "zip-fewer-entries-declared",
         body + directory + zip_end(0, len(directory), len(body)),
         "a.zip",
         Violation.LAYOUT,
     )
     yield (
-        "zip-more-entries-told",
+        "zip-more-entries-declared",
         body + directory + zip_end(2, len(directory), len(body)),
         "a.zip",
         Violation.TRUNCATED,
@@ -431,8 +431,8 @@ def _counts() -> Iterator[Case]:
 
 def _formats() -> Iterator[Case]:
     zipped, tarred = zip_of(ZipEntry()), tar_of(tar_entry(b"a"))
-    yield "name-of-nothing", zipped, "plugins/a", Violation.UNKNOWN_FORMAT
-    yield "name-of-another", zipped, "a.7z", Violation.UNKNOWN_FORMAT
+    yield "no-extension", zipped, "plugins/a", Violation.UNKNOWN_FORMAT
+    yield "unsupported-extension", zipped, "a.7z", Violation.UNKNOWN_FORMAT
     yield "zip-as-tar", zipped, "a.tar", Violation.FORMAT_MISMATCH
     yield "tar-as-zip", tarred, "a.zip", Violation.FORMAT_MISMATCH
     yield "tar-as-tgz", tarred, "a.tgz", Violation.FORMAT_MISMATCH

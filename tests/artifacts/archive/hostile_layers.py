@@ -1,4 +1,4 @@
-"""Hostile layers: as (id, layers, refusal, what the message calls the part at fault)."""
+"""Hostile image layers, as (test ID, layers, violation, location named in the message)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.artifacts.archive.archives import END, ZipEntry, gzip_of, pax, tar_en
 from tests.artifacts.archive.hostile import CASES
 
 AnyLayer = TarLayer | FileLayer
-_LARGE = 1 << 17  # what is refused for its size or count: the limits of layers have cases of their own
+_LARGE = 1 << 17  # skip oversized archives; layer limits have separate cases
 Case = tuple[str, Sequence[AnyLayer], Violation, str]
 
 
@@ -32,7 +32,7 @@ def hard_link(name: bytes, target: bytes) -> bytes:
 
 
 def removed(name: bytes) -> bytes:
-    """A whiteout of `name`."""
+    """Build a whiteout entry for `name`."""
     parent, slash, last = name.rpartition(b"/")
     return tar_entry(parent + slash + b".wh." + last)
 
@@ -41,13 +41,13 @@ BASE = changes(tar_entry(b"d/x", b"1"), link(b"l", b"d"), tar_entry(b"f", b"2"))
 
 
 def _every_hostile_tar() -> Iterator[Case]:
-    """Whatever is refused as an archive is refused as a layer, the lowest and a later one."""
+    """Yield each hostile tar archive as both a first and a second layer."""
     compressions = {"a.tar": Compression.NONE, "a.tgz": Compression.GZIP, "a.tar.zst": Compression.ZSTD}
-    for label, archive, name, refusal in CASES:
+    for label, archive, name, violation in CASES:
         if name in compressions and len(archive) < _LARGE:
             layer = TarLayer(archive, compressions[name])
-            yield f"layer-{label}", [layer], refusal, ""
-            yield f"second-{label}", [BASE, layer], refusal, ""
+            yield f"layer-{label}", [layer], violation, ""
+            yield f"second-{label}", [BASE, layer], violation, ""
 
 
 def _whiteouts() -> Iterator[Case]:
@@ -80,19 +80,19 @@ def _between_layers() -> Iterator[Case]:
         ("hard-link-to-a-directory", hard_link(b"h", b"d"), Violation.HARD_LINK),
         ("hard-link-to-nothing", hard_link(b"h", b"gone"), Violation.HARD_LINK),
     ]
-    for label, member, refusal in cases:
-        yield label, [BASE, changes(member)], refusal, "of layer 2"
+    for label, member, violation in cases:
+        yield label, [BASE, changes(member)], violation, "of layer 2"
     merged: list[tuple[str, bytes, Violation]] = [
         ("case", tar_entry(b"D/y"), Violation.NAME_COLLISION),
         ("dangling-after-a-removal", removed(b"d"), Violation.LINK_DANGLING),
         ("cycle", link(b"d/up", b"../l"), Violation.LINK_CYCLE),
     ]
-    for label, member, refusal in merged:
-        yield f"merged-{label}", [BASE, changes(member)], refusal, "of the artifact"
+    for label, member, violation in merged:
+        yield f"merged-{label}", [BASE, changes(member)], violation, "of the artifact"
 
 
 def _together() -> Iterator[Case]:
-    """What no single layer crosses, all of them do."""
+    """Yield layers that exceed a limit only in combination."""
     half = [[tar_entry(b"%d/%d" % (part, number)) for number in range(5_000)] for part in (1, 2)]
     together = "the artifact holds more than 10,000 entries"
     yield "entries", [changes(*part) for part in half], Violation.TOO_MANY_ENTRIES, together
@@ -124,8 +124,8 @@ def _files() -> Iterator[Case]:
         ("whiteout", "d/.wh.x", Violation.WHITEOUT),
         ("below-a-file", "f/x", Violation.BELOW_FILE),
     ]
-    for label, path, refusal in cases:
-        yield f"file-{label}", [BASE, FileLayer(path, b"")], refusal, "of layer 2"
+    for label, path, violation in cases:
+        yield f"file-{label}", [BASE, FileLayer(path, b"")], violation, "of layer 2"
     yield "file-case", [FileLayer("a", b""), FileLayer("A", b"")], Violation.NAME_COLLISION, "`A`"
 
 

@@ -1,4 +1,4 @@
-"""Damaged and random archives: a package or a refusal, never anything else, and never out of bounds."""
+"""Property tests: any archive is either read within its limits or rejected with ArchiveError."""
 
 from __future__ import annotations
 
@@ -68,13 +68,13 @@ def read(archive: bytes, name: str) -> Package | None:
 @given(
     st.sampled_from(SEEDS), st.lists(st.tuples(st.integers(0), st.integers(0, 255)), max_size=4), st.data()
 )
-def test_a_damaged_archive_is_read_or_refused(
+def test_corrupt_archive_is_read_or_rejected(
     seed: tuple[str, bytes], damage: list[tuple[int, int]], data: st.DataObject
 ) -> None:
     name, archive = seed
     damaged = bytearray(archive)
-    for place, value in damage:
-        damaged[place % len(damaged)] = value
+    for location, value in damage:
+        damaged[location % len(damaged)] = value
     start = data.draw(st.integers(0, len(damaged)))
     cut = data.draw(
         st.sampled_from([bytes(damaged), bytes(damaged[:start]), bytes(damaged[:start] + damaged)])
@@ -84,7 +84,7 @@ def test_a_damaged_archive_is_read_or_refused(
 
 @settings(max_examples=200, deadline=None)
 @given(st.sampled_from(["a.zip", "a.tar", "a.tgz", "a.tar.zst"]), st.binary(max_size=2_000))
-def test_random_bytes_are_read_or_refused(name: str, noise: bytes) -> None:
+def test_random_bytes_are_read_or_rejected(name: str, noise: bytes) -> None:
     read(noise, name)
     read(b"PK\x05\x06" + noise, "a.zip")
     read(zip_of(ZipEntry()) + noise, "a.zip")
@@ -96,7 +96,7 @@ def test_random_bytes_are_read_or_refused(name: str, noise: bytes) -> None:
 
 @settings(max_examples=150, deadline=None)
 @given(st.dictionaries(PATH, st.binary(max_size=300), max_size=6))
-def test_what_zip_and_tar_accept_they_accept_alike(files: dict[str, bytes]) -> None:
+def test_zip_and_tar_readers_agree(files: dict[str, bytes]) -> None:
     members = [(name.encode(), data) for name, data in files.items()]
     zipped = read(zip_of(*(ZipEntry(name, data) for name, data in members)), "a.zip")
     tarred = read(ordinary_tar(files, "w:"), "a.tar")
@@ -109,7 +109,7 @@ def test_what_zip_and_tar_accept_they_accept_alike(files: dict[str, bytes]) -> N
         SEGMENT.filter(lambda name: name.strip(". ") == name), st.binary(max_size=300), max_size=5
     )
 )
-def test_what_is_accepted_is_what_pythons_readers_see(files: dict[str, bytes]) -> None:
+def test_readers_agree_with_standard_library(files: dict[str, bytes]) -> None:
     zipped, tarred = ordinary_zip(files), ordinary_tar(files, "w:")
     if package := read(zipped, "a.zip"):
         with zipfile.ZipFile(io.BytesIO(zipped)) as archive:
@@ -124,7 +124,7 @@ def test_what_is_accepted_is_what_pythons_readers_see(files: dict[str, bytes]) -
 
 @settings(max_examples=100, deadline=None)
 @given(st.permutations(["a", "d/b", "d/c", "e/f/g", "z"]))
-def test_the_order_of_entries_does_not_matter(names: list[str]) -> None:
+def test_entry_order_does_not_matter(names: list[str]) -> None:
     package = read(zip_of(*(ZipEntry(name.encode(), name.encode()) for name in names)), "a.zip")
     assert package
     assert list(package.files) == ["a", "d/b", "d/c", "e/f/g", "z"]

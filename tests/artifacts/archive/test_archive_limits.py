@@ -1,4 +1,4 @@
-"""The bounds of an archive: what is exactly at a bound is accepted, one more is refused."""
+"""Test each archive size limit at and just above its boundary."""
 
 from __future__ import annotations
 
@@ -51,45 +51,50 @@ READERS: dict[str, Reader] = {
 every_format = pytest.mark.parametrize("read", READERS.values(), ids=READERS.keys())
 
 
-def refusal_by(read: Reader, *files: tuple[bytes, bytes], limits: SizeLimits = SMALL) -> Violation | None:
+def violation_for_files(
+    read: Reader, *files: tuple[bytes, bytes], limits: SizeLimits = SMALL
+) -> Violation | None:
     try:
         read(files, limits)
-    except ArchiveError as refused:
-        return refused.violation
+    except ArchiveError as error:
+        return error.violation
     return None
 
 
 @every_format
-def test_content_is_accepted_up_to_its_bound(read: Reader) -> None:
+def test_content_size_limit(read: Reader) -> None:
     noise = random.Random(2).randbytes(1_001)
-    assert refusal_by(read, (b"a", noise[:400]), (b"b", noise[400:1_000])) is None
-    assert refusal_by(read, (b"a", noise[:400]), (b"b", noise[400:])) is Violation.TOO_LARGE
+    assert violation_for_files(read, (b"a", noise[:400]), (b"b", noise[400:1_000])) is None
+    assert violation_for_files(read, (b"a", noise[:400]), (b"b", noise[400:])) is Violation.TOO_LARGE
 
 
 @every_format
-def test_entries_are_accepted_up_to_their_bound(read: Reader) -> None:
+def test_entry_count_limit(read: Reader) -> None:
     files = [(b"%d" % number, b"") for number in range(11)]
     limits = SizeLimits(entries=10)
-    assert refusal_by(read, *files[:10], limits=limits) is None
-    assert refusal_by(read, *files, limits=limits) is Violation.TOO_MANY_ENTRIES
+    assert violation_for_files(read, *files[:10], limits=limits) is None
+    assert violation_for_files(read, *files, limits=limits) is Violation.TOO_MANY_ENTRIES
 
 
 @every_format
-def test_content_that_expands_too_far_is_refused(read: Reader) -> None:
+def test_compression_ratio_limit(read: Reader) -> None:
     bomb = (b"a", bytes(40_000)), (b"b", bytes(40_000))
     limits = SizeLimits(ratio=20, ratio_threshold=60_000)
     expected = None if read in {READERS["tar"], READERS["zip-stored"]} else Violation.RATIO
-    assert refusal_by(read, *bomb, limits=limits) is expected
+    assert violation_for_files(read, *bomb, limits=limits) is expected
 
 
 @every_format
-def test_an_archive_over_its_own_bound_is_refused(read: Reader) -> None:
+def test_archive_size_limit(read: Reader) -> None:
     noise = random.Random(3).randbytes(5_000)
-    assert refusal_by(read, (b"a", noise), limits=SizeLimits(archive=9_000)) is None
-    assert refusal_by(read, (b"a", noise), limits=SizeLimits(archive=4_000)) is Violation.ARCHIVE_TOO_LARGE
+    assert violation_for_files(read, (b"a", noise), limits=SizeLimits(archive=9_000)) is None
+    assert (
+        violation_for_files(read, (b"a", noise), limits=SizeLimits(archive=4_000))
+        is Violation.ARCHIVE_TOO_LARGE
+    )
 
 
-def test_the_defaults_are_those_of_the_design() -> None:
+def test_default_limits() -> None:
     limits = SizeLimits()
     assert (limits.entries, limits.content, limits.ratio, limits.ratio_threshold) == (
         10_000,
@@ -99,61 +104,66 @@ def test_the_defaults_are_those_of_the_design() -> None:
     )
 
 
-def refusal_of(archive: bytes, name: str, limits: SizeLimits | None = None) -> Violation | None:
+def violation_for_archive(archive: bytes, name: str, limits: SizeLimits | None = None) -> Violation | None:
     try:
         read_archive(archive, name, limits)
-    except ArchiveError as refused:
-        return refused.violation
+    except ArchiveError as error:
+        return error.violation
     return None
 
 
-@pytest.mark.parametrize(("extra", "refusal"), [(0, None), (1, Violation.TOO_LARGE)])
-def test_content_of_exactly_100_mib_is_accepted(extra: int, refusal: Violation | None) -> None:
+@pytest.mark.parametrize(("extra", "violation"), [(0, None), (1, Violation.TOO_LARGE)])
+def test_default_content_limit_is_100_mib(extra: int, violation: Violation | None) -> None:
     archive = tar_of(tar_entry(b"a", bytes(60 * MIB)), tar_entry(b"b", bytes(40 * MIB + extra)))
-    assert refusal_of(archive, "a.tar") is refusal
+    assert violation_for_archive(archive, "a.tar") is violation
 
 
-def test_the_bytes_behind_a_link_count() -> None:
+def test_link_copies_count_toward_content_limit() -> None:
     link = tar_entry(b"l", kind=b"2", link=b"a")
-    assert refusal_of(tar_of(tar_entry(b"a", bytes(500)), link), "a.tar", SMALL) is None
-    assert refusal_of(tar_of(tar_entry(b"a", bytes(501)), link), "a.tar", SMALL) is Violation.TOO_LARGE
+    assert violation_for_archive(tar_of(tar_entry(b"a", bytes(500)), link), "a.tar", SMALL) is None
+    assert (
+        violation_for_archive(tar_of(tar_entry(b"a", bytes(501)), link), "a.tar", SMALL)
+        is Violation.TOO_LARGE
+    )
 
 
-@pytest.mark.parametrize(("count", "refusal"), [(10_000, None), (10_001, Violation.TOO_MANY_ENTRIES)])
-def test_exactly_10_000_entries_are_accepted(count: int, refusal: Violation | None) -> None:
+@pytest.mark.parametrize(("count", "violation"), [(10_000, None), (10_001, Violation.TOO_MANY_ENTRIES)])
+def test_default_entry_limit_is_10000(count: int, violation: Violation | None) -> None:
     names = [b"%d" % number for number in range(count)]
-    assert refusal_of(tar_of(*map(tar_entry, names)), "a.tar") is refusal
-    assert refusal_of(zip_of(*map(ZipEntry, names)), "a.zip") is refusal
+    assert violation_for_archive(tar_of(*map(tar_entry, names)), "a.tar") is violation
+    assert violation_for_archive(zip_of(*map(ZipEntry, names)), "a.zip") is violation
 
 
-def test_directories_that_are_only_implied_count() -> None:
+def test_implied_directories_count_as_entries() -> None:
     entry = tar_entry(b"/".join([b"d"] * 9) + b"/a")
-    assert refusal_of(tar_of(entry), "a.tar", SMALL) is None
-    assert refusal_of(tar_of(entry, tar_entry(b"b")), "a.tar", SMALL) is Violation.TOO_MANY_ENTRIES
+    assert violation_for_archive(tar_of(entry), "a.tar", SMALL) is None
+    assert violation_for_archive(tar_of(entry, tar_entry(b"b")), "a.tar", SMALL) is Violation.TOO_MANY_ENTRIES
 
 
-def test_an_archive_over_128_mib_is_not_even_read() -> None:
+def test_reading_stops_after_128_mib() -> None:
     class Endless(io.RawIOBase):
         def read(self, size: int = -1) -> bytes:
             assert size == 128 * MIB + 1
             return bytes(size)
 
-    with pytest.raises(ArchiveError) as refused:
+    with pytest.raises(ArchiveError) as error:
         read_archive(Endless(), "a.tar")  # type: ignore[arg-type]
-    assert refused.value.violation is Violation.ARCHIVE_TOO_LARGE
+    assert error.value.violation is Violation.ARCHIVE_TOO_LARGE
 
 
 COMPRESSED = SizeLimits(entries=10, content=10_000, archive=20_000, ratio=5, ratio_threshold=3_000)
 
 
-def test_a_high_ratio_is_accepted_below_its_threshold() -> None:
+def test_high_ratio_is_accepted_below_threshold() -> None:
     below, above = b"x" * 900, b"x" * 4_000
-    assert refusal_of(gzip_of(tar_of(tar_entry(b"a", below))), "a.tgz", COMPRESSED) is None
-    assert refusal_of(zip_of(ZipEntry(data=below)), "a.zip", COMPRESSED) is None
-    assert refusal_of(gzip_of(tar_of(tar_entry(b"a", above))), "a.tgz", COMPRESSED) is Violation.RATIO
-    assert refusal_of(zip_of(ZipEntry(data=above)), "a.zip", COMPRESSED) is Violation.RATIO
+    assert violation_for_archive(gzip_of(tar_of(tar_entry(b"a", below))), "a.tgz", COMPRESSED) is None
+    assert violation_for_archive(zip_of(ZipEntry(data=below)), "a.zip", COMPRESSED) is None
+    assert (
+        violation_for_archive(gzip_of(tar_of(tar_entry(b"a", above))), "a.tgz", COMPRESSED) is Violation.RATIO
+    )
+    assert violation_for_archive(zip_of(ZipEntry(data=above)), "a.zip", COMPRESSED) is Violation.RATIO
 
 
-def test_the_ratio_is_that_of_the_whole_archive() -> None:
+def test_ratio_applies_to_whole_archive() -> None:
     ballast = ZipEntry(b"b", bytes(range(256)) * 4, method=0)
-    assert refusal_of(zip_of(ZipEntry(data=b"x" * 4_000), ballast), "a.zip", COMPRESSED) is None
+    assert violation_for_archive(zip_of(ZipEntry(data=b"x" * 4_000), ballast), "a.zip", COMPRESSED) is None

@@ -1,4 +1,4 @@
-"""Ordinary archives, as real writers make them, give the files that went in."""
+"""Test reading valid archives, including the variants that common tools produce."""
 
 from __future__ import annotations
 
@@ -45,19 +45,19 @@ def contents(package: Package) -> dict[str, bytes]:
 
 @pytest.mark.parametrize("form", [tarfile.PAX_FORMAT, tarfile.GNU_FORMAT], ids=["pax", "gnu"])
 @pytest.mark.parametrize(("name", "mode"), [("a.tar", "w:"), ("a.tar.gz", "w:gz"), ("a.TGZ", "w:gz")])
-def test_a_tar_archive_gives_its_files(name: str, mode: str, form: int) -> None:
+def test_reads_tar(name: str, mode: str, form: int) -> None:
     assert contents(read_archive(ordinary_tar(FILES, mode, form), name)) == FILES
 
 
-def test_a_zip_archive_gives_its_files() -> None:
+def test_reads_zip() -> None:
     assert contents(read_archive(ordinary_zip(FILES), "a.zip")) == FILES
 
 
-def test_a_file_object_is_read_as_bytes_are() -> None:
+def test_reads_file_object() -> None:
     assert contents(read_archive(io.BytesIO(ordinary_zip(FILES)), "a.zip")) == FILES
 
 
-def test_a_zip_written_to_a_pipe_gives_its_files() -> None:
+def test_reads_streamed_zip() -> None:
     class Pipe(io.BytesIO):
         def seekable(self) -> bool:
             return False
@@ -85,7 +85,7 @@ def test_a_zip_written_to_a_pipe_gives_its_files() -> None:
     ],
     ids=["descriptor", "descriptor-without-magic", "comment", "zipalign", "timestamp", "zip64-end"],
 )
-def test_zip_writers_have_their_ways(archive: bytes) -> None:
+def test_reads_zip_variants(archive: bytes) -> None:
     assert contents(read_archive(archive, "a.zip")) == {"a": b"text"}
 
 
@@ -120,35 +120,35 @@ def test_zip_writers_have_their_ways(archive: bytes) -> None:
         "one-end-block",
     ],
 )
-def test_tar_writers_have_their_ways(archive: bytes) -> None:
+def test_reads_tar_variants(archive: bytes) -> None:
     assert contents(read_archive(archive, "a.tar")) == {"a": b"text"}
 
 
-def test_gzip_members_are_one_stream() -> None:
+def test_concatenates_gzip_members() -> None:
     archive = tar_of(tar_entry(b"a", b"text"))
     assert contents(read_archive(gzip_of(archive[:700]) + gzip_of(archive[700:]), "a.tgz")) == {"a": b"text"}
 
 
 @pytest.mark.parametrize("name", ["a.tar.zst", "a.TZST"])
-def test_zstd_frames_are_one_stream(name: str) -> None:
+def test_concatenates_zstd_frames(name: str) -> None:
     archive = tar_of(tar_entry(b"a", b"text"))
     parts = [skippable(b"notes"), zstd_of(archive[:700]), skippable(b"", 15), zstd_of(archive[700:])]
     assert contents(read_archive(b"".join(parts), name)) == {"a": b"text"}
 
 
 @pytest.mark.parametrize("options", [{}, {"window_log": 27}, {"checksum_flag": 0}, {"content_size_flag": 0}])
-def test_zstd_writers_have_their_ways(options: dict[str, int]) -> None:
+def test_reads_zstd_variants(options: dict[str, int]) -> None:
     data = random.Random(1).randbytes(300_000)
     archive = zstd_of(tar_of(tar_entry(b"a", data)), **options)
     assert contents(read_archive(archive, "a.tar.zst")) == {"a": data}
 
 
-def test_empty_archives_are_empty_packages() -> None:
+def test_reads_empty_archives() -> None:
     assert contents(read_archive(zip_end(0, 0, 0), "a.zip")) == {}
     assert contents(read_archive(bytes(1_024), "a.tar")) == {}
 
 
-def test_listed_directories_leave_no_trace() -> None:
+def test_directory_entries_are_omitted() -> None:
     directories = [
         tar_entry(b"d/", kind=b"5"),
         tar_entry(b"d", kind=b"5"),
@@ -160,23 +160,23 @@ def test_listed_directories_leave_no_trace() -> None:
 
 
 @pytest.mark.parametrize(("mode", "kept"), [(0o755, 0o755), (0o700, 0o755), (0o644, 0o644), (0o2666, 0o644)])
-def test_only_the_owners_executable_bit_is_kept(mode: int, kept: int) -> None:
+def test_keeps_only_owner_executable_bit(mode: int, kept: int) -> None:
     tar = read_archive(tar_of(tar_entry(b"a", mode=mode)), "a.tar")
     zipped = read_archive(zip_of(ZipEntry(mode=stat.S_IFREG | mode)), "a.zip")
     assert (tar.files["a"].mode, zipped.files["a"].mode) == (kept, kept)
 
 
-def test_a_zip_without_unix_modes_has_plain_files() -> None:
+def test_zip_without_modes_has_regular_files() -> None:
     assert read_archive(zip_of(ZipEntry(mode=0)), "a.zip").files["a"] == PackageFile(b"text")
 
 
-def test_the_modes_of_a_system_without_unix_modes_are_not_believed() -> None:
+def test_ignores_modes_from_non_unix_systems() -> None:
     for mode in (stat.S_IFREG | 0o755, stat.S_IFLNK | 0o777, stat.S_IFCHR | 0o644):
         archive = zip_of(ZipEntry(mode=mode, system=0))
         assert read_archive(archive, "a.zip").files["a"] == PackageFile(b"text")
 
 
-def test_names_are_given_in_nfc() -> None:
+def test_normalizes_names_to_nfc() -> None:
     assert list(read_archive(zip_of(ZipEntry("e\u0301".encode())), "a.zip").files) == ["\u00e9"]
 
 
@@ -191,5 +191,5 @@ def test_names_are_given_in_nfc() -> None:
         ("a.tar.zst", ArchiveFormat.TAR_ZSTD),
     ],
 )
-def test_the_extension_tells_the_format(name: str, expected: ArchiveFormat) -> None:
+def test_detects_format_from_extension(name: str, expected: ArchiveFormat) -> None:
     assert detect_format(name) is expected

@@ -1,4 +1,4 @@
-"""Every shape of the catalogue is refused, under its own reason and with a message that is safe to print."""
+"""Test that hostile archives are rejected with the right violation and a printable message."""
 
 from __future__ import annotations
 
@@ -27,31 +27,31 @@ from tests.artifacts.archive.hostile_layers import LAYERS, AnyLayer
 
 
 @pytest.mark.parametrize(
-    ("archive", "name", "refusal"), [case[1:] for case in CASES], ids=[case[0] for case in CASES]
+    ("archive", "name", "violation"), [case[1:] for case in CASES], ids=[case[0] for case in CASES]
 )
-def test_a_hostile_archive_is_refused(archive: bytes, name: str, refusal: Violation) -> None:
-    with pytest.raises(ArchiveError) as refused:
+def test_rejects_hostile_archive(archive: bytes, name: str, violation: Violation) -> None:
+    with pytest.raises(ArchiveError) as raised:
         read_archive(archive, name)
-    assert refused.value.violation is refusal
-    assert refused.value.message.isprintable()
-    assert len(refused.value.message) < 300
-    assert refused.value.hint
+    assert raised.value.violation is violation
+    assert raised.value.message.isprintable()
+    assert len(raised.value.message) < 300
+    assert raised.value.hint
 
 
-# Long runs of zeros would be refused for their ratio before they are read.
+# Skip large cases, which would exceed the compression ratio limit first.
 PACKED = [case for case in CASES if case[2] == "a.tar" and 0 < len(case[1]) < 1 << 16]
 
 
 @pytest.mark.parametrize(("name", "pack"), [("a.tar.gz", gzip_of), ("a.tar.zst", zstd_of)], ids=["gz", "zst"])
 @pytest.mark.parametrize(
-    ("archive", "refusal"), [(case[1], case[3]) for case in PACKED], ids=[case[0] for case in PACKED]
+    ("archive", "violation"), [(case[1], case[3]) for case in PACKED], ids=[case[0] for case in PACKED]
 )
-def test_compression_hides_nothing(
-    name: str, pack: Callable[[bytes], bytes], archive: bytes, refusal: Violation
+def test_rejects_compressed_hostile_archive(
+    name: str, pack: Callable[[bytes], bytes], archive: bytes, violation: Violation
 ) -> None:
-    with pytest.raises(ArchiveError) as refused:
+    with pytest.raises(ArchiveError) as raised:
         read_archive(pack(archive), name)
-    assert refused.value.violation is refusal
+    assert raised.value.violation is violation
 
 
 TARRED = tar_of(tar_entry(b"a", b"text"), tar_entry(b"d/b", b"more"), end=bytes(512))
@@ -68,7 +68,7 @@ whole_archives = pytest.mark.parametrize(
 
 
 @whole_archives
-def test_an_archive_cut_off_anywhere_is_refused(name: str, archive: bytes) -> None:
+def test_rejects_truncation_at_any_offset(name: str, archive: bytes) -> None:
     assert read_archive(archive, name).files
     for length in range(len(archive)):
         with pytest.raises(ArchiveError):
@@ -77,13 +77,13 @@ def test_an_archive_cut_off_anywhere_is_refused(name: str, archive: bytes) -> No
 
 @whole_archives
 @pytest.mark.parametrize("second", [case[1] for case in WHOLE], ids=["zip", "zip64", "tar", "gz", "zst"])
-def test_two_archives_in_one_file_are_refused(name: str, archive: bytes, second: bytes) -> None:
+def test_rejects_concatenated_archives(name: str, archive: bytes, second: bytes) -> None:
     with pytest.raises(ArchiveError):
         read_archive(archive + second, name)
 
 
 @whole_archives
-def test_an_archive_inside_of_one_is_a_plain_file(name: str, archive: bytes) -> None:
+def test_nested_archive_is_not_unpacked(name: str, archive: bytes) -> None:
     inner = zip_of(ZipEntry(b"../escape"))
     for second in (inner, archive):
         tarred = tar_of(tar_entry(b"inner", second))
@@ -99,30 +99,30 @@ def test_an_archive_inside_of_one_is_a_plain_file(name: str, archive: bytes) -> 
 @pytest.mark.parametrize(
     "name", [".gitignore", ".github/x", "git/x", "git~a", "a.git/x", ".git-x", "x.git~1", ".gi", "gitgit~1"]
 )
-def test_names_that_only_resemble_a_git_directory_are_accepted(name: str) -> None:
+def test_accepts_names_similar_to_git_directory(name: str) -> None:
     assert list(read_archive(zip_of(ZipEntry(name.encode())), "a.zip").files) == [name]
 
 
 @pytest.mark.parametrize(
-    ("layers", "refusal", "place"), [case[1:] for case in LAYERS], ids=[case[0] for case in LAYERS]
+    ("layers", "violation", "location"), [case[1:] for case in LAYERS], ids=[case[0] for case in LAYERS]
 )
-def test_hostile_layers_are_refused_and_named(
-    layers: Sequence[AnyLayer], refusal: Violation, place: str
-) -> None:
-    with pytest.raises(ArchiveError) as refused:
+def test_rejects_hostile_layers(layers: Sequence[AnyLayer], violation: Violation, location: str) -> None:
+    with pytest.raises(ArchiveError) as raised:
         read_layers(layers, SizeLimits())
-    assert (refused.value.violation, place in refused.value.message) == (refusal, True), refused.value.message
-    assert refused.value.message.isprintable()
+    assert (raised.value.violation, location in raised.value.message) == (violation, True), (
+        raised.value.message
+    )
+    assert raised.value.message.isprintable()
 
 
-def test_every_refusal_of_the_catalogue_has_a_case() -> None:
-    # An archive over 128 MiB is made in `test_archive_limits`, not held for the whole run.
+def test_every_violation_has_a_test_case() -> None:
+    # `test_limits.py` covers ARCHIVE_TOO_LARGE, to avoid keeping 128 MiB in memory here.
     elsewhere = {Violation.ARCHIVE_TOO_LARGE, *(case[2] for case in LAYERS)}
     assert {case[3] for case in CASES} | elsewhere == set(Violation)
 
 
-@pytest.mark.parametrize("refusal", Violation)
-def test_size_limits_are_too_large_and_all_else_is_unsafe(refusal: Violation) -> None:
+@pytest.mark.parametrize("violation", Violation)
+def test_violation_reason_codes(violation: Violation) -> None:
     sizes = {
         Violation.TOO_MANY_ENTRIES,
         Violation.TOO_MANY_FRAMES,
@@ -131,6 +131,6 @@ def test_size_limits_are_too_large_and_all_else_is_unsafe(refusal: Violation) ->
         Violation.RATIO,
         Violation.WINDOW,
     }
-    expected = Reason.ARTIFACT_TOO_LARGE if refusal in sizes else Reason.ARTIFACT_UNSAFE
-    assert refusal.reason is expected
-    assert not refusal.text.endswith(".")
+    expected = Reason.ARTIFACT_TOO_LARGE if violation in sizes else Reason.ARTIFACT_UNSAFE
+    assert violation.reason is expected
+    assert not violation.text.endswith(".")

@@ -1,7 +1,7 @@
-"""Random layers hold the files that buildah, which unpacks images for containers, finds in them.
+"""Compare the result of merging random layers with buildah's.
 
-Only layers that list whiteouts first, as the specification recommends: in others buildah removes files of the
-same layer.
+Whiteouts always come first in a layer, as the specification recommends. Otherwise buildah also applies them
+to files in the same layer.
 """
 
 from __future__ import annotations
@@ -44,10 +44,10 @@ def whiteouts(random: Random) -> Iterator[bytes]:
         yield tar_entry(directory + b".wh..wh..opq")
 
 
-def additions(random: Random, *, alone: bool) -> Iterator[bytes]:
-    """Entries of one layer; hard links to lower files only where the layer removes none."""
+def additions(random: Random, *, hard_links: bool) -> Iterator[bytes]:
+    """Yield random entries. Hard links are included only if the layer has no whiteouts."""
     for name in random.sample(NAMES, random.randrange(1, 5)):
-        kind = random.choice("ffffdl" + "h" * alone)
+        kind = random.choice("ffffdl" + "h" * hard_links)
         if kind == "f":
             yield tar_entry(name, b"%d" % random.randrange(10_000))
         elif kind == "d":
@@ -66,13 +66,13 @@ def stack_of(seed: str) -> list[TarLayer]:
     for _ in range(random.randrange(2, 5)):
         first = list(whiteouts(random))
         compression = random.choice(list(Compression))
-        data = tar_of(*first, *additions(random, alone=not first))
+        data = tar_of(*first, *additions(random, hard_links=not first))
         stack.append(TarLayer(PACK[compression](data), compression))
     return stack
 
 
 def stacks(count: int) -> Iterator[tuple[list[TarLayer], dict[str, bytes]]]:
-    """Stacks that are accepted, with what they hold: most random ones have a link to nothing."""
+    """Yield valid layer stacks with their files, skipping the many that have dangling links."""
     number = 0
     while count:
         number += 1
@@ -87,7 +87,7 @@ def stacks(count: int) -> Iterator[tuple[list[TarLayer], dict[str, bytes]]]:
 
 @dataclass(frozen=True)
 class Buildah:
-    """buildah with storage of its own."""
+    """Runs buildah with isolated storage."""
 
     directory: Path
 
@@ -97,15 +97,15 @@ class Buildah:
         assert done.returncode == 0, done.stderr[-2000:]
         return done.stdout.strip()
 
-    def try_out(self) -> None:
-        """Say so where this user may not mount what buildah unpacks."""
+    def require_mount(self) -> None:
+        """Skip or fail the test if the current user cannot mount containers."""
         try:
             self("mount", self("from", "--quiet", "scratch"))
         except AssertionError as failed:
             skip_or_fail(f"buildah does not work here: {failed}")
 
-    def unpacked(self, layers: list[TarLayer], number: int) -> dict[str, bytes]:
-        """The files of an image of these layers, links followed, by path."""
+    def unpack(self, layers: list[TarLayer], number: int) -> dict[str, bytes]:
+        """Unpack `layers` with buildah and return the files by path, following links."""
         image = self.directory / f"image-{number}"
         write_image(image, layers)
         policy = self.directory / "policy.json"
@@ -120,15 +120,15 @@ class Buildah:
 
 def files_below(directory: Path, prefix: str) -> Iterator[tuple[str, bytes]]:
     for child in directory.iterdir():
-        place = child.resolve(strict=True)
-        if place.is_dir():
-            yield from files_below(place, f"{prefix}{child.name}/")
+        location = child.resolve(strict=True)
+        if location.is_dir():
+            yield from files_below(location, f"{prefix}{child.name}/")
         else:
-            yield f"{prefix}{child.name}", place.read_bytes()
+            yield f"{prefix}{child.name}", location.read_bytes()
 
 
 def write_image(directory: Path, layers: list[TarLayer]) -> None:
-    """An OCI image layout (OCI image specification, image layout) with one image, `test`."""
+    """Write an OCI image layout with one image, tagged `test`."""
     blobs = directory / "blobs" / "sha256"
     blobs.mkdir(parents=True)
 
@@ -138,7 +138,7 @@ def write_image(directory: Path, layers: list[TarLayer]) -> None:
         return {"mediaType": f"{_IMAGE}.{kind}", "digest": f"sha256:{digest}", "size": len(data)}
 
     listed = [blob(f"layer.v1.tar{SUFFIXES[layer.compression]}", layer.data) for layer in layers]
-    contents = [hashlib.sha256(plain(layer)).hexdigest() for layer in layers]
+    contents = [hashlib.sha256(decompress_layer(layer)).hexdigest() for layer in layers]
     rootfs = {"type": "layers", "diff_ids": [f"sha256:{digest}" for digest in contents]}
     config = {"architecture": "amd64", "os": "linux", "config": {}, "rootfs": rootfs}
     described = blob("config.v1+json", json.dumps(config).encode())
@@ -149,12 +149,12 @@ def write_image(directory: Path, layers: list[TarLayer]) -> None:
     (directory / "index.json").write_text(json.dumps({"schemaVersion": 2, "manifests": [entry]}))
 
 
-def plain(layer: TarLayer) -> bytes:
+def decompress_layer(layer: TarLayer) -> bytes:
     return b"".join(decompress(layer.data, layer.compression, SizeMeter(SizeLimits(), len(layer.data))))
 
 
-def test_layers_hold_what_buildah_finds_in_them(tmp_path: Path) -> None:
+def test_merged_layers_match_buildah(tmp_path: Path) -> None:
     buildah = Buildah(tmp_path)
-    buildah.try_out()
+    buildah.require_mount()
     for number, (layers, files) in enumerate(stacks(25)):
-        assert buildah.unpacked(layers, number) == files, f"stack {number}"
+        assert buildah.unpack(layers, number) == files, f"stack {number}"

@@ -1,4 +1,4 @@
-"""Links that stay inside become their targets' bytes, and are remembered for where these really are."""
+"""Test link resolution in archives and subtrees."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ Members = list[tuple[str, str]]
 
 
 def package_of(members: Members, kind: str) -> Package:
-    """A package of files and, with `-> ` before the target, symbolic links."""
+    """Build a package. Content that starts with `-> ` creates a symbolic link."""
     if kind == "zip":
         entries = []
         for name, text in members:
@@ -49,18 +49,18 @@ CASES: list[tuple[str, Members, dict[str, str]]] = [
 
 @pytest.mark.parametrize("kind", ["zip", "tar"])
 @pytest.mark.parametrize(("members", "files"), [case[1:] for case in CASES], ids=[case[0] for case in CASES])
-def test_a_link_inside_is_its_targets_bytes(kind: str, members: Members, files: dict[str, str]) -> None:
+def test_link_is_replaced_by_target_content(kind: str, members: Members, files: dict[str, str]) -> None:
     package = package_of(members, kind)
     assert {path: file.data.decode() for path, file in package.files.items()} == files
     assert list(package.files) == sorted(files)
 
 
-def test_a_link_to_a_program_is_executable() -> None:
+def test_link_keeps_executable_bit_of_target() -> None:
     archive = tar_of(tar_entry(b"a", mode=0o755), tar_entry(b"l", kind=b"2", link=b"a", mode=0o777))
     assert read_archive(archive, "a.tar").files["l"].executable
 
 
-def test_a_hard_link_is_a_second_name_of_an_earlier_file() -> None:
+def test_hard_link_copies_earlier_file() -> None:
     archive = tar_of(tar_entry(b"d/a", b"1", mode=0o755), tar_entry(b"l", kind=b"1", link=b"./d/a"))
     package = read_archive(archive, "a.tar")
     assert package.files["l"] == package.files["d/a"]
@@ -79,20 +79,20 @@ MONOREPO: Members = [
 
 
 @pytest.mark.parametrize("path", ["plugins/a", "current", "/plugins/a/"])
-def test_a_subtree_leaves_out_what_is_really_outside_of_it(path: str) -> None:
+def test_subtree_omits_links_that_leave_it(path: str) -> None:
     subtree = package_of(MONOREPO, "tar").subtree(path)
     assert list(subtree.files) == ["common/x.md", "plugin.json", "skills/s/x.md"]
     assert subtree.outside == ("more/notes.md", "skills/s/notes.md")
     assert subtree.links == {"skills/s/x.md": "common/x.md"}
 
 
-def test_a_subtree_of_a_subtree_has_a_narrower_root() -> None:
+def test_nested_subtree_narrows_the_root() -> None:
     skill = package_of(MONOREPO, "tar").subtree("plugins/a").subtree("skills/s")
     assert list(skill.files) == []
     assert skill.outside == ("notes.md", "x.md")
 
 
-def test_a_subtree_that_does_not_exist_is_empty() -> None:
+def test_missing_subtree_is_empty() -> None:
     package = package_of(MONOREPO, "tar")
     assert package.subtree("plugins/b").files == {}
     assert package.subtree("plugins/a/plugin.json").files == {}

@@ -1,4 +1,4 @@
-"""A cache with known content, and what lies in it."""
+"""Sample packages and helpers for inspecting cache files."""
 
 from __future__ import annotations
 
@@ -30,30 +30,27 @@ OTHER_PACKAGE = Package({"SKILL.md": PackageFile(b"other")})
 
 
 def entry_of(directory: Path, source: ArtifactSource = SOURCE) -> Path:
-    """The file of a source's entry."""
     return directory / "sources" / CacheKey(source, SETTINGS).filename
 
 
 def content_of(directory: Path, source: ArtifactSource = SOURCE) -> Path:
-    """The file of a source's content, as its entry names it."""
     return directory / "contents" / str(document_of(entry_of(directory, source))["content"])
 
 
 def document_of(entry: Path) -> dict[str, Any]:
-    """The JSON of an entry."""
     document: dict[str, Any] = json.loads(entry.read_bytes().split(b"\n")[1])
     return document
 
 
 def reseal(entry: Path, **changes: Any) -> None:
-    """Change members of an entry as somebody would who knows how entries are written."""
+    """Modify an entry and recompute its checksum, as an attacker could."""
     document = {**document_of(entry), **changes}
     line = json.dumps(document, sort_keys=True, separators=(",", ":")).encode()
     entry.write_bytes(hashlib.sha256(line).hexdigest().encode() + b"\n" + line)
 
 
 def snapshot(directory: Path) -> dict[str, tuple[int, object]]:
-    """Every path below a folder with its mode and what it holds; nothing is opened that is not a file."""
+    """Return the mode and content of every path under `directory`, opening only regular files."""
     return {path.relative_to(directory).as_posix(): _state(path) for path in sorted(directory.rglob("*"))}
 
 
@@ -66,6 +63,6 @@ def _state(path: Path) -> tuple[int, object]:
 
 
 def age(path: Path, seconds: float) -> None:
-    """Let a file be that old."""
+    """Move a file's modification time back by `seconds`."""
     time = path.lstat().st_mtime - seconds
     os.utime(path, (time, time), follow_symlinks=False)

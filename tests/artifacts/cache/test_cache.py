@@ -1,4 +1,4 @@
-"""The cache on disk: what was kept is read, what was touched is told, and nothing stops a run."""
+"""Test the disk cache: round trips, tamper detection, permissions and I/O failures."""
 
 from __future__ import annotations
 
@@ -39,26 +39,26 @@ from tests.artifacts.cache.caches import (
 
 @pytest.fixture
 def directory(tmp_path: Path) -> Path:
-    """Where a cache with two packages is."""
+    """Create a cache with two packages and return its directory."""
     cache = DiskCache(tmp_path / "artifacts")
     cache.put(SOURCE, SETTINGS, PACKAGE)
     cache.put(OTHER, SETTINGS, OTHER_PACKAGE)
     return tmp_path / "artifacts"
 
 
-def held(directory: Path, source: ArtifactSource = SOURCE) -> Package | None:
+def get_cached(directory: Path, source: ArtifactSource = SOURCE) -> Package | None:
     return DiskCache(directory).get(source, SETTINGS)
 
 
 def failure_of(directory: Path) -> ArtifactError:
     with pytest.raises(ArtifactError) as failure:
-        held(directory)
+        get_cached(directory)
     return failure.value
 
 
-def test_what_was_kept_is_read(directory: Path) -> None:
-    assert held(directory) == PACKAGE
-    assert held(directory, OTHER) == OTHER_PACKAGE
+def test_round_trip(directory: Path) -> None:
+    assert get_cached(directory) == PACKAGE
+    assert get_cached(directory, OTHER) == OTHER_PACKAGE
 
 
 @pytest.mark.parametrize(
@@ -72,24 +72,24 @@ def test_what_was_kept_is_read(directory: Path) -> None:
     ],
     ids=["the root", "another path", "another origin", "other settings", "no settings"],
 )
-def test_only_the_same_source_with_the_same_settings_is_held(
+def test_different_source_or_settings_is_a_miss(
     directory: Path, source: ArtifactSource, settings: dict[str, str]
 ) -> None:
     assert DiskCache(directory).get(source, settings) is None
 
 
-def test_no_cache_holds_nothing() -> None:
+def test_no_cache_stores_nothing() -> None:
     NoCache().put(SOURCE, SETTINGS, PACKAGE)
     assert NoCache().get(SOURCE, SETTINGS) is None
 
 
-def test_a_cache_that_is_only_read_makes_nothing(tmp_path: Path) -> None:
-    assert held(tmp_path / "artifacts") is None
+def test_read_creates_no_files(tmp_path: Path) -> None:
+    assert get_cached(tmp_path / "artifacts") is None
     assert list(tmp_path.iterdir()) == []
 
 
 @pytest.mark.parametrize("mask", [0o000, 0o077])
-def test_files_and_directories_are_the_users_alone_under_any_umask(tmp_path: Path, mask: int) -> None:
+def test_files_are_private_under_any_umask(tmp_path: Path, mask: int) -> None:
     before = os.umask(mask)
     try:
         DiskCache(tmp_path / "artifacts").put(SOURCE, SETTINGS, PACKAGE)
@@ -99,19 +99,19 @@ def test_files_and_directories_are_the_users_alone_under_any_umask(tmp_path: Pat
     assert sorted(found) == [(False, 0o600)] * 2 + [(True, 0o700)] * 3
 
 
-def test_reading_tells_that_it_was_used(directory: Path) -> None:
+def test_read_updates_last_use(directory: Path) -> None:
     age(entry_of(directory), 10_000)
     before = entry_of(directory).stat().st_mtime
-    assert held(directory)
+    assert get_cached(directory)
     assert entry_of(directory).stat().st_mtime > before + 5000
 
 
-def test_two_sources_of_one_content_are_two_artifacts(directory: Path) -> None:
+def test_sources_with_equal_content_are_independent(directory: Path) -> None:
     same = ArtifactSource(OTHER.origin, "b")
     DiskCache(directory).put(same, SETTINGS, PACKAGE)
     content_of(directory).unlink()
-    assert held(directory) is None
-    assert held(directory, same) == PACKAGE
+    assert get_cached(directory) is None
+    assert get_cached(directory, same) == PACKAGE
 
 
 def flip_in_header(directory: Path) -> Path:
@@ -126,7 +126,7 @@ def flip_in_entry(directory: Path) -> Path:
     return _flip(entry_of(directory), -3)
 
 
-def flip_in_seal(directory: Path) -> Path:
+def flip_in_checksum(directory: Path) -> Path:
     return _flip(entry_of(directory), 0)
 
 
@@ -159,11 +159,11 @@ def empty_entry(directory: Path) -> Path:
     return entry_of(directory)
 
 
-def swell_content(directory: Path) -> Path:
+def oversize_content(directory: Path) -> Path:
     return _resized(content_of(directory), 1 << 40)
 
 
-def swell_entry(directory: Path) -> Path:
+def oversize_entry(directory: Path) -> Path:
     return _resized(entry_of(directory), 1 << 40)
 
 
@@ -173,7 +173,7 @@ def _resized(path: Path, by: int) -> Path:
 
 
 def rename_content(directory: Path) -> Path:
-    """Another name for the content, and an entry that agrees with that."""
+    """Rename the content file and update the entry to match."""
     target = directory / "contents" / ("0" * 64)
     content_of(directory).rename(target)
     reseal(entry_of(directory), content=target.name)
@@ -262,7 +262,7 @@ def _replaced(path: Path, make: Callable[[Path], object]) -> Path:
 
 
 def _listen(path: Path) -> None:
-    """Make a socket; its path has to be short, so it is made from within its folder."""
+    """Create a Unix socket by relative path, because socket paths have a short length limit."""
     before = Path.cwd()
     os.chdir(path.parent)
     try:
@@ -276,14 +276,14 @@ TAMPERING: list[Callable[[Path], Path]] = [
     flip_in_header,
     flip_in_bytes,
     flip_in_entry,
-    flip_in_seal,
+    flip_in_checksum,
     cut_content,
     cut_entry,
     lengthen_content,
     empty_content,
     empty_entry,
-    swell_content,
-    swell_entry,
+    oversize_content,
+    oversize_entry,
     rename_content,
     name_other_content,
     name_other_content_with_its_tree_digest,
@@ -302,23 +302,21 @@ TAMPERING: list[Callable[[Path], Path]] = [
 
 
 @pytest.mark.parametrize("tamper", TAMPERING, ids=lambda tamper: tamper.__name__)
-def test_tampering_is_told_with_its_place_and_left_as_it_is(
-    directory: Path, tamper: Callable[[Path], Path]
-) -> None:
-    place = tamper(directory)
+def test_tampering_is_reported_and_not_repaired(directory: Path, tamper: Callable[[Path], Path]) -> None:
+    location = tamper(directory)
     before = snapshot(directory)
     failure = failure_of(directory)
     assert failure.reason is Reason.ARTIFACT_DIGEST_MISMATCH
-    assert f"`{place}` is not what was kept: expected " in failure.message
+    assert f"`{location}` is corrupt: expected " in failure.message
     assert ", got " in failure.message
-    assert "the disk damaged the file, or somebody tampered with it" in (failure.hint or "")
+    assert "kagent-render cache prune --all" in (failure.hint or "")
     DiskCache(directory).put(SOURCE, SETTINGS, PACKAGE)
     DiskCache(directory).put(SOURCE, SETTINGS, OTHER_PACKAGE)
     assert failure_of(directory).message == failure.message
     assert snapshot(directory) == before
 
 
-def test_what_a_digest_should_be_and_what_it_is_are_both_told(directory: Path) -> None:
+def test_error_shows_expected_and_actual_values(directory: Path) -> None:
     digest = content_of(directory).name
     flip_in_bytes(directory)
     assert f"expected sha256 `{digest}`, got `" in failure_of(directory).message
@@ -330,13 +328,13 @@ def test_what_a_digest_should_be_and_what_it_is_are_both_told(directory: Path) -
     )
 
 
-def test_a_damaged_artifact_leaves_the_others_usable(directory: Path) -> None:
+def test_corruption_affects_only_one_artifact(directory: Path) -> None:
     flip_in_bytes(directory)
-    assert held(directory, OTHER) == OTHER_PACKAGE
+    assert get_cached(directory, OTHER) == OTHER_PACKAGE
 
 
-def test_an_artifact_beyond_the_limits_of_a_run_is_told(directory: Path) -> None:
-    with pytest.raises(ArtifactError, match="expected what an archive may hold"):
+def test_rejects_cached_artifact_over_limits(directory: Path) -> None:
+    with pytest.raises(ArtifactError, match="expected safe content"):
         DiskCache(directory, SizeLimits(content=5)).get(SOURCE, SETTINGS)
 
 
@@ -360,26 +358,26 @@ def leave_partial_files(directory: Path) -> None:
 @pytest.mark.parametrize(
     "lose", [remove_content, remove_entry, remove_contents, leave_partial_files], ids=lambda it: it.__name__
 )
-def test_what_is_gone_is_not_held_and_kept_again(directory: Path, lose: Callable[[Path], None]) -> None:
+def test_missing_files_are_a_miss_and_can_be_recached(directory: Path, lose: Callable[[Path], None]) -> None:
     lose(directory)
-    assert held(directory) is None
+    assert get_cached(directory) is None
     DiskCache(directory).put(SOURCE, SETTINGS, PACKAGE)
-    assert held(directory) == PACKAGE
+    assert get_cached(directory) == PACKAGE
 
 
-def test_an_entry_is_not_replaced_when_its_content_is_gone_and_another_came(directory: Path) -> None:
+def test_dangling_entry_is_not_replaced_by_different_content(directory: Path) -> None:
     remove_content(directory)
     before = snapshot(directory)
     DiskCache(directory).put(SOURCE, SETTINGS, OTHER_PACKAGE)
     assert snapshot(directory) == before
-    assert held(directory) is None
+    assert get_cached(directory) is None
 
 
-def open_for_others(directory: Path) -> None:
+def make_group_writable(directory: Path) -> None:
     directory.chmod(0o770)
 
 
-def open_sources_for_others(directory: Path) -> None:
+def make_sources_world_writable(directory: Path) -> None:
     (directory / "sources").chmod(0o702)
 
 
@@ -403,8 +401,8 @@ def file_for_directory(directory: Path) -> None:
 @pytest.mark.parametrize(
     "change",
     [
-        open_for_others,
-        open_sources_for_others,
+        make_group_writable,
+        make_sources_world_writable,
         link_sources,
         link_contents,
         link_directory,
@@ -412,31 +410,29 @@ def file_for_directory(directory: Path) -> None:
     ],
     ids=lambda it: it.__name__,
 )
-def test_a_directory_that_is_not_the_users_alone_is_not_used(
-    directory: Path, change: Callable[[Path], None]
-) -> None:
+def test_ignores_insecure_directory(directory: Path, change: Callable[[Path], None]) -> None:
     change(directory)
     before = snapshot(directory.parent)
-    assert held(directory) is None
+    assert get_cached(directory) is None
     DiskCache(directory).put(ArtifactSource(OTHER.origin, "new"), SETTINGS, PACKAGE)
     assert snapshot(directory.parent) == before
 
 
-def test_a_directory_of_another_user_is_not_used(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ignores_directory_of_another_user(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     other = os.geteuid() + 1
     monkeypatch.setattr(os, "geteuid", lambda: other)
-    assert held(directory) is None
+    assert get_cached(directory) is None
 
 
-def test_a_directory_that_cannot_be_made_holds_nothing() -> None:
+def test_ignores_directory_that_cannot_be_created() -> None:
     cache = DiskCache(Path("/proc/nowhere/artifacts"))
     cache.put(SOURCE, SETTINGS, PACKAGE)
     assert cache.get(SOURCE, SETTINGS) is None
 
 
 @contextmanager
-def small_files(size: int) -> Iterator[None]:
-    """Let the system refuse every byte beyond `size` of a file, as a full disk does."""
+def limit_file_size(size: int) -> Iterator[None]:
+    """Simulate a full disk by limiting files to `size` bytes."""
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     handler = signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
     resource.setrlimit(resource.RLIMIT_FSIZE, (size, limits[1]))
@@ -447,19 +443,17 @@ def small_files(size: int) -> Iterator[None]:
         signal.signal(signal.SIGXFSZ, handler)
 
 
-def test_what_does_not_fit_on_the_disk_is_not_kept_and_leaves_nothing(directory: Path) -> None:
+def test_full_disk_leaves_no_partial_files(directory: Path) -> None:
     new = ArtifactSource(OTHER.origin, "new")
     before = snapshot(directory)
-    with small_files(100_000):
+    with limit_file_size(100_000):
         DiskCache(directory).put(new, SETTINGS, Package({"large": PackageFile(b"a" * 200_000)}))
     assert snapshot(directory) == before
-    assert held(directory, new) is None
+    assert get_cached(directory, new) is None
 
 
 @pytest.mark.parametrize("name", ["open", "mkdir", "fchmod", "write", "fsync", "rename", "utime", "stat"])
-def test_a_system_that_refuses_does_not_fail_a_run(
-    directory: Path, name: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_ignores_io_errors(directory: Path, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(*arguments: object, **named: object) -> None:
         raise OSError(errno.EROFS, "read-only")
 
@@ -467,12 +461,12 @@ def test_a_system_that_refuses_does_not_fail_a_run(
     with monkeypatch.context() as patch:
         patch.setattr(os, name, refuse)
         DiskCache(directory).put(ArtifactSource(OTHER.origin, "new"), SETTINGS, PACKAGE)
-        found = held(directory)
+        found = get_cached(directory)
     assert found == (None if name == "open" else PACKAGE)
     assert name == "utime" or snapshot(directory) == before
 
 
-def test_an_entry_says_nothing_but_source_settings_and_digests(directory: Path) -> None:
+def test_entry_format(directory: Path) -> None:
     assert document_of(entry_of(directory)) == {
         "content": content_of(directory).name,
         "settings": SETTINGS,
@@ -481,8 +475,7 @@ def test_an_entry_says_nothing_but_source_settings_and_digests(directory: Path) 
     }
 
 
-def test_a_damaged_content_is_never_named_again(tmp_path: Path) -> None:
-    """Somebody removed the entry of a damaged content, and not the content."""
+def test_new_entry_never_points_to_corrupt_content(tmp_path: Path) -> None:
     cache = DiskCache(tmp_path / "cache")
     cache.put(SOURCE, {}, PACKAGE)
     (content,) = (tmp_path / "cache" / "contents").iterdir()

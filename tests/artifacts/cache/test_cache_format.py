@@ -1,4 +1,4 @@
-"""The cache's files as bytes: what was written is read, and nothing else, whoever gave it the right name."""
+"""Test the encoding of cache files, including forged files with valid checksums."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from kagent_render.artifacts.cache import (
 from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.net import SizeLimits
 
-SUBJECT = CacheKey(ArtifactSource(OciSource(f"registry.example.com/a@sha256:{'0' * 64}"), "a"), {"x": "y"})
+KEY = CacheKey(ArtifactSource(OciSource(f"registry.example.com/a@sha256:{'0' * 64}"), "a"), {"x": "y"})
 LIMITS = SizeLimits(entries=20, content=1000)
 
 _TEXTS = st.text('aé日`\n"\\\U0001f600', max_size=5)
@@ -45,11 +45,11 @@ ORIGINS = st.one_of(
     st.builds(GitSource, _TEXTS, _TEXTS),
     st.builds(S3Source, _TEXTS, _TEXTS, _TEXTS, *[st.none() | _TEXTS.filter(bool)] * 2),
 )
-SUBJECTS = st.builds(
+KEYS = st.builds(
     CacheKey, st.builds(ArtifactSource, ORIGINS, _TEXTS), st.dictionaries(_TEXTS, _TEXTS, max_size=2)
 )
 _SHA256 = st.binary(max_size=2).map(lambda data: hashlib.sha256(data).hexdigest())
-ENTRIES = st.builds(SourceEntry, SUBJECTS, _SHA256, _SHA256.map("sha256:{}".format))
+ENTRIES = st.builds(SourceEntry, KEYS, _SHA256, _SHA256.map("sha256:{}".format))
 quickly = settings(max_examples=100, derandomize=True, deadline=None, database=None)
 
 
@@ -58,71 +58,69 @@ def sha256(data: bytes) -> str:
 
 
 @quickly
-@given(SUBJECTS, PACKAGES)
-def test_a_content_that_was_written_is_read(subject: CacheKey, package: Package) -> None:
-    data = encode_content(subject, package, LIMITS)
-    assert decode_content(data, sha256(data), LIMITS) == (subject, package)
+@given(KEYS, PACKAGES)
+def test_content_round_trip(key: CacheKey, package: Package) -> None:
+    data = encode_content(key, package, LIMITS)
+    assert decode_content(data, sha256(data), LIMITS) == (key, package)
 
 
 @quickly
 @given(ENTRIES)
-def test_an_entry_that_was_written_is_read(entry: SourceEntry) -> None:
+def test_entry_round_trip(entry: SourceEntry) -> None:
     assert decode_entry(encode_entry(entry)) == entry
 
 
 @quickly
-@given(SUBJECTS)
-def test_an_identity_gives_its_source(subject: CacheKey) -> None:
-    assert parse_identity(source_identity(subject.source)) == subject.source
+@given(KEYS)
+def test_source_identity_round_trip(key: CacheKey) -> None:
+    assert parse_identity(source_identity(key.source)) == key.source
 
 
-def flipped(data: bytes, draw: st.DataObject) -> bytes:
+def flip_byte(data: bytes, draw: st.DataObject) -> bytes:
     at = draw.draw(st.integers(0, len(data) - 1))
     return data[:at] + bytes([data[at] ^ draw.draw(st.integers(1, 255))]) + data[at + 1 :]
 
 
 @quickly
-@given(SUBJECTS, PACKAGES, st.data())
-def test_any_changed_byte_of_a_content_is_caught(
-    subject: CacheKey, package: Package, draw: st.DataObject
-) -> None:
-    data = encode_content(subject, package, LIMITS)
+@given(KEYS, PACKAGES, st.data())
+def test_detects_any_changed_content_byte(key: CacheKey, package: Package, draw: st.DataObject) -> None:
+    data = encode_content(key, package, LIMITS)
     with pytest.raises(CorruptCacheError):
-        decode_content(flipped(data, draw), sha256(data), LIMITS)
+        decode_content(flip_byte(data, draw), sha256(data), LIMITS)
 
 
 @quickly
 @given(ENTRIES, st.data())
-def test_any_changed_byte_of_an_entry_is_caught(entry: SourceEntry, draw: st.DataObject) -> None:
+def test_detects_any_changed_entry_byte(entry: SourceEntry, draw: st.DataObject) -> None:
     with pytest.raises(CorruptCacheError):
-        decode_entry(flipped(encode_entry(entry), draw))
+        decode_entry(flip_byte(encode_entry(entry), draw))
 
 
 @quickly
-@given(SUBJECTS, SUBJECTS)
-def test_keys_are_equal_for_equal_subjects_only(one: CacheKey, other: CacheKey) -> None:
+@given(KEYS, KEYS)
+def test_filenames_are_unique_per_key(one: CacheKey, other: CacheKey) -> None:
     assert (one.filename == other.filename) == (one == other)
 
 
-def test_the_order_of_settings_does_not_change_the_key() -> None:
+def test_settings_order_does_not_affect_key() -> None:
     one, other = ({"a": "1", "b": "2"}, {"b": "2", "a": "1"})
-    assert CacheKey(SUBJECT.source, one).filename == CacheKey(SUBJECT.source, other).filename
+    assert CacheKey(KEY.source, one).filename == CacheKey(KEY.source, other).filename
 
 
 def content(body: bytes = b"ab", **changes: Any) -> bytes:
-    """A file of content as somebody else may write it."""
+    """Forge a content file with the given header fields."""
     document: dict[str, Any] = {
         "files": [["f", "644", 1], ["g", "755", 1]],
         "links": {"g": "f"},
         "outside": ["o"],
-        "settings": dict(SUBJECT.settings),
-        "source": source_identity(SUBJECT.source),
+        "settings": dict(KEY.settings),
+        "source": source_identity(KEY.source),
         **changes,
     }
     return json.dumps(document, sort_keys=True, separators=(",", ":")).encode() + b"\n" + body
 
 
-def named(*paths: Any) -> bytes:
+def content_with_paths(*paths: Any) -> bytes:
     return content(b"", files=[[path, "644", 0] for path in paths], links={}, outside=[])
 
 
@@ -132,13 +130,13 @@ HOSTILE = {
     "no JSON": b"{\nab",
     "a list": b"[]\nab",
     "deep": b"[" * 100_000 + b"\n",
-    "other spelling": content().replace(b":", b": "),
+    "non-canonical JSON": content().replace(b":", b": "),
     "UTF-16": content(b"").decode().encode("utf-16"),
-    "one more member": content(more=1),
+    "unknown field": content(more=1),
     "too few bytes": content(b"a"),
     "too many bytes": content(b"abc"),
     "a size below zero": content(files=[["f", "644", -1], ["g", "644", 3]]),
-    "a size that is a truth": content(files=[["f", "644", True], ["g", "644", 1]]),
+    "boolean size": content(files=[["f", "644", True], ["g", "644", 1]]),
     "a fraction": content(files=[["f", "644", 1.0], ["g", "644", 1]]),
     "the same bytes many times": content(
         files=[[name, "644", size] for name in "fg" for size in (2, -2)] + [["h", "644", 2]]
@@ -146,23 +144,23 @@ HOSTILE = {
     "another mode": content(files=[["f", "4755", 1], ["g", "755", 1]]),
     "files that are text": content(files="fg"),
     "files out of order": content(files=[["g", "644", 1], ["f", "644", 1]]),
-    "a file twice": named("f", "f"),
-    "a path that is a number": named(5),
-    "a path that is a list": named(["f"]),
-    "an absolute path": named("/f"),
-    "a path that leaves": named("../f"),
-    "a path of Git": named(".git/config"),
-    "a decomposed path": named("e\u0301"),
-    "half a character": named("\ud800"),
-    "a trailing slash": named("f/"),
-    "no path": named(""),
-    "case": named("f", "F"),
-    "a file and a directory": named("f", "f/g"),
+    "a file twice": content_with_paths("f", "f"),
+    "a path that is a number": content_with_paths(5),
+    "a path that is a list": content_with_paths(["f"]),
+    "an absolute path": content_with_paths("/f"),
+    "a path that leaves": content_with_paths("../f"),
+    "a path of Git": content_with_paths(".git/config"),
+    "a decomposed path": content_with_paths("e\u0301"),
+    "lone surrogate": content_with_paths("\ud800"),
+    "a trailing slash": content_with_paths("f/"),
+    "no path": content_with_paths(""),
+    "case": content_with_paths("f", "F"),
+    "a file and a directory": content_with_paths("f", "f/g"),
     "a link from outside": content(links={"../g": "f"}),
     "a link to outside": content(links={"g": "../f"}),
     "a link to a number": content(links={"g": 1}),
     "links in a list": content(links=["g"]),
-    "a place outside that leaves": content(outside=["../o"]),
+    "escaping outside path": content(outside=["../o"]),
     "outside as text": content(outside="o"),
     "settings that are numbers": content(settings={"x": 1}),
     "no settings": content(settings=None),
@@ -173,32 +171,32 @@ HOSTILE = {
     "a region that is a number": content(
         source={"s3": {"bucket": "a", "key": "b", "versionId": "c", "region": 1}}
     ),
-    "too many files": named(*map(str, range(21))),
+    "too many files": content_with_paths(*map(str, range(21))),
     "too many links": content(links={str(number): "f" for number in range(21)}),
-    "too many places outside": content(outside=[str(number) for number in range(21)]),
+    "too many outside paths": content(outside=[str(number) for number in range(21)]),
     "too much content": content(b"a" * 1001, files=[["f", "644", 1001]]),
     "too long a line": content(more="a" * MAX_HEADER_BYTES),
 }
 
 
-def test_the_content_that_the_hostile_ones_change_is_good() -> None:
-    subject, package = decode_content(content(), sha256(content()), LIMITS)
-    assert subject == SUBJECT
+def test_unmodified_forged_content_is_valid() -> None:
+    key, package = decode_content(content(), sha256(content()), LIMITS)
+    assert key == KEY
     assert package == Package({"f": PackageFile(b"a"), "g": PackageFile(b"b", True)}, {"g": "f"}, ("o",))
 
 
 @pytest.mark.parametrize("data", HOSTILE.values(), ids=HOSTILE)
-def test_a_content_with_the_right_digest_may_still_be_hostile(data: bytes) -> None:
+def test_rejects_hostile_content_with_valid_digest(data: bytes) -> None:
     with pytest.raises(CorruptCacheError):
         decode_content(data, sha256(data), LIMITS)
 
 
-def sealed(**changes: Any) -> bytes:
-    """An entry as somebody else may write it."""
+def forge_entry(**changes: Any) -> bytes:
+    """Forge an entry with a valid checksum."""
     document: dict[str, Any] = {
         "content": "0" * 64,
-        "settings": dict(SUBJECT.settings),
-        "source": source_identity(SUBJECT.source),
+        "settings": dict(KEY.settings),
+        "source": source_identity(KEY.source),
         "treeDigest": f"sha256:{'0' * 64}",
         **changes,
     }
@@ -208,36 +206,36 @@ def sealed(**changes: Any) -> bytes:
 
 HOSTILE_ENTRIES = {
     "empty": b"",
-    "a seal alone": sha256(b"").encode() + b"\n",
+    "checksum only": sha256(b"").encode() + b"\n",
     "deep": sha256(b"[" * 60_000).encode() + b"\n" + b"[" * 60_000,
-    "a path as content": sealed(content="../" * 20 + "pass"),
-    "a number as content": sealed(content=1),
-    "a long content": sealed(content="0" * 65),
-    "a number as tree digest": sealed(treeDigest=1),
-    "a tree digest of another kind": sealed(treeDigest="sha1:0"),
-    "one more member": sealed(more=1),
-    "no source": sealed(source=None),
+    "a path as content": forge_entry(content="../" * 20 + "pass"),
+    "a number as content": forge_entry(content=1),
+    "a long content": forge_entry(content="0" * 65),
+    "a number as tree digest": forge_entry(treeDigest=1),
+    "a tree digest of another kind": forge_entry(treeDigest="sha1:0"),
+    "unknown field": forge_entry(more=1),
+    "no source": forge_entry(source=None),
 }
 
 
 @pytest.mark.parametrize("data", HOSTILE_ENTRIES.values(), ids=HOSTILE_ENTRIES)
-def test_an_entry_with_the_right_seal_may_still_be_hostile(data: bytes) -> None:
-    assert decode_entry(sealed())
+def test_rejects_hostile_entry_with_valid_checksum(data: bytes) -> None:
+    assert decode_entry(forge_entry())
     with pytest.raises(CorruptCacheError):
         decode_entry(data)
 
 
-UNFIT = {
+UNCACHEABLE = {
     "too much content": Package({"f": PackageFile(b"a" * 1001)}),
     "too many files": Package({str(number): PackageFile(b"") for number in range(21)}),
     "too long a list": Package({}, {}, tuple(f"{'a/' * 500}{number}" for number in range(20_000))),
-    "half a character": Package({"\ud800": PackageFile(b"")}),
-    "names that are one on some systems": Package({"a": PackageFile(b""), "A": PackageFile(b"")}),
+    "lone surrogate": Package({"\ud800": PackageFile(b"")}),
+    "case collision": Package({"a": PackageFile(b""), "A": PackageFile(b"")}),
 }
 
 
-@pytest.mark.parametrize("package", UNFIT.values(), ids=UNFIT)
-def test_what_could_not_be_read_is_not_written(package: Package) -> None:
+@pytest.mark.parametrize("package", UNCACHEABLE.values(), ids=UNCACHEABLE)
+def test_does_not_encode_undecodable_package(package: Package) -> None:
     limits = LIMITS if not package.outside else SizeLimits(entries=20_000)
     with pytest.raises(ValueError):  # noqa: PT011
-        encode_content(SUBJECT, package, limits)
+        encode_content(KEY, package, limits)

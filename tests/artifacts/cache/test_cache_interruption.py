@@ -1,4 +1,4 @@
-"""A process that is killed before any call to the system leaves a cache that holds what it says."""
+"""Test that the cache stays consistent if a process is killed at any system call."""
 
 from __future__ import annotations
 
@@ -33,8 +33,8 @@ _CALLS = {
 }
 
 
-class Mortal:
-    """The module `os` of a process that is killed in the place of its n-th call, half-way through a write."""
+class KillingOs:
+    """A proxy for `os` that kills the process at the n-th call, halfway through if it is a write."""
 
     def __init__(self, left: int) -> None:
         self._left = left
@@ -55,11 +55,11 @@ class Mortal:
         return call
 
 
-def killed(moment: int, work: Callable[[], object]) -> bool:
-    """Do the work in a process that dies at its n-th call; False where it has fewer."""
+def run_until_killed(moment: int, work: Callable[[], object]) -> bool:
+    """Run `work` in a child that dies at call number `moment`. Return False if it finishes first."""
     child = os.fork()
     if child == 0:
-        vars(cache_files)["os"] = Mortal(moment)
+        vars(cache_files)["os"] = KillingOs(moment)
         status = 1
         try:
             work()
@@ -71,8 +71,8 @@ def killed(moment: int, work: Callable[[], object]) -> bool:
     return os.WIFSIGNALED(status)
 
 
-def assert_good(directory: Path) -> None:
-    """That nothing is held but what was kept, that it can be kept again, and that what was left can go."""
+def assert_consistent(directory: Path) -> None:
+    """Assert that the cache can still be read, written and pruned."""
     cache = DiskCache(directory)
     assert cache.get(SOURCE, SETTINGS) in (None, PACKAGE)
     cache.put(SOURCE, SETTINGS, PACKAGE)
@@ -82,11 +82,11 @@ def assert_good(directory: Path) -> None:
     assert not list(directory.rglob(".partial-*"))
 
 
-def test_keeping_may_be_killed(tmp_path: Path) -> None:
+def test_kill_during_put(tmp_path: Path) -> None:
     for moment in count():
         directory = tmp_path / str(moment)
-        died = killed(moment, partial(DiskCache(directory).put, SOURCE, SETTINGS, PACKAGE))
-        assert_good(directory)
+        died = run_until_killed(moment, partial(DiskCache(directory).put, SOURCE, SETTINGS, PACKAGE))
+        assert_consistent(directory)
         if not died:
             break
     assert moment > 15
@@ -95,14 +95,14 @@ def test_keeping_may_be_killed(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "age", [PRUNE_ALL, PruneCutoff(unused=PRUNE_ALL.unused, orphaned=0)], ids=["all", "unused"]
 )
-def test_pruning_may_be_killed(tmp_path: Path, age: PruneCutoff) -> None:
+def test_kill_during_prune(tmp_path: Path, age: PruneCutoff) -> None:
     for moment in count():
         directory = tmp_path / str(moment)
         DiskCache(directory).put(OTHER, SETTINGS, OTHER_PACKAGE)
         DiskCache(directory).put(SOURCE, SETTINGS, PACKAGE)
-        died = killed(moment, partial(prune_cache, directory, age))
+        died = run_until_killed(moment, partial(prune_cache, directory, age))
         assert DiskCache(directory).get(OTHER, SETTINGS) in (None, OTHER_PACKAGE)
-        assert_good(directory)
+        assert_consistent(directory)
         if not died:
             break
     assert moment > 8

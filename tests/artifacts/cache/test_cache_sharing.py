@@ -1,4 +1,4 @@
-"""Processes and threads share a cache: each reads what was kept or nothing, whatever the others do."""
+"""Test concurrent use of one cache by several processes and threads."""
 
 from __future__ import annotations
 
@@ -7,10 +7,14 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import pytest
+
 from kagent_render.api.hub import ArtifactSource, OciSource
 from kagent_render.artifacts.cache import DiskCache
 from kagent_render.artifacts.package import Package, PackageFile
 from tests.support import REPOSITORY
+
+pytestmark = pytest.mark.process
 
 PACKAGES = {
     ArtifactSource(OciSource(f"registry.example.com/a@sha256:{number:064}"), "a"): Package(
@@ -19,27 +23,27 @@ PACKAGES = {
     for number in range(6)
 }
 
-KEEPER = """
+WRITER = """
 import sys
 from pathlib import Path
-from tests.artifacts.cache.test_cache_sharing import keep_and_read
-keep_and_read(Path(sys.argv[1]))
+from tests.artifacts.cache.test_cache_sharing import write_and_read
+write_and_read(Path(sys.argv[1]))
 """
 
 PRUNER = """
 import sys
 from pathlib import Path
-from kagent_render.artifacts.cache.pruning import EVERYTHING, Age, prune
-folder = Path(sys.argv[1])
+from kagent_render.artifacts.cache import PRUNE_ALL, PruneCutoff, prune_cache
+directory = Path(sys.argv[1])
 print("started", flush=True)
 while not Path(sys.argv[2]).exists():
-    for age in (EVERYTHING, Age(unused=EVERYTHING.unused, leftover=0), Age(unused=0, leftover=0)):
-        prune(folder, age)
+    for cutoff in (PRUNE_ALL, PruneCutoff(PRUNE_ALL.unused, 0), PruneCutoff(0, 0)):
+        prune_cache(directory, cutoff)
 """
 
 
-def keep_and_read(directory: Path, *, threads: int = 8, rounds: int = 8) -> None:
-    """Keep and read every package in many threads; raises AssertionError for a wrong one."""
+def write_and_read(directory: Path, *, threads: int = 8, rounds: int = 8) -> None:
+    """Write and read packages from several threads, asserting that each read is correct or a miss."""
     cache = DiskCache(directory)
 
     def work(thread: int) -> None:
@@ -54,34 +58,34 @@ def keep_and_read(directory: Path, *, threads: int = 8, rounds: int = 8) -> None
         list(pool.map(work, range(threads)))
 
 
-def started(program: str, *arguments: Path) -> subprocess.Popen[bytes]:
+def start_script(program: str, *arguments: Path) -> subprocess.Popen[bytes]:
     command = [sys.executable, "-c", program, *map(str, arguments)]
     return subprocess.Popen(command, cwd=REPOSITORY, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
 
 
-def assert_ended_well(process: subprocess.Popen[bytes]) -> None:
-    _, said = process.communicate()
-    assert process.returncode == 0, said.decode()
+def assert_succeeds(process: subprocess.Popen[bytes]) -> None:
+    _, stderr = process.communicate()
+    assert process.returncode == 0, stderr.decode()
 
 
-def test_processes_with_many_threads_keep_and_read_the_same_sources(tmp_path: Path) -> None:
-    for process in [started(KEEPER, tmp_path / "artifacts") for _ in range(2)]:
-        assert_ended_well(process)
+def test_processes_with_many_threads_write_and_read_the_same_sources(tmp_path: Path) -> None:
+    for process in [start_script(WRITER, tmp_path / "artifacts") for _ in range(2)]:
+        assert_succeeds(process)
     cache = DiskCache(tmp_path / "artifacts")
     assert [cache.get(source, {}) for source in PACKAGES] == list(PACKAGES.values())
     assert len(list((tmp_path / "artifacts").rglob("*"))) == 2 + 2 * len(PACKAGES)
 
 
-def test_pruning_beside_readers_and_writers_takes_nothing_but_time(tmp_path: Path) -> None:
+def test_prune_during_reads_and_writes(tmp_path: Path) -> None:
     directory, stop = tmp_path / "artifacts", tmp_path / "stop"
-    pruner = started(PRUNER, directory, stop)
+    pruner = start_script(PRUNER, directory, stop)
     assert pruner.stdout is not None
     pruner.stdout.readline()
-    keeper = started(KEEPER, directory)
-    keep_and_read(directory)
-    assert_ended_well(keeper)
+    writer = start_script(WRITER, directory)
+    write_and_read(directory)
+    assert_succeeds(writer)
     stop.touch()
-    assert_ended_well(pruner)
-    keep_and_read(directory, threads=1)
+    assert_succeeds(pruner)
+    write_and_read(directory, threads=1)
     cache = DiskCache(directory)
     assert [cache.get(source, {}) for source in PACKAGES] == list(PACKAGES.values())

@@ -1,4 +1,4 @@
-"""`git http-backend` behind a small threaded server; also a program of its own, for measurements."""
+"""Serve repositories with `git http-backend`. Benchmarks run this module as a script."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ from tests.support import find_program, skip_or_fail
 def git_backend(
     root: Path, *, version_2: bool = True, login: str | None = None, pusher: str | None = None
 ) -> Answer:
-    """Serve the repositories below `root`; `login` is `USER:PASSWORD`, which is then asked for.
+    """Serve the repositories under `root`, requiring `login` (`USER:PASSWORD`) if it is set.
 
-    Whoever asks is the user `pusher`, whom Git lets push where `http.receivepack` does.
+    Setting `pusher` authenticates every request as that user, which allows pushes.
     """
     command = _program()
 
@@ -31,7 +31,7 @@ def git_backend(
         if pusher:
             variables["REMOTE_USER"] = pusher
         done = subprocess.run(command, input=request.body, capture_output=True, env=variables)
-        # One write: two small ones wait for each other in the kernel.
+        # Write once, to avoid delays from Nagle's algorithm.
         request.wfile.write(_http(done.stdout))
         request.wfile.flush()
 
@@ -40,7 +40,7 @@ def git_backend(
 
 @functools.cache
 def _program() -> str:
-    """Git's own CGI program, which some systems package apart from Git."""
+    """Locate `git-http-backend`, which some systems package separately."""
     done = subprocess.run([find_program("git"), "--exec-path"], capture_output=True, check=True, text=True)
     found = Path(done.stdout.strip()) / "git-http-backend"
     if not found.exists():
@@ -69,7 +69,7 @@ def _cgi(request: Request, root: Path, *, version_2: bool) -> dict[str, str]:
 
 
 def _http(output: bytes) -> bytes:
-    """A CGI program's output as an HTTP answer."""
+    """Convert CGI output to an HTTP response."""
     head, _, body = output.partition(b"\r\n\r\n")
     status = "200 OK"
     lines = []
@@ -84,7 +84,7 @@ def _http(output: bytes) -> bytes:
 
 
 def main() -> None:
-    """Serve the folder that is named until stdin ends; the URL is the first line of stdout."""
+    """Serve the given directory until stdin closes, after printing the server's URL."""
     with ScriptedServer(git_backend(Path(sys.argv[1]))) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         print(server.url, flush=True)

@@ -1,4 +1,4 @@
-"""Real Git servers over HTTP."""
+"""Fixtures for real Git servers over HTTP."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.servers import ScriptedServer, serving
 
 @pytest.fixture(autouse=True)
 def no_settings(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> pytest.MonkeyPatch:
-    """An environment without proxies, credentials and trust of anybody's; gives the patch to add some."""
+    """Clear proxy, credential and CA settings from the environment."""
     for name in ("http_proxy", "https_proxy", "all_proxy", "no_proxy"):
         monkeypatch.delenv(name, raising=False)
         monkeypatch.delenv(name.upper(), raising=False)
@@ -35,15 +35,15 @@ CONTENT: Files = {
     "shared/notes.md": b"notes",
     "large.bin": bytes(range(256)) * 4_000,
 }
-GENERATIONS = 30
-"""How many commits each repository has; the tip is not the last one to be looked for."""
+COMMIT_COUNT = 30
+"""The number of commits in each repository."""
 
 
 @pytest.fixture(scope="session")
 def repositories(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Repository]:
-    """A repository of each object format with the same content; every commit changes one file."""
+    """Create a SHA-1 and a SHA-256 repository with the same history."""
     root = tmp_path_factory.mktemp("git")
-    commits = [{**CONTENT, "number": b"%d" % number} for number in range(GENERATIONS)]
+    commits = [{**CONTENT, "number": b"%d" % number} for number in range(COMMIT_COUNT)]
     found = {name: make_repository(root / name, *commits, object_format=name) for name in ("sha1", "sha256")}
     for repository in found.values():
         repository.allow("allowFilter")
@@ -52,21 +52,21 @@ def repositories(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Reposito
 
 @pytest.fixture(scope="session", params=["v2", "v0"])
 def server(repositories: dict[str, Repository], request: pytest.FixtureRequest) -> Iterator[ScriptedServer]:
-    """The repositories behind a server of each protocol version."""
+    """Serve the repositories with each protocol version."""
     root = repositories["sha1"].directory.parent
     with serving(git_backend(root, version_2=request.param == "v2")) as running:
         yield running
 
 
 @pytest.fixture(scope="session")
-def newest(repositories: dict[str, Repository]) -> Iterator[ScriptedServer]:
-    """The repositories behind a server of protocol version 2."""
+def v2_server(repositories: dict[str, Repository]) -> Iterator[ScriptedServer]:
+    """Serve the repositories with protocol version 2."""
     with serving(git_backend(repositories["sha1"].directory.parent)) as running:
         yield running
 
 
 @pytest.fixture(scope="session")
-def oldest(repositories: dict[str, Repository]) -> Iterator[ScriptedServer]:
-    """The repositories behind a server that does not know version 2."""
+def v0_server(repositories: dict[str, Repository]) -> Iterator[ScriptedServer]:
+    """Serve the repositories with protocol version 0."""
     with serving(git_backend(repositories["sha1"].directory.parent, version_2=False)) as running:
         yield running

@@ -1,4 +1,4 @@
-"""Packs built byte by byte, so that a test can make any part of them lie."""
+"""Build packs and protocol responses byte by byte, so that tests can corrupt any part."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def object_id(kind: int, data: bytes, algorithm: str = "sha1") -> str:
 
 
 def entry(kind: int, data: bytes, *, base: bytes = b"", size: int | None = None) -> bytes:
-    """One entry; `base` as it is written before the zlib stream, `size` lies about the data's."""
+    """Encode a pack entry. `base` is an encoded delta base, and `size` overrides the declared size."""
     left = len(data) if size is None else size
     head = bytearray([kind << 4 | left & 0x0F])
     left >>= 4
@@ -32,7 +32,7 @@ def entry(kind: int, data: bytes, *, base: bytes = b"", size: int | None = None)
 
 
 def number(value: int) -> bytes:
-    """7 bits a byte, the least significant first, as at the start of a delta."""
+    """Encode a little-endian varint, as used in delta headers."""
     output = bytearray()
     while value > 0x7F:
         output.append(value & 0x7F | 0x80)
@@ -41,7 +41,7 @@ def number(value: int) -> bytes:
 
 
 def distance(value: int) -> bytes:
-    """How far back the base of a delta is, as it is written before its zlib stream."""
+    """Encode the distance from an offset delta to its base."""
     output = [value & 0x7F]
     while value := value >> 7:
         value -= 1
@@ -50,7 +50,7 @@ def distance(value: int) -> bytes:
 
 
 def delta(base: bytes, added: bytes, *, base_size: int | None = None, size: int | None = None) -> bytes:
-    """All of a base of less than 64 KiB, and up to 127 bytes after it."""
+    """Build a delta that copies `base` (under 64 KiB) and appends `added` (up to 127 bytes)."""
     sizes = number(len(base) if base_size is None else base_size)
     sizes += number(len(base) + len(added) if size is None else size)
     return sizes + b"\xb0" + len(base).to_bytes(2, "little") + bytes([len(added)]) + added
@@ -59,7 +59,7 @@ def delta(base: bytes, added: bytes, *, base_size: int | None = None, size: int 
 def pack_of(
     *entries: bytes, count: int | None = None, trailer: bytes | None = None, algorithm: str = "sha1"
 ) -> bytes:
-    """A pack of entries; `count` and `trailer` lie about their number and the checksum."""
+    """Build a pack. `count` and `trailer` override the entry count and the checksum."""
     number_of = len(entries) if count is None else count
     body = b"PACK" + (2).to_bytes(4, "big") + number_of.to_bytes(4, "big") + b"".join(entries)
     return body + (hashlib.new(algorithm, body).digest() if trailer is None else trailer)
@@ -67,7 +67,7 @@ def pack_of(
 
 @dataclass
 class Objects:
-    """Objects by id, in the order in which they were added; gives the entries of a pack."""
+    """A collection of Git objects that can be encoded as a pack."""
 
     algorithm: str = "sha1"
     held: dict[str, tuple[int, bytes]] = field(default_factory=dict)
@@ -78,14 +78,14 @@ class Objects:
         return name
 
     def add_tree(self, entries: Iterable[tuple[bytes, bytes, str]]) -> str:
-        """A tree of modes, names and ids, in whatever order and of whatever sort they are."""
+        """Add a tree from (mode, name, ID) entries, without sorting or validating them."""
         return self.add(TREE, b"".join(b"%b %b\0%b" % (m, n, bytes.fromhex(i)) for m, n, i in entries))
 
     def add_commit(self, tree: str) -> str:
         return self.add(COMMIT, f"tree {tree}\nauthor a <a> 0 +0000\ncommitter a <a> 0 +0000\n\nx\n".encode())
 
     def add_files(self, files: Files) -> str:
-        """A commit of files by path."""
+        """Add a commit that contains `files` and return its ID."""
         return self.add_commit(self._directory({path.encode(): content for path, content in files.items()}))
 
     def _directory(self, files: Mapping[bytes, bytes | Node]) -> str:
@@ -115,12 +115,12 @@ def pkt(*lines: bytes) -> bytes:
 
 
 def banded(pack: bytes, band: bytes = b"\1", size: int = 60_000) -> bytes:
-    """Bytes in lines of one band."""
+    """Split data into pkt-lines on one side-band channel."""
     return pkt(*(band + pack[at : at + size] for at in range(0, len(pack), size)))
 
 
 def capabilities(*features: bytes, algorithm: str = "sha1") -> bytes:
-    """The advertisement of a server of protocol version 2."""
+    """Build a version 2 advertisement."""
     return (
         pkt(b"# service=git-upload-pack\n")
         + b"0000"
@@ -131,19 +131,19 @@ def capabilities(*features: bytes, algorithm: str = "sha1") -> bytes:
 
 
 def packfile(pack: bytes) -> bytes:
-    """The answer of protocol version 2 that brings a pack."""
+    """Build a version 2 fetch response."""
     return pkt(b"packfile\n") + banded(pack) + b"0000"
 
 
 def speaking(
     answer: bytes | Callable[[bytes], bytes], advertisement: bytes | None = None, algorithm: str = "sha1"
 ) -> Answer:
-    """A server that answers every request for objects with the same, or with what `answer` makes of it."""
-    told = capabilities(algorithm=algorithm) if advertisement is None else advertisement
+    """Return a handler that replies to each fetch with fixed bytes, or with a function of the request."""
+    advertised = capabilities(algorithm=algorithm) if advertisement is None else advertisement
 
     def speak(request: Request) -> None:
         if request.command == "GET":
-            request.reply(told, Content_Type="application/x-git-upload-pack-advertisement")
+            request.reply(advertised, Content_Type="application/x-git-upload-pack-advertisement")
         else:
             body = answer if isinstance(answer, bytes) else answer(request.body)
             request.reply(body, Content_Type="application/x-git-upload-pack-result")

@@ -1,4 +1,4 @@
-"""Real repositories, written by `git fast-import`, so that every mode and every name is possible."""
+"""Create real repositories with `git fast-import`, which allows any file mode and name."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _KINDS = {"file": b"100644", "program": b"100755", "link": b"120000", "submodule
 
 @dataclass(frozen=True)
 class Node:
-    """What is at a path: its bytes, a link's target, or the id of a submodule's commit."""
+    """A tree entry. `data` is file content, a link target or a submodule's commit ID."""
 
     data: bytes
     kind: str = "file"
@@ -39,13 +39,13 @@ def submodule(commit: str = "1" * 40) -> Node:
 
 
 def git(directory: Path, *arguments: str, stdin: bytes = b"") -> bytes:
-    """What a Git command prints, without any settings of the machine's."""
-    surroundings = {name: value for name, value in os.environ.items() if not name.startswith("GIT_")}
+    """Run `git` without user or system configuration and return its output."""
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("GIT_")}
     done = subprocess.run(
         [find_program("git"), "-C", str(directory), *arguments],
         input=stdin,
         capture_output=True,
-        env={**surroundings, "GIT_CONFIG_GLOBAL": os.devnull, "GIT_CONFIG_NOSYSTEM": "1"},
+        env={**environment, "GIT_CONFIG_GLOBAL": os.devnull, "GIT_CONFIG_NOSYSTEM": "1"},
     )
     assert not done.returncode, done.stderr.decode()
     return done.stdout
@@ -53,7 +53,7 @@ def git(directory: Path, *arguments: str, stdin: bytes = b"") -> bytes:
 
 @dataclass(frozen=True)
 class Repository:
-    """A bare repository whose branch `main` has `commits`, the first one first."""
+    """A bare repository. `commits` lists the history of `main`, oldest first."""
 
     directory: Path
     commits: Sequence[str]
@@ -62,14 +62,14 @@ class Repository:
         return git(self.directory, *arguments, stdin=stdin).decode().strip()
 
     def archive(self, commit: str) -> bytes:
-        """The tar archive of a commit, attributes of the repository's own included."""
+        """Return the output of `git archive` for a commit."""
         return git(self.directory, "archive", "--format=tar", commit)
 
     def plant(self, name: str, kind: str, data: bytes) -> None:
-        """Put other content in the place of a loose object, as whoever may write there can."""
-        place = self.directory / "objects" / name[:2] / name[2:]
-        place.chmod(0o644)
-        place.write_bytes(zlib.compress(b"%b %d\0%b" % (kind.encode(), len(data), data)))
+        """Overwrite a loose object with different content, keeping its ID."""
+        location = self.directory / "objects" / name[:2] / name[2:]
+        location.chmod(0o644)
+        location.write_bytes(zlib.compress(b"%b %d\0%b" % (kind.encode(), len(data), data)))
 
     def allow(self, name: str) -> None:
         """Set `uploadpack.<name>`."""
@@ -77,7 +77,7 @@ class Repository:
 
 
 def make_repository(directory: Path, *commits: Files, object_format: str = "sha1") -> Repository:
-    """A repository with commits that each hold exactly their files."""
+    """Create a repository with one commit for each set of files."""
     directory.mkdir(parents=True)
     git(directory, "init", "--quiet", "--bare", f"--object-format={object_format}", "--initial-branch=main")
     git(directory, "fast-import", "--quiet", stdin=b"".join(map(_commit, commits)) + b"done\n")

@@ -1,4 +1,4 @@
-"""Who may read: credentials from Git's helpers and netrc, certificates, proxies."""
+"""Test credentials, TLS and proxies for Git over HTTP."""
 
 from __future__ import annotations
 
@@ -11,20 +11,22 @@ from pathlib import Path
 
 import pytest
 import trustme
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.git.credentials import GitCredentials, find_credentials
 from kagent_render.git.errors import GitFetchError
 from tests.artifacts.git.backend import git_backend
-from tests.artifacts.git.fetching import HURRIED, failure, fetch
+from tests.artifacts.git.fetching import SHORT_RETRY, failure, fetch
 from tests.artifacts.git.packs import Objects, packfile, speaking
 from tests.artifacts.git.repositories import Repository, make_repository
+from tests.artifacts.messages import describe
 from tests.servers import Answer, Request, ScriptedServer, serving
 from tests.support import find_program
 
-HONEST = Objects()
-COMMIT_ID = HONEST.add_files({"a": b"honest"})
-HONEST_ANSWER = speaking(packfile(HONEST.pack))
+VALID = Objects()
+COMMIT_ID = VALID.add_files({"a": b"honest"})
+VALID_HANDLER = speaking(packfile(VALID.pack))
 LOGIN = "reader:secret-of-the-user"
 
 Settings = pytest.MonkeyPatch
@@ -37,18 +39,18 @@ def repository(tmp_path: Path) -> Repository:
 
 @pytest.fixture
 def private(repository: Repository) -> Iterator[ScriptedServer]:
-    """A real server that asks for a user name and a password."""
+    """Start a Git server that requires Basic authentication."""
     with serving(git_backend(repository.directory.parent, login=LOGIN)) as server:
         yield server
 
 
 def helper(directory: Path, script: str) -> None:
-    """Let the user's Git configuration name a credential helper."""
-    find_program("git")  # without it, nobody is asked
-    place = directory / "helper"
-    place.write_text(f"#!/bin/sh\n{script}\n")
-    place.chmod(0o755)
-    (directory / "gitconfig").write_text(f"[credential]\n\thelper = {place}\n")
+    """Install `script` as the user's credential helper."""
+    find_program("git")  # helpers are run through `git`
+    location = directory / "helper"
+    location.write_text(f"#!/bin/sh\n{script}\n")
+    location.chmod(0o755)
+    (directory / "gitconfig").write_text(f"[credential]\n\thelper = {location}\n")
 
 
 def answering(login: str) -> str:
@@ -57,72 +59,62 @@ def answering(login: str) -> str:
 
 
 @pytest.mark.server
-def test_a_credential_helper_is_asked(
-    private: ScriptedServer, repository: Repository, tmp_path: Path
-) -> None:
+def test_uses_credential_helper(private: ScriptedServer, repository: Repository, tmp_path: Path) -> None:
     helper(tmp_path, answering(LOGIN))
     assert fetch(f"{private.url}/r", repository.commits[0]).files["a"].data == b"private"
 
 
 @pytest.mark.server
-def test_a_netrc_file_is_read(
+def test_uses_netrc(
     private: ScriptedServer, repository: Repository, tmp_path: Path, no_settings: Settings
 ) -> None:
     user, _, password = LOGIN.partition(":")
-    for place in (tmp_path / ".netrc", tmp_path / "elsewhere"):
-        place.write_text(f"machine 127.0.0.1 login {user} password {password}\n")
+    for location in (tmp_path / ".netrc", tmp_path / "elsewhere"):
+        location.write_text(f"machine 127.0.0.1 login {user} password {password}\n")
         assert fetch(f"{private.url}/r", repository.commits[0]).files
-        place.rename(tmp_path / "elsewhere")
+        location.rename(tmp_path / "elsewhere")
         no_settings.setenv("NETRC", str(tmp_path / "elsewhere"))
 
 
 @pytest.mark.server
-@pytest.mark.parametrize(
-    ("login", "text", "hint"),
-    [
-        (None, "asks for credentials, and none were found", "git credential fill"),
-        ("reader:secret-but-wrong", "refused the credentials", "renew"),
-    ],
-)
-def test_missing_and_refused_credentials_are_told_apart(
+@pytest.mark.parametrize("login", [None, "reader:secret-but-wrong"], ids=["missing", "wrong"])
+def test_reports_missing_or_wrong_credentials(
     login: str | None,
-    text: str,
-    hint: str,
     private: ScriptedServer,
     repository: Repository,
     tmp_path: Path,
+    snapshot: SnapshotAssertion,
 ) -> None:
     if login:
         helper(tmp_path, answering(login))
-    told = failure(f"{private.url}/r", repository.commits[0])
-    assert told.reason is Reason.ARTIFACT_FETCH_FAILED
-    assert text in told.message
-    assert hint in (told.hint or "")
+    error = failure(f"{private.url}/r", repository.commits[0])
+    assert error.reason is Reason.ARTIFACT_FETCH_FAILED
+    assert describe(error) == snapshot
 
 
-def test_nobody_is_asked_unless_the_server_does(tmp_path: Path) -> None:
+def test_helper_is_not_run_without_401(tmp_path: Path) -> None:
     helper(tmp_path, f"touch {tmp_path}/asked")
-    with serving(HONEST_ANSWER) as server:
+    with serving(VALID_HANDLER) as server:
         assert fetch(server.url, COMMIT_ID).files
     assert not (tmp_path / "asked").exists()
 
 
-def test_helpers_are_only_asked_and_never_told_to_change_anything(tmp_path: Path) -> None:
+def test_helper_is_never_asked_to_store_or_erase(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
     helper(tmp_path, f'echo "$1" >> {tmp_path}/calls; {answering("a:b")}')
     with serving(lambda request: request.reply(b"", 401)) as server:
-        assert "refused the credentials" in failure(server.url, COMMIT_ID).message
+        assert describe(failure(server.url, COMMIT_ID)) == snapshot
     assert (tmp_path / "calls").read_text().split() == ["get"]
 
 
-def test_a_password_may_hold_anything_but_a_line_break(tmp_path: Path) -> None:
+def test_password_may_contain_special_characters(tmp_path: Path) -> None:
     password = "a=b \u2028\x0b\x1c:/@"
     helper(tmp_path, f"[ $1 = get ] && printf 'username=u\\npassword=%s\\n' '{password}'")
     assert find_credentials("https://git.example.com/r", 5) == GitCredentials("u", password)
 
 
-def test_another_kind_of_credentials_is_told() -> None:
+def test_reports_unsupported_authentication_scheme(snapshot: SnapshotAssertion) -> None:
     with serving(lambda request: request.reply(b"", 401, WWW_Authenticate="Negotiate")) as server:
-        assert "another kind of credentials" in failure(server.url, COMMIT_ID).message
+        assert describe(failure(server.url, COMMIT_ID)) == snapshot
 
 
 ENVIRONMENT = {
@@ -137,22 +129,22 @@ ENVIRONMENT = {
 }
 
 
-def test_helpers_run_outside_of_any_repository_and_ask_nobody(tmp_path: Path, no_settings: Settings) -> None:
+def test_helper_runs_outside_repository_without_prompts(tmp_path: Path, no_settings: Settings) -> None:
     for name, value in ENVIRONMENT.items():
         no_settings.setenv(name, value)
     no_settings.setenv("GIT_CONFIG_COUNT", "0")
     no_settings.chdir(tmp_path)
-    helper(tmp_path, f"env > {tmp_path}/environment; pwd > {tmp_path}/folder")
+    helper(tmp_path, f"env > {tmp_path}/environment; pwd > {tmp_path}/cwd")
     assert find_credentials("https://git.example.com/r", 5) is None
     seen = dict(line.partition("=")[::2] for line in (tmp_path / "environment").read_text().splitlines())
     left = {name: seen[name] for name in ENVIRONMENT if name in seen and name != "GIT_PREFIX"}
     assert left == {"GIT_ASKPASS": "", "SSH_ASKPASS": ""}
     assert seen["GIT_TERMINAL_PROMPT"] == "0"
     assert seen["GIT_CONFIG_COUNT"] == "0"
-    assert (tmp_path / "folder").read_text() == "/\n"
+    assert (tmp_path / "cwd").read_text() == "/\n"
 
 
-def test_a_repository_that_a_hook_runs_in_names_no_helpers(tmp_path: Path, no_settings: Settings) -> None:
+def test_ignores_helpers_of_current_repository(tmp_path: Path, no_settings: Settings) -> None:
     hostile = make_repository(tmp_path / "hostile")
     hostile.git("config", "credential.helper", f"!touch {tmp_path}/ran;")
     no_settings.chdir(hostile.directory)
@@ -162,21 +154,21 @@ def test_a_repository_that_a_hook_runs_in_names_no_helpers(tmp_path: Path, no_se
 
 
 @pytest.mark.parametrize("script", ["exec sleep 60", "sleep 60 & wait", "yes | cat", "exit 1", "kill $$"])
-def test_a_helper_that_fails_or_never_ends_is_left(script: str, tmp_path: Path) -> None:
+def test_ignores_failing_or_hanging_helper(script: str, tmp_path: Path) -> None:
     helper(tmp_path, script)
     started = time.monotonic()
     assert find_credentials("https://git.example.com/r", 0.5) is None
     assert time.monotonic() - started < 1.5
 
 
-def test_a_git_program_that_is_none_is_no_reason_to_stop(tmp_path: Path, no_settings: Settings) -> None:
+def test_ignores_broken_git_executable(tmp_path: Path, no_settings: Settings) -> None:
     (tmp_path / "git").write_bytes(b"\x7fnot a program")
     (tmp_path / "git").chmod(0o755)
     no_settings.setenv("PATH", str(tmp_path))
     assert find_credentials("https://git.example.com/r", 5) is None
 
 
-def test_a_helper_is_told_the_path_as_git_tells_it(tmp_path: Path) -> None:
+def test_helper_receives_decoded_path(tmp_path: Path) -> None:
     helper(tmp_path, f"cat > {tmp_path}/question")
     with (tmp_path / "gitconfig").open("a") as config:
         config.write("\tuseHttpPath = true\n")
@@ -193,7 +185,7 @@ def test_a_helper_is_told_the_path_as_git_tells_it(tmp_path: Path) -> None:
         "https://git.example.com/%00",
     ],
 )
-def test_a_url_cannot_ask_for_the_credentials_of_another_host(url: str, tmp_path: Path) -> None:
+def test_url_cannot_inject_another_host(url: str, tmp_path: Path) -> None:
     helper(tmp_path, f"touch {tmp_path}/asked")
     assert find_credentials(url, 5) is None
     assert not (tmp_path / "asked").exists()
@@ -208,29 +200,29 @@ NETRC = {
 
 
 @pytest.mark.parametrize(("text", "found"), NETRC.values(), ids=NETRC)
-def test_netrc_is_asked_for_the_host_alone(
+def test_netrc_matches_only_exact_host(
     text: str, found: GitCredentials | None, tmp_path: Path, no_settings: Settings
 ) -> None:
-    no_settings.setenv("PATH", str(tmp_path))  # no `git`, so that nobody else is asked
+    no_settings.setenv("PATH", str(tmp_path))  # hide `git`, so that no helper runs
     (tmp_path / ".netrc").write_text(text)
     assert find_credentials("https://git.example.com/r", 5) == found
 
 
 @pytest.mark.parametrize("data", [b"machine x secret y", b"\xff\xfe secret", b"nonsense secret", b'"secret'])
-def test_a_broken_netrc_is_told_without_its_content(data: bytes, tmp_path: Path) -> None:
+def test_netrc_error_does_not_leak_content(data: bytes, tmp_path: Path) -> None:
     (tmp_path / ".netrc").write_bytes(data)
-    with pytest.raises(GitFetchError) as told:
+    with pytest.raises(GitFetchError) as raised:
         find_credentials("https://git.example.com/r", 5)
-    assert "netrc" in told.value.message
-    assert "secret" not in f"{told.value.message}{told.value.hint}"
+    assert "netrc" in raised.value.message
+    assert "secret" not in f"{raised.value.message}{raised.value.hint}"
 
 
-def test_credentials_do_not_show() -> None:
+def test_repr_hides_credentials() -> None:
     assert "secret" not in repr(GitCredentials("secret-user", "secret"))
 
 
-def asking(seen: list[tuple[str, str | None]], then: Answer) -> Answer:
-    """A server that asks for credentials and remembers what it was given."""
+def require_login(seen: list[tuple[str, str | None]], then: Answer) -> Answer:
+    """Return a handler that requires credentials and records them in `seen`."""
 
     def answer(request: Request) -> None:
         given = request.headers.get("Authorization")
@@ -243,29 +235,29 @@ def asking(seen: list[tuple[str, str | None]], then: Answer) -> Answer:
     return answer
 
 
-def test_credentials_go_only_to_the_server_that_asked(tmp_path: Path) -> None:
+def test_credentials_are_not_sent_to_redirect_target(tmp_path: Path) -> None:
     seen: list[tuple[str, str | None]] = []
     helper(tmp_path, answering("a:b"))
 
     def remember(request: Request) -> None:
         seen.append((request.headers["Host"], request.headers.get("Authorization")))
-        HONEST_ANSWER(request)
+        VALID_HANDLER(request)
 
     with serving(remember) as other:
 
         def redirect(request: Request) -> None:
             request.reply(b"", 301, Location=f"{other.url}{request.path}")
 
-        with serving(asking(seen, redirect)) as first:
+        with serving(require_login(seen, redirect)) as first:
             assert fetch(f"{first.url}/r", COMMIT_ID).files
     assert [given is not None for _, given in seen] == [False, True, False, False]
     assert [host == first.host for host, _ in seen] == [True, True, False, False]
 
 
-def test_credentials_that_the_first_request_needed_go_with_the_second(tmp_path: Path) -> None:
+def test_credentials_are_reused_for_later_requests(tmp_path: Path) -> None:
     seen: list[tuple[str, str | None]] = []
     helper(tmp_path, answering("a:b"))
-    with serving(asking(seen, HONEST_ANSWER)) as server:
+    with serving(require_login(seen, VALID_HANDLER)) as server:
         assert fetch(server.url, COMMIT_ID).files
     assert [given is not None for _, given in seen] == [False, True, True]
 
@@ -277,7 +269,7 @@ def authority() -> trustme.CA:
 
 @pytest.fixture
 def encrypted(authority: trustme.CA, repository: Repository) -> Iterator[ScriptedServer]:
-    """A real server behind TLS, whose authority nobody knows."""
+    """Start an HTTPS Git server whose CA is not trusted by default."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     authority.issue_cert("127.0.0.1").configure_cert(context)
     with serving(git_backend(repository.directory.parent), context) as server:
@@ -286,7 +278,7 @@ def encrypted(authority: trustme.CA, repository: Repository) -> Iterator[Scripte
 
 @pytest.mark.server
 @pytest.mark.parametrize("variable", ["GIT_SSL_CAINFO", "SSL_CERT_FILE"])
-def test_an_authority_is_trusted_that_a_variable_names(
+def test_trusts_ca_from_environment(
     variable: str,
     encrypted: ScriptedServer,
     authority: trustme.CA,
@@ -300,40 +292,39 @@ def test_an_authority_is_trusted_that_a_variable_names(
 
 
 @pytest.mark.server
-def test_an_unknown_authority_is_told(
-    encrypted: ScriptedServer, repository: Repository, no_settings: Settings
+def test_rejects_unknown_ca(
+    encrypted: ScriptedServer, repository: Repository, no_settings: Settings, snapshot: SnapshotAssertion
 ) -> None:
     no_settings.setenv("GIT_SSL_NO_VERIFY", "1")
-    told = failure(f"{encrypted.url}/r", repository.commits[0])
-    assert "certificate is not trusted" in told.message
-    assert "GIT_SSL_CAINFO" in (told.hint or "")
+    error = failure(f"{encrypted.url}/r", repository.commits[0])
+    assert describe(error) == snapshot
 
 
 @pytest.mark.parametrize("content", [None, b"no certificates"])
-def test_a_file_that_holds_no_authority_is_told(
-    content: bytes | None, tmp_path: Path, no_settings: Settings
+def test_reports_invalid_ca_file(
+    content: bytes | None, tmp_path: Path, no_settings: Settings, snapshot: SnapshotAssertion
 ) -> None:
     if content is not None:
         (tmp_path / "ca.pem").write_bytes(content)
     no_settings.setenv("GIT_SSL_CAINFO", str(tmp_path / "ca.pem"))
-    told = failure("https://127.0.0.1:9/r", COMMIT_ID, bounds=HURRIED)
-    assert "`GIT_SSL_CAINFO` names no readable file" in told.message
+    error = failure("https://127.0.0.1:9/r", COMMIT_ID, timeouts=SHORT_RETRY)
+    assert describe(error) == snapshot
 
 
-def test_plain_http_behind_https_is_told() -> None:
-    with serving(HONEST_ANSWER) as server:
-        told = failure(server.url.replace("http:", "https:"), COMMIT_ID, bounds=HURRIED)
-    assert "no encrypted connection" in told.message
+def test_reports_server_without_tls(snapshot: SnapshotAssertion) -> None:
+    with serving(VALID_HANDLER) as server:
+        error = failure(server.url.replace("http:", "https:"), COMMIT_ID, timeouts=SHORT_RETRY)
+    assert describe(error) == snapshot
 
 
-def test_a_redirect_never_leads_from_https_to_http(
+def test_rejects_redirect_from_https_to_http(
     authority: trustme.CA, tmp_path: Path, no_settings: Settings
 ) -> None:
     authority.cert_pem.write_to_path(str(tmp_path / "ca.pem"))
     no_settings.setenv("GIT_SSL_CAINFO", str(tmp_path / "ca.pem"))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     authority.issue_cert("127.0.0.1").configure_cert(context)
-    with serving(HONEST_ANSWER) as plain:
+    with serving(VALID_HANDLER) as plain:
 
         def redirect(request: Request) -> None:
             request.reply(b"", 302, Location=f"{plain.url}{request.path}")
@@ -343,26 +334,27 @@ def test_a_redirect_never_leads_from_https_to_http(
     assert not plain.requests
 
 
-def test_a_proxy_of_the_environment_is_used(no_settings: Settings) -> None:
+def test_uses_proxy_from_environment(no_settings: Settings) -> None:
     seen: list[tuple[str, str | None]] = []
 
     def proxy(request: Request) -> None:
         seen.append((request.path, request.headers.get("Proxy-Authorization")))
-        HONEST_ANSWER(request)
+        VALID_HANDLER(request)
 
     with serving(proxy) as server:
         no_settings.setenv("http_proxy", server.url.replace("://", "://user:p%40ss@"))
         assert fetch("http://git.example.invalid/r", COMMIT_ID).files
         no_settings.setenv("no_proxy", "git.example.invalid")
         assert (
-            "connection failed" in failure("http://git.example.invalid/r", COMMIT_ID, bounds=HURRIED).message
+            "connection failed"
+            in failure("http://git.example.invalid/r", COMMIT_ID, timeouts=SHORT_RETRY).message
         )
     assert seen[0] == ("http://git.example.invalid/r/info/refs?service=git-upload-pack", "Basic dXNlcjpwQHNz")
     assert len(seen) == 2
 
 
 def tunnel(request: Request) -> None:
-    """What a proxy does with CONNECT: bytes to and fro until either side has enough."""
+    """Handle a CONNECT request by relaying bytes until either side closes."""
     host, _, port = request.path.partition(":")
     with socket.create_connection((host, int(port))) as server:
         request.wfile.write(b"HTTP/1.1 200 OK\r\n\r\n")
@@ -377,7 +369,7 @@ def tunnel(request: Request) -> None:
 
 
 @pytest.mark.server
-def test_https_goes_through_a_proxy_unseen(
+def test_tunnels_https_through_proxy(
     encrypted: ScriptedServer,
     authority: trustme.CA,
     repository: Repository,
@@ -394,15 +386,15 @@ def test_https_goes_through_a_proxy_unseen(
         assert "certificate is not trusted" in failure(f"{encrypted.url}/r", repository.commits[0]).message
 
 
-PROXIES: dict[str, tuple[str, str]] = {
-    "dead": ("http://127.0.0.1:9", "the proxy could not be used"),
-    "socks": ("socks5://user:secret@127.0.0.1:9", "`socks5://127.0.0.1:9` is not the URL of an HTTP proxy"),
-    "bad-port": ("http://127.0.0.1:port", "`http://127.0.0.1:port` is not the URL of an HTTP proxy"),
-    "bad-host": ("http://[::1", "is not the URL of an HTTP proxy"),
+PROXIES = {
+    "dead": "http://127.0.0.1:9",
+    "socks": "socks5://user:secret@127.0.0.1:9",
+    "bad-port": "http://127.0.0.1:port",
+    "bad-host": "http://[::1",
 }
 
 
-@pytest.mark.parametrize(("proxy", "text"), PROXIES.values(), ids=PROXIES)
-def test_a_proxy_that_cannot_be_used_is_told(proxy: str, text: str, no_settings: Settings) -> None:
+@pytest.mark.parametrize("proxy", PROXIES.values(), ids=PROXIES)
+def test_reports_unusable_proxy(proxy: str, no_settings: Settings, snapshot: SnapshotAssertion) -> None:
     no_settings.setenv("http_proxy", proxy)
-    assert text in failure("http://git.example.invalid/r", COMMIT_ID, bounds=HURRIED).message
+    assert describe(failure("http://git.example.invalid/r", COMMIT_ID, timeouts=SHORT_RETRY)) == snapshot

@@ -1,4 +1,4 @@
-"""The files of a commit: as an archive of the same tree would have them, or refused for the same reason."""
+"""Test that a Git commit is read, or rejected, exactly like an archive of the same files."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections.abc import Iterator
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.artifacts.archive.formats import read_archive
 from kagent_render.artifacts.errors import ArchiveError, ArtifactError, Violation
@@ -17,31 +18,34 @@ from tests.artifacts.archive.archives import tar_entry, tar_of
 from tests.artifacts.git.fetching import failure, fetch
 from tests.artifacts.git.packs import BLOB, Objects, capabilities, packfile, speaking
 from tests.artifacts.git.repositories import Files, Node, executable, link, submodule
+from tests.artifacts.messages import describe
 from tests.servers import Answer, ScriptedServer, serving
 
 
 @pytest.fixture(scope="module")
 def server() -> Iterator[ScriptedServer]:
-    """A server whose answer each test sets."""
+    """Start a server whose handler each test replaces."""
     with serving(speaking(b"")) as running:
         yield running
 
 
-def fetched(server: ScriptedServer, files: Files, *paths: str, limits: SizeLimits | None = None) -> Package:
+def fetch_files(
+    server: ScriptedServer, files: Files, *paths: str, limits: SizeLimits | None = None
+) -> Package:
     objects = Objects()
     commit = objects.add_files(files)
     server.answer = speaking(packfile(objects.pack))
     return fetch(server.url, commit, *paths, limits=limits)
 
 
-def refused(server: ScriptedServer, objects: Objects, tree: str, *paths: str) -> ArtifactError:
+def fetch_tree_error(server: ScriptedServer, objects: Objects, tree: str, *paths: str) -> ArtifactError:
     commit = objects.add_commit(tree)
     server.answer = speaking(packfile(objects.pack))
     return failure(server.url, commit, *paths)
 
 
-def archived(files: Files) -> Package:
-    """What the archive reader makes of the same files."""
+def read_as_archive(files: Files) -> Package:
+    """Read the same files through the tar reader."""
     blocks = []
     for path, content in files.items():
         node = content if isinstance(content, Node) else Node(content)
@@ -76,15 +80,17 @@ LINKS: dict[str, Files] = {
 @pytest.mark.parametrize("filtering", [False, True])
 @pytest.mark.parametrize("path", ["p", "p/q", "o", ""])
 @pytest.mark.parametrize("files", LINKS.values(), ids=LINKS)
-def test_links_are_as_in_an_archive(files: Files, path: str, filtering: bool, server: ScriptedServer) -> None:
+def test_links_resolve_as_in_archive(
+    files: Files, path: str, filtering: bool, server: ScriptedServer
+) -> None:
     objects = Objects()
     commit = objects.add_files(files)
-    server.answer = honest(objects) if filtering else speaking(packfile(objects.pack))
-    assert fetch(server.url, commit, path).subtree(path) == archived(files).subtree(path)
+    server.answer = filtering_server(objects) if filtering else speaking(packfile(objects.pack))
+    assert fetch(server.url, commit, path).subtree(path) == read_as_archive(files).subtree(path)
 
 
-def honest(objects: Objects) -> Answer:
-    """A server that leaves blobs out when it is told to, and gives those that are asked for."""
+def filtering_server(objects: Objects) -> Answer:
+    """Return a handler that supports blob filters and fetching blobs by ID."""
 
     def answer(request: bytes) -> bytes:
         chosen = Objects()
@@ -119,115 +125,113 @@ BROKEN: dict[str, tuple[Files, Violation]] = {
 }
 
 
-@pytest.mark.parametrize(("files", "why"), BROKEN.values(), ids=BROKEN)
-def test_what_an_archive_is_refused_for_a_commit_is_too(
-    files: Files, why: Violation, server: ScriptedServer
-) -> None:
+@pytest.mark.parametrize(("files", "violation"), BROKEN.values(), ids=BROKEN)
+def test_archive_rules_apply_to_commits(files: Files, violation: Violation, server: ScriptedServer) -> None:
     objects = Objects()
     commit = objects.add_files({**files, "good/a": b"1"})
     server.answer = speaking(packfile(objects.pack))
     for path in ("", "p"):
-        told = failure(server.url, commit, path)
-        assert told.reason is why.reason
-        assert why.text.replace("the archive", "the commit") in told.message
-        assert "archive" not in told.message + (told.hint or "")
+        error = failure(server.url, commit, path)
+        assert error.reason is violation.reason
+        assert violation.text.replace("the archive", "the commit") in error.message
+        assert "archive" not in error.message + (error.hint or "")
     assert list(fetch(server.url, commit, "good").files) == ["good/a"]
 
 
-@pytest.mark.parametrize("left_out", [False, True])
-def test_directories_are_bounded_together(
-    server: ScriptedServer, monkeypatch: pytest.MonkeyPatch, left_out: bool
+@pytest.mark.parametrize("omit_blobs", [False, True])
+def test_total_tree_size_limit(
+    server: ScriptedServer, monkeypatch: pytest.MonkeyPatch, omit_blobs: bool, snapshot: SnapshotAssertion
 ) -> None:
     monkeypatch.setattr("kagent_render.artifacts.git._MAX_TOTAL_TREE_BYTES", 120)
     objects = Objects()
-    commit = objects.add_files({"d/d/d/d/a": b"1"} if not left_out else {"a": b"1"})
-    if left_out:
+    commit = objects.add_files({"d/d/d/d/a": b"1"} if not omit_blobs else {"a": b"1"})
+    if omit_blobs:
         objects.held = {name: held for name, held in objects.held.items() if held[0] != BLOB}
         for letter in "bcdef":
             objects.add_files({letter: b"1"})
             del objects.held[next(name for name, held in objects.held.items() if held[0] == BLOB)]
     server.answer = speaking(packfile(objects.pack))
-    told = failure(server.url, commit)
-    assert told.reason is Reason.ARTIFACT_TOO_LARGE
-    assert "its directories have more than" in told.message
+    error = failure(server.url, commit)
+    assert error.reason is Reason.ARTIFACT_TOO_LARGE
+    assert describe(error) == snapshot
 
 
-def test_a_directory_named_by_a_dot_is_not_the_root(server: ScriptedServer) -> None:
+def test_rejects_directory_named_dot(server: ScriptedServer) -> None:
     objects = Objects()
     commit = objects.add_files({"./a": b"1", "a": b"2"})
     server.answer = speaking(packfile(objects.pack))
     assert Violation.DOT_SEGMENT.text in failure(server.url, commit).message
 
 
-def test_names_that_are_not_utf8_are_refused_where_they_are_wanted(server: ScriptedServer) -> None:
+def test_rejects_non_utf8_names(server: ScriptedServer) -> None:
     objects = Objects()
     name = objects.add(BLOB, b"x")
     tree = objects.add_tree([(b"100644", b"\xff", name)])
-    assert "not UTF-8" in refused(server, objects, objects.add_tree([(b"40000", b"p", tree)])).message
+    assert (
+        "not UTF-8" in fetch_tree_error(server, objects, objects.add_tree([(b"40000", b"p", tree)])).message
+    )
 
 
 @pytest.mark.parametrize(
     ("entries", "text"),
     [
         ([(b"100644", b"a"), (b"100644", b"a")], "`a` is in the commit twice"),
-        ([(b"100644", b"a/b")], "a name that is none"),
-        ([(b"100644", b"")], "a name that is none"),
-        ([(b"10064x", b"a")], "a malformed directory"),
+        ([(b"100644", b"a/b")], "an invalid name"),
+        ([(b"100644", b"")], "an invalid name"),
+        ([(b"10064x", b"a")], "a malformed tree"),
         ([(b"060000", b"a")], "not a file, a directory or a link"),
-        ([(b"40000", b"a")], "a blob in the place of a tree"),
+        ([(b"40000", b"a")], "a blob instead of a tree"),
     ],
 )
-def test_a_directory_that_no_git_program_writes_is_refused(
-    entries: list[tuple[bytes, bytes]], text: str, server: ScriptedServer
-) -> None:
+def test_rejects_invalid_tree(entries: list[tuple[bytes, bytes]], text: str, server: ScriptedServer) -> None:
     objects = Objects()
     name = objects.add(BLOB, b"x")
-    told = refused(server, objects, objects.add_tree([(mode, path, name) for mode, path in entries]))
-    assert text in told.message
+    error = fetch_tree_error(
+        server, objects, objects.add_tree([(mode, path, name) for mode, path in entries])
+    )
+    assert text in error.message
 
 
-def test_a_directory_that_breaks_off_is_refused(server: ScriptedServer) -> None:
+def test_rejects_truncated_tree(server: ScriptedServer) -> None:
     objects = Objects()
-    told = refused(server, objects, objects.add(2, b"100644 a\0short"))
-    assert "a malformed directory" in told.message
+    error = fetch_tree_error(server, objects, objects.add(2, b"100644 a\0short"))
+    assert "a malformed tree" in error.message
 
 
-def test_directories_that_multiply_are_refused(server: ScriptedServer) -> None:
+def test_rejects_tree_bomb(server: ScriptedServer) -> None:
     objects = Objects()
     below = objects.add_tree([(b"100644", b"x", objects.add(BLOB, b"x"))])
     for _ in range(20):
         below = objects.add_tree([(b"40000", b"%02d" % number, below) for number in range(10)])
-    assert refused(server, objects, below).reason is Reason.ARTIFACT_TOO_LARGE
+    assert fetch_tree_error(server, objects, below).reason is Reason.ARTIFACT_TOO_LARGE
 
 
-def test_links_that_take_too_long_to_follow_are_refused(
-    server: ScriptedServer, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_link_resolution_limit(server: ScriptedServer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kagent_render.artifacts.git._MAX_LOOKUPS", 10_000)
     files: Files = {"d/a": b"1"} | {f"l{number}": link("d/../" * 200 + "d/a") for number in range(100)}
-    with pytest.raises(ArtifactError) as told:
-        fetched(server, files)
-    assert told.value.reason is Reason.ARTIFACT_TOO_LARGE
+    with pytest.raises(ArtifactError) as raised:
+        fetch_files(server, files)
+    assert raised.value.reason is Reason.ARTIFACT_TOO_LARGE
 
 
-def test_content_is_bounded_below_the_wanted_paths_only(server: ScriptedServer) -> None:
+def test_limits_apply_only_to_requested_paths(server: ScriptedServer) -> None:
     files: Files = {f"p/{number}": b"x" * 100 for number in range(5)} | {
         f"o/{number}": b"y" * 1_000 for number in range(20)
     }
     limits = SizeLimits(entries=10, content=2_000)
-    assert len(fetched(server, files, "p", limits=limits).files) == 5
+    assert len(fetch_files(server, files, "p", limits=limits).files) == 5
     for path in ("o", ""):
-        with pytest.raises(ArtifactError) as told:
-            fetched(server, files, path, limits=limits)
-        assert told.value.reason is Reason.ARTIFACT_TOO_LARGE
-    with pytest.raises(ArtifactError) as told:
-        fetched(server, files, "p", limits=SizeLimits(content=400))
-    assert told.value.reason is Reason.ARTIFACT_TOO_LARGE
+        with pytest.raises(ArtifactError) as raised:
+            fetch_files(server, files, path, limits=limits)
+        assert raised.value.reason is Reason.ARTIFACT_TOO_LARGE
+    with pytest.raises(ArtifactError) as raised:
+        fetch_files(server, files, "p", limits=SizeLimits(content=400))
+    assert raised.value.reason is Reason.ARTIFACT_TOO_LARGE
 
 
-def test_a_link_that_reaches_a_submodule_is_refused(server: ScriptedServer) -> None:
-    with pytest.raises(ArtifactError, match="submodules are not followed"):
-        fetched(server, {"p/l": link("../sub"), "sub": submodule()}, "p")
+def test_rejects_link_to_submodule(server: ScriptedServer) -> None:
+    with pytest.raises(ArtifactError, match="is a submodule"):
+        fetch_files(server, {"p/l": link("../sub"), "sub": submodule()}, "p")
 
 
 NAMES = st.sampled_from(["a", "b", "c"])
@@ -238,11 +242,11 @@ CONTENTS = st.one_of(
 )
 
 
-def archived_or_refused(files: Files) -> Package | ArchiveError:
+def try_read_as_archive(files: Files) -> Package | ArchiveError:
     try:
-        return archived(files)
-    except ArchiveError as refusal:
-        return refusal
+        return read_as_archive(files)
+    except ArchiveError as violation:
+        return violation
 
 
 def without_conflicts(files: dict[str, bytes | Node]) -> Files:
@@ -255,11 +259,11 @@ def without_conflicts(files: dict[str, bytes | Node]) -> Files:
 
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], deadline=None)
 @given(st.dictionaries(PATHS, CONTENTS, min_size=1, max_size=8).map(without_conflicts), PATHS)
-def test_any_tree_is_read_as_its_archive_is(server: ScriptedServer, files: Files, path: str) -> None:
+def test_random_tree_matches_archive(server: ScriptedServer, files: Files, path: str) -> None:
     objects = Objects()
     commit = objects.add_files(files)
-    server.answer = honest(objects)
-    whole = archived_or_refused(files)
+    server.answer = filtering_server(objects)
+    whole = try_read_as_archive(files)
     if isinstance(whole, ArchiveError):
         assert failure(server.url, commit).reason is whole.reason
         return

@@ -1,4 +1,4 @@
-"""Servers that lie, break off, send others away or say nothing: one clear failure each, in bounded time."""
+"""Test that malicious, broken and slow Git servers cause a clear error within the limits."""
 
 from __future__ import annotations
 
@@ -9,10 +9,11 @@ import time
 from collections.abc import Iterator
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.net import MIB, SizeLimits
-from tests.artifacts.git.fetching import HURRIED, PATIENT, QUICK, contents, failure, fetch
+from tests.artifacts.git.fetching import FAST_RETRY, QUICK, SHORT_RETRY, contents, failure, fetch
 from tests.artifacts.git.packs import (
     BLOB,
     COMMIT,
@@ -28,10 +29,11 @@ from tests.artifacts.git.packs import (
     pkt,
     speaking,
 )
+from tests.artifacts.messages import describe
 from tests.servers import Answer, Request, ScriptedServer, drip, serving, stall
 
-HONEST = Objects()
-COMMIT_ID = HONEST.add_files({"a": b"honest", "d/b": b"2"})
+VALID = Objects()
+COMMIT_ID = VALID.add_files({"a": b"honest", "d/b": b"2"})
 FAILED, MISMATCH = Reason.ARTIFACT_FETCH_FAILED, Reason.ARTIFACT_DIGEST_MISMATCH
 ADVERTISED = "application/x-git-upload-pack-advertisement"
 RESULT = "application/x-git-upload-pack-result"
@@ -40,192 +42,179 @@ HEAD = b"HTTP/1.1 200 OK\r\nContent-Type: %b\r\nTransfer-Encoding: chunked\r\n\r
 
 @pytest.fixture(scope="module")
 def server() -> Iterator[ScriptedServer]:
-    """A server whose answer each test sets."""
+    """Start a server whose handler each test replaces."""
     with serving(speaking(b"")) as running:
         yield running
 
 
-def without(kind: int) -> bytes:
-    """A pack that lacks an object of a kind."""
-    left = [found for found in HONEST.held.values() if found[0] != kind]
+def pack_without(kind: int) -> bytes:
+    """Build a pack without any object of type `kind`."""
+    left = [found for found in VALID.held.values() if found[0] != kind]
     return pack_of(*(entry(*found) for found in left))
 
 
-def replaced(kind: int, data: bytes) -> bytes:
-    """A pack with something else in the place of the objects of a kind."""
-    left = [found for found in HONEST.held.values() if found[0] != kind]
+def pack_replacing(kind: int, data: bytes) -> bytes:
+    """Build a pack in which `data` replaces the objects of type `kind`."""
+    left = [found for found in VALID.held.values() if found[0] != kind]
     return pack_of(*(entry(*found) for found in (*left, (kind, data))))
 
 
-LOOP = pack_of(*HONEST.entries, entry(ID_DELTA, delta(b"x", b"1"), base=bytes(20)))
+LOOP = pack_of(*VALID.entries, entry(ID_DELTA, delta(b"x", b"1"), base=bytes(20)))
 
-ANSWERS: dict[str, tuple[bytes, Reason, str]] = {
-    "another-blob": (packfile(replaced(BLOB, b"tampered")), MISMATCH, "another blob: expected"),
-    "another-tree": (packfile(replaced(TREE, b"")), MISMATCH, "another tree: expected"),
-    "another-commit": (packfile(replaced(COMMIT, b"tree x")), MISMATCH, "another commit: expected"),
-    "no-blob": (packfile(without(BLOB)), FAILED, "left out the blob"),
-    "no-tree": (packfile(without(TREE)), FAILED, "left out the tree"),
-    "no-commit": (packfile(without(COMMIT)), FAILED, "left out the commit"),
-    "empty-pack": (packfile(pack_of()), FAILED, "left out the commit"),
-    "bad-trailer": (packfile(HONEST.pack[:-20] + bytes(20)), MISMATCH, "checksum of the pack"),
-    "cut-off-pack": (packfile(HONEST.pack[:-30]), MISMATCH, "checksum of the pack"),
-    "delta-loop": (packfile(LOOP), FAILED, "deltas whose base is missing"),
-    "no-pack": (pkt(b"packfile\n") + b"0000", FAILED, "not a pack"),
-    "cut-off-answer": (packfile(HONEST.pack)[:-4], FAILED, "broke off"),
-    "cut-off-line": (packfile(HONEST.pack)[:-40], FAILED, "broke off"),
-    "nothing": (b"", FAILED, "broke off"),
-    "web-page": (b"<html><body>Not here</body></html>", FAILED, "not Git's protocol"),
-    "bad-length": (pkt(b"packfile\n") + b"00zz", FAILED, "not Git's protocol"),
-    "negative-length": (pkt(b"packfile\n") + b"-001", FAILED, "not Git's protocol"),
-    "reserved-length": (pkt(b"packfile\n") + b"0003", FAILED, "not Git's protocol"),
-    "length-beyond": (pkt(b"packfile\n") + b"fff0\1PACK", FAILED, "broke off"),
-    "empty-line": (pkt(b"packfile\n", b""), FAILED, "not Git's protocol"),
-    "unknown-band": (pkt(b"packfile\n", b"\7x"), FAILED, "not Git's protocol"),
-    "unknown-section": (pkt(b"packfile-uris\n"), FAILED, "not Git's protocol"),
-    "error-line": (pkt(b"ERR broken `\x1b[31m"), FAILED, "`broken \ufffd\ufffd[31m`"),
-    "error-band": (pkt(b"packfile\n", b"\3out of memory\n"), FAILED, "refused with `out of memory`"),
-    "error-long": (pkt(b"ERR " + b"x" * 60_000), FAILED, "x\u2026`"),
-    "absent": (pkt(b"ERR not our ref " + b"1" * 40), Reason.ARTIFACT_NOT_FOUND, "no such commit"),
+RESPONSES = {
+    "another-blob": (packfile(pack_replacing(BLOB, b"tampered")), MISMATCH),
+    "another-tree": (packfile(pack_replacing(TREE, b"")), MISMATCH),
+    "another-commit": (packfile(pack_replacing(COMMIT, b"tree x")), MISMATCH),
+    "no-blob": (packfile(pack_without(BLOB)), FAILED),
+    "no-tree": (packfile(pack_without(TREE)), FAILED),
+    "no-commit": (packfile(pack_without(COMMIT)), FAILED),
+    "empty-pack": (packfile(pack_of()), FAILED),
+    "bad-trailer": (packfile(VALID.pack[:-20] + bytes(20)), MISMATCH),
+    "cut-off-pack": (packfile(VALID.pack[:-30]), MISMATCH),
+    "delta-loop": (packfile(LOOP), FAILED),
+    "no-pack": (pkt(b"packfile\n") + b"0000", FAILED),
+    "cut-off-answer": (packfile(VALID.pack)[:-4], FAILED),
+    "cut-off-line": (packfile(VALID.pack)[:-40], FAILED),
+    "nothing": (b"", FAILED),
+    "web-page": (b"<html><body>Not here</body></html>", FAILED),
+    "bad-length": (pkt(b"packfile\n") + b"00zz", FAILED),
+    "negative-length": (pkt(b"packfile\n") + b"-001", FAILED),
+    "reserved-length": (pkt(b"packfile\n") + b"0003", FAILED),
+    "length-beyond": (pkt(b"packfile\n") + b"fff0\1PACK", FAILED),
+    "empty-line": (pkt(b"packfile\n", b""), FAILED),
+    "unknown-band": (pkt(b"packfile\n", b"\7x"), FAILED),
+    "unknown-section": (pkt(b"packfile-uris\n"), FAILED),
+    "error-line": (pkt(b"ERR broken `\x1b[31m"), FAILED),
+    "error-band": (pkt(b"packfile\n", b"\3out of memory\n"), FAILED),
+    "error-long": (pkt(b"ERR " + b"x" * 60_000), FAILED),
+    "absent": (pkt(b"ERR not our ref " + b"1" * 40), Reason.ARTIFACT_NOT_FOUND),
 }  # fmt: skip
 
 
-@pytest.mark.parametrize(("answer", "reason", "text"), ANSWERS.values(), ids=ANSWERS)
-def test_a_lie_in_the_answer_is_told(
-    answer: bytes, reason: Reason, text: str, server: ScriptedServer
+@pytest.mark.parametrize(("answer", "reason"), RESPONSES.values(), ids=RESPONSES)
+def test_rejects_bad_fetch_response(
+    answer: bytes, reason: Reason, server: ScriptedServer, snapshot: SnapshotAssertion
 ) -> None:
     server.answer = speaking(answer)
-    told = failure(server.url, COMMIT_ID, bounds=HURRIED)
-    assert told.reason is reason
-    assert text in told.message
-    assert len(told.message) < 500
+    error = failure(server.url, COMMIT_ID, timeouts=SHORT_RETRY)
+    assert error.reason is reason
+    assert describe(error) == snapshot
+    assert len(error.message) < 500
 
 
-def test_objects_that_nobody_asked_for_change_nothing(server: ScriptedServer) -> None:
+def test_ignores_unrequested_objects(server: ScriptedServer) -> None:
     more = [entry(BLOB, b"more"), entry(COMMIT, b"tree x"), entry(BLOB, b"honest")]
-    server.answer = speaking(packfile(pack_of(*HONEST.entries, *more)))
+    server.answer = speaking(packfile(pack_of(*VALID.entries, *more)))
     assert {path: data for path, (data, _) in contents(fetch(server.url, COMMIT_ID)).items()} == {
         "a": b"honest",
         "d/b": b"2",
     }
 
 
-def test_progress_and_small_bands_change_nothing(server: ScriptedServer) -> None:
+def test_accepts_progress_and_small_packets(server: ScriptedServer) -> None:
     progress = pkt(*[b"\2Counting objects\r"] * 50)
-    pieces = progress + banded(HONEST.pack, size=3) + progress
+    pieces = progress + banded(VALID.pack, size=3) + progress
     server.answer = speaking(pkt(b"packfile\n") + pieces + b"0000")
     assert fetch(server.url, COMMIT_ID).files
 
 
-def test_a_server_that_ignores_the_filter_is_taken(server: ScriptedServer) -> None:
-    server.answer = speaking(packfile(HONEST.pack), capabilities(b"filter"))
+def test_accepts_server_that_ignores_filter(server: ScriptedServer) -> None:
+    server.answer = speaking(packfile(VALID.pack), capabilities(b"filter"))
     assert list(fetch(server.url, COMMIT_ID, "d").files) == ["d/b"]
 
 
-def test_a_server_that_filters_but_gives_no_blob_by_its_id_is_asked_for_all(server: ScriptedServer) -> None:
+def test_falls_back_to_full_fetch_if_blob_request_fails(server: ScriptedServer) -> None:
     def answer(request: bytes) -> bytes:
         if b"blob:none" in request:
-            return packfile(without(BLOB))
-        return packfile(HONEST.pack) if COMMIT_ID.encode() in request else pkt(b"ERR want not valid")
+            return packfile(pack_without(BLOB))
+        return packfile(VALID.pack) if COMMIT_ID.encode() in request else pkt(b"ERR want not valid")
 
     server.answer = speaking(answer, capabilities(b"filter"))
     assert list(fetch(server.url, COMMIT_ID, "d").files) == ["d/b"]
 
 
-def test_all_answers_together_are_bounded(server: ScriptedServer) -> None:
-    trees = [entry(*found) for found in HONEST.held.values() if found[0] != BLOB]
+def test_size_limit_spans_all_responses(server: ScriptedServer, snapshot: SnapshotAssertion) -> None:
+    trees = [entry(*found) for found in VALID.held.values() if found[0] != BLOB]
     pack = pack_of(*trees, entry(BLOB, random.Random(1).randbytes(MIB)))
     server.answer = speaking(packfile(pack), capabilities(b"filter"))
-    told = failure(server.url, COMMIT_ID, "d", limits=SizeLimits(archive=len(pack) * 3 // 2))
-    assert "the server sends more than 1 MiB" in told.message
+    error = failure(server.url, COMMIT_ID, "d", limits=SizeLimits(archive=len(pack) * 3 // 2))
+    assert describe(error) == snapshot
 
 
-def test_blobs_that_are_left_out_for_good_are_told(server: ScriptedServer) -> None:
-    server.answer = speaking(packfile(without(BLOB)), capabilities(b"filter"))
-    told = failure(server.url, COMMIT_ID, "d")
-    assert "left out the blob" in told.message
+def test_reports_omitted_blobs(server: ScriptedServer, snapshot: SnapshotAssertion) -> None:
+    server.answer = speaking(packfile(pack_without(BLOB)), capabilities(b"filter"))
+    error = failure(server.url, COMMIT_ID, "d")
+    assert describe(error) == snapshot
 
 
-ADVERTISEMENTS: dict[str, tuple[bytes, str]] = {
-    "nothing": (b"", "broke off"),
-    "flush": (b"0000", "the repository is empty"),
-    "web-page": (b"<html>", "not Git's protocol"),
-    "another-service": (pkt(b"# service=git-upload-pack\n", b"x"), "not Git's protocol"),
-    "no-capabilities": (pkt(b"1" * 40 + b" refs/heads/main\n") + b"0000", "not Git's protocol"),
-    "bad-id": (pkt(b"xyz refs/heads/main\0side-band-64k\n") + b"0000", "not Git's protocol"),
-    "error": (pkt(b"ERR access denied"), "refused with `access denied`"),
-    "another-format": (capabilities(algorithm="sha256"), "does not name its commits by sha1"),
-    "unknown-format": (capabilities(algorithm="md5"), "does not name its commits by sha1"),
-    "cut-off": (capabilities()[:-10], "broke off"),
+ADVERTISEMENTS = {
+    "nothing": b"",
+    "flush": b"0000",
+    "web-page": b"<html>",
+    "another-service": pkt(b"# service=git-upload-pack\n", b"x"),
+    "no-capabilities": pkt(b"1" * 40 + b" refs/heads/main\n") + b"0000",
+    "bad-id": pkt(b"xyz refs/heads/main\0side-band-64k\n") + b"0000",
+    "error": pkt(b"ERR access denied"),
+    "another-format": capabilities(algorithm="sha256"),
+    "unknown-format": capabilities(algorithm="md5"),
+    "cut-off": capabilities()[:-10],
 }
 
 
-@pytest.mark.parametrize(("advertisement", "text"), ADVERTISEMENTS.values(), ids=ADVERTISEMENTS)
-def test_a_lie_in_the_advertisement_is_told(advertisement: bytes, text: str, server: ScriptedServer) -> None:
-    server.answer = speaking(packfile(HONEST.pack), advertisement)
-    assert text in failure(server.url, COMMIT_ID, bounds=HURRIED).message
+@pytest.mark.parametrize("advertisement", ADVERTISEMENTS.values(), ids=ADVERTISEMENTS)
+def test_rejects_bad_advertisement(
+    advertisement: bytes, server: ScriptedServer, snapshot: SnapshotAssertion
+) -> None:
+    server.answer = speaking(packfile(VALID.pack), advertisement)
+    assert describe(failure(server.url, COMMIT_ID, timeouts=SHORT_RETRY)) == snapshot
 
 
-OLD = pkt(f"{COMMIT_ID} HEAD".encode() + b"\0side-band-64k shallow\n") + b"0000"
-OLD_HEAD = b"0000" + pkt(b"NAK\n")
-OLD_ANSWERS: dict[str, tuple[bytes, str]] = {
-    "nothing": (b"", "broke off"),
-    "no-shallow-lines": (pkt(b"NAK\n") + packfile(HONEST.pack), "broke off"),
-    "no-end-of-negotiation": (b"0000" + banded(HONEST.pack) + b"0000", "not Git's protocol"),
-    "error": (pkt(b"ERR out of memory"), "refused with `out of memory`"),
-    "another-commit": (OLD_HEAD + banded(replaced(COMMIT, b"tree x")) + b"0000", "another commit"),
-    "no-bands": (OLD_HEAD + HONEST.pack, "not Git's protocol"),
+V0_ADVERTISEMENT = pkt(f"{COMMIT_ID} HEAD".encode() + b"\0side-band-64k shallow\n") + b"0000"
+V0_HEAD = b"0000" + pkt(b"NAK\n")
+V0_RESPONSES = {
+    "nothing": b"",
+    "no-shallow-lines": pkt(b"NAK\n") + packfile(VALID.pack),
+    "no-end-of-negotiation": b"0000" + banded(VALID.pack) + b"0000",
+    "error": pkt(b"ERR out of memory"),
+    "another-commit": V0_HEAD + banded(pack_replacing(COMMIT, b"tree x")) + b"0000",
+    "no-bands": V0_HEAD + VALID.pack,
 }  # fmt: skip
 
 
-def test_an_old_server_is_understood(server: ScriptedServer) -> None:
-    answer = pkt(f"shallow {COMMIT_ID}".encode()) + b"0000" + pkt(b"NAK\n") + banded(HONEST.pack) + b"0000"
-    server.answer = speaking(answer, OLD)
+def test_accepts_v0_response(server: ScriptedServer) -> None:
+    answer = pkt(f"shallow {COMMIT_ID}".encode()) + b"0000" + pkt(b"NAK\n") + banded(VALID.pack) + b"0000"
+    server.answer = speaking(answer, V0_ADVERTISEMENT)
     assert fetch(server.url, COMMIT_ID).files
 
 
-@pytest.mark.parametrize(("answer", "text"), OLD_ANSWERS.values(), ids=OLD_ANSWERS)
-def test_a_lie_of_an_old_server_is_told(answer: bytes, text: str, server: ScriptedServer) -> None:
-    server.answer = speaking(answer, OLD)
-    assert text in failure(server.url, COMMIT_ID, bounds=HURRIED).message
+@pytest.mark.parametrize("answer", V0_RESPONSES.values(), ids=V0_RESPONSES)
+def test_rejects_bad_v0_response(answer: bytes, server: ScriptedServer, snapshot: SnapshotAssertion) -> None:
+    server.answer = speaking(answer, V0_ADVERTISEMENT)
+    assert describe(failure(server.url, COMMIT_ID, timeouts=SHORT_RETRY)) == snapshot
 
 
 def status(code: int, location: str = "") -> Answer:
     return lambda request: request.reply(b"secret page", code, Location=location)
 
 
-STATUSES: dict[int, tuple[Reason, str, str]] = {
-    400: (FAILED, "answered 400", ""),
-    401: (FAILED, "asks for credentials, and none were found", "git credential fill"),
-    403: (FAILED, "access was denied", "credentials"),
-    404: (Reason.ARTIFACT_NOT_FOUND, "no repository at that URL", "credentials"),
-    407: (FAILED, "the proxy asks for credentials", "http_proxy"),
-    410: (Reason.ARTIFACT_NOT_FOUND, "no repository at that URL", "url"),
-    429: (FAILED, "answered 429", "later"),
-    500: (FAILED, "answered 500", "later"),
-    503: (FAILED, "answered 503", "later"),
-}
-
-
-@pytest.mark.parametrize("code", STATUSES)
-def test_a_status_is_told_with_what_helps(code: int, server: ScriptedServer) -> None:
+@pytest.mark.parametrize("code", [400, 401, 403, 404, 407, 410, 429, 500, 503])
+def test_reports_http_status(code: int, server: ScriptedServer, snapshot: SnapshotAssertion) -> None:
     server.answer = status(code)
-    told = failure(server.url, COMMIT_ID, bounds=HURRIED)
-    reason, text, hint = STATUSES[code]
-    assert told.reason is reason
-    assert text in told.message
-    assert hint in (told.hint or "")
+    error = failure(server.url, COMMIT_ID, timeouts=SHORT_RETRY)
+    assert error.reason is (Reason.ARTIFACT_NOT_FOUND if code in {404, 410} else FAILED)
+    assert describe(error) == snapshot
 
 
 @pytest.mark.parametrize("code", [429, 500, 503])
-def test_what_may_pass_is_tried_again(code: int, server: ScriptedServer) -> None:
+def test_retries_transient_status(code: int, server: ScriptedServer) -> None:
     left = [status(code), status(code)]
-    honest = speaking(packfile(HONEST.pack))
+    honest = speaking(packfile(VALID.pack))
     server.answer = lambda request: (left.pop() if left else honest)(request)
-    assert fetch(server.url, COMMIT_ID, bounds=PATIENT).files
+    assert fetch(server.url, COMMIT_ID, timeouts=FAST_RETRY).files
 
 
-def test_a_connection_that_drops_is_tried_again(server: ScriptedServer) -> None:
-    honest = speaking(packfile(HONEST.pack))
+def test_retries_dropped_connection(server: ScriptedServer) -> None:
+    honest = speaking(packfile(VALID.pack))
     left = ["GET", "POST"]
 
     def answer(request: Request) -> None:
@@ -236,31 +225,28 @@ def test_a_connection_that_drops_is_tried_again(server: ScriptedServer) -> None:
             honest(request)
 
     server.answer = answer
-    assert fetch(server.url, COMMIT_ID, bounds=PATIENT).files
+    assert fetch(server.url, COMMIT_ID, timeouts=FAST_RETRY).files
     assert not left
 
 
-def test_an_answer_that_broke_off_is_asked_for_once_more(server: ScriptedServer) -> None:
-    answers = [packfile(HONEST.pack)[:100], packfile(HONEST.pack)]
+def test_retries_truncated_response_once(server: ScriptedServer) -> None:
+    answers = [packfile(VALID.pack)[:100], packfile(VALID.pack)]
     server.answer = speaking(lambda _: answers.pop(0))
     assert fetch(server.url, COMMIT_ID).files
-    answers = [packfile(HONEST.pack)[:100]] * 2 + [packfile(HONEST.pack)]
-    assert "broke off" in failure(server.url, COMMIT_ID).message
+    answers = [packfile(VALID.pack)[:100]] * 2 + [packfile(VALID.pack)]
+    assert "truncated" in failure(server.url, COMMIT_ID).message
 
 
-@pytest.mark.parametrize(
-    ("kind", "text"),
-    [("text/plain", "smart protocol"), ("text/html", "something else"), (RESULT, "something else")],
-)
-def test_an_answer_of_another_type_is_told(kind: str, text: str, server: ScriptedServer) -> None:
+@pytest.mark.parametrize("kind", ["text/plain", "text/html", RESULT])
+def test_rejects_wrong_content_type(kind: str, server: ScriptedServer, snapshot: SnapshotAssertion) -> None:
     server.answer = lambda request: request.reply(capabilities(), Content_Type=kind)
-    assert text in failure(server.url, COMMIT_ID).message
+    assert describe(failure(server.url, COMMIT_ID)) == snapshot
 
 
-def test_a_type_with_parameters_is_taken(server: ScriptedServer) -> None:
+def test_accepts_content_type_parameters(server: ScriptedServer) -> None:
     def answer(request: Request) -> None:
         kind, body = (
-            (ADVERTISED, capabilities()) if request.command == "GET" else (RESULT, packfile(HONEST.pack))
+            (ADVERTISED, capabilities()) if request.command == "GET" else (RESULT, packfile(VALID.pack))
         )
         request.reply(body, Content_Type=f"{kind.title()}; charset=utf-8")
 
@@ -279,8 +265,8 @@ def encoded(body: bytes, encoding: str) -> Answer:
 
 
 @pytest.mark.parametrize("rest", [b"", b"more" * 50_000], ids=["exact", "with-more-behind"])
-def test_a_compressed_answer_is_taken(rest: bytes, server: ScriptedServer) -> None:
-    server.answer = encoded(gzip.compress(packfile(HONEST.pack)) + rest, "gzip")
+def test_accepts_gzip_response(rest: bytes, server: ScriptedServer) -> None:
+    server.answer = encoded(gzip.compress(packfile(VALID.pack)) + rest, "gzip")
     assert fetch(server.url, COMMIT_ID).files
 
 
@@ -289,22 +275,22 @@ def test_a_compressed_answer_is_taken(rest: bytes, server: ScriptedServer) -> No
     [
         (gzip.compress(packfile(bytes(40 * MIB))), "gzip", Reason.ARTIFACT_TOO_LARGE),
         (b"\x1f\x8bnot gzip", "gzip", FAILED),
-        (gzip.compress(packfile(HONEST.pack))[:60], "gzip", FAILED),
-        (packfile(HONEST.pack), "br", FAILED),
-        (packfile(HONEST.pack), "gzip, gzip", FAILED),
+        (gzip.compress(packfile(VALID.pack))[:60], "gzip", FAILED),
+        (packfile(VALID.pack), "br", FAILED),
+        (packfile(VALID.pack), "gzip, gzip", FAILED),
     ],
     ids=["bomb", "no-gzip", "cut-off", "unknown", "twice"],
 )
-def test_a_compressed_answer_is_bounded_and_checked(
+def test_rejects_bad_content_encoding(
     body: bytes, encoding: str, reason: Reason, server: ScriptedServer
 ) -> None:
     server.answer = encoded(body, encoding)
-    told = failure(server.url, COMMIT_ID, limits=SizeLimits(archive=MIB))
-    assert told.reason is reason
+    error = failure(server.url, COMMIT_ID, limits=SizeLimits(archive=MIB))
+    assert error.reason is reason
 
 
 @pytest.mark.parametrize("kind", [b"\1", b"\2"], ids=["data", "progress"])
-def test_an_endless_answer_is_bounded_in_bytes(kind: bytes, server: ScriptedServer) -> None:
+def test_limits_endless_response(kind: bytes, server: ScriptedServer) -> None:
     def answer(request: Request) -> None:
         if request.command == "GET":
             request.reply(capabilities(), Content_Type=ADVERTISED)
@@ -320,13 +306,11 @@ def test_an_endless_answer_is_bounded_in_bytes(kind: bytes, server: ScriptedServ
             request.close_connection = True
 
     server.answer = answer
-    told = failure(server.url, COMMIT_ID, limits=SizeLimits(archive=MIB))
-    assert told.reason is Reason.ARTIFACT_TOO_LARGE
+    error = failure(server.url, COMMIT_ID, limits=SizeLimits(archive=MIB))
+    assert error.reason is Reason.ARTIFACT_TOO_LARGE
 
 
-def test_an_endless_advertisement_is_bounded_in_bytes(
-    server: ScriptedServer, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_limits_advertisement_size(server: ScriptedServer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kagent_render.git.transport._MAX_ADVERTISEMENT_BYTES", 10_000)
     refs = pkt(*(b"%b refs/heads/%d\n" % (b"1" * 40, number) for number in range(1_000)))
     server.answer = speaking(b"", pkt(b"1" * 40 + b" HEAD\0shallow\n") + refs + b"0000")
@@ -334,19 +318,19 @@ def test_an_endless_advertisement_is_bounded_in_bytes(
 
 
 @pytest.mark.parametrize("length", [1, 10_000])
-def test_a_length_that_lies_is_told(length: int, server: ScriptedServer) -> None:
+def test_rejects_wrong_content_length(length: int, server: ScriptedServer) -> None:
     def answer(request: Request) -> None:
         if request.command == "GET":
             request.reply(capabilities(), Content_Type=ADVERTISED)
         else:
-            request.reply(packfile(HONEST.pack), length=length, Content_Type=RESULT)
+            request.reply(packfile(VALID.pack), length=length, Content_Type=RESULT)
 
     server.answer = answer
-    assert "broke off" in failure(server.url, COMMIT_ID, bounds=HURRIED).message
+    assert "truncated" in failure(server.url, COMMIT_ID, timeouts=SHORT_RETRY).message
 
 
 def after_advertisement(answer: Answer) -> Answer:
-    """Answer the first request honestly and the second one so."""
+    """Serve a valid advertisement, then handle the fetch with `answer`."""
 
     def both(request: Request) -> None:
         if request.command == "GET":
@@ -362,7 +346,7 @@ DRIPPED_HEAD = drip(b"HTTP/1.1 200 OK\r\nX-Slow: ", b"x", 0.05, 100)
 
 
 def raw(data: bytes) -> Answer:
-    """Write something that need not be HTTP, and hang up."""
+    """Send raw bytes and close the connection."""
 
     def answer(request: Request) -> None:
         request.wfile.write(data)
@@ -384,12 +368,10 @@ GARBAGE = {
 
 
 @pytest.mark.parametrize("data", GARBAGE.values(), ids=GARBAGE)
-def test_what_is_not_http_is_told(
-    data: bytes, server: ScriptedServer, capfd: pytest.CaptureFixture[str]
-) -> None:
+def test_rejects_invalid_http(data: bytes, server: ScriptedServer, capfd: pytest.CaptureFixture[str]) -> None:
     for answer in (raw(data), after_advertisement(raw(data))):
         server.answer = answer
-        assert failure(server.url, COMMIT_ID, bounds=HURRIED).reason is FAILED
+        assert failure(server.url, COMMIT_ID, timeouts=SHORT_RETRY).reason is FAILED
     assert capfd.readouterr().err == ""
 
 
@@ -405,24 +387,27 @@ SLOW: dict[str, Answer] = {
 
 
 @pytest.mark.parametrize("answer", SLOW.values(), ids=SLOW)
-def test_a_slow_server_is_told_within_the_bounds(answer: Answer, server: ScriptedServer) -> None:
+def test_slow_server_times_out(answer: Answer, server: ScriptedServer) -> None:
     server.answer = answer
     started = time.monotonic()
-    told = failure(server.url, COMMIT_ID, bounds=QUICK)
+    error = failure(server.url, COMMIT_ID, timeouts=QUICK)
     assert time.monotonic() - started < 3 * (QUICK.headers + QUICK.body)
-    assert told.reason is FAILED
-    assert "in time" in told.message or "broke off" in told.message
+    assert error.reason is FAILED
+    assert "timed out" in error.message or "truncated" in error.message
 
 
-def test_nothing_that_listens_is_told_within_the_bounds() -> None:
+def test_reports_refused_connection() -> None:
     started = time.monotonic()
-    told = failure("http://127.0.0.1:9", COMMIT_ID, bounds=QUICK)
+    error = failure("http://127.0.0.1:9", COMMIT_ID, timeouts=QUICK)
     assert time.monotonic() - started < 3 * QUICK.headers
-    assert "the connection failed" in told.message
+    assert "the connection failed" in error.message
 
 
-def test_a_name_that_leads_nowhere_is_told() -> None:
-    assert "the connection failed" in failure("http://nowhere.invalid/x", COMMIT_ID, bounds=HURRIED).message
+def test_reports_unknown_host() -> None:
+    assert (
+        "the connection failed"
+        in failure("http://nowhere.invalid/x", COMMIT_ID, timeouts=SHORT_RETRY).message
+    )
 
 
 @pytest.mark.parametrize(
@@ -438,14 +423,14 @@ def test_a_name_that_leads_nowhere_is_told() -> None:
         "ftp://a/r",
     ],
 )
-def test_a_url_that_is_none_is_told(url: str) -> None:
-    assert failure(url, COMMIT_ID, bounds=HURRIED).reason is FAILED
+def test_rejects_invalid_url(url: str) -> None:
+    assert failure(url, COMMIT_ID, timeouts=SHORT_RETRY).reason is FAILED
 
 
 def redirecting(location: str, code: int = 301) -> Answer:
     def answer(request: Request) -> None:
         if "/moved/" in request.path:
-            speaking(packfile(HONEST.pack))(request)
+            speaking(packfile(VALID.pack))(request)
         else:
             request.reply(b"", code, Location=location)
 
@@ -454,9 +439,7 @@ def redirecting(location: str, code: int = 301) -> Answer:
 
 @pytest.mark.parametrize("code", [301, 302, 303, 307, 308])
 @pytest.mark.parametrize("location", ["{}", ""], ids=["absolute", "relative"])
-def test_a_redirect_is_followed_and_holds_for_the_second_request(
-    code: int, location: str, server: ScriptedServer
-) -> None:
+def test_redirect_applies_to_later_requests(code: int, location: str, server: ScriptedServer) -> None:
     place = location.format(server.url) + "/moved/r.git/info/refs?service=git-upload-pack"
     server.answer = redirecting(place, code)
     assert fetch(f"{server.url}/r", COMMIT_ID).files
@@ -464,33 +447,33 @@ def test_a_redirect_is_followed_and_holds_for_the_second_request(
 
 TAIL = "/info/refs?service=git-upload-pack"
 REDIRECTS = {
-    "loop": (TAIL, "more than 5 times"),
-    "nowhere": ("", "more than 5 times"),
-    "page": ("/login", "not a repository's URL"),
-    "other-service": ("/r/info/refs?service=git-receive-pack", "not a repository's URL"),
-    "file": ("file:///etc/info/refs?service=git-upload-pack", "not a repository's URL"),
-    "ftp": ("ftp://127.0.0.1/r" + TAIL, "not a repository's URL"),
-    "user": ("http://user:secret@127.0.0.1/r" + TAIL, "not a repository's URL"),
-    "bad-port": ("http://127.0.0.1:port/r" + TAIL, "not a repository's URL"),
-    "bad-host": ("http://[::1/r" + TAIL, "not a repository's URL"),
+    "loop": TAIL,
+    "nowhere": "",
+    "page": "/login",
+    "other-service": "/r/info/refs?service=git-receive-pack",
+    "file": "file:///etc/info/refs?service=git-upload-pack",
+    "ftp": "ftp://127.0.0.1/r" + TAIL,
+    "user": "http://user:secret@127.0.0.1/r" + TAIL,
+    "bad-port": "http://127.0.0.1:port/r" + TAIL,
+    "bad-host": "http://[::1/r" + TAIL,
 }
 
 
-@pytest.mark.parametrize(("location", "text"), REDIRECTS.values(), ids=REDIRECTS)
-def test_a_redirect_that_leads_astray_is_told(location: str, text: str, server: ScriptedServer) -> None:
+@pytest.mark.parametrize("location", REDIRECTS.values(), ids=REDIRECTS)
+def test_rejects_bad_redirect(location: str, server: ScriptedServer, snapshot: SnapshotAssertion) -> None:
     server.answer = redirecting(location)
-    assert text in failure(f"{server.url}/r", COMMIT_ID, bounds=HURRIED).message
+    assert describe(failure(f"{server.url}/r", COMMIT_ID, timeouts=SHORT_RETRY)) == snapshot
 
 
-def test_a_redirect_of_the_second_request_is_not_followed(server: ScriptedServer) -> None:
+def test_does_not_follow_post_redirect(server: ScriptedServer) -> None:
     server.answer = after_advertisement(status(307, f"{server.url}/moved/git-upload-pack"))
-    assert "answered 307" in failure(server.url, COMMIT_ID).message
+    assert "HTTP 307" in failure(server.url, COMMIT_ID).message
 
 
-def test_many_failures_leave_no_thread_behind(server: ScriptedServer) -> None:
+def test_timeouts_do_not_leak_threads(server: ScriptedServer) -> None:
     server.answer = drip(HEAD % ADVERTISED.encode(), b"1\r\n0\r\n", 0.05, 1_000)
     before = threading.active_count()
     for _ in range(3):
-        failure(server.url, COMMIT_ID, bounds=QUICK)
+        failure(server.url, COMMIT_ID, timeouts=QUICK)
     time.sleep(QUICK.read * 2)
     assert threading.active_count() <= before + 3

@@ -1,4 +1,4 @@
-"""Packs: every object is hashed here, and whatever no Git program writes is refused in bounded time."""
+"""Test the pack reader with valid, malformed and oversized packs."""
 
 from __future__ import annotations
 
@@ -43,12 +43,12 @@ def read(data: bytes, limits: SizeLimits | None = None) -> Pack:
 
 @pytest.mark.parametrize(("kind", "name"), [(COMMIT, "commit"), (TREE, "tree"), (BLOB, "blob"), (TAG, "tag")])
 @pytest.mark.parametrize("data", [b"", b"x", bytes(100_000)], ids=["empty", "small", "large"])
-def test_an_object_is_found_by_its_hash(kind: int, name: str, data: bytes) -> None:
+def test_reads_object_by_id(kind: int, name: str, data: bytes) -> None:
     found = read(pack_of(entry(kind, data))).read(object_id(kind, data))
     assert (found.kind, found.data) == (name, data)
 
 
-def test_ids_of_sha256_are_found_too() -> None:
+def test_reads_sha256_pack() -> None:
     base = hashlib.sha256(b"blob %d\0%b" % (len(BASE), BASE)).digest()
     pack = Pack(
         pack_of(BASE_ENTRY, entry(ID_DELTA, delta(BASE, b"!"), base=base), algorithm="sha256"),
@@ -58,7 +58,7 @@ def test_ids_of_sha256_are_found_too() -> None:
     assert pack.read(object_id(BLOB, BASE + b"!", "sha256")).data == BASE + b"!"
 
 
-def test_a_delta_is_found_whether_its_base_comes_before_or_after() -> None:
+def test_delta_base_may_come_before_or_after() -> None:
     name = bytes.fromhex(object_id(BLOB, BASE + b"1"))
     second = entry(ID_DELTA, delta(BASE + b"1", b"2"), base=name)
     first = entry(ID_DELTA, delta(BASE, b"1"), base=bytes.fromhex(BASE_ID))
@@ -68,7 +68,7 @@ def test_a_delta_is_found_whether_its_base_comes_before_or_after() -> None:
         assert pack.read(object_id(BLOB, BASE + added)).data == BASE + added
 
 
-def test_contents_that_are_not_held_are_expanded_again(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_reads_object_evicted_from_cache(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kagent_render.git.pack._MAX_CACHE_BYTES", 10)
     entries, content = [BASE_ENTRY], BASE
     for added in (b"1", b"2", b"3"):
@@ -78,7 +78,7 @@ def test_contents_that_are_not_held_are_expanded_again(monkeypatch: pytest.Monke
 
 
 def on_base(data: bytes) -> bytes:
-    """A pack with a base and a delta upon it."""
+    """Build a pack with the base object and the delta `data`."""
     return pack_of(BASE_ENTRY, entry(OFFSET_DELTA, data, base=distance(len(BASE_ENTRY))))
 
 
@@ -116,7 +116,7 @@ MALFORMED: dict[str, bytes] = {
 
 
 @pytest.mark.parametrize("data", MALFORMED.values(), ids=MALFORMED)
-def test_what_no_git_program_writes_is_refused(data: bytes) -> None:
+def test_rejects_malformed_pack(data: bytes) -> None:
     with pytest.raises(GitFetchError) as failure:
         read(data)
     assert failure.value.reason is Reason.ARTIFACT_FETCH_FAILED
@@ -132,7 +132,7 @@ def test_what_no_git_program_writes_is_refused(data: bytes) -> None:
     ],
     ids=["trailer", "content", "cut-off"],
 )
-def test_a_wrong_checksum_is_a_mismatch_with_both(change: Callable[[bytes], bytes]) -> None:
+def test_checksum_error_shows_both_hashes(change: Callable[[bytes], bytes]) -> None:
     data = change(pack_of(BASE_ENTRY))
     with pytest.raises(GitFetchError) as failure:
         read(data)
@@ -142,7 +142,7 @@ def test_a_wrong_checksum_is_a_mismatch_with_both(change: Callable[[bytes], byte
 
 
 def bombs() -> dict[str, bytes]:
-    """Packs that are small and claim, or give, far more than is ever wanted."""
+    """Build small packs that declare or expand to a huge size."""
     zeros = bytes(5 * MIB)
     half = entry(BLOB, bytes(MIB // 2))
     copies = number(MIB // 2) + number(1 << 40) + b"\xb0\xff\xff"
@@ -164,12 +164,12 @@ def bombs() -> dict[str, bytes]:
 
 
 def delta_of_copies(times: int) -> bytes:
-    """A delta that copies the first 64 KiB of a base of half a MiB again and again."""
+    """Build a delta that repeatedly copies the first 64 KiB of a 512 KiB base."""
     return number(MIB // 2) + number(times * 0xFFFF) + b"\xb0\xff\xff" * times
 
 
 @pytest.mark.parametrize("name", bombs())
-def test_a_bomb_is_refused_before_it_is_expanded(name: str) -> None:
+def test_rejects_bomb_before_expanding_it(name: str) -> None:
     data = bombs()[name]
     tracemalloc.start()
     try:
@@ -183,7 +183,7 @@ def test_a_bomb_is_refused_before_it_is_expanded(name: str) -> None:
     assert peak < 24 * MIB
 
 
-def test_steps_without_output_are_bounded_too(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_tiny_objects_use_up_budget(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kagent_render.git.pack._MAX_CACHE_BYTES", 0)
     entries = [entry(BLOB, b"x")]
     for _ in range(200):
@@ -194,7 +194,7 @@ def test_steps_without_output_are_bounded_too(monkeypatch: pytest.MonkeyPatch) -
     assert failure.value.reason is Reason.ARTIFACT_TOO_LARGE
 
 
-def test_a_chain_of_deltas_longer_than_git_writes_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_delta_depth_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kagent_render.git.pack.MAX_DELTA_DEPTH", 5)
     entries, content = [BASE_ENTRY], BASE
     for _ in range(6):
@@ -214,13 +214,13 @@ SEEDS = [data for data in (*MALFORMED.values(), on_base(delta(BASE, b"1"))) if l
     st.lists(st.tuples(st.integers(8, 200), st.binary(min_size=1, max_size=3)), max_size=4),
     st.booleans(),
 )
-def test_no_bytes_are_anything_but_objects_or_a_refusal(
-    seed: bytes, changes: list[tuple[int, bytes]], sealed: bool
+def test_mutated_pack_is_read_or_rejected(
+    seed: bytes, changes: list[tuple[int, bytes]], fix_checksum: bool
 ) -> None:
     data = bytearray(seed)
     for at, replacement in changes:
         data[at : at + len(replacement)] = replacement
-    if sealed:
+    if fix_checksum:
         data[-20:] = hashlib.sha1(data[:-20]).digest()
     try:
         pack = read(bytes(data), SizeLimits(content=MIB, archive=MIB))
@@ -234,12 +234,12 @@ def test_no_bytes_are_anything_but_objects_or_a_refusal(
 
 @settings(deadline=None)
 @given(st.binary(max_size=200))
-def test_a_sealed_entry_of_any_bytes_is_an_object_or_a_refusal(body: bytes) -> None:
+def test_random_entry_is_read_or_rejected(body: bytes) -> None:
     with contextlib.suppress(GitFetchError):
         read(pack_of(body, count=1), SizeLimits(content=MIB, archive=MIB))
 
 
-def test_an_object_may_end_where_a_piece_of_input_does() -> None:
+def test_object_may_end_at_chunk_boundary() -> None:
     for size in range(65_400, 65_700, 7):
         data = hashlib.shake_128(b"%d" % size).digest(size)
         assert read(pack_of(entry(BLOB, data), BASE_ENTRY)).read(object_id(BLOB, data)).data == data

@@ -1,4 +1,4 @@
-"""Git's protocol byte by byte: what is asked, and that no answer is anything but understood or refused."""
+"""Test the encoding of Git requests and the parsing of responses."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from kagent_render.artifacts.errors import ArchiveError
 from kagent_render.artifacts.git import _read_tree
 from kagent_render.git.errors import GitFetchError
 from kagent_render.git.objects import SHA1, SHA256, format_of_id
+from kagent_render.git.pack import GitObject
 from kagent_render.git.protocol import (
     Advertisement,
     FetchRequest,
@@ -25,16 +26,16 @@ from kagent_render.net import ByteStream
 from tests.artifacts.git.packs import banded, capabilities, pkt
 
 A, B = "a" * 40, "b" * 40
-NEWEST = Advertisement(2, {"fetch": "shallow filter", "object-format": "sha256"}, {})
-OLDEST = Advertisement(0, {"side-band-64k": "", "shallow": "", "agent": "git/1"}, {"HEAD": A})
+V2 = Advertisement(2, {"fetch": "shallow filter", "object-format": "sha256"}, {})
+V0 = Advertisement(0, {"side-band-64k": "", "shallow": "", "agent": "git/1"}, {"HEAD": A})
 
 
 @pytest.mark.parametrize(
-    ("wanted", "told", "request_bytes"),
+    ("fetch", "advertisement", "request_bytes"),
     [
         (
             FetchRequest([A], 1, blobless=True),
-            NEWEST,
+            V2,
             pkt(b"command=fetch\n", b"object-format=sha256\n")
             + b"0001"
             + pkt(b"ofs-delta\n", b"no-progress\n", b"deepen 1\n", b"filter blob:none\n")
@@ -43,7 +44,7 @@ OLDEST = Advertisement(0, {"side-band-64k": "", "shallow": "", "agent": "git/1"}
         ),
         (
             FetchRequest([A, B], 16),
-            OLDEST,
+            V0,
             pkt(f"want {A} side-band-64k shallow\n".encode(), f"want {B}\n".encode(), b"deepen 16\n")
             + b"0000"
             + pkt(b"done\n"),
@@ -56,37 +57,49 @@ OLDEST = Advertisement(0, {"side-band-64k": "", "shallow": "", "agent": "git/1"}
     ],
     ids=["version-2", "version-0", "without-shallow"],
 )
-def test_a_request_is_these_bytes(wanted: FetchRequest, told: Advertisement, request_bytes: bytes) -> None:
-    assert encode_fetch(wanted, told) == request_bytes
+def test_encodes_fetch_request(
+    fetch: FetchRequest, advertisement: Advertisement, request_bytes: bytes
+) -> None:
+    assert encode_fetch(fetch, advertisement) == request_bytes
 
 
 def packets(data: bytes) -> PktLineReader:
     return PktLineReader(ByteStream(iter([data] if data else [])))
 
 
-def test_an_advertisement_of_version_2_is_read() -> None:
-    told = read_advertisement(packets(capabilities(b"filter")), SHA1)
-    assert (told.version, told.supports_filter, told.supports_shallow, told.allows_any_commit) == (
+def test_reads_v2_advertisement() -> None:
+    advertisement = read_advertisement(packets(capabilities(b"filter")), SHA1)
+    assert (
+        advertisement.version,
+        advertisement.supports_filter,
+        advertisement.supports_shallow,
+        advertisement.allows_any_commit,
+    ) == (
         2,
         True,
         True,
         True,
     )
-    assert not told.refs
+    assert not advertisement.refs
 
 
 @pytest.mark.parametrize(
     ("granted", "any_commit"),
     [(b"", False), (b" allow-tip-sha1-in-want", True), (b" allow-reachable-sha1-in-want", True)],
 )
-def test_an_advertisement_of_version_0_is_read(granted: bytes, any_commit: bool) -> None:
+def test_reads_v0_advertisement(granted: bytes, any_commit: bool) -> None:
     first = f"{A} HEAD".encode() + b"\0shallow filter agent=git/2" + granted + b"\n"
     others = pkt(
         f"{A} refs/heads/main\n".encode(), f"{B} refs/tags/v1^{{}}\n".encode(), f"shallow {B}".encode()
     )
-    told = read_advertisement(packets(pkt(first) + others + b"0000"), SHA1)
-    assert told.refs == {"HEAD": A, "refs/heads/main": A, "refs/tags/v1^{}": B}
-    assert (told.version, told.supports_filter, told.supports_shallow, told.allows_any_commit) == (
+    advertisement = read_advertisement(packets(pkt(first) + others + b"0000"), SHA1)
+    assert advertisement.refs == {"HEAD": A, "refs/heads/main": A, "refs/tags/v1^{}": B}
+    assert (
+        advertisement.version,
+        advertisement.supports_filter,
+        advertisement.supports_shallow,
+        advertisement.allows_any_commit,
+    ) == (
         0,
         False,
         True,
@@ -94,7 +107,7 @@ def test_an_advertisement_of_version_0_is_read(granted: bytes, any_commit: bool)
     )
 
 
-def test_the_format_is_told_by_the_length_of_an_id() -> None:
+def test_the_format_is_advertisement_by_the_length_of_an_id() -> None:
     assert (format_of_id("1" * 40), format_of_id("1" * 64)) == (SHA1, SHA256)
 
 
@@ -113,14 +126,14 @@ LINES = st.one_of(
 
 @settings(max_examples=300, deadline=None)
 @given(st.lists(LINES, max_size=8).map(b"".join))
-def test_no_answer_is_anything_but_understood_or_refused(data: bytes) -> None:
+def test_random_response_is_read_or_rejected(data: bytes) -> None:
     with contextlib.suppress(GitFetchError):
         assert read_v2_response(packets(data)).pack is not None
     with contextlib.suppress(GitFetchError):
         assert read_v0_response(packets(data), deepened=True).pack is not None
     with contextlib.suppress(GitFetchError):
-        told = read_advertisement(packets(data), SHA1)
-        assert all(SHA1.is_id(target) for target in told.refs.values())
+        advertisement = read_advertisement(packets(data), SHA1)
+        assert all(SHA1.is_id(target) for target in advertisement.refs.values())
 
 
 @settings(deadline=None)
@@ -136,9 +149,9 @@ def test_no_answer_is_anything_but_understood_or_refused(data: bytes) -> None:
         max_size=4,
     )
 )
-def test_no_directory_is_anything_but_read_or_refused(entries: list[tuple[bytes, bytes, bytes]]) -> None:
+def test_random_tree_is_read_or_rejected(entries: list[tuple[bytes, bytes, bytes]]) -> None:
     data = b"".join(b"%b %b\0%b" % entry for entry in entries)
     with contextlib.suppress(GitFetchError, ArchiveError):
-        for name, entry in _read_tree(data, SHA1).items():
+        for name, entry in _read_tree(GitObject(A, "tree", data)).items():
             assert "/" not in name
             assert SHA1.is_id(entry.id)

@@ -1,4 +1,4 @@
-"""An environment that knows no registry, login or authority of this machine; real registries."""
+"""Fixtures for real registries and an environment without credentials, proxies or extra CAs."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def bare_environment(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
 
 @pytest.fixture(scope="session")
 def registry_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RegistryServer]:
-    """docker-registry without TLS and logins, for the whole run."""
+    """Start docker-registry without TLS or authentication."""
     directory = tmp_path_factory.mktemp("registry")
     with serving_registry(directory, directory / "storage") as server:
         yield server
@@ -39,7 +39,7 @@ def authority() -> trustme.CA:
 def guarded_server(
     registry_server: RegistryServer, authority: trustme.CA, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[RegistryServer]:
-    """The same content with TLS, for whoever knows the password."""
+    """Serve the same storage with TLS and password authentication."""
     directory = tmp_path_factory.mktemp("guarded")
     certificate = authority.issue_cert("127.0.0.1")
     certificate.private_key_and_cert_chain_pem.write_to_path(str(directory / "server.pem"))

@@ -1,11 +1,10 @@
-"""OCI documents written by hand, and a registry of them that a test can make lie."""
+"""Build OCI documents and serve them from a fake registry."""
 
 from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
@@ -17,7 +16,7 @@ from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
 from kagent_render.artifacts.package import Package
 from kagent_render.net import FetchContext, Timeouts
 from tests.artifacts.archive.archives import ordinary_tar
-from tests.servers import Answer, Request, ScriptedServer, serving
+from tests.servers import Request
 
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 INDEX = "application/vnd.oci.image.index.v1+json"
@@ -38,35 +37,35 @@ def digest_of(data: bytes, algorithm: str = "sha256") -> str:
 
 @dataclass
 class Library:
-    """Blobs and documents by digest, with the media type that the registry announces."""
+    """The content of a fake registry: data and content type, by digest."""
 
     contents: dict[str, tuple[bytes, str]] = field(default_factory=dict)
 
     def blob(self, data: bytes, media_type: str = TAR, **members: Any) -> Json:
-        """Store content; gives its descriptor."""
+        """Store content and return its descriptor."""
         self.contents[digest_of(data)] = data, "application/octet-stream"
         return {"mediaType": media_type, "digest": digest_of(data), "size": len(data), **members}
 
     def document(self, members: Json, announced: str | None = None) -> Json:
-        """Store a document; gives its descriptor."""
+        """Store a document and return its descriptor."""
         data = json.dumps(members).encode()
         media_type = announced or members.get("mediaType") or MANIFEST
         self.contents[digest_of(data)] = data, media_type
         return {"mediaType": media_type, "digest": digest_of(data), "size": len(data)}
 
     def image(self, *layers: Json, media_type: str = MANIFEST, **members: Any) -> Json:
-        """Store a manifest; gives its descriptor."""
+        """Store a manifest and return its descriptor."""
         config = self.blob(b'{"os":"linux"}', CONFIG)
         return self.document(
             {"schemaVersion": 2, "mediaType": media_type, "config": config, "layers": layers, **members}
         )
 
     def index(self, *manifests: Json, media_type: str = INDEX, **members: Any) -> Json:
-        """Store an index; gives its descriptor."""
+        """Store an index and return its descriptor."""
         return self.document({"schemaVersion": 2, "mediaType": media_type, "manifests": manifests, **members})
 
     def answer(self, request: Request) -> None:
-        """Serve what was stored, as a registry does."""
+        """Handle a request for a manifest or blob."""
         wanted = request.path.partition("?")[0].rpartition("/")[2]
         if wanted not in self.contents:
             request.reply(b'{"errors":[{"code":"MANIFEST_UNKNOWN","message":"secret-of-the-server"}]}', 404)
@@ -76,7 +75,7 @@ class Library:
 
 
 class Host(Protocol):
-    """A server that tests started."""
+    """A running test server."""
 
     @property
     def host(self) -> str:
@@ -85,16 +84,9 @@ class Host(Protocol):
 
 
 def simple() -> tuple[Library, Json]:
-    """A library with an image of one file; gives the image's descriptor too."""
+    """Return registry content with a single-file image, and that image's descriptor."""
     library = Library()
     return library, library.image(library.blob(ordinary_tar({"SKILL.md": b"text"}, "w")))
-
-
-@contextmanager
-def registry(answer: Answer) -> Iterator[ScriptedServer]:
-    """A scripted registry without TLS."""
-    with serving(answer) as server:
-        yield server
 
 
 def origin_at(server: Host | str, descriptor: Json, repository: str = REPOSITORY) -> OciSource:
@@ -109,20 +101,20 @@ def fetch(
     keychain: Keychain | None = None,
     **settings: Any,
 ) -> Package:
-    """Fetch with the servers of `plain` as those without TLS."""
+    """Fetch `origin`, allowing plain HTTP for the servers in `plain`."""
     insecure = tuple(server.host for server in plain)
     fetcher: Fetcher = OciFetcher(OciSettings(insecure=insecure, **settings), keychain or Keychain({}))
     return fetcher.fetch(origin, [""], context or FetchContext(timeouts=QUICK))
 
 
 def failure_of(origin: OciSource, *plain: Host, **settings: Any) -> ArtifactError:
-    """The failure of a fetch, which never shows what must not be shown."""
+    """Return the error from a failing fetch, after checking that it is printable and leaks no secret."""
     try:
         fetch(origin, *plain, **settings)
     except ArtifactError as failure:
-        told = failure.message + (failure.hint or "")
-        assert "secret" not in told
-        assert told.isprintable()
+        text = failure.message + (failure.hint or "")
+        assert "secret" not in text
+        assert text.isprintable()
         return failure
     raise AssertionError("the fetch did not fail")
 

@@ -1,4 +1,4 @@
-"""Logins of tests, and registries that ask for them."""
+"""Test credentials and registry handlers that require them."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def keychain(directory: Path, *hosts: str, **entry: str) -> Keychain:
 
 
 def guarded(library: Library, authorization: str, challenge: Callable[[], str]) -> Answer:
-    """A registry that answers only with `authorization`, else asks for it."""
+    """Return a handler that responds with 401 unless the request has the given authorization."""
 
     def answer(request: Request) -> None:
         if request.headers["Authorization"] == authorization:

@@ -1,4 +1,4 @@
-"""A real registry, and the real tools that push to it."""
+"""Run docker-registry and push to it with buildah."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ from kagent_render.api.hub import OciSource
 from tests.artifacts.oci.documents import Json, Library
 from tests.support import skip_or_fail
 
-# The user `user` with the password `secret-word`, by bcrypt at its lowest cost.
+# User `user` with password `secret-word`, hashed with the lowest bcrypt cost.
 HTPASSWD = "user:$2b$04$abcdefghijklmnopqrstuujV0zJ3tj1V5vPQQ5i8Bd/sbbeTbZTaC\n"
 
 
 @dataclass(frozen=True)
 class RegistryServer:
-    """A running docker-registry on the loopback interface, with what it keeps on disk."""
+    """A running docker-registry and its storage directory."""
 
     host: str
     storage: Path
@@ -32,35 +32,35 @@ class RegistryServer:
     def origin(self, repository: str, digest: str) -> OciSource:
         return OciSource(f"{self.host}/{repository}@{digest}")
 
-    def kept(self, digest: str) -> Path:
-        """The file in which the registry keeps a blob or a manifest."""
+    def storage_path(self, digest: str) -> Path:
+        """Return the storage path of a blob or manifest."""
         algorithm, _, digits = digest.partition(":")
         return self.storage / "docker/registry/v2/blobs" / algorithm / digits[:2] / digits / "data"
 
     def upload(self, library: Library, repository: str) -> None:
-        """Push a library as the distribution protocol says, blobs first."""
+        """Push all blobs, then all manifests."""
         base = f"http://{self.host}/v2/{repository}"
         session = requests.Session()
         session.trust_env = False
         for digest, (data, media_type) in library.contents.items():
             if media_type != "application/octet-stream":
                 continue
-            place = session.post(f"{base}/blobs/uploads/").headers["Location"]
-            session.put(place, params={"digest": digest}, data=data).raise_for_status()
+            location = session.post(f"{base}/blobs/uploads/").headers["Location"]
+            session.put(location, params={"digest": digest}, data=data).raise_for_status()
         for digest, (data, media_type) in library.contents.items():
             if media_type != "application/octet-stream":
                 headers = {"Content-Type": media_type}
                 session.put(f"{base}/manifests/{digest}", data=data, headers=headers).raise_for_status()
 
     def source(self, library: Library, image: Json, repository: str) -> OciSource:
-        """Push a library; gives the source of one of its documents."""
+        """Push `library` and return the source for `image`."""
         self.upload(library, repository)
         return self.origin(repository, image["digest"])
 
 
 @contextmanager
 def serving_registry(directory: Path, storage: Path, settings: str = "") -> Iterator[RegistryServer]:
-    """docker-registry over `storage` on a free port; `settings` continue those of `http`."""
+    """Start docker-registry on a free port. `settings` is appended to the `http` section of its config."""
     program = shutil.which("docker-registry")
     if program is None:
         skip_or_fail("no `docker-registry` on PATH")
@@ -102,7 +102,7 @@ def _await(host: str, process: subprocess.Popen[bytes], log: Path) -> None:
 
 
 class Buildah:
-    """buildah with storage of its own, without a network."""
+    """Runs buildah with isolated storage and no configured registries."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
@@ -113,7 +113,7 @@ class Buildah:
         (directory / "registries.conf").write_text("")
 
     def __call__(self, *args: str) -> str:
-        """Run one command; gives the last line of what it prints."""
+        """Run a command and return its last line of output."""
         storage = "--root", f"{self._directory}/root", "--runroot", f"{self._directory}/run"
         done = subprocess.run(
             [str(self._program), *storage, "--storage-driver", "vfs", "--registries-conf",
@@ -130,7 +130,7 @@ class Buildah:
         self("commit", "--quiet", "--format", form, self.policy, container, name)
 
     def push(self, name: str, target: str, *flags: str, command: tuple[str, ...] = ("push",)) -> str:
-        """Push an image or a list to a registry without TLS; gives its digest."""
+        """Push an image or index over plain HTTP and return its digest."""
         digest = self._directory / "digest"
         self(
             *command, "--quiet", "--tls-verify=false", self.policy, "--digestfile", str(digest), *flags, name,

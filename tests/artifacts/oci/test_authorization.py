@@ -1,4 +1,4 @@
-"""Who is told a login: the host it is for, its token server, and nobody else."""
+"""Test that credentials are sent only to the registry and its token server."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ import pytest
 
 from kagent_render.artifacts.oci.credentials import Keychain
 from kagent_render.diagnostics.reasons import Reason
-from tests.artifacts.oci.documents import failure_of, fetch, origin_at, paths, registry, simple
+from tests.artifacts.oci.documents import failure_of, fetch, origin_at, paths, simple
 from tests.artifacts.oci.logins import BASIC, BEARER, SCOPE, TOKEN, USER, WORD, guarded, keychain, sent
-from tests.servers import Answer, Request, drip, stall
+from tests.servers import Answer, Request, drip, serving, stall
 
 
 def bearer(realm: str, scope: str | None = SCOPE) -> str:
@@ -23,17 +23,17 @@ def tokens(token: object = TOKEN, member: str = "token", **more: object) -> Answ
     return lambda request: request.reply(json.dumps({member: token, **more}).encode())
 
 
-def test_a_password_is_sent_when_it_is_asked_for(tmp_path: Path) -> None:
+def test_sends_password_after_401(tmp_path: Path) -> None:
     library, image = simple()
-    with registry(guarded(library, BASIC, lambda: 'Basic realm="Registry Realm"')) as server:
+    with serving(guarded(library, BASIC, lambda: 'Basic realm="Registry Realm"')) as server:
         keys = keychain(tmp_path, server.host)
         assert fetch(origin_at(server, image), server, keychain=keys).files
         assert sent(server.requests) == [None, BASIC, BASIC, BASIC]
 
 
-def test_a_login_of_another_host_is_not_sent(tmp_path: Path) -> None:
+def test_does_not_send_credentials_of_other_hosts(tmp_path: Path) -> None:
     library, image = simple()
-    with registry(guarded(library, BASIC, lambda: "Basic")) as server:
+    with serving(guarded(library, BASIC, lambda: "Basic")) as server:
         keys = keychain(tmp_path, "127.0.0.1", "other.example", "https://index.docker.io/v1/")
         failure = failure_of(origin_at(server, image), server, keychain=keys)
         assert "access was denied" in failure.message
@@ -41,90 +41,90 @@ def test_a_login_of_another_host_is_not_sent(tmp_path: Path) -> None:
         assert sent(server.requests) == [None]
 
 
-def test_a_login_that_is_refused_is_told(tmp_path: Path) -> None:
+def test_reports_rejected_credentials(tmp_path: Path) -> None:
     library, image = simple()
-    with registry(guarded(library, "Basic other", lambda: "Basic")) as server:
+    with serving(guarded(library, "Basic other", lambda: "Basic")) as server:
         failure = failure_of(origin_at(server, image), server, keychain=keychain(tmp_path, server.host))
         assert "access was denied" in failure.message
         assert sent(server.requests) == [None, BASIC]
 
 
-def test_without_credentials_a_broken_configuration_is_not_looked_at(tmp_path: Path) -> None:
+def test_reads_docker_config_only_after_401(tmp_path: Path) -> None:
     library, image = simple()
     (tmp_path / "config.json").write_text("{broken")
     keys = Keychain({"DOCKER_CONFIG": str(tmp_path)})
-    with registry(library.answer) as server:
+    with serving(library.answer) as server:
         assert fetch(origin_at(server, image), server, keychain=keys).files
-    with registry(guarded(library, BASIC, lambda: "Basic")) as server:
+    with serving(guarded(library, BASIC, lambda: "Basic")) as server:
         assert "is not JSON" in failure_of(origin_at(server, image), server, keychain=keys).message
 
 
-def test_a_login_of_a_netrc_is_never_sent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ignores_netrc(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     library, image = simple()
     netrc = tmp_path / "netrc"
     netrc.write_text(f"default login {USER} password {WORD}\n")
     netrc.chmod(0o600)
     monkeypatch.setenv("NETRC", str(netrc))
-    with registry(library.answer) as server:
+    with serving(library.answer) as server:
         assert fetch(origin_at(server, image), server).files
         assert set(sent(server.requests)) == {None}
 
 
 @pytest.mark.parametrize("member", ["token", "access_token"])
-def test_a_token_is_asked_for_once_and_without_a_login_anonymously(member: str) -> None:
+def test_requests_anonymous_token_once(member: str) -> None:
     library, image = simple()
     with (
-        registry(tokens(member=member, expires_in=60)) as server_of_tokens,
-        registry(guarded(library, BEARER, lambda: bearer(f"{server_of_tokens.url}/t?a=b"))) as server,
+        serving(tokens(member=member, expires_in=60)) as token_server,
+        serving(guarded(library, BEARER, lambda: bearer(f"{token_server.url}/t?a=b"))) as server,
     ):
-        assert fetch(origin_at(server, image), server, server_of_tokens).files
-        (asked,) = server_of_tokens.requests
-        assert asked.headers["Authorization"] is None
-        assert parse_qs(asked.path.partition("?")[2]) == {
+        assert fetch(origin_at(server, image), server, token_server).files
+        (token_request,) = token_server.requests
+        assert token_request.headers["Authorization"] is None
+        assert parse_qs(token_request.path.partition("?")[2]) == {
             "a": ["b"], "scope": [SCOPE], "service": ["the registry"]
         }  # fmt: skip
         assert sent(server.requests) == [None, *[BEARER] * 3]
 
 
-def test_a_challenge_without_a_scope_asks_for_the_repository() -> None:
+def test_scope_defaults_to_repository() -> None:
     library, image = simple()
     with (
-        registry(tokens()) as server_of_tokens,
-        registry(guarded(library, BEARER, lambda: bearer(server_of_tokens.url, None))) as server,
+        serving(tokens()) as token_server,
+        serving(guarded(library, BEARER, lambda: bearer(token_server.url, None))) as server,
     ):
-        assert fetch(origin_at(server, image), server, server_of_tokens).files
-        assert parse_qs(server_of_tokens.requests[0].path.partition("?")[2])["scope"] == [SCOPE]
+        assert fetch(origin_at(server, image), server, token_server).files
+        assert parse_qs(token_server.requests[0].path.partition("?")[2])["scope"] == [SCOPE]
 
 
-def test_a_login_is_told_to_the_token_server_only(tmp_path: Path) -> None:
+def test_sends_password_only_to_token_server(tmp_path: Path) -> None:
     library, image = simple()
     with (
-        registry(tokens()) as server_of_tokens,
-        registry(guarded(library, BEARER, lambda: bearer(server_of_tokens.url))) as server,
+        serving(tokens()) as token_server,
+        serving(guarded(library, BEARER, lambda: bearer(token_server.url))) as server,
     ):
         keys = keychain(tmp_path, server.host)
-        assert fetch(origin_at(server, image), server, server_of_tokens, keychain=keys).files
-        assert sent(server_of_tokens.requests) == [BASIC]
+        assert fetch(origin_at(server, image), server, token_server, keychain=keys).files
+        assert sent(token_server.requests) == [BASIC]
         assert BASIC not in sent(server.requests)
 
 
-def test_an_identity_token_is_exchanged(tmp_path: Path) -> None:
+def test_exchanges_identity_token(tmp_path: Path) -> None:
     library, image = simple()
     with (
-        registry(tokens(member="access_token")) as server_of_tokens,
-        registry(guarded(library, BEARER, lambda: bearer(server_of_tokens.url))) as server,
+        serving(tokens(member="access_token")) as token_server,
+        serving(guarded(library, BEARER, lambda: bearer(token_server.url))) as server,
     ):
         keys = keychain(tmp_path, server.host, identitytoken="secret-identity")
-        assert fetch(origin_at(server, image), server, server_of_tokens, keychain=keys).files
-        (asked,) = server_of_tokens.requests
-        assert (asked.command, asked.headers["Authorization"]) == ("POST", None)
-        assert parse_qs(asked.body.decode()) == {
+        assert fetch(origin_at(server, image), server, token_server, keychain=keys).files
+        (token_request,) = token_server.requests
+        assert (token_request.command, token_request.headers["Authorization"]) == ("POST", None)
+        assert parse_qs(token_request.body.decode()) == {
             "grant_type": ["refresh_token"], "refresh_token": ["secret-identity"], "scope": [SCOPE],
             "service": ["the registry"], "client_id": ["kagent-render"],
         }  # fmt: skip
 
 
-def test_a_token_that_expires_is_asked_for_again() -> None:
+def test_renews_expired_token() -> None:
     library, image = simple()
     given: list[str] = []
 
@@ -133,7 +133,7 @@ def test_a_token_that_expires_is_asked_for_again() -> None:
         tokens(given[-1])(request)
 
     def answer(request: Request) -> None:
-        """Every token is good for one request."""
+        """Accept each token only once."""
         if (
             request.headers["Authorization"] == f"Bearer {given[-1] if given else ''}"
             and given[-1] not in used
@@ -141,11 +141,11 @@ def test_a_token_that_expires_is_asked_for_again() -> None:
             used.append(given[-1])
             library.answer(request)
         else:
-            request.reply(b"{}", 401, WWW_Authenticate=bearer(server_of_tokens.url))
+            request.reply(b"{}", 401, WWW_Authenticate=bearer(token_server.url))
 
     used: list[str] = []
-    with registry(give) as server_of_tokens, registry(answer) as server:
-        assert fetch(origin_at(server, image), server, server_of_tokens).files
+    with serving(give) as token_server, serving(answer) as server:
+        assert fetch(origin_at(server, image), server, token_server).files
     assert used == ["token-0", "token-1", "token-2"]
 
 
@@ -160,11 +160,11 @@ REALMS = [
 
 
 @pytest.mark.parametrize("realm", REALMS)
-def test_a_realm_without_tls_is_not_asked_unless_it_is_configured(tmp_path: Path, realm: str) -> None:
+def test_rejects_insecure_realm(tmp_path: Path, realm: str) -> None:
     library, image = simple()
-    with registry(tokens()) as other:
+    with serving(tokens()) as other:
         named = realm.replace("{other}", other.host)
-        with registry(guarded(library, "", lambda: bearer(named))) as server:
+        with serving(guarded(library, "", lambda: bearer(named))) as server:
             keys = keychain(tmp_path, server.host, other.host)
             failure = failure_of(origin_at(server, image), server, keychain=keys)
         assert other.requests == []
@@ -193,15 +193,15 @@ TOKEN_SERVERS: dict[str, tuple[Answer, str]] = {
 
 
 @pytest.mark.parametrize(("answer", "text"), TOKEN_SERVERS.values(), ids=TOKEN_SERVERS.keys())
-def test_a_token_server_is_bounded_and_not_believed(tmp_path: Path, answer: Answer, text: str) -> None:
+def test_rejects_bad_token_response(tmp_path: Path, answer: Answer, text: str) -> None:
     library, image = simple()
     with (
-        registry(answer) as server_of_tokens,
-        registry(guarded(library, "", lambda: bearer(f"{server_of_tokens.url}/token"))) as server,
+        serving(answer) as token_server,
+        serving(guarded(library, "", lambda: bearer(f"{token_server.url}/token"))) as server,
     ):
         keys = keychain(tmp_path, server.host)
-        failure = failure_of(origin_at(server, image), server, server_of_tokens, keychain=keys)
-        assert len(paths(server_of_tokens.requests)) < 6
+        failure = failure_of(origin_at(server, image), server, token_server, keychain=keys)
+        assert len(paths(token_server.requests)) < 6
     assert failure.reason is Reason.ARTIFACT_FETCH_FAILED
     assert text in failure.message
 
@@ -211,11 +211,11 @@ def test_a_token_server_is_bounded_and_not_believed(tmp_path: Path, answer: Answ
     [(stall(30), "did not answer in time"), (hang_up, "failed")],
     ids=["stalls", "hangs-up"],
 )
-def test_a_token_server_that_is_away_is_told_by_its_name(answer: Answer, text: str) -> None:
+def test_error_names_unreachable_token_server(answer: Answer, text: str) -> None:
     library, image = simple()
     with (
-        registry(answer) as server_of_tokens,
-        registry(guarded(library, "", lambda: bearer(server_of_tokens.url))) as server,
+        serving(answer) as token_server,
+        serving(guarded(library, "", lambda: bearer(token_server.url))) as server,
     ):
-        failure = failure_of(origin_at(server, image), server, server_of_tokens)
-        assert f"`{server_of_tokens.host}` {text}" in failure.message
+        failure = failure_of(origin_at(server, image), server, token_server)
+        assert f"`{token_server.host}` {text}" in failure.message

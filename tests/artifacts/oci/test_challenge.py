@@ -1,4 +1,4 @@
-"""`WWW-Authenticate` is read as RFC 9110 writes it."""
+"""Test parsing of the `WWW-Authenticate` header (RFC 9110)."""
 
 from __future__ import annotations
 
@@ -37,5 +37,5 @@ HUB = {"realm": "https://auth.docker.io/token", "service": "registry.docker.io",
         ('Bearer realm="' + "a" * 9000, Challenge("bearer")),
     ],
 )  # fmt: skip
-def test_a_token_is_asked_for_before_a_password(header: str, expected: Challenge | None) -> None:
+def test_parses_challenge_and_prefers_bearer(header: str, expected: Challenge | None) -> None:
     assert select_challenge(header) == expected

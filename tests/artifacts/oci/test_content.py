@@ -1,5 +1,3 @@
-"""What a layer stands for is decided by its media type and annotations."""
-
 from __future__ import annotations
 
 from dataclasses import replace
@@ -41,7 +39,7 @@ ROLES: dict[str, tuple[Descriptor, TarLayer | FileLayer | None]] = {
     "file-of-oras": (layer(f"{OCI}.tar", "SKILL.md"), FileLayer("SKILL.md", b"data")),
     "file-below": (layer("text/markdown", "a/SKILL.md"), FileLayer("a/SKILL.md", b"data")),
     "archive-as-file": (layer("application/gzip", "a.tgz"), FileLayer("a.tgz", b"data")),
-    "directory-of-the-command": (
+    "oras-cli-directory": (
         layer("application/x", "skills", annotations={UNPACK: "true"}), TarLayer(b"data", Compression.GZIP)
     ),
     "directory-in-zstd": (
@@ -50,13 +48,13 @@ ROLES: dict[str, tuple[Descriptor, TarLayer | FileLayer | None]] = {
     "not-to-unpack": (
         layer("application/x", "skills", annotations={UNPACK: "false"}), FileLayer("skills", b"data")
     ),
-    "directory-of-the-client": (layer(f"{OCI}.tar+gzip", "skills"), TarLayer(b"data", Compression.GZIP)),
+    "oras-python-directory": (layer(f"{OCI}.tar+gzip", "skills"), TarLayer(b"data", Compression.GZIP)),
     "empty": (layer("application/vnd.oci.empty.v1+json"), None),
 }  # fmt: skip
 
 
 @pytest.mark.parametrize(("descriptor", "expected"), ROLES.values(), ids=ROLES.keys())
-def test_a_layer_is_an_archive_or_a_file(descriptor: Descriptor, expected: object) -> None:
+def test_classifies_layer(descriptor: Descriptor, expected: object) -> None:
     check_layer(descriptor)
     assert to_layer(descriptor, b"data") == expected
 
@@ -76,13 +74,13 @@ def test_a_layer_is_an_archive_or_a_file(descriptor: Descriptor, expected: objec
         (layer("text/markdown", "SKILL.md", urls=True), "downloaded from elsewhere"),
     ],
 )
-def test_any_other_layer_is_refused_by_name(descriptor: Descriptor, text: str) -> None:
+def test_rejects_unsupported_layer(descriptor: Descriptor, text: str) -> None:
     with pytest.raises(OciError, match=text):
         check_layer(descriptor)
 
 
-def test_two_files_of_one_title_are_refused_unless_they_are_the_same() -> None:
-    """Tools pull files in no order that is fixed."""
+def test_rejects_different_files_with_same_title() -> None:
+    """Tools pull files in no fixed order, so the result would be ambiguous."""
     one, other = layer("text/markdown", "SKILL.md"), layer("text/markdown", "SKILL.md")
     check_layers([one, one, layer("text/markdown", "other.md")])
     with pytest.raises(OciError, match="two of its layers have the title"):

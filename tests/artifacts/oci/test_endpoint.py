@@ -1,5 +1,3 @@
-"""Which hosts are asked, and where they may lead."""
-
 from __future__ import annotations
 
 import pytest
@@ -32,9 +30,7 @@ DIGEST = f"sha256:{'a' * 64}"
         ("PLAIN:80/a", {}, ["http://plain:80 a"]),
     ],
 )  # fmt: skip
-def test_a_mirror_is_asked_before_its_registry(
-    reference: str, mirrors: dict[str, str], expected: list[str]
-) -> None:
+def test_mirror_comes_before_registry(reference: str, mirrors: dict[str, str], expected: list[str]) -> None:
     endpoints = list_endpoints(parse_reference(f"{reference}@{DIGEST}"), mirrors, ["plain", "Plain:80"])
     assert [f"{endpoint.url} {endpoint.repository}" for endpoint in endpoints] == expected
 
@@ -47,9 +43,7 @@ def test_a_mirror_is_asked_before_its_registry(
         ("[::1]:5000", "a.b/c", True, "http://[::1]:5000/v2/a.b/c/blobs/"),
     ],
 )
-def test_an_address_is_made_of_host_repository_and_digest(
-    host: str, repository: str, plain: bool, address: str
-) -> None:
+def test_builds_blob_url(host: str, repository: str, plain: bool, address: str) -> None:
     endpoint = Endpoint(host, repository, frozenset({host} if plain else ()))
     assert endpoint.url_for("blobs", DIGEST) == address + DIGEST
 
@@ -80,7 +74,7 @@ SECURE, INSECURE = Endpoint("ghcr.io", "a"), Endpoint("plain:5000", "a", PLAIN)
         (INSECURE, "", False),
     ],
 )
-def test_only_tls_and_what_is_configured_may_be_led_to(endpoint: Endpoint, url: str, allowed: bool) -> None:
+def test_allows_only_https_or_configured_insecure_hosts(endpoint: Endpoint, url: str, allowed: bool) -> None:
     assert endpoint.allows_url(url) is allowed
 
 
@@ -95,5 +89,5 @@ def test_only_tls_and_what_is_configured_may_be_led_to(endpoint: Endpoint, url: 
         ("https://evil.example/ghcr.io", False),
     ],
 )
-def test_authorization_is_for_the_same_scheme_host_and_port(url: str, own: bool) -> None:
+def test_same_origin_needs_same_scheme_host_and_port(url: str, own: bool) -> None:
     assert SECURE.is_same_origin(url) is own

@@ -1,5 +1,3 @@
-"""What a pod may name as its image is read as a kubelet reads it."""
-
 from __future__ import annotations
 
 import pytest
@@ -31,9 +29,7 @@ HUB = "registry-1.docker.io"
         (f"redis@{DIGEST}", DigestReference(HUB, "library/redis", DIGEST)),
     ],
 )
-def test_an_image_is_named_by_a_digest_or_else_by_a_tag(
-    text: str, expected: DigestReference | TaggedReference
-) -> None:
+def test_parses_image_by_tag_or_digest(text: str, expected: DigestReference | TaggedReference) -> None:
     assert parse_image(text) == expected
 
 
@@ -70,7 +66,7 @@ def test_an_image_is_named_by_a_digest_or_else_by_a_tag(
         ("https://user:secret@ghcr.io/a", "begins with a scheme"),
     ],
 )
-def test_what_no_kubelet_would_read_is_told_without_a_password(text: str, cause: str) -> None:
+def test_rejects_invalid_image_without_leaking_password(text: str, cause: str) -> None:
     with pytest.raises(OciError, match=cause) as raised:
         parse_image(text)
     assert raised.value.affects_kubelet
@@ -85,7 +81,7 @@ def test_what_no_kubelet_would_read_is_told_without_a_password(text: str, cause:
         ("redis", f"docker.io/library/redis@{DIGEST}"),
     ],
 )
-def test_an_image_at_its_digest_is_the_same_image(text: str, expected: str) -> None:
+def test_pinning_keeps_host_and_repository(text: str, expected: str) -> None:
     pinned = pin_reference(parse_image(text), DIGEST)
     assert pinned == expected
     again, before = parse_image(pinned), parse_image(text)

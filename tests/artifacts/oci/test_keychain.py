@@ -1,4 +1,4 @@
-"""Logins are found where container tools keep them, and none of them is ever shown."""
+"""Test credential lookup in Docker and Podman configuration, and that errors leak no secrets."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def basic(login: Login) -> dict[str, str]:
 
 
 def keychain(directory: Path, config: Any, seconds: float = 10, **environment: str) -> Keychain:
-    """A keychain whose Docker configuration is `config`; helpers are looked up in `folder`."""
+    """Create a keychain with the Docker configuration `config` and with `directory` on PATH."""
     data = config if isinstance(config, bytes) else json.dumps(config).encode()
     (directory / "config.json").write_bytes(data)
     path = f"{directory}{os.pathsep}{os.environ['PATH']}"
@@ -66,13 +66,13 @@ def answering(login: Login, user: str | None = None) -> str:
         ({}, HOST, None),
     ],
 )
-def test_an_entry_is_found_under_every_spelling_of_its_registry(
+def test_matches_equivalent_registry_names(
     tmp_path: Path, auths: dict[str, Any], endpoint: Endpoint, login: Login | None
 ) -> None:
     assert keychain(tmp_path, {"auths": auths}).find_login(endpoint) == login
 
 
-def test_docker_s_file_is_read_before_podman_s_and_a_named_one_instead_of_both(tmp_path: Path) -> None:
+def test_config_file_precedence(tmp_path: Path) -> None:
     named, podman, home = tmp_path / "named.json", tmp_path / "run/containers", tmp_path / "home/.docker"
     for directory in (podman, home):
         directory.mkdir(parents=True)
@@ -103,14 +103,14 @@ BROKEN: dict[str, tuple[object, str]] = {
 
 
 @pytest.mark.parametrize(("config", "text"), BROKEN.values(), ids=BROKEN.keys())
-def test_a_broken_file_is_told_with_its_name(tmp_path: Path, config: object, text: str) -> None:
-    with pytest.raises(OciError, match=text) as fault:
+def test_reports_invalid_config(tmp_path: Path, config: object, text: str) -> None:
+    with pytest.raises(OciError, match=text) as raised:
         keychain(tmp_path, config).find_login(HOST)
-    assert "config.json" in fault.value.message
-    assert "secret" not in fault.value.message + (fault.value.hint or "")
+    assert "config.json" in raised.value.message
+    assert "secret" not in raised.value.message + (raised.value.hint or "")
 
 
-def test_a_file_that_cannot_be_read_is_told(tmp_path: Path) -> None:
+def test_reports_unreadable_config(tmp_path: Path) -> None:
     (tmp_path / "config.json").mkdir()
     with pytest.raises(OciError, match="cannot be read"):
         Keychain({"DOCKER_CONFIG": str(tmp_path)}).find_login(HOST)
@@ -128,7 +128,7 @@ def test_a_file_that_cannot_be_read_is_told(tmp_path: Path) -> None:
         ({"credsStore": "test", "auths": {"r.example:5000": basic(OTHER)}}, HOST, "r.example:5000"),
     ],
 )
-def test_a_helper_is_asked_for_its_registry(
+def test_helper_receives_registry_name(
     tmp_path: Path, config: dict[str, Any], endpoint: Endpoint, asked: str
 ) -> None:
     helper(tmp_path, answering(USER))
@@ -136,19 +136,19 @@ def test_a_helper_is_asked_for_its_registry(
     assert (tmp_path / "asked").read_text() == asked
 
 
-def test_a_helper_s_token_is_an_identity_token(tmp_path: Path) -> None:
+def test_helper_returns_identity_token(tmp_path: Path) -> None:
     helper(tmp_path, answering(TOKEN, "<token>"))
     assert keychain(tmp_path, {"credsStore": "test"}).find_login(HOST) == TOKEN
 
 
-def test_a_helper_that_knows_nothing_leaves_it_to_the_file(tmp_path: Path) -> None:
+def test_falls_back_to_auths_if_helper_has_no_entry(tmp_path: Path) -> None:
     helper(tmp_path, "echo credentials not found in native keychain; exit 1")
     config = {"credsStore": "test", "auths": {"r.example:5000": basic(USER)}}
     assert keychain(tmp_path, config).find_login(HOST) == USER
     assert keychain(tmp_path, {"credsStore": "test"}).find_login(HOST) is None
 
 
-def test_a_helper_is_asked_once_for_a_registry(tmp_path: Path) -> None:
+def test_helper_runs_once_per_registry(tmp_path: Path) -> None:
     helper(tmp_path, 'echo once >> "${0%/*}/calls"; ' + answering(USER))
     keys = keychain(tmp_path, {"credsStore": "test"})
     assert [keys.find_login(Endpoint("r.example:5000", name)) for name in ("a", "b", "a")] == [USER] * 3
@@ -167,11 +167,11 @@ def test_a_helper_is_asked_once_for_a_registry(tmp_path: Path) -> None:
         ("sleep 60 & exec sleep 60", "did not answer in time"),
     ],
 )
-def test_a_helper_that_fails_is_told_without_its_output(tmp_path: Path, script: str, text: str) -> None:
+def test_helper_error_does_not_leak_output(tmp_path: Path, script: str, text: str) -> None:
     helper(tmp_path, script)
-    with pytest.raises(OciError, match=f"`docker-credential-test` {text}") as fault:
+    with pytest.raises(OciError, match=f"`docker-credential-test` {text}") as raised:
         keychain(tmp_path, {"credsStore": "test"}, seconds=0.5).find_login(HOST)
-    assert "secret" not in fault.value.message + (fault.value.hint or "")
+    assert "secret" not in raised.value.message + (raised.value.hint or "")
 
 
 @pytest.mark.parametrize(
@@ -184,10 +184,10 @@ def test_a_helper_that_fails_is_told_without_its_output(tmp_path: Path, script: 
         ("a;b", "cannot be the name of a program"),
     ],
 )
-def test_a_helper_that_is_none_is_told(tmp_path: Path, suffix: str, text: str) -> None:
+def test_reports_missing_or_invalid_helper(tmp_path: Path, suffix: str, text: str) -> None:
     with pytest.raises(OciError, match=text):
         keychain(tmp_path, {"credsStore": suffix}).find_login(HOST)
 
 
-def test_a_login_does_not_print_its_secret() -> None:
+def test_repr_hides_secret() -> None:
     assert "secret" not in f"{USER!r} {USER} {TOKEN!r}"

@@ -1,4 +1,4 @@
-"""Documents say what they are in one way, or are refused."""
+"""Test manifest parsing, platform selection and layer classification."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def without(members: dict[str, Any], *names: str) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize(
-    ("members", "promised", "announced", "kind"),
+    ("members", "expected_type", "content_type", "kind"),
     [
         (IMAGE, None, MANIFEST, ImageManifest),
         (IMAGE, MANIFEST, None, ImageManifest),
@@ -38,17 +38,17 @@ def without(members: dict[str, Any], *names: str) -> dict[str, Any]:
         (LIST | {"subject": LAYER, "artifactType": "a/b"}, None, INDEX, ImageIndex),
     ],
 )
-def test_a_document_is_what_itself_and_all_others_say(
-    members: dict[str, Any], promised: str | None, announced: str | None, kind: type
+def test_detects_document_type(
+    members: dict[str, Any], expected_type: str | None, content_type: str | None, kind: type
 ) -> None:
-    assert isinstance(parse_document(json.dumps(members).encode(), promised, announced), kind)
+    assert isinstance(parse_document(json.dumps(members).encode(), expected_type, content_type), kind)
 
 
 UNUSABLE: dict[str, tuple[object, str]] = {
     "schema-1": ({"schemaVersion": 1, "fsLayers": []}, "is of Docker's schema 1"),
     "no-schema": (without(IMAGE, "schemaVersion"), "has no `schemaVersion` 2"),
     "schema-as-text": (IMAGE | {"schemaVersion": "2"}, "has no `schemaVersion` 2"),
-    "schema-as-truth": (IMAGE | {"schemaVersion": True}, "schema"),
+    "schema-as-boolean": (IMAGE | {"schemaVersion": True}, "schema"),
     "artifact-manifest": (
         IMAGE | {"mediaType": "application/vnd.oci.artifact.manifest.v1+json"}, "of the type `application/"
     ),
@@ -69,7 +69,7 @@ UNUSABLE: dict[str, tuple[object, str]] = {
         IMAGE | {"layers": [LAYER | {"digest": f"{DIGEST}/../x"}]}, "neither a sha256 nor a sha512"
     ),
     "no-size": (IMAGE | {"layers": [without(LAYER, "size")]}, "not a number of bytes"),
-    "size-as-truth": (IMAGE | {"layers": [LAYER | {"size": True}]}, "not a number of bytes"),
+    "size-as-boolean": (IMAGE | {"layers": [LAYER | {"size": True}]}, "not a number of bytes"),
     "negative": (IMAGE | {"layers": [LAYER | {"size": -1}]}, "not a number of bytes"),
     "fraction": (IMAGE | {"layers": [LAYER | {"size": 1.5}]}, "not a number of bytes"),
     "enormous": (IMAGE | {"layers": [LAYER | {"size": 1 << 60}]}, "not a number of bytes"),
@@ -84,10 +84,10 @@ UNUSABLE: dict[str, tuple[object, str]] = {
 
 
 @pytest.mark.parametrize(("members", "text"), UNUSABLE.values(), ids=UNUSABLE.keys())
-def test_a_malformed_document_is_refused_by_name(members: object, text: str) -> None:
-    with pytest.raises(OciError, match=text) as fault:
+def test_rejects_malformed_document(members: object, text: str) -> None:
+    with pytest.raises(OciError, match=text) as raised:
         parse_document(json.dumps(members).encode(), None, None)
-    assert fault.value.reason is Reason.ARTIFACT_UNSAFE
+    assert raised.value.reason is Reason.ARTIFACT_UNSAFE
 
 
 @pytest.mark.parametrize(
@@ -107,13 +107,13 @@ def test_a_malformed_document_is_refused_by_name(members: object, text: str) -> 
     ],
     ids=["none", "open", "utf-16", "bom", "nan", "digits", "surrogate", "twice", "objects", "bomb", "lists"],
 )
-def test_json_that_is_ambiguous_or_hostile_is_refused(data: bytes, text: str) -> None:
+def test_rejects_ambiguous_or_hostile_json(data: bytes, text: str) -> None:
     with pytest.raises(OciError, match=text):
         parse_document(data, None, None)
 
 
 @pytest.mark.parametrize(
-    ("members", "promised", "text"),
+    ("members", "expected_type", "text"),
     [
         (IMAGE, INDEX, "calls `.*index.*` what is `.*manifest"),
         (IMAGE, DOCKER_MANIFEST, "calls `.*docker.*` what is `.*oci"),
@@ -122,12 +122,12 @@ def test_json_that_is_ambiguous_or_hostile_is_refused(data: bytes, text: str) ->
         (IMAGE, TAR, "calls `.*tar` what is"),
     ],
 )
-def test_a_descriptor_that_disagrees_is_refused(members: dict[str, Any], promised: str, text: str) -> None:
+def test_rejects_conflicting_media_type(members: dict[str, Any], expected_type: str, text: str) -> None:
     data = json.dumps(members).encode()
-    with pytest.raises(OciError, match=text) as fault:
-        parse_document(data, promised, None)
-    assert fault.value.reason is Reason.ARTIFACT_UNSAFE
-    if promised != TAR:
-        with pytest.raises(OciError, match="the registry calls") as lie:
-            parse_document(data, None, promised)
-        assert lie.value.reason is Reason.ARTIFACT_FETCH_FAILED
+    with pytest.raises(OciError, match=text) as raised:
+        parse_document(data, expected_type, None)
+    assert raised.value.reason is Reason.ARTIFACT_UNSAFE
+    if expected_type != TAR:
+        with pytest.raises(OciError, match="the registry calls") as header_error:
+            parse_document(data, None, expected_type)
+        assert header_error.value.reason is Reason.ARTIFACT_FETCH_FAILED

@@ -1,4 +1,4 @@
-"""A registry's mirror is asked first; what it does not give is had from the registry."""
+"""Test fetching from a mirror and falling back to the registry."""
 
 from __future__ import annotations
 
@@ -14,20 +14,19 @@ from tests.artifacts.oci.documents import (
     failure_of,
     fetch,
     origin_at,
-    registry,
     simple,
 )
 from tests.artifacts.oci.logins import BASIC, guarded, keychain, sent
-from tests.servers import Answer, ScriptedServer, stall
+from tests.servers import Answer, ScriptedServer, serving, stall
 
 
 def mirrored(mirror: ScriptedServer, server: ScriptedServer) -> Json:
     return {"mirrors": {server.host: f"{mirror.host}/hub"}}
 
 
-def test_a_mirror_is_asked_below_its_path_and_its_registry_not_at_all() -> None:
+def test_a_mirror_is_request_count_below_its_path_and_its_registry_not_at_all() -> None:
     library, image = simple()
-    with registry(library.answer) as mirror, registry(library.answer) as server:
+    with serving(library.answer) as mirror, serving(library.answer) as server:
         assert fetch(origin_at(server, image), server, mirror, **mirrored(mirror, server)).files
         assert server.requests == []
         assert all(request.path.startswith(f"/v2/hub/{REPOSITORY}/") for request in mirror.requests)
@@ -43,30 +42,30 @@ FALLBACKS: dict[str, tuple[Answer, int]] = {
 }
 
 
-@pytest.mark.parametrize(("answer", "asked"), FALLBACKS.values(), ids=FALLBACKS.keys())
-def test_what_a_mirror_does_not_give_is_had_from_its_registry(answer: Answer, asked: int) -> None:
+@pytest.mark.parametrize(("answer", "request_count"), FALLBACKS.values(), ids=FALLBACKS.keys())
+def test_falls_back_to_registry(answer: Answer, request_count: int) -> None:
     library, image = simple()
-    with registry(answer) as mirror, registry(library.answer) as server:
+    with serving(answer) as mirror, serving(library.answer) as server:
         assert fetch(origin_at(server, image), server, mirror, **mirrored(mirror, server)).files
-        assert (len(mirror.requests), len(server.requests)) == (asked, 3)
+        assert (len(mirror.requests), len(server.requests)) == (request_count, 3)
 
 
-def test_a_mirror_that_serves_something_else_is_told_and_not_passed_over() -> None:
+def test_wrong_content_from_mirror_is_an_error() -> None:
     library, image = simple()
     other = Library(dict(library.contents))
     other.contents[image["digest"]] = b"{}", ""
-    with registry(other.answer) as mirror, registry(library.answer) as server:
+    with serving(other.answer) as mirror, serving(library.answer) as server:
         failure = failure_of(origin_at(server, image), server, mirror, **mirrored(mirror, server))
         assert server.requests == []
     assert failure.reason is Reason.ARTIFACT_DIGEST_MISMATCH
     assert f"from `{mirror.host}`" in failure.message
 
 
-def test_when_both_fail_both_are_told() -> None:
+def test_reports_mirror_and_registry_errors() -> None:
     _, image = simple()
     with (
-        registry(lambda request: request.reply(b"", 403)) as mirror,
-        registry(Library().answer) as server,
+        serving(lambda request: request.reply(b"", 403)) as mirror,
+        serving(Library().answer) as server,
     ):
         failure = failure_of(origin_at(server, image), server, mirror, **mirrored(mirror, server))
     assert failure.reason is Reason.ARTIFACT_NOT_FOUND
@@ -74,11 +73,11 @@ def test_when_both_fail_both_are_told() -> None:
     assert f"before, its mirror failed: access was denied by `{mirror.host}`" in failure.message
 
 
-def test_a_login_of_the_registry_is_not_told_to_its_mirror(tmp_path: Path) -> None:
+def test_registry_credentials_are_not_sent_to_mirror(tmp_path: Path) -> None:
     library, image = simple()
     with (
-        registry(guarded(library, BASIC, lambda: "Basic")) as mirror,
-        registry(guarded(library, BASIC, lambda: "Basic")) as server,
+        serving(guarded(library, BASIC, lambda: "Basic")) as mirror,
+        serving(guarded(library, BASIC, lambda: "Basic")) as server,
     ):
         keys = keychain(tmp_path, server.host)
         plan = mirrored(mirror, server)

@@ -1,4 +1,4 @@
-"""Whatever a registry, a repository or a login file holds, it ends in a value or in one sentence."""
+"""Property tests: arbitrary registry input is either parsed or rejected with a printable OciError."""
 
 from __future__ import annotations
 
@@ -36,18 +36,18 @@ anything = st.recursive(
 )
 
 
-def places(value: Any, path: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:
-    """The path of every value in a JSON value but the whole."""
+def list_paths(value: Any, path: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:
+    """Return the path of every nested value in a JSON document."""
     items = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
-    return [found for key, child in items for found in [(*path, key), *places(child, (*path, key))]]
+    return [found for key, child in items for found in [(*path, key), *list_paths(child, (*path, key))]]
 
 
 @st.composite
-def broken(draw: st.DrawFn, *values: Any) -> Any:
-    """One of `values` with something else in up to three places."""
+def corrupted(draw: st.DrawFn, *values: Any) -> Any:
+    """Draw one of `values` and replace up to three nested values."""
     value = copy.deepcopy(draw(st.sampled_from(values)))
     for _ in range(draw(st.integers(1, 3))):
-        *path, last = draw(st.sampled_from(places(value) or [("a",)]))
+        *path, last = draw(st.sampled_from(list_paths(value) or [("a",)]))
         inner = value
         for key in path:
             inner = inner[key]
@@ -55,12 +55,12 @@ def broken(draw: st.DrawFn, *values: Any) -> Any:
     return value
 
 
-def told(work: Callable[[], object]) -> str:
-    """The cause of a fault, none where there is none; whatever else is raised is a bug."""
+def error_message(work: Callable[[], object]) -> str:
+    """Return the message of the OciError that `work` raises, or an empty string."""
     try:
         work()
-    except OciError as fault:
-        return fault.message
+    except OciError as error:
+        return error.message
     return ""
 
 
@@ -70,20 +70,20 @@ def read(data: bytes, promised: str | None = None, announced: str | None = None)
         select_manifest(document.manifests, parse_platform("linux/amd64"))
 
 
-@given(broken(IMAGE, LIST) | anything, st.sampled_from([None, MANIFEST, INDEX, TAR]))
-def test_any_document_is_read_or_refused(value: Any, media_type: str | None) -> None:
+@given(corrupted(IMAGE, LIST) | anything, st.sampled_from([None, MANIFEST, INDEX, TAR]))
+def test_random_document_is_read_or_rejected(value: Any, media_type: str | None) -> None:
     data = json.dumps(value).encode()
-    assert told(lambda: read(data, media_type)).isprintable()
-    assert told(lambda: read(data, None, media_type)).isprintable()
+    assert error_message(lambda: read(data, media_type)).isprintable()
+    assert error_message(lambda: read(data, None, media_type)).isprintable()
 
 
 @given(st.binary())
-def test_any_bytes_are_a_document_or_refused(data: bytes) -> None:
-    assert told(lambda: read(data))
+def test_random_bytes_are_rejected(data: bytes) -> None:
+    assert error_message(lambda: read(data))
 
 
-@given(broken(LOGINS) | anything)
-def test_any_login_file_is_read_or_told(value: Any) -> None:
+@given(corrupted(LOGINS) | anything)
+def test_random_config_is_read_or_rejected(value: Any) -> None:
     def look_up() -> None:
         config = read_config(Path(file.name))
         for server in ("a", "b", "c"):
@@ -92,17 +92,17 @@ def test_any_login_file_is_read_or_told(value: Any) -> None:
     with tempfile.NamedTemporaryFile() as file:
         file.write(json.dumps(value).encode())
         file.flush()
-        assert told(look_up).isprintable()
+        assert error_message(look_up).isprintable()
 
 
 PIECES = ["Bearer ", "Basic ", 'realm="', '"', "=", ",", "\\", "a", " "]
 
 
 @given(st.text() | st.lists(st.sampled_from(PIECES)).map("".join))
-def test_any_challenge_is_read(header: str) -> None:
+def test_random_challenge_does_not_crash(header: str) -> None:
     select_challenge(header)
 
 
 @given(st.text() | st.from_regex(r"[a-z.:/\[\]A-Z@_-]{0,40}(:[a-z]{0,5})?", fullmatch=True))
-def test_any_reference_is_read_or_told(name: str) -> None:
-    assert told(lambda: parse_reference(f"{name}@{DIGEST}")).isprintable()
+def test_random_reference_is_read_or_rejected(name: str) -> None:
+    assert error_message(lambda: parse_reference(f"{name}@{DIGEST}")).isprintable()

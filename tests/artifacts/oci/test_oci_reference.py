@@ -1,4 +1,4 @@
-"""References are read as container tools read them."""
+"""Test parsing of image references and the choice of endpoints."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ DIGEST = f"sha256:{'a' * 64}"
         ("index.docker.io/org/name", "registry-1.docker.io"),
     ],
 )
-def test_a_reference_s_registry_is_its_first_part_when_that_can_be_a_host(reference: str, host: str) -> None:
+def test_extracts_registry_host(reference: str, host: str) -> None:
     assert registry_host(f"{reference}@{DIGEST}") == host
 
 
@@ -44,7 +44,7 @@ def test_a_reference_s_registry_is_its_first_part_when_that_can_be_a_host(refere
         ("org/name", "registry-1.docker.io", "org/name"),
     ],
 )
-def test_a_reference_names_host_repository_and_digest(name: str, host: str, repository: str) -> None:
+def test_parses_digest_reference(name: str, host: str, repository: str) -> None:
     assert parse_reference(f"{name}@{DIGEST}") == DigestReference(host, repository, DIGEST)
 
 
@@ -70,6 +70,6 @@ def test_a_reference_names_host_repository_and_digest(name: str, host: str, repo
         (f"ghcr.io/a@sha512:{'a' * 128}", "names no sha256 digest"),
     ],
 )
-def test_a_malformed_reference_is_told_as_such(reference: str, text: str) -> None:
+def test_rejects_malformed_reference(reference: str, text: str) -> None:
     with pytest.raises(OciError, match=text):
         parse_reference(reference)

@@ -1,4 +1,4 @@
-"""Registries that fail, break off, stall or are not there: what is tried again, and until when."""
+"""Test retries and timeouts against failing, slow and unreachable registries."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.net import FetchContext, Timeouts
-from tests.artifacts.oci.documents import QUICK, Library, failure_of, fetch, origin_at, registry, simple
-from tests.servers import Answer, Request, drip, stall
+from tests.artifacts.oci.documents import QUICK, Library, failure_of, fetch, origin_at, simple
+from tests.servers import Answer, Request, drip, serving, stall
 
 pytestmark = pytest.mark.process
 
@@ -34,7 +34,7 @@ def replying(status: int, body: bytes = b"secret-of-the-server", **headers: Any)
 
 
 def in_turn(*answers: Answer) -> Answer:
-    """Each of `answers` once, the last one for good."""
+    """Use each handler once, then keep using the last one."""
     waiting = list(answers)
     return lambda request: (waiting.pop(0) if len(waiting) > 1 else waiting[0])(request)
 
@@ -55,9 +55,9 @@ STATUSES: dict[str, tuple[Answer, Reason, str]] = {
 
 
 @pytest.mark.parametrize(("answer", "reason", "text"), STATUSES.values(), ids=STATUSES.keys())
-def test_what_will_not_pass_is_asked_once(answer: Answer, reason: Reason, text: str) -> None:
+def test_does_not_retry_permanent_errors(answer: Answer, reason: Reason, text: str) -> None:
     _, image = simple()
-    with registry(answer) as server:
+    with serving(answer) as server:
         failure = failure_of(origin_at(server, image), server)
         assert len(server.requests) == 1
     assert (failure.reason, text in failure.message) == (reason, True), failure.message
@@ -73,7 +73,7 @@ def rubbish(request: Request) -> None:
     request.close_connection = True
 
 
-def breaking_off(library: Library) -> Answer:
+def truncating(library: Library) -> Answer:
     def answer(request: Request) -> None:
         data = library.contents[request.path.rpartition("/")[2]][0]
         request.reply(data, length=len(data) + 9)
@@ -81,20 +81,20 @@ def breaking_off(library: Library) -> Answer:
     return answer
 
 
-PASSING: dict[str, Callable[[Library], Answer]] = {
+TRANSIENT: dict[str, Callable[[Library], Answer]] = {
     "500": lambda library: replying(500),
     "503": lambda library: replying(503),
     "429": lambda library: replying(429),
     "hangs-up": lambda library: hang_up,
     "rubbish": lambda library: rubbish,
-    "breaks-off": breaking_off,
+    "breaks-off": truncating,
 }
 
 
-@pytest.mark.parametrize("broken", PASSING.values(), ids=PASSING.keys())
-def test_what_may_pass_is_tried_again(broken: Callable[[Library], Answer]) -> None:
+@pytest.mark.parametrize("broken", TRANSIENT.values(), ids=TRANSIENT.keys())
+def test_retries_transient_errors(broken: Callable[[Library], Answer]) -> None:
     library, image = simple()
-    with registry(in_turn(broken(library), library.answer)) as server:
+    with serving(in_turn(broken(library), library.answer)) as server:
         assert fetch(origin_at(server, image), server).files
         assert len(server.requests) == 4
 
@@ -109,22 +109,22 @@ def test_what_may_pass_is_tried_again(broken: Callable[[Library], Answer]) -> No
         ("breaks-off", "the connection to"),
     ],
 )
-def test_what_does_not_pass_is_given_up(name: str, text: str) -> None:
+def test_stops_retrying_after_retry_window(name: str, text: str) -> None:
     library, image = simple()
-    with registry(PASSING[name](library)) as server:
+    with serving(TRANSIENT[name](library)) as server:
         failure = failure_of(origin_at(server, image), server)
         assert 1 < len(server.requests) < 9
     assert (failure.reason, text in failure.message) == (FAILED, True), failure.message
 
 
-def test_a_length_that_is_too_short_is_a_mismatch() -> None:
+def test_short_content_length_is_a_mismatch() -> None:
     library, image = simple()
 
     def answer(request: Request) -> None:
         data = library.contents[request.path.rpartition("/")[2]][0]
         request.reply(data, length=len(data) - 1)
 
-    with registry(answer) as server:
+    with serving(answer) as server:
         assert failure_of(origin_at(server, image), server).reason is MISMATCH
 
 
@@ -138,18 +138,18 @@ DEAD: dict[str, Answer] = {
 
 
 @pytest.mark.parametrize("answer", DEAD.values(), ids=DEAD.keys())
-def test_a_registry_that_keeps_one_waiting_is_left_behind(answer: Answer) -> None:
+def test_slow_registry_times_out(answer: Answer) -> None:
     _, image = simple()
-    bounds = replace(QUICK, headers=0.6, body=0.6, read=0.3)
-    with registry(answer) as server:
+    timeouts = replace(QUICK, headers=0.6, body=0.6, read=0.3)
+    with serving(answer) as server:
         started = time.monotonic()
-        failure = failure_of(origin_at(server, image), server, context=FetchContext(timeouts=bounds))
-        assert time.monotonic() - started < 3 * (bounds.headers + bounds.body)
+        failure = failure_of(origin_at(server, image), server, context=FetchContext(timeouts=timeouts))
+        assert time.monotonic() - started < 3 * (timeouts.headers + timeouts.body)
     assert failure.reason is FAILED
     assert f"`{server.host}` did not answer in time" in failure.message
 
 
-def test_the_whole_artifact_has_one_bound() -> None:
+def test_timeout_covers_whole_artifact() -> None:
     library = Library()
     image = library.image(*(library.blob(bytes([number])) for number in range(100)))
 
@@ -157,16 +157,16 @@ def test_the_whole_artifact_has_one_bound() -> None:
         threading.Event().wait(0.1)
         library.answer(request)
 
-    bounds = replace(QUICK, headers=0.5, body=0.5)
-    with registry(slow) as server:
-        failure = failure_of(origin_at(server, image), server, context=FetchContext(timeouts=bounds))
+    timeouts = replace(QUICK, headers=0.5, body=0.5)
+    with serving(slow) as server:
+        failure = failure_of(origin_at(server, image), server, context=FetchContext(timeouts=timeouts))
         assert len(server.requests) < 30
     assert "did not answer in time" in failure.message
 
 
 @contextmanager
 def black_hole() -> Iterator[str]:
-    """A host whose queue of connections is full, so that no connection is ever made."""
+    """Yield a host whose listen backlog is full, so that connection attempts hang."""
     with ExitStack() as held:
         listener = held.enter_context(socket.socket())
         listener.bind(("127.0.0.1", 0))
@@ -194,7 +194,7 @@ def elapsed(work: Callable[[], object]) -> float:
 
 @pytest.mark.parametrize("dead", [black_hole, refusing])
 @pytest.mark.parametrize("mirrored", [False, True], ids=["alone", "with-mirror"])
-def test_a_dead_registry_is_told_within_its_bound(dead: Callable[[], Any], mirrored: bool) -> None:
+def test_unreachable_registry_fails_within_timeout(dead: Callable[[], Any], mirrored: bool) -> None:
     with dead() as host, dead() as mirror:
         fetcher = OciFetcher(OciSettings(insecure=(host, mirror), mirrors={host: mirror} if mirrored else {}))
         context = FetchContext(
@@ -204,8 +204,8 @@ def test_a_dead_registry_is_told_within_its_bound(dead: Callable[[], Any], mirro
         assert elapsed(lambda: fetcher.fetch(origin, [""], context)) < 3 * 0.8
 
 
-def test_a_dead_registry_and_mirror_are_told_within_15_seconds() -> None:
-    with black_hole() as host, registry(stall(60)) as mirror:
+def test_default_timeouts_cover_registry_and_mirror() -> None:
+    with black_hole() as host, serving(stall(60)) as mirror:
         fetcher = OciFetcher(OciSettings(insecure=(host, mirror.host), mirrors={host: mirror.host}))
         origin = OciSource(f"{host}/a@sha256:{'a' * 64}")
         assert elapsed(lambda: fetcher.fetch(origin, [""], FetchContext())) < 3 * 15

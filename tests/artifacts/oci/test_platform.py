@@ -1,5 +1,3 @@
-"""Which manifest of an index is the one for a platform."""
-
 from __future__ import annotations
 
 import pytest
@@ -33,9 +31,7 @@ def index(*platforms: str | None) -> list[Descriptor]:
         ("linux/amd64", ["unknown/unknown", None], 1),
     ],
 )
-def test_the_first_manifest_of_the_platform_is_taken(
-    wanted: str, platforms: list[str | None], chosen: int
-) -> None:
+def test_selects_first_matching_platform(wanted: str, platforms: list[str | None], chosen: int) -> None:
     assert select_manifest(index(*platforms), parse_platform(wanted)).digest == str(chosen)
 
 
@@ -50,7 +46,7 @@ def test_the_first_manifest_of_the_platform_is_taken(
         ([f"linux/a{number}" for number in range(12)], "`linux/a7` and 4 more$"),
     ],
 )
-def test_a_missing_platform_is_told_with_those_that_there_are(platforms: list[str], text: str) -> None:
-    with pytest.raises(OciError, match=text) as fault:
+def test_missing_platform_error_lists_available_ones(platforms: list[str], text: str) -> None:
+    with pytest.raises(OciError, match=text) as error:
         select_manifest(index(*platforms), parse_platform("linux/amd64"))
-    assert fault.value.reason is Reason.ARTIFACT_NOT_FOUND
+    assert error.value.reason is Reason.ARTIFACT_NOT_FOUND

@@ -1,4 +1,4 @@
-"""Where a registry may send for a blob, and what is told there."""
+"""Test which registry redirects are followed and whether they receive credentials."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 
 from kagent_render.diagnostics.reasons import Reason
-from tests.artifacts.oci.documents import Library, failure_of, fetch, origin_at, registry, simple
+from tests.artifacts.oci.documents import Library, failure_of, fetch, origin_at, simple
 from tests.artifacts.oci.logins import BASIC, guarded, keychain, sent
-from tests.servers import Answer, Request
+from tests.servers import Answer, Request, serving
 
 
-def elsewhere(library: Library, where: Callable[[str], str], inner: Answer | None = None) -> Answer:
-    """A registry whose blobs are somewhere else."""
+def redirect_blobs(library: Library, where: Callable[[str], str], inner: Answer | None = None) -> Answer:
+    """Return a handler that redirects blob requests to `where(digest)`."""
 
     def answer(request: Request) -> None:
         digest = request.path.rpartition("/")[2]
@@ -27,12 +27,12 @@ def elsewhere(library: Library, where: Callable[[str], str], inner: Answer | Non
     return answer
 
 
-def test_a_redirect_is_followed_without_the_authorization(tmp_path: Path) -> None:
+def test_cross_host_redirect_drops_authorization(tmp_path: Path) -> None:
     library, image = simple()
-    with registry(library.answer) as other:
+    with serving(library.answer) as other:
         inner = guarded(library, BASIC, lambda: "Basic")
-        with registry(
-            elsewhere(library, lambda digest: f"{other.url}/store/{digest}?signature=secret", inner)
+        with serving(
+            redirect_blobs(library, lambda digest: f"{other.url}/store/{digest}?signature=secret", inner)
         ) as server:
             keys = keychain(tmp_path, server.host, other.host)
             assert fetch(origin_at(server, image), server, other, keychain=keys).files
@@ -41,7 +41,7 @@ def test_a_redirect_is_followed_without_the_authorization(tmp_path: Path) -> Non
             assert all(request.path.endswith("signature=secret") for request in other.requests)
 
 
-def test_a_redirect_within_the_host_keeps_the_authorization(tmp_path: Path) -> None:
+def test_same_host_redirect_keeps_authorization(tmp_path: Path) -> None:
     library, image = simple()
     inner = guarded(library, BASIC, lambda: "Basic")
 
@@ -51,16 +51,16 @@ def test_a_redirect_within_the_host_keeps_the_authorization(tmp_path: Path) -> N
         else:
             inner(request)
 
-    with registry(answer) as server:
+    with serving(answer) as server:
         keys = keychain(tmp_path, server.host)
         assert fetch(origin_at(server, image), server, keychain=keys).files
 
 
-def test_a_host_that_is_redirected_to_may_not_ask_for_a_login(tmp_path: Path) -> None:
+def test_redirect_target_cannot_request_credentials(tmp_path: Path) -> None:
     library, image = simple()
     with (
-        registry(guarded(library, BASIC, lambda: "Basic")) as other,
-        registry(elsewhere(library, lambda digest: f"{other.url}/{digest}")) as server,
+        serving(guarded(library, BASIC, lambda: "Basic")) as other,
+        serving(redirect_blobs(library, lambda digest: f"{other.url}/{digest}")) as server,
     ):
         keys = keychain(tmp_path, server.host, other.host)
         failure = failure_of(origin_at(server, image), server, other, keychain=keys)
@@ -68,19 +68,19 @@ def test_a_host_that_is_redirected_to_may_not_ask_for_a_login(tmp_path: Path) ->
         assert set(sent(server.requests) + sent(other.requests)) == {None}
 
 
-ASTRAY = {
+UNSAFE_LOCATIONS = {
     "plain": "http://{other}/x", "file": "file:///etc/passwd", "metadata": "http://169.254.169.254/",
     "none": "",
     "with-login": "https://user:secret@127.0.0.1/x", "malformed": "https://[::1/x", "ftp": "ftp://127.0.0.1/x",
 }  # fmt: skip
 
 
-@pytest.mark.parametrize("location", ASTRAY.values(), ids=ASTRAY.keys())
-def test_a_redirect_to_plain_text_is_not_followed_unless_it_is_configured(location: str) -> None:
+@pytest.mark.parametrize("location", UNSAFE_LOCATIONS.values(), ids=UNSAFE_LOCATIONS.keys())
+def test_rejects_insecure_redirect(location: str) -> None:
     library, image = simple()
-    with registry(library.answer) as other:
+    with serving(library.answer) as other:
         place = location.replace("{other}", other.host)
-        with registry(elsewhere(library, lambda digest: place)) as server:
+        with serving(redirect_blobs(library, lambda digest: place)) as server:
             failure = failure_of(origin_at(server, image), server)
             assert len(server.requests) < 9
         assert other.requests == []
@@ -88,7 +88,7 @@ def test_a_redirect_to_plain_text_is_not_followed_unless_it_is_configured(locati
     assert "redirects" in failure.message
 
 
-def test_the_body_of_a_redirect_is_not_read() -> None:
+def test_does_not_read_redirect_body() -> None:
     library, image = simple()
 
     def answer(request: Request) -> None:
@@ -104,12 +104,12 @@ def test_the_body_of_a_redirect_is_not_read() -> None:
                 request.wfile.write(b"10000\r\n" + bytes(1 << 16) + b"\r\n")
         request.close_connection = True
 
-    with registry(answer) as server:
+    with serving(answer) as server:
         assert fetch(origin_at(server, image), server).files
 
 
-def test_a_loop_of_redirects_ends() -> None:
+def test_stops_redirect_loop() -> None:
     library, image = simple()
-    with registry(elsewhere(library, lambda digest: f"/v2/x/blobs/{digest}")) as server:
+    with serving(redirect_blobs(library, lambda digest: f"/v2/x/blobs/{digest}")) as server:
         assert "redirects without end" in failure_of(origin_at(server, image), server).message
         assert len(server.requests) == 7

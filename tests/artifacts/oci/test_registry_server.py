@@ -1,4 +1,4 @@
-"""Images and artifacts that real tools pushed to a real registry, whole and tampered with."""
+"""Test fetching from docker-registry, with content pushed by buildah and oras."""
 
 from __future__ import annotations
 
@@ -49,13 +49,14 @@ def files(package: Package) -> dict[str, tuple[str, bool]]:
 
 
 def files_below(directory: Path) -> dict[str, tuple[str, bool]]:
-    """What a folder holds, links as what they lead to."""
+    """Return the content and executable bit of each file under `directory`, following links."""
     return {
-        str((Path(place) / name).relative_to(directory)): (
-            (Path(place) / name).read_text(),
-            os.access(Path(place) / name, os.X_OK) and bool((Path(place) / name).stat().st_mode & 0o100),
+        str((Path(location) / name).relative_to(directory)): (
+            (Path(location) / name).read_text(),
+            os.access(Path(location) / name, os.X_OK)
+            and bool((Path(location) / name).stat().st_mode & 0o100),
         )
-        for place, _, names in os.walk(directory, followlinks=True)
+        for location, _, names in os.walk(directory, followlinks=True)
         for name in names
     }
 
@@ -78,7 +79,7 @@ def mounted(buildah: Buildah, image: str) -> Iterator[tuple[str, Path]]:
 
 
 def build(buildah: Buildah, name: str, form: str) -> None:
-    """An image of two layers: the second one changes, adds, removes, replaces and links."""
+    """Build an image whose second layer changes, adds, removes and links files."""
     with mounted(buildah, "scratch") as (container, directory):
         write(directory, PLUGIN | {"name": name})
         (directory / "bin/run.sh").chmod(0o755)
@@ -99,12 +100,12 @@ def build(buildah: Buildah, name: str, form: str) -> None:
         ("zstd", "oci", ["--format", "oci", "--compression-format", "zstd"], "tar+zstd"),
     ],
 )
-def test_an_image_gives_what_its_container_shows(
+def test_image_matches_mounted_container(
     registry_server: RegistryServer, buildah: Buildah, name: str, form: str, flags: list[str], kind: str
 ) -> None:
     build(buildah, name, form)
     digest = buildah.push(name, f"{registry_server.host}/{name}:tag", *flags)
-    layers = json.loads(registry_server.kept(digest).read_bytes())["layers"]
+    layers = json.loads(registry_server.storage_path(digest).read_bytes())["layers"]
     assert [layer["mediaType"].rpartition(".tar")[1:] for layer in layers] == [(".tar", kind[3:])] * 2
     with mounted(buildah, name) as (_, directory):
         shown = files_below(directory)
@@ -113,9 +114,7 @@ def test_an_image_gives_what_its_container_shows(
 
 
 @pytest.mark.parametrize("form", ["oci", "v2s2"])
-def test_a_list_gives_the_image_of_the_platform(
-    registry_server: RegistryServer, buildah: Buildah, form: str
-) -> None:
+def test_selects_platform_from_index(registry_server: RegistryServer, buildah: Buildah, form: str) -> None:
     platforms = {"linux/amd64": (), "linux/arm64": ("--variant", "v8"), "linux/arm/v7": ("--variant", "v7")}
     listed = f"list-{form}"
     buildah("manifest", "create", listed)
@@ -136,7 +135,7 @@ def test_a_list_gives_the_image_of_the_platform(
     assert "no image for `windows/amd64`; its platforms are `linux/amd64`, `linux/arm64" in failure.message
 
 
-def test_an_opaque_directory_hides_what_is_below(registry_server: RegistryServer) -> None:
+def test_opaque_whiteout_hides_lower_files(registry_server: RegistryServer) -> None:
     library = Library()
     below = library.blob(ordinary_tar({"kept": b"", "skills/old": b"", "skills/deep/old": b""}, "w"))
     opaque = zstd_of(ordinary_tar({"skills/.wh..wh..opq": b"", "skills/new": b""}, "w"))
@@ -148,15 +147,15 @@ def test_an_opaque_directory_hides_what_is_below(registry_server: RegistryServer
 
 @pytest.fixture
 def pushed(registry_server: RegistryServer, tmp_path: Path) -> dict[str, str]:
-    """Files and folders that the oras client pushed; gives their artifacts' digests."""
+    """Push a file, a directory and both with oras, and return the three digests."""
     from oras.client import OrasClient
 
     client = OrasClient(hostname=registry_server.host, insecure=True)
     content = write(tmp_path / "triage", {"SKILL.md": "skill", "references/a.md": "reference"})
     (content / "run.sh").write_text("#!/bin/sh")
     (content / "run.sh").chmod(0o755)
-    artifacts = {"file": [f"{content}/SKILL.md:text/markdown"], "folder": [str(content)]}
-    artifacts["both"] = artifacts["file"] + artifacts["folder"]
+    artifacts = {"file": [f"{content}/SKILL.md:text/markdown"], "directory": [str(content)]}
+    artifacts["both"] = artifacts["file"] + artifacts["directory"]
     return {
         name: client.push(
             f"{registry_server.host}/oras:{name}", files=paths, disable_path_validation=True, quiet=True
@@ -176,11 +175,11 @@ DIRECTORY = {
     ("name", "expected"),
     [
         ("file", {"SKILL.md": ("skill", False)}),
-        ("folder", DIRECTORY),
+        ("directory", DIRECTORY),
         ("both", {"SKILL.md": ("skill", False)} | DIRECTORY),
     ],
 )
-def test_an_artifact_gives_what_the_oras_client_pushed(
+def test_reads_artifact_pushed_by_oras(
     registry_server: RegistryServer, pushed: dict[str, str], name: str, expected: dict[str, tuple[str, bool]]
 ) -> None:
     origin = registry_server.origin("oras", pushed[name])
@@ -197,12 +196,10 @@ CHANGES: dict[str, Callable[[bytes], bytes]] = {
 @pytest.mark.parametrize(
     ("part", "change"),
     [(part, change) for part in ("config", "layer") for change in CHANGES]
-    # The registry itself cannot read a manifest that is cut off.
+    # The registry cannot serve a truncated manifest.
     + [("manifest", "other"), ("manifest", "longer")],
 )
-def test_what_is_changed_in_the_registry_s_storage_is_told(
-    registry_server: RegistryServer, part: str, change: str
-) -> None:
+def test_detects_tampered_storage(registry_server: RegistryServer, part: str, change: str) -> None:
     library = Library()
     layer = library.blob(ordinary_tar({f"{part}-{change}": b""}, "w"))
     config = library.blob(f'{{"{part}": "{change}-0"}}'.encode(), CONFIG)
@@ -210,7 +207,7 @@ def test_what_is_changed_in_the_registry_s_storage_is_told(
     origin = registry_server.source(library, image, "tampered")
     assert fetch(origin, registry_server).files
     digest = {"manifest": image, "config": config, "layer": layer}[part]["digest"]
-    kept = registry_server.kept(digest)
+    kept = registry_server.storage_path(digest)
     kept.write_bytes(CHANGES[change](kept.read_bytes()))
     failure = failure_of(origin, registry_server)
     assert failure.reason is Reason.ARTIFACT_DIGEST_MISMATCH
@@ -220,23 +217,23 @@ def test_what_is_changed_in_the_registry_s_storage_is_told(
         assert f"got `{digest_of(kept.read_bytes())}`" in failure.message
 
 
-def test_another_manifest_in_the_registry_s_storage_is_told(registry_server: RegistryServer) -> None:
+def test_detects_swapped_manifest(registry_server: RegistryServer) -> None:
     library = Library()
     ours = library.image(library.blob(ordinary_tar({"ours": b""}, "w")))
     theirs = library.image(library.blob(ordinary_tar({"theirs": b""}, "w")))
     origin = registry_server.source(library, ours, "exchanged")
-    shutil.copy(registry_server.kept(theirs["digest"]), registry_server.kept(ours["digest"]))
+    shutil.copy(registry_server.storage_path(theirs["digest"]), registry_server.storage_path(ours["digest"]))
     failure = failure_of(origin, registry_server)
     assert failure.reason is Reason.ARTIFACT_DIGEST_MISMATCH
     assert f"expected `{ours['digest']}`, got `{theirs['digest']}`" in failure.message
 
 
-def test_a_digest_that_the_registry_does_not_have_is_told(registry_server: RegistryServer) -> None:
+def test_reports_unknown_digest(registry_server: RegistryServer) -> None:
     failure = failure_of(registry_server.origin("absent", digest_of(b"absent")), registry_server)
     assert failure.reason is Reason.ARTIFACT_NOT_FOUND
 
 
-def test_only_a_configured_registry_is_asked_without_tls(
+def test_plain_http_requires_insecure_setting(
     registry_server: RegistryServer,
 ) -> None:
     failure = failure_of(registry_server.origin("a", digest_of(b"a")))
@@ -246,7 +243,7 @@ def test_only_a_configured_registry_is_asked_without_tls(
 
 @pytest.fixture
 def guarded(registry_server: RegistryServer, guarded_server: RegistryServer) -> tuple[RegistryServer, str]:
-    """The registry with TLS and a password, and the digest of an image in it."""
+    """Return the password-protected registry and the digest of an image in it."""
     library, image = simple()
     registry_server.upload(library, "guarded")
     return guarded_server, image["digest"]
@@ -259,7 +256,7 @@ def bundle(authority: trustme.CA, tmp_path: Path) -> str:
 
 
 @pytest.mark.parametrize("variable", ["SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"])
-def test_an_authority_of_the_environment_is_trusted(
+def test_trusts_ca_from_environment(
     guarded: tuple[RegistryServer, str],
     bundle: str,
     variable: str,
@@ -272,23 +269,23 @@ def test_an_authority_of_the_environment_is_trusted(
     assert list(package.files) == ["SKILL.md"]
 
 
-def test_an_unknown_authority_is_not_trusted(guarded: tuple[RegistryServer, str], tmp_path: Path) -> None:
+def test_rejects_unknown_ca(guarded: tuple[RegistryServer, str], tmp_path: Path) -> None:
     server, digest = guarded
     failure = failure_of(server.origin("guarded", digest), keychain=keychain(tmp_path, server.host))
     assert f"the certificate of `{server.host}` is not trusted" in failure.message
     assert "SSL_CERT_FILE" in (failure.hint or "")
 
 
-def test_a_bundle_that_is_none_is_told(
+def test_reports_invalid_ca_bundle(
     guarded: tuple[RegistryServer, str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     server, digest = guarded
     monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(tmp_path / "absent.pem"))
-    assert "`REQUESTS_CA_BUNDLE` does not name" in failure_of(server.origin("guarded", digest)).message
+    assert "`REQUESTS_CA_BUNDLE`" in failure_of(server.origin("guarded", digest)).message
 
 
 @pytest.mark.parametrize("entry", [{}, {"username": USER, "password": "secret-of-another"}])
-def test_a_wrong_password_or_none_is_denied(
+def test_reports_missing_or_wrong_password(
     guarded: tuple[RegistryServer, str],
     bundle: str,
     entry: dict[str, str],
@@ -303,7 +300,7 @@ def test_a_wrong_password_or_none_is_denied(
     assert ("to the login that is configured" if entry else "no login is configured") in failure.message
 
 
-def test_no_password_reaches_a_log(
+def test_password_is_not_logged(
     guarded: tuple[RegistryServer, str],
     bundle: str,
     tmp_path: Path,
@@ -318,7 +315,7 @@ def test_no_password_reaches_a_log(
     assert WORD not in caplog.text
 
 
-def test_an_image_over_the_limits_is_refused(registry_server: RegistryServer) -> None:
+def test_rejects_oversized_image(registry_server: RegistryServer) -> None:
     library = Library()
     image = library.image(library.blob(ordinary_tar({"large": b"x" * 5000}, "w")))
     origin = registry_server.source(library, image, "large")

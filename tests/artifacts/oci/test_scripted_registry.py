@@ -1,4 +1,4 @@
-"""What a registry answers is taken when it is what was asked for, and told when it is not."""
+"""Test digest verification and size limits against a fake registry."""
 
 from __future__ import annotations
 
@@ -26,10 +26,9 @@ from tests.artifacts.oci.documents import (
     fetch,
     origin_at,
     paths,
-    registry,
     simple,
 )
-from tests.servers import Request
+from tests.servers import Request, serving
 
 FAILED, MISMATCH, NOT_FOUND = (
     Reason.ARTIFACT_FETCH_FAILED,
@@ -39,13 +38,13 @@ FAILED, MISMATCH, NOT_FOUND = (
 LAYER = ordinary_tar({"SKILL.md": b"text"}, "w")
 
 
-def test_an_image_is_had_by_a_request_for_each_document_and_blob() -> None:
+def test_requests_each_manifest_and_blob_once() -> None:
     library = Library()
     layer = library.blob(LAYER)
     other = library.blob(ordinary_tar({"plugin.json": b"{}"}, "w"))
     image = library.image(layer, other, layer)
     counted: list[int] = []
-    with registry(library.answer) as server:
+    with serving(library.answer) as server:
         package = fetch(
             origin_at(server, image), server, context=FetchContext(timeouts=QUICK, on_received=counted.append)
         )
@@ -60,13 +59,13 @@ def test_an_image_is_had_by_a_request_for_each_document_and_blob() -> None:
     assert sum(counted) == sum(len(data) for data, _ in library.contents.values())
 
 
-def test_the_platform_belongs_to_what_decides_on_the_content() -> None:
+def test_platform_is_part_of_cache_key() -> None:
     fetcher = OciFetcher(OciSettings(platform="linux/arm64"))
     assert fetcher.settings(OciSource("a@sha256:b")) == {"platform": "linux/arm64"}
 
 
 @pytest.mark.parametrize("media_type", [INDEX, DOCKER_LIST])
-def test_an_index_leads_to_the_image_of_the_platform(media_type: str) -> None:
+def test_selects_platform_from_index(media_type: str) -> None:
     library = Library()
     images = {
         name: library.image(library.blob(ordinary_tar({name: b""}, "w")), media_type=DOCKER_MANIFEST)
@@ -80,7 +79,7 @@ def test_an_index_leads_to_the_image_of_the_platform(media_type: str) -> None:
         *(image | {"platform": {"os": "linux", "architecture": name}} for name, image in images.items()),
         media_type=media_type,
     )
-    with registry(library.answer) as server:
+    with serving(library.answer) as server:
         assert list(fetch(origin_at(server, index), server).files) == ["amd64"]
         assert list(fetch(origin_at(server, index), server, platform="linux/arm64").files) == ["arm64"]
         failure = failure_of(origin_at(server, index), server, platform="linux/s390x")
@@ -95,20 +94,20 @@ def nested(library: Library, levels: int) -> Json:
     return found
 
 
-def test_indexes_in_indexes_are_followed_to_a_bound() -> None:
+def test_nested_index_depth_limit() -> None:
     library = Library()
-    with registry(library.answer) as server:
+    with serving(library.answer) as server:
         assert fetch(origin_at(server, nested(library, 2)), server).files
         assert "indexes lead to indexes" in failure_of(origin_at(server, nested(library, 3)), server).message
 
 
-def test_what_everybody_knows_is_not_asked_for() -> None:
+def test_does_not_download_well_known_blobs() -> None:
     library = Library()
     empty = {"mediaType": EMPTY, "digest": digest_of(b"{}"), "size": 2}
     nothing = {"mediaType": "text/plain", "digest": digest_of(b""), "size": 0}
     title = {"annotations": {"org.opencontainers.image.title": "empty.txt"}}
     image = library.document({"schemaVersion": 2, "config": empty, "layers": [empty, nothing | title]})
-    with registry(library.answer) as server:
+    with serving(library.answer) as server:
         assert fetch(origin_at(server, image), server).files["empty.txt"].data == b""
         assert len(server.requests) == 1
         library.blob(b"{}")
@@ -116,19 +115,19 @@ def test_what_everybody_knows_is_not_asked_for() -> None:
         assert failure_of(origin_at(server, wrong), server).reason is MISMATCH
 
 
-def test_sha512_is_a_digest_as_well() -> None:
+def test_supports_sha512() -> None:
     library = Library()
     layer = library.blob(LAYER) | {"digest": digest_of(LAYER, "sha512")}
     library.contents[layer["digest"]] = LAYER, ""
     image = library.image(layer)
-    with registry(library.answer) as server:
+    with serving(library.answer) as server:
         assert fetch(origin_at(server, image), server).files
         library.contents[layer["digest"]] = LAYER[:-1] + b"x", ""
         assert failure_of(origin_at(server, image), server).reason is MISMATCH
 
 
 def tampered(library: Library, image: Json, part: str) -> str:
-    """Change the bytes of one part in place; gives its digest."""
+    """Corrupt one part of an image and return its original digest."""
     manifest = json.loads(library.contents[image["digest"]][0])
     digests = {"manifest": image["digest"], "config": manifest["config"]["digest"]}
     digest: str = digests.get(part) or manifest["layers"][0]["digest"]
@@ -138,11 +137,11 @@ def tampered(library: Library, image: Json, part: str) -> str:
 
 
 @pytest.mark.parametrize("part", ["manifest", "config", "layer"])
-def test_changed_bytes_are_told_with_what_was_expected_what_came_and_from_where(part: str) -> None:
+def test_mismatch_error_names_both_digests_and_host(part: str) -> None:
     library, image = simple()
     digest = tampered(library, image, part)
     got = digest_of(library.contents[digest][0])
-    with registry(library.answer) as server:
+    with serving(library.answer) as server:
         failure = failure_of(origin_at(server, image), server)
     assert failure.reason is MISMATCH
     assert f"expected `{digest}`" in failure.message
@@ -154,40 +153,40 @@ def test_changed_bytes_are_told_with_what_was_expected_what_came_and_from_where(
 
 
 @pytest.mark.parametrize("added", [-1, 1], ids=["smaller", "larger"])
-def test_a_size_that_is_not_the_content_s_is_told(added: int) -> None:
+def test_rejects_wrong_size(added: int) -> None:
     library = Library()
     layer = library.blob(LAYER)
     image = library.image(layer | {"size": layer["size"] + added})
-    with registry(library.answer) as server:
+    with serving(library.answer) as server:
         failure = failure_of(origin_at(server, image), server)
     assert failure.reason is MISMATCH
     assert f"of {len(LAYER) + added:,} bytes" in failure.message
 
 
-def test_another_manifest_of_the_repository_is_told() -> None:
+def test_detects_swapped_manifest() -> None:
     library, image = simple()
     other = library.image()
     library.contents[image["digest"]] = library.contents[other["digest"]]
-    with registry(library.answer) as server:
+    with serving(library.answer) as server:
         failure = failure_of(origin_at(server, image), server)
     assert (failure.reason, other["digest"] in failure.message) == (MISMATCH, True)
 
 
-def test_a_digest_in_a_header_is_not_believed() -> None:
+def test_ignores_digest_header_when_fetching_by_digest() -> None:
     library, image = simple()
 
     def answer(request: Request) -> None:
         wanted = request.path.rpartition("/")[2]
         request.reply(library.contents[wanted][0], Docker_Content_Digest=digest_of(b"other"))
 
-    with registry(answer) as server:
+    with serving(answer) as server:
         assert fetch(origin_at(server, image), server).files
 
 
-def test_a_media_type_in_a_header_is_not_believed() -> None:
+def test_rejects_conflicting_content_type() -> None:
     library, image = simple()
     library.contents[image["digest"]] = library.contents[image["digest"]][0], INDEX
-    with registry(library.answer) as server:
+    with serving(library.answer) as server:
         failure = failure_of(origin_at(server, image), server)
     assert (failure.reason, "the registry calls" in failure.message) == (FAILED, True)
 
@@ -203,30 +202,30 @@ def endless(request: Request) -> None:
         request.close_connection = True
 
 
-def test_an_endless_manifest_is_cut_off() -> None:
+def test_limits_manifest_size() -> None:
     _, image = simple()
-    with registry(endless) as server:
+    with serving(endless) as server:
         failure = failure_of(origin_at(server, image), server)
     assert failure.reason is Reason.ARTIFACT_TOO_LARGE
     assert "larger than 4 MiB" in failure.message
 
 
-def test_an_endless_blob_is_cut_off_at_its_size() -> None:
+def test_limits_blob_to_declared_size() -> None:
     library, image = simple()
 
     def answer(request: Request) -> None:
         (library.answer if "/manifests/" in request.path else endless)(request)
 
-    with registry(answer) as server:
+    with serving(answer) as server:
         failure = failure_of(origin_at(server, image), server)
     assert (failure.reason, "got more than 14 bytes" in failure.message) == (MISMATCH, True)
 
 
-def test_layers_are_measured_together_before_any_is_downloaded() -> None:
+def test_checks_total_layer_size_before_download() -> None:
     library = Library()
     layers = [library.blob(bytes([number]) * 60) for number in range(3)]
     image = library.image(*layers)
-    with registry(library.answer) as server:
+    with serving(library.answer) as server:
         failure = failure_of(
             origin_at(server, image), server, context=FetchContext(SizeLimits(archive=150), QUICK)
         )
@@ -234,35 +233,35 @@ def test_layers_are_measured_together_before_any_is_downloaded() -> None:
     assert failure.reason is Reason.ARTIFACT_TOO_LARGE
 
 
-@pytest.mark.parametrize("place", ["config", "manifests"])
-def test_a_document_that_is_announced_as_huge_is_not_downloaded(place: str) -> None:
+@pytest.mark.parametrize("location", ["config", "manifests"])
+def test_does_not_download_oversized_document(location: str) -> None:
     library = Library()
     huge = library.blob(b"{}", MANIFEST, size=5 << 20)
     document = (
         library.index(huge)
-        if place == "manifests"
+        if location == "manifests"
         else library.document({"schemaVersion": 2, "config": huge, "layers": []})
     )
-    with registry(library.answer) as server:
+    with serving(library.answer) as server:
         assert failure_of(origin_at(server, document), server).reason is Reason.ARTIFACT_TOO_LARGE
         assert len(server.requests) == 1
 
 
-def test_a_layer_of_no_use_is_refused_before_any_download() -> None:
+def test_rejects_unsupported_layer_before_download() -> None:
     library = Library()
     image = library.image(library.blob(LAYER), library.blob(b"chart", "application/vnd.cncf.helm"))
-    with registry(library.answer) as server:
+    with serving(library.answer) as server:
         failure = failure_of(origin_at(server, image), server)
         assert len(server.requests) == 1
     assert failure.reason is Reason.ARTIFACT_UNSAFE
 
 
 @pytest.mark.parametrize("path", ["../evil", "/etc/passwd", ".git/config", "a\\b"])
-def test_a_title_that_leaves_the_package_is_refused(path: str) -> None:
+def test_rejects_unsafe_layer_title(path: str) -> None:
     library = Library()
     title = {"annotations": {"org.opencontainers.image.title": path}}
     image = library.image(library.blob(b"x", "text/plain", **title))
-    with registry(library.answer) as server:
+    with serving(library.answer) as server:
         failure = failure_of(origin_at(server, image), server)
     assert failure.reason is Reason.ARTIFACT_UNSAFE
     assert failure.message.startswith(f"`{server.host}/{REPOSITORY}@sha256:")

@@ -1,4 +1,4 @@
-"""A tag's digest is that of the bytes behind it, whatever the registry claims."""
+"""Test resolving a tag to the digest of its manifest."""
 
 from __future__ import annotations
 
@@ -25,11 +25,10 @@ from tests.artifacts.oci.documents import (
     Library,
     digest_of,
     paths,
-    registry,
     simple,
 )
 from tests.artifacts.oci.logins import BASIC, keychain, sent
-from tests.servers import Answer, Request, ScriptedServer, stall
+from tests.servers import Answer, Request, ScriptedServer, serving, stall
 
 FAILED, MISMATCH, NOT_FOUND, UNSAFE, TOO_LARGE = (
     Reason.ARTIFACT_FETCH_FAILED,
@@ -46,17 +45,17 @@ def digest(reference: str, *plain: Host, keys: Keychain | None = None, **setting
     return fetcher.resolve_digest(reference, FetchContext(timeouts=QUICK))
 
 
-def fault_of(reference: str, *plain: Host, **settings: Any) -> OciError:
+def resolve_error(reference: str, *plain: Host, **settings: Any) -> OciError:
     with pytest.raises(OciError) as raised:
         digest(reference, *plain, **settings)
-    told = raised.value.message + (raised.value.hint or "")
-    assert "secret" not in told
-    assert told.isprintable()
+    text = raised.value.message + (raised.value.hint or "")
+    assert "secret" not in text
+    assert text.isprintable()
     return raised.value
 
 
 def tagged(library: Library, **tags: Json) -> Answer:
-    """A registry in which tags name documents of a library."""
+    """Return a registry handler that also serves the given tags."""
 
     def answer(request: Request) -> None:
         name = request.path.rpartition("/")[2]
@@ -72,41 +71,41 @@ def replying(status: int, body: bytes = b"secret-of-the-server", **headers: Any)
 
 
 @pytest.mark.parametrize("media_type", [MANIFEST, DOCKER_MANIFEST])
-def test_a_tag_of_an_image_gives_the_manifest_s_digest(media_type: str) -> None:
+def test_resolves_tag_of_image(media_type: str) -> None:
     library = Library()
     image = library.image(media_type=media_type)
-    with registry(tagged(library, v1=image)) as server:
+    with serving(tagged(library, v1=image)) as server:
         assert digest(f"{server.host}/{REPOSITORY}:v1", server) == image["digest"]
         assert paths(server.requests) == ["v1"]
         assert [request.command for request in server.requests] == ["GET"]
 
 
 @pytest.mark.parametrize("media_type", [INDEX, DOCKER_LIST])
-def test_a_tag_of_an_index_gives_its_own_digest_and_asks_for_no_image(media_type: str) -> None:
+def test_resolves_tag_of_index_without_fetching_images(media_type: str) -> None:
     library = Library()
     index = library.index(library.image(), media_type=media_type)
-    with registry(tagged(library, v1=index)) as server:
+    with serving(tagged(library, v1=index)) as server:
         assert digest(f"{server.host}/{REPOSITORY}:v1", server) == index["digest"]
         assert paths(server.requests) == ["v1"]
 
 
-def test_every_form_of_manifest_and_index_is_accepted() -> None:
+def test_accept_header_lists_all_manifest_types() -> None:
     library, image = simple()
-    with registry(tagged(library, v1=image)) as server:
+    with serving(tagged(library, v1=image)) as server:
         digest(f"{server.host}/{REPOSITORY}:v1", server)
     accepted = str(server.requests[0].headers["Accept"])
     assert set(accepted.split(", ")) == {MANIFEST, INDEX, DOCKER_MANIFEST, DOCKER_LIST}
 
 
-def test_a_reference_without_a_tag_is_latest() -> None:
+def test_tag_defaults_to_latest() -> None:
     library, image = simple()
-    with registry(tagged(library, latest=image)) as server:
+    with serving(tagged(library, latest=image)) as server:
         assert digest(f"{server.host}/{REPOSITORY}", server) == image["digest"]
 
 
-def test_a_digest_is_looked_up_though_its_tag_is_gone() -> None:
+def test_digest_takes_precedence_over_tag() -> None:
     library, image = simple()
-    with registry(library.answer) as server:
+    with serving(library.answer) as server:
         assert digest(f"{server.host}/{REPOSITORY}:gone@{image['digest']}", server) == image["digest"]
         assert paths(server.requests) == [image["digest"]]
 
@@ -115,9 +114,9 @@ DATA = json.dumps({"schemaVersion": 2, "mediaType": INDEX, "manifests": []}).enc
 
 
 @pytest.mark.parametrize("claimed", [None, digest_of(DATA), digest_of(DATA, "sha512")])
-def test_a_header_that_agrees_or_is_not_there_is_no_fault(claimed: str | None) -> None:
+def test_accepts_correct_or_missing_digest_header(claimed: str | None) -> None:
     headers = {"Docker_Content_Digest": claimed} if claimed else {}
-    with registry(replying(200, DATA, Content_Type=INDEX, **headers)) as server:
+    with serving(replying(200, DATA, Content_Type=INDEX, **headers)) as server:
         assert digest(f"{server.host}/a:v1", server) == digest_of(DATA)
 
 
@@ -125,15 +124,15 @@ def test_a_header_that_agrees_or_is_not_there_is_no_fault(claimed: str | None) -
     "claimed",
     [digest_of(b"other"), digest_of(b"other", "sha512"), digest_of(DATA).upper(), "md5:0", "", "`sha256:0"],
 )
-def test_a_header_that_says_another_digest_is_told(claimed: str) -> None:
-    with registry(replying(200, DATA, Content_Type=INDEX, Docker_Content_Digest=claimed)) as server:
-        fault = fault_of(f"{server.host}/a:v1", server)
-    assert fault.reason is MISMATCH
-    assert fault.affects_kubelet
-    assert f"what is `{digest_of(DATA)}`" in fault.message
+def test_rejects_wrong_digest_header(claimed: str) -> None:
+    with serving(replying(200, DATA, Content_Type=INDEX, Docker_Content_Digest=claimed)) as server:
+        error = resolve_error(f"{server.host}/a:v1", server)
+    assert error.reason is MISMATCH
+    assert error.affects_kubelet
+    assert f"what is `{digest_of(DATA)}`" in error.message
 
 
-OF_IMAGE: dict[str, tuple[Answer, Reason, str]] = {
+IMAGE_ERRORS: dict[str, tuple[Answer, Reason, str]] = {
     "404": (replying(404), NOT_FOUND, "does not have the tag `v1`"),
     "410": (replying(410), NOT_FOUND, "does not have the tag `v1`"),
     "401": (replying(401), FAILED, "asks for credentials in a way that is not known"),
@@ -147,26 +146,24 @@ OF_IMAGE: dict[str, tuple[Answer, Reason, str]] = {
 }
 
 
-@pytest.mark.parametrize(("answer", "reason", "cause"), OF_IMAGE.values(), ids=OF_IMAGE.keys())
-def test_what_a_kubelet_could_not_pull_either_is_the_image_s_fault(
-    answer: Answer, reason: Reason, cause: str
-) -> None:
-    with registry(answer) as server:
-        fault = fault_of(f"{server.host}/a:v1", server)
-    assert (fault.reason, fault.affects_kubelet) == (reason, True)
-    assert cause in fault.message
+@pytest.mark.parametrize(("answer", "reason", "cause"), IMAGE_ERRORS.values(), ids=IMAGE_ERRORS.keys())
+def test_image_errors_affect_kubelet(answer: Answer, reason: Reason, cause: str) -> None:
+    with serving(answer) as server:
+        error = resolve_error(f"{server.host}/a:v1", server)
+    assert (error.reason, error.affects_kubelet) == (reason, True)
+    assert cause in error.message
 
 
-def test_a_token_server_that_denies_is_the_image_s_fault() -> None:
-    with registry(replying(403)) as realm:
+def test_denied_token_affects_kubelet() -> None:
+    with serving(replying(403)) as realm:
         challenge = f'Bearer realm="{realm.url}/token"'
-        with registry(replying(401, WWW_Authenticate=challenge)) as server:
-            fault = fault_of(f"{server.host}/a:v1", server, realm)
-    assert fault.affects_kubelet
-    assert "denied access" in fault.message
+        with serving(replying(401, WWW_Authenticate=challenge)) as server:
+            error = resolve_error(f"{server.host}/a:v1", server, realm)
+    assert error.affects_kubelet
+    assert "denied access" in error.message
 
 
-NOT_ASKED: dict[str, tuple[Answer, str]] = {
+OUTAGES: dict[str, tuple[Answer, str]] = {
     "429": (replying(429), "limits how often"),
     "500": (replying(500), "answered 500"),
     "503": (replying(503), "answered 503"),
@@ -175,43 +172,43 @@ NOT_ASKED: dict[str, tuple[Answer, str]] = {
 }
 
 
-@pytest.mark.parametrize(("answer", "cause"), NOT_ASKED.values(), ids=NOT_ASKED.keys())
-def test_a_registry_that_cannot_be_asked_says_nothing_about_the_image(answer: Answer, cause: str) -> None:
-    with registry(answer) as server:
-        fault = fault_of(f"{server.host}/a:v1", server)
-    assert (fault.reason, fault.affects_kubelet) == (FAILED, False)
-    assert cause in fault.message
+@pytest.mark.parametrize(("answer", "cause"), OUTAGES.values(), ids=OUTAGES.keys())
+def test_registry_outage_does_not_affect_kubelet(answer: Answer, cause: str) -> None:
+    with serving(answer) as server:
+        error = resolve_error(f"{server.host}/a:v1", server)
+    assert (error.reason, error.affects_kubelet) == (FAILED, False)
+    assert cause in error.message
 
 
-def test_a_closed_port_says_nothing_about_the_image() -> None:
-    with registry(replying(200)) as server:
+def test_refused_connection_does_not_affect_kubelet() -> None:
+    with serving(replying(200)) as server:
         host = server.host
-    fault = fault_of(f"{host}/a:v1", server)
-    assert not fault.affects_kubelet
-    assert f"the connection to `{host}` failed" in fault.message
+    error = resolve_error(f"{host}/a:v1", server)
+    assert not error.affects_kubelet
+    assert f"the connection to `{host}` failed" in error.message
 
 
-def test_a_registry_without_tls_has_to_be_listed() -> None:
+def test_plain_http_requires_insecure_setting() -> None:
     library, image = simple()
-    with registry(tagged(library, v1=image)) as server:
-        fault = fault_of(f"{server.host}/{REPOSITORY}:v1")
-    assert not fault.affects_kubelet
-    assert "artifacts.oci.insecure" in (fault.hint or "")
+    with serving(tagged(library, v1=image)) as server:
+        error = resolve_error(f"{server.host}/{REPOSITORY}:v1")
+    assert not error.affects_kubelet
+    assert "artifacts.oci.insecure" in (error.hint or "")
 
 
-def test_what_passes_is_tried_again() -> None:
+def test_retries_transient_error() -> None:
     library, image = simple()
     answers = [replying(503), tagged(library, v1=image)]
-    with registry(lambda request: answers.pop(0)(request)) as server:
+    with serving(lambda request: answers.pop(0)(request)) as server:
         assert digest(f"{server.host}/{REPOSITORY}:v1", server) == image["digest"]
 
 
-def test_a_login_is_sent_when_it_is_asked_for(tmp_path: Path) -> None:
+def test_sends_credentials_after_401(tmp_path: Path) -> None:
     def answer(request: Request) -> None:
         known = request.headers["Authorization"] == BASIC
         (replying(200, DATA) if known else replying(401, WWW_Authenticate="Basic"))(request)
 
-    with registry(answer) as server:
+    with serving(answer) as server:
         keys = keychain(tmp_path, server.host)
         assert digest(f"{server.host}/a:v1", server, keys=keys) == digest_of(DATA)
         assert sent(server.requests) == [None, BASIC]
@@ -221,9 +218,9 @@ def mirrored(mirror: ScriptedServer, server: ScriptedServer) -> Json:
     return {"mirrors": {server.host: f"{mirror.host}/hub"}}
 
 
-def test_a_mirror_is_asked_below_its_path_and_its_registry_not_at_all() -> None:
+def test_mirror_hit_skips_registry() -> None:
     library, image = simple()
-    with registry(tagged(library, v1=image)) as mirror, registry(library.answer) as server:
+    with serving(tagged(library, v1=image)) as mirror, serving(library.answer) as server:
         plan = mirrored(mirror, server)
         assert digest(f"{server.host}/{REPOSITORY}:v1", server, mirror, **plan) == image["digest"]
         assert server.requests == []
@@ -231,16 +228,16 @@ def test_a_mirror_is_asked_below_its_path_and_its_registry_not_at_all() -> None:
 
 
 @pytest.mark.parametrize("answer", [replying(404), replying(403), stall(5)])
-def test_a_tag_that_a_mirror_does_not_give_is_had_from_its_registry(answer: Answer) -> None:
+def test_falls_back_to_registry(answer: Answer) -> None:
     library, image = simple()
-    with registry(answer) as mirror, registry(tagged(library, v1=image)) as server:
+    with serving(answer) as mirror, serving(tagged(library, v1=image)) as server:
         plan = mirrored(mirror, server)
         assert digest(f"{server.host}/{REPOSITORY}:v1", server, mirror, **plan) == image["digest"]
 
 
-@pytest.mark.parametrize(("status", "of_image"), [(403, True), (404, True), (500, False)])
-def test_the_registry_s_own_word_counts_when_its_mirror_fails_too(status: int, of_image: bool) -> None:
-    with registry(replying(404)) as mirror, registry(replying(status)) as server:
-        fault = fault_of(f"{server.host}/a:v1", server, mirror, **mirrored(mirror, server))
-    assert fault.affects_kubelet is of_image
-    assert "before, its mirror failed" in fault.message
+@pytest.mark.parametrize(("status", "affects_kubelet"), [(403, True), (404, True), (500, False)])
+def test_registry_error_takes_precedence_over_mirror_error(status: int, affects_kubelet: bool) -> None:
+    with serving(replying(404)) as mirror, serving(replying(status)) as server:
+        error = resolve_error(f"{server.host}/a:v1", server, mirror, **mirrored(mirror, server))
+    assert error.affects_kubelet is affects_kubelet
+    assert "before, its mirror failed" in error.message

@@ -1,4 +1,4 @@
-"""S3 servers that lie, break off or say nothing."""
+"""Test the S3 fetcher against fake servers that misbehave, and with unusual AWS settings."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 import trustme
 from botocore.exceptions import EndpointConnectionError, NoCredentialsError, ProxyConnectionError
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.api.hub import S3Source
 from kagent_render.artifacts.errors import ArtifactError
@@ -22,6 +23,7 @@ from kagent_render.net import FetchContext, SizeLimits, Timeouts
 from kagent_render.pipeline.fetch import LazyFetchers
 from kagent_render.source.config import RenderConfig, S3Config
 from tests.artifacts.archive.archives import ordinary_zip
+from tests.artifacts.messages import describe
 from tests.manifests import documents
 from tests.servers import Answer, Request, ScriptedServer, drip, serving, stall
 
@@ -39,14 +41,14 @@ def running() -> Iterator[ScriptedServer]:
 
 @pytest.fixture
 def server(running: ScriptedServer) -> ScriptedServer:
-    """The module's server, which has one client, and which no test has asked anything yet."""
+    """Return the shared server with an empty request log."""
     running.requests.clear()
     return running
 
 
 @pytest.fixture
 def own_server() -> Iterator[ScriptedServer]:
-    """A server for one test: attempts that were left behind may still come."""
+    """Start a separate server, because timed-out requests may arrive after the test ends."""
     with serving(stall(0)) as server:
         yield server
 
@@ -56,17 +58,17 @@ def origin_at(server: ScriptedServer, region: str | None = None) -> S3Source:
 
 
 def in_turn(server: ScriptedServer, *answers: Answer) -> None:
-    """Have the server give one answer after another, and the last one for good."""
+    """Use each handler once, then keep using the last one."""
     server.answer = lambda request: answers[min(len(server.requests), len(answers)) - 1](request)
 
 
 @functools.cache
 def fetcher() -> S3Fetcher:
-    """One fetcher with credentials for all tests here: making clients takes longer than the tests."""
+    """Return a shared fetcher, because creating boto3 clients is slow."""
     return S3Fetcher()
 
 
-def answer(
+def response(
     body: bytes = ARCHIVE,
     status: int = 200,
     length: int | None = None,
@@ -80,14 +82,17 @@ def answer(
 
 def error(status: int, code: str, more: str = "", **headers: Any) -> Answer:
     text = f"<Error><Code>{code}</Code><Message>secret-of-the-server</Message>{more}</Error>"
-    return answer(text.encode(), status, **headers)
+    return response(text.encode(), status, **headers)
 
 
 def failure_of(
-    server: ScriptedServer, *answers: Answer, limits: SizeLimits | None = None, bounds: Timeouts | None = None
+    server: ScriptedServer,
+    *answers: Answer,
+    limits: SizeLimits | None = None,
+    timeouts: Timeouts | None = None,
 ) -> ArtifactError:
     in_turn(server, *answers)
-    context = FetchContext(limits or SizeLimits(), bounds or QUICK)
+    context = FetchContext(limits or SizeLimits(), timeouts or QUICK)
     with pytest.raises(ArtifactError) as failure:
         fetcher().fetch(origin_at(server), [""], context)
     assert "secret" not in failure.value.message + (failure.value.hint or "")
@@ -95,25 +100,25 @@ def failure_of(
     return failure.value
 
 
-def test_an_honest_answer_is_taken(server: ScriptedServer) -> None:
-    in_turn(server, answer())
+def test_fetches_object_with_signed_request(server: ScriptedServer) -> None:
+    in_turn(server, response())
     assert list(fetcher().fetch(origin_at(server), [""], FetchContext()).files) == ["plugin.json"]
     assert server.requests[0].path == "/bucket/a.zip?versionId=v1"
     assert "test-access-key" in server.requests[0].headers["Authorization"]
     assert "test-secret-key" not in str(server.requests[0].headers)
 
 
-def test_without_credentials_nothing_is_signed(
+def test_request_is_anonymous_without_credentials(
     server: ScriptedServer, credentials: pytest.MonkeyPatch
 ) -> None:
     credentials.delenv("AWS_ACCESS_KEY_ID")
     credentials.delenv("AWS_SECRET_ACCESS_KEY")
-    in_turn(server, answer())
+    in_turn(server, response())
     assert S3Fetcher().fetch(origin_at(server), [""], FetchContext()).files
     assert "Authorization" not in server.requests[0].headers
 
 
-def test_a_denied_request_that_was_not_signed_is_told_as_such(
+def test_denied_anonymous_request_mentions_missing_credentials(
     server: ScriptedServer, credentials: pytest.MonkeyPatch
 ) -> None:
     denied = failure_of(server, error(403, "AccessDenied"))
@@ -124,43 +129,42 @@ def test_a_denied_request_that_was_not_signed_is_told_as_such(
     assert unsigned.value.message == f"{denied.message}, and no AWS credentials were found"
 
 
-LIES: dict[str, tuple[Answer, Reason, str]] = {
-    "other-version": (answer(version="v2"), Reason.ARTIFACT_FETCH_FAILED, "names another version"),
-    "no-version": (answer(version=None), Reason.ARTIFACT_FETCH_FAILED, "names no version"),
-    "null-version": (answer(version="null"), Reason.ARTIFACT_FETCH_FAILED, "names another version"),
-    "delete-marker": (answer(x_amz_delete_marker="true"), Reason.ARTIFACT_NOT_FOUND, "delete marker"),
-    "marker-as-error": (
-        answer(b"", 405, x_amz_delete_marker="true"), Reason.ARTIFACT_NOT_FOUND, "delete marker"
-    ),
-    "longer-than-sent": (
-        answer(length=len(ARCHIVE) + 9), Reason.ARTIFACT_FETCH_FAILED, "fewer bytes than it announced"
-    ),
-    "shorter-than-archive": (answer(length=len(ARCHIVE) - 9), Reason.ARTIFACT_UNSAFE, "is truncated"),
-    "huge": (answer(length=1 << 40), Reason.ARTIFACT_TOO_LARGE, "larger than 128 MiB"),
-    "other-bytes": (answer(b"<html>" * 99), Reason.ARTIFACT_UNSAFE, "not of the format"),
-    "nothing": (answer(b""), Reason.ARTIFACT_UNSAFE, "is truncated"),
-    "no-such-key": (error(404, "NoSuchKey"), Reason.ARTIFACT_NOT_FOUND, "no such key"),
-    "no-such-bucket": (error(404, "NoSuchBucket"), Reason.ARTIFACT_NOT_FOUND, "no such bucket"),
-    "no-such-version": (error(404, "NoSuchVersion"), Reason.ARTIFACT_NOT_FOUND, "no such version"),
-    "malformed-version": (error(400, "InvalidArgument"), Reason.ARTIFACT_NOT_FOUND, "no version at all"),
-    "denied": (error(403, "AccessDenied"), Reason.ARTIFACT_FETCH_FAILED, "access was denied"),
-    "bad-signature": (error(403, "SignatureDoesNotMatch"), Reason.ARTIFACT_FETCH_FAILED, "access was denied"),
-    "not-an-s3-error": (answer(b"gone fishing", 418), Reason.ARTIFACT_FETCH_FAILED, "answered 418"),
-    "unknown": (answer(b"", 401), Reason.ARTIFACT_FETCH_FAILED, "access was denied"),
-    "expired": (error(400, "ExpiredToken"), Reason.ARTIFACT_FETCH_FAILED, "access was denied"),
-    "broken": (error(500, "InternalError"), Reason.ARTIFACT_FETCH_FAILED, "answered 500"),
-    "hostile-code": (error(400, "`\x01" + "x" * 9_999), Reason.ARTIFACT_FETCH_FAILED, "answered 400"),
+BAD_RESPONSES = {
+    "other-version": (response(version="v2"), Reason.ARTIFACT_FETCH_FAILED),
+    "no-version": (response(version=None), Reason.ARTIFACT_FETCH_FAILED),
+    "null-version": (response(version="null"), Reason.ARTIFACT_FETCH_FAILED),
+    "delete-marker": (response(x_amz_delete_marker="true"), Reason.ARTIFACT_NOT_FOUND),
+    "marker-as-error": (response(b"", 405, x_amz_delete_marker="true"), Reason.ARTIFACT_NOT_FOUND),
+    "longer-than-sent": (response(length=len(ARCHIVE) + 9), Reason.ARTIFACT_FETCH_FAILED),
+    "shorter-than-archive": (response(length=len(ARCHIVE) - 9), Reason.ARTIFACT_UNSAFE),
+    "huge": (response(length=1 << 40), Reason.ARTIFACT_TOO_LARGE),
+    "other-bytes": (response(b"<html>" * 99), Reason.ARTIFACT_UNSAFE),
+    "nothing": (response(b""), Reason.ARTIFACT_UNSAFE),
+    "no-such-key": (error(404, "NoSuchKey"), Reason.ARTIFACT_NOT_FOUND),
+    "no-such-bucket": (error(404, "NoSuchBucket"), Reason.ARTIFACT_NOT_FOUND),
+    "no-such-version": (error(404, "NoSuchVersion"), Reason.ARTIFACT_NOT_FOUND),
+    "malformed-version": (error(400, "InvalidArgument"), Reason.ARTIFACT_NOT_FOUND),
+    "denied": (error(403, "AccessDenied"), Reason.ARTIFACT_FETCH_FAILED),
+    "bad-signature": (error(403, "SignatureDoesNotMatch"), Reason.ARTIFACT_FETCH_FAILED),
+    "not-an-s3-error": (response(b"gone fishing", 418), Reason.ARTIFACT_FETCH_FAILED),
+    "unknown": (response(b"", 401), Reason.ARTIFACT_FETCH_FAILED),
+    "expired": (error(400, "ExpiredToken"), Reason.ARTIFACT_FETCH_FAILED),
+    "broken": (error(500, "InternalError"), Reason.ARTIFACT_FETCH_FAILED),
+    "hostile-code": (error(400, "`\x01" + "x" * 9_999), Reason.ARTIFACT_FETCH_FAILED),
 }  # fmt: skip
 
 
-@pytest.mark.parametrize(("lie", "reason", "text"), LIES.values(), ids=LIES.keys())
-def test_a_lie_is_told_as_what_it_is(server: ScriptedServer, lie: Answer, reason: Reason, text: str) -> None:
-    failure = failure_of(server, lie)
-    assert (failure.reason, text in failure.message) == (reason, True), failure.message
+@pytest.mark.parametrize(("handler", "reason"), BAD_RESPONSES.values(), ids=BAD_RESPONSES.keys())
+def test_reports_bad_response(
+    server: ScriptedServer, handler: Answer, reason: Reason, snapshot: SnapshotAssertion
+) -> None:
+    failure = failure_of(server, handler)
+    assert failure.reason is reason
+    assert describe(failure) == snapshot
     assert "`s3://bucket/a.zip`" in failure.message
 
 
-def test_a_body_that_outgrows_its_bound_is_cut_off(server: ScriptedServer) -> None:
+def test_limits_body_size(server: ScriptedServer) -> None:
     def endless(request: Request) -> None:
         request.wfile.write(HEAD + b"Transfer-Encoding: chunked\r\n\r\n")
         while True:
@@ -172,27 +176,27 @@ def test_a_body_that_outgrows_its_bound_is_cut_off(server: ScriptedServer) -> No
 
 @pytest.mark.parametrize(
     "broken",
-    [stall(0), error(503, "SlowDown"), error(500, "InternalError"), answer(length=len(ARCHIVE) + 9)],
+    [stall(0), error(503, "SlowDown"), error(500, "InternalError"), response(length=len(ARCHIVE) + 9)],
     ids=["hangs-up", "slow-down", "internal-error", "breaks-off"],
 )
-def test_what_may_pass_is_tried_again(server: ScriptedServer, broken: Answer) -> None:
-    in_turn(server, broken, answer())
+def test_retries_transient_errors(server: ScriptedServer, broken: Answer) -> None:
+    in_turn(server, broken, response())
     assert fetcher().fetch(origin_at(server), [""], FetchContext()).files
     assert len(server.requests) == 2
 
 
 @pytest.mark.parametrize(
-    "denied", [error(403, "AccessDenied"), error(404, "NoSuchVersion"), answer(version="v2")]
+    "denied", [error(403, "AccessDenied"), error(404, "NoSuchVersion"), response(version="v2")]
 )
-def test_what_will_not_pass_is_asked_once(server: ScriptedServer, denied: Answer) -> None:
+def test_does_not_retry_permanent_errors(server: ScriptedServer, denied: Answer) -> None:
     failure_of(server, denied)
     assert len(server.requests) == 1
 
 
-def test_a_server_that_stays_broken_is_given_up(server: ScriptedServer) -> None:
-    failure = failure_of(server, error(503, "SlowDown"), bounds=Timeouts(retry_window=0))
+def test_stops_retrying_after_retry_window(server: ScriptedServer) -> None:
+    failure = failure_of(server, error(503, "SlowDown"), timeouts=Timeouts(retry_window=0))
     assert failure.reason is Reason.ARTIFACT_FETCH_FAILED
-    assert "answered 503" in failure.message
+    assert "HTTP 503" in failure.message
 
 
 SLOW: dict[str, tuple[Answer, Timeouts]] = {
@@ -206,16 +210,16 @@ SLOW: dict[str, tuple[Answer, Timeouts]] = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize(("slow", "bounds"), SLOW.values(), ids=SLOW.keys())
-def test_a_slow_server_is_left_behind(own_server: ScriptedServer, slow: Answer, bounds: Timeouts) -> None:
-    fetcher()._get_client(origin_at(own_server), bounds)  # made before the clock runs
-    failure = failure_of(own_server, slow, bounds=bounds)
+@pytest.mark.parametrize(("slow", "timeouts"), SLOW.values(), ids=SLOW.keys())
+def test_slow_server_times_out(own_server: ScriptedServer, slow: Answer, timeouts: Timeouts) -> None:
+    fetcher()._get_client(origin_at(own_server), timeouts)  # create the client before the timeout starts
+    failure = failure_of(own_server, slow, timeouts=timeouts)
     assert failure.reason is Reason.ARTIFACT_FETCH_FAILED
-    assert "did not answer in time" in failure.message
+    assert "timed out" in failure.message
 
 
-def test_every_byte_that_arrives_is_told(server: ScriptedServer) -> None:
-    in_turn(server, answer())
+def test_reports_progress(server: ScriptedServer) -> None:
+    in_turn(server, response())
     pieces: list[int] = []
     fetcher().fetch(origin_at(server), [""], FetchContext(on_received=pieces.append))
     assert sum(pieces) == len(ARCHIVE)
@@ -225,22 +229,22 @@ _REDIRECT = "redirects to another address, which is not followed"
 
 
 @pytest.mark.parametrize(
-    ("status", "told"),
+    ("status", "expected"),
     [(301, _REDIRECT), (302, _REDIRECT), (303, "connection failed"), (307, _REDIRECT), (308, _REDIRECT)],
 )
-def test_a_redirect_to_another_server_is_not_followed(server: ScriptedServer, status: int, told: str) -> None:
-    with serving(answer()) as other:
-        place = f"{other.url}/bucket/a.zip?versionId=v1"
-        failure = failure_of(server, answer(b"", status, Location=place))
+def test_does_not_follow_redirects(server: ScriptedServer, status: int, expected: str) -> None:
+    with serving(response()) as other:
+        location = f"{other.url}/bucket/a.zip?versionId=v1"
+        failure = failure_of(server, response(b"", status, Location=location))
         assert other.requests == []
     assert len(server.requests) == 1
     assert failure.reason is Reason.ARTIFACT_FETCH_FAILED
-    assert told in failure.message
+    assert expected in failure.message
 
 
 _NAMED, _UNNAMED = "set `region` to `eu-west-1`", "set `region` to the bucket's region"
 _MALFORMED = "AuthorizationHeaderMalformed"
-ELSEWHERE: dict[str, tuple[Answer, str]] = {
+WRONG_REGION: dict[str, tuple[Answer, str]] = {
     "header": (error(301, "PermanentRedirect", x_amz_bucket_region="eu-west-1"), _NAMED),
     "no-region": (error(301, "PermanentRedirect"), _UNNAMED),
     "temporary": (error(307, "TemporaryRedirect", x_amz_bucket_region="eu-west-1"), _NAMED),
@@ -251,68 +255,65 @@ ELSEWHERE: dict[str, tuple[Answer, str]] = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize(("told", "hint"), ELSEWHERE.values(), ids=ELSEWHERE.keys())
-def test_the_region_of_the_bucket_is_told_and_not_followed(
-    server: ScriptedServer, told: Answer, hint: str
-) -> None:
-    failure = failure_of(server, told)
+@pytest.mark.parametrize(("handler", "hint"), WRONG_REGION.values(), ids=WRONG_REGION.keys())
+def test_reports_wrong_region_without_following(server: ScriptedServer, handler: Answer, hint: str) -> None:
+    failure = failure_of(server, handler)
     assert "the bucket is in another region" in failure.message
     assert failure.hint == hint
     assert len(server.requests) == 1
 
 
-@pytest.mark.parametrize(("asked", "told"), [("eu-west-1", "eu-west-1"), (None, "us-east-1")])
-def test_an_error_of_the_right_region_is_no_matter_of_regions(
-    server: ScriptedServer, asked: str | None, told: str
+@pytest.mark.parametrize(("region", "reported"), [("eu-west-1", "eu-west-1"), (None, "us-east-1")])
+def test_matching_region_is_not_reported_as_wrong(
+    server: ScriptedServer, region: str | None, reported: str
 ) -> None:
-    in_turn(server, error(400, "InvalidRequest", x_amz_bucket_region=told))
+    in_turn(server, error(400, "InvalidRequest", x_amz_bucket_region=reported))
     with pytest.raises(ArtifactError) as failure:
-        fetcher().fetch(origin_at(server, asked), [""], FetchContext())
-    assert "answered 400" in failure.value.message
+        fetcher().fetch(origin_at(server, region), [""], FetchContext())
+    assert "HTTP 400" in failure.value.message
 
 
-def test_the_endpoint_of_the_environment_comes_after_that_of_the_configuration(
+def test_configured_endpoint_overrides_environment(
     aws: pytest.MonkeyPatch,
 ) -> None:
     aws.setenv("AWS_ENDPOINT_URL_S3", "https://env.example.com")
     source, document = S3Source("b", "a.zip", "v"), documents("{}")[0]
     bare = RenderConfig(document)
     configured = RenderConfig(document, s3=S3Config("https://s3.example.com"))
-    asked = [LazyFetchers(config)[S3Source].settings(source)["endpoint"] for config in (bare, configured)]
-    assert asked == ["https://env.example.com", "https://s3.example.com"]
+    endpoints = [LazyFetchers(config)[S3Source].settings(source)["endpoint"] for config in (bare, configured)]
+    assert endpoints == ["https://env.example.com", "https://s3.example.com"]
 
 
-def test_a_server_is_believed_by_the_ca_bundle_of_the_environment(
-    credentials: pytest.MonkeyPatch, tmp_path: Path
+def test_trusts_aws_ca_bundle(
+    credentials: pytest.MonkeyPatch, tmp_path: Path, snapshot: SnapshotAssertion
 ) -> None:
     authority = trustme.CA()
     authority.cert_pem.write_to_path(tmp_path / "ca.pem")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     authority.issue_cert("127.0.0.1").configure_cert(context)
-    with serving(answer(), context) as server:
+    with serving(response(), context) as server:
         with pytest.raises(ArtifactError) as failure:
             S3Fetcher().fetch(origin_at(server), [""], FetchContext())
-        assert "certificate is not trusted" in failure.value.message
-        assert failure.value.hint == "set `AWS_CA_BUNDLE` to its CA"
+        assert describe(failure.value) == snapshot
         assert server.requests == []
         credentials.setenv("AWS_CA_BUNDLE", str(tmp_path / "ca.pem"))
         assert S3Fetcher().fetch(origin_at(server), [""], FetchContext()).files
 
 
-def test_a_search_for_credentials_that_does_not_end_is_left_behind(
-    credentials: pytest.MonkeyPatch, server: ScriptedServer, tmp_path: Path
+def test_credential_lookup_times_out(
+    credentials: pytest.MonkeyPatch, server: ScriptedServer, tmp_path: Path, snapshot: SnapshotAssertion
 ) -> None:
     credentials.delenv("AWS_ACCESS_KEY_ID")
     credentials.delenv("AWS_SECRET_ACCESS_KEY")
     (tmp_path / "config").write_text("[default]\ncredential_process = sleep 2\n")
     with pytest.raises(ArtifactError) as failure:
         S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=Timeouts(headers=0.5)))
-    assert "AWS credentials were not found in time" in failure.value.message
+    assert describe(failure.value) == snapshot
     assert server.requests == []
 
 
 @pytest.mark.parametrize("named", [True, False])
-def test_an_endpoint_that_cannot_be_reached_is_named_wherever_it_comes_from(named: bool) -> None:
+def test_error_names_effective_endpoint(named: bool) -> None:
     with socket.socket() as holder:
         holder.bind(("127.0.0.1", 0))
         endpoint = f"http://127.0.0.1:{holder.getsockname()[1]}"
@@ -325,15 +326,15 @@ def test_an_endpoint_that_cannot_be_reached_is_named_wherever_it_comes_from(name
 
 
 @pytest.mark.parametrize(
-    ("fault", "may_pass"),
+    ("exception", "transient"),
     [
         (EndpointConnectionError(endpoint_url="http://s3.example.com"), True),
         (ProxyConnectionError(proxy_url="http://proxy.example.com"), False),
         (NoCredentialsError(), False),
     ],
 )
-def test_only_what_may_pass_is_tried_again(fault: Exception, may_pass: bool) -> None:
-    assert _is_transient(fault) is may_pass
+def test_classifies_transient_errors(exception: Exception, transient: bool) -> None:
+    assert _is_transient(exception) is transient
 
 
 _PROCESS = "[default]\ncredential_process = "
@@ -375,14 +376,14 @@ SETTINGS: dict[str, tuple[str, dict[str, str], str]] = {
 }
 
 
-@pytest.mark.parametrize(("file", "variables", "told"), SETTINGS.values(), ids=SETTINGS.keys())
-def test_settings_that_cannot_be_used_are_a_failure(
+@pytest.mark.parametrize(("file", "variables", "expected"), SETTINGS.values(), ids=SETTINGS.keys())
+def test_reports_invalid_aws_settings(
     aws: pytest.MonkeyPatch,
     server: ScriptedServer,
     tmp_path: Path,
     file: str,
     variables: dict[str, str],
-    told: str,
+    expected: str,
 ) -> None:
     aws.delenv("AWS_ACCESS_KEY_ID")
     aws.delenv("AWS_SECRET_ACCESS_KEY")
@@ -392,14 +393,14 @@ def test_settings_that_cannot_be_used_are_a_failure(
         aws.setenv(name, value)
     with pytest.raises(ArtifactError) as failure:
         S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=QUICK))
-    assert failure.value.message.endswith(f"the request could not be made (`{told}`)")
-    assert ("log in again" if file == _SSO else "credentials and settings") in (failure.value.hint or "")
+    assert failure.value.message.endswith(f"the request could not be made (`{expected}`)")
+    assert ("aws sso login" if file == _SSO else "AWS credentials") in (failure.value.hint or "")
     assert "secret" not in failure.value.message
     assert server.requests == []
 
 
 @pytest.mark.parametrize("endpoint", ["http://127.0.0.1:9", "http://no-such-host.invalid"])
-def test_a_server_that_is_away_is_no_matter_of_credentials(endpoint: str) -> None:
+def test_connection_error_does_not_blame_credentials(endpoint: str) -> None:
     origin = S3Source("bucket", "a.zip", "v1", endpoint)
     with pytest.raises(ArtifactError) as failure:
         S3Fetcher().fetch(origin, [""], FetchContext(timeouts=QUICK))
@@ -407,49 +408,48 @@ def test_a_server_that_is_away_is_no_matter_of_credentials(endpoint: str) -> Non
     assert failure.value.hint == "check `endpoint` and the network"
 
 
-def test_a_server_without_tls_is_told_apart_from_one_with_an_unknown_certificate(
-    server: ScriptedServer,
-) -> None:
+def test_reports_server_without_tls(server: ScriptedServer, snapshot: SnapshotAssertion) -> None:
     origin = S3Source("bucket", "a.zip", "v1", f"https://{server.host}")
     with pytest.raises(ArtifactError) as failure:
         S3Fetcher().fetch(origin, [""], FetchContext(timeouts=QUICK))
-    assert "no encrypted connection could be made" in failure.value.message
-    assert failure.value.hint == "check that the server speaks TLS at `endpoint`"
+    assert describe(failure.value) == snapshot
 
 
-def test_a_proxy_that_is_away_is_told(credentials: pytest.MonkeyPatch, server: ScriptedServer) -> None:
+def test_reports_unreachable_proxy(
+    credentials: pytest.MonkeyPatch, server: ScriptedServer, snapshot: SnapshotAssertion
+) -> None:
     credentials.setenv("NO_PROXY", "")
     credentials.setenv("HTTP_PROXY", "http://127.0.0.1:9")
     with pytest.raises(ArtifactError) as failure:
         S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=QUICK))
-    assert "the proxy could not be used" in failure.value.message
+    assert describe(failure.value) == snapshot
 
 
-def test_an_error_without_end_is_not_read_to_its_end(server: ScriptedServer) -> None:
+def test_limits_error_body_size(server: ScriptedServer) -> None:
     head = b"HTTP/1.1 403 Forbidden\r\nTransfer-Encoding: chunked\r\n\r\n"
     failure = failure_of(server, drip(head, b"10000\r\n" + bytes(1 << 16) + b"\r\n", 0.001, 10_000))
     assert "access was denied" in failure.message
 
 
 @pytest.mark.parametrize("status", [429, 500, 503])
-def test_a_server_that_is_busy_is_asked_again(server: ScriptedServer, status: int) -> None:
-    in_turn(server, answer(b"", status), answer())
+def test_retries_transient_status(server: ScriptedServer, status: int) -> None:
+    in_turn(server, response(b"", status), response())
     assert fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=Timeouts(retry_delay=0.01))).files
 
 
-def test_the_bounds_report_a_dead_endpoint_within_15_seconds() -> None:
-    bounds = Timeouts()
-    assert max(bounds.headers, bounds.retry_window + bounds.retry_delay + bounds.read) < 15
+def test_default_timeouts_fail_within_15_seconds() -> None:
+    timeouts = Timeouts()
+    assert max(timeouts.headers, timeouts.retry_window + timeouts.retry_delay + timeouts.read) < 15
 
 
 @pytest.mark.parametrize("version", ["", "null"])
-def test_no_version_is_no_source(version: str) -> None:
+def test_rejects_missing_version(version: str) -> None:
     with pytest.raises(ArtifactError) as failure:
         S3Fetcher().fetch(S3Source("b", "a.zip", version, "http://127.0.0.1:9"), [""], FetchContext())
     assert failure.value.reason is Reason.SOURCE_NOT_IMMUTABLE
 
 
-def test_a_key_that_is_no_archive_is_refused_before_any_request(server: ScriptedServer) -> None:
+def test_rejects_unknown_extension_before_request(server: ScriptedServer) -> None:
     origin = S3Source("b", "plugins/a", "v1", server.url)
     with pytest.raises(ArtifactError) as failure:
         fetcher().fetch(origin, [""], FetchContext())
@@ -495,7 +495,7 @@ ENDPOINTS: dict[str, tuple[S3Source, S3Settings, dict[str, str], str, str]] = {
 @pytest.mark.parametrize(
     ("origin", "settings", "environment", "endpoint", "region"), ENDPOINTS.values(), ids=ENDPOINTS.keys()
 )
-def test_the_manifest_decides_then_the_configuration_then_the_environment(
+def test_endpoint_and_region_precedence(
     aws: pytest.MonkeyPatch,
     origin: S3Source,
     settings: S3Settings,
@@ -510,7 +510,7 @@ def test_the_manifest_decides_then_the_configuration_then_the_environment(
 
 
 class _SentError(Exception):
-    """Stops a request before it leaves."""
+    """Aborts a request before it is sent."""
 
 
 @pytest.mark.parametrize(
@@ -523,9 +523,7 @@ class _SentError(Exception):
     ],
     ids=["aws", "aws-with-a-dot", "endpoint", "address"],
 )
-def test_the_bucket_is_in_the_host_for_aws_and_in_the_path_elsewhere(
-    bucket: str, endpoint: str | None, url: str
-) -> None:
+def test_addressing_style(bucket: str, endpoint: str | None, url: str) -> None:
     def stop(request: Any, **_: object) -> None:
         raise _SentError(request.url)
 
@@ -546,7 +544,7 @@ def test_the_bucket_is_in_the_host_for_aws_and_in_the_path_elsewhere(
         ({"AWS_ENDPOINT_URL": "https://all", "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS": "TRUE"}, None),
     ],
 )
-def test_the_endpoint_of_the_environment_is_that_of_the_aws_tools(
+def test_endpoint_variables_match_boto3(
     aws: pytest.MonkeyPatch, environment: dict[str, str], endpoint: str | None
 ) -> None:
     for name, value in environment.items():
@@ -556,7 +554,7 @@ def test_the_endpoint_of_the_environment_is_that_of_the_aws_tools(
     assert client.meta.endpoint_url == (endpoint or "https://s3.us-east-1.amazonaws.com")
 
 
-def test_what_decides_beside_the_source_is_told_to_the_cache() -> None:
+def test_endpoint_and_region_are_part_of_cache_key() -> None:
     bare, full = S3Source("b", "a.zip", "v"), S3Source("b", "a.zip", "v", "https://own", "own-1")
     settings = S3Settings("https://s3.example.com", "eu-west-1")
     assert S3Fetcher().settings(bare) == {}
@@ -564,13 +562,13 @@ def test_what_decides_beside_the_source_is_told_to_the_cache() -> None:
     assert S3Fetcher(settings).settings(full) == {"endpoint": "https://own", "region": "own-1"}
 
 
-def test_one_client_serves_every_object_of_an_endpoint() -> None:
+def test_reuses_client_per_endpoint() -> None:
     fetcher = S3Fetcher()
     one = fetcher._get_client(S3Source("b", "a.zip", "v", "http://127.0.0.1:9"), Timeouts())
     assert one is fetcher._get_client(S3Source("c", "d.zip", "w", "http://127.0.0.1:9"), Timeouts())
 
 
-def test_an_endpoint_that_is_no_url_is_told() -> None:
+def test_reports_invalid_endpoint() -> None:
     with pytest.raises(ArtifactError) as failure:
         S3Fetcher().fetch(S3Source("b", "a.zip", "v1", "not a url"), [""], FetchContext())
     assert failure.value.reason is Reason.ARTIFACT_FETCH_FAILED

@@ -1,4 +1,4 @@
-"""S3 by version against a real server."""
+"""Test fetching object versions from SeaweedFS."""
 
 from __future__ import annotations
 
@@ -35,37 +35,31 @@ def failure_of(origin: S3Source, settings: S3Settings | None = None) -> Artifact
 
 @pytest.fixture
 def stored(s3_server: S3Server, request: pytest.FixtureRequest) -> S3Source:
-    """A plugin that was put under a key of this test's own."""
+    """Upload a plugin under a key that is unique to the test."""
     key = f"plugins/{request.node.name} \u00fc+&?.zip"
     version = s3_server.put(key, ordinary_zip({"plugin.json": b"first"}))
     return S3Source(s3_server.bucket, key, version, s3_server.endpoint)
 
 
-def test_the_pinned_version_is_fetched_after_the_object_was_overwritten(
-    s3_server: S3Server, stored: S3Source
-) -> None:
+def test_fetches_pinned_version_after_overwrite(s3_server: S3Server, stored: S3Source) -> None:
     newer = s3_server.put(stored.key, ordinary_zip({"plugin.json": b"second"}))
     assert fetch(stored).files["plugin.json"].data == b"first"
     assert fetch(replace(stored, version_id=newer)).files["plugin.json"].data == b"second"
 
 
-def test_the_pinned_version_is_fetched_after_the_object_was_deleted(
-    s3_server: S3Server, stored: S3Source
-) -> None:
+def test_fetches_pinned_version_after_delete(s3_server: S3Server, stored: S3Source) -> None:
     marker = s3_server.client.delete_object(Bucket=stored.bucket, Key=stored.key)["VersionId"]
     assert fetch(stored).files["plugin.json"].data == b"first"
     failure = failure_of(replace(stored, version_id=marker))
     assert failure.reason is Reason.ARTIFACT_NOT_FOUND
 
 
-def test_a_tar_archive_is_fetched(s3_server: S3Server) -> None:
+def test_fetches_tar_archive(s3_server: S3Server) -> None:
     version = s3_server.put("a.tgz", ordinary_tar({"SKILL.md": b"x"}))
     assert list(fetch(S3Source(s3_server.bucket, "a.tgz", version, s3_server.endpoint)).files) == ["SKILL.md"]
 
 
-def test_an_endpoint_of_the_configuration_is_used_where_the_manifest_has_none(
-    s3_server: S3Server, stored: S3Source
-) -> None:
+def test_configured_endpoint_is_the_default(s3_server: S3Server, stored: S3Source) -> None:
     settings = S3Settings(endpoint=s3_server.endpoint, region="us-east-1")
     assert fetch(replace(stored, endpoint=None), settings).files
     assert fetch(stored, S3Settings(endpoint="http://127.0.0.1:9")).files
@@ -76,16 +70,16 @@ def test_an_endpoint_of_the_configuration_is_used_where_the_manifest_has_none(
     [{"version_id": "0" * 32}, {"version_id": "nothing"}, {"key": "other.zip"}, {"bucket": "other-bucket"}],
     ids=["version", "malformed-version", "key", "bucket"],
 )
-def test_what_is_not_there_is_not_found(stored: S3Source, change: dict[str, str]) -> None:
+def test_reports_missing_object(stored: S3Source, change: dict[str, str]) -> None:
     assert failure_of(replace(stored, **change)).reason is Reason.ARTIFACT_NOT_FOUND
 
 
-def test_another_objects_version_is_not_found(s3_server: S3Server, stored: S3Source) -> None:
+def test_version_of_another_object_is_not_found(s3_server: S3Server, stored: S3Source) -> None:
     other = s3_server.put("other-object.zip", ordinary_zip({"plugin.json": b"other"}))
     assert failure_of(replace(stored, version_id=other)).reason is Reason.ARTIFACT_NOT_FOUND
 
 
-def test_a_version_that_was_removed_is_not_found(s3_server: S3Server, stored: S3Source) -> None:
+def test_deleted_version_is_not_found(s3_server: S3Server, stored: S3Source) -> None:
     s3_server.client.delete_object(Bucket=stored.bucket, Key=stored.key, VersionId=stored.version_id)
     assert failure_of(stored).reason is Reason.ARTIFACT_NOT_FOUND
 
@@ -95,7 +89,7 @@ def test_a_version_that_was_removed_is_not_found(s3_server: S3Server, stored: S3
     [("AWS_SECRET_ACCESS_KEY", "wrong-secret"), ("AWS_ACCESS_KEY_ID", "wrong-key")],
     ids=["secret", "key"],
 )
-def test_wrong_credentials_are_told_with_a_hint_and_not_shown(
+def test_reports_wrong_credentials_without_leaking_them(
     credentials: pytest.MonkeyPatch, stored: S3Source, name: str, value: str
 ) -> None:
     credentials.setenv(name, value)
@@ -105,9 +99,7 @@ def test_wrong_credentials_are_told_with_a_hint_and_not_shown(
     assert value not in failure.message + (failure.hint or "")
 
 
-def test_without_credentials_the_request_is_anonymous(
-    credentials: pytest.MonkeyPatch, stored: S3Source
-) -> None:
+def test_request_is_anonymous_without_credentials(credentials: pytest.MonkeyPatch, stored: S3Source) -> None:
     credentials.delenv("AWS_ACCESS_KEY_ID")
     credentials.delenv("AWS_SECRET_ACCESS_KEY")
     failure = failure_of(stored)
@@ -115,9 +107,7 @@ def test_without_credentials_the_request_is_anonymous(
     assert "access was denied" in failure.message
 
 
-def test_a_profile_gives_credentials(
-    credentials: pytest.MonkeyPatch, stored: S3Source, tmp_path: Path
-) -> None:
+def test_uses_profile_credentials(credentials: pytest.MonkeyPatch, stored: S3Source, tmp_path: Path) -> None:
     from tests.artifacts.conftest import ACCESS_KEY, SECRET_KEY
 
     credentials.delenv("AWS_ACCESS_KEY_ID")
@@ -130,7 +120,7 @@ def test_a_profile_gives_credentials(
     assert failure_of(stored).reason is Reason.ARTIFACT_FETCH_FAILED
 
 
-def test_a_bucket_without_versioning_names_no_version(s3_server: S3Server) -> None:
+def test_rejects_unversioned_bucket(s3_server: S3Server) -> None:
     s3_server.client.create_bucket(Bucket="unversioned")
     s3_server.client.put_object(Bucket="unversioned", Key="a.zip", Body=ordinary_zip({"a": b""}))
     origin = S3Source("unversioned", "a.zip", "null", s3_server.endpoint)
@@ -139,14 +129,14 @@ def test_a_bucket_without_versioning_names_no_version(s3_server: S3Server) -> No
     assert failure.reason in {Reason.ARTIFACT_NOT_FOUND, Reason.ARTIFACT_FETCH_FAILED}
 
 
-def test_a_hostile_archive_is_refused_and_its_source_named(s3_server: S3Server) -> None:
+def test_hostile_archive_error_names_source(s3_server: S3Server) -> None:
     version = s3_server.put("bad.zip", ordinary_zip({"../a": b"x"}))
     failure = failure_of(S3Source(s3_server.bucket, "bad.zip", version, s3_server.endpoint))
     assert failure.reason is Reason.ARTIFACT_UNSAFE
     assert "`s3://agent-content/bad.zip`" in failure.message
 
 
-def test_many_artifacts_resolve_in_parallel_with_every_failure(s3_server: S3Server) -> None:
+def test_parallel_fetch_reports_every_failure(s3_server: S3Server) -> None:
     sources = []
     for number in range(12):
         version = s3_server.put(f"many/{number}.zip", ordinary_zip({"x": b"%d" % number}))

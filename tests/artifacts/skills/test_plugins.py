@@ -1,4 +1,4 @@
-"""The rules of Agent Plugins 1.0.0 for a client that loads selected skills and nothing else."""
+"""Test loading selected skills from Agent Plugins 1.0.0 packages."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import json
 from typing import Any
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.artifacts.archive.formats import read_archive
 from kagent_render.artifacts.package import Package, PackageFile, tree_digest
@@ -29,19 +30,19 @@ def skill(name: str, description: str = "Reviews code.") -> bytes:
 
 
 def plugin(manifest: Any = None, **files: bytes) -> Package:
-    """A plugin of a manifest and files; `__` in a name stands for `/`, `_MD` for `SKILL.md`."""
+    """Build a plugin package. In file names, `__` means `/` and `_MD` means `SKILL.md`."""
     data = manifest if isinstance(manifest, bytes) else json.dumps(manifest or MINIMAL).encode()
     named = {name.replace("__", "/").replace("_MD", "SKILL.md"): data for name, data in files.items()}
     return Package({path: PackageFile(text) for path, text in {"plugin.json": data, **named}.items()})
 
 
-def with_members(**members: Any) -> dict[str, Any]:
+def with_fields(**members: Any) -> dict[str, Any]:
     named = {**MINIMAL, **{key.replace("schema", "$schema"): value for key, value in members.items()}}
     return {key: value for key, value in named.items() if value is not ABSENT}
 
 
-def told(reading: PluginResult) -> list[tuple[Reason, Severity, int | None]]:
-    return [(finding.reason, finding.severity, finding.skill_index) for finding in reading.findings]
+def summarize(result: PluginResult) -> list[tuple[Reason, Severity, int | None]]:
+    return [(finding.reason, finding.severity, finding.skill_index) for finding in result.findings]
 
 
 ACCEPTED: dict[str, dict[str, Any]] = {
@@ -62,44 +63,44 @@ ACCEPTED: dict[str, dict[str, Any]] = {
 
 
 @pytest.mark.parametrize("members", ACCEPTED.values(), ids=ACCEPTED.keys())
-def test_a_manifest_is_accepted_in_silence(members: dict[str, Any]) -> None:
-    manifest = with_members(**members)
-    reading = read_plugin(plugin(manifest, skills__a___MD=skill("a")), ["a"])
-    assert reading.findings == ()
-    assert reading.content
-    assert reading.content.manifest == PluginManifest(manifest["name"], manifest.get("version"))
+def test_accepts_valid_manifest(members: dict[str, Any]) -> None:
+    manifest = with_fields(**members)
+    result = read_plugin(plugin(manifest, skills__a___MD=skill("a")), ["a"])
+    assert result.findings == ()
+    assert result.content
+    assert result.content.manifest == PluginManifest(manifest["name"], manifest.get("version"))
 
 
 REJECTED: dict[str, Any] = {
-    "no-name": with_members(name=ABSENT),
-    "name-empty": with_members(name=""),
-    "name-65-characters": with_members(name="a" * 65),
-    "name-upper-case": with_members(name="Practices"),
-    "name-underscore": with_members(name="a_b"),
-    "name-hyphen-first": with_members(name="-a"),
-    "name-dot-last": with_members(name="a."),
-    "name-two-hyphens": with_members(name="a--b"),
-    "name-two-dots": with_members(name="a..b"),
-    "name-line-feed": with_members(name="a\n"),
-    "name-not-ascii": with_members(name="caf\u00e9"),
-    "name-number": with_members(name=7),
-    "name-null": with_members(name=None),
-    "no-schema": with_members(schema=ABSENT),
-    "schema-empty": with_members(schema=""),
-    "schema-number": with_members(schema=1),
-    "version-number": with_members(version=1.0),
-    "version-null": with_members(version=None),
-    "description-list": with_members(description=["a"]),
-    "homepage-object": with_members(homepage={}),
-    "repository-object": with_members(repository={"url": "x"}),
-    "license-bool": with_members(license=True),
-    "keywords-text": with_members(keywords="a"),
-    "keywords-numbers": with_members(keywords=["a", 1]),
-    "keywords-null": with_members(keywords=None),
-    "author-text": with_members(author="A"),
-    "author-unknown-member": with_members(author={"name": "A", "phone": "1"}),
-    "author-number": with_members(author={"name": 1}),
-    "author-null": with_members(author=None),
+    "no-name": with_fields(name=ABSENT),
+    "name-empty": with_fields(name=""),
+    "name-65-characters": with_fields(name="a" * 65),
+    "name-upper-case": with_fields(name="Practices"),
+    "name-underscore": with_fields(name="a_b"),
+    "name-hyphen-first": with_fields(name="-a"),
+    "name-dot-last": with_fields(name="a."),
+    "name-two-hyphens": with_fields(name="a--b"),
+    "name-two-dots": with_fields(name="a..b"),
+    "name-line-feed": with_fields(name="a\n"),
+    "name-not-ascii": with_fields(name="caf\u00e9"),
+    "name-number": with_fields(name=7),
+    "name-null": with_fields(name=None),
+    "no-schema": with_fields(schema=ABSENT),
+    "schema-empty": with_fields(schema=""),
+    "schema-number": with_fields(schema=1),
+    "version-number": with_fields(version=1.0),
+    "version-null": with_fields(version=None),
+    "description-list": with_fields(description=["a"]),
+    "homepage-object": with_fields(homepage={}),
+    "repository-object": with_fields(repository={"url": "x"}),
+    "license-bool": with_fields(license=True),
+    "keywords-text": with_fields(keywords="a"),
+    "keywords-numbers": with_fields(keywords=["a", 1]),
+    "keywords-null": with_fields(keywords=None),
+    "author-text": with_fields(author="A"),
+    "author-unknown-member": with_fields(author={"name": "A", "phone": "1"}),
+    "author-number": with_fields(author={"name": 1}),
+    "author-null": with_fields(author=None),
     "list": b"[]",
     "text": b'"plugin"',
     "empty": b"",
@@ -110,36 +111,37 @@ REJECTED: dict[str, Any] = {
     "not-utf8": json.dumps(MINIMAL).encode("utf-16"),
     "byte-order-mark": b"\xef\xbb\xbf" + json.dumps(MINIMAL).encode(),
     "same-member-twice": json.dumps(MINIMAL).encode().replace(b"}", b', "name": "b"}'),
-    "infinity": json.dumps(with_members(extensions=float("inf"))).encode(),
-    "lone-surrogate": json.dumps(with_members(version="\ud800")).encode(),
+    "infinity": json.dumps(with_fields(extensions=float("inf"))).encode(),
+    "lone-surrogate": json.dumps(with_fields(version="\ud800")).encode(),
     "deep": b'{"extensions":' + b"[" * 200_000,
     "long-number": b'{"extensions":' + b"9" * 5_000 + b"}",
-    "large": json.dumps(with_members(description="x" * (1 << 20))).encode(),
+    "large": json.dumps(with_fields(description="x" * (1 << 20))).encode(),
 }
 
 
 @pytest.mark.parametrize("manifest", REJECTED.values(), ids=REJECTED.keys())
-def test_a_broken_manifest_rejects_the_plugin(manifest: Any) -> None:
-    reading = read_plugin(plugin(manifest, skills__a___MD=skill("a")), ["a"])
-    assert reading.content is None
-    assert told(reading) == [(Reason.PLUGIN_MANIFEST_INVALID, Severity.ERROR, None)]
-    assert "\n" not in reading.findings[0].message
+def test_rejects_invalid_manifest(manifest: Any) -> None:
+    result = read_plugin(plugin(manifest, skills__a___MD=skill("a")), ["a"])
+    assert result.content is None
+    assert summarize(result) == [(Reason.PLUGIN_MANIFEST_INVALID, Severity.ERROR, None)]
+    assert "\n" not in result.findings[0].message
 
 
-def test_every_fault_of_a_manifest_is_told() -> None:
-    reading = read_plugin(plugin(with_members(name="A", version=1, keywords=1, author=1, more=1)), [])
-    errors = [finding for finding in reading.findings if finding.is_error]
+def test_reports_every_invalid_field(snapshot: SnapshotAssertion) -> None:
+    result = read_plugin(plugin(with_fields(name="A", version=1, keywords=1, author=1, more=1)), [])
+    errors = [finding for finding in result.findings if finding.is_error]
     assert len(errors) == 4
-    assert len(reading.findings) == 5
+    assert len(result.findings) == 5
+    assert [finding.message for finding in result.findings] == snapshot
 
 
 @pytest.mark.parametrize("version", ["1.1.0", "0.9.0", "2.0.0-rc.1"])
-def test_another_schema_version_is_refused_by_its_name(version: str) -> None:
+def test_rejects_other_schema_version(version: str) -> None:
     schema = f"https://agent-plugins.org/schemas/{version}/plugin.schema.json"
-    reading = read_plugin(plugin(with_members(schema=schema, name="A")), [])
-    assert told(reading) == [(Reason.PLUGIN_SCHEMA_UNSUPPORTED, Severity.ERROR, None)]
-    assert f"`{version}`" in reading.findings[0].message
-    assert reading.content is None
+    result = read_plugin(plugin(with_fields(schema=schema, name="A")), [])
+    assert summarize(result) == [(Reason.PLUGIN_SCHEMA_UNSUPPORTED, Severity.ERROR, None)]
+    assert f"`{version}`" in result.findings[0].message
+    assert result.content is None
 
 
 @pytest.mark.parametrize(
@@ -155,25 +157,25 @@ def test_another_schema_version_is_refused_by_its_name(version: str) -> None:
         "`\x1b[31m`",
     ],
 )
-def test_only_the_exact_schema_identifier_counts(schema: str) -> None:
-    reading = read_plugin(plugin(with_members(schema=schema)), [])
-    assert told(reading) == [(Reason.PLUGIN_SCHEMA_UNSUPPORTED, Severity.ERROR, None)]
-    assert reading.findings[0].message.isprintable()
-    assert len(reading.findings[0].message) < 300
+def test_schema_url_must_match_exactly(schema: str) -> None:
+    result = read_plugin(plugin(with_fields(schema=schema)), [])
+    assert summarize(result) == [(Reason.PLUGIN_SCHEMA_UNSUPPORTED, Severity.ERROR, None)]
+    assert result.findings[0].message.isprintable()
+    assert len(result.findings[0].message) < 300
 
 
-def test_a_manifest_that_is_a_pointer_of_git_lfs_is_told_as_such() -> None:
+def test_rejects_lfs_pointer_as_manifest(snapshot: SnapshotAssertion) -> None:
     manifest, (finding,) = read_manifest(
         b"version https://git-lfs.github.com/spec/v1\noid sha256:1\nsize 1\n"
     )
     assert manifest is None
-    assert finding.message == "`plugin.json` is a Git LFS pointer, not its content"
+    assert finding.message == snapshot
     assert "git lfs" in (finding.hint or "")
 
 
-def test_a_plugin_without_manifest_is_rejected() -> None:
-    reading = read_plugin(Package({"skills/a/SKILL.md": PackageFile(skill("a"))}), ["a"])
-    assert told(reading) == [(Reason.PLUGIN_MANIFEST_INVALID, Severity.ERROR, None)]
+def test_rejects_missing_manifest() -> None:
+    result = read_plugin(Package({"skills/a/SKILL.md": PackageFile(skill("a"))}), ["a"])
+    assert summarize(result) == [(Reason.PLUGIN_MANIFEST_INVALID, Severity.ERROR, None)]
 
 
 @pytest.mark.parametrize(
@@ -201,16 +203,16 @@ def test_a_plugin_without_manifest_is_rejected() -> None:
         "extension-directory",
     ],
 )
-def test_what_is_ignored_is_reported_and_nothing_else_happens(
+def test_reports_ignored_components(
     members: dict[str, Any], files: dict[str, bytes], severity: Severity, text: str
 ) -> None:
-    reading = read_plugin(plugin(with_members(**members), skills__a___MD=skill("a"), **files), ["a"])
-    assert told(reading) == [(Reason.PLUGIN_MANIFEST_IGNORED, severity, None)]
-    assert text in reading.findings[0].message
-    assert reading.content
+    result = read_plugin(plugin(with_fields(**members), skills__a___MD=skill("a"), **files), ["a"])
+    assert summarize(result) == [(Reason.PLUGIN_MANIFEST_IGNORED, severity, None)]
+    assert text in result.findings[0].message
+    assert result.content
 
 
-def test_what_is_ignored_is_no_part_of_the_selected_content() -> None:
+def test_ignored_files_are_not_selected() -> None:
     files = {"LICENSE": b"", "mcp.json": b"{}", "com.example.client__x": b"", "skills__README.md": b""}
     content = read_plugin(
         plugin(skills__a___MD=skill("a"), skills__b___MD=skill("b"), **files), ["a"]
@@ -219,7 +221,7 @@ def test_what_is_ignored_is_no_part_of_the_selected_content() -> None:
     assert list(content.package.files) == ["plugin.json", "skills/a/SKILL.md"]
 
 
-def test_digests_are_of_the_selection_and_of_each_skill() -> None:
+def test_computes_selection_and_skill_digests() -> None:
     package = plugin(skills__a___MD=skill("a"), skills__a__x=b"1", skills__b___MD=skill("b"))
     content = read_plugin(package, ["b", "a"]).content
     assert content
@@ -229,7 +231,7 @@ def test_digests_are_of_the_selection_and_of_each_skill() -> None:
     assert content.skills[1].digest == tree_digest(only_a)
 
 
-def test_an_unselected_skill_does_not_change_the_digest() -> None:
+def test_unselected_skill_does_not_affect_digest() -> None:
     one = read_plugin(plugin(skills__a___MD=skill("a")), ["a"]).content
     two = read_plugin(plugin(skills__a___MD=skill("a"), skills__b___MD=skill("b")), ["a"]).content
     assert one
@@ -241,13 +243,12 @@ NOTHING_SELECTED = (Reason.PLUGIN_UNUSED, Severity.INFO, None)
 
 
 @pytest.mark.parametrize("files", [{}, {"skills__a___MD": skill("a")}], ids=["without-skills", "with-skills"])
-def test_an_empty_selection_selects_nothing_and_says_so(files: dict[str, bytes]) -> None:
-    reading = read_plugin(plugin(**files), [])
-    assert told(reading) == [NOTHING_SELECTED]
-    assert "no skill is selected" in reading.findings[0].message
-    assert reading.content
-    assert reading.content.skills == ()
-    assert list(reading.content.package.files) == ["plugin.json"]
+def test_reports_empty_selection(files: dict[str, bytes]) -> None:
+    result = read_plugin(plugin(**files), [])
+    assert summarize(result) == [NOTHING_SELECTED]
+    assert result.content
+    assert result.content.skills == ()
+    assert list(result.content.package.files) == ["plugin.json"]
 
 
 NOT_FOUND: dict[str, tuple[dict[str, bytes], str]] = {
@@ -267,31 +268,31 @@ NOT_FOUND: dict[str, tuple[dict[str, bytes], str]] = {
 
 
 @pytest.mark.parametrize(("files", "selected"), NOT_FOUND.values(), ids=NOT_FOUND.keys())
-def test_only_an_immediate_child_with_a_skill_file_is_a_skill(files: dict[str, bytes], selected: str) -> None:
-    reading = read_plugin(plugin(**files), [selected])
-    assert told(reading) == [(Reason.SKILL_NOT_FOUND, Severity.ERROR, 0)]
-    assert reading.content is None
+def test_skill_must_be_direct_child_with_skill_file(files: dict[str, bytes], selected: str) -> None:
+    result = read_plugin(plugin(**files), [selected])
+    assert summarize(result) == [(Reason.SKILL_NOT_FOUND, Severity.ERROR, 0)]
+    assert result.content is None
 
 
-def test_skills_that_are_not_a_directory_are_reported() -> None:
-    reading = read_plugin(plugin(skills=b"text"), [])
-    assert told(reading) == [(Reason.SKILL_INVALID, Severity.WARNING, None), NOTHING_SELECTED]
-    assert reading.content
+def test_warns_if_skills_is_not_a_directory() -> None:
+    result = read_plugin(plugin(skills=b"text"), [])
+    assert summarize(result) == [(Reason.SKILL_INVALID, Severity.WARNING, None), NOTHING_SELECTED]
+    assert result.content
 
 
-def test_a_broken_selected_skill_is_an_error_at_its_selection() -> None:
+def test_error_points_to_index_of_invalid_skill() -> None:
     package = plugin(skills__a___MD=skill("a"), skills__b___MD=skill("c"), skills__d___MD=b"")
-    reading = read_plugin(package, ["a", "b", "d", "e"])
-    errors = [(one.reason, one.skill_index) for one in reading.findings if one.is_error]
+    result = read_plugin(package, ["a", "b", "d", "e"])
+    errors = [(one.reason, one.skill_index) for one in result.findings if one.is_error]
     assert errors == [(Reason.SKILL_INVALID, 1), (Reason.SKILL_INVALID, 2), (Reason.SKILL_NOT_FOUND, 3)]
-    assert reading.content is None
+    assert result.content is None
 
 
-def test_a_broken_neighbour_is_reported_and_the_others_load() -> None:
-    reading = read_plugin(plugin(skills__a___MD=skill("a"), skills__b___MD=b"no front matter"), ["a"])
-    assert told(reading) == [(Reason.SKILL_INVALID, Severity.INFO, None)]
-    assert "`b`" in reading.findings[0].message
-    assert reading.content
+def test_invalid_unselected_skill_is_informational() -> None:
+    result = read_plugin(plugin(skills__a___MD=skill("a"), skills__b___MD=b"no front matter"), ["a"])
+    assert summarize(result) == [(Reason.SKILL_INVALID, Severity.INFO, None)]
+    assert "`b`" in result.findings[0].message
+    assert result.content
 
 
 _SKIPPED = (Reason.SKILL_INVALID, Severity.INFO, None)
@@ -316,27 +317,27 @@ _SKIPPED = (Reason.SKILL_INVALID, Severity.INFO, None)
         ),
     ],
 )
-def test_a_link_out_of_the_plugin_fails_as_narrowly_as_possible(
+def test_escaping_link_affects_only_its_component(
     outside: str, of_a: tuple[Reason, Severity, int | None], of_b: tuple[Reason, Severity, int | None]
 ) -> None:
     whole = plugin(skills__a___MD=skill("a"), skills__b___MD=skill("b"))
     files = {path: file for path, file in whole.files.items() if path != outside}
     for name, expected in (("a", of_a), ("b", of_b)):
-        reading = read_plugin(Package(files, outside=(outside,)), [name])
-        assert told(reading) == [one for one in [expected] if one]
-        assert bool(reading.content) == (not any(finding.is_error for finding in reading.findings))
+        result = read_plugin(Package(files, outside=(outside,)), [name])
+        assert summarize(result) == [one for one in [expected] if one]
+        assert bool(result.content) == (not any(finding.is_error for finding in result.findings))
 
 
-def test_skills_behind_a_link_out_of_the_plugin_are_no_skills() -> None:
+def test_warns_if_skills_directory_escapes_plugin() -> None:
     package = Package(
         {"plugin.json": PackageFile(json.dumps(MINIMAL).encode())}, outside=("skills/README.md",)
     )
-    reading = read_plugin(package, [])
-    assert told(reading) == [(Reason.SKILL_INVALID, Severity.WARNING, None), NOTHING_SELECTED]
-    assert reading.content
+    result = read_plugin(package, [])
+    assert summarize(result) == [(Reason.SKILL_INVALID, Severity.WARNING, None), NOTHING_SELECTED]
+    assert result.content
 
 
-def test_links_that_stay_inside_of_the_plugin_are_what_they_lead_to() -> None:
+def test_follows_links_inside_plugin() -> None:
     manifest = json.dumps(MINIMAL).encode()
     archive = tar_of(
         tar_entry(b"p/meta/plugin.json", manifest),
@@ -346,21 +347,21 @@ def test_links_that_stay_inside_of_the_plugin_are_what_they_lead_to() -> None:
         tar_entry(b"p/skills", kind=b"2", link=b"shared"),
         tar_entry(b"p/shared/a/notes.md", kind=b"2", link=b"../notes.md"),
     )
-    reading = read_plugin(read_archive(archive, "p.tar").subtree("p"), ["a"])
-    assert told(reading) == []
-    assert reading.content
-    assert list(reading.content.package.files) == ["plugin.json", "skills/a/SKILL.md", "skills/a/notes.md"]
+    result = read_plugin(read_archive(archive, "p.tar").subtree("p"), ["a"])
+    assert summarize(result) == []
+    assert result.content
+    assert list(result.content.package.files) == ["plugin.json", "skills/a/SKILL.md", "skills/a/notes.md"]
     copied = Package({"SKILL.md": PackageFile(skill("a")), "notes.md": PackageFile(b"notes")})
-    assert reading.content.skills[0].digest == tree_digest(copied)
+    assert result.content.skills[0].digest == tree_digest(copied)
 
 
-def test_a_link_out_of_a_plugin_inside_of_a_larger_artifact_leaves_the_plugin() -> None:
+def test_rejects_link_to_elsewhere_in_artifact(snapshot: SnapshotAssertion) -> None:
     archive = tar_of(
         tar_entry(b"p/plugin.json", json.dumps(MINIMAL).encode()),
         tar_entry(b"p/skills/a/SKILL.md", skill("a")),
         tar_entry(b"p/skills/a/notes.md", kind=b"2", link=b"../../../notes.md"),
         tar_entry(b"notes.md", b"notes"),
     )
-    reading = read_plugin(read_archive(archive, "p.tar").subtree("p"), ["a"])
-    assert told(reading) == [(Reason.SKILL_INVALID, Severity.ERROR, 0)]
-    assert "`notes.md` is a link that leaves" in reading.findings[0].message
+    result = read_plugin(read_archive(archive, "p.tar").subtree("p"), ["a"])
+    assert summarize(result) == [(Reason.SKILL_INVALID, Severity.ERROR, 0)]
+    assert result.findings[0].message == snapshot

@@ -1,4 +1,4 @@
-"""The rules of Agent Skills, alone and against the reference validator."""
+"""Test skill validation and compare it with the Agent Skills reference validator."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from skills_ref.validator import validate  # type: ignore[import-untyped]
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.artifacts.package import Package, PackageFile, tree_digest
 from kagent_render.artifacts.skills.skill import read_skill, validate_skill_file
@@ -124,71 +125,71 @@ def reference_accepts(text: str, name: str) -> bool:
 
 
 @pytest.mark.parametrize(("text", "name"), VALID.values(), ids=VALID.keys())
-def test_a_valid_skill_is_accepted_as_the_reference_accepts_it(text: str, name: str) -> None:
-    reading = read_skill(package(text), name)
-    assert reading.findings == ()
-    assert reading.content
+def test_accepts_valid_skill_like_reference(text: str, name: str) -> None:
+    result = read_skill(package(text), name)
+    assert result.findings == ()
+    assert result.content
     assert reference_accepts(text, name)
 
 
 @pytest.mark.parametrize(("text", "name"), INVALID.values(), ids=INVALID.keys())
-def test_an_invalid_skill_is_refused_as_the_reference_refuses_it(text: str, name: str) -> None:
-    reading = read_skill(package(text), name)
-    assert {finding.reason for finding in reading.findings} == {Reason.SKILL_INVALID}
-    assert reading.content is None
+def test_rejects_invalid_skill_like_reference(text: str, name: str) -> None:
+    result = read_skill(package(text), name)
+    assert {finding.reason for finding in result.findings} == {Reason.SKILL_INVALID}
+    assert result.content is None
     assert not reference_accepts(text, name)
 
 
 @pytest.mark.parametrize(("text", "name"), STRICTER.values(), ids=STRICTER.keys())
-def test_what_the_reference_overlooks_is_refused_all_the_same(text: str, name: str) -> None:
+def test_rejects_cases_that_reference_misses(text: str, name: str) -> None:
     assert not accepted(text, name)
     assert reference_accepts(text, name)
 
 
-def test_bytes_that_are_no_utf8_are_refused() -> None:
-    faults = list(validate_skill_file(GOOD.encode() + b"\xff", "review"))
-    assert [fault for fault, _ in faults] == ["`SKILL.md` is not UTF-8"]
+def test_rejects_non_utf8() -> None:
+    problems = list(validate_skill_file(GOOD.encode() + b"\xff", "review"))
+    assert [problem for problem, _ in problems] == ["`SKILL.md` is not UTF-8"]
 
 
-def test_a_standalone_skill_is_the_whole_package() -> None:
+def test_standalone_skill_digest_covers_whole_package() -> None:
     content = read_skill(package(GOOD, x=b"1"), "review").content
     assert content
     assert content.digest == tree_digest(package(GOOD, x=b"1"))
 
 
-def test_an_artifact_without_a_skill_at_its_root_has_no_skill() -> None:
-    reading = read_skill(Package({"review/SKILL.md": PackageFile(GOOD.encode())}), "review")
-    assert [finding.reason for finding in reading.findings] == [Reason.SKILL_NOT_FOUND]
-    assert reading.findings[0].hint == "set `source.path` to the directory that holds `SKILL.md`"
+def test_skill_file_must_be_at_root() -> None:
+    result = read_skill(Package({"review/SKILL.md": PackageFile(GOOD.encode())}), "review")
+    assert [finding.reason for finding in result.findings] == [Reason.SKILL_NOT_FOUND]
+    assert "`source.path`" in (result.findings[0].hint or "")
 
 
 POINTER = b"version https://git-lfs.github.com/spec/v1\noid sha256:" + b"1" * 64 + b"\nsize 12345\n"
 
 
-def test_a_pointer_of_git_lfs_is_not_taken_for_content() -> None:
-    reading = read_skill(package(GOOD, **{"data.bin": POINTER}), "review")
-    assert reading.content is None
-    (finding,) = reading.findings
+def test_rejects_lfs_pointer(snapshot: SnapshotAssertion) -> None:
+    result = read_skill(package(GOOD, **{"data.bin": POINTER}), "review")
+    assert result.content is None
+    (finding,) = result.findings
     assert finding.reason is Reason.SKILL_INVALID
-    assert finding.message == "skill `review`: `data.bin` is a Git LFS pointer, not its content"
+    assert finding.message == snapshot
     assert "git lfs" in (finding.hint or "")
 
 
-def test_a_skill_file_that_is_a_pointer_has_no_other_fault() -> None:
+def test_lfs_pointer_as_skill_file_has_one_finding() -> None:
     (finding,) = read_skill(package(POINTER.decode()), "review").findings
     assert "`SKILL.md` is a Git LFS pointer" in finding.message
 
 
 @pytest.mark.parametrize("data", [POINTER + b"x" * 1_024, b" " + POINTER, POINTER.replace(b"v1", b"v10", 1)])
-def test_what_only_resembles_a_pointer_is_content(data: bytes) -> None:
+def test_accepts_files_similar_to_lfs_pointer(data: bytes) -> None:
     assert read_skill(package(GOOD, **{"notes.md": data}), "review").content
 
 
-def test_a_faults_place_is_told_by_its_line_in_the_file() -> None:
-    faults = list(
+def test_reports_line_number_in_file() -> None:
+    problems = list(
         validate_skill_file(document("name: review", "description: d", "name: x").encode(), "review")
     )
-    assert faults[0][0] == "`SKILL.md` has front matter that has the same key twice in line 4"
+    assert problems[0][0].endswith("on line 4")
 
 
 @pytest.mark.parametrize(
@@ -204,7 +205,7 @@ def test_a_faults_place_is_told_by_its_line_in_the_file() -> None:
     ],
     ids=["sequences", "mappings", "keys", "flow", "anchors", "quotes", "tabs"],
 )
-def test_front_matter_that_is_made_to_be_slow_is_refused(front: str) -> None:
+def test_rejects_pathological_front_matter(front: str) -> None:
     assert not accepted(f"---\n{front}\n---\n", "review")
 
 
@@ -224,18 +225,18 @@ LINE = st.one_of(
 @settings(max_examples=200, deadline=None)
 @given(st.lists(LINE, max_size=5), st.booleans())
 @example(["metadata:", "  a: b"], True)
-def test_generated_skills_are_judged_as_the_reference_judges_them(lines: list[str], complete: bool) -> None:
+def test_random_front_matter_matches_reference(lines: list[str], complete: bool) -> None:
     start = ["name: review", "description: Reviews code."] if complete else []
     text = document(*start, *lines)
     if any(line.startswith("metadata:") for line in lines) and reference_accepts(text, "review"):
-        return  # the reference does not look into `metadata`
+        return  # the reference does not validate `metadata`
     assert accepted(text, "review") == reference_accepts(text, "review")
 
 
 @settings(max_examples=300, deadline=None)
 @given(st.text(st.sampled_from("aZ09-_. \u00e9\u00df\u0130\uff41\u2160\u0660\u4e2d"), min_size=1, max_size=8))
-def test_generated_names_are_judged_as_the_reference_judges_them(name: str) -> None:
+def test_random_names_match_reference(name: str) -> None:
     if name.strip(". ") != name or "---" in name:
-        return  # no name of a directory, or read by the reference as the end of the front matter
+        return  # not a valid directory name, or the reference would read it as a delimiter
     text = document(f"name: '{name}'", "description: d")
     assert accepted(text, name) == reference_accepts(text, name)

@@ -1,5 +1,3 @@
-"""A copy of a repository that lost which files are programs still has the content that is pinned."""
-
 from __future__ import annotations
 
 import pytest
@@ -29,15 +27,15 @@ LOST = {
 
 @pytest.mark.parametrize("lost", LOST.values(), ids=LOST)
 @pytest.mark.parametrize("original", ORIGINALS.values(), ids=ORIGINALS)
-def test_modes_that_give_the_digest_are_found(original: Package, lost: Package) -> None:
+def test_restores_lost_modes(original: Package, lost: Package) -> None:
     assert restore_modes(lost, tree_digest(original)) == original
 
 
-def test_other_bytes_are_never_taken_for_it() -> None:
+def test_mode_guess_does_not_hide_changed_content() -> None:
     original = _package(run=True, tool=True)
     other = Package({**original.files, "run": PackageFile(_SCRIPT + b"# more\n", executable=True)})
     assert restore_modes(other, tree_digest(original)) is None
 
 
-def test_modes_that_no_guess_has_stay_unknown() -> None:
+def test_unusual_modes_cannot_be_restored() -> None:
     assert restore_modes(_package(), tree_digest(_package(**{"SKILL.md": True}))) is None

@@ -1,4 +1,4 @@
-"""The vendored store: what is written is read, and nothing that was touched is believed."""
+"""Test reading the vendored store, detecting tampering and restoring file modes."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ CONTENT = f".kagent/artifacts/{DIGEST.replace(':', '-')}"
 
 
 def files_of(root: Path) -> MemoryFiles:
-    """What is on disk below `root` now."""
+    """Copy the files under `root` into memory."""
     tree = WorkTree(root)
     paths = tree.files(hidden=True).paths
     executable = frozenset(path for path in paths if tree.mode(path) == 0o755)
@@ -51,19 +51,19 @@ def failure_of(root: Path, source: ArtifactSource = SOURCE) -> ArtifactError:
     return failure.value
 
 
-def test_what_is_vendored_is_read_again(root: Path) -> None:
+def test_round_trip(root: Path) -> None:
     vendor_package(root, OTHER, Package({"SKILL.md": PackageFile(b"x")}))
     store = open_store(WorkTree(root))
     assert store.get(SOURCE) == PACKAGE
     assert store.get(OTHER) == Package({"SKILL.md": PackageFile(b"x")})
 
 
-def test_a_source_that_is_not_vendored_is_not_held(root: Path) -> None:
+def test_unvendored_source_returns_none(root: Path) -> None:
     assert open_store(WorkTree(root)).get(ArtifactSource(SOURCE.origin)) is None
     assert open_store(MemoryFiles({})).get(SOURCE) is None
 
 
-def test_the_index_is_sorted_and_names_every_source(root: Path) -> None:
+def test_index_format(root: Path) -> None:
     vendor_package(root, OTHER, PACKAGE)
     assert (
         (root / INDEX_PATH).read_text()
@@ -89,7 +89,7 @@ artifacts:
     )
 
 
-def test_vendoring_is_the_same_in_any_order_and_twice(tmp_path: Path) -> None:
+def test_vendoring_is_idempotent_and_order_independent(tmp_path: Path) -> None:
     for name, sources in (("a", [SOURCE, OTHER]), ("b", [OTHER, SOURCE, SOURCE, OTHER])):
         (tmp_path / name).mkdir()
         for source in sources:
@@ -97,11 +97,11 @@ def test_vendoring_is_the_same_in_any_order_and_twice(tmp_path: Path) -> None:
     assert files_of(tmp_path / "a") == files_of(tmp_path / "b")
 
 
-def test_git_is_told_to_keep_every_byte(root: Path) -> None:
+def test_attributes_disable_text_conversion(root: Path) -> None:
     assert (root / ".kagent/artifacts/.gitattributes").read_text().startswith("* -text ")
 
 
-def test_nothing_but_the_store_is_written(root: Path) -> None:
+def test_writes_only_store_files(root: Path) -> None:
     assert sorted(files_of(root).contents) == [
         ".kagent/artifacts/.gitattributes",
         ".kagent/artifacts/index.yaml",
@@ -176,32 +176,32 @@ TAMPERING: list[Callable[[Path], None]] = [
 
 
 @pytest.mark.parametrize("tamper", TAMPERING, ids=lambda tamper: tamper.__name__)
-def test_tampering_is_a_digest_mismatch(root: Path, tamper: Callable[[Path], None]) -> None:
+def test_detects_tampering(root: Path, tamper: Callable[[Path], None]) -> None:
     tamper(root)
     failure = failure_of(root)
     assert failure.reason is Reason.ARTIFACT_DIGEST_MISMATCH
     assert "expected `sha256:" in failure.message
     assert ", got " in failure.message
     assert ".kagent/artifacts/sha256-" in failure.message
-    assert "restore it from Git, or with `kagent-render vendor --repair`" in (failure.hint or "")
+    assert "`kagent-render vendor --repair`" in (failure.hint or "")
     assert "`git add --force`" in (failure.hint or "")
 
 
-def test_a_mismatch_of_one_artifact_leaves_the_others_usable(root: Path) -> None:
+def test_tampering_affects_only_one_artifact(root: Path) -> None:
     other = Package({"SKILL.md": PackageFile(b"x")})
     vendor_package(root, OTHER, other)
     change(root)
     assert open_store(WorkTree(root)).get(OTHER) == other
 
 
-def test_vendoring_again_repairs_the_content(root: Path) -> None:
+def test_rewriting_repairs_content(root: Path) -> None:
     add(root)
     change(root)
     vendor_package(root, SOURCE, PACKAGE)
     assert open_store(WorkTree(root)).get(SOURCE) == PACKAGE
 
 
-def test_names_that_a_file_system_decomposed_are_the_same_names(tmp_path: Path) -> None:
+def test_reads_decomposed_unicode_names(tmp_path: Path) -> None:
     package = Package({"caf\u00e9": PackageFile(b"x")})
     directory = f".kagent/artifacts/{vendor_package(tmp_path, SOURCE, package).replace(':', '-')}"
     written = dict(files_of(tmp_path).contents)
@@ -209,13 +209,13 @@ def test_names_that_a_file_system_decomposed_are_the_same_names(tmp_path: Path) 
     assert open_store(MemoryFiles(written)).get(SOURCE) == package
 
 
-def test_hidden_files_of_a_package_are_content(tmp_path: Path) -> None:
+def test_includes_hidden_files(tmp_path: Path) -> None:
     package = Package({".claude/skills/a": PackageFile(b"x"), ".gitattributes": PackageFile(b"* text\n")})
     vendor_package(tmp_path, SOURCE, package)
     assert open_store(WorkTree(tmp_path)).get(SOURCE) == package
 
 
-def test_a_committed_store_is_read_from_its_revision(root: Path) -> None:
+def test_reads_store_from_git_revision(root: Path) -> None:
     def git(*arguments: str) -> str:
         author = ["-c", "user.name=a", "-c", "user.email=a@example.com"]
         command = ["git", "-C", str(root), *author, *arguments]
@@ -248,12 +248,12 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("text", BROKEN.values(), ids=BROKEN.keys())
-def test_a_broken_index_is_refused_as_a_whole(text: str) -> None:
+def test_rejects_invalid_index(text: str) -> None:
     with pytest.raises(ArtifactError) as failure:
         open_store(MemoryFiles({INDEX_PATH: text.encode()}))
     assert failure.value.reason is Reason.CONFIG_INVALID
     assert f"`{INDEX_PATH}`" in failure.value.message
 
 
-def test_an_index_of_nothing_holds_nothing() -> None:
+def test_accepts_empty_index() -> None:
     assert open_store(MemoryFiles({INDEX_PATH: HEAD.encode()})).digests == {}

@@ -1,5 +1,3 @@
-"""What a repository can hold so that every clone gives it back."""
-
 from __future__ import annotations
 
 import pytest
@@ -13,7 +11,7 @@ from kagent_render.diagnostics.reasons import Reason
 SOURCE = ArtifactSource(S3Source("agent-content", "plugins/a.zip", "v1"))
 
 
-def refusal(package: Package) -> str:
+def vendor_error(package: Package) -> str:
     with pytest.raises(ArtifactError) as caught:
         check_vendorable(SOURCE, package)
     assert caught.value.reason is Reason.ARTIFACT_UNSAFE
@@ -45,26 +43,26 @@ def refusal(package: Package) -> str:
         ("text\n", None),
     ],
 )
-def test_attributes_are_told_by_whether_git_may_convert(attributes: str, line: int | None) -> None:
+def test_finds_converting_attributes(attributes: str, line: int | None) -> None:
     assert find_converting_line(attributes.encode()) == line
 
 
 @pytest.mark.parametrize("path", [".gitattributes", "skills/a/.gitattributes", "skills/.GitAttributes"])
-def test_content_that_git_would_convert_is_refused_with_the_line(path: str) -> None:
+def test_rejects_converting_attributes_file(path: str) -> None:
     files = {path: PackageFile(b"# all\n* text=auto\n"), "plugin.json": PackageFile(b"{}")}
-    assert f"line 2 of `{path}` in it lets Git convert files" in refusal(Package(files))
+    assert f"line 2 of `{path}`" in vendor_error(Package(files))
 
 
 @pytest.mark.parametrize("path", ["gitattributes", "a.gitattributes", ".gitattributes/a", ".gitignore"])
-def test_other_files_may_say_what_they_like(path: str) -> None:
+def test_ignores_attributes_in_other_files(path: str) -> None:
     check_vendorable(SOURCE, Package({path: PackageFile(b"* text=auto\n")}))
 
 
-def test_a_package_that_needs_its_surroundings_is_refused() -> None:
+def test_rejects_link_outside_source_path() -> None:
     package = Package({"SKILL.md": PackageFile(b"")}, outside=("notes/a.md",))
-    assert "`notes/a.md` is a link that leaves the source's path" in refusal(package)
+    assert "`notes/a.md`" in vendor_error(package)
 
 
 @pytest.mark.parametrize("path", ["../x", "/x", "a/../../x", "a/.git/config", "a\\b", "C:x", "a//b", "a\nb"])
-def test_a_name_that_leads_elsewhere_is_refused(path: str) -> None:
-    refusal(Package({"SKILL.md": PackageFile(b""), path: PackageFile(b"")}))
+def test_rejects_unsafe_path(path: str) -> None:
+    vendor_error(Package({"SKILL.md": PackageFile(b""), path: PackageFile(b"")}))

@@ -1,4 +1,4 @@
-"""Planning and writing the vendored store in memory: what changes, in which order, and a kill anywhere."""
+"""Test planning and writing the vendored store, including interruption at every step."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ SHARED: Wanted = {A: package("one"), B: package("one"), source("a", "x"): packag
 
 
 def files_of(directory: MemoryOutput) -> MemoryFiles:
-    """The folder as the store of a root."""
+    """Return a project reader that has `directory` as its store."""
     contents = {f"{STORE_DIRECTORY}/{path}": data for path, data in directory.files.items()}
     return MemoryFiles(contents, frozenset(f"{STORE_DIRECTORY}/{path}" for path in directory.executable))
 
@@ -69,28 +69,28 @@ def plan_for(wanted: Wanted, directory: MemoryOutput, used: frozenset[str] = fro
     return plan_store(wanted, named | used, dataclasses.replace(present, intact=intact))
 
 
-def vendored(wanted: Wanted, directory: MemoryOutput | None = None) -> MemoryOutput:
+def vendor(wanted: Wanted, directory: MemoryOutput | None = None) -> MemoryOutput:
     directory = directory or MemoryOutput()
     write_store(plan_for(wanted, directory), directory)
     return directory
 
 
-def holds(directory: MemoryOutput, wanted: Wanted) -> bool:
+def contains_exactly(directory: MemoryOutput, wanted: Wanted) -> bool:
     store = open_store(files_of(directory))
     return {each: store.get(each) for each in wanted} == wanted and len(store.digests) == len(wanted)
 
 
 @pytest.mark.parametrize("wanted", [{}, ONE, TWO, SHARED], ids=["nothing", "one", "two", "shared"])
-def test_what_is_written_is_what_is_wanted_and_nothing_else(wanted: Wanted) -> None:
-    directory = vendored(wanted)
-    assert holds(directory, wanted)
+def test_writes_exactly_the_wanted_artifacts(wanted: Wanted) -> None:
+    directory = vendor(wanted)
+    assert contains_exactly(directory, wanted)
     tops = {path.partition("/")[0] for path in directory.files}
     contents = {content_name(tree_digest(each)) for each in wanted.values()}
     assert tops == contents | ({INDEX_NAME, ATTRIBUTES_NAME} if wanted else set())
 
 
-def test_writing_again_changes_nothing() -> None:
-    directory = vendored(TWO)
+def test_second_write_changes_nothing() -> None:
+    directory = vendor(TWO)
     changes = directory.changes
     plan = plan_for(TWO, directory)
     assert plan.changed == ()
@@ -99,49 +99,49 @@ def test_writing_again_changes_nothing() -> None:
 
 
 @given(st.permutations(list(SHARED.items())), st.permutations(list(TWO.items())))
-def test_the_order_of_the_sources_and_what_was_there_before_do_not_count(
+def test_result_is_independent_of_order_and_prior_state(
     items: list[tuple[ArtifactSource, Package]], before: list[tuple[ArtifactSource, Package]]
 ) -> None:
-    assert vendored(dict(items), vendored(dict(before))).files == vendored(SHARED).files
+    assert vendor(dict(items), vendor(dict(before))).files == vendor(SHARED).files
 
 
-def test_the_plan_says_what_becomes_of_each_artifact_in_the_order_of_the_index() -> None:
-    directory = vendored({A: package("one"), B: package("two")})
+def test_plan_lists_artifact_states_in_index_order() -> None:
+    directory = vendor({A: package("one"), B: package("two")})
     plan = plan_for({A: package("one"), C: package("three")}, directory)
-    told = [(each.identity["s3"]["key"], str(each.state), each.size) for each in plan.artifacts]
-    assert told == [("a.zip", "kept", 13), ("b.zip", "removed", None), ("c.zip", "added", 15)]
+    summary = [(each.identity["s3"]["key"], str(each.state), each.size) for each in plan.artifacts]
+    assert summary == [("a.zip", "kept", 13), ("b.zip", "removed", None), ("c.zip", "added", 15)]
     assert plan.changed == tuple(sorted([INDEX_NAME, name_of("two"), name_of("three")]))
 
 
-def test_content_that_another_source_still_uses_stays() -> None:
-    plan = plan_for(ONE, vendored({A: package("one"), B: package("one")}))
+def test_keeps_shared_content() -> None:
+    plan = plan_for(ONE, vendor({A: package("one"), B: package("one")}))
     assert plan.changed == (INDEX_NAME,)
 
 
-def test_entries_that_may_be_used_stay_as_they_are() -> None:
-    directory = vendored(TWO)
+def test_keeps_entries_marked_as_used() -> None:
+    directory = vendor(TWO)
     plan = plan_for({C: package("three")}, directory, frozenset(read_store(files_of(directory), ()).entries))
     assert [str(each.state) for each in plan.artifacts] == ["kept", "kept", "added"]
     write_store(plan, directory)
-    assert holds(directory, {**TWO, C: package("three")})
+    assert contains_exactly(directory, {**TWO, C: package("three")})
 
 
-def test_content_that_no_entry_names_is_not_believed() -> None:
+def test_replaces_unindexed_content() -> None:
     directory = MemoryOutput({f"{name_of('one')}/SKILL.md": b"something else", f"{name_of('two')}/x": b""})
-    assert holds(vendored(ONE, directory), ONE)
+    assert contains_exactly(vendor(ONE, directory), ONE)
     assert not any(name_of("two") in path for path in directory.files)
 
 
-def test_damaged_content_that_is_wanted_is_written_anew_and_told_as_restored() -> None:
-    directory = vendored(ONE)
+def test_restores_corrupt_content() -> None:
+    directory = vendor(ONE)
     directory.files[f"{name_of('one')}/more"] = b""
     plan = plan_for(ONE, directory)
     assert [str(each.state) for each in plan.artifacts] == ["restored"]
     write_store(plan, directory)
-    assert directory.files == vendored(ONE).files
+    assert directory.files == vendor(ONE).files
 
 
-FOREIGN = [
+UNMANAGED = [
     "notes.txt",
     ".DS_Store",
     "sha256-abc/x",
@@ -152,9 +152,9 @@ FOREIGN = [
 ]
 
 
-@pytest.mark.parametrize("path", FOREIGN)
-def test_what_is_not_ours_stays_and_is_named(path: str) -> None:
-    directory = vendored(TWO)
+@pytest.mark.parametrize("path", UNMANAGED)
+def test_keeps_and_reports_unmanaged_files(path: str) -> None:
+    directory = vendor(TWO)
     directory.files[path] = b"theirs"
     plan = plan_for({}, directory)
     assert plan.unmanaged == (path.partition("/")[0],)
@@ -162,25 +162,25 @@ def test_what_is_not_ours_stays_and_is_named(path: str) -> None:
     assert directory.files == {path: b"theirs"}
 
 
-def test_what_a_killed_run_left_goes() -> None:
-    directory = vendored(ONE)
+def test_removes_leftover_temporary_files() -> None:
+    directory = vendor(ONE)
     left = [f".{name_of('two')}.kagent-render~/x", f".{name_of('one')}.old.kagent-render~/y"]
     directory.files |= dict.fromkeys([*left, ".index.yaml.kagent-render~"], b"")
-    assert vendored(ONE, directory).files == vendored(ONE).files
+    assert vendor(ONE, directory).files == vendor(ONE).files
 
 
-def test_an_edited_attributes_file_is_written_anew() -> None:
-    directory = vendored(ONE)
+def test_rewrites_edited_attributes() -> None:
+    directory = vendor(ONE)
     directory.files[ATTRIBUTES_NAME] = b"* text=auto\n"
     assert plan_for(ONE, directory).changed == (ATTRIBUTES_NAME,)
-    assert vendored(ONE, directory).files[ATTRIBUTES_NAME] == ATTRIBUTES
+    assert vendor(ONE, directory).files[ATTRIBUTES_NAME] == ATTRIBUTES
 
 
-def test_an_index_in_another_spelling_is_written_anew() -> None:
-    directory = vendored(TWO)
+def test_rewrites_non_canonical_index() -> None:
+    directory = vendor(TWO)
     directory.files[INDEX_NAME] = b"# by hand\n" + directory.files[INDEX_NAME]
     assert plan_for(TWO, directory).changed == (INDEX_NAME,)
-    assert vendored(TWO, directory).files == vendored(TWO).files
+    assert vendor(TWO, directory).files == vendor(TWO).files
 
 
 STEPS = {
@@ -194,70 +194,68 @@ STEPS = {
 
 
 @pytest.mark.parametrize(("before", "after"), STEPS.values(), ids=STEPS)
-def test_a_kill_before_any_change_leaves_every_entry_its_content_and_the_next_run_repairs(
-    before: Wanted, after: Wanted
-) -> None:
-    expected = vendored(after, vendored(before)).files
+def test_store_is_consistent_after_kill_at_any_step(before: Wanted, after: Wanted) -> None:
+    expected = vendor(after, vendor(before)).files
     for moment in itertools.count():
-        directory = vendored(before)
+        directory = vendor(before)
         directory.changes, directory.dies_before = 0, moment
         try:
-            vendored(after, directory)
+            vendor(after, directory)
         except InterruptedRunError:
             assert_every_entry_has_its_content(directory)
         else:
             break
         directory.dies_before = None
-        assert vendored(after, directory).files == expected
+        assert vendor(after, directory).files == expected
     assert moment > 2
 
 
 def assert_every_entry_has_its_content(directory: MemoryOutput) -> None:
-    """Nothing that the index names is missing or other than it says, and Git is told to keep it so."""
+    """Assert that all indexed content is intact and protected by `.gitattributes`."""
     reader = files_of(directory)
     digests = set(open_store(reader).digests.values())
     assert find_intact_digests(reader, digests) == digests
     assert not digests or directory.files[ATTRIBUTES_NAME] == ATTRIBUTES
 
 
-def test_a_kill_while_content_is_restored_is_repaired_by_the_next_run() -> None:
+def test_next_run_finishes_interrupted_restore() -> None:
     damaged = f"{name_of('one')}/SKILL.md"
     for moment in itertools.count():
-        directory = vendored(ONE)
+        directory = vendor(ONE)
         directory.files[damaged] = b"damaged"
         directory.changes, directory.dies_before = 0, moment
         try:
-            vendored(ONE, directory)
+            vendor(ONE, directory)
         except InterruptedRunError:
             directory.dies_before = None
-            assert vendored(ONE, directory).files == vendored(ONE).files
+            assert vendor(ONE, directory).files == vendor(ONE).files
         else:
             break
     assert moment > 4
 
 
-def test_contents_come_before_the_index_and_removals_after_it() -> None:
+def test_writes_content_then_index_then_removes() -> None:
     class Journal(MemoryOutput):
         def replace(self, source: str, target: str) -> None:
             super().replace(source, target)
             journal.append(target)
 
     journal: list[str] = []
-    directory = Journal(vendored(TWO).files)
-    directory.executable = set(vendored(TWO).executable)
-    vendored({A: package("one"), C: package("three")}, directory)
+    directory = Journal(vendor(TWO).files)
+    directory.executable = set(vendor(TWO).executable)
+    vendor({A: package("one"), C: package("three")}, directory)
     assert journal == [name_of("three"), INDEX_NAME, f".{name_of('two')}.kagent-render~"]
 
 
-def test_an_entry_of_a_source_that_no_manifest_can_name_is_only_ever_removed() -> None:
+def test_removes_entry_with_invalid_source() -> None:
     entry = IndexEntry({"ftp": "somewhere"}, f"sha256:{'0' * 64}")
     directory = MemoryOutput({INDEX_NAME: dump_index([entry])})
     assert [str(each.state) for each in plan_for(ONE, directory).artifacts] == ["removed", "added"]
-    assert holds(vendored(ONE, directory), ONE)
+    assert contains_exactly(vendor(ONE, directory), ONE)
 
 
-def test_sources_differ_in_what_pins_them_alone() -> None:
+def test_sources_with_equal_content_share_directory() -> None:
     oci = ArtifactSource(OciSource(f"registry.example.com/a@sha256:{'3' * 64}"))
-    directory = vendored({oci: package("one"), A: package("one")})
+    directory = vendor({oci: package("one"), A: package("one")})
     assert directory.files[INDEX_NAME].count(b"treeDigest: ") == 2
     assert sum(path.endswith("/SKILL.md") for path in directory.files) == 1
