@@ -21,11 +21,14 @@ import math
 import os
 import re
 import stat
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from itertools import chain
-from typing import TYPE_CHECKING, Any, Final
+from pathlib import Path
+from typing import Any, Final
 
+from kagent_render.api.hub import ArtifactSource
 from kagent_render.api.source_identity import format_source, parse_identity, source_identity
 from kagent_render.artifacts.archive.tree import FileTree, SizeMeter, parse_entry_path
 from kagent_render.artifacts.errors import ArchiveError, ArtifactError, Violation
@@ -34,13 +37,6 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.text import printable
 from kagent_render.errors import RenderError
 from kagent_render.net import MIB, SizeLimits
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-    from pathlib import Path
-
-    from kagent_render.api.hub import ArtifactSource
-
 
 SOURCES: Final = "sources"
 CONTENTS: Final = "contents"

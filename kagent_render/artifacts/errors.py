@@ -50,37 +50,37 @@ class Violation(Enum):
     GIT_DIRECTORY = "has a path segment that a file system reads as `.git`"
     DUPLICATE = "is in the archive twice"
     NAME_COLLISION = "differs from another entry in case or Unicode normalization only"
-    FILE_AND_DIRECTORY = "is a file and a directory at once"
+    FILE_AND_DIRECTORY = "is both a file and a directory"
     # Entry types
     DEVICE = "is a device, a pipe or a socket"
     SPARSE = "is a sparse file"
-    UNSUPPORTED_KIND = "is of a kind that is not a file, a directory or a link"
-    NOT_EMPTY = "is a directory or a link that claims content"
+    UNSUPPORTED_KIND = "is not a file, a directory or a link"
+    NOT_EMPTY = "is a directory or link with a nonzero size"
     # Links
-    LINK_ESCAPES = "is a link that leaves the archive"
-    LINK_DANGLING = "is a link to something that is not in the archive"
-    LINK_CYCLE = "is a link that never ends or leads into itself"
-    HARD_LINK = "is a hard link to something that is not an earlier file of the archive"
+    LINK_ESCAPES = "links to a path outside the archive"
+    LINK_DANGLING = "links to a path that is not in the archive"
+    LINK_CYCLE = "is part of a link loop or a link chain that is too long"
+    HARD_LINK = "is a hard link that does not point to an earlier file in the archive"
     # Sizes
-    TOO_MANY_ENTRIES = "holds more than 10,000 entries", _TOO_LARGE
-    TOO_LARGE = "holds more than 100 MiB", _TOO_LARGE
-    ARCHIVE_TOO_LARGE = "is itself larger than 128 MiB", _TOO_LARGE
-    TOO_MANY_FRAMES = "is compressed in more than 20,000 parts", _TOO_LARGE
-    WINDOW = "asks for more than 128 MiB of memory to be decompressed", _TOO_LARGE
+    TOO_MANY_ENTRIES = "contains more than 10,000 entries", _TOO_LARGE
+    TOO_LARGE = "contains more than 100 MiB", _TOO_LARGE
+    ARCHIVE_TOO_LARGE = "is larger than 128 MiB", _TOO_LARGE
+    TOO_MANY_FRAMES = "has more than 20,000 compression frames", _TOO_LARGE
+    WINDOW = "needs more than 128 MiB of memory to decompress", _TOO_LARGE
     RATIO = "expands to more than 200 times its size", _TOO_LARGE
     # Format
     UNKNOWN_FORMAT = "does not have the extension .zip, .tar, .tar.gz, .tgz, .tar.zst or .tzst"
-    FORMAT_MISMATCH = "is not of the format that its name or media type says"
+    FORMAT_MISMATCH = "does not match the format of its extension or media type"
     TRUNCATED = "is truncated"
-    TRAILING_DATA = "has data after its end"
+    TRAILING_DATA = "has trailing data"
     BAD_HEADER = "has a malformed header"
     BAD_CHECKSUM = "has a checksum that does not match"
-    BAD_COMPRESSION = "has compressed data that is damaged or not of the declared size"
+    BAD_COMPRESSION = "has compressed data that is corrupt or has the wrong size"
     DICTIONARY = "needs a dictionary to be decompressed"
     BAD_EXTENSION = "has an extension header that is malformed or contradicts another one"
     # Layers only
-    WHITEOUT = "is named as a whiteout is and is not an empty file that removes one name"
-    BELOW_FILE = "lies below what a lower layer has as a file or a link"
+    WHITEOUT = "is not a valid whiteout, which must be an empty file named `.wh.<name>`"
+    BELOW_FILE = "is used as a directory, but is a file or link in a lower layer"
     # Zip only
     ENCRYPTED = "is encrypted"
     COMPRESSION = "uses an unsupported compression method"

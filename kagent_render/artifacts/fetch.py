@@ -8,27 +8,23 @@ from __future__ import annotations
 import dataclasses
 import queue
 import threading
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Final, Protocol, TypeVar
+from typing import Final, Protocol, TypeVar
 
+from kagent_render.api.hub import ArtifactSource, Origin
 from kagent_render.api.source_identity import abbreviate_hashes, format_origin, format_source
 from kagent_render.artifacts.cache import NoCache
 from kagent_render.artifacts.errors import ArtifactError
+from kagent_render.artifacts.package import Package
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import format_size
 from kagent_render.net import FetchContext, sanitize_text
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
-
-    from kagent_render.api.hub import ArtifactSource, Origin
-    from kagent_render.artifacts.package import Package
-
-    Outcome = Package | ArtifactError
-    _TaskResult = tuple[int, "T | None", BaseException | None]
-
+Outcome = Package | ArtifactError
 T = TypeVar("T")
+_TaskResult = tuple[int, T | None, BaseException | None]
 
 _PATH_SPECIFIC_REASONS: Final = frozenset({Reason.ARTIFACT_UNSAFE, Reason.ARTIFACT_TOO_LARGE})
 _SHOW_SOURCE_THRESHOLD: Final = 3

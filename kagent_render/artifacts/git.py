@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import stat
 import unicodedata
-from typing import TYPE_CHECKING, Final
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final
 
 from kagent_render.api.hub import GitSource, Origin
 from kagent_render.api.source_identity import format_origin
@@ -20,7 +21,7 @@ from kagent_render.artifacts.archive.tree import (
     parse_link_target,
 )
 from kagent_render.artifacts.errors import ArchiveError, ArtifactError, Violation
-from kagent_render.artifacts.package import PackageFile
+from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.git.errors import (
     FSCK_HINT,
@@ -33,20 +34,12 @@ from kagent_render.git.errors import (
     not_found_error,
     too_large_error,
 )
-from kagent_render.git.objects import MAX_TREE_BYTES, TreeEntry, format_of_id, iter_tree
+from kagent_render.git.objects import MAX_TREE_BYTES, ObjectFormat, TreeEntry, format_of_id, iter_tree
+from kagent_render.git.pack import GitObject, Pack
 from kagent_render.git.protocol import FetchRequest
 from kagent_render.git.remote import UploadPackClient, fetch_commit
 from kagent_render.git.transport import ConnectionPools
-from kagent_render.net import sanitize_text
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-
-    from kagent_render.artifacts.package import Package
-    from kagent_render.git.objects import ObjectFormat
-    from kagent_render.git.pack import GitObject, Pack
-    from kagent_render.net import FetchContext, SizeLimits
-
+from kagent_render.net import FetchContext, SizeLimits, sanitize_text
 
 _MAX_BLOB_REQUESTS: Final = 10  # each level of symbolic links needs another request
 _MAX_TOTAL_TREE_BYTES: Final = 32 << 20  # parsed trees use about ten times as much memory

@@ -5,14 +5,11 @@ from __future__ import annotations
 import hashlib
 import unicodedata
 from bisect import bisect_left
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from types import MappingProxyType
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
-    from kagent_render.artifacts.errors import ArtifactError
+from kagent_render.artifacts.errors import ArtifactError
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,32 +8,29 @@ from __future__ import annotations
 import re
 import threading
 import time
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
 from functools import partial
 from io import BytesIO
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kagent_render.api.hub import Origin, S3Source
 from kagent_render.api.source_identity import format_origin
 from kagent_render.artifacts.archive.formats import detect_format, read_archive
 from kagent_render.artifacts.errors import ArchiveError, ArtifactError, Violation
+from kagent_render.artifacts.package import Package
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.net import (
     Deadline,
+    FetchContext,
+    Timeouts,
     is_certificate_error,
     is_transient_status,
     read_limited,
     run_with_timeout,
     sanitize_text,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
-    from kagent_render.artifacts.package import Package
-    from kagent_render.net import FetchContext, Timeouts
-
 
 DEFAULT_REGION: Final = "us-east-1"
 _MAX_ERROR_BYTES: Final = 1 << 16

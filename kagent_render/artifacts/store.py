@@ -8,27 +8,21 @@ from __future__ import annotations
 
 import re
 import unicodedata
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from kagent_render.api.hub import ArtifactSource
 from kagent_render.api.source_identity import SourceIdentity, format_source, identity_key, source_key
 from kagent_render.artifacts.archive.tree import SizeMeter
 from kagent_render.artifacts.errors import ArchiveError, ArtifactError
 from kagent_render.artifacts.package import Package, PackageFile, tree_digest
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.json import CanonicalFormError
-from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.formats.yaml_reader import YAMLDocument, YAMLInvalidError, read_yaml
 from kagent_render.formats.yaml_writer import dump_yaml
-from kagent_render.fs import ReadError
+from kagent_render.fs import Reader, ReadError
 from kagent_render.net import SizeLimits
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-
-    from kagent_render.api.hub import ArtifactSource
-    from kagent_render.formats.yaml_reader import YAMLDocument
-    from kagent_render.fs import Reader
-
 
 STORE_DIRECTORY: Final = ".kagent/artifacts"
 INDEX_PATH: Final = f"{STORE_DIRECTORY}/index.yaml"

@@ -3,29 +3,28 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from kagent_render.api.source_identity import format_source, parse_safe_identity, source_identity, source_key
+from kagent_render.api.hub import ArtifactSource
+from kagent_render.api.source_identity import (
+    SourceIdentity,
+    format_source,
+    parse_safe_identity,
+    source_identity,
+    source_key,
+)
 from kagent_render.artifacts.archive.tree import parse_entry_path
 from kagent_render.artifacts.errors import ArchiveError, ArtifactError
-from kagent_render.artifacts.package import tree_digest
+from kagent_render.artifacts.package import Package, tree_digest
 from kagent_render.artifacts.store import INDEX_PATH, STORE_DIRECTORY, IndexEntry, dump_index, parse_index
 from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import find_first_differing_line
-from kagent_render.fs import ReadError
+from kagent_render.fs import OutputDirectory, Reader, ReadError
 from kagent_render.net import sanitize_text
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping
-
-    from kagent_render.api.hub import ArtifactSource
-    from kagent_render.api.source_identity import SourceIdentity
-    from kagent_render.artifacts.package import Package
-    from kagent_render.fs import OutputDirectory, Reader
-
 
 INDEX_NAME: Final = "index.yaml"
 ATTRIBUTES_NAME: Final = ".gitattributes"

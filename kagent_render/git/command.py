@@ -5,16 +5,13 @@ from __future__ import annotations
 import os
 import re
 import subprocess
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from pathlib import Path
+from typing import Final
 
 from kagent_render.diagnostics.text import printable
 from kagent_render.errors import RenderError
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
-    from pathlib import Path
-
 
 # Git sets these variables for hooks. Inheriting them could redirect a command to the wrong repository.
 _REPOSITORY_VARIABLES: Final = (

@@ -12,18 +12,15 @@ import shutil
 import signal
 import subprocess
 from base64 import b64encode
+from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from urllib.parse import SplitResult, unquote, urlsplit
 
 from kagent_render.git.errors import fetch_error
 from kagent_render.net import run_with_timeout
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
 
 _MAX_OUTPUT_BYTES: Final = 1 << 16
 _MAX_NETRC_BYTES: Final = 1 << 20

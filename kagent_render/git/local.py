@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import mmap
 import zlib
+from collections.abc import Collection, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -32,8 +33,6 @@ from kagent_render.git.repository import RepositoryError, open_repository
 from kagent_render.net import SizeLimits
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
-
     from dulwich.object_format import ObjectFormat as DulwichFormat
     from dulwich.pack import PackIndex
     from dulwich.repo import Repo

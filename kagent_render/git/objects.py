@@ -5,13 +5,13 @@ from __future__ import annotations
 import hashlib
 import re
 import stat
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, Protocol
 
 from kagent_render.git.errors import ObjectError
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping, Sequence
     from hashlib import _Hash
 
 

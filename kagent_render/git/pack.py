@@ -7,17 +7,13 @@ from __future__ import annotations
 
 import zlib
 from collections import defaultdict
+from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_render.git.errors import malformed_error, mismatch_error, too_large_error
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from kagent_render.git.objects import ObjectFormat
-    from kagent_render.net import SizeLimits
-
+from kagent_render.git.objects import ObjectFormat
+from kagent_render.net import SizeLimits
 
 _CHUNK_BYTES: Final = 1 << 16
 _ZLIB_OVERHEAD_BYTES: Final = 128  # zlib's overhead for a small, incompressible object

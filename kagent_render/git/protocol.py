@@ -5,19 +5,13 @@ Supports protocol versions 0 and 2. See gitprotocol-pack(5) and gitprotocol-v2(5
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_render.git.errors import TruncatedResponseError, UploadPackError, fetch_error, protocol_error
-from kagent_render.git.objects import SHA1, format_by_name
-from kagent_render.net import sanitize_text
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-
-    from kagent_render.git.objects import ObjectFormat
-    from kagent_render.net import ByteStream
-
+from kagent_render.git.objects import SHA1, ObjectFormat, format_by_name
+from kagent_render.net import ByteStream, sanitize_text
 
 _DELIMITER: Final = b"0001"
 # Some servers reject clients that do not announce `multi_ack_detailed`.

@@ -7,8 +7,10 @@ follows a ref: it keeps the latest trees in memory and fetches files on demand.
 from __future__ import annotations
 
 import zlib
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Final, TypeVar
+from pathlib import Path
+from typing import Final, TypeVar
 
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.git.errors import (
@@ -27,6 +29,7 @@ from kagent_render.git.objects import (
     MAX_HISTORY_DEPTH,
     MAX_TREE_BYTES,
     Commit,
+    ObjectFormat,
     blob_too_large_error,
     check_object_kind,
     expand_ref,
@@ -35,11 +38,12 @@ from kagent_render.git.objects import (
     read_tree,
     tree_too_large_error,
 )
-from kagent_render.git.pack import InflateBudget, Pack
+from kagent_render.git.pack import GitObject, InflateBudget, Pack
 from kagent_render.git.protocol import (
     Advertisement,
     FetchRequest,
     FetchResponse,
+    PktLineReader,
     encode_fetch,
     encode_ls_refs,
     read_advertisement,
@@ -49,15 +53,6 @@ from kagent_render.git.protocol import (
 )
 from kagent_render.git.transport import ConnectionPools, HttpTransport, is_repository_url
 from kagent_render.net import FetchContext, SizeLimits, redact_url
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-    from pathlib import Path
-
-    from kagent_render.git.objects import ObjectFormat
-    from kagent_render.git.pack import GitObject
-    from kagent_render.git.protocol import PktLineReader
-
 
 T = TypeVar("T")
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import zlib
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -12,8 +13,6 @@ from kagent_render.errors import RenderError
 from kagent_render.fs import ReadError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from dulwich.objects import Commit, ObjectID
     from dulwich.repo import Repo
 

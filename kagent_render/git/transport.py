@@ -9,6 +9,7 @@ import os
 import threading
 import time
 import zlib
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -32,6 +33,7 @@ from kagent_render.net import (
     REDIRECT_STATUSES,
     ByteStream,
     Deadline,
+    FetchContext,
     TimeBudget,
     add_ca_bundle,
     create_tls_context,
@@ -43,11 +45,8 @@ from kagent_render.net import (
 
 if TYPE_CHECKING:
     import ssl
-    from collections.abc import Callable, Iterator, Mapping
 
     from urllib3 import BaseHTTPResponse, PoolManager
-
-    from kagent_render.net import FetchContext
 
 
 T = TypeVar("T")

@@ -10,6 +10,7 @@ from __future__ import annotations
 import os
 import secrets
 import stat
+from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -18,8 +19,6 @@ from kagent_render.fs import OutputBlockedError, OutputError, ReadError
 from kagent_render.git.repository import translate_object_errors
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from dulwich.objects import ObjectID, ShaFile, Tree
     from dulwich.repo import Repo
 

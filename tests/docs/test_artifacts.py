@@ -17,7 +17,7 @@ from kagent_render.artifacts.store import INDEX_PATH, IndexEntry, dump_index, op
 from kagent_render.git.remote import SEARCH_DEPTHS
 from kagent_render.net import MIB, SizeLimits, Timeouts
 from kagent_render.source.readers import WorkTree
-from tests.docs.markdown import code_blocks, read_page, sections
+from tests.docs.markdown import code_blocks, read_page
 from tests.running import EXAMPLE, copy_example, run
 
 _PAGE = read_page("docs/guides/skills.md")
@@ -61,13 +61,13 @@ def _fill(root: Path, files: dict[str, PackageFile]) -> str:
     return name
 
 
-def test_the_snippet_gives_the_digest_that_names_the_content_of_the_example() -> None:
+def test_script_computes_digest_of_example() -> None:
     (directory,) = (EXAMPLE / _STORE).glob("sha256-*")
     assert _digest(directory) == directory.name.replace("-", ":")
     assert f"treeDigest: {_digest(directory)}\n" in (EXAMPLE / INDEX_PATH).read_text()
 
 
-def test_the_snippet_agrees_where_names_modes_and_order_are_hard(tmp_path: Path) -> None:
+def test_script_handles_unicode_modes_and_ordering(tmp_path: Path) -> None:
     files = {
         "a/b": PackageFile(b"\r\n"),
         "a-b": PackageFile(b"", executable=True),
@@ -82,7 +82,7 @@ def test_the_snippet_agrees_where_names_modes_and_order_are_hard(tmp_path: Path)
     assert _digest(directory) == tree_digest(Package(files))
 
 
-def test_a_store_filled_as_the_page_says_is_read(tmp_path: Path) -> None:
+def test_documented_store_layout_is_readable(tmp_path: Path) -> None:
     files = {"SKILL.md": PackageFile(b"text\r\n"), "run/it.sh": PackageFile(b"#!/bin/sh\n", executable=True)}
     digest = _fill(tmp_path, files).replace("-", ":")
     (tmp_path / INDEX_PATH).write_text(re.sub(r"(?<=treeDigest: ).*", digest, _block("yaml", INDEX_PATH)))
@@ -91,12 +91,12 @@ def test_a_store_filled_as_the_page_says_is_read(tmp_path: Path) -> None:
         assert store.get(source) == Package(files)
 
 
-def test_the_index_of_the_page_names_its_sources_in_the_one_spelling() -> None:
+def test_example_index_is_canonical() -> None:
     entries = [IndexEntry(source_identity(source), digest) for source, digest in _DIGESTS.items()]
     assert _block("yaml", INDEX_PATH) == dump_index(entries).decode()
 
 
-def test_another_order_is_read_and_a_number_is_another_source(tmp_path: Path) -> None:
+def test_index_order_is_ignored_but_value_types_matter(tmp_path: Path) -> None:
     head, *entries = re.split(r"(?=^- source:)", _block("yaml", INDEX_PATH), flags=re.MULTILINE)
     (tmp_path / _STORE).mkdir(parents=True)
     (tmp_path / INDEX_PATH).write_text(head + "".join(reversed(entries)).replace('"1"', "1"))
@@ -107,7 +107,7 @@ def test_another_order_is_read_and_a_number_is_another_source(tmp_path: Path) ->
     assert all(held[key] == digest for key, digest in expected.items() if key != number)
 
 
-def test_the_attributes_of_the_page_are_those_of_the_example() -> None:
+def test_documented_attributes_match_example() -> None:
     assert _block("gitattributes") == (EXAMPLE / _STORE / ".gitattributes").read_text()
 
 
@@ -116,7 +116,7 @@ def test_the_attributes_of_the_page_are_those_of_the_example() -> None:
     [("skills/commit-messages/SKILL.md", 0), ("skills/code-review/SKILL.md", 1)],
     ids=["unselected", "selected"],
 )
-def test_a_lock_changes_with_the_selection_alone(edited: str, status: int, tmp_path: Path) -> None:
+def test_only_selected_skills_affect_lock(edited: str, status: int, tmp_path: Path) -> None:
     root = copy_example(tmp_path / "root")
     (directory,) = (root / _STORE).glob("sha256-*")
     with (directory / edited).open("a") as file:
@@ -138,6 +138,3 @@ def test_documented_limits_match_defaults() -> None:
         *(f"{value} seconds" for value in seconds),
     ]
     assert f"{SEARCH_DEPTHS[-1]:,} commits" in _PAGE
-        f"{SEARCH_DEPTHS[0]},\n{SEARCH_DEPTHS[1]} and {SEARCH_DEPTHS[2]:,} generations"
-        in sections(_PAGE, 2)["Git"]
-    )

@@ -4,17 +4,13 @@ from __future__ import annotations
 
 import sys
 import zlib
+from collections.abc import Iterator
 from enum import Enum
-from typing import TYPE_CHECKING, Final, Protocol
+from types import ModuleType
+from typing import Final, Protocol
 
+from kagent_render.artifacts.archive.tree import SizeMeter
 from kagent_render.artifacts.errors import ArchiveError, Violation
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from types import ModuleType
-
-    from kagent_render.artifacts.archive.tree import SizeMeter
-
 
 _INPUT_CHUNK_BYTES: Final = 1 << 16
 _OUTPUT_CHUNK_BYTES: Final = 1 << 16

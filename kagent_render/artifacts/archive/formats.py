@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 from enum import Enum
-from typing import TYPE_CHECKING, Final
+from typing import BinaryIO, Final
 
 from kagent_render.artifacts.archive.compression import Compression
 from kagent_render.artifacts.archive.tar import read_tar
 from kagent_render.artifacts.archive.zip import read_zip
 from kagent_render.artifacts.errors import ArchiveError, Violation
+from kagent_render.artifacts.package import Package
 from kagent_render.net import SizeLimits
-
-if TYPE_CHECKING:
-    from typing import BinaryIO
-
-    from kagent_render.artifacts.package import Package
 
 
 class ArchiveFormat(Enum):

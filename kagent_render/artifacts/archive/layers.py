@@ -6,10 +6,12 @@ Layers that container runtimes interpret differently are rejected.
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from kagent_render.artifacts.archive.compression import Compression
 from kagent_render.artifacts.archive.tar import add_tar
 from kagent_render.artifacts.archive.tree import (
     Directory,
@@ -20,16 +22,9 @@ from kagent_render.artifacts.archive.tree import (
     parse_entry_path,
 )
 from kagent_render.artifacts.errors import ArchiveError, Violation
-from kagent_render.artifacts.package import PackageFile
+from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.diagnostics.reasons import Reason
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from kagent_render.artifacts.archive.compression import Compression
-    from kagent_render.artifacts.package import Package
-    from kagent_render.net import SizeLimits
-
+from kagent_render.net import SizeLimits
 
 _WHOLE_ARTIFACT: Final = "the artifact"
 

@@ -6,17 +6,13 @@ Headers that tar implementations interpret differently are rejected.
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import Final, TypeVar
 
 from kagent_render.artifacts.archive.compression import Compression, decompress
 from kagent_render.artifacts.archive.tree import FileTree, SizeMeter, parse_entry_path
 from kagent_render.artifacts.errors import ArchiveError, Violation
-from kagent_render.artifacts.package import PackageFile
+from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.net import ByteStream, SizeLimits
-
-if TYPE_CHECKING:
-    from kagent_render.artifacts.package import Package
-
 
 _BLOCK_BYTES: Final = 512
 _MAX_EXTENSION_BYTES: Final = 1 << 16

@@ -8,17 +8,14 @@ from __future__ import annotations
 
 import re
 import unicodedata
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import islice
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_render.artifacts.errors import ArchiveError, Violation
 from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.net import SizeLimits
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
 
 _MAX_SEGMENT_BYTES: Final = 255
 _MAX_PATH_BYTES: Final = 1_024

@@ -9,19 +9,14 @@ from __future__ import annotations
 import stat
 import struct
 import zlib
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_render.artifacts.archive.tree import FileTree, SizeMeter, decode_name, parse_entry_path
 from kagent_render.artifacts.errors import ArchiveError, Violation
-from kagent_render.artifacts.package import PackageFile
+from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.net import SizeLimits
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from kagent_render.artifacts.package import Package
-
 
 _START_MAGICS: Final = frozenset({b"PK\x03\x04", b"PK\x05\x06"})  # an entry, or the end of an empty archive
 _LOCAL_HEADER: Final = struct.Struct("<4s5H3L2H")

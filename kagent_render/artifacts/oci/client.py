@@ -10,26 +10,30 @@ import functools
 import os
 import re
 import ssl
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from urllib.parse import urljoin, urlsplit
 
 import certifi
 import oras.auth
 from oras.provider import Registry as OrasRegistry
-from requests import exceptions
+from requests import Response, exceptions
 from requests.adapters import HTTPAdapter
 from requests.auth import HTTPBasicAuth
 from urllib3.exceptions import HTTPError
 from urllib3.exceptions import TimeoutError as Urllib3Timeout
 
+from kagent_render.artifacts.oci.credentials import Login
 from kagent_render.artifacts.oci.errors import OciError, fetch_error, not_found_error
-from kagent_render.artifacts.oci.manifest import MANIFEST_TYPES
+from kagent_render.artifacts.oci.manifest import MANIFEST_TYPES, Descriptor, Tag
+from kagent_render.artifacts.oci.reference import Endpoint
 from kagent_render.formats.json import InvalidJsonError, read_json
 from kagent_render.net import (
     MAX_REDIRECTS,
     REDIRECT_STATUSES,
+    Timeouts,
     add_ca_bundle,
     create_tls_context,
     is_certificate_error,
@@ -38,17 +42,6 @@ from kagent_render.net import (
     redact_url,
     sanitize_text,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from requests import Response
-
-    from kagent_render.artifacts.oci.credentials import Login
-    from kagent_render.artifacts.oci.manifest import Descriptor, Tag
-    from kagent_render.artifacts.oci.reference import Endpoint
-    from kagent_render.net import Timeouts
-
 
 _CHALLENGE_PART: Final = re.compile(
     r"""(?P<scheme>[A-Za-z][A-Za-z0-9-]*)(?=\s*(?:,|$|\s[A-Za-z_]+\s*=))
@@ -113,14 +106,14 @@ class RegistryClient(OrasRegistry):  # type: ignore[misc]  # oras has no types
                 return response
             response.close()
             url = self._resolve_redirect(url, response.headers.get("Location") or "")
-        raise fetch_error(f"`{self.endpoint.host}` redirects without end")
+        raise fetch_error(f"`{self.endpoint.host}` redirects too many times")
 
     def authorize(self, response: Response, login: Login | None) -> None:
         """Set up authentication for later requests after a 401 response. Raises OciError on failure."""
         host, self.has_login = self.endpoint.host, login is not None
         challenge = select_challenge(response.headers.get("WWW-Authenticate") or "")
         if challenge is None or not self.endpoint.is_same_origin(response.url):
-            raise fetch_error(f"`{host}` asks for credentials in a way that is not known here", rejected=True)
+            raise fetch_error(f"`{host}` sent an unsupported authentication challenge", rejected=True)
         if challenge.scheme == "bearer":
             self.auth = oras.auth.get_auth_backend("token", self.session)
             self.auth.set_token_auth(request_token(self._send, challenge, self.endpoint, login))
@@ -137,7 +130,7 @@ class RegistryClient(OrasRegistry):  # type: ignore[misc]  # oras has no types
             target = ""
         if not self.endpoint.allows_url(target):
             raise fetch_error(
-                f"`{self.endpoint.host}` redirects to `{redact_url(target)}`, which has no TLS",
+                f"`{self.endpoint.host}` redirects to `{redact_url(target)}`, which is not a valid HTTPS URL",
                 _INSECURE_HINT,
             )
         return target
@@ -192,7 +185,7 @@ def request_token(
     realm = challenge.parameters.get("realm", "")
     if not endpoint.allows_url(realm):
         raise fetch_error(
-            f"`{endpoint.host}` sends for a token to `{redact_url(realm)}`, which has no TLS",
+            f"`{endpoint.host}` uses the token server `{redact_url(realm)}`, which is not a valid HTTPS URL",
             _INSECURE_HINT,
         )
     params = {"scope": challenge.parameters.get("scope") or f"repository:{endpoint.repository}:pull"}
@@ -213,7 +206,7 @@ def _read_token_response(response: Response, realm: str, login: Login | None) ->
     try:
         if response.status_code != 200:
             raise _token_error(realm, response.status_code, login)
-        overflow_error = fetch_error(f"the token server `{redact_url(realm)}` answered more than 256 KiB")
+        overflow_error = fetch_error(f"the token server `{redact_url(realm)}` returned more than 256 KiB")
         return read_body(response, _MAX_TOKEN_RESPONSE_BYTES, overflow_error, lambda _: None)
     finally:
         response.close()
@@ -241,7 +234,7 @@ def _parse_token(data: bytes, realm: str) -> str:
     found: Any = fields if isinstance(fields, dict) else {}
     token = found.get("token") or found.get("access_token")
     if not isinstance(token, str) or not _TOKEN.fullmatch(token):
-        raise fetch_error(f"the token server `{redact_url(realm)}` answered without a token")
+        raise fetch_error(f"the token server `{redact_url(realm)}` did not return a valid token")
     return token
 
 
@@ -255,7 +248,7 @@ def _token_error(realm: str, status: int, login: Login | None) -> OciError:
             else "log in with `docker login`, or check that the repository exists",
             rejected=True,
         )
-    return fetch_error(f"{server} answered {status}", transient=is_transient_status(status))
+    return fetch_error(f"{server} returned HTTP {status}", transient=is_transient_status(status))
 
 
 def read_body(
@@ -313,29 +306,29 @@ def translate_error(error: Exception, host: str) -> OciError | None:
     if isinstance(error, exceptions.SSLError):
         return _tls_error(error, host)
     if isinstance(error, exceptions.ProxyError):
-        return fetch_error(f"the proxy on the way to `{host}` failed", "check `HTTPS_PROXY` and `NO_PROXY`")
+        return fetch_error(f"the proxy connection for `{host}` failed", "check `HTTPS_PROXY` and `NO_PROXY`")
     if isinstance(error, (exceptions.ConnectionError, HTTPError, ConnectionError)):
         message = f"the connection to `{host}` failed"
         return fetch_error(message, _NETWORK_HINT, transient=True, unreachable=True)
     if isinstance(error, (exceptions.RequestException, UnicodeError)):
-        return fetch_error(f"`{host}` cannot be asked (`{type(error).__name__}`)", _NETWORK_HINT)
+        return fetch_error(f"the request to `{host}` failed (`{type(error).__name__}`)", _NETWORK_HINT)
     return None
 
 
 def _timeout_error(host: str) -> OciError:
-    return fetch_error(f"`{host}` did not answer in time", _NETWORK_HINT, transient=True, unreachable=True)
+    return fetch_error(f"`{host}` timed out", _NETWORK_HINT, transient=True, unreachable=True)
 
 
 def _access_denied_error(host: str, *, login: bool) -> OciError:
     if login:
         return fetch_error(
-            f"access was denied by `{host}` to the login that is configured for it",
-            f"log in again with `docker login {host}`, or check that the repository exists and may be pulled",
+            f"access was denied by `{host}` with the configured credentials",
+            f"log in again with `docker login {host}`, or check that you have access to the repository",
             rejected=True,
         )
     return fetch_error(
-        f"access was denied by `{host}`, and no login is configured for it",
-        f"log in with `docker login {host}`, or check that the repository exists and may be pulled",
+        f"access was denied by `{host}`, and no credentials are configured for it",
+        f"log in with `docker login {host}`, or check that you have access to the repository",
         rejected=True,
     )
 
@@ -355,8 +348,8 @@ def check_status(response: Response, host: str, target: Descriptor | Tag, *, log
         raise _access_denied_error(host, login=login)
     if status == 429:
         hint = f"wait, log in with `docker login {host}`, or set a mirror in `artifacts.oci.mirrors`"
-        raise fetch_error(f"`{host}` limits how often it may be asked", hint, transient=True)
-    raise fetch_error(f"`{host}` answered {status}", transient=status >= 500)
+        raise fetch_error(f"`{host}` is rate limiting requests", hint, transient=True)
+    raise fetch_error(f"`{host}` returned HTTP {status}", transient=status >= 500)
 
 
 def _tls_error(error: Exception, host: str) -> OciError:
@@ -366,6 +359,6 @@ def _tls_error(error: Exception, host: str) -> OciError:
             "set `SSL_CERT_FILE` or `REQUESTS_CA_BUNDLE` to the registry's CA certificate",
         )
     return fetch_error(
-        f"`{host}` does not speak TLS as it should",
+        f"the TLS handshake with `{host}` failed",
         "check the port; if the registry uses plain HTTP, add it to `artifacts.oci.insecure`",
     )

@@ -9,20 +9,15 @@ import re
 import signal
 import subprocess
 import threading
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kagent_render.artifacts.oci.errors import OciError, fetch_error
-from kagent_render.artifacts.oci.reference import DOCKER_HUB, HUB_NAMES
+from kagent_render.artifacts.oci.reference import DOCKER_HUB, HUB_NAMES, Endpoint
 from kagent_render.formats.json import InvalidJsonError, read_json
 from kagent_render.net import run_with_timeout, sanitize_text
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from kagent_render.artifacts.oci.reference import Endpoint
-
 
 _HELPER_TIMEOUT_SECONDS: Final = 10
 _HUB_SERVER: Final = "https://index.docker.io/v1/"
@@ -111,7 +106,7 @@ class DockerConfig:
             isinstance(entry.get(key, ""), str) for key in _STRING_FIELDS
         ):
             raise _config_error(
-                self.path, f"has an entry for `{sanitize_text(server)}` that is not a mapping of texts"
+                self.path, f"has an entry for `{sanitize_text(server)}` that is not a mapping of strings"
             )
         if entry.get("identitytoken"):
             return Login("", entry["identitytoken"], is_token=True)
@@ -174,11 +169,11 @@ def _parse_config(path: Path, fields: object) -> DockerConfig:
     auths, helpers = fields.get("auths") or {}, fields.get("credHelpers") or {}
     store = fields.get("credsStore") or None
     if not isinstance(auths, dict):
-        raise _config_error(path, "has `auths` that are not an object")
+        raise _config_error(path, "has an `auths` field that is not an object")
     if not isinstance(helpers, dict) or not all(isinstance(suffix, str) for suffix in helpers.values()):
-        raise _config_error(path, "has `credHelpers` that are not an object of texts")
+        raise _config_error(path, "has a `credHelpers` that is not a mapping of strings")
     if store is not None and not isinstance(store, str):
-        raise _config_error(path, "has a `credsStore` that is not a text")
+        raise _config_error(path, "has a `credsStore` that is not a string")
     return DockerConfig(path, _normalize_keys(auths), _normalize_keys(helpers), store)
 
 
@@ -188,7 +183,7 @@ def _normalize_keys(fields: Mapping[str, Any]) -> dict[str, Any]:
 
 def _config_error(path: Path, problem: str) -> OciError:
     return fetch_error(
-        f"the registry asks for credentials, and `{sanitize_text(str(path))}` {problem}",
+        f"the registry requires credentials, but `{sanitize_text(str(path))}` {problem}",
         "fix the file, or log in again with `docker login`",
     )
 
@@ -203,7 +198,7 @@ def query_helper(suffix: str, server: str, environment: Mapping[str, str], timeo
     """
     if not _HELPER_SUFFIX.fullmatch(suffix):
         raise fetch_error(
-            f"the credential helper `{sanitize_text(suffix)}` cannot be the name of a program",
+            f"the credential helper `{sanitize_text(suffix)}` is not a valid program name",
             "fix `credHelpers` or `credsStore` in Docker's configuration",
         )
     program = f"docker-credential-{suffix}"
@@ -212,7 +207,7 @@ def query_helper(suffix: str, server: str, environment: Mapping[str, str], timeo
         return None
     if status or len(output) > _MAX_OUTPUT_BYTES:
         raise _helper_error(
-            program, f"failed with status {status}" if status else "answered more than 64 KiB"
+            program, f"failed with status {status}" if status else "returned more than 64 KiB"
         )
     return _parse_helper_output(program, output)
 
@@ -234,7 +229,7 @@ def _run_helper(
     try:
         return run_with_timeout(timeout, lambda: _communicate(process, server))
     except TimeoutError:
-        raise _helper_error(program, "did not answer in time") from None
+        raise _helper_error(program, "timed out") from None
     finally:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(process.pid, signal.SIGKILL)
@@ -259,7 +254,7 @@ def _parse_helper_output(program: str, output: bytes) -> Login:
     found = fields if isinstance(fields, dict) else {}
     username, secret = found.get("Username"), found.get("Secret")
     if not isinstance(username, str) or not isinstance(secret, str):
-        raise _helper_error(program, "answered something else than a login")
+        raise _helper_error(program, "returned invalid credentials")
     if username == "<token>":
         return Login("", secret, is_token=True)
     return Login(username, secret)

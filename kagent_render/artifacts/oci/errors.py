@@ -6,16 +6,13 @@ Rewording an error in this package can therefore change rendered output.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from kagent_render.api.hub import OciSource
 from kagent_render.api.source_identity import format_origin
 from kagent_render.artifacts.errors import ArtifactError, PlatformMissingError
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.errors import RenderError
-
-if TYPE_CHECKING:
-    from kagent_render.api.hub import OciSource
-
 
 _SUMMARIES: Final = {
     Reason.ARTIFACT_FETCH_FAILED: "could not be fetched",
@@ -110,5 +107,7 @@ def unsafe_error(message: str, hint: str = _PUBLISH_HINT) -> OciError:
 def too_large_error(message: str) -> OciError:
     """Create an error for content that exceeds a size limit."""
     return OciError(
-        Reason.ARTIFACT_TOO_LARGE, message, "publish a smaller artifact that holds only the plugin or skill"
+        Reason.ARTIFACT_TOO_LARGE,
+        message,
+        "publish a smaller artifact that contains only the plugin or skill",
     )

@@ -5,6 +5,7 @@ The registry client is imported on first use, so that a cache hit does not load 
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -14,15 +15,18 @@ from kagent_render.artifacts.archive.layers import read_layers
 from kagent_render.artifacts.errors import ArchiveError
 from kagent_render.artifacts.oci.credentials import Keychain
 from kagent_render.artifacts.oci.errors import OciError
-from kagent_render.artifacts.oci.reference import list_endpoints, parse_image, parse_reference
+from kagent_render.artifacts.oci.reference import (
+    DigestReference,
+    TaggedReference,
+    list_endpoints,
+    parse_image,
+    parse_reference,
+)
+from kagent_render.artifacts.package import Package
+from kagent_render.net import FetchContext
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from kagent_render.artifacts.oci.reference import DigestReference, TaggedReference
     from kagent_render.artifacts.oci.registry import Registry
-    from kagent_render.artifacts.package import Package
-    from kagent_render.net import FetchContext
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import hashlib
 import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import TYPE_CHECKING, Any, ClassVar, Final
+from typing import Any, ClassVar, Final
 
 from pydantic import BaseModel, Field, StrictInt, ValidationError
 
@@ -19,10 +20,6 @@ from kagent_render.artifacts.oci.errors import NoMatchingPlatformError, OciError
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.json import InvalidJsonError, read_json
 from kagent_render.net import sanitize_text
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
 
 EMPTY: Final = "application/vnd.oci.empty.v1+json"
 """Media type of the placeholder for an artifact without a config or content."""
@@ -49,10 +46,10 @@ _FIELD_PROBLEMS: Final = {
     "digest": "is neither a sha256 nor a sha512 digest",
     "size": "is not a number of bytes",
     "mediaType": "is not a media type",
-    "annotations": "are not an object of texts",
+    "annotations": "is not a mapping of strings",
     "platform": "is not an object",
 }
-_NOT_SUPPORTED: Final = "only OCI image manifests and indexes and Docker's schema 2 are read"
+_NOT_SUPPORTED: Final = "only OCI and Docker schema 2 manifests are supported"
 
 _MAX_LISTED_PLATFORMS: Final = 8
 
@@ -150,8 +147,8 @@ class Descriptor:
         return OciError(
             Reason.ARTIFACT_DIGEST_MISMATCH,
             f"expected {expected}, got {got} from `{host}`",
-            f"either what `{host}` serves was tampered with: tell who runs it; or the pin is wrong: "
-            "compare it with the digest that the publisher states",
+            f"check the digest with the publisher; if it is correct, the content on `{host}` "
+            "may have been tampered with",
         )
 
 
@@ -177,7 +174,7 @@ def _parse_descriptor(value: object, path: str) -> Descriptor:
     except ValidationError as error:
         match error.errors()[0]["loc"]:
             case ("platform", _):
-                problem = f"`{path}.platform` has no `os` and `architecture`, or they are not texts"
+                problem = f"`{path}.platform` must have `os` and `architecture`, with string values"
             case (str(name), *_):
                 problem = f"`{path}.{name}` {_FIELD_PROBLEMS[name]}"
             case _:
@@ -232,13 +229,14 @@ def parse_document(
     kind = _detect_kind(fields)
     if expected_type is not None and not _matches_media_type(fields, kind, expected_type):
         raise unsafe_error(
-            f"its index calls `{sanitize_text(expected_type)}` what is {_describe_type(fields, kind)}"
+            f"its index declares `{sanitize_text(expected_type)}`, "
+            f"but the document is {_describe_type(fields, kind)}"
         )
     content_type = (content_type or "").partition(";")[0].strip().lower()
     if content_type in MANIFEST_TYPES and not _matches_media_type(fields, kind, content_type):
         raise fetch_error(
-            f"the registry calls `{content_type}` what is {_describe_type(fields, kind)}",
-            "check the registry: what it answers does not agree with itself",
+            f"the registry declares `{content_type}`, but the document is {_describe_type(fields, kind)}",
+            "report the inconsistent response to the registry's operator",
             rejected=True,
         )
     if kind is DocumentKind.INDEX:
@@ -256,7 +254,7 @@ def _parse_json(data: bytes) -> Mapping[str, Any]:
     if not isinstance(fields, dict):
         raise unsafe_error("its manifest is not a JSON object")
     if fields.get("schemaVersion") == 1:
-        raise unsafe_error(f"its manifest is of Docker's schema 1; {_NOT_SUPPORTED}")
+        raise unsafe_error(f"its manifest uses Docker schema 1; {_NOT_SUPPORTED}")
     if type(fields.get("schemaVersion")) is not int or fields["schemaVersion"] != 2:
         raise unsafe_error(f"its manifest has no `schemaVersion` 2; {_NOT_SUPPORTED}")
     return fields
@@ -267,16 +265,14 @@ def _detect_kind(fields: Mapping[str, Any]) -> DocumentKind:
     media_type = fields.get("mediaType")
     if media_type is not None and not (isinstance(media_type, str) and media_type in MANIFEST_TYPES):
         raise unsafe_error(
-            f"its manifest is of the type `{sanitize_text(str(media_type))}`; {_NOT_SUPPORTED}"
+            f"its manifest has the media type `{sanitize_text(str(media_type))}`; {_NOT_SUPPORTED}"
         )
     has_manifests, has_layers = "manifests" in fields, "layers" in fields or "config" in fields
     if has_manifests == has_layers:
-        raise unsafe_error(
-            "its manifest is not clearly one image or an index: it has the members of both or none"
-        )
+        raise unsafe_error("its manifest must have either `manifests`, or `config` and `layers`")
     kind = DocumentKind.INDEX if has_manifests else DocumentKind.MANIFEST
     if media_type is not None and MANIFEST_TYPES[media_type] is not kind:
-        raise unsafe_error(f"its manifest calls itself `{media_type}` and is {kind.value}")
+        raise unsafe_error(f"its manifest has the media type `{media_type}`, but is {kind.value}")
     return kind
 
 
@@ -293,7 +289,7 @@ def _describe_type(fields: Mapping[str, Any], kind: DocumentKind) -> str:
 def _parse_descriptors(fields: Mapping[str, Any], name: str) -> tuple[Descriptor, ...]:
     values = fields.get(name)
     if not isinstance(values, list):
-        raise unsafe_error(f"its manifest has `{name}` that are not a list")
+        raise unsafe_error(f"its manifest field `{name}` is not a list")
     if len(values) > _MAX_DESCRIPTORS:
         raise unsafe_error(f"its manifest has more than {_MAX_DESCRIPTORS:,} `{name}`")
     return tuple(_parse_descriptor(value, f"{name}[{number}]") for number, value in enumerate(values))
@@ -319,12 +315,12 @@ def _no_platform_error(images: Sequence[Descriptor], platform: Platform) -> OciE
     names = dict.fromkeys(str(entry.platform) if entry.platform else "none" for entry in images)
     listed = ", ".join(f"`{sanitize_text(name)}`" for name in list(names)[:_MAX_LISTED_PLATFORMS])
     more = f" and {len(names) - _MAX_LISTED_PLATFORMS:,} more" if len(names) > _MAX_LISTED_PLATFORMS else ""
-    available = f"its platforms are {listed}{more}" if names else "it has no image at all"
+    available = f"its platforms are {listed}{more}" if names else "the index is empty"
     error_type = NoMatchingPlatformError if names else OciError
     return error_type(
         Reason.ARTIFACT_NOT_FOUND,
         f"it has no image for `{platform}`; {available}",
-        "set `artifacts.oci.platform` in `kagent-render.yaml` to a platform that it has",
+        "set `artifacts.oci.platform` in `kagent-render.yaml` to an available platform",
     )
 
 
@@ -338,7 +334,7 @@ def check_layers(layers: Sequence[Descriptor]) -> None:
             continue
         if files.setdefault(title, layer.digest) != layer.digest:
             raise unsafe_error(
-                f"two of its layers have the title `{sanitize_text(title)}` and other content",
+                f"two of its layers have the title `{sanitize_text(title)}` but different content",
                 "publish each file with a unique title",
             )
 
@@ -348,12 +344,12 @@ def check_layer(layer: Descriptor) -> None:
     media_type = layer.media_type or ""
     if layer.urls:
         raise unsafe_error(
-            f"its layer `{layer.digest}` is to be downloaded from elsewhere (`urls`)",
+            f"its layer `{layer.digest}` is hosted outside the registry (`urls`)",
             "publish it again with all of its layers in the registry",
         )
     if media_type != EMPTY and TITLE not in layer.annotations and tar_compression(media_type) is None:
         raise unsafe_error(
-            f"a layer of the media type `{sanitize_text(media_type)}` is no tar archive and has no title",
+            f"a layer of the media type `{sanitize_text(media_type)}` is not a tar archive and has no title",
             f"publish it as an image, as a tar archive, or as files with the annotation `{TITLE}`",
         )
 

@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from urllib.parse import urlsplit
 
 from kagent_render.artifacts.oci.errors import OciError, fetch_error
 from kagent_render.net import sanitize_text
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
-
 
 DOCKER_HUB: Final = "registry-1.docker.io"
 """The API host of Docker Hub, the default registry."""
@@ -67,7 +64,7 @@ def parse_reference(text: str) -> DigestReference:
     registry, rest = _split_registry(name)
     host = _parse_host(registry)
     if not _DIGEST.fullmatch(digest):
-        raise _malformed_error("it names no sha256 digest")
+        raise _malformed_error("it has no sha256 digest")
     return DigestReference(host, _parse_repository(rest, host)[0], digest)
 
 
@@ -77,7 +74,7 @@ def parse_image(text: str) -> DigestReference | TaggedReference:
         raise _malformed_error("it is empty")
     name, at, digest = text.rpartition("@")
     if "@" in name or (at and "://" not in text and not _DIGEST.fullmatch(digest)):
-        raise _malformed_error("what follows its first `@` is no sha256 digest")
+        raise _malformed_error("there is no sha256 digest after the first `@`")
     if at or "://" in text:
         return parse_reference(text)
     registry, rest = _split_registry(text)

@@ -4,12 +4,17 @@ from __future__ import annotations
 
 import hashlib
 import re
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import Final, TypeVar
 
+from requests import Response
+
+from kagent_render.artifacts.archive.layers import FileLayer, TarLayer
 from kagent_render.artifacts.errors import ArchiveError, Violation
 from kagent_render.artifacts.oci.client import RegistryClient, check_status, read_body, translate_error
+from kagent_render.artifacts.oci.credentials import Keychain
 from kagent_render.artifacts.oci.errors import OciError, too_large_error, unsafe_error
 from kagent_render.artifacts.oci.manifest import (
     Descriptor,
@@ -21,21 +26,11 @@ from kagent_render.artifacts.oci.manifest import (
     select_manifest,
     to_layer,
 )
-from kagent_render.artifacts.oci.reference import DigestReference, TaggedReference
+from kagent_render.artifacts.oci.reference import DigestReference, Endpoint, TaggedReference
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import Backoff, Deadline, TimeBudget, sanitize_text
+from kagent_render.net import Backoff, Deadline, FetchContext, TimeBudget, sanitize_text
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from requests import Response
-
-    from kagent_render.artifacts.archive.layers import FileLayer, TarLayer
-    from kagent_render.artifacts.oci.credentials import Keychain
-    from kagent_render.artifacts.oci.reference import Endpoint
-    from kagent_render.net import FetchContext
-
-    _Send = Callable[[RegistryClient], Response]
+_Send = Callable[[RegistryClient], Response]
 
 T = TypeVar("T")
 
@@ -93,7 +88,7 @@ class Registry:
             if isinstance(document, ImageManifest):
                 return document
             descriptor = select_manifest(document.manifests, parse_platform(platform))
-        raise unsafe_error(f"its indexes lead to indexes more than {_MAX_INDEX_DEPTH - 1} times")
+        raise unsafe_error(f"its indexes are nested more than {_MAX_INDEX_DEPTH - 1} levels deep")
 
     def fetch_layers(self, manifest: ImageManifest) -> list[TarLayer | FileLayer]:
         """Download a manifest's layers in order. Raises ArchiveError if their total size is too large."""
@@ -205,7 +200,7 @@ def _overflow_error(target: Descriptor | Tag, host: str) -> OciError:
 def _combine_errors(errors: Sequence[OciError]) -> OciError:
     """Return the registry's error, with the errors from its mirrors appended to the message."""
     *before, last = errors
-    mirrors = "".join(f"; before, its mirror failed: {error.message}" for error in before)
+    mirrors = "".join(f"; the mirror also failed: {error.message}" for error in before)
     return OciError(last.reason, last.message + mirrors, last.hint, rejected=last.rejected)
 
 
@@ -217,8 +212,9 @@ def _check_digest_header(download: Download) -> None:
     if not known or claimed != _compute_digest(download.data, known[1]):
         raise OciError(
             Reason.ARTIFACT_DIGEST_MISMATCH,
-            f"`{download.host}` calls `{sanitize_text(claimed)}` what is `{_compute_digest(download.data)}`",
-            "check the registry: what it answers does not agree with itself",
+            f"`{download.host}` reported the digest `{sanitize_text(claimed)}`, "
+            f"but the content has `{_compute_digest(download.data)}`",
+            "report the inconsistent response to the registry's operator",
         )
 
 

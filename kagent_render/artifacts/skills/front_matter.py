@@ -6,13 +6,10 @@ style, anchors, tags and duplicate keys are not allowed.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Iterator
+from typing import Any, Final
 
 from kagent_render.errors import RenderError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
 
 FrontMatter = dict[str, Any]
 _DELIMITER: Final = "---"

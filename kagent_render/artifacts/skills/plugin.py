@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import re
 import unicodedata
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final, Literal
+from typing import Any, Final, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from kagent_render.artifacts.package import tree_digest
+from kagent_render.artifacts.package import Package, tree_digest
 from kagent_render.artifacts.skills.skill import (
     LFS_POINTER_HINT,
     SKILL_FILE,
@@ -29,12 +30,6 @@ from kagent_render.diagnostics.model import Severity
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.json import InvalidJsonError, read_json
 from kagent_render.net import sanitize_text
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
-    from kagent_render.artifacts.package import Package
-
 
 _SKILLS: Final = "skills"
 _MCP_FILE: Final = "mcp.json"

@@ -3,20 +3,15 @@
 from __future__ import annotations
 
 import unicodedata
+from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from kagent_render.artifacts.package import tree_digest
+from kagent_render.artifacts.package import Package, tree_digest
 from kagent_render.artifacts.skills.front_matter import FrontMatter, FrontMatterError, parse_front_matter
 from kagent_render.diagnostics.model import Severity
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.net import sanitize_text
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from kagent_render.artifacts.package import Package
-
 
 SKILL_FILE: Final = "SKILL.md"
 _KNOWN_FIELDS: Final = frozenset(

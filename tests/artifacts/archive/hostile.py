@@ -60,7 +60,7 @@ NAMES: list[tuple[str, bytes, Violation]] = [
     ("git-hfs", ".g\u200cit/config".encode(), Violation.GIT_DIRECTORY),
     ("git-hfs-bom", "\ufeff.git/config".encode(), Violation.GIT_DIRECTORY),
     ("git-file", b"a/.git", Violation.GIT_DIRECTORY),
-    ("git-short-unsupported-extension", b"git~20/config", Violation.GIT_DIRECTORY),
+    ("git-short-name-high-number", b"git~20/config", Violation.GIT_DIRECTORY),
     ("git-short-name-dot", b"GiT~1. /config", Violation.GIT_DIRECTORY),
     ("git-short-name-stream", b"git~1:x", Violation.GIT_DIRECTORY),
     ("git-dots-and-spaces", b".git . ./config", Violation.GIT_DIRECTORY),

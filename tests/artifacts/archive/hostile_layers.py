@@ -94,7 +94,7 @@ def _between_layers() -> Iterator[Case]:
 def _together() -> Iterator[Case]:
     """Yield layers that exceed a limit only in combination."""
     half = [[tar_entry(b"%d/%d" % (part, number)) for number in range(5_000)] for part in (1, 2)]
-    together = "the artifact holds more than 10,000 entries"
+    together = "the artifact contains more than 10,000 entries"
     yield "entries", [changes(*part) for part in half], Violation.TOO_MANY_ENTRIES, together
     gone = [changes(*half[0]), changes(removed(b"1")), changes(*half[1])]
     yield "entries-removed-again", gone, Violation.TOO_MANY_ENTRIES, together
@@ -142,7 +142,12 @@ def _formats() -> Iterator[Case]:
         for label, data in packed.items():
             if label != own:
                 layers = [TarLayer(data, compression)]
-                yield f"{label}-as-{own}", layers, Violation.FORMAT_MISMATCH, "layer 1 is not of the format"
+                yield (
+                    f"{label}-as-{own}",
+                    layers,
+                    Violation.FORMAT_MISMATCH,
+                    "layer 1 does not match the format",
+                )
     sparse = changes(tar_entry(b"x", pax(GNU__sparse__major="1"), b"x"), tar_entry(b"a"))
     yield "sparse", [BASE, sparse], Violation.SPARSE, "layer 2"
 

@@ -134,4 +134,4 @@ def test_size_limit_applies_to_all_layers_combined() -> None:
     with pytest.raises(ArchiveError) as raised:
         read_layers([changes()] * 4 + [FileLayer("a", b"x")], SMALL)
     assert raised.value.violation is Violation.ARCHIVE_TOO_LARGE
-    assert "the artifact is itself larger" in raised.value.message
+    assert "the artifact is larger" in raised.value.message

@@ -40,8 +40,8 @@ _IMAGE = "application/vnd.oci.image"
 def whiteouts(random: Random) -> Iterator[bytes]:
     for name in random.sample(NAMES, random.choice([0, 0, 1, 2])):
         yield removed(name)
-    for directory in random.sample([b"", b"d/", b"d/e/"], random.choice([0, 0, 0, 1])):
-        yield tar_entry(directory + b".wh..wh..opq")
+    for parent in random.sample([b"", b"d/", b"d/e/"], random.choice([0, 0, 0, 1])):
+        yield tar_entry(parent + b".wh..wh..opq")
 
 
 def additions(random: Random, *, hard_links: bool) -> Iterator[bytes]:

@@ -169,26 +169,26 @@ def test_rejects_insecure_realm(tmp_path: Path, realm: str) -> None:
             failure = failure_of(origin_at(server, image), server, keychain=keys)
         assert other.requests == []
     assert failure.reason is Reason.ARTIFACT_FETCH_FAILED
-    assert "for a token to" in failure.message
+    assert "uses the token server" in failure.message
 
 
 TOKEN_SERVERS: dict[str, tuple[Answer, str]] = {
     "denies": (lambda request: request.reply(b'{"details":"secret"}', 401), "denied access"),
     "forbids": (lambda request: request.reply(b"secret", 403), "denied access"),
-    "fails": (lambda request: request.reply(b"secret", 500), "answered 500"),
+    "fails": (lambda request: request.reply(b"secret", 500), "HTTP 500"),
     "redirects": (
-        lambda request: request.reply(b"", 302, Location=request.path + "x"), "answered 302"
+        lambda request: request.reply(b"", 302, Location=request.path + "x"), "HTTP 302"
     ),
-    "no-json": (lambda request: request.reply(b"secret"), "answered without a token"),
-    "no-object": (lambda request: request.reply(b'["secret"]'), "answered without a token"),
-    "no-token": (tokens(None), "answered without a token"),
-    "number": (tokens(7), "answered without a token"),
-    "list": (tokens([TOKEN]), "answered without a token"),
-    "header": (tokens("secret\r\nX-Evil: 1"), "answered without a token"),
-    "not-ascii": (tokens("secret-ü"), "answered without a token"),
-    "huge": (lambda request: request.reply(b" " * (1 << 19)), "answered more than 256 KiB"),
-    "stalls": (stall(30), "did not answer in time"),
-    "drips": (drip(b"HTTP/1.1 200 OK\r\n\r\n", b" ", 0.05, 600), "did not answer in time"),
+    "no-json": (lambda request: request.reply(b"secret"), "did not return a valid token"),
+    "no-object": (lambda request: request.reply(b'["secret"]'), "did not return a valid token"),
+    "no-token": (tokens(None), "did not return a valid token"),
+    "number": (tokens(7), "did not return a valid token"),
+    "list": (tokens([TOKEN]), "did not return a valid token"),
+    "header": (tokens("secret\r\nX-Evil: 1"), "did not return a valid token"),
+    "not-ascii": (tokens("secret-ü"), "did not return a valid token"),
+    "huge": (lambda request: request.reply(b" " * (1 << 19)), "returned more than 256 KiB"),
+    "stalls": (stall(30), "timed out"),
+    "drips": (drip(b"HTTP/1.1 200 OK\r\n\r\n", b" ", 0.05, 600), "timed out"),
 }  # fmt: skip
 
 
@@ -208,7 +208,7 @@ def test_rejects_bad_token_response(tmp_path: Path, answer: Answer, text: str) -
 
 @pytest.mark.parametrize(
     ("answer", "text"),
-    [(stall(30), "did not answer in time"), (hang_up, "failed")],
+    [(stall(30), "timed out"), (hang_up, "failed")],
     ids=["stalls", "hangs-up"],
 )
 def test_error_names_unreachable_token_server(answer: Answer, text: str) -> None:

@@ -64,14 +64,14 @@ def test_classifies_layer(descriptor: Descriptor, expected: object) -> None:
     [
         (
             layer("application/vnd.cncf.helm"),
-            "of the media type `application/vnd.cncf.helm` is no tar",
+            "of the media type `application/vnd.cncf.helm` is not a tar",
         ),
-        (layer("application/x-guitar"), "is no tar"),
-        (layer(f"{OCI}.tar+xz"), r"`application/vnd.oci.image.layer.v1.tar\+xz` is no tar"),
-        (layer(f"{OCI}.tar+encrypted"), "is no tar"),
-        (layer("application/json"), "is no tar"),
-        (layer(f"{DOCKER}.tar.gzip", urls=True), "downloaded from elsewhere"),
-        (layer("text/markdown", "SKILL.md", urls=True), "downloaded from elsewhere"),
+        (layer("application/x-guitar"), "is not a tar"),
+        (layer(f"{OCI}.tar+xz"), r"`application/vnd.oci.image.layer.v1.tar\+xz` is not a tar"),
+        (layer(f"{OCI}.tar+encrypted"), "is not a tar"),
+        (layer("application/json"), "is not a tar"),
+        (layer(f"{DOCKER}.tar.gzip", urls=True), "hosted outside the registry"),
+        (layer("text/markdown", "SKILL.md", urls=True), "hosted outside the registry"),
     ],
 )
 def test_rejects_unsupported_layer(descriptor: Descriptor, text: str) -> None:

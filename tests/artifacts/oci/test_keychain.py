@@ -90,14 +90,14 @@ def test_config_file_precedence(tmp_path: Path) -> None:
 BROKEN: dict[str, tuple[object, str]] = {
     "no-json": (b"{secret", "is not JSON"),
     "list": ([], "is not a JSON object"),
-    "auths": ({"auths": ["secret"]}, "`auths` that are not an object"),
-    "entry": ({"auths": {"r.example:5000": "secret"}}, "that is not a mapping of texts"),
-    "number": ({"auths": {"r.example:5000": {"auth": 5}}}, "that is not a mapping of texts"),
+    "auths": ({"auths": ["secret"]}, "`auths` field that is not an object"),
+    "entry": ({"auths": {"r.example:5000": "secret"}}, "that is not a mapping of strings"),
+    "number": ({"auths": {"r.example:5000": {"auth": 5}}}, "that is not a mapping of strings"),
     "no-base64": ({"auths": {"r.example:5000": {"auth": "secret%"}}}, "not base64 of `USER:PASSWORD`"),
     "no-colon": ({"auths": {"r.example:5000": {"auth": "c2VjcmV0"}}}, "not base64 of `USER:PASSWORD`"),
     "no-utf-8": ({"auths": {"r.example:5000": {"auth": "//86Og=="}}}, "not base64 of `USER:PASSWORD`"),
-    "helpers": ({"credHelpers": {"a": 1}}, "`credHelpers` that are not an object of texts"),
-    "store": ({"credsStore": ["secret"]}, "`credsStore` that is not a text"),
+    "helpers": ({"credHelpers": {"a": 1}}, "`credHelpers` that is not a mapping of strings"),
+    "store": ({"credsStore": ["secret"]}, "`credsStore` that is not a string"),
     "huge": (b" " * (1 << 20) + b"{}", "is larger than 1 MiB"),
 }
 
@@ -159,12 +159,12 @@ def test_helper_runs_once_per_registry(tmp_path: Path) -> None:
     ("script", "text"),
     [
         ("echo secret >&2; echo secret; exit 3", "failed with status 3"),
-        ("echo secret", "answered something else than a login"),
-        ('echo \'{"Username": "secret"}\'', "answered something else than a login"),
-        ("echo '[\"secret\"]'", "answered something else than a login"),
-        ("yes secret", "answered more than 64 KiB"),
-        ("sleep 60", "did not answer in time"),
-        ("sleep 60 & exec sleep 60", "did not answer in time"),
+        ("echo secret", "returned invalid credentials"),
+        ('echo \'{"Username": "secret"}\'', "returned invalid credentials"),
+        ("echo '[\"secret\"]'", "returned invalid credentials"),
+        ("yes secret", "returned more than 64 KiB"),
+        ("sleep 60", "timed out"),
+        ("sleep 60 & exec sleep 60", "timed out"),
     ],
 )
 def test_helper_error_does_not_leak_output(tmp_path: Path, script: str, text: str) -> None:
@@ -178,10 +178,10 @@ def test_helper_error_does_not_leak_output(tmp_path: Path, script: str, text: st
     ("suffix", "text"),
     [
         ("absent", "`docker-credential-absent` cannot be started"),
-        ("../evil", "cannot be the name of a program"),
-        ("a b", "cannot be the name of a program"),
-        ("a\n", "cannot be the name of a program"),
-        ("a;b", "cannot be the name of a program"),
+        ("../evil", "is not a valid program name"),
+        ("a b", "is not a valid program name"),
+        ("a\n", "is not a valid program name"),
+        ("a;b", "is not a valid program name"),
     ],
 )
 def test_reports_missing_or_invalid_helper(tmp_path: Path, suffix: str, text: str) -> None:

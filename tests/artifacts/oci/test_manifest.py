@@ -45,24 +45,24 @@ def test_detects_document_type(
 
 
 UNUSABLE: dict[str, tuple[object, str]] = {
-    "schema-1": ({"schemaVersion": 1, "fsLayers": []}, "is of Docker's schema 1"),
+    "schema-1": ({"schemaVersion": 1, "fsLayers": []}, "uses Docker schema 1"),
     "no-schema": (without(IMAGE, "schemaVersion"), "has no `schemaVersion` 2"),
     "schema-as-text": (IMAGE | {"schemaVersion": "2"}, "has no `schemaVersion` 2"),
     "schema-as-boolean": (IMAGE | {"schemaVersion": True}, "schema"),
     "artifact-manifest": (
-        IMAGE | {"mediaType": "application/vnd.oci.artifact.manifest.v1+json"}, "of the type `application/"
+        IMAGE | {"mediaType": "application/vnd.oci.artifact.manifest.v1+json"}, "media type `application/"
     ),
-    "type-is-no-text": (IMAGE | {"mediaType": [1]}, r"of the type `\[1\]`"),
-    "index-as-image": (LIST | {"mediaType": MANIFEST}, "and is an index"),
-    "image-as-index": (IMAGE | {"mediaType": INDEX}, "and is an image manifest"),
-    "both": (IMAGE | LIST, "the members of both or none"),
-    "none": ({"schemaVersion": 2}, "the members of both or none"),
+    "type-is-no-text": (IMAGE | {"mediaType": [1]}, r"media type `\[1\]`"),
+    "index-as-image": (LIST | {"mediaType": MANIFEST}, "but is an index"),
+    "image-as-index": (IMAGE | {"mediaType": INDEX}, "but is an image manifest"),
+    "both": (IMAGE | LIST, "must have either"),
+    "none": ({"schemaVersion": 2}, "must have either"),
     "no-config": (without(IMAGE, "config"), "`config` is not a descriptor"),
-    "no-layers": (without(IMAGE, "layers"), "`layers` that are not a list"),
-    "layers-no-list": (IMAGE | {"layers": {}}, "`layers` that are not a list"),
+    "no-layers": (without(IMAGE, "layers"), "`layers` is not a list"),
+    "layers-no-list": (IMAGE | {"layers": {}}, "`layers` is not a list"),
     "layer-no-object": (IMAGE | {"layers": [1]}, r"`layers\[0\]` is not a descriptor"),
     "too-many": (IMAGE | {"layers": [LAYER] * 1001}, "more than 1,000 `layers`"),
-    "manifests-no-list": (LIST | {"manifests": None}, "`manifests` that are not a list"),
+    "manifests-no-list": (LIST | {"manifests": None}, "`manifests` is not a list"),
     "md5": (IMAGE | {"layers": [LAYER | {"digest": "md5:" + "a" * 32}]}, "neither a sha256 nor a sha512"),
     "short-digest": (IMAGE | {"layers": [LAYER | {"digest": "sha256:aa"}]}, "neither a sha256 nor a sha512"),
     "digest-with-path": (
@@ -75,10 +75,10 @@ UNUSABLE: dict[str, tuple[object, str]] = {
     "enormous": (IMAGE | {"layers": [LAYER | {"size": 1 << 60}]}, "not a number of bytes"),
     "no-type": (IMAGE | {"layers": [without(LAYER, "mediaType")]}, "not a media type"),
     "type-with-newline": (IMAGE | {"layers": [LAYER | {"mediaType": "a/b\n"}]}, "not a media type"),
-    "annotations": (IMAGE | {"layers": [LAYER | {"annotations": {"a": 1}}]}, "not an object of texts"),
-    "annotations-list": (IMAGE | {"layers": [LAYER | {"annotations": ["a"]}]}, "not an object of texts"),
+    "annotations": (IMAGE | {"layers": [LAYER | {"annotations": {"a": 1}}]}, "not a mapping of strings"),
+    "annotations-list": (IMAGE | {"layers": [LAYER | {"annotations": ["a"]}]}, "not a mapping of strings"),
     "platform": (LIST | {"manifests": [LAYER | {"platform": "linux"}]}, "platform` is not an object"),
-    "platform-half": (LIST | {"manifests": [LAYER | {"platform": {"os": "linux"}}]}, "has no `os` and"),
+    "platform-half": (LIST | {"manifests": [LAYER | {"platform": {"os": "linux"}}]}, "must have `os` and"),
     "not-an-object": ([IMAGE], "is not a JSON object"),
 }  # fmt: skip
 
@@ -115,11 +115,11 @@ def test_rejects_ambiguous_or_hostile_json(data: bytes, text: str) -> None:
 @pytest.mark.parametrize(
     ("members", "expected_type", "text"),
     [
-        (IMAGE, INDEX, "calls `.*index.*` what is `.*manifest"),
-        (IMAGE, DOCKER_MANIFEST, "calls `.*docker.*` what is `.*oci"),
-        (without(IMAGE, "mediaType"), INDEX, "what is an image manifest"),
-        (without(LIST, "mediaType"), MANIFEST, "what is an index"),
-        (IMAGE, TAR, "calls `.*tar` what is"),
+        (IMAGE, INDEX, "declares `.*index.*`, but the document is `.*manifest"),
+        (IMAGE, DOCKER_MANIFEST, "declares `.*docker.*`, but the document is `.*oci"),
+        (without(IMAGE, "mediaType"), INDEX, "the document is an image manifest"),
+        (without(LIST, "mediaType"), MANIFEST, "the document is an index"),
+        (IMAGE, TAR, "declares `.*tar`, but the document is"),
     ],
 )
 def test_rejects_conflicting_media_type(members: dict[str, Any], expected_type: str, text: str) -> None:
@@ -128,6 +128,6 @@ def test_rejects_conflicting_media_type(members: dict[str, Any], expected_type: 
         parse_document(data, expected_type, None)
     assert raised.value.reason is Reason.ARTIFACT_UNSAFE
     if expected_type != TAR:
-        with pytest.raises(OciError, match="the registry calls") as header_error:
+        with pytest.raises(OciError, match="the registry declares") as header_error:
             parse_document(data, None, expected_type)
         assert header_error.value.reason is Reason.ARTIFACT_FETCH_FAILED

@@ -70,7 +70,7 @@ def test_reports_mirror_and_registry_errors() -> None:
         failure = failure_of(origin_at(server, image), server, mirror, **mirrored(mirror, server))
     assert failure.reason is Reason.ARTIFACT_NOT_FOUND
     assert f"`{server.host}` does not have `{image['digest']}`" in failure.message
-    assert f"before, its mirror failed: access was denied by `{mirror.host}`" in failure.message
+    assert f"the mirror also failed: access was denied by `{mirror.host}`" in failure.message
 
 
 def test_registry_credentials_are_not_sent_to_mirror(tmp_path: Path) -> None:

@@ -65,9 +65,9 @@ def test_parses_digest_reference(name: str, host: str, repository: str) -> None:
         (f"ghcr.io:99999/a@{DIGEST}", "is not a registry"),
         (f"user:word@ghcr.io/a@{DIGEST}", "is not a registry"),
         (f"ghcr.io\\@evil/a@{DIGEST}", "is not a registry"),
-        ("ghcr.io/a", "names no sha256 digest"),
-        (f"ghcr.io/a@sha256:{'A' * 64}", "names no sha256 digest"),
-        (f"ghcr.io/a@sha512:{'a' * 128}", "names no sha256 digest"),
+        ("ghcr.io/a", "has no sha256 digest"),
+        (f"ghcr.io/a@sha256:{'A' * 64}", "has no sha256 digest"),
+        (f"ghcr.io/a@sha512:{'a' * 128}", "has no sha256 digest"),
     ],
 )
 def test_rejects_malformed_reference(reference: str, text: str) -> None:

@@ -40,17 +40,17 @@ def in_turn(*answers: Answer) -> Answer:
 
 
 STATUSES: dict[str, tuple[Answer, Reason, str]] = {
-    "401": (replying(401), FAILED, "asks for credentials in a way that is not known"),
+    "401": (replying(401), FAILED, "unsupported authentication challenge"),
     "401-strange": (
-        replying(401, WWW_Authenticate="Negotiate"), FAILED, "asks for credentials in a way that is not known"
+        replying(401, WWW_Authenticate="Negotiate"), FAILED, "unsupported authentication challenge"
     ),
     "401-basic": (replying(401, WWW_Authenticate='Basic realm="x"'), FAILED, "access was denied by"),
     "403": (replying(403), FAILED, "access was denied by"),
     "404": (replying(404), NOT_FOUND, "does not have `sha256:"),
     "410": (replying(410), NOT_FOUND, "does not have `sha256:"),
-    "418": (replying(418), FAILED, "answered 418"),
-    "204": (replying(204, b""), FAILED, "answered 204"),
-    "206": (replying(206), FAILED, "answered 206"),
+    "418": (replying(418), FAILED, "HTTP 418"),
+    "204": (replying(204, b""), FAILED, "HTTP 204"),
+    "206": (replying(206), FAILED, "HTTP 206"),
 }  # fmt: skip
 
 
@@ -102,8 +102,8 @@ def test_retries_transient_errors(broken: Callable[[Library], Answer]) -> None:
 @pytest.mark.parametrize(
     ("name", "text"),
     [
-        ("500", "answered 500"),
-        ("429", "limits how often it may be asked"),
+        ("500", "HTTP 500"),
+        ("429", "is rate limiting requests"),
         ("hangs-up", "the connection to"),
         ("rubbish", "the connection to"),
         ("breaks-off", "the connection to"),
@@ -146,7 +146,7 @@ def test_slow_registry_times_out(answer: Answer) -> None:
         failure = failure_of(origin_at(server, image), server, context=FetchContext(timeouts=timeouts))
         assert time.monotonic() - started < 3 * (timeouts.headers + timeouts.body)
     assert failure.reason is FAILED
-    assert f"`{server.host}` did not answer in time" in failure.message
+    assert f"`{server.host}` timed out" in failure.message
 
 
 def test_timeout_covers_whole_artifact() -> None:
@@ -161,7 +161,7 @@ def test_timeout_covers_whole_artifact() -> None:
     with serving(slow) as server:
         failure = failure_of(origin_at(server, image), server, context=FetchContext(timeouts=timeouts))
         assert len(server.requests) < 30
-    assert "did not answer in time" in failure.message
+    assert "timed out" in failure.message
 
 
 @contextmanager

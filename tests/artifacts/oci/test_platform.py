@@ -41,8 +41,8 @@ def test_selects_first_matching_platform(wanted: str, platforms: list[str | None
         (["linux/arm64", "linux/arm/v7", "linux/arm64"], "are `linux/arm64`, `linux/arm/v7`$"),
         (["linux/amd64/v2"], "are `linux/amd64/v2`$"),
         ([None, None], "are `none`$"),
-        (["unknown/unknown"], "no image at all$"),
-        ([], "no image at all$"),
+        (["unknown/unknown"], "the index is empty$"),
+        ([], "the index is empty$"),
         ([f"linux/a{number}" for number in range(12)], "`linux/a7` and 4 more$"),
     ],
 )

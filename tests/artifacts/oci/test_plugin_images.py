@@ -189,7 +189,7 @@ def test_tampered_manifest_is_not_pinned(registry_server: RegistryServer, builda
     kept.write_bytes(kept.read_bytes().replace(b"linux", b"Linux") + b" ")
     reference = f"{registry_server.host}/plugins/tampered:v1"
     assert "failed verification" not in expect_pull_failure(reference, registry_server).cause
-    assert f"calls `{digest}` what is" in expect_pull_failure(reference, registry_server).cause
+    assert f"reported the digest `{digest}`" in expect_pull_failure(reference, registry_server).cause
     assert f"expected `{digest}`" in expect_pull_failure(f"{reference}@{digest}", registry_server).cause
 
 
@@ -223,19 +223,19 @@ def test_failed_layer_download_is_not_pinned() -> None:
     with serving(answer) as server:
         failure = expect_fetch_error(f"{server.host}/a:v1", server)
     assert failure.reason is Reason.ARTIFACT_FETCH_FAILED
-    assert "answered 503" in failure.message
+    assert "HTTP 503" in failure.message
 
 
 UNREADABLE: dict[str, tuple[Callable[[Library], Json], SizeLimits, str]] = {
     "too-large": (
         lambda library: library.image(library.blob(ordinary_tar({"x": b"x" * 5000}, "w"))),
         SizeLimits(content=4000),
-        "the artifact holds more than 100 MiB",
+        "the artifact contains more than 100 MiB",
     ),
     "too-many-entries": (
         lambda library: library.image(library.blob(ordinary_tar({f"{n}": b"" for n in range(9)}, "w"))),
         SizeLimits(entries=5),
-        "the artifact holds more than 10,000 entries",
+        "the artifact contains more than 10,000 entries",
     ),
     "unsafe": (
         lambda library: library.image(library.blob(ordinary_tar({"../x": b""}, "w"))),
@@ -245,7 +245,7 @@ UNREADABLE: dict[str, tuple[Callable[[Library], Json], SizeLimits, str]] = {
     "no-archive": (
         lambda library: library.image(library.blob(b"text", "text/plain")),
         SizeLimits(),
-        "it cannot be used: a layer of the media type `text/plain` is no tar archive and has no title",
+        "it cannot be used: a layer of the media type `text/plain` is not a tar archive and has no title",
     ),
     "other-platform": (
         lambda library: library.index(
@@ -272,7 +272,10 @@ def test_unreadable_image_is_pinned_with_note(
 def test_wrong_digest_header_is_a_pull_failure() -> None:
     with serving(replying(200, b"{}", Docker_Content_Digest=digest_of(b"other"))) as server:
         cause = expect_pull_failure(f"{server.host}/a:v1", server).cause
-        assert cause == f"`{server.host}` calls `{digest_of(b'other')}` what is `{digest_of(b'{}')}`"
+        assert (
+            cause == f"`{server.host}` reported the digest `{digest_of(b'other')}`, "
+            f"but the content has `{digest_of(b'{}')}`"
+        )
 
 
 @pytest.mark.parametrize("name", ["a:v1", f"a@{digest_of(b'x')}"])

@@ -64,7 +64,7 @@ def test_redirect_target_cannot_request_credentials(tmp_path: Path) -> None:
     ):
         keys = keychain(tmp_path, server.host, other.host)
         failure = failure_of(origin_at(server, image), server, other, keychain=keys)
-        assert "in a way that is not known here" in failure.message
+        assert "unsupported authentication challenge" in failure.message
         assert set(sent(server.requests) + sent(other.requests)) == {None}
 
 
@@ -111,5 +111,5 @@ def test_does_not_read_redirect_body() -> None:
 def test_stops_redirect_loop() -> None:
     library, image = simple()
     with serving(redirect_blobs(library, lambda digest: f"/v2/x/blobs/{digest}")) as server:
-        assert "redirects without end" in failure_of(origin_at(server, image), server).message
+        assert "redirects too many times" in failure_of(origin_at(server, image), server).message
         assert len(server.requests) == 7

@@ -297,7 +297,9 @@ def test_reports_missing_or_wrong_password(
     keys = keychain(tmp_path, server.host, **entry) if entry else Keychain({})
     failure = failure_of(server.origin("guarded", digest), keychain=keys)
     assert f"access was denied by `{server.host}`" in failure.message
-    assert ("to the login that is configured" if entry else "no login is configured") in failure.message
+    assert (
+        "with the configured credentials" if entry else "no credentials are configured"
+    ) in failure.message
 
 
 def test_password_is_not_logged(

@@ -98,7 +98,7 @@ def test_nested_index_depth_limit() -> None:
     library = Library()
     with serving(library.answer) as server:
         assert fetch(origin_at(server, nested(library, 2)), server).files
-        assert "indexes lead to indexes" in failure_of(origin_at(server, nested(library, 3)), server).message
+        assert "indexes are nested" in failure_of(origin_at(server, nested(library, 3)), server).message
 
 
 def test_does_not_download_well_known_blobs() -> None:
@@ -149,7 +149,7 @@ def test_mismatch_error_names_both_digests_and_host(part: str) -> None:
     assert f"from `{server.host}`" in failure.message
     assert failure.hint
     assert "tampered" in failure.hint
-    assert "pin is wrong" in failure.hint
+    assert "check the digest" in failure.hint
 
 
 @pytest.mark.parametrize("added", [-1, 1], ids=["smaller", "larger"])
@@ -188,7 +188,7 @@ def test_rejects_conflicting_content_type() -> None:
     library.contents[image["digest"]] = library.contents[image["digest"]][0], INDEX
     with serving(library.answer) as server:
         failure = failure_of(origin_at(server, image), server)
-    assert (failure.reason, "the registry calls" in failure.message) == (FAILED, True)
+    assert (failure.reason, "the registry declares" in failure.message) == (FAILED, True)
 
 
 def endless(request: Request) -> None:

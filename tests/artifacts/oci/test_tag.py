@@ -129,20 +129,24 @@ def test_rejects_wrong_digest_header(claimed: str) -> None:
         error = resolve_error(f"{server.host}/a:v1", server)
     assert error.reason is MISMATCH
     assert error.affects_kubelet
-    assert f"what is `{digest_of(DATA)}`" in error.message
+    assert f"the content has `{digest_of(DATA)}`" in error.message
 
 
 IMAGE_ERRORS: dict[str, tuple[Answer, Reason, str]] = {
     "404": (replying(404), NOT_FOUND, "does not have the tag `v1`"),
     "410": (replying(410), NOT_FOUND, "does not have the tag `v1`"),
-    "401": (replying(401), FAILED, "asks for credentials in a way that is not known"),
+    "401": (replying(401), FAILED, "unsupported authentication challenge"),
     "401-basic": (replying(401, WWW_Authenticate="Basic"), FAILED, "access was denied by"),
     "403": (replying(403), FAILED, "access was denied by"),
     "no-json": (replying(200), UNSAFE, "its manifest is not JSON"),
     "no-manifest": (replying(200, b"{}"), UNSAFE, "has no `schemaVersion` 2"),
-    "schema-1": (replying(200, b'{"schemaVersion":1}'), UNSAFE, "Docker's schema 1"),
+    "schema-1": (replying(200, b'{"schemaVersion":1}'), UNSAFE, "Docker schema 1"),
     "large": (replying(200, b" " * ((4 << 20) + 1)), TOO_LARGE, "larger than 4 MiB"),
-    "other-media-type": (replying(200, DATA, Content_Type=MANIFEST), FAILED, "the registry calls `applica"),
+    "other-media-type": (
+        replying(200, DATA, Content_Type=MANIFEST),
+        FAILED,
+        "the registry declares `applica",
+    ),
 }
 
 
@@ -164,11 +168,14 @@ def test_denied_token_affects_kubelet() -> None:
 
 
 OUTAGES: dict[str, tuple[Answer, str]] = {
-    "429": (replying(429), "limits how often"),
-    "500": (replying(500), "answered 500"),
-    "503": (replying(503), "answered 503"),
-    "stalls": (stall(5), "did not answer in time"),
-    "redirects-to-plain-text": (replying(302, Location="http://127.0.0.1:9/"), "which has no TLS"),
+    "429": (replying(429), "rate limiting"),
+    "500": (replying(500), "HTTP 500"),
+    "503": (replying(503), "HTTP 503"),
+    "stalls": (stall(5), "timed out"),
+    "redirects-to-plain-text": (
+        replying(302, Location="http://127.0.0.1:9/"),
+        "which is not a valid HTTPS URL",
+    ),
 }
 
 
@@ -240,4 +247,4 @@ def test_registry_error_takes_precedence_over_mirror_error(status: int, affects_
     with serving(replying(404)) as mirror, serving(replying(status)) as server:
         error = resolve_error(f"{server.host}/a:v1", server, mirror, **mirrored(mirror, server))
     assert error.affects_kubelet is affects_kubelet
-    assert "before, its mirror failed" in error.message
+    assert "the mirror also failed" in error.message
