@@ -10,7 +10,7 @@ import pytest
 import kagent_render
 from kagent_render import Options, Project, RenderError
 from tests.cli.team import LOCK, edit, write_team
-from tests.docs.markdown import blocks, page
+from tests.docs.markdown import code_blocks, read_page
 from tests.running import run, tree
 from tests.source.git_repositories import git
 
@@ -115,5 +115,5 @@ def test_offline_does_not_block_callers_sockets(root: Path) -> None:
 def test_examples_in_guide_run(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(root.parent)
     edit(root / "lead.yaml", "You lead.", "You decide.")
-    exec("\n".join(block.text for block in blocks(page("docs/guides/python-api.md"), "python")), {})
+    exec("\n".join(block.text for block in code_blocks(read_page("docs/guides/python-api.md"), "python")), {})
     assert Project.open(root).check().ok

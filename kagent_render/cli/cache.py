@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 import os
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -16,7 +16,9 @@ from kagent_render.api.source_identity import format_source
 from kagent_render.artifacts.cache import (
     ORPHAN_GRACE_SECONDS,
     PRUNE_ALL,
+    CacheStats,
     PruneCutoff,
+    PrunedFile,
     prune_cache,
     read_cache_stats,
 )
@@ -31,12 +33,6 @@ from kagent_render.pipeline.cache import (
     remove_render_cache,
     render_cache_size,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from kagent_render.artifacts.cache import CacheStats, PrunedFile
-
 
 _DEFAULT_MAX_AGE_DAYS = 30
 _DAY_SECONDS = 24 * 60 * 60

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 import click
 
@@ -12,13 +12,8 @@ from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import print_diagnostics, print_document, print_summary
 from kagent_render.diagnostics.text import Style, printable
 from kagent_render.diagnostics.wording import plural
-from kagent_render.pipeline.prune import PrunedRoot, PruneRequest, prune_roots
+from kagent_render.pipeline.prune import PrunedPair, PrunedRoot, PruneRequest, prune_roots
 from kagent_render.pipeline.results import exit_code_for
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from kagent_render.pipeline.prune import PrunedPair
 
 
 @click.command()

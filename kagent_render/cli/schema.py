@@ -5,9 +5,10 @@ from __future__ import annotations
 import json
 import shlex
 import sys
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -25,10 +26,6 @@ from kagent_render.fs import OutputError
 from kagent_render.output import disk
 from kagent_render.output.disk import DiskOutput
 from kagent_render.output.plan import kustomization_text
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
 
 _DIRECTORY = click.Path(file_okay=False, path_type=Path)
 

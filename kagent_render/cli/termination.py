@@ -13,13 +13,10 @@ import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Final, NoReturn
+from types import FrameType
+from typing import Final, NoReturn
 
 from kagent_render.errors import RenderError
-
-if TYPE_CHECKING:
-    from types import FrameType
-
 
 _STDOUT_GRACE_SECONDS: Final = 2.0
 """How long a write to stdout may continue after SIGTERM."""

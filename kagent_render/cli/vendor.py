@@ -5,8 +5,9 @@ from __future__ import annotations
 import os
 import sys
 from collections import Counter
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -27,14 +28,8 @@ from kagent_render.diagnostics.text import Style, printable
 from kagent_render.diagnostics.wording import format_size, plural
 from kagent_render.pipeline.options import network_guard
 from kagent_render.pipeline.results import RootReport, exit_code_for
-from kagent_render.pipeline.vendor import check_vendored_roots, vendor_roots
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from kagent_render.pipeline.roots import Root
-    from kagent_render.pipeline.vendor import VendoredRoot
-
+from kagent_render.pipeline.roots import Root
+from kagent_render.pipeline.vendor import VendoredRoot, check_vendored_roots, vendor_roots
 
 _MAX_LISTED_ARTIFACTS = 12
 """If more artifacts than this changed, they are listed only with `--verbose`."""

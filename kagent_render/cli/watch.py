@@ -7,9 +7,10 @@ import os
 import signal
 import sys
 import time
+from collections.abc import Sequence
 from contextlib import closing, suppress
 from pathlib import Path, PurePosixPath
-from typing import TYPE_CHECKING, NoReturn
+from typing import NoReturn
 
 import click
 
@@ -20,18 +21,13 @@ from kagent_render.cli.render import format_render_summary, render_roots
 from kagent_render.cli.report import print_diagnostics
 from kagent_render.cli.watcher import FileWatcher, PathKind, RootFilter, is_relevant, wait_for_changes
 from kagent_render.console import report_error
+from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.diagnostics.text import Style, format_counts, printable
 from kagent_render.errors import RenderError
+from kagent_render.pipeline.results import RootReport
+from kagent_render.pipeline.roots import Root
 from kagent_render.source.discovery import list_source_files
 from kagent_render.source.globs import DEFAULT_SOURCES, compile_filter
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from kagent_render.diagnostics.model import Diagnostic
-    from kagent_render.pipeline.results import RootReport
-    from kagent_render.pipeline.roots import Root
-
 
 _CLEAR_SCREEN = "\033[2J\033[H"
 

@@ -5,9 +5,11 @@ from __future__ import annotations
 import os
 import re
 import time
+from collections.abc import Callable, Generator, Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from typing import TYPE_CHECKING, Final, Protocol
+from pathlib import Path
+from typing import Final, Protocol
 
 import watchfiles
 
@@ -15,11 +17,7 @@ from kagent_render.api.paths import CONFIG_FILE
 from kagent_render.errors import RenderError
 from kagent_render.source.discovery import is_kustomization
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Iterable, Sequence
-    from pathlib import Path
-
-    Changes = Generator[set[tuple[watchfiles.Change, str]], None, None]
+Changes = Generator[set[tuple[watchfiles.Change, str]], None, None]
 
 _STEP_MS: Final = 20
 _POLL_MS: Final = 100

@@ -17,34 +17,27 @@ import sqlite3
 import stat
 import sys
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 
 import click
 
 from kagent_render import __version__
 from kagent_render.api.decoding import DecodedDocument, decode_document, restore_decoded
 from kagent_render.api.serialization import deserialize_resource, serialize_resource
+from kagent_render.compile.policy import Policy
+from kagent_render.diagnostics.model import ObjectRef
 from kagent_render.formats.document import Document
+from kagent_render.fs import Reader
+from kagent_render.graph.tree import AgentNode
+from kagent_render.lock.inputs import CompiledPair
+from kagent_render.lock.retention import LockHistory
+from kagent_render.source.config import RenderConfig
 from kagent_render.source.discovery import Sources, discover_sources
 from kagent_render.source.objects import CachedFile, CachedLocator
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping
-
-    from _typeshed import ReadableBuffer as Buffer
-
-    from kagent_render.compile.policy import Policy
-    from kagent_render.diagnostics.model import ObjectRef
-    from kagent_render.fs import Reader
-    from kagent_render.graph.tree import AgentNode
-    from kagent_render.lock.inputs import CompiledPair
-    from kagent_render.lock.retention import LockHistory
-    from kagent_render.source.config import RenderConfig
-
 
 ARTIFACT_CACHE_DIRECTORY = "artifacts"
 """The subdirectory of the cache directory that contains downloaded artifacts."""
@@ -178,7 +171,7 @@ class SqliteRenderCache:
             self._connection.close()
 
 
-def _checksum(key: str, content: Buffer) -> bytes:
+def _checksum(key: str, content: bytes | memoryview) -> bytes:
     digest = hashlib.sha256(key.encode())
     digest.update(content)
     return digest.digest()

@@ -3,24 +3,30 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from kagent_render.agentplugin.model import ResolvedImages
+from kagent_render.api.hub import ArtifactSource
 from kagent_render.compile.capabilities.loader import load_catalog
+from kagent_render.compile.skills import Packages
 from kagent_render.diagnostics.model import (
     Diagnostic,
+    PairRef,
     PlatformAgentRef,
     Severity,
     deduplicate,
     escalate_warnings,
 )
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.fs import OutputReader
+from kagent_render.output.layout import Owner
 from kagent_render.output.sync import report_unmanaged
 from kagent_render.pipeline.cache import open_render_cache, read_sources
 from kagent_render.pipeline.drift import AgentDriftReport, DriftReport, OutputDiff, changed_paths
 from kagent_render.pipeline.history import CommittedHistory, History
-from kagent_render.pipeline.options import RunOptions
+from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.plan import (
     PlannedOutput,
     find_orphans_in_use,
@@ -31,23 +37,13 @@ from kagent_render.pipeline.plan import (
 from kagent_render.pipeline.prepare import Preparation, prepare
 from kagent_render.pipeline.records import read_records
 from kagent_render.pipeline.results import AgentReport, PairReport, RootReport, derive_conditions
-from kagent_render.pipeline.roots import open_output
+from kagent_render.pipeline.roots import Root, open_output
 from kagent_render.pipeline.usage import names_in_use
+from kagent_render.source.config import RenderConfig
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping
-
     from kagent_render.agentplugin.component import LockedPlatformAgent
-    from kagent_render.agentplugin.model import ResolvedImages
-    from kagent_render.api.hub import ArtifactSource
-    from kagent_render.compile.skills import Packages
-    from kagent_render.diagnostics.model import PairRef
-    from kagent_render.fs import OutputReader
-    from kagent_render.output.layout import Owner
-    from kagent_render.pipeline.options import Progress
-    from kagent_render.pipeline.roots import Root
     from kagent_render.pipeline.summary import ProjectSummary
-    from kagent_render.source.config import RenderConfig
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,33 +11,28 @@ from __future__ import annotations
 import dataclasses
 import re
 from collections import defaultdict
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Final
 
+from kagent_render.api.hub import AgentTemplate, ArtifactSource, Inventory, ManifestObject
 from kagent_render.api.source_identity import source_identity
 from kagent_render.compile.skills import artifact_fields
-from kagent_render.diagnostics.model import Diagnostic, PairRef, PlatformAgentRef, SourcePosition
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, PairRef, PlatformAgentRef, SourcePosition
 from kagent_render.diagnostics.reasons import Condition, Reason
 from kagent_render.diagnostics.wording import find_first_differing_line
-from kagent_render.output.layout import ATTRIBUTES, FileRole, classify_path, lock_path, manifest_path
-from kagent_render.output.plan import attributes_text
-from kagent_render.output.sync import compare_output, report_unmanaged
+from kagent_render.formats.document import Document
+from kagent_render.fs import OutputReader
+from kagent_render.output.layout import ATTRIBUTES, FileRole, Owner, classify_path, lock_path, manifest_path
+from kagent_render.output.plan import OutputPlan, attributes_text
+from kagent_render.output.sync import Comparison, compare_output, report_unmanaged
+from kagent_render.pipeline.plan import LockedPair, PlannedOutput
+from kagent_render.source.config import RenderConfig
 from kagent_render.target.registry import get_target
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from kagent_render.agentplugin.component import LockedPlatformAgent
-    from kagent_render.api.hub import AgentTemplate, ArtifactSource, Inventory, ManifestObject
-    from kagent_render.diagnostics.model import FieldPath
-    from kagent_render.formats.document import Document
-    from kagent_render.fs import OutputReader
     from kagent_render.lock.model import Lock, LockedArtifact
     from kagent_render.lock.staleness import StaleCause
-    from kagent_render.output.layout import Owner
-    from kagent_render.output.plan import OutputPlan
-    from kagent_render.output.sync import Comparison
-    from kagent_render.pipeline.plan import LockedPair, PlannedOutput
-    from kagent_render.source.config import RenderConfig
 
 
 RENDER_HINT: Final = "run `kagent-render render` and commit the result"

@@ -3,34 +3,28 @@
 from __future__ import annotations
 
 import functools
+from collections.abc import Collection, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from kagent_render.api.paths import AGENT_PLUGINS, LOCK
 from kagent_render.api.renderconfig import read_config
 from kagent_render.errors import RenderError
-from kagent_render.fs import MovedDirectory, ReadError, Subdirectory
+from kagent_render.fs import MovedDirectory, Reader, ReadError, Subdirectory
 from kagent_render.git.repository import RepositoryError, head_commit, is_unborn
 from kagent_render.lock.retention import (
+    LockHistory,
     decode_histories,
     drop_pruned,
     encode_histories,
     merge_histories,
     read_history,
 )
-from kagent_render.pipeline.cache import cache_key, program_fingerprint
-from kagent_render.pipeline.roots import find_merge_heads, open_commit
+from kagent_render.pipeline.cache import RenderCache, cache_key, program_fingerprint
+from kagent_render.pipeline.options import RunOptions
+from kagent_render.pipeline.roots import Root, find_merge_heads, open_commit
 from kagent_render.source.config import config_path, output_path, rank_previous_outputs, roots_among
 from kagent_render.source.readers import GitRevision
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
-
-    from kagent_render.fs import Reader
-    from kagent_render.lock.retention import LockHistory
-    from kagent_render.pipeline.cache import RenderCache
-    from kagent_render.pipeline.options import RunOptions
-    from kagent_render.pipeline.roots import Root
 
 
 class History(Protocol):

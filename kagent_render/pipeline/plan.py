@@ -5,19 +5,23 @@ from __future__ import annotations
 import dataclasses
 import hashlib
 from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kagent_render.api.syntax import is_dns_subdomain
-from kagent_render.diagnostics.model import Diagnostic, SourcePosition
+from kagent_render.diagnostics.model import Diagnostic, PairRef, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.formats.document import Document
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.formats.yaml_writer import dump_yaml
-from kagent_render.lock.retention import select_retained
+from kagent_render.fs import OutputReader
+from kagent_render.lock.inputs import CompiledPair
+from kagent_render.lock.retention import LockHistory, select_retained
 from kagent_render.output.configmap import MAX_CONFIG_MAP_BYTES, packaged_size
-from kagent_render.output.layout import FileRole, classify_path, lock_path, manifest_path
-from kagent_render.output.plan import OutputPlan, PairOutput, plan_output
+from kagent_render.output.layout import FileRole, Owner, classify_path, lock_path, manifest_path
+from kagent_render.output.plan import AgentOutput, OutputPlan, PairOutput, plan_output
 from kagent_render.pipeline.cache import (
     CachedPair,
     RenderCache,
@@ -28,21 +32,12 @@ from kagent_render.pipeline.cache import (
     root_cache_key,
 )
 from kagent_render.pipeline.history import History, effective_history
+from kagent_render.pipeline.prepare import PairOutcome, Preparation
+from kagent_render.source.config import RenderConfig
 from kagent_render.target.registry import detect_target, get_target, target_for_manifest
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-
-    from kagent_render.diagnostics.model import PairRef
-    from kagent_render.formats.document import Document
-    from kagent_render.fs import OutputReader
-    from kagent_render.lock.inputs import CompiledPair
     from kagent_render.lock.model import Lock
-    from kagent_render.lock.retention import LockHistory
-    from kagent_render.output.layout import Owner
-    from kagent_render.output.plan import AgentOutput
-    from kagent_render.pipeline.prepare import PairOutcome, Preparation
-    from kagent_render.source.config import RenderConfig
 
 
 _TOO_LARGE_HINT: Final = "shorten the prompts, or move some of the sub-agents to a separate pair"

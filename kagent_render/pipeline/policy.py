@@ -2,21 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
+from kagent_render.api.hub import Harness
 from kagent_render.compile.policy import Policy
+from kagent_render.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.source.config import TARGETS
+from kagent_render.source.config import TARGETS, RenderConfig
 from kagent_render.target.base import Setting
 from kagent_render.target.registry import get_target
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from kagent_render.api.hub import Harness
-    from kagent_render.diagnostics.model import Diagnostic, FieldPath
-    from kagent_render.source.config import RenderConfig
-
 
 _INVALID_VALUE_HINT = "use a value that the target accepts"
 

@@ -9,22 +9,33 @@ from __future__ import annotations
 
 import dataclasses
 from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING
 
-from kagent_render.agentplugin.model import PlatformAgents, has_platform_agents
-from kagent_render.api.decoding import decode_document, decode_documents
+from kagent_render.agentplugin.model import PlatformAgents, ResolvedImages, has_platform_agents
+from kagent_render.api.decoding import DecodedDocument, decode_document, decode_documents
+from kagent_render.api.hub import AgentTemplate, ArtifactSource, Harness, Inventory
 from kagent_render.api.paths import has_valid_path
 from kagent_render.compile.adapters import get_adapter
 from kagent_render.compile.assemble import assemble_bundle
-from kagent_render.compile.capabilities import choose_record
+from kagent_render.compile.capabilities import CapabilityRecord, choose_record
 from kagent_render.compile.env import Provenance
-from kagent_render.compile.resolve import resolve_template
-from kagent_render.compile.skills import artifact_fields
-from kagent_render.diagnostics.model import Severity, deduplicate, escalate_warnings
+from kagent_render.compile.policy import Policy
+from kagent_render.compile.resolve import Resolution, ResolvedTemplate, resolve_template
+from kagent_render.compile.skills import Packages, artifact_fields
+from kagent_render.diagnostics.model import (
+    Diagnostic,
+    ObjectRef,
+    PairRef,
+    Severity,
+    deduplicate,
+    escalate_warnings,
+)
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.graph.attachment import resolve_pairs
+from kagent_render.formats.document import Document
+from kagent_render.graph.attachment import PairGraph, resolve_pairs
+from kagent_render.graph.tree import AgentNode, AgentTree
 from kagent_render.lock.inputs import CompiledPair, DigestedInventory, digest_specs
 from kagent_render.pipeline.policy import (
     build_policy,
@@ -34,36 +45,20 @@ from kagent_render.pipeline.policy import (
     effective_snapshot_location,
     effective_worker_pool,
 )
-from kagent_render.pipeline.records import check_records_used
+from kagent_render.pipeline.records import RecordSet, check_records_used
 from kagent_render.pipeline.usage import (
     check_in_use,
     collect_templates,
     find_invalid_harnesses,
     find_invalid_templates,
 )
+from kagent_render.source.config import RenderConfig
 from kagent_render.target.base import ActorTemplate, Manifest
 from kagent_render.target.boundary import CompiledBoundary, compile_boundary
 from kagent_render.target.registry import get_target
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-
-    from kagent_render.agentplugin.model import ResolvedImages
-    from kagent_render.api.decoding import DecodedDocument
-    from kagent_render.api.hub import AgentTemplate, ArtifactSource, Harness, Inventory
-    from kagent_render.compile.capabilities import CapabilityRecord
-    from kagent_render.compile.policy import Policy
-    from kagent_render.compile.resolve import Resolution, ResolvedTemplate
-    from kagent_render.compile.skills import Packages
-    from kagent_render.diagnostics.model import Diagnostic, ObjectRef, PairRef
-    from kagent_render.formats.document import Document
-    from kagent_render.graph.attachment import PairGraph
-    from kagent_render.graph.tree import AgentNode, AgentTree
-    from kagent_render.pipeline.records import RecordSet
-    from kagent_render.source.config import RenderConfig
-
-    Fetch = Callable[[Sequence[ArtifactSource]], Packages]
-    Resolve = Callable[[Sequence[str]], ResolvedImages]
+Fetch = Callable[[Sequence[ArtifactSource]], Packages]
+Resolve = Callable[[Sequence[str]], ResolvedImages]
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from kagent_render.api.paths import KUSTOMIZATION
 from kagent_render.diagnostics.model import Diagnostic, PairRef, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.errors import RenderError
+from kagent_render.formats.document import Document
 from kagent_render.formats.yaml_reader import read_yaml
 from kagent_render.formats.yaml_writer import dump_yaml
-from kagent_render.fs import ReadError, Subdirectory
+from kagent_render.fs import OutputReader, ReadError, Subdirectory
 from kagent_render.git.repository import RepositoryError
 from kagent_render.lock.io import LockProblem, read_lock, set_retained
 from kagent_render.lock.retention import (
@@ -26,12 +27,19 @@ from kagent_render.lock.retention import (
     select_retained,
 )
 from kagent_render.output.disk import DiskOutput, lock_output
-from kagent_render.output.layout import FileRole, classify_path, lock_path, manifest_path, pair_directory
+from kagent_render.output.layout import (
+    FileRole,
+    Owner,
+    classify_path,
+    lock_path,
+    manifest_path,
+    pair_directory,
+)
 from kagent_render.output.plan import OutputPlan, PairOutput, pair_kustomization, plan_output
 from kagent_render.output.sync import compare_output, write_plan
 from kagent_render.pipeline.cache import InMemoryRenderCache, read_sources
-from kagent_render.pipeline.history import CommittedHistory, MergedHistory
-from kagent_render.pipeline.options import RunOptions
+from kagent_render.pipeline.history import CommittedHistory, History, MergedHistory
+from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.plan import (
     find_orphans_in_use,
     find_other_target_manifests,
@@ -39,28 +47,17 @@ from kagent_render.pipeline.plan import (
     uses_config_maps,
 )
 from kagent_render.pipeline.results import RootReport
-from kagent_render.pipeline.roots import open_roots, require_work_tree, translate_output_errors
+from kagent_render.pipeline.roots import Root, open_roots, require_work_tree, translate_output_errors
 from kagent_render.pipeline.usage import (
+    DeclaredOwners,
     find_declared_owners,
     find_in_use_files,
     in_use_documents_valid,
     names_in_use,
 )
+from kagent_render.source.config import RenderConfig
 from kagent_render.source.readers import GitRevision
 from kagent_render.target.registry import newest_target
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
-
-    from kagent_render.formats.document import Document
-    from kagent_render.fs import OutputReader
-    from kagent_render.output.layout import Owner
-    from kagent_render.pipeline.history import History
-    from kagent_render.pipeline.options import Progress
-    from kagent_render.pipeline.roots import Root
-    from kagent_render.pipeline.usage import DeclaredOwners
-    from kagent_render.source.config import RenderConfig
-
 
 _MAX_FILE_BYTES = 64 * 1024 * 1024
 

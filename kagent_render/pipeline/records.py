@@ -2,35 +2,29 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from kagent_render.api.hub import Harness
 from kagent_render.compile.adapters import get_adapter
+from kagent_render.compile.capabilities import CapabilityRecord
 from kagent_render.compile.capabilities.loader import (
     RECORD_API_VERSION,
     RECORD_KIND,
     RecordInvalidError,
     read_custom_record,
 )
-from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
+from kagent_render.compile.policy import Policy
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
 from kagent_render.formats.json import CanonicalFormError, json_digest
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
-from kagent_render.fs import ReadError
+from kagent_render.fs import Listing, Reader, ReadError
 from kagent_render.pipeline.policy import effective_image
-from kagent_render.source.config import is_in_nested_root
+from kagent_render.source.config import RenderConfig, is_in_nested_root
 from kagent_render.source.globs import compile_filter, literal_prefix
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-
-    from kagent_render.api.hub import Harness
-    from kagent_render.compile.capabilities import CapabilityRecord
-    from kagent_render.compile.policy import Policy
-    from kagent_render.diagnostics.model import FieldPath
-    from kagent_render.fs import Listing, Reader
-    from kagent_render.source.config import RenderConfig
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from kagent_render.api.paths import LOCK
 from kagent_render.diagnostics.model import Diagnostic, PairRef, deduplicate, escalate_warnings
 from kagent_render.errors import RenderError
 from kagent_render.output.disk import DiskOutput, TrackedOutput, lock_output
+from kagent_render.output.layout import Owner
+from kagent_render.output.plan import OutputPlan
 from kagent_render.output.sync import write_plan
 from kagent_render.pipeline.check import (
     RootRun,
@@ -20,18 +22,12 @@ from kagent_render.pipeline.check import (
     report_pairs,
 )
 from kagent_render.pipeline.drift import changed_paths
+from kagent_render.pipeline.options import Progress, RunOptions
+from kagent_render.pipeline.prepare import Preparation
 from kagent_render.pipeline.results import RootReport
 from kagent_render.pipeline.roots import Root, open_output, require_work_tree, translate_output_errors
 from kagent_render.pipeline.usage import in_use_documents_valid
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping, Sequence
-
-    from kagent_render.output.layout import Owner
-    from kagent_render.output.plan import OutputPlan
-    from kagent_render.pipeline.options import Progress, RunOptions
-    from kagent_render.pipeline.prepare import Preparation
-    from kagent_render.source.config import RenderConfig
+from kagent_render.source.config import RenderConfig
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_render.api.renderconfig import read_config
 from kagent_render.diagnostics.model import Diagnostic
@@ -24,22 +24,17 @@ from kagent_render.fs import (
     MemoryFiles,
     OutputEntry,
     OutputError,
+    OutputReader,
+    Reader,
     ReadError,
     StandardInput,
     Subdirectory,
 )
 from kagent_render.git.repository import RepositoryError, find_work_tree_root, head_commit, read_commit_ids
 from kagent_render.output.disk import DiskOutput
-from kagent_render.source.config import config_path, find_roots, roots_among
+from kagent_render.pipeline.options import RunOptions
+from kagent_render.source.config import RenderConfig, config_path, find_roots, roots_among
 from kagent_render.source.readers import INDEX_UNREADABLE, GitIndex, GitRevision, WorkTree
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from kagent_render.fs import OutputReader, Reader
-    from kagent_render.pipeline.options import RunOptions
-    from kagent_render.source.config import RenderConfig
-
 
 _SPLIT_INDEX_HINT: Final = (
     "split and sparse indexes are not supported; run `git update-index --no-split-index` or"

@@ -6,29 +6,28 @@ InUse documents, written by `kagent-apply in-use`, list the ActorTemplates that 
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from kagent_render.api.decoding import decode_document, decode_documents
+from kagent_render.api.decoding import DecodedDocument, decode_document, decode_documents
+from kagent_render.api.hub import AgentTemplate, ArtifactSource, Inventory, LabelSelector
+from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.compile.skills import artifact_fields
-from kagent_render.diagnostics.model import PlatformAgentRef
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, PlatformAgentRef
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.graph.attachment import BrokenHarness, BrokenTemplate, find_candidates, resolve_pairs
+from kagent_render.formats.document import Document
+from kagent_render.graph.attachment import (
+    BrokenHarness,
+    BrokenTemplate,
+    PairGraph,
+    find_candidates,
+    resolve_pairs,
+)
 from kagent_render.lock.inputs import digest_specs
+from kagent_render.output.layout import Owner
 from kagent_render.source.discovery import IN_USE_DIRECTORY
 from kagent_render.source.objects import PRIMARY_KINDS
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
-
-    from kagent_render.api.decoding import DecodedDocument
-    from kagent_render.api.hub import AgentTemplate, ArtifactSource, Inventory, LabelSelector
-    from kagent_render.artifacts.errors import ArtifactError
-    from kagent_render.diagnostics.model import Diagnostic, FieldPath
-    from kagent_render.formats.document import Document
-    from kagent_render.graph.attachment import PairGraph
-    from kagent_render.output.layout import Owner
-
 
 IN_USE_KIND: Final = "InUse"
 _IN_USE_GROUP: Final = "render.kagent.dev"

@@ -3,14 +3,23 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
+from kagent_render.api.hub import ArtifactSource
 from kagent_render.api.source_identity import format_source, source_key
 from kagent_render.artifacts.errors import ArtifactError
-from kagent_render.artifacts.package import tree_digest
-from kagent_render.artifacts.store import INDEX_PATH, STORE_DIRECTORY, VendoredStore, find_intact_digests
+from kagent_render.artifacts.package import Package, PinnedSelection, tree_digest
+from kagent_render.artifacts.store import (
+    INDEX_PATH,
+    STORE_DIRECTORY,
+    IndexEntry,
+    VendoredStore,
+    find_intact_digests,
+)
 from kagent_render.artifacts.vendor import (
+    StorePlan,
+    StoreState,
     check_vendorable,
     list_store_names,
     plan_store,
@@ -26,23 +35,19 @@ from kagent_render.errors import RenderError
 from kagent_render.output.disk import DiskOutput, lock_output
 from kagent_render.pipeline.cache import read_sources
 from kagent_render.pipeline.fetch import fetch_artifacts, read_locked_selections, verify_against_locks
-from kagent_render.pipeline.roots import open_output, open_roots, require_work_tree, translate_output_errors
-from kagent_render.pipeline.usage import find_artifact_uses
+from kagent_render.pipeline.options import Progress, RunOptions
+from kagent_render.pipeline.roots import (
+    Root,
+    open_output,
+    open_roots,
+    require_work_tree,
+    translate_output_errors,
+)
+from kagent_render.pipeline.usage import ArtifactUses, find_artifact_uses
+from kagent_render.source.config import RenderConfig
 from kagent_render.source.readers import WorkTree
 
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
-
-    from kagent_render.api.hub import ArtifactSource
-    from kagent_render.artifacts.package import Package, PinnedSelection
-    from kagent_render.artifacts.store import IndexEntry
-    from kagent_render.artifacts.vendor import StorePlan, StoreState
-    from kagent_render.pipeline.options import Progress, RunOptions
-    from kagent_render.pipeline.roots import Root
-    from kagent_render.pipeline.usage import ArtifactUses
-    from kagent_render.source.config import RenderConfig
-
-    Outcome = Package | ArtifactError
+Outcome = Package | ArtifactError
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""A root with two PlatformAgents and their plugins, for tests that change one thing of it."""
+"""A sample root with two PlatformAgents and their plugins, and helpers to inspect its output."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ OTHER_DIRECTORY = "rendered/lab/_agentplugins/keeper"
 LOCK = f"{DIRECTORY}/revision.lock.yaml"
 STATUS = f"{DIRECTORY}/status.yaml"
 NAMES = ("configmap.yaml", "gateway.yaml", "kustomization.yaml", "revision.lock.yaml", "status.yaml")
-"""The files of a PlatformAgent's folder."""
+"""The files that are rendered for each PlatformAgent."""
 
 CONFIG = """\
 apiVersion: render.kagent.dev/v1alpha1
@@ -93,14 +93,14 @@ FILES = {"kagent-render.yaml": CONFIG, **AGENT_FILES}
 
 
 def plugin(name: str, namespace: str = "ops", of: str = "platform-agent", **spec: Any) -> str:
-    """The manifest of one more plugin, whose image is written with its digest unless told."""
+    """Return an AgentPlugin manifest. By default its image is pinned by digest."""
     spec = {"agentRef": of, "image": f"registry.example.com/plugins/{name}@sha256:{ZEROS}", **spec}
     text = yaml.safe_dump({"spec": spec}, sort_keys=False)
     return HEAD.format(kind="AgentPlugin", namespace=namespace, name=name) + text.removeprefix("spec:\n")
 
 
 def write_platform(directory: Path) -> Path:
-    """The manifests of the root, not rendered."""
+    """Write the sample manifests without rendering them."""
     directory.mkdir(parents=True, exist_ok=True)
     for name, text in FILES.items():
         (directory / name).write_text(text)
@@ -108,58 +108,58 @@ def write_platform(directory: Path) -> Path:
 
 
 def render(directory: Path, *args: str, **options: Any) -> Run:
-    """Render without a network, with JSON output."""
+    """Run `render` offline with JSON output."""
     return run("render", "--offline", "-o", "json", *args, cwd=directory, **options)
 
 
 def check(directory: Path, *args: str, **options: Any) -> Run:
-    """Check without a network, with JSON output."""
+    """Run `check` offline with JSON output."""
     return run("check", "--offline", "-o", "json", *args, cwd=directory, **options)
 
 
-def told(done: Run) -> list[tuple[str, str | None, str | None]]:
-    """Each error as reason, object and field."""
+def told(result: Run) -> list[tuple[str, str | None, str | None]]:
+    """Return the reason, object and field of each error."""
     return [
         (
-            fault["reason"],
-            fault["object"] and f"{fault['object']['kind']}/{fault['object']['name']}",
-            fault["field"],
+            error["reason"],
+            error["object"] and f"{error['object']['kind']}/{error['object']['name']}",
+            error["field"],
         )
-        for fault in done.errors
+        for error in result.errors
     ]
 
 
-def prepared(done: Run) -> dict[str, tuple[str, str]]:
-    """Status and reason of the condition Prepared, by agent."""
+def prepared(result: Run) -> dict[str, tuple[str, str]]:
+    """Return the status and reason of the Prepared condition, keyed by agent."""
     return {
         f"{agent['namespace']}/{agent['name']}": (condition["status"], condition["reason"])
-        for agent in done.json["platformAgents"]
+        for agent in result.json["platformAgents"]
         for condition in agent["conditions"]
         if condition["type"] == "Prepared"
     }
 
 
 def statuses(directory: Path, path: str = STATUS) -> dict[str, tuple[str, str]]:
-    """Reason and message of each plugin's condition in a status report."""
+    """Return the reason and message of each plugin in a status file."""
     report = yaml.safe_load((directory / path).read_text())
-    found = [(status["name"], status["conditions"][0]) for status in report["plugins"]]
-    return {name: (condition["reason"], condition["message"]) for name, condition in found}
+    item = [(status["name"], status["conditions"][0]) for status in report["plugins"]]
+    return {name: (condition["reason"], condition["message"]) for name, condition in item}
 
 
 def gateway(directory: Path, path: str = DIRECTORY) -> Any:
-    """The pod's spec in the patch of an agent's gateway."""
+    """Return the pod spec in an agent's gateway patch."""
     patch = yaml.safe_load((directory / path / "gateway.yaml").read_text())
     return patch.get("spec", {}).get("template", {}).get("spec", {})
 
 
 def volumes(directory: Path, path: str = DIRECTORY) -> dict[str, str]:
-    """The image of each volume in the patch of an agent's gateway."""
+    """Return the image of each volume in an agent's gateway patch."""
     return {
         volume["name"]: volume["image"]["reference"] for volume in gateway(directory, path).get("volumes", ())
     }
 
 
 def config_data(directory: Path, path: str = DIRECTORY) -> dict[str, Any]:
-    """The ConfigMap's data, each YAML text parsed."""
+    """Return the data of an agent's ConfigMap, with each value parsed as YAML."""
     data = yaml.safe_load((directory / path / "configmap.yaml").read_text())["data"]
     return {key: yaml.safe_load(text) if key.endswith(".yaml") else text for key, text in data.items()}
