@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 from kagent_render.agentplugin.model import ResolvedImages
 from kagent_render.api.hub import ArtifactSource
 from kagent_render.compile.capabilities.loader import load_catalog
-from kagent_render.compile.skills import Packages
 from kagent_render.diagnostics.model import (
     Diagnostic,
     PairRef,
@@ -43,6 +42,7 @@ from kagent_render.source.config import RenderConfig
 
 if TYPE_CHECKING:
     from kagent_render.agentplugin.component import LockedPlatformAgent
+    from kagent_render.compile.skills import Packages
     from kagent_render.pipeline.summary import ProjectSummary
 
 

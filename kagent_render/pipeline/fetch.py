@@ -8,6 +8,7 @@ import threading
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
+from typing import TYPE_CHECKING
 
 from kagent_render.api.hub import ArtifactSource, GitSource, OciSource, Origin, S3Source
 from kagent_render.api.source_identity import format_source, identity_key, source_key
@@ -17,7 +18,6 @@ from kagent_render.artifacts.fetch import ArtifactCache, Fetcher, FetchOptions, 
 from kagent_render.artifacts.package import LockedContent, Package, PinnedSelection, tree_digest
 from kagent_render.artifacts.skills.plugin import select_plugin_files
 from kagent_render.artifacts.store import VendoredStore, open_store, verify_against_store
-from kagent_render.compile.skills import Packages
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import plural
 from kagent_render.fs import OutputReader
@@ -28,6 +28,9 @@ from kagent_render.pipeline.cache import ARTIFACT_CACHE_DIRECTORY, ensure_cache_
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import Root, open_outputs
 from kagent_render.source.config import RenderConfig
+
+if TYPE_CHECKING:
+    from kagent_render.compile.skills import Packages
 
 SelectionsBySource = Mapping[str, Sequence[PinnedSelection]]
 

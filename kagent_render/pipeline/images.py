@@ -5,10 +5,11 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from kagent_render.agentplugin.images import is_uninspected, mark_uninspected, resolve_images
 from kagent_render.agentplugin.lock import AgentLock, pinned_images, read_agent_lock, recorded_pull_failures
-from kagent_render.agentplugin.model import ImageOutcome, PluginImage, PullFailure, ResolvedImages
+from kagent_render.agentplugin.model import PluginImage, PullFailure, ResolvedImages
 from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.fetch import FetchOptions
 from kagent_render.artifacts.store import VendoredStore
@@ -22,6 +23,9 @@ from kagent_render.pipeline.fetch import build_fetch_context
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import Root, open_outputs
 from kagent_render.source.config import RenderConfig
+
+if TYPE_CHECKING:
+    from kagent_render.agentplugin.model import ImageOutcome
 
 _MAX_LOCK_BYTES = 64 * 1024 * 1024
 _LOST_PINS_HINT = (

@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
+from typing import TYPE_CHECKING
 
 from kagent_render.agentplugin.model import PlatformAgents, ResolvedImages, has_platform_agents
 from kagent_render.api.decoding import DecodedDocument, decode_document, decode_documents
@@ -23,7 +24,7 @@ from kagent_render.compile.capabilities import CapabilityRecord, choose_record
 from kagent_render.compile.env import Provenance
 from kagent_render.compile.policy import Policy
 from kagent_render.compile.resolve import Resolution, ResolvedTemplate, resolve_template
-from kagent_render.compile.skills import Packages, artifact_fields
+from kagent_render.compile.skills import artifact_fields
 from kagent_render.diagnostics.model import (
     Diagnostic,
     ObjectRef,
@@ -57,7 +58,10 @@ from kagent_render.target.base import ActorTemplate, Manifest
 from kagent_render.target.boundary import CompiledBoundary, compile_boundary
 from kagent_render.target.registry import get_target
 
-Fetch = Callable[[Sequence[ArtifactSource]], Packages]
+if TYPE_CHECKING:
+    from kagent_render.compile.skills import Packages
+
+Fetch = Callable[[Sequence[ArtifactSource]], "Packages"]
 Resolve = Callable[[Sequence[str]], ResolvedImages]
 
 
