@@ -10,7 +10,7 @@ from tests.cluster.definitions import upstream
 
 @pytest.fixture(scope="package")
 def server() -> Iterator[LastingServer]:
-    """A server with upstream's definitions, and Leases; each test has a namespace of its own."""
+    """Start an API server with the upstream CRDs and Leases."""
     with LastingServer() as running:
         for name in ("ate.dev_actortemplates", "kagent.dev_harnesses", "kagent.dev_agenttemplates"):
             running.define(upstream(name))
@@ -20,5 +20,5 @@ def server() -> Iterator[LastingServer]:
 
 @pytest.fixture
 def namespace(request: pytest.FixtureRequest) -> str:
-    """A namespace that no other test has."""
+    """Return a namespace that is unique to the test."""
     return f"n-{abs(hash(request.node.nodeid)) % 10**12}"

@@ -1,4 +1,4 @@
-"""An API server that is the same one after it was killed: its port, its certificates and its objects stay."""
+"""A real API server that keeps its port, certificates and objects across restarts."""
 
 from __future__ import annotations
 
@@ -25,13 +25,13 @@ if TYPE_CHECKING:
 
 
 PATIENCE = 60.0
-_DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
-_LEASES = {
+_CRD_PATH = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
+_LEASE_CRD = {
     "apiVersion": "apiextensions.k8s.io/v1",
     "kind": "CustomResourceDefinition",
     "metadata": {
         "name": "leases.coordination.k8s.io",
-        "annotations": {"api-approved.kubernetes.io": "unapproved, for a server without the core"},
+        "annotations": {"api-approved.kubernetes.io": "unapproved, for tests only"},
     },
     "spec": {
         "group": "coordination.k8s.io",
@@ -63,11 +63,11 @@ _LEASES = {
         ],
     },
 }
-"""Leases as the core has them, for a server of custom resources alone."""
+"""A CRD that stands in for the built-in Lease, because the test server only serves custom resources."""
 
 
 class LastingServer:
-    """A `tests/oracles/apiserver` with an administrator who has a certificate; a context manager."""
+    """Runs `tests/oracles/apiserver` with an admin client certificate. Use it as a context manager."""
 
     def __init__(self) -> None:
         self._directory = tempfile.TemporaryDirectory(prefix="apiserver-")
@@ -80,11 +80,11 @@ class LastingServer:
 
     @property
     def kubeconfig(self) -> Path:
-        """The file by which clients find the server, at any of its starts."""
-        return self.directory / "lasting"
+        """The path of a kubeconfig that stays valid across restarts."""
+        return self.directory / "admin.kubeconfig"
 
     def start(self) -> None:
-        """Start it, with what it had stored."""
+        """Start the server on its existing data."""
         with (self.directory / "log").open("ab") as log:
             self._process = subprocess.Popen(
                 [str(go_program("apiserver")), str(self.directory), str(self._port), *self._flags],
@@ -98,7 +98,6 @@ class LastingServer:
             raise RuntimeError((self.directory / "log").read_text()[-4000:])
 
     def kill(self) -> None:
-        """End it at once."""
         if self._process is not None:
             self._process.kill()
             self._process.communicate()
@@ -106,7 +105,7 @@ class LastingServer:
 
     @contextlib.contextmanager
     def stopped(self) -> Iterator[None]:
-        """Take requests and connections, and answer nothing."""
+        """Freeze the server, so that it accepts connections but never responds."""
         assert self._process is not None
         self._process.send_signal(signal.SIGSTOP)
         try:
@@ -115,46 +114,42 @@ class LastingServer:
             self._process.send_signal(signal.SIGCONT)
 
     def define(self, definition: Mapping[str, Any]) -> None:
-        """Create a CustomResourceDefinition, and wait until all its versions answer."""
-        made = self.api.request("POST", _DEFINITIONS, {}, definition)
-        assert made.status == 201, made.value
+        """Create a CRD and wait until all its versions are served."""
+        response = self.api.request("POST", _CRD_PATH, {}, definition)
+        assert response.status == 201, response.value
         spec = definition["spec"]
-        for version in (found["name"] for found in spec["versions"] if found["served"]):
+        for version in (entry["name"] for entry in spec["versions"] if entry["served"]):
             path = f"/apis/{spec['group']}/{version}/{spec['names']['plural']}"
             eventually(lambda path=path: not self.api.request("GET", path, {}).failed)  # type: ignore[misc]
 
     def define_leases(self) -> None:
-        """Have Leases."""
-        self.define(_LEASES)
+        self.define(_LEASE_CRD)
 
     def post(self, plural: str, value: Mapping[str, Any]) -> Mapping[str, Any]:
         """Create an object."""
         metadata = value["metadata"]
         path = f"/apis/{value['apiVersion']}/namespaces/{metadata['namespace']}/{plural}"
-        return _taken(self.api.request("POST", path, {}, value))
+        return _expect_success(self.api.request("POST", path, {}, value))
 
     def get(self, plural: str, value: Mapping[str, Any]) -> Mapping[str, Any]:
-        """An object as it is now."""
-        return _taken(self.api.request("GET", _path(plural, value), {}))
+        return _expect_success(self.api.request("GET", _path(plural, value), {}))
 
     def exists(self, plural: str, value: Mapping[str, Any]) -> bool:
-        """Whether there is an object."""
         return self.api.request("GET", _path(plural, value), {}).status != 404
 
     def delete(self, plural: str, value: Mapping[str, Any]) -> None:
-        """Delete an object."""
-        _taken(self.api.request("DELETE", _path(plural, value), {}))
+        _expect_success(self.api.request("DELETE", _path(plural, value), {}))
 
     def apply_status(
         self, plural: str, value: Mapping[str, Any], status: Mapping[str, Any], manager: str
     ) -> Mapping[str, Any]:
-        """Apply a status as some field manager."""
+        """Set the status with server-side apply, as the field manager `manager`."""
         body = {key: value[key] for key in ("apiVersion", "kind")}
         names = {key: value["metadata"][key] for key in ("namespace", "name")}
         query = {"fieldManager": manager}
         body |= {"metadata": names, "status": dict(status)}
         path = f"{_path(plural, value)}/status"
-        return _taken(self.api.request("PATCH", path, query, body, "application/apply-patch+yaml"))
+        return _expect_success(self.api.request("PATCH", path, query, body, "application/apply-patch+yaml"))
 
     def __enter__(self) -> Self:
         return self
@@ -203,21 +198,21 @@ def _path(plural: str, value: Mapping[str, Any]) -> str:
     return f"/apis/{value['apiVersion']}/namespaces/{metadata['namespace']}/{plural}/{metadata['name']}"
 
 
-def _taken(reply: ApiResponse) -> Mapping[str, Any]:
-    assert not reply.failed, reply.value
-    return reply.value
+def _expect_success(response: ApiResponse) -> Mapping[str, Any]:
+    assert not response.failed, response.value
+    return response.value
 
 
-def eventually(is_so: Callable[[], bool], patience: float = PATIENCE) -> None:
-    """Wait until something is so; an API server that does not answer says no."""
-    end = time.monotonic() + patience
-    while not _answers(is_so):
-        assert time.monotonic() < end, "it did not come true in time"
+def eventually(condition: Callable[[], bool], patience: float = PATIENCE) -> None:
+    """Wait until `condition` returns true. A connection error counts as false."""
+    deadline = time.monotonic() + patience
+    while not _holds(condition):
+        assert time.monotonic() < deadline, "timed out waiting for the condition"
         time.sleep(0.02)
 
 
-def _answers(is_so: Callable[[], bool]) -> bool:
+def _holds(condition: Callable[[], bool]) -> bool:
     try:
-        return is_so()
+        return condition()
     except KubernetesError:
         return False

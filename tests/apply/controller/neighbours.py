@@ -1,4 +1,4 @@
-"""The rooms beside this one, in memory: what revisions, a store and Substrate say is what a test sets."""
+"""In-memory fakes of the controller's dependencies."""
 
 from __future__ import annotations
 
@@ -14,63 +14,63 @@ from kagent_apply.store.interface import StoreError
 
 
 def revision_of(agent: AgentName, *names: str, digest: str = "sha256:0") -> PreparedRevision:
-    """A revision with an ActorTemplate for each name."""
+    """Build a revision with one ActorTemplate per name."""
     members = tuple(
-        PreparedMember(f"p{place}" if place else "", name, digest, b"") for place, name in enumerate(names)
+        PreparedMember(f"p{index}" if index else "", name, digest, b"") for index, name in enumerate(names)
     )
     return PreparedRevision(agent, "sha256:" + "1" * 64, "ate.dev/v1alpha1", {}, members)
 
 
 @dataclass
 class MemoryRevisions:
-    """Revisions that serve, by agent."""
+    """A revision source with a fixed serving revision per agent."""
 
-    found: dict[AgentName, PreparedRevision] = field(default_factory=dict)
-    trouble: str = ""
+    by_agent: dict[AgentName, PreparedRevision] = field(default_factory=dict)
+    error: str = ""
     changing: bool = False
 
     def serving(self, agent: AgentName) -> PreparedRevision | NotServed:
-        if self.changing or agent not in self.found:
-            return NotServed("it does not serve", "wait")
-        return self.found[agent]
+        if self.changing or agent not in self.by_agent:
+            return NotServed("no serving revision", "wait")
+        return self.by_agent[agent]
 
     def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
         return [
-            PairStatus(agent, found.revision, found.revision, "c" * 40)
-            for agent, found in self.found.items()
+            PairStatus(agent, revision.revision, revision.revision, "c" * 40)
+            for agent, revision in self.by_agent.items()
             if namespace in (None, agent.namespace)
         ]
 
     def problem(self) -> str:
-        return self.trouble
+        return self.error
 
 
 @dataclass
 class MemoryStore:
-    """The part of a store that is asked here; `then` is what it says from the second time on."""
+    """Reports the ActorTemplates in use. If set, `needed_later` is returned from the second call on."""
 
     needed: Mapping[str, Sequence[str]] = field(default_factory=dict)
-    then: Mapping[str, Sequence[str]] | None = None
+    needed_later: Mapping[str, Sequence[str]] | None = None
     down: bool = False
-    asked: int = 0
+    calls: int = 0
 
     def actor_templates(self) -> Mapping[str, Sequence[str]]:
-        self.asked += 1
+        self.calls += 1
         if self.down:
-            raise StoreError("the database does not answer")
-        return self.then if self.asked > 1 and self.then is not None else self.needed
+            raise StoreError("the database is unavailable")
+        return self.needed_later if self.calls > 1 and self.needed_later is not None else self.needed
 
 
 @dataclass
 class MemoryTemplates:
-    """Substrate's own ActorTemplates."""
+    """A driver that stores ActorTemplate names, as Substrate v0.4 does."""
 
     names: dict[str, list[str]] = field(default_factory=dict)
     down: bool = False
 
     def templates(self, namespace: str, timeout: float) -> Sequence[str]:
         if self.down:
-            raise DriverUnavailableError("Substrate does not answer", "try again")
+            raise DriverUnavailableError("Substrate is unavailable", "try again")
         return list(self.names.get(namespace, ()))
 
     def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
@@ -79,9 +79,9 @@ class MemoryTemplates:
 
 @dataclass
 class RecordingApi:
-    """An API server that keeps what it is asked, and answers as a test says."""
+    """A Kubernetes client that records requests and returns scripted responses."""
 
-    answer: Callable[[str, str], ApiResponse] = field(default=lambda method, path: ApiResponse(200))
+    respond: Callable[[str, str], ApiResponse] = field(default=lambda method, path: ApiResponse(200))
     requests: list[tuple[str, str, Any]] = field(default_factory=list)
 
     def request(
@@ -93,7 +93,7 @@ class RecordingApi:
         content_type: str = "application/json",
     ) -> ApiResponse:
         self.requests.append((method, path, body))
-        return self.answer(method, path)
+        return self.respond(method, path)
 
     def stream(self, path: str, query: Mapping[str, str], seconds: float) -> WatchStream | ApiResponse:
         raise NotImplementedError

@@ -1,4 +1,4 @@
-"""Objects for these tests: the committed ones of the incident example, and variations of them."""
+"""Build Kubernetes objects from the incident example."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def _manifest(name: str) -> dict[str, Any]:
 
 
 def actor_template(namespace: str = NAMESPACE, name: str = COORDINATOR) -> dict[str, Any]:
-    """The committed ActorTemplate, in a namespace of one's own."""
+    """Return a copy of a committed ActorTemplate in the given namespace."""
     value = copy.deepcopy(_manifest(name))
     value["metadata"]["namespace"] = namespace
     return value
@@ -32,28 +32,26 @@ def actor_template(namespace: str = NAMESPACE, name: str = COORDINATOR) -> dict[
 
 @cache
 def coordinator_lock() -> dict[str, Any]:
-    """The lock of the pair."""
     value: dict[str, Any] = yaml.load((EXAMPLE / _PAIR / "revision.lock.yaml").read_text(), yaml.CSafeLoader)
     return value
 
 
 def identity(name: str = COORDINATOR, namespace: str = NAMESPACE, **fields: Any) -> ObjectIdentity:
-    """An object's identity, as far as it matters."""
-    known = {
+    defaults = {
         "api_version": "ate.dev/v1alpha1",
         "uid": f"uid-{namespace}-{name}",
         "resource_version": "1",
         "generation": 1,
     }
-    return ObjectIdentity(namespace=namespace, name=name, **{**known, **fields})
+    return ObjectIdentity(namespace=namespace, name=name, **{**defaults, **fields})
 
 
 def live_template(
-    name: str, namespace: str = NAMESPACE, *, is_ours: bool = True, **fields: Any
+    name: str, namespace: str = NAMESPACE, *, is_managed: bool = True, **fields: Any
 ) -> LiveTemplate:
-    """A live ActorTemplate of the pair `runtime/agent`."""
+    """Build a live ActorTemplate of the pair `runtime/agent`."""
     return LiveTemplate(
-        identity(name, namespace, **fields), "sha256:0", Readiness.READY, "runtime", "agent", is_ours
+        identity(name, namespace, **fields), "sha256:0", Readiness.READY, "runtime", "agent", is_managed
     )
 
 
@@ -65,6 +63,6 @@ def live_object(
     version: str = "v1alpha3",
     **fields: Any,
 ) -> LiveObject:
-    """A live Harness or AgentTemplate."""
-    whole = identity(name, **{"api_version": f"kagent.dev/{version}", **fields})
-    return LiveObject(whole, "sha256:spec", status or {}, owners or FieldOwners())
+    """Build a live Harness or AgentTemplate."""
+    object_identity = identity(name, **{"api_version": f"kagent.dev/{version}", **fields})
+    return LiveObject(object_identity, "sha256:spec", status or {}, owners or FieldOwners())

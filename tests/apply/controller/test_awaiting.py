@@ -1,5 +1,3 @@
-"""Whoever waits for ActorTemplates hears of what matters, and of nothing else."""
-
 from __future__ import annotations
 
 import dataclasses
@@ -30,17 +28,17 @@ PENDING = dataclasses.replace(live_template("root"), readiness=Readiness.PENDING
         ),
     ],
 )
-def test_a_change_is_told_where_it_matters(later: list[object], matters: bool) -> None:
-    view, told = ClusterCache(), queue.SimpleQueue[str]()
-    watch = TemplateNotifier(view, lambda: told.put("changed"), pause=0.0)
-    watch.start()
+def test_notifier_reports_only_relevant_changes(later: list[object], matters: bool) -> None:
+    cache, notifications = ClusterCache(), queue.SimpleQueue[str]()
+    notifier = TemplateNotifier(cache, lambda: notifications.put("changed"), pause=0.0)
+    notifier.start()
     try:
-        view.replace(SCOPE, [PENDING])
-        assert told.get(timeout=60)
-        view.replace(SCOPE, later)  # type: ignore[arg-type]
+        cache.replace(SCOPE, [PENDING])
+        assert notifications.get(timeout=60)
+        cache.replace(SCOPE, later)  # type: ignore[arg-type]
         if not matters:
-            view.replace(SCOPE, [live_template("other")])  # what comes next is the first that is told
-        assert told.get(timeout=60)
+            cache.replace(SCOPE, [live_template("other")])  # Only this change is reported.
+        assert notifications.get(timeout=60)
     finally:
-        assert watch.close(60)
-    assert told.empty()
+        assert notifier.close(60)
+    assert notifications.empty()

@@ -1,4 +1,4 @@
-"""A commit is read as `kagent-render check --frozen` reads it, with all that it names."""
+"""Checking the served commit, in a local or remote repository."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from tests.apply.controller.objects import COORDINATOR, NAMESPACE
 from tests.running import copy_example, run
 from tests.source.git_repositories import git
 
-COORDINATING = AgentName(NAMESPACE, "python-runtime", "incident-coordinator")
+COORDINATOR_AGENT = AgentName(NAMESPACE, "python-runtime", "incident-coordinator")
 
 
 def commit(directory: Path) -> str:
-    """Commit all that is there."""
+    """Commit all files and return the commit ID."""
     if not (directory / ".git").exists():
         git(directory, "init", "--quiet", "--initial-branch=main", ".")
     git(directory, "add", "--all", "--force", ".")
@@ -29,55 +29,60 @@ def commit(directory: Path) -> str:
 
 
 @pytest.fixture(scope="module")
-def whole(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The committed example; tests copy it."""
-    directory = copy_example(tmp_path_factory.mktemp("whole") / "incident")
+def committed_example(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Commit the incident example once, for tests to copy."""
+    directory = copy_example(tmp_path_factory.mktemp("committed_example") / "incident")
     commit(directory)
     return directory
 
 
 @pytest.fixture
-def incident(whole: Path, tmp_path: Path) -> Path:
-    return shutil.copytree(whole, tmp_path / "incident")
+def incident(committed_example: Path, tmp_path: Path) -> Path:
+    return shutil.copytree(committed_example, tmp_path / "incident")
 
 
 def _read(directory: Path) -> CommitStatus:
     return CommitCheck(directory, "main")()
 
 
-def test_a_commit_says_what_check_says(incident: Path) -> None:
-    told = run("check", "--frozen", "--rev", "main", "-o", "json", cwd=incident).json["pairs"]
-    found = _read(incident)
-    assert found.commit == git(incident, "rev-parse", "HEAD")
+def test_status_matches_check_command(incident: Path) -> None:
+    expected = run("check", "--frozen", "--rev", "main", "-o", "json", cwd=incident).json["pairs"]
+    result = _read(incident)
+    assert result.commit == git(incident, "rev-parse", "HEAD")
     assert [
-        (pair.agent.harness, pair.agent.agent_template, pair.revision, *map(_plain, pair.conditions))
-        for pair in found.pairs
+        (
+            pair.agent.harness,
+            pair.agent.agent_template,
+            pair.revision,
+            *map(_condition_tuple, pair.conditions),
+        )
+        for pair in result.pairs
     ] == [
         (
             pair["harness"],
             pair["template"],
             pair["revision"],
-            *(tuple(each.values()) for each in pair["conditions"]),
+            *(tuple(condition.values()) for condition in pair["conditions"]),
         )
-        for pair in told
+        for pair in expected
     ]
 
 
-def _plain(verdict: object) -> tuple[str, ...]:
-    return tuple(str(getattr(verdict, name)) for name in ("type", "status", "reason", "message"))
+def _condition_tuple(condition: object) -> tuple[str, ...]:
+    return tuple(str(getattr(condition, name)) for name in ("type", "status", "reason", "message"))
 
 
-def test_a_commit_names_its_templates_its_agents_and_its_digests(incident: Path) -> None:
-    found = _read(incident)
-    assert found.problem == ""
-    assert COORDINATOR in found.actor_templates[NAMESPACE]
-    assert len(found.actor_templates[NAMESPACE]) == 4
-    assert COORDINATING in found.rendered_agents
-    assert len(found.spec_digests) == 4
-    assert all(digest.startswith("sha256:") for digest in found.spec_digests.values())
+def test_lists_templates_agents_and_spec_digests(incident: Path) -> None:
+    result = _read(incident)
+    assert result.problem == ""
+    assert COORDINATOR in result.actor_templates[NAMESPACE]
+    assert len(result.actor_templates[NAMESPACE]) == 4
+    assert COORDINATOR_AGENT in result.rendered_agents
+    assert len(result.spec_digests) == 4
+    assert all(digest.startswith("sha256:") for digest in result.spec_digests.values())
 
 
-def test_a_harness_has_the_capabilities_of_its_record_and_none_that_is_unproven(incident: Path) -> None:
+def test_harness_reports_only_proven_capabilities(incident: Path) -> None:
     (harness,) = _read(incident).harnesses
     assert harness.worker_pool == "shared-pool"
     assert harness.error is None
@@ -94,18 +99,18 @@ def test_a_harness_has_the_capabilities_of_its_record_and_none_that_is_unproven(
     assert harness.capabilities["streaming"] is False
 
 
-def test_what_is_on_disk_does_not_count(incident: Path) -> None:
+def test_ignores_working_tree(incident: Path) -> None:
     before = _read(incident)
     shutil.rmtree(incident / "agents")
     assert CommitCheck(incident, "main")() == before
 
 
-def test_a_bare_repository_will_do(incident: Path, tmp_path: Path) -> None:
+def test_reads_bare_repository(incident: Path, tmp_path: Path) -> None:
     git(incident, "clone", "--quiet", "--bare", ".", str(tmp_path / "mirror.git"))
     assert _read(tmp_path / "mirror.git") == _read(incident)
 
 
-def test_a_commit_is_read_once_and_the_next_one_when_it_comes(incident: Path) -> None:
+def test_caches_result_until_ref_moves(incident: Path) -> None:
     check = CommitCheck(incident, "main")
     first = check()
     assert check() is first
@@ -113,19 +118,19 @@ def test_a_commit_is_read_once_and_the_next_one_when_it_comes(incident: Path) ->
     assert check().commit == later
 
 
-def test_an_edit_without_a_render_is_stale(incident: Path) -> None:
+def test_unrendered_edit_makes_pair_stale(incident: Path) -> None:
     path = incident / "agents" / "incident-coordinator.yaml"
     path.write_text(path.read_text().replace("Coordinate the", "Lead the"))
     commit(incident)
-    found = {pair.agent.agent_template: pair.conditions[-1] for pair in _read(incident).pairs}
-    assert (found["incident-coordinator"].status, found["incident-coordinator"].reason) == (
+    result = {pair.agent.agent_template: pair.conditions[-1] for pair in _read(incident).pairs}
+    assert (result["incident-coordinator"].status, result["incident-coordinator"].reason) == (
         "False",
         "LockStale",
     )
-    assert found["incident-reviewer"].status == "True"
+    assert result["incident-reviewer"].status == "True"
 
 
-def test_what_an_in_use_document_names_is_named(incident: Path) -> None:
+def test_includes_templates_from_in_use_documents(incident: Path) -> None:
     directory = incident / ".kagent" / "in-use"
     directory.mkdir(parents=True)
     (directory / "team.yaml").write_text(
@@ -136,7 +141,7 @@ def test_what_an_in_use_document_names_is_named(incident: Path) -> None:
     assert _read(incident).actor_templates["elsewhere"] == {"a", "b"}
 
 
-def test_what_an_earlier_revision_left_is_named(incident: Path) -> None:
+def test_includes_templates_of_retained_revisions(incident: Path) -> None:
     config = incident / "kagent-render.yaml"
     config.write_text(config.read_text().replace("revisions: 1", "revisions: 2"))
     path = incident / "agents" / "incident-coordinator.yaml"
@@ -148,46 +153,48 @@ def test_what_an_earlier_revision_left_is_named(incident: Path) -> None:
     assert len(names) > 4
 
 
-def _lock(incident: Path) -> None:
+def _break_lock(incident: Path) -> None:
     path = incident / "rendered/agent-team/python-runtime/incident-reviewer/revision.lock.yaml"
     path.write_text("<<<<<<< ours\n" + path.read_text())
 
 
-def _config(incident: Path) -> None:
+def _break_config(incident: Path) -> None:
     (incident / "kagent-render.yaml").write_text("kind: Other\n")
 
 
-def _in_use(incident: Path) -> None:
+def _add_invalid_in_use(incident: Path) -> None:
     (incident / ".kagent" / "in-use").mkdir(parents=True)
     (incident / ".kagent" / "in-use" / "a.yaml").write_text(
         "apiVersion: render.kagent.dev/v1alpha1\nkind: InUse\nmetadata: {name: a, namespace: b}\nspec: {}\n"
     )
 
 
-def _yaml(incident: Path) -> None:
+def _add_invalid_yaml(incident: Path) -> None:
     (incident / "agents" / "broken.yaml").write_text("apiVersion: kagent.dev/v1alpha2\nkind: [\n")
 
 
-def _nested(incident: Path) -> None:
+def _add_invalid_nested_config(incident: Path) -> None:
     (incident / "nested").mkdir()
     (incident / "nested" / "kagent-render.yaml").write_text("kind: Other\n")
 
 
-@pytest.mark.parametrize("damage", [_lock, _config, _in_use, _yaml, _nested])
-def test_what_cannot_be_read_is_a_problem(incident: Path, damage: Callable[[Path], None]) -> None:
+@pytest.mark.parametrize(
+    "damage", [_break_lock, _break_config, _add_invalid_in_use, _add_invalid_yaml, _add_invalid_nested_config]
+)
+def test_reports_unreadable_input_as_problem(incident: Path, damage: Callable[[Path], None]) -> None:
     damage(incident)
     commit(incident)
     assert _read(incident).problem
 
 
-def test_an_object_that_is_not_valid_has_no_digest_but_is_committed(incident: Path) -> None:
+def test_invalid_object_has_empty_digest(incident: Path) -> None:
     path = incident / "agents" / "incident-coordinator.yaml"
     path.write_text(path.read_text().replace("systemPrompt:", "systemPrompts:"))
     commit(incident)
     assert _read(incident).spec_digests["AgentTemplate", NAMESPACE, "incident-coordinator"] == ""
 
 
-def test_a_harness_without_an_image_has_its_fault(incident: Path) -> None:
+def test_harness_without_image_has_error(incident: Path) -> None:
     path = incident / "agents" / "python-runtime.yaml"
     lines = [
         line for line in path.read_text().splitlines() if "workload:" not in line and "image:" not in line
@@ -200,17 +207,17 @@ def test_a_harness_without_an_image_has_its_fault(incident: Path) -> None:
 
 
 @pytest.mark.parametrize("ref", ["absent", "main~1000", "", "--help"])
-def test_a_ref_that_is_not_there_is_unreadable(incident: Path, ref: str) -> None:
+def test_rejects_missing_ref(incident: Path, ref: str) -> None:
     with pytest.raises(CommitUnreadableError):
         CommitCheck(incident, ref)()
 
 
-def test_a_directory_that_is_no_repository_is_unreadable(tmp_path: Path) -> None:
+def test_rejects_directory_without_repository(tmp_path: Path) -> None:
     with pytest.raises(CommitUnreadableError):
         CommitCheck(tmp_path, "main")()
 
 
-def test_a_tag_does_not_take_the_place_of_the_branch_that_serves(incident: Path) -> None:
+def test_prefers_branch_to_tag_of_same_name(incident: Path) -> None:
     older = git(incident, "rev-parse", "main")
     git(incident, "tag", "main", older)
     newer = commit(incident)

@@ -1,4 +1,4 @@
-"""Connecting to an API server, which may be missing, strange or hostile."""
+"""The Kubernetes client, against missing, malformed and hostile servers."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from kagent_apply.controller.client import (
 
 TOKEN = "very-secret-token"
 
-Answer = Callable[[BaseHTTPRequestHandler], None]
+Responder = Callable[[BaseHTTPRequestHandler], None]
 
 
 def _kubeconfig(server: str, **cluster: Any) -> str:
@@ -42,17 +42,17 @@ def _kubeconfig(server: str, **cluster: Any) -> str:
 
 
 @contextlib.contextmanager
-def _serving(answer: Answer, leaf: trustme.LeafCert | None = None) -> Iterator[tuple[str, list[str]]]:
-    """A server that answers every request so; its address, and the credentials that it was shown."""
-    shown: list[str] = []
+def _serving(respond: Responder, leaf: trustme.LeafCert | None = None) -> Iterator[tuple[str, list[str]]]:
+    """Start an HTTP server. Yield its URL and the list of Authorization headers that it receives."""
+    credentials: list[str] = []
 
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
 
         def do_GET(self) -> None:
-            shown.append(self.headers.get("Authorization", ""))
+            credentials.append(self.headers.get("Authorization", ""))
             with contextlib.suppress(OSError):
-                answer(self)
+                respond(self)
 
         def log_message(self, *_: object) -> None:
             pass
@@ -65,30 +65,30 @@ def _serving(answer: Answer, leaf: trustme.LeafCert | None = None) -> Iterator[t
         thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01})
         thread.start()
         try:
-            yield f"http{'s' if leaf else ''}://127.0.0.1:{server.server_port}", shown
+            yield f"http{'s' if leaf else ''}://127.0.0.1:{server.server_port}", credentials
         finally:
             server.shutdown()
             thread.join()
 
 
-def _send(status: int, body: bytes, **headers: str) -> Answer:
-    def answer(handler: BaseHTTPRequestHandler) -> None:
+def _send(status: int, body: bytes, **headers: str) -> Responder:
+    def respond(handler: BaseHTTPRequestHandler) -> None:
         handler.send_response(status)
         for name, text in {"Content-Length": str(len(body)), **headers}.items():
             handler.send_header(name, text)
         handler.end_headers()
         handler.wfile.write(body)
 
-    return answer
+    return respond
 
 
 @contextlib.contextmanager
-def _api(answer: Answer, directory: Path) -> Iterator[tuple[KubernetesClient, list[str]]]:
-    with _serving(answer) as (address, shown):
+def _api(respond: Responder, directory: Path) -> Iterator[tuple[KubernetesClient, list[str]]]:
+    with _serving(respond) as (address, credentials):
         path = directory / "kubeconfig"
         path.write_text(_kubeconfig(address))
         api = connect(path)
-        yield api, shown
+        yield api, credentials
         api.close()
 
 
@@ -107,7 +107,7 @@ def _api(answer: Answer, directory: Path) -> Iterator[tuple[KubernetesClient, li
         "a: &a [*a]",
     ],
 )
-def test_a_kubeconfig_that_cannot_be_used_is_told(text: str, tmp_path: Path) -> None:
+def test_rejects_invalid_kubeconfig_without_leaking_token(text: str, tmp_path: Path) -> None:
     path = tmp_path / "kubeconfig"
     path.write_text(text)
     with pytest.raises(KubeconfigError) as caught:
@@ -117,86 +117,81 @@ def test_a_kubeconfig_that_cannot_be_used_is_told(text: str, tmp_path: Path) -> 
     assert "kubectl" in caught.value.hint
 
 
-def test_a_kubeconfig_that_is_not_there_is_told(tmp_path: Path) -> None:
+def test_rejects_missing_kubeconfig(tmp_path: Path) -> None:
     with pytest.raises(KubeconfigError):
         connect(tmp_path / "absent")
 
 
-def test_a_context_that_is_not_there_is_told(tmp_path: Path) -> None:
+def test_rejects_unknown_context(tmp_path: Path) -> None:
     (tmp_path / "kubeconfig").write_text(_kubeconfig("https://127.0.0.1:1"))
     with pytest.raises(KubeconfigError):
         connect(tmp_path / "kubeconfig", "other")
 
 
-def test_outside_of_a_pod_there_is_no_service_account(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_requires_kubeconfig_outside_pod(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
     with pytest.raises(KubeconfigError) as caught:
         connect(None)
-    assert caught.value.hint == "name a kubeconfig, or run in a cluster"
+    assert "--kubeconfig" in caught.value.hint
 
 
-def test_a_server_that_is_not_there_does_not_answer(tmp_path: Path) -> None:
+def test_a_server_that_is_not_there_does_not_respond(tmp_path: Path) -> None:
     (tmp_path / "kubeconfig").write_text(_kubeconfig("https://127.0.0.1:1"))
     api = connect(tmp_path / "kubeconfig")
     with pytest.raises(KubernetesError) as caught:
         api.request("GET", "/apis", {})
-    assert "does not answer" in str(caught.value)
+    assert "cannot reach" in str(caught.value)
     assert TOKEN not in str(caught.value)
 
 
-@pytest.mark.server
-def test_the_token_is_sent_and_the_answer_read(tmp_path: Path) -> None:
-    with _api(_send(200, b'{"kind": "X"}'), tmp_path) as (api, shown):
+def test_the_token_is_sent_and_the_respond_read(tmp_path: Path) -> None:
+    with _api(_send(200, b'{"kind": "X"}'), tmp_path) as (api, credentials):
         assert api.request("GET", "/apis", {"a": "b c"}) == ApiResponse(200, {"kind": "X"})
-    assert shown == [f"Bearer {TOKEN}"]
+    assert credentials == [f"Bearer {TOKEN}"]
 
 
-@pytest.mark.server
 @pytest.mark.parametrize("body", [b"", b"x", b"[]", b"5", b"\xff", b"[" * 100_000, b"<html>"])
-def test_an_answer_that_is_no_object_is_an_error_and_a_refusal_stays_one(body: bytes, tmp_path: Path) -> None:
+def test_an_respond_that_is_no_object_is_an_error_and_a_refusal_stays_one(
+    body: bytes, tmp_path: Path
+) -> None:
     with _api(_send(200, body), tmp_path) as (api, _), pytest.raises(KubernetesError):
         api.request("GET", "/apis", {})
     with _api(_send(503, body), tmp_path) as (api, _):
         assert api.request("GET", "/apis", {}) == ApiResponse(503)
 
 
-@pytest.mark.server
-def test_an_answer_without_end_is_not_read_to_its_end(
+def test_an_respond_without_end_is_not_read_to_its_end(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("kagent_apply.controller.client._MAX_RESPONSE_BYTES", 1000)
     long = _send(200, b'{"a": "' + b"x" * 5000 + b'"}')
-    with _api(long, tmp_path) as (api, _), pytest.raises(KubernetesError, match="longer than 1000 bytes"):
+    with _api(long, tmp_path) as (api, _), pytest.raises(KubernetesError, match="exceeds 1000 bytes"):
         api.request("GET", "/apis", {})
 
 
-@pytest.mark.server
-def test_the_token_goes_to_no_other_server(tmp_path: Path) -> None:
-    with _serving(_send(200, b"{}")) as (elsewhere, shown):
+def test_does_not_follow_redirects(tmp_path: Path) -> None:
+    with _serving(_send(200, b"{}")) as (elsewhere, credentials):
         with _api(_send(302, b"", Location=f"{elsewhere}/apis"), tmp_path) as (api, _):
             assert api.request("GET", "/apis", {}).status == 302
-        assert shown == []
+        assert credentials == []
 
 
-@pytest.mark.server
 @pytest.mark.parametrize("trusted", [True, False])
-def test_only_a_server_that_the_kubeconfig_s_authority_vouches_for_is_talked_to(
-    trusted: bool, tmp_path: Path
-) -> None:
-    own = trustme.CA()
-    issuer = own if trusted else trustme.CA()
-    with _serving(_send(200, b"{}"), issuer.issue_cert("127.0.0.1")) as (address, shown):
-        pem = base64.b64encode(own.cert_pem.bytes()).decode()
+def test_verifies_server_certificate(trusted: bool, tmp_path: Path) -> None:
+    authority = trustme.CA()
+    issuer = authority if trusted else trustme.CA()
+    with _serving(_send(200, b"{}"), issuer.issue_cert("127.0.0.1")) as (address, credentials):
+        pem = base64.b64encode(authority.cert_pem.bytes()).decode()
         (tmp_path / "kubeconfig").write_text(_kubeconfig(address, **{"certificate-authority-data": pem}))
         api = connect(tmp_path / "kubeconfig")
         with contextlib.nullcontext() if trusted else pytest.raises(KubernetesError):
             assert api.request("GET", "/apis", {}) == ApiResponse(200)
         api.close()
-    assert bool(shown) is trusted
+    assert bool(credentials) is trusted
 
 
-def _chunked(*chunks: bytes, end: bool = True) -> Answer:
-    def answer(handler: BaseHTTPRequestHandler) -> None:
+def _chunked(*chunks: bytes, end: bool = True) -> Responder:
+    def respond(handler: BaseHTTPRequestHandler) -> None:
         handler.send_response(200)
         handler.send_header("Transfer-Encoding", "chunked")
         handler.end_headers()
@@ -204,7 +199,7 @@ def _chunked(*chunks: bytes, end: bool = True) -> Answer:
             handler.wfile.write(f"{len(chunk):x}\r\n".encode() + chunk + b"\r\n")
         handler.wfile.write(b"0\r\n\r\n" if end else b"zz\r\n")
 
-    return answer
+    return respond
 
 
 def _lines(api: KubernetesClient) -> list[bytes]:
@@ -213,27 +208,23 @@ def _lines(api: KubernetesClient) -> list[bytes]:
     return list(stream.lines())
 
 
-@pytest.mark.server
-def test_lines_are_put_together_whatever_they_are_cut_into(tmp_path: Path) -> None:
+def test_watch_reassembles_lines_across_chunks(tmp_path: Path) -> None:
     with _api(_chunked(b'{"a"', b": 1}\n{", b"}\n\n\n[]", b"\nrest"), tmp_path) as (api, _):
         assert _lines(api) == [b'{"a": 1}', b"{}", b"[]"]
 
 
-@pytest.mark.server
-def test_a_line_without_end_ends_the_watch(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_watch_limits_line_length(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kagent_apply.controller.client._MAX_EVENT_BYTES", 1000)
     long = _chunked(*[b"x" * 600] * 4)
-    with _api(long, tmp_path) as (api, _), pytest.raises(KubernetesError, match="longer than 1000 bytes"):
+    with _api(long, tmp_path) as (api, _), pytest.raises(KubernetesError, match="exceeds 1000 bytes"):
         _lines(api)
 
 
-@pytest.mark.server
-def test_a_stream_that_breaks_off_is_an_error(tmp_path: Path) -> None:
+def test_broken_watch_stream_raises(tmp_path: Path) -> None:
     with _api(_chunked(b"{}\n", end=False), tmp_path) as (api, _), pytest.raises(KubernetesError):
         _lines(api)
 
 
-@pytest.mark.server
-def test_a_watch_that_is_refused_is_a_reply(tmp_path: Path) -> None:
+def test_rejected_watch_returns_response(tmp_path: Path) -> None:
     with _api(_send(410, b'{"code": 410}'), tmp_path) as (api, _):
         assert api.stream("/watch", {}, 5.0) == ApiResponse(410, {"code": 410})

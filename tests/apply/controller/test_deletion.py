@@ -1,4 +1,4 @@
-"""Deleting on a real API server: only what was seen, as it was seen."""
+"""Deletion preconditions, against a real API server."""
 
 from __future__ import annotations
 
@@ -17,25 +17,25 @@ from tests.apply.controller.lasting_server import LastingServer
 from tests.apply.controller.neighbours import MemoryRevisions, MemoryStore
 from tests.apply.controller.variants import variant
 
-pytestmark = pytest.mark.server
+pytestmark = [pytest.mark.server, pytest.mark.oracle]
 
 
-class Scene:
-    """One obsolete ActorTemplate in an owned namespace, as a view saw it, without a grace."""
+class Scenario:
+    """A collector with no grace period and one cached, obsolete ActorTemplate."""
 
     def __init__(self, server: LastingServer, namespace: str) -> None:
         self.server = server
         self.value = variant(namespace, "1")
-        seen = parse_resource(ACTOR_TEMPLATES, server.post("actortemplates", self.value))
-        assert seen is not None
-        view, scope = ClusterCache(), Scope(ACTOR_TEMPLATES, namespace)
-        view.replace(scope, [seen])
-        view.set_state(scope, ScopeState(SyncState.WATCHED, "v1alpha1"))
+        cached = parse_resource(ACTOR_TEMPLATES, server.post("actortemplates", self.value))
+        assert cached is not None
+        cache, scope = ClusterCache(), Scope(ACTOR_TEMPLATES, namespace)
+        cache.replace(scope, [cached])
+        cache.set_state(scope, ScopeState(SyncState.WATCHED, "v1alpha1"))
         self.store = MemoryStore()
         self.events: list[ControllerEvent] = []
         self.collector = GarbageCollector(
             server.api,
-            view,
+            cache,
             MemoryRevisions(),
             cast("Store", self.store),
             self.events.append,
@@ -44,43 +44,43 @@ class Scene:
 
     def round(self) -> list[EventKind]:
         self.collector.collect(CommitStatus("c" * 40), 0.0, lambda: True)
-        return [found.kind for found in self.events]
+        return [event.kind for event in self.events]
 
     @property
-    def is_there(self) -> bool:
+    def exists(self) -> bool:
         return self.server.exists("actortemplates", self.value)
 
 
 @pytest.fixture
-def scene(server: LastingServer, namespace: str) -> Scene:
-    return Scene(server, namespace)
+def scenario(server: LastingServer, namespace: str) -> Scenario:
+    return Scenario(server, namespace)
 
 
-def test_what_is_as_it_was_seen_goes(scene: Scene) -> None:
-    assert scene.round() == [EventKind.TEMPLATE_DELETED]
-    assert not scene.is_there
+def test_deletes_unchanged_object(scenario: Scenario) -> None:
+    assert scenario.round() == [EventKind.TEMPLATE_DELETED]
+    assert not scenario.exists
 
 
-def test_another_object_of_the_name_stays(scene: Scene) -> None:
-    scene.server.delete("actortemplates", scene.value)
-    scene.server.post("actortemplates", scene.value)
-    assert scene.round() == [EventKind.TEMPLATE_KEPT]
-    assert scene.is_there
+def test_keeps_recreated_object(scenario: Scenario) -> None:
+    scenario.server.delete("actortemplates", scenario.value)
+    scenario.server.post("actortemplates", scenario.value)
+    assert scenario.round() == [EventKind.TEMPLATE_KEPT]
+    assert scenario.exists
 
 
-def test_a_later_state_of_it_stays(scene: Scene) -> None:
-    scene.server.apply_status("actortemplates", scene.value, {"phase": "Ready"}, "substrate")
-    assert scene.round() == [EventKind.TEMPLATE_KEPT]
-    assert scene.is_there
+def test_keeps_modified_object(scenario: Scenario) -> None:
+    scenario.server.apply_status("actortemplates", scenario.value, {"phase": "Ready"}, "substrate")
+    assert scenario.round() == [EventKind.TEMPLATE_KEPT]
+    assert scenario.exists
 
 
-def test_what_is_gone_is_fine(scene: Scene) -> None:
-    scene.server.delete("actortemplates", scene.value)
-    assert scene.round() == []
+def test_ignores_already_deleted_object(scenario: Scenario) -> None:
+    scenario.server.delete("actortemplates", scenario.value)
+    assert scenario.round() == []
 
 
-def test_an_instance_that_came_meanwhile_keeps_it(scene: Scene) -> None:
-    metadata: dict[str, Any] = scene.value["metadata"]
-    scene.store.then = {metadata["namespace"]: [metadata["name"]]}
-    assert scene.round() == [EventKind.TEMPLATE_KEPT]
-    assert scene.is_there
+def test_keeps_template_of_concurrently_created_instance(scenario: Scenario) -> None:
+    metadata: dict[str, Any] = scenario.value["metadata"]
+    scenario.store.needed_later = {metadata["namespace"]: [metadata["name"]]}
+    assert scenario.round() == [EventKind.TEMPLATE_KEPT]
+    assert scenario.exists

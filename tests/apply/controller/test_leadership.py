@@ -1,4 +1,4 @@
-"""One replica leads, and another when that one is gone: on the Leases of a real API server."""
+"""Leader election, against a real API server."""
 
 from __future__ import annotations
 
@@ -8,21 +8,21 @@ from kagent_apply.controller.events import ControllerEvent, EventKind
 from kagent_apply.controller.leader import LeaseConfig, LeaseElector, SingleReplica
 from tests.apply.controller.lasting_server import LastingServer
 
-pytestmark = pytest.mark.server
+pytestmark = [pytest.mark.server, pytest.mark.oracle]
 
 
 class Replica:
-    """One of several, with a clock of its own that a test moves."""
+    """An elector with a manual clock."""
 
     def __init__(self, server: LastingServer, namespace: str, name: str) -> None:
         self.now = 1000.0
         self.events: list[ControllerEvent] = []
         lease = LeaseConfig(namespace, "kagent-apply", name, seconds=30)
-        self.leadership = LeaseElector(server.api, lease, self.events.append, lambda: self.now)
+        self.elector = LeaseElector(server.api, lease, self.events.append, lambda: self.now)
 
     def acquire(self, after: float = 0.0) -> bool:
         self.now += after
-        return self.leadership.acquire()
+        return self.elector.acquire()
 
 
 @pytest.fixture
@@ -30,30 +30,30 @@ def replicas(server: LastingServer, namespace: str) -> tuple[Replica, Replica]:
     return Replica(server, namespace, "a"), Replica(server, namespace, "b")
 
 
-def test_the_first_leads_as_long_as_it_renews(replicas: tuple[Replica, Replica]) -> None:
+def test_leader_keeps_lease_while_renewing(replicas: tuple[Replica, Replica]) -> None:
     first, second = replicas
     for _ in range(6):
         assert first.acquire(after=15)
         assert not second.acquire(after=15)
-        assert first.leadership.is_leader()
-        assert not second.leadership.is_leader()
-    assert [found.kind for found in first.events] == [EventKind.LEADING]
+        assert first.elector.is_leader()
+        assert not second.elector.is_leader()
+    assert [event.kind for event in first.events] == [EventKind.LEADING]
     assert second.events == []
 
 
-def test_who_does_not_renew_stops_writing_before_another_may(replicas: tuple[Replica, Replica]) -> None:
+def test_leader_stops_writing_before_lease_can_be_taken(replicas: tuple[Replica, Replica]) -> None:
     first, second = replicas
     assert first.acquire()
     assert not second.acquire()
     first.now += 20.1
-    assert not first.leadership.is_leader()
+    assert not first.elector.is_leader()
     assert not second.acquire(after=30)
     assert second.acquire(after=0.1)
     assert not first.acquire()
-    assert [found.kind for found in first.events] == [EventKind.LEADING, EventKind.FOLLOWING]
+    assert [event.kind for event in first.events] == [EventKind.LEADING, EventKind.FOLLOWING]
 
 
-def test_a_lease_is_judged_by_how_long_it_was_seen_and_not_by_its_times(
+def test_expiry_uses_local_clock_and_ignores_renew_time(
     server: LastingServer, namespace: str, replicas: tuple[Replica, Replica]
 ) -> None:
     old = {
@@ -74,43 +74,43 @@ def test_a_lease_is_judged_by_how_long_it_was_seen_and_not_by_its_times(
     assert server.get("leases", old)["spec"]["leaseTransitions"] == 1
 
 
-def test_who_gives_up_is_followed_at_once(replicas: tuple[Replica, Replica]) -> None:
+def test_released_lease_is_available_immediately(replicas: tuple[Replica, Replica]) -> None:
     first, second = replicas
     assert first.acquire()
-    second.leadership.release()  # which is not second's to give up
+    second.elector.release()  # No effect, because it is not the holder.
     assert not second.acquire()
-    first.leadership.release()
-    assert not first.leadership.is_leader()
+    first.elector.release()
+    assert not first.elector.is_leader()
     assert second.acquire()
 
 
-def test_of_two_that_write_at_once_one_leads(
+def test_concurrent_updates_elect_one_leader(
     replicas: tuple[Replica, Replica], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     first, second = replicas
     assert first.acquire()
     assert not second.acquire()
     second.now += 31
-    put = second.leadership._put
+    put = second.elector._put
 
     def put_late(lease: object, holder: str) -> bool:
         first.now += 11
-        assert first.leadership.acquire()
+        assert first.elector.acquire()
         return put(lease, holder)  # type: ignore[arg-type]
 
-    monkeypatch.setattr(second.leadership, "_put", put_late)
+    monkeypatch.setattr(second.elector, "_put", put_late)
     assert not second.acquire()
-    assert first.leadership.is_leader()
+    assert first.elector.is_leader()
 
 
-def test_a_lease_that_may_not_be_had_is_not_held(server: LastingServer, namespace: str) -> None:
-    strange = Replica(server, f"{namespace}/../x", "a")
-    assert not strange.acquire()
-    assert not strange.leadership.is_leader()
+def test_rejected_request_does_not_grant_leadership(server: LastingServer, namespace: str) -> None:
+    replica = Replica(server, f"{namespace}/../x", "a")
+    assert not replica.acquire()
+    assert not replica.elector.is_leader()
 
 
-def test_who_is_alone_leads() -> None:
-    alone = SingleReplica()
-    assert alone.acquire()
-    assert alone.is_leader()
-    alone.release()
+def test_single_replica_is_always_leader() -> None:
+    elector = SingleReplica()
+    assert elector.acquire()
+    assert elector.is_leader()
+    elector.release()

@@ -1,4 +1,4 @@
-"""Live objects are read whatever their shape, and only what the renderer wrote is ours."""
+"""Parsing live objects and their managed fields."""
 
 from __future__ import annotations
 
@@ -30,13 +30,13 @@ from tests.apply.controller.objects import actor_template, coordinator_lock
 REVIEWER = "incident-coordinator-python-runtime-reviewer-94622919e233"
 
 
-def _served(value: dict[str, Any]) -> dict[str, Any]:
+def _add_server_metadata(value: dict[str, Any]) -> dict[str, Any]:
     value["metadata"] |= {"uid": "u", "resourceVersion": "7", "generation": 3}
     return value
 
 
 def _template(value: dict[str, Any]) -> LiveTemplate:
-    live = parse_resource(ACTOR_TEMPLATES, _served(value))
+    live = parse_resource(ACTOR_TEMPLATES, _add_server_metadata(value))
     assert isinstance(live, LiveTemplate)
     return live
 
@@ -62,26 +62,26 @@ def _template(value: dict[str, Any]) -> LiveTemplate:
         ([], Readiness.PENDING),
     ],
 )
-def test_readiness_is_what_the_phase_says(status: Any, expected: Readiness) -> None:
+def test_parses_readiness(status: Any, expected: Readiness) -> None:
     assert parse_readiness(status) is expected
 
 
 @pytest.mark.parametrize("name", [None, REVIEWER])
-def test_what_the_renderer_wrote_is_ours(name: str | None) -> None:
+def test_rendered_template_is_managed(name: str | None) -> None:
     live = _template(actor_template(name=name) if name else actor_template())
     assert live.is_managed
     assert (live.harness, live.agent_template) == ("python-runtime", "incident-coordinator")
 
 
-def test_the_digest_is_the_lock_s() -> None:
-    by_name = {found["actorTemplate"]: found for found in coordinator_lock()["spec"]["boundaries"]}
+def test_spec_digest_matches_lock() -> None:
+    by_name = {boundary["actorTemplate"]: boundary for boundary in coordinator_lock()["spec"]["boundaries"]}
     assert (
         _template(actor_template()).spec_digest == by_name[actor_template()["metadata"]["name"]]["specDigest"]
     )
     assert _template(actor_template(name=REVIEWER)).spec_digest == by_name[REVIEWER]["specDigest"]
 
 
-def _label(name: str, text: str | None) -> Any:
+def _set_label(name: str, text: str | None) -> Any:
     def change(value: dict[str, Any]) -> None:
         labels = value["metadata"]["labels"]
         labels.pop(name) if text is None else labels.update({name: text})
@@ -89,7 +89,7 @@ def _label(name: str, text: str | None) -> Any:
     return change
 
 
-def _annotation(name: str, text: str | None) -> Any:
+def _set_annotation(name: str, text: str | None) -> Any:
     def change(value: dict[str, Any]) -> None:
         annotations = value["metadata"]["annotations"]
         annotations.pop(name, None) if text is None else annotations.update({name: text})
@@ -97,41 +97,41 @@ def _annotation(name: str, text: str | None) -> Any:
     return change
 
 
-def _spec(value: dict[str, Any]) -> None:
+def _change_image(value: dict[str, Any]) -> None:
     value["spec"]["containers"][0]["image"] = "registry.example.com/other@sha256:" + "1" * 64
 
 
-def _no_spec(value: dict[str, Any]) -> None:
+def _remove_spec(value: dict[str, Any]) -> None:
     del value["spec"]
 
 
-def _name(value: dict[str, Any]) -> None:
+def _rename(value: dict[str, Any]) -> None:
     value["metadata"]["name"] = value["metadata"]["name"][:-12] + "0" * 12
 
 
-def _namespace(value: dict[str, Any]) -> None:
+def _move_namespace(value: dict[str, Any]) -> None:
     value["metadata"]["namespace"] = "elsewhere"
 
 
 @pytest.mark.parametrize(
     "change",
     [
-        pytest.param(_label("app.kubernetes.io/managed-by", "helm"), id="managed by another"),
-        pytest.param(_label("app.kubernetes.io/managed-by", None), id="managed by nobody"),
-        pytest.param(_label("kagent.dev/revision", None), id="no revision"),
-        pytest.param(_label("kagent.dev/revision", "0" * 12), id="another revision"),
-        pytest.param(_label("kagent.dev/harness", "other"), id="another Harness"),
-        pytest.param(_label("kagent.dev/agent-template", None), id="no template"),
-        pytest.param(_annotation("argocd.argoproj.io/sync-options", None), id="Argo CD prunes it"),
-        pytest.param(_annotation("kustomize.toolkit.fluxcd.io/prune", "enabled"), id="Flux prunes it"),
-        pytest.param(_annotation(BINDING_PATH, "reviewer"), id="another boundary"),
-        pytest.param(_spec, id="another spec"),
-        pytest.param(_no_spec, id="no spec"),
-        pytest.param(_name, id="a name of one's own"),
-        pytest.param(_namespace, id="copied to another namespace"),
+        pytest.param(_set_label("app.kubernetes.io/managed-by", "helm"), id="managed by Helm"),
+        pytest.param(_set_label("app.kubernetes.io/managed-by", None), id="no managed-by label"),
+        pytest.param(_set_label("kagent.dev/revision", None), id="no revision"),
+        pytest.param(_set_label("kagent.dev/revision", "0" * 12), id="another revision"),
+        pytest.param(_set_label("kagent.dev/harness", "other"), id="another Harness"),
+        pytest.param(_set_label("kagent.dev/agent-template", None), id="no template"),
+        pytest.param(_set_annotation("argocd.argoproj.io/sync-options", None), id="Argo CD prunes it"),
+        pytest.param(_set_annotation("kustomize.toolkit.fluxcd.io/prune", "enabled"), id="Flux prunes it"),
+        pytest.param(_set_annotation(BINDING_PATH, "reviewer"), id="another boundary"),
+        pytest.param(_change_image, id="another spec"),
+        pytest.param(_remove_spec, id="no spec"),
+        pytest.param(_rename, id="renamed"),
+        pytest.param(_move_namespace, id="copied to another namespace"),
     ],
 )
-def test_what_is_not_just_as_the_renderer_writes_it_is_not_ours(change: Any) -> None:
+def test_modified_template_is_not_managed(change: Any) -> None:
     value = actor_template()
     change(value)
     assert not _template(value).is_managed
@@ -155,7 +155,7 @@ def test_what_is_not_just_as_the_renderer_writes_it_is_not_ours(change: Any) -> 
         {"name": {"a": 1}, "namespace": "b", "uid": "u"},
     ],
 )
-def test_what_cannot_be_an_object_is_left_out(metadata: Any) -> None:
+def test_skips_object_with_invalid_metadata(metadata: Any) -> None:
     assert all(parse_resource(resource, {"metadata": metadata}) is None for resource in WATCHED_RESOURCES)
 
 
@@ -168,9 +168,7 @@ _JSON = st.recursive(
 
 @settings(max_examples=20, deadline=None)
 @given(spec=_JSON, status=_JSON, labels=_JSON, managed=_JSON, generation=_JSON)
-def test_an_object_of_any_shape_is_read(
-    spec: Any, status: Any, labels: Any, managed: Any, generation: Any
-) -> None:
+def test_parses_arbitrary_json(spec: Any, status: Any, labels: Any, managed: Any, generation: Any) -> None:
     metadata = {
         "name": "a",
         "namespace": "b",
@@ -194,7 +192,7 @@ def test_an_object_of_any_shape_is_read(
         assert not (isinstance(live, LiveTemplate) and live.is_managed)
 
 
-def test_a_spec_that_is_nested_without_end_has_no_digest() -> None:
+def test_deeply_nested_spec_has_no_digest() -> None:
     deep: Any = {}
     for _ in range(100_000):
         deep = {"a": deep}
@@ -202,7 +200,7 @@ def test_a_spec_that_is_nested_without_end_has_no_digest() -> None:
     assert (live.spec_digest, live.is_managed) == ("", False)
 
 
-def test_a_huge_spec_is_read() -> None:
+def test_parses_huge_spec() -> None:
     value = actor_template()
     value["spec"]["containers"][0]["env"] = [{"name": "A", "value": "x" * 3_000_000}]
     live = _template(value)
@@ -210,7 +208,7 @@ def test_a_huge_spec_is_read() -> None:
     assert not live.is_managed
 
 
-def test_what_is_being_deleted_says_so() -> None:
+def test_detects_deletion_timestamp() -> None:
     value = actor_template()
     value["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
     assert _template(value).identity.deleting
@@ -229,7 +227,7 @@ def _harness(**changes: Any) -> dict[str, Any]:
         },
     }
     value["spec"] |= changes
-    return _served(value)
+    return _add_server_metadata(value)
 
 
 def _digest(resource: Any, value: dict[str, Any]) -> str:
@@ -238,7 +236,7 @@ def _digest(resource: Any, value: dict[str, Any]) -> str:
     return live.spec_digest
 
 
-def test_what_a_server_adds_does_not_change_the_digest_of_an_object() -> None:
+def test_digest_ignores_server_metadata_and_status() -> None:
     bare, served = _harness(), _harness()
     served["metadata"] |= {
         "annotations": {"kubectl.kubernetes.io/last-applied-configuration": "{}"},
@@ -252,7 +250,7 @@ def test_what_a_server_adds_does_not_change_the_digest_of_an_object() -> None:
     assert _digest(HARNESSES, bare) == _digest(HARNESSES, served) != ""
 
 
-def test_defaults_that_a_server_writes_are_those_of_the_digest() -> None:
+def test_digest_ignores_server_defaults() -> None:
     template: dict[str, Any] = {
         "apiVersion": "kagent.dev/v1alpha3",
         "kind": "AgentTemplate",
@@ -262,22 +260,24 @@ def test_defaults_that_a_server_writes_are_those_of_the_digest() -> None:
             "tools": [{"agent": {"name": "a", "description": "b", "templateRef": {"name": "c"}}}],
         },
     }
-    bare = _digest(AGENT_TEMPLATES, _served(template))
+    bare = _digest(AGENT_TEMPLATES, _add_server_metadata(template))
     template["spec"]["tools"][0]["agent"]["isolation"] = "Shared"
-    assert bare == _digest(AGENT_TEMPLATES, _served(template)) != ""
+    assert bare == _digest(AGENT_TEMPLATES, _add_server_metadata(template)) != ""
     template["spec"]["tools"][0]["agent"]["isolation"] = "Dedicated"
-    assert bare != _digest(AGENT_TEMPLATES, _served(template))
+    assert bare != _digest(AGENT_TEMPLATES, _add_server_metadata(template))
 
 
 @pytest.mark.parametrize(
     "changes", [{"unknown": 1}, {"kagent": None}, {"workload": {"image": 5}}, {"env": "x"}]
 )
-def test_an_object_that_is_not_valid_has_no_digest(changes: dict[str, Any]) -> None:
+def test_invalid_object_has_no_digest(changes: dict[str, Any]) -> None:
     assert _digest(HARNESSES, _harness(**changes)) == ""
 
 
-def test_a_worker_pool_has_the_name_that_selects_it() -> None:
-    value = _served({"metadata": {"namespace": "a", "name": "b", "labels": {"kagent.dev/worker-pool": "c"}}})
+def test_reads_worker_pool_selector_label() -> None:
+    value = _add_server_metadata(
+        {"metadata": {"namespace": "a", "name": "b", "labels": {"kagent.dev/worker-pool": "c"}}}
+    )
     live = parse_resource(WORKER_POOLS, value)
     assert isinstance(live, LivePool)
     assert live.selected_by == "c"

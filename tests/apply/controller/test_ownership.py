@@ -1,5 +1,3 @@
-"""Whose a piece of a status is."""
-
 from __future__ import annotations
 
 from typing import Any
@@ -33,7 +31,7 @@ def _entry(manager: Any, status: Any, operation: str = "Apply") -> dict[str, Any
             set(),
             {("conditions", "Ready"): "controller"},
         ),
-        # What was written without apply is not ours to take back by applying less.
+        # Server-side apply cannot remove a field that was written with Update.
         (
             _entry("kagent-apply", {"f:observedGeneration": {}}, "Update"),
             set(),
@@ -49,23 +47,23 @@ def _entry(manager: Any, status: Any, operation: str = "Apply") -> dict[str, Any
         ({"manager": "a"}, set(), {}),
     ],
 )
-def test_an_entry_names_owners_of_pieces(entry: Any, own: set[Any], others: dict[Any, str]) -> None:
-    found = parse_managed_fields("Harness", [entry])
-    assert set(found.own) == own
-    assert dict(found.others) == others
+def test_parses_status_field_owners(entry: Any, own: set[Any], others: dict[Any, str]) -> None:
+    owners = parse_managed_fields("Harness", [entry])
+    assert set(owners.own) == own
+    assert dict(owners.others) == others
 
 
-def test_pairs_are_pieces_by_their_harness() -> None:
+def test_pair_entries_are_keyed_by_harness() -> None:
     entry = _entry("other", {"f:harnesses": {'k:{"harness":"a"}': {"f:conditions": {}}}})
-    found = parse_managed_fields(
+    owners = parse_managed_fields(
         "AgentTemplate", [entry, _entry("kagent-apply", {"f:harnesses": {'k:{"harness":"b"}': {}}})]
     )
-    assert found.own == {("harnesses", "b")}
-    assert found.other_manager(("harnesses", "a")) == "other"
-    assert found.other_manager(("harnesses", "b")) is None
+    assert owners.own == {("harnesses", "b")}
+    assert owners.other_manager(("harnesses", "a")) == "other"
+    assert owners.other_manager(("harnesses", "b")) is None
 
 
-def test_who_owns_the_status_as_a_whole_owns_every_piece() -> None:
+def test_owner_of_whole_status_owns_every_field() -> None:
     assert (
         parse_managed_fields("Harness", [_entry("all", {}, "Update")]).other_manager(("conditions", "Ready"))
         == "all"
@@ -73,6 +71,6 @@ def test_who_owns_the_status_as_a_whole_owns_every_piece() -> None:
 
 
 @pytest.mark.parametrize("managed", [None, {}, "x", 5, [[]], [None]])
-def test_managed_fields_of_another_shape_name_nobody(managed: Any) -> None:
-    found = parse_managed_fields("Harness", managed)
-    assert (found.own, found.others) == (frozenset(), {})
+def test_malformed_managed_fields_have_no_owners(managed: Any) -> None:
+    owners = parse_managed_fields("Harness", managed)
+    assert (owners.own, owners.others) == (frozenset(), {})

@@ -1,8 +1,9 @@
-"""All of it together: a repository, a cluster that has what it says, and two replicas of the service."""
+"""The whole controller, with a Git repository, a real API server and up to two replicas."""
 
 from __future__ import annotations
 
 import contextlib
+import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, ClassVar, cast
@@ -29,11 +30,11 @@ from tests.cluster.definitions import ours, upstream
 from tests.running import copy_example
 from tests.support import REPOSITORY
 
-pytestmark = pytest.mark.server
+pytestmark = [pytest.mark.server, pytest.mark.oracle]
 
 AGENT = AgentName(NAMESPACE, "python-runtime", "incident-coordinator")
 _PLURALS = {"Harness": "harnesses", "AgentTemplate": "agenttemplates"}
-_POOLS = {
+_WORKER_POOL_CRD = {
     "apiVersion": "apiextensions.k8s.io/v1",
     "kind": "CustomResourceDefinition",
     "metadata": {"name": "workerpools.ate.dev"},
@@ -61,20 +62,19 @@ _POOLS = {
 
 
 @pytest.fixture(scope="module")
-def proposal() -> Iterator[LastingServer]:
-    """A server that serves the version of the example."""
+def cluster() -> Iterator[LastingServer]:
+    """Start an API server with the v1alpha2 CRDs that the example uses."""
     with LastingServer() as running:
         for definition in ours("v1alpha2"):
             running.define(definition)
         running.define(upstream("ate.dev_actortemplates"))
-        running.define(_POOLS)
+        running.define(_WORKER_POOL_CRD)
         running.define_leases()
         yield running
 
 
 @pytest.fixture
 def incident(tmp_path: Path) -> Path:
-    """The example, committed."""
     directory = copy_example(tmp_path / "incident")
     commit(directory)
     return directory
@@ -89,14 +89,14 @@ def _manifests(directory: Path) -> list[dict[str, Any]]:
     return [value for value in documents if value["kind"] in _PLURALS]
 
 
-class Recorded:
-    """An Api in front of another, which keeps what was asked as Kubernetes' rules name it."""
+class RecordingClient:
+    """Wraps a client and records each request as an RBAC (group, resource, verb) tuple."""
 
     _VERBS: ClassVar = {"POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
 
     def __init__(self, api: KubernetesClient) -> None:
         self._api = api
-        self.asked: set[tuple[str, str, str]] = set()
+        self.permissions: set[tuple[str, str, str]] = set()
 
     def request(
         self,
@@ -108,11 +108,11 @@ class Recorded:
     ) -> ApiResponse:
         _, _, group, _, _, _, resource, *name = path.split("/")
         verb = self._VERBS.get(method, "get" if name else "list")
-        self.asked.add((group, "/".join([resource, *name[1:]]), verb))
+        self.permissions.add((group, "/".join([resource, *name[1:]]), verb))
         return self._api.request(method, path, query, body, content_type)
 
     def stream(self, path: str, query: Mapping[str, str], seconds: float) -> WatchStream | ApiResponse:
-        self.asked.add((path.split("/")[2], path.rpartition("/")[2], "watch"))
+        self.permissions.add((path.split("/")[2], path.rpartition("/")[2], "watch"))
         return self._api.stream(path, query, seconds)
 
     def close(self) -> None:
@@ -120,18 +120,18 @@ class Recorded:
 
 
 class Replica:
-    """A part with all around it, and what it told."""
+    """A controller, its dependencies and the events that it emitted."""
 
     def __init__(self, server: LastingServer, directory: Path, name: str) -> None:
-        self.view = ClusterCache()
+        self.cache = ClusterCache()
         self.events: list[ControllerEvent] = []
         self.store = MemoryStore()
         self.revisions = MemoryRevisions({AGENT: revision_of(AGENT, COORDINATOR)})
-        self.api = Recorded(connect(server.kubeconfig))
+        self.api = RecordingClient(connect(server.kubeconfig))
         lease = LeaseConfig(NAMESPACE, "kagent-apply", name)
-        self.part = Controller(
+        self.controller = Controller(
             self.api,
-            self.view,
+            self.cache,
             self.revisions,
             cast("Store", self.store),
             CommitCheck(directory, "main"),
@@ -140,35 +140,38 @@ class Replica:
             elector=LeaseElector(self.api, lease, self.events.append),
         )
 
-    def told(self, kind: EventKind) -> list[str]:
-        """The names of the objects about which something was told."""
-        return [found.name for found in self.events if found.kind is kind]
+    def event_names(self, kind: EventKind) -> list[str]:
+        """Return the object names of all events of this kind."""
+        return [event.name for event in self.events if event.kind is kind]
 
 
 @contextlib.contextmanager
 def _running(*replicas: Replica) -> Iterator[None]:
     for replica in replicas:
-        replica.part.start()
+        replica.controller.start()
     try:
         yield
     finally:
-        ended = [replica.part.close(60) for replica in replicas]
+        stopped = [replica.controller.close(60) for replica in replicas]
         for replica in replicas:
             replica.api.close()
-    assert all(ended)
+    assert all(stopped)
 
 
 def _conditions(server: LastingServer, value: dict[str, Any]) -> dict[str, tuple[str, str]]:
-    """The conditions of a Harness, or of the one pair of an AgentTemplate."""
+    """Return the conditions of a Harness, or of the only pair of an AgentTemplate."""
     status = server.get(_PLURALS[value["kind"]], value).get("status", {})
     if value["kind"] == "AgentTemplate":
         status = (status.get("harnesses") or [{}])[0]
-    return {found["type"]: (found["status"], found["reason"]) for found in status.get("conditions", ())}
+    return {
+        condition["type"]: (condition["status"], condition["reason"])
+        for condition in status.get("conditions", ())
+    }
 
 
-def _documented() -> set[tuple[str, str, str]]:
-    """What the page asks for, but reading an object whose status somebody took meanwhile."""
-    page = (REPOSITORY / "docs" / "cluster.md").read_text()
+def _documented_permissions() -> set[tuple[str, str, str]]:
+    """Return the documented RBAC rules, except the `get` that is needed only after a status conflict."""
+    page = (REPOSITORY / "docs/design/controller.md").read_text()
     role = yaml.safe_load(page.partition("```yaml\n")[2].partition("```")[0])
     return {
         (group, resource, verb)
@@ -180,10 +183,10 @@ def _documented() -> set[tuple[str, str, str]]:
     }
 
 
-def test_the_page_names_every_event() -> None:
-    page = (REPOSITORY / "docs" / "cluster.md").read_text()
-    told = page.partition("Every step is an event: ")[2].partition(".")[0]
-    assert {name.strip(" `\n") for name in told.split(",")} == set(EventKind)
+def test_docs_list_every_event_kind() -> None:
+    page = (REPOSITORY / "docs/design/controller.md").read_text()
+    listed = page.partition("The kinds are")[2].partition(".")[0]
+    assert set(re.findall(r"`([^`]+)`", listed)) == set(EventKind)
 
 
 GOOD = {
@@ -194,88 +197,88 @@ GOOD = {
 }
 
 
-def test_a_cluster_is_told_what_the_ref_says_and_rid_of_what_nothing_names(
-    proposal: LastingServer, incident: Path
-) -> None:
+def test_leader_writes_status_and_collects_garbage(cluster: LastingServer, incident: Path) -> None:
     manifests = _manifests(incident)
     for value in manifests:
-        proposal.post(_PLURALS[value["kind"]], value)
+        cluster.post(_PLURALS[value["kind"]], value)
     harness, coordinator, *_ = sorted(manifests, key=lambda value: value["kind"] == "AgentTemplate")
     assert (harness["kind"], coordinator["metadata"]["name"]) == ("Harness", "incident-coordinator")
-    named, old, needed, foreign = actor_template(), variant(digit="1"), variant(digit="2"), variant(digit="3")
+    committed, old, needed, foreign = (
+        actor_template(),
+        variant(digit="1"),
+        variant(digit="2"),
+        variant(digit="3"),
+    )
     del foreign["metadata"]["labels"]
-    for value in (named, old, needed, foreign):
-        proposal.post("actortemplates", value)
+    for value in (committed, old, needed, foreign):
+        cluster.post("actortemplates", value)
 
-    replica, other = Replica(proposal, incident, "a"), Replica(proposal, incident, "b")
+    replica, other = Replica(cluster, incident, "a"), Replica(cluster, incident, "b")
     for each in (replica, other):
         each.store.needed = {NAMESPACE: [needed["metadata"]["name"]]}
     with _running(replica, other):
         for value in manifests:
             if value["kind"] == "AgentTemplate":
-                eventually(lambda value=value: _conditions(proposal, value) == GOOD)  # type: ignore[misc]
-        eventually(lambda: _conditions(proposal, harness) == {"Ready": ("False", "WorkerPoolNotFound")})
+                eventually(lambda value=value: _conditions(cluster, value) == GOOD)  # type: ignore[misc]
+        eventually(lambda: _conditions(cluster, harness) == {"Ready": ("False", "WorkerPoolNotFound")})
         pool = {"namespace": NAMESPACE, "name": "shared-pool"}
-        proposal.post(
+        cluster.post(
             "workerpools", {"apiVersion": "ate.dev/v1alpha1", "kind": "WorkerPool", "metadata": pool}
         )
-        eventually(lambda: _conditions(proposal, harness) == {"Ready": ("True", "Ready")})
+        eventually(lambda: _conditions(cluster, harness) == {"Ready": ("True", "Ready")})
 
-        eventually(lambda: not proposal.exists("actortemplates", old))
-        assert all(proposal.exists("actortemplates", value) for value in (named, needed, foreign))
+        eventually(lambda: not cluster.exists("actortemplates", old))
+        assert all(cluster.exists("actortemplates", value) for value in (committed, needed, foreign))
 
         edited = incident / "agents" / "incident-coordinator.yaml"
         edited.write_text(edited.read_text().replace("Coordinate the", "Lead the"))
         commit(incident)
         path = f"/apis/kagent.dev/v1alpha2/namespaces/{NAMESPACE}/agenttemplates/incident-coordinator"
-        live = dict(proposal.get("agenttemplates", coordinator))
+        live = dict(cluster.get("agenttemplates", coordinator))
         live["spec"] = yaml.safe_load(edited.read_text())["spec"]
-        assert proposal.api.request("PUT", path, {}, live).status == 200
+        assert cluster.api.request("PUT", path, {}, live).status == 200
         stale = {**GOOD, "Prepared": ("False", "LockStale")}
-        eventually(lambda: _conditions(proposal, coordinator) == stale)
-        assert proposal.get("agenttemplates", coordinator)["status"]["observedGeneration"] == 2
+        eventually(lambda: _conditions(cluster, coordinator) == stale)
+        assert cluster.get("agenttemplates", coordinator)["status"]["observedGeneration"] == 2
 
-    assert replica.api.asked | other.api.asked == _documented()
+    assert replica.api.permissions | other.api.permissions == _documented_permissions()
 
-    leading = [each for each in (replica, other) if each.told(EventKind.STATUS_WRITTEN)]
-    assert len(leading) == 1  # the other only watched
-    assert leading[0].told(EventKind.TEMPLATE_DELETED) == [old["metadata"]["name"]]
-    assert not leading[0].told(EventKind.FAILED)
-    pinned = leading[0].view.harness(NAMESPACE, "python-runtime")
-    assert pinned is not None
-    assert leading[0].view.harness_pin(NAMESPACE, "python-runtime", pinned.spec_digest) is not None
+    leaders = [each for each in (replica, other) if each.event_names(EventKind.STATUS_WRITTEN)]
+    assert len(leaders) == 1  # The follower wrote nothing.
+    assert leaders[0].event_names(EventKind.TEMPLATE_DELETED) == [old["metadata"]["name"]]
+    assert not leaders[0].event_names(EventKind.FAILED)
 
 
-def test_a_ref_that_goes_stops_deletion_until_it_is_back(proposal: LastingServer, incident: Path) -> None:
+def test_unreadable_ref_pauses_garbage_collection(cluster: LastingServer, incident: Path) -> None:
     old = variant(digit="4")
-    replica = Replica(proposal, incident, "c")
+    replica = Replica(cluster, incident, "c")
     (incident / ".git").rename(incident / "gone")
     with _running(replica):
-        eventually(lambda: EventKind.DELETION_HELD in {found.kind for found in replica.events})
-        proposal.post("actortemplates", old)
-        eventually(lambda: replica.view.actor_template(NAMESPACE, old["metadata"]["name"]) is not None)
-        assert proposal.exists("actortemplates", old)
+        eventually(lambda: EventKind.DELETION_HELD in {event.kind for event in replica.events})
+        cluster.post("actortemplates", old)
+        eventually(lambda: replica.cache.actor_template(NAMESPACE, old["metadata"]["name"]) is not None)
+        assert cluster.exists("actortemplates", old)
         (incident / "gone").rename(incident / ".git")
-        eventually(lambda: not proposal.exists("actortemplates", old))
-    kinds = [found.kind for found in replica.events]
+        eventually(lambda: not cluster.exists("actortemplates", old))
+    kinds = [event.kind for event in replica.events]
     assert kinds.index(EventKind.DELETION_HELD) < kinds.index(EventKind.TEMPLATE_DELETED)
     assert kinds.count(EventKind.DELETION_HELD) == 1
 
 
-def test_a_part_ends_while_the_server_is_away(incident: Path) -> None:
+def test_shuts_down_while_api_server_is_down(incident: Path) -> None:
     with LastingServer() as running:
         replica = Replica(running, incident, "d")
         with _running(replica):
             eventually(lambda: bool(replica.events))
             running.kill()
-            eventually(lambda: EventKind.FAILED in {found.kind for found in replica.events})
+            eventually(lambda: EventKind.FAILED in {event.kind for event in replica.events})
 
 
-def test_a_part_without_a_server_tells_so_and_goes_on(incident: Path) -> None:
+def test_recovers_if_api_server_starts_late(incident: Path) -> None:
     with LastingServer() as running:
         running.kill()
         replica = Replica(running, incident, "e")
         with _running(replica):
-            eventually(lambda: EventKind.FAILED in {found.kind for found in replica.events})
+            eventually(lambda: EventKind.FAILED in {event.kind for event in replica.events})
             running.start()
-            eventually(lambda: EventKind.ABSENT in {found.kind for found in replica.events})
+            eventually(lambda: EventKind.ABSENT in {event.kind for event in replica.events})

@@ -1,4 +1,4 @@
-"""What is said of a Harness and of an AgentTemplate, and when there is nothing to say."""
+"""Computing the status of Harnesses and AgentTemplates, and deciding whether to patch it."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ GOOD = (
 STALE = (*GOOD[:3], StatusCondition("Prepared", "False", "LockStale", "the lock is stale"))
 
 
-def _harness(fault: tuple[str, str] | None = None) -> CommittedHarness:
-    return CommittedHarness("agent-team", "runtime", {"version": "1"}, "pool", fault)
+def _harness(error: tuple[str, str] | None = None) -> CommittedHarness:
+    return CommittedHarness("agent-team", "runtime", {"version": "1"}, "pool", error)
 
 
-def _pair(verdicts: tuple[StatusCondition, ...] = GOOD, revision: str = REVISION) -> CommittedPair:
-    return CommittedPair(AGENT, revision, verdicts)
+def _pair(conditions: tuple[StatusCondition, ...] = GOOD, revision: str = REVISION) -> CommittedPair:
+    return CommittedPair(AGENT, revision, conditions)
 
 
 def _status(serving: str = REVISION, problem: str = "") -> PairStatus:
@@ -38,25 +38,25 @@ def _status(serving: str = REVISION, problem: str = "") -> PairStatus:
 
 
 @pytest.mark.parametrize(
-    ("fault", "has_pool", "expected"),
+    ("error", "has_pool", "expected"),
     [
         (None, True, ("True", "Ready", "")),
-        (None, False, ("False", "WorkerPoolNotFound", "WorkerPool `agent-team/pool` is not there")),
+        (None, False, ("False", "WorkerPoolNotFound", "WorkerPool `agent-team/pool` not found")),
         (
             None,
             None,
-            ("Unknown", "WorkerPoolUnknown", "nobody can tell whether WorkerPool `agent-team/pool` is there"),
+            ("Unknown", "WorkerPoolUnknown", "cannot determine whether WorkerPool `agent-team/pool` exists"),
         ),
         (("ConfigInvalid", "no image"), True, ("False", "ConfigInvalid", "no image")),
         (("ConfigInvalid", "no image"), False, ("False", "ConfigInvalid", "no image")),
     ],
 )
-def test_a_harness_is_ready_with_an_image_a_record_and_a_worker_pool(
-    fault: tuple[str, str] | None, has_pool: bool | None, expected: tuple[str, str, str]
+def test_harness_ready_condition(
+    error: tuple[str, str] | None, has_pool: bool | None, expected: tuple[str, str, str]
 ) -> None:
-    pieces = harness_status(live_object("runtime", generation=4), _harness(fault), has_pool, NOW)
+    fields = harness_status(live_object("runtime", generation=4), _harness(error), has_pool, NOW)
     status, reason, message = expected
-    assert pieces["conditions", "Ready"] == {
+    assert fields["conditions", "Ready"] == {
         "type": "Ready",
         "status": status,
         "reason": reason,
@@ -64,8 +64,8 @@ def test_a_harness_is_ready_with_an_image_a_record_and_a_worker_pool(
         "observedGeneration": 4,
         "lastTransitionTime": NOW,
     }
-    assert pieces[("observedGeneration",)] == 4
-    assert pieces[("capabilities",)] == {"version": "1"}
+    assert fields[("observedGeneration",)] == 4
+    assert fields[("capabilities",)] == {"version": "1"}
 
 
 @pytest.mark.parametrize(
@@ -81,25 +81,25 @@ def test_a_harness_is_ready_with_an_image_a_record_and_a_worker_pool(
         ("v1alpha3", _pair(STALE), _status(), ("Ready", "False", "LockStale")),
     ],
 )
-def test_the_last_condition_of_a_pair_is_that_of_the_version(
+def test_last_pair_condition_depends_on_api_version(
     version: str, pair: CommittedPair, status: PairStatus | None, expected: tuple[str, str, str]
 ) -> None:
     entry = template_status(live_object("lead", version=version), [(pair, status)], NOW)[
         "harnesses", "runtime"
     ]
     *first, last = entry["conditions"]
-    assert [found["type"] for found in first] == ["Accepted", "ResolvedRefs", "Compatible"]
+    assert [condition["type"] for condition in first] == ["Accepted", "ResolvedRefs", "Compatible"]
     assert (last["type"], last["status"], last["reason"]) == expected
 
 
-def test_a_pair_says_what_was_committed_and_what_serves() -> None:
+def test_pair_reports_desired_and_serving_revision() -> None:
     entry = template_status(live_object("lead"), [(_pair(), _status("sha256:old"))], NOW)[
         "harnesses", "runtime"
     ]
     assert (entry["desiredRevision"], entry["latestSuccessfulRevision"]) == (REVISION, "sha256:old")
 
 
-def test_a_pair_without_a_revision_has_one_that_stands_for_the_attempt() -> None:
+def test_failed_pair_gets_stable_placeholder_revision() -> None:
     def desired(**fields: Any) -> str:
         live = live_object("lead", **fields)
         entry = template_status(live, [(_pair(STALE, ""), None)], NOW)["harnesses", "runtime"]
@@ -111,7 +111,7 @@ def test_a_pair_without_a_revision_has_one_that_stands_for_the_attempt() -> None
     assert len({desired(), desired(uid="other"), desired(generation=2)}) == 3
 
 
-def test_a_message_is_no_longer_than_the_definition_allows() -> None:
+def test_truncates_message_to_crd_limit() -> None:
     long = StatusCondition("Accepted", "False", "NotIncluded", "x" * 100_000)
     entry = template_status(live_object("lead"), [(_pair((long,)), None)], NOW)["harnesses", "runtime"]
     assert len(entry["conditions"][0]["message"]) == 32_768
@@ -121,7 +121,7 @@ def test_a_message_is_no_longer_than_the_definition_allows() -> None:
     ("status", "since"),
     [("True", EARLIER), ("False", NOW), ("Unknown", NOW), (None, NOW)],
 )
-def test_a_condition_keeps_its_time_until_its_status_changes(status: str | None, since: str) -> None:
+def test_transition_time_changes_only_with_status(status: str | None, since: str) -> None:
     before = {"type": "Ready", "status": status, "reason": "Other", "lastTransitionTime": EARLIER}
     live = live_object("runtime", {("conditions", "Ready"): before})
     assert harness_status(live, _harness(), True, NOW)["conditions", "Ready"]["lastTransitionTime"] == since
@@ -130,21 +130,21 @@ def test_a_condition_keeps_its_time_until_its_status_changes(status: str | None,
 @pytest.mark.parametrize(
     "before", [None, 5, "x", [], {}, {"type": "Ready", "status": "True", "lastTransitionTime": 5}]
 )
-def test_a_condition_of_another_shape_has_no_time(before: Any) -> None:
+def test_malformed_previous_condition_resets_transition_time(before: Any) -> None:
     live = live_object("runtime", {("conditions", "Ready"): before})
     assert harness_status(live, _harness(), True, NOW)["conditions", "Ready"]["lastTransitionTime"] == NOW
 
 
 def _published(**owners: Any) -> Any:
     bare = live_object("runtime")
-    wanted = harness_status(bare, _harness(), True, EARLIER)
-    live = live_object("runtime", dict(wanted), FieldOwners(frozenset(wanted), **owners))
+    desired = harness_status(bare, _harness(), True, EARLIER)
+    live = live_object("runtime", dict(desired), FieldOwners(frozenset(desired), **owners))
     return live, harness_status(live, _harness(), True, NOW)
 
 
-def test_nothing_is_written_where_nothing_changed() -> None:
-    live, wanted = _published()
-    assert not plan_status_patch(live, wanted).is_needed
+def test_unchanged_status_needs_no_patch() -> None:
+    live, desired = _published()
+    assert not plan_status_patch(live, desired).is_needed
 
 
 @pytest.mark.parametrize(
@@ -157,31 +157,33 @@ def test_nothing_is_written_where_nothing_changed() -> None:
         {("conditions", "Ready"): "nonsense"},
     ],
 )
-def test_what_differs_is_written(change: dict[Any, Any]) -> None:
-    live, wanted = _published()
+def test_changed_status_needs_patch(change: dict[Any, Any]) -> None:
+    live, desired = _published()
     live.status.update(change)
-    assert plan_status_patch(live, wanted).is_needed
+    assert plan_status_patch(live, desired).is_needed
 
 
-def test_what_is_ours_and_not_wanted_any_more_goes() -> None:
+def test_removes_obsolete_owned_field() -> None:
     live = live_object("lead", {}, FieldOwners(frozenset({("harnesses", "gone"), ("observedGeneration",)})))
     live.status["observedGeneration",] = 1
-    found = plan_status_patch(live, template_status(live, [], NOW))
-    assert found.is_needed
-    assert join_status(found.fields) == {"observedGeneration": 1}
+    patch = plan_status_patch(live, template_status(live, [], NOW))
+    assert patch.is_needed
+    assert join_status(patch.fields) == {"observedGeneration": 1}
 
 
-def test_an_order_of_conditions_that_a_server_chose_is_no_difference() -> None:
+def test_ignores_condition_order() -> None:
     live = live_object("lead")
-    wanted = template_status(live, [(_pair(), _status())], NOW)
-    kept = dict(wanted)
-    entry = kept["harnesses", "runtime"]
-    kept["harnesses", "runtime"] = {**entry, "conditions": entry["conditions"][::-1]}
-    assert not plan_status_patch(live_object("lead", kept, FieldOwners(frozenset(wanted))), wanted).is_needed
+    desired = template_status(live, [(_pair(), _status())], NOW)
+    stored = dict(desired)
+    entry = stored["harnesses", "runtime"]
+    stored["harnesses", "runtime"] = {**entry, "conditions": entry["conditions"][::-1]}
+    assert not plan_status_patch(
+        live_object("lead", stored, FieldOwners(frozenset(desired))), desired
+    ).is_needed
 
 
 @pytest.mark.parametrize(
-    ("others", "left"),
+    ("others", "skipped"),
     [
         ({("conditions", "Ready"): "controller"}, {("conditions", "Ready")}),
         (
@@ -195,16 +197,16 @@ def test_an_order_of_conditions_that_a_server_chose_is_no_difference() -> None:
         ),
     ],
 )
-def test_what_another_manager_owns_is_left_alone(others: dict[Any, str], left: set[Any]) -> None:
+def test_skips_fields_of_other_managers(others: dict[Any, str], skipped: set[Any]) -> None:
     live = live_object("runtime", {}, FieldOwners(frozenset(), others))
-    wanted = harness_status(live, _harness(), True, NOW)
-    found = plan_status_patch(live, wanted)
-    assert set(found.skipped) == left
-    assert set(found.fields) == set(wanted) - left
-    assert found.is_needed is bool(found.fields)
+    desired = harness_status(live, _harness(), True, NOW)
+    patch = plan_status_patch(live, desired)
+    assert set(patch.skipped) == skipped
+    assert set(patch.fields) == set(desired) - skipped
+    assert patch.is_needed is bool(patch.fields)
 
 
-def test_the_status_has_its_lists_in_the_order_of_their_keys() -> None:
+def test_sorts_status_lists_by_key() -> None:
     entries: StatusFields = {("harnesses", name): {"harness": name} for name in ("b", "c", "a")}
     assert join_status({**entries, ("observedGeneration",): 1}) == {
         "observedGeneration": 1,

@@ -1,4 +1,4 @@
-"""A revision of custom resources serves when the cluster has all of them as committed, and ready."""
+"""A revision serves only when all its ActorTemplates are in the cluster, unmodified and ready."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ REVISION = revision_of(AgentName(NAMESPACE, "runtime", "agent"), "root", "review
 SCOPE = Scope(ACTOR_TEMPLATES, NAMESPACE)
 
 
-class Inner:
-    """The Compute behind it: says whether it is ready, and keeps what it was asked."""
+class FakeDriver:
+    """A driver that records method names and returns `ready` from every call."""
 
     def __init__(self, *, ready: bool = True) -> None:
         self.ready = ready
@@ -37,15 +37,15 @@ class Inner:
 
 
 def _prepare(*live: Any, ready: bool = True, target: str = REVISION.target) -> bool:
-    view = ClusterCache()
-    view.replace(SCOPE, live)
-    compute = ClusterAwareDriver(cast("ActorDriver", Inner(ready=ready)), view)
-    return compute.prepare(dataclasses.replace(REVISION, target=target), 1.0)
+    cache = ClusterCache()
+    cache.replace(SCOPE, live)
+    driver = ClusterAwareDriver(cast("ActorDriver", FakeDriver(ready=ready)), cache)
+    return driver.prepare(dataclasses.replace(REVISION, target=target), 1.0)
 
 
 def _live(name: str, readiness: Readiness = Readiness.READY, digest: str = "sha256:0", **fields: Any) -> Any:
-    found = live_template(name, **fields)
-    return dataclasses.replace(found, readiness=readiness, spec_digest=digest)
+    template = live_template(name, **fields)
+    return dataclasses.replace(template, readiness=readiness, spec_digest=digest)
 
 
 @pytest.mark.parametrize(
@@ -56,71 +56,73 @@ def _live(name: str, readiness: Readiness = Readiness.READY, digest: str = "sha2
         ((_live("root"), _live("reviewer")), True),
         ((_live("root"), _live("reviewer", Readiness.PENDING)), False),
         ((_live("root"), _live("reviewer", deleting=True)), False),
-        ((_live("root"), _live("reviewer", is_ours=False)), True),
+        ((_live("root"), _live("reviewer", is_managed=False)), True),
         ((_live("root"), _live("reviewer", namespace="other")), False),
     ],
 )
-def test_all_have_to_be_there_and_ready(live: tuple[Any, ...], is_ready: bool) -> None:
+def test_requires_all_templates_to_be_ready(live: tuple[Any, ...], is_ready: bool) -> None:
     assert _prepare(*live) is is_ready
 
 
 @pytest.mark.parametrize(
-    ("live", "said"),
+    ("live", "message"),
     [
-        ((_live("root", digest="sha256:1"), _live("reviewer")), "root` in the cluster is not the one"),
-        ((_live("reviewer", digest=""),), "reviewer` in the cluster is not the one"),
+        ((_live("root", digest="sha256:1"), _live("reviewer")), "root` in the cluster differs"),
+        ((_live("reviewer", digest=""),), "reviewer` in the cluster differs"),
         ((_live("root"), _live("reviewer", Readiness.FAILED)), "reviewer` in the cluster has failed"),
-        # Of two reasons it says the one about which template it is.
-        ((_live("root", Readiness.FAILED, "sha256:1"),), "root` in the cluster is not the one"),
+        # A mismatch takes precedence over a failure.
+        ((_live("root", Readiness.FAILED, "sha256:1"),), "root` in the cluster differs"),
     ],
 )
-def test_one_that_never_will_be_is_refused(live: tuple[Any, ...], said: str) -> None:
+def test_rejects_modified_or_failed_template(live: tuple[Any, ...], message: str) -> None:
     with pytest.raises(DriverRejectedError) as caught:
         _prepare(*live)
-    assert said in caught.value.message
+    assert message in caught.value.message
     assert caught.value.hint
 
 
-def test_the_compute_behind_has_to_be_ready_too() -> None:
+def test_requires_wrapped_driver_to_be_ready() -> None:
     assert not _prepare(_live("root"), _live("reviewer"), ready=False)
 
 
-def test_other_targets_are_not_the_cluster_s_to_decide() -> None:
+def test_ignores_cluster_for_other_targets() -> None:
     assert _prepare(target="ateapi/v0.4")
 
 
-def test_what_was_seen_counts_while_the_api_server_is_away() -> None:
-    view = ClusterCache()
-    view.replace(SCOPE, [_live("root"), _live("reviewer")])
-    view.set_state(SCOPE, ScopeState(SyncState.WATCHED, "v1alpha1"))
-    view.mark_stale(SCOPE, "the API server does not answer")
-    assert ClusterAwareDriver(cast("ActorDriver", Inner()), view).prepare(REVISION, 1.0)
+def test_uses_stale_cache_while_api_server_is_down() -> None:
+    cache = ClusterCache()
+    cache.replace(SCOPE, [_live("root"), _live("reviewer")])
+    cache.set_state(SCOPE, ScopeState(SyncState.WATCHED, "v1alpha1"))
+    cache.mark_stale(SCOPE, "the API server is unavailable")
+    assert ClusterAwareDriver(cast("ActorDriver", FakeDriver()), cache).prepare(REVISION, 1.0)
 
 
-def test_what_the_compute_behind_never_runs_is_refused_at_once() -> None:
-    class Refusing(Inner):
+def test_delegates_check_if_supported() -> None:
+    class RejectingDriver(FakeDriver):
         def check(self, revision: object) -> None:
             raise DriverRejectedError("it has no command", "render it again")
 
     with pytest.raises(DriverRejectedError):
-        ClusterAwareDriver(cast("ActorDriver", Refusing()), ClusterCache()).check(REVISION)
-    ClusterAwareDriver(cast("ActorDriver", object()), ClusterCache()).check(REVISION)  # one that cannot tell
+        ClusterAwareDriver(cast("ActorDriver", RejectingDriver()), ClusterCache()).check(REVISION)
+    ClusterAwareDriver(cast("ActorDriver", object()), ClusterCache()).check(
+        REVISION
+    )  # The wrapped driver has no `check` method.
 
 
-def test_all_else_is_asked_of_the_compute_behind() -> None:
-    inner: Any = Inner()
-    compute: ActorDriver = ClusterAwareDriver(inner, ClusterCache())
+def test_delegates_other_methods() -> None:
+    inner: Any = FakeDriver()
+    driver: ActorDriver = ClusterAwareDriver(inner, ClusterCache())
     actor: Any = None
     name, member = ActorName("a", "b"), REVISION.members[0]
-    compute.actor(name, 1.0)
-    compute.create(name, member, 1.0)
-    compute.restrict(actor, member, 1.0)
-    compute.resume(actor, 1.0)
-    compute.suspend(actor, 1.0)
-    compute.delete(actor, 1.0)
-    compute.delete_template("a", "b", 1.0)
-    compute.ping(1.0)
-    compute.close()
+    driver.actor(name, 1.0)
+    driver.create(name, member, 1.0)
+    driver.restrict(actor, member, 1.0)
+    driver.resume(actor, 1.0)
+    driver.suspend(actor, 1.0)
+    driver.delete(actor, 1.0)
+    driver.delete_template("a", "b", 1.0)
+    driver.ping(1.0)
+    driver.close()
     methods = [
         "actor",
         "create",

@@ -1,5 +1,3 @@
-"""A commit of a remote repository is read as one of this machine is, and leaves nothing behind."""
-
 from __future__ import annotations
 
 import os
@@ -21,8 +19,6 @@ from tests.running import copy_example
 from tests.servers import ScriptedServer, serving
 from tests.source.git_repositories import git
 
-pytestmark = pytest.mark.server
-
 __all__ = ["no_settings"]
 
 CONTEXT = FetchContext(timeouts=Timeouts(retry_window=0.05, retry_delay=0.02))
@@ -30,79 +26,83 @@ CONTEXT = FetchContext(timeouts=Timeouts(retry_window=0.05, retry_delay=0.02))
 
 @pytest.fixture(params=[True, False], ids=["version 2", "version 0"])
 def served(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[tuple[ScriptedServer, Path]]:
-    """The example behind a Git server, and where it is."""
+    """Serve the example over HTTP and yield the server and the repository path."""
     directory = copy_example(tmp_path / "served" / "r")
     commit(directory)
     with serving(git_backend(tmp_path / "served", version_2=request.param)) as server:
         yield server, directory
 
 
-def _check(server: ScriptedServer, newest: SimpleNamespace, place: Path) -> RemoteCommitCheck:
-    return RemoteCommitCheck(f"{server.url}/r/.git", lambda: newest.id, place, CONTEXT, first_wait=0.001)
+def _remote_check(
+    server: ScriptedServer, newest: SimpleNamespace, state_directory: Path
+) -> RemoteCommitCheck:
+    return RemoteCommitCheck(
+        f"{server.url}/r/.git", lambda: newest.id, state_directory, CONTEXT, first_wait=0.001
+    )
 
 
-def test_it_says_what_a_clone_says_commit_after_commit(
+def test_remote_status_matches_local_status_for_each_commit(
     served: tuple[ScriptedServer, Path], tmp_path: Path
 ) -> None:
     server, directory = served
     newest = SimpleNamespace(id="")
-    check = _check(server, newest, tmp_path / "state")
+    check = _remote_check(server, newest, tmp_path / "state")
     with pytest.raises(CommitUnreadableError, match="has not been read"):
         check()
     for number in range(2):
         (directory / "README").write_text(f"{number}")
         newest.id = commit(directory)
         assert check() == CommitCheck(directory, "main")()
-        asked = len(server.requests)
+        request_count = len(server.requests)
         assert check().commit == newest.id
-        assert len(server.requests) == asked
+        assert len(server.requests) == request_count
     assert [path.name for path in (tmp_path / "state").iterdir()] == ["lock"]
 
 
-def test_what_cannot_be_had_is_told_without_an_address(
+def test_missing_remote_commit_does_not_delay_next_commit(
     served: tuple[ScriptedServer, Path], tmp_path: Path
 ) -> None:
     newest = SimpleNamespace(id="1" * 40)
-    check = _check(served[0], newest, tmp_path / "state")
+    check = _remote_check(served[0], newest, tmp_path / "state")
     with pytest.raises(CommitUnreadableError, match="cannot be read"):
         check()
     newest.id = git(served[1], "rev-parse", "HEAD")
-    assert check().commit == newest.id  # another commit is asked for at once
+    assert check().commit == newest.id  # The backoff applies per commit.
 
 
-def test_a_commit_that_is_too_large_is_not_kept(served: tuple[ScriptedServer, Path], tmp_path: Path) -> None:
+def test_oversized_remote_commit_is_discarded(served: tuple[ScriptedServer, Path], tmp_path: Path) -> None:
     server, directory = served
     commit_id = git(directory, "rev-parse", "HEAD")
     small = FetchContext(SizeLimits(content=20_000), CONTEXT.timeouts)
     check = RemoteCommitCheck(f"{server.url}/r/.git", lambda: commit_id, tmp_path / "state", small)
     with pytest.raises(CommitUnreadableError, match="MiB"):
         check()
-    asked = len(server.requests)
+    request_count = len(server.requests)
     with pytest.raises(CommitUnreadableError, match="MiB"):
         check()
-    assert len(server.requests) == asked  # it is left alone for a while
+    assert len(server.requests) == request_count  # No retry until the backoff ends.
     assert [path.name for path in (tmp_path / "state").iterdir()] == ["lock"]
 
 
-def test_what_a_killed_server_left_goes_and_what_another_uses_stays(
+def test_leftover_download_is_removed_unless_locked(
     served: tuple[ScriptedServer, Path], tmp_path: Path
 ) -> None:
     server, directory = served
     newest = SimpleNamespace(id=git(directory, "rev-parse", "HEAD"))
-    left = tmp_path / "state" / "commit" / "objects"
-    left.mkdir(parents=True)
-    held = lock_directory(tmp_path / "state", 0)
-    check = _check(server, newest, tmp_path / "state")
+    leftover = tmp_path / "state" / "commit" / "objects"
+    leftover.mkdir(parents=True)
+    lock = lock_directory(tmp_path / "state", 0)
+    check = _remote_check(server, newest, tmp_path / "state")
     with pytest.raises(CommitUnreadableError, match="another server"):
         check()
-    assert left.exists()
-    os.close(held)
-    eventually(lambda: _is_read(check))
-    assert not left.exists()
+    assert leftover.exists()
+    os.close(lock)
+    eventually(lambda: _succeeds(check))
+    assert not leftover.exists()
 
 
-def _is_read(check: RemoteCommitCheck) -> bool:
+def _succeeds(check: RemoteCommitCheck) -> bool:
     try:
         return bool(check().commit)
-    except CommitUnreadableError:  # until the short while after a failure is over
+    except CommitUnreadableError:  # Raised until the backoff ends.
         return False

@@ -1,4 +1,4 @@
-"""A watch takes whatever a server sends: what it cannot read ends the watch, and never the watcher."""
+"""Informers and change notification, against scripted responses."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ from tests.apply.controller.lasting_server import eventually
 QUICK = WatchIntervals(watch=60.0, absent=0.01, initial_backoff=0.001, max_backoff=0.01)
 
 
-class _Script:
-    """Lines that are sent, after which the stream stays open until it is closed."""
+class _ScriptedStream:
+    """A watch stream that yields the given lines and then stays open until closed."""
 
     def __init__(self, lines: list[bytes]) -> None:
         self._lines = lines
@@ -33,7 +33,7 @@ class _Script:
 
 
 class ScriptedApi:
-    """Answers lists and watches in turn; the last answer of each stays."""
+    """Returns the scripted list and watch responses in order, repeating the last one."""
 
     def __init__(self, lists: list[ApiResponse], watches: list[list[bytes] | ApiResponse]) -> None:
         self._lists = lists
@@ -54,11 +54,11 @@ class ScriptedApi:
 
     def stream(self, path: str, query: Mapping[str, str], seconds: float) -> WatchStream | ApiResponse:
         self.watched.append(query)
-        answer = self._watches.pop(0) if len(self._watches) > 1 else self._watches[0]
-        return answer if isinstance(answer, ApiResponse) else _Script(answer)
+        response = self._watches.pop(0) if len(self._watches) > 1 else self._watches[0]
+        return response if isinstance(response, ApiResponse) else _ScriptedStream(response)
 
     def close(self) -> None:
-        """Nothing to let go of."""
+        pass
 
 
 def _pool(name: str, version: str = "5") -> dict[str, Any]:
@@ -73,25 +73,25 @@ def _line(kind: Any, value: Any) -> bytes:
     return json.dumps({"type": kind, "object": value}).encode()
 
 
-class Watched:
-    """A watcher of pools at a scripted server."""
+class RunningInformer:
+    """Runs a WorkerPool informer against a scripted client."""
 
     def __init__(self, api: ScriptedApi) -> None:
         self.api = api
-        self.view = ClusterCache()
+        self.cache = ClusterCache()
         self.events: list[ControllerEvent] = []
-        self.watcher = Informer(api, Scope(WORKER_POOLS, "n"), self.view, self.events.append, QUICK)
+        self.informer = Informer(api, Scope(WORKER_POOLS, "n"), self.cache, self.events.append, QUICK)
 
     def has(self, name: str) -> bool:
-        return self.view.has_worker_pool("n", name) is True
+        return self.cache.has_worker_pool("n", name) is True
 
-    def __enter__(self) -> Watched:
-        self.watcher.start()
+    def __enter__(self) -> RunningInformer:
+        self.informer.start()
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.watcher.stop()
-        assert self.watcher.join(5.0)
+        self.informer.stop()
+        assert self.informer.join(5.0)
 
 
 @pytest.mark.parametrize(
@@ -106,9 +106,9 @@ class Watched:
         _line("ERROR", {"code": "410"}),
     ],
 )
-def test_a_line_that_ends_the_watch_ends_no_watcher(line: bytes) -> None:
+def test_a_line_that_ends_the_watch_ends_no_informer(line: bytes) -> None:
     api = ScriptedApi([_list(_pool("a"))], [[line], [_line("ADDED", _pool("b", "6"))]])
-    with Watched(api) as watched:
+    with RunningInformer(api) as watched:
         eventually(lambda: watched.has("b"))
         assert watched.has("a")
 
@@ -128,24 +128,24 @@ def test_a_line_that_ends_the_watch_ends_no_watcher(line: bytes) -> None:
         _line("DELETED", _pool("x", "6")),
     ],
 )
-def test_a_line_that_says_nothing_changes_nothing(line: bytes) -> None:
+def test_ignores_irrelevant_event(line: bytes) -> None:
     api = ScriptedApi([_list(_pool("a"))], [[line, _line("ADDED", _pool("b", "7"))]])
-    with Watched(api) as watched:
+    with RunningInformer(api) as watched:
         eventually(lambda: watched.has("b"))
         assert watched.has("a")
         assert not watched.has("x")
         assert len(api.watched) == 1
 
 
-def test_a_deletion_of_an_earlier_object_leaves_the_one_that_took_its_name() -> None:
+def test_ignores_deletion_with_other_uid() -> None:
     earlier = {"metadata": {**_pool("a")["metadata"], "uid": "before"}}
     api = ScriptedApi([_list(_pool("a"))], [[_line("DELETED", earlier), _line("ADDED", _pool("b", "7"))]])
-    with Watched(api) as watched:
+    with RunningInformer(api) as watched:
         eventually(lambda: watched.has("b"))
         assert watched.has("a")
 
 
-def test_an_older_state_of_an_object_takes_no_newer_one_s_place() -> None:
+def test_ignores_older_resource_version() -> None:
     def labelled(version: str, name: str) -> dict[str, Any]:
         value = _pool("a", version)
         value["metadata"]["labels"] = {"kagent.dev/worker-pool": name}
@@ -153,101 +153,101 @@ def test_an_older_state_of_an_object_takes_no_newer_one_s_place() -> None:
 
     lines = [_line("MODIFIED", labelled("9", "new")), _line("MODIFIED", labelled("8", "old"))]
     api = ScriptedApi([_list()], [[*lines, _line("ADDED", _pool("b", "10"))]])
-    with Watched(api) as watched:
+    with RunningInformer(api) as watched:
         eventually(lambda: watched.has("b"))
         assert watched.has("new")
         assert not watched.has("old")
 
 
 @pytest.mark.parametrize("status", [401, 403, 429, 500, 503])
-def test_a_list_that_is_refused_is_told_once_and_tried_again(status: int) -> None:
-    refused = ApiResponse(status, {"message": "secret text of the server"})
-    api = ScriptedApi([refused, refused, refused, _list(_pool("a"))], [[]])
-    with Watched(api) as watched:
+def test_retries_rejected_list_and_reports_once(status: int) -> None:
+    rejected = ApiResponse(status, {"message": "secret text of the server"})
+    api = ScriptedApi([rejected, rejected, rejected, _list(_pool("a"))], [[]])
+    with RunningInformer(api) as watched:
         eventually(lambda: watched.has("a"))
-        eventually(lambda: watched.view.is_complete(WORKER_POOLS))
-    assert [found.kind for found in watched.events] == [EventKind.WATCH_FAILED, EventKind.SYNCED]
-    assert watched.events[0].message == f"the API server answered with status {status}"
+        eventually(lambda: watched.cache.is_complete(WORKER_POOLS))
+    assert [event.kind for event in watched.events] == [EventKind.WATCH_FAILED, EventKind.SYNCED]
+    assert watched.events[0].message == f"the API server returned HTTP {status}"
 
 
-def test_a_watch_that_has_expired_lists_anew() -> None:
+def test_relists_after_watch_expires() -> None:
     api = ScriptedApi([_list(_pool("a")), _list(_pool("b"), version="9")], [ApiResponse(410), []])
-    with Watched(api) as watched:
+    with RunningInformer(api) as watched:
         eventually(lambda: watched.has("b"))
         assert not watched.has("a")
     assert api.watched[-1]["resourceVersion"] == "9"
 
 
-def test_a_list_that_expires_between_two_pages_begins_anew() -> None:
+def test_restarts_list_if_continue_token_expires() -> None:
     first = _list(_pool("a"), **{"continue": "token"})
     api = ScriptedApi([first, ApiResponse(410), first, _list(_pool("b"))], [[]])
-    with Watched(api) as watched:
+    with RunningInformer(api) as watched:
         eventually(lambda: watched.has("a") and watched.has("b"))
     assert [query.get("continue", "") for query in api.listed] == ["", "token", "", "token"]
 
 
-def test_a_view_is_not_complete_before_the_last_page() -> None:
+def test_cache_is_pending_until_last_page() -> None:
     endless = ScriptedApi([_list(_pool("a"), **{"continue": "more"})], [[]])
-    with Watched(endless) as watched:
+    with RunningInformer(endless) as watched:
         eventually(lambda: len(endless.listed) > 20)
-        assert watched.view.state(WORKER_POOLS, "n").sync is SyncState.PENDING
+        assert watched.cache.state(WORKER_POOLS, "n").sync is SyncState.PENDING
         assert not watched.has("a")
 
 
-def test_more_objects_than_are_kept_are_no_view(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_limits_number_of_objects(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kagent_apply.controller.informer._MAX_OBJECTS", 10)
     page = _list(*(_pool(f"p{number}") for number in range(6)), **{"continue": "more"})
-    with Watched(ScriptedApi([page], [[]])) as watched:
+    with RunningInformer(ScriptedApi([page], [[]])) as watched:
         eventually(lambda: bool(watched.events))
-        assert watched.events[0].message == "there are more than 10 objects"
-        assert not watched.view.is_complete(WORKER_POOLS)
+        assert watched.events[0].message == "the list has more than 10 objects"
+        assert not watched.cache.is_complete(WORKER_POOLS)
 
 
 @pytest.mark.parametrize("items", [None, {}, "x", [None, 5, "x", []], [{"metadata": 5}]])
-def test_a_list_of_another_shape_has_no_objects(items: Any) -> None:
+def test_malformed_list_is_empty(items: Any) -> None:
     reply = ApiResponse(200, {"items": items, "metadata": {"resourceVersion": "5"}})
-    with Watched(ScriptedApi([reply], [[]])) as watched:
-        eventually(lambda: watched.view.is_complete(WORKER_POOLS))
-        assert watched.view.has_worker_pool("n", "a") is False
+    with RunningInformer(ScriptedApi([reply], [[]])) as watched:
+        eventually(lambda: watched.cache.is_complete(WORKER_POOLS))
+        assert watched.cache.has_worker_pool("n", "a") is False
 
 
-def test_the_first_version_that_is_served_is_watched() -> None:
+def test_watches_first_served_version() -> None:
     api = ScriptedApi([ApiResponse(404), _list()], [[]])
-    view = ClusterCache()
-    watcher = Informer(api, Scope(HARNESSES, "n"), view, lambda _: None, QUICK)
-    watcher.start()
-    eventually(lambda: view.is_complete(HARNESSES))
-    watcher.stop()
-    assert watcher.join(5.0)
-    assert view.state(HARNESSES, "n").version == "v1alpha2"
+    cache = ClusterCache()
+    informer = Informer(api, Scope(HARNESSES, "n"), cache, lambda _: None, QUICK)
+    informer.start()
+    eventually(lambda: cache.is_complete(HARNESSES))
+    informer.stop()
+    assert informer.join(5.0)
+    assert cache.state(HARNESSES, "n").version == "v1alpha2"
     assert [query["path"] for query in api.listed] == [
         "/apis/kagent.dev/v1alpha3/namespaces/n/harnesses",
         "/apis/kagent.dev/v1alpha2/namespaces/n/harnesses",
     ]
 
 
-def test_a_watch_that_ends_at_once_is_not_begun_in_a_hurry(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_backs_off_if_watch_ends_immediately(monkeypatch: pytest.MonkeyPatch) -> None:
     waits: list[float] = []
-    watcher = Informer(
+    informer = Informer(
         ScriptedApi([_list()], [ApiResponse(200)]),
         Scope(WORKER_POOLS, "n"),
         ClusterCache(),
         lambda _: None,
         QUICK,
     )
-    monkeypatch.setattr(_Script, "lines", lambda _: iter(()))
-    monkeypatch.setattr(ScriptedApi, "stream", lambda *_: _Script([]))
-    waits += [watcher._list_and_watch() for _ in range(5)]
+    monkeypatch.setattr(_ScriptedStream, "lines", lambda _: iter(()))
+    monkeypatch.setattr(ScriptedApi, "stream", lambda *_: _ScriptedStream([]))
+    waits += [informer._list_and_watch() for _ in range(5)]
     assert all(wait > 0 for wait in waits)
 
 
-def test_an_error_of_the_connection_is_told_once() -> None:
+def test_reports_connection_error_once() -> None:
     class Broken(ScriptedApi):
         def request(self, *_: object, **__: object) -> ApiResponse:
             self.listed.append({})
-            raise KubernetesError("the API server does not answer: `MaxRetryError`")
+            raise KubernetesError("cannot reach the API server: `MaxRetryError`")
 
     api = Broken([], [])
-    with Watched(api) as watched:
+    with RunningInformer(api) as watched:
         eventually(lambda: len(api.listed) > 3)
-    assert [found.kind for found in watched.events] == [EventKind.WATCH_FAILED]
+    assert [event.kind for event in watched.events] == [EventKind.WATCH_FAILED]

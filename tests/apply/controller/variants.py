@@ -1,5 +1,3 @@
-"""ActorTemplates as the renderer would write them for other content."""
-
 from __future__ import annotations
 
 from typing import Any
@@ -10,12 +8,12 @@ from tests.apply.controller.objects import NAMESPACE, actor_template
 
 
 def variant(namespace: str = NAMESPACE, digit: str = "1") -> dict[str, Any]:
-    """The coordinator with another image, named as it has to be."""
+    """Return the coordinator's ActorTemplate with another image and the matching name and labels."""
     value = actor_template(namespace)
     labels, spec = value["metadata"]["labels"], value["spec"]
     spec["containers"][0]["image"] = "registry.example.com/agent-runtime@sha256:" + digit * 64
     harness, template = labels["kagent.dev/harness"], labels["kagent.dev/agent-template"]
-    made = identity_hash(namespace, harness, template, "", canonical_json(spec))
-    value["metadata"]["name"] = f"{template}-{harness}-{made}"
-    labels["kagent.dev/revision"] = made
+    suffix = identity_hash(namespace, harness, template, "", canonical_json(spec))
+    value["metadata"]["name"] = f"{template}-{harness}-{suffix}"
+    labels["kagent.dev/revision"] = suffix
     return value
