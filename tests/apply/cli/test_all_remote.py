@@ -14,7 +14,7 @@ import yaml
 
 from tests.apply.cli.real_server import AGENT, JUNE, NEWEST, Running, running, wait_for
 from tests.apply.cli.test_substrates import certificates, lives, serves
-from tests.apply.controller.lasting_server import LastingServer
+from tests.apply.controller.api_server import RestartableApiServer
 from tests.apply.controller.objects import NAMESPACE
 from tests.apply.e2e.agents import without
 from tests.apply.revisions.world import Upstream, directory
@@ -38,7 +38,7 @@ class Elsewhere:
 
     repository: Upstream
     control: FakeControl
-    cluster: LastingServer
+    cluster: RestartableApiServer
     settings: tuple[str, ...]
     peers: list[str]
 
@@ -50,7 +50,7 @@ def _elsewhere(place: Path, control: FakeControl, target: str) -> Iterator[Elsew
     with (
         serving(git_backend(place / "served", login=LOGIN)) as git,
         serve(control, credentials) as (substrate, port),
-        LastingServer() as cluster,
+        RestartableApiServer() as cluster,
     ):
         for definition in (*ours("v1alpha2"), upstream("ate.dev_actortemplates")):
             cluster.define(definition)

@@ -18,7 +18,7 @@ import pytest
 import yaml
 
 from tests.apply.cli.calling import call
-from tests.apply.controller.lasting_server import LastingServer, eventually
+from tests.apply.controller.api_server import RestartableApiServer, eventually
 from tests.apply.controller.objects import NAMESPACE
 from tests.apply.controller.test_commit_check import commit
 from tests.cluster.definitions import ours, upstream
@@ -32,9 +32,9 @@ PATIENCE = 60
 
 
 @pytest.fixture
-def cluster() -> Iterator[LastingServer]:
+def cluster() -> Iterator[RestartableApiServer]:
     """A server with the definitions of the example, which is away at first."""
-    with LastingServer() as running:
+    with RestartableApiServer() as running:
         for definition in (*ours("v1alpha2"), upstream("ate.dev_actortemplates")):
             running.define(definition)
         running.define_leases()
@@ -99,13 +99,13 @@ def _create(served: Served, request: str) -> Run:
     return served.ask("create", *agent, "--request-id", request)
 
 
-def _conditions(server: LastingServer, value: dict[str, Any]) -> list[str]:
+def _conditions(server: RestartableApiServer, value: dict[str, Any]) -> list[str]:
     found = server.get("agenttemplates", value).get("status", {}).get("harnesses", [])
     return [condition["status"] for pair in found for condition in pair["conditions"]]
 
 
 def test_an_instance_waits_for_the_cluster_which_is_told_and_tidied(
-    cluster: LastingServer, tmp_path: Path
+    cluster: RestartableApiServer, tmp_path: Path
 ) -> None:
     directory = copy_example(tmp_path / "incident")
     commit(directory)
@@ -148,7 +148,7 @@ def test_an_instance_waits_for_the_cluster_which_is_told_and_tidied(
 
 
 def test_an_api_server_that_answers_nothing_any_more_has_no_more_than_the_drain(
-    cluster: LastingServer, tmp_path: Path
+    cluster: RestartableApiServer, tmp_path: Path
 ) -> None:
     """It is watched and this process leads; the drain has a second, and what comes after it another."""
     directory = copy_example(tmp_path / "incident")

@@ -4,14 +4,14 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.apply.controller.lasting_server import LastingServer
+from tests.apply.controller.api_server import RestartableApiServer
 from tests.cluster.definitions import upstream
 
 
 @pytest.fixture(scope="package")
-def server() -> Iterator[LastingServer]:
+def server() -> Iterator[RestartableApiServer]:
     """Start an API server with the upstream CRDs and Leases."""
-    with LastingServer() as running:
+    with RestartableApiServer() as running:
         for name in ("ate.dev_actortemplates", "kagent.dev_harnesses", "kagent.dev_agenttemplates"):
             running.define(upstream(name))
         running.define_leases()

@@ -9,6 +9,8 @@ from typing import Any, Final
 import yaml
 
 from kagent_apply.controller.objects import FieldOwners, LiveObject, LiveTemplate, ObjectIdentity, Readiness
+from kagent_render.formats.json import canonical_json
+from kagent_render.target.base import identity_hash
 from tests.running import EXAMPLE
 
 NAMESPACE: Final = "agent-team"
@@ -66,3 +68,15 @@ def live_object(
     """Build a live Harness or AgentTemplate."""
     object_identity = identity(name, **{"api_version": f"kagent.dev/{version}", **fields})
     return LiveObject(object_identity, "sha256:spec", status or {}, owners or FieldOwners())
+
+
+def variant(namespace: str = NAMESPACE, digit: str = "1") -> dict[str, Any]:
+    """Return the coordinator's ActorTemplate with another image and the matching name and labels."""
+    value = actor_template(namespace)
+    labels, spec = value["metadata"]["labels"], value["spec"]
+    spec["containers"][0]["image"] = "registry.example.com/agent-runtime@sha256:" + digit * 64
+    harness, template = labels["kagent.dev/harness"], labels["kagent.dev/agent-template"]
+    suffix = identity_hash(namespace, harness, template, "", canonical_json(spec))
+    value["metadata"]["name"] = f"{template}-{harness}-{suffix}"
+    labels["kagent.dev/revision"] = suffix
+    return value

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from kagent_apply.controller.client import ApiResponse, KubernetesClient
 
 
-PATIENCE = 60.0
+TIMEOUT = 60.0
 _CRD_PATH = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 _LEASE_CRD = {
     "apiVersion": "apiextensions.k8s.io/v1",
@@ -66,7 +66,7 @@ _LEASE_CRD = {
 """A CRD that stands in for the built-in Lease, because the test server only serves custom resources."""
 
 
-class LastingServer:
+class RestartableApiServer:
     """Runs `tests/oracles/apiserver` with an admin client certificate. Use it as a context manager."""
 
     def __init__(self) -> None:
@@ -203,9 +203,9 @@ def _expect_success(response: ApiResponse) -> Mapping[str, Any]:
     return response.value
 
 
-def eventually(condition: Callable[[], bool], patience: float = PATIENCE) -> None:
+def eventually(condition: Callable[[], bool], timeout: float = TIMEOUT) -> None:
     """Wait until `condition` returns true. A connection error counts as false."""
-    deadline = time.monotonic() + patience
+    deadline = time.monotonic() + timeout
     while not _holds(condition):
         assert time.monotonic() < deadline, "timed out waiting for the condition"
         time.sleep(0.02)

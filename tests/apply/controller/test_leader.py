@@ -6,7 +6,7 @@ import pytest
 
 from kagent_apply.controller.events import ControllerEvent, EventKind
 from kagent_apply.controller.leader import LeaseConfig, LeaseElector, SingleReplica
-from tests.apply.controller.lasting_server import LastingServer
+from tests.apply.controller.api_server import RestartableApiServer
 
 pytestmark = [pytest.mark.server, pytest.mark.oracle]
 
@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.server, pytest.mark.oracle]
 class Replica:
     """An elector with a manual clock."""
 
-    def __init__(self, server: LastingServer, namespace: str, name: str) -> None:
+    def __init__(self, server: RestartableApiServer, namespace: str, name: str) -> None:
         self.now = 1000.0
         self.events: list[ControllerEvent] = []
         lease = LeaseConfig(namespace, "kagent-apply", name, seconds=30)
@@ -26,7 +26,7 @@ class Replica:
 
 
 @pytest.fixture
-def replicas(server: LastingServer, namespace: str) -> tuple[Replica, Replica]:
+def replicas(server: RestartableApiServer, namespace: str) -> tuple[Replica, Replica]:
     return Replica(server, namespace, "a"), Replica(server, namespace, "b")
 
 
@@ -54,7 +54,7 @@ def test_leader_stops_writing_before_lease_can_be_taken(replicas: tuple[Replica,
 
 
 def test_expiry_uses_local_clock_and_ignores_renew_time(
-    server: LastingServer, namespace: str, replicas: tuple[Replica, Replica]
+    server: RestartableApiServer, namespace: str, replicas: tuple[Replica, Replica]
 ) -> None:
     old = {
         "apiVersion": "coordination.k8s.io/v1",
@@ -103,7 +103,7 @@ def test_concurrent_updates_elect_one_leader(
     assert first.elector.is_leader()
 
 
-def test_rejected_request_does_not_grant_leadership(server: LastingServer, namespace: str) -> None:
+def test_rejected_request_does_not_grant_leadership(server: RestartableApiServer, namespace: str) -> None:
     replica = Replica(server, f"{namespace}/../x", "a")
     assert not replica.acquire()
     assert not replica.elector.is_leader()

@@ -14,10 +14,10 @@ from kagent_apply.controller.run import ClusterAwareDriver
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import AgentName
 from kagent_apply.substrate.driver import ActorDriver, ActorName
-from tests.apply.controller.neighbours import revision_of
+from tests.apply.controller.fakes import make_revision
 from tests.apply.controller.objects import NAMESPACE, live_template
 
-REVISION = revision_of(AgentName(NAMESPACE, "runtime", "agent"), "root", "reviewer")
+REVISION = make_revision(AgentName(NAMESPACE, "runtime", "agent"), "root", "reviewer")
 SCOPE = Scope(ACTOR_TEMPLATES, NAMESPACE)
 
 

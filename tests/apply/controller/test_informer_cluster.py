@@ -22,7 +22,7 @@ from kagent_apply.controller.client import (
 from kagent_apply.controller.events import ControllerEvent, EventKind
 from kagent_apply.controller.informer import ClusterCache, Informer, Scope, SyncState, WatchIntervals
 from kagent_apply.controller.objects import Readiness
-from tests.apply.controller.lasting_server import LastingServer, eventually
+from tests.apply.controller.api_server import RestartableApiServer, eventually
 from tests.apply.controller.objects import COORDINATOR, actor_template, coordinator_lock
 from tests.cluster.definitions import upstream
 
@@ -75,12 +75,12 @@ Watch = Callable[..., tuple[ClusterCache, list[ControllerEvent], Gate]]
 
 
 @pytest.fixture
-def watch(server: LastingServer) -> Iterator[Watch]:
+def watch(server: RestartableApiServer) -> Iterator[Watch]:
     """Yield a function that starts an informer, and check at teardown that each one stops promptly."""
     started: list[Informer] = []
 
     def begin(
-        resource: Any = ACTOR_TEMPLATES, namespace: str = "", running: LastingServer = server
+        resource: Any = ACTOR_TEMPLATES, namespace: str = "", running: RestartableApiServer = server
     ) -> tuple[ClusterCache, list[ControllerEvent], Gate]:
         cache, events, gate = ClusterCache(), list[ControllerEvent](), Gate(connect(running.kubeconfig))
         informer = Informer(gate, Scope(resource, namespace), cache, events.append, FAST)
@@ -95,7 +95,7 @@ def watch(server: LastingServer) -> Iterator[Watch]:
 
 
 def test_tracks_existing_updated_and_deleted_objects(
-    server: LastingServer, watch: Watch, namespace: str
+    server: RestartableApiServer, watch: Watch, namespace: str
 ) -> None:
     value = actor_template(namespace)
     server.post("actortemplates", value)
@@ -112,7 +112,7 @@ def test_tracks_existing_updated_and_deleted_objects(
     eventually(lambda: not cache.actor_templates())
 
 
-def test_live_spec_digest_matches_lock(server: LastingServer, watch: Watch, namespace: str) -> None:
+def test_live_spec_digest_matches_lock(server: RestartableApiServer, watch: Watch, namespace: str) -> None:
     server.post("actortemplates", actor_template(namespace))
     cache, _, _ = watch(namespace=namespace)
     eventually(lambda: bool(cache.actor_templates()))
@@ -121,7 +121,7 @@ def test_live_spec_digest_matches_lock(server: LastingServer, watch: Watch, name
     assert cache.actor_templates()[0].spec_digest == root["specDigest"]
 
 
-def test_ignores_other_namespaces(server: LastingServer, watch: Watch, namespace: str) -> None:
+def test_ignores_other_namespaces(server: RestartableApiServer, watch: Watch, namespace: str) -> None:
     server.post("actortemplates", actor_template(f"{namespace}-other"))
     server.post("actortemplates", actor_template(namespace))
     cache, _, _ = watch(namespace=namespace)
@@ -129,7 +129,9 @@ def test_ignores_other_namespaces(server: LastingServer, watch: Watch, namespace
     assert [item.identity.namespace for item in cache.actor_templates()] == [namespace]
 
 
-def test_empty_namespace_watches_all_namespaces(server: LastingServer, watch: Watch, namespace: str) -> None:
+def test_empty_namespace_watches_all_namespaces(
+    server: RestartableApiServer, watch: Watch, namespace: str
+) -> None:
     for name in (namespace, f"{namespace}-other"):
         server.post("actortemplates", actor_template(name))
     cache, _, _ = watch()
@@ -138,7 +140,7 @@ def test_empty_namespace_watches_all_namespaces(server: LastingServer, watch: Wa
 
 
 def test_paginates_list(
-    server: LastingServer, watch: Watch, namespace: str, monkeypatch: pytest.MonkeyPatch
+    server: RestartableApiServer, watch: Watch, namespace: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("kagent_apply.controller.informer._PAGE_SIZE", 3)
     names = []
@@ -153,7 +155,7 @@ def test_paginates_list(
 
 
 def test_reports_missing_crd_and_syncs_once_installed(watch: Watch) -> None:
-    with LastingServer() as bare:
+    with RestartableApiServer() as bare:
         cache, events, _ = watch(HARNESSES, "", bare)
         eventually(lambda: cache.state(HARNESSES, "n").sync is SyncState.ABSENT)
         assert [item.kind for item in events] == [EventKind.ABSENT]
@@ -170,7 +172,7 @@ def test_worker_pool_is_unknown_without_crd(watch: Watch) -> None:
 
 
 def test_resumes_interrupted_watch_without_relisting(
-    server: LastingServer, watch: Watch, namespace: str
+    server: RestartableApiServer, watch: Watch, namespace: str
 ) -> None:
     cache, events, gate = watch(namespace=namespace)
     eventually(lambda: cache.is_complete(ACTOR_TEMPLATES))
@@ -186,7 +188,7 @@ def test_resumes_interrupted_watch_without_relisting(
 
 
 def test_keeps_cache_during_outage_and_relists_afterwards(watch: Watch) -> None:
-    with LastingServer() as running:
+    with RestartableApiServer() as running:
         running.define(upstream("ate.dev_actortemplates"))
         first, second = actor_template("a"), actor_template("b")
         running.post("actortemplates", first)
@@ -211,7 +213,7 @@ def test_keeps_cache_during_outage_and_relists_afterwards(watch: Watch) -> None:
 
 
 def test_deleted_crd_empties_cache(watch: Watch) -> None:
-    with LastingServer() as running:
+    with RestartableApiServer() as running:
         running.define(upstream("kagent.dev_agenttemplates"))
         value = {
             "apiVersion": "kagent.dev/v1alpha3",
@@ -228,7 +230,7 @@ def test_deleted_crd_empties_cache(watch: Watch) -> None:
         eventually(lambda: cache.state(AGENT_TEMPLATES, "a").sync is SyncState.ABSENT)
 
 
-def test_bookmarks_advance_idle_watch(server: LastingServer, watch: Watch, namespace: str) -> None:
+def test_bookmarks_advance_idle_watch(server: RestartableApiServer, watch: Watch, namespace: str) -> None:
     server.post("actortemplates", actor_template(namespace))  # An empty server sends no bookmarks.
     short = WatchIntervals(watch=3.0, absent=0.1, initial_backoff=0.02, max_backoff=0.1)
     cache, gate = ClusterCache(), Gate(connect(server.kubeconfig))

@@ -13,9 +13,9 @@ from kagent_apply.controller.gc import GarbageCollector, GcOptions
 from kagent_apply.controller.informer import ClusterCache, Scope, ScopeState, SyncState
 from kagent_apply.controller.objects import parse_resource
 from kagent_apply.store.interface import Store
-from tests.apply.controller.lasting_server import LastingServer
-from tests.apply.controller.neighbours import MemoryRevisions, MemoryStore
-from tests.apply.controller.variants import variant
+from tests.apply.controller.api_server import RestartableApiServer
+from tests.apply.controller.fakes import MemoryRevisions, MemoryStore
+from tests.apply.controller.objects import variant
 
 pytestmark = [pytest.mark.server, pytest.mark.oracle]
 
@@ -23,7 +23,7 @@ pytestmark = [pytest.mark.server, pytest.mark.oracle]
 class Scenario:
     """A collector with no grace period and one cached, obsolete ActorTemplate."""
 
-    def __init__(self, server: LastingServer, namespace: str) -> None:
+    def __init__(self, server: RestartableApiServer, namespace: str) -> None:
         self.server = server
         self.value = variant(namespace, "1")
         cached = parse_resource(ACTOR_TEMPLATES, server.post("actortemplates", self.value))
@@ -52,7 +52,7 @@ class Scenario:
 
 
 @pytest.fixture
-def scenario(server: LastingServer, namespace: str) -> Scenario:
+def scenario(server: RestartableApiServer, namespace: str) -> Scenario:
     return Scenario(server, namespace)
 
 

@@ -20,12 +20,11 @@ from kagent_apply.controller.leader import LeaseConfig, LeaseElector
 from kagent_apply.controller.run import Controller, ControllerOptions
 from kagent_apply.model.instance import AgentName
 from kagent_apply.store.interface import Store
-from tests.apply.controller.lasting_server import LastingServer, eventually
-from tests.apply.controller.neighbours import MemoryRevisions, MemoryStore, revision_of
-from tests.apply.controller.objects import COORDINATOR, NAMESPACE, actor_template
+from tests.apply.controller.api_server import RestartableApiServer, eventually
+from tests.apply.controller.fakes import MemoryRevisions, MemoryStore, make_revision
+from tests.apply.controller.objects import COORDINATOR, NAMESPACE, actor_template, variant
 from tests.apply.controller.test_commit_check import commit
-from tests.apply.controller.test_watcher import FAST
-from tests.apply.controller.variants import variant
+from tests.apply.controller.test_informer_cluster import FAST
 from tests.cluster.definitions import ours, upstream
 from tests.running import copy_example
 from tests.support import REPOSITORY
@@ -62,9 +61,9 @@ _WORKER_POOL_CRD = {
 
 
 @pytest.fixture(scope="module")
-def cluster() -> Iterator[LastingServer]:
+def cluster() -> Iterator[RestartableApiServer]:
     """Start an API server with the v1alpha2 CRDs that the example uses."""
-    with LastingServer() as running:
+    with RestartableApiServer() as running:
         for definition in ours("v1alpha2"):
             running.define(definition)
         running.define(upstream("ate.dev_actortemplates"))
@@ -122,11 +121,11 @@ class RecordingClient:
 class Replica:
     """A controller, its dependencies and the events that it emitted."""
 
-    def __init__(self, server: LastingServer, directory: Path, name: str) -> None:
+    def __init__(self, server: RestartableApiServer, directory: Path, name: str) -> None:
         self.cache = ClusterCache()
         self.events: list[ControllerEvent] = []
         self.store = MemoryStore()
-        self.revisions = MemoryRevisions({AGENT: revision_of(AGENT, COORDINATOR)})
+        self.revisions = MemoryRevisions({AGENT: make_revision(AGENT, COORDINATOR)})
         self.api = RecordingClient(connect(server.kubeconfig))
         lease = LeaseConfig(NAMESPACE, "kagent-apply", name)
         self.controller = Controller(
@@ -158,7 +157,7 @@ def _running(*replicas: Replica) -> Iterator[None]:
     assert all(stopped)
 
 
-def _conditions(server: LastingServer, value: dict[str, Any]) -> dict[str, tuple[str, str]]:
+def _conditions(server: RestartableApiServer, value: dict[str, Any]) -> dict[str, tuple[str, str]]:
     """Return the conditions of a Harness, or of the only pair of an AgentTemplate."""
     status = server.get(_PLURALS[value["kind"]], value).get("status", {})
     if value["kind"] == "AgentTemplate":
@@ -197,7 +196,7 @@ GOOD = {
 }
 
 
-def test_leader_writes_status_and_collects_garbage(cluster: LastingServer, incident: Path) -> None:
+def test_leader_writes_status_and_collects_garbage(cluster: RestartableApiServer, incident: Path) -> None:
     manifests = _manifests(incident)
     for value in manifests:
         cluster.post(_PLURALS[value["kind"]], value)
@@ -249,7 +248,7 @@ def test_leader_writes_status_and_collects_garbage(cluster: LastingServer, incid
     assert not leaders[0].event_names(EventKind.FAILED)
 
 
-def test_unreadable_ref_pauses_garbage_collection(cluster: LastingServer, incident: Path) -> None:
+def test_unreadable_ref_pauses_garbage_collection(cluster: RestartableApiServer, incident: Path) -> None:
     old = variant(digit="4")
     replica = Replica(cluster, incident, "c")
     (incident / ".git").rename(incident / "gone")
@@ -266,7 +265,7 @@ def test_unreadable_ref_pauses_garbage_collection(cluster: LastingServer, incide
 
 
 def test_shuts_down_while_api_server_is_down(incident: Path) -> None:
-    with LastingServer() as running:
+    with RestartableApiServer() as running:
         replica = Replica(running, incident, "d")
         with _running(replica):
             eventually(lambda: bool(replica.events))
@@ -275,7 +274,7 @@ def test_shuts_down_while_api_server_is_down(incident: Path) -> None:
 
 
 def test_recovers_if_api_server_starts_late(incident: Path) -> None:
-    with LastingServer() as running:
+    with RestartableApiServer() as running:
         running.kill()
         replica = Replica(running, incident, "e")
         with _running(replica):

@@ -13,7 +13,7 @@ from kagent_apply.revisions.status import NotServed, PairStatus
 from kagent_apply.store.interface import StoreError
 
 
-def revision_of(agent: AgentName, *names: str, digest: str = "sha256:0") -> PreparedRevision:
+def make_revision(agent: AgentName, *names: str, digest: str = "sha256:0") -> PreparedRevision:
     """Build a revision with one ActorTemplate per name."""
     members = tuple(
         PreparedMember(f"p{index}" if index else "", name, digest, b"") for index, name in enumerate(names)

@@ -23,8 +23,8 @@ from kagent_apply.controller.objects import parse_resource
 from kagent_apply.controller.status import StatusWriter
 from kagent_apply.model.instance import AgentName
 from kagent_apply.revisions.status import PairStatus
-from tests.apply.controller.lasting_server import LastingServer, eventually
-from tests.apply.controller.test_watcher import FAST
+from tests.apply.controller.api_server import RestartableApiServer, eventually
+from tests.apply.controller.test_informer_cluster import FAST
 
 pytestmark = [pytest.mark.server, pytest.mark.oracle]
 
@@ -50,7 +50,7 @@ def _object(kind: str, namespace: str, name: str, spec: dict[str, Any]) -> dict[
 class Scenario:
     """A live, committed Harness and AgentTemplate, with their informers and a status writer."""
 
-    server: LastingServer
+    server: RestartableApiServer
     namespace: str
     cache: ClusterCache = field(default_factory=ClusterCache)
     events: list[ControllerEvent] = field(default_factory=list)
@@ -134,7 +134,7 @@ class Scenario:
 
 
 @pytest.fixture
-def scenario(server: LastingServer, namespace: str) -> Iterator[Scenario]:
+def scenario(server: RestartableApiServer, namespace: str) -> Iterator[Scenario]:
     instance = Scenario(server, namespace)
     yield instance
     for informer in instance.informers:

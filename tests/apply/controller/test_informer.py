@@ -2,19 +2,40 @@
 
 from __future__ import annotations
 
+import dataclasses
 import json
+import queue
 import threading
 from collections.abc import Iterator, Mapping
 from typing import Any
 
 import pytest
 
-from kagent_apply.controller.client import HARNESSES, WORKER_POOLS, ApiResponse, KubernetesError, WatchStream
+from kagent_apply.controller.client import (
+    ACTOR_TEMPLATES,
+    HARNESSES,
+    WORKER_POOLS,
+    ApiResponse,
+    KubernetesError,
+    WatchStream,
+)
 from kagent_apply.controller.events import ControllerEvent, EventKind
-from kagent_apply.controller.informer import ClusterCache, Informer, Scope, SyncState, WatchIntervals
-from tests.apply.controller.lasting_server import eventually
+from kagent_apply.controller.informer import (
+    ClusterCache,
+    Informer,
+    Scope,
+    SyncState,
+    TemplateNotifier,
+    WatchIntervals,
+)
+from kagent_apply.controller.objects import Readiness
+from tests.apply.controller.api_server import eventually
+from tests.apply.controller.objects import NAMESPACE, live_template
 
 QUICK = WatchIntervals(watch=60.0, absent=0.01, initial_backoff=0.001, max_backoff=0.01)
+
+SCOPE = Scope(ACTOR_TEMPLATES, NAMESPACE)
+PENDING = dataclasses.replace(live_template("root"), readiness=Readiness.PENDING)
 
 
 class _ScriptedStream:
@@ -251,3 +272,33 @@ def test_reports_connection_error_once() -> None:
     with RunningInformer(api) as watched:
         eventually(lambda: len(api.listed) > 3)
     assert [event.kind for event in watched.events] == [EventKind.WATCH_FAILED]
+
+
+@pytest.mark.parametrize(
+    ("later", "matters"),
+    [
+        ([live_template("root")], True),
+        ([], True),
+        ([PENDING, live_template("reviewer")], True),
+        ([dataclasses.replace(PENDING, spec_digest="sha256:1")], True),
+        ([dataclasses.replace(PENDING, identity=live_template("root", deleting=True).identity)], True),
+        (
+            [dataclasses.replace(PENDING, identity=live_template("root", resource_version="2").identity)],
+            False,
+        ),
+    ],
+)
+def test_notifier_reports_only_relevant_changes(later: list[object], matters: bool) -> None:
+    cache, notifications = ClusterCache(), queue.SimpleQueue[str]()
+    notifier = TemplateNotifier(cache, lambda: notifications.put("changed"), pause=0.0)
+    notifier.start()
+    try:
+        cache.replace(SCOPE, [PENDING])
+        assert notifications.get(timeout=60)
+        cache.replace(SCOPE, later)  # type: ignore[arg-type]
+        if not matters:
+            cache.replace(SCOPE, [live_template("other")])  # Only this change is reported.
+        assert notifications.get(timeout=60)
+    finally:
+        assert notifier.close(60)
+    assert notifications.empty()
