@@ -1,4 +1,4 @@
-"""The manifests that this repository holds: examples, golden repositories, and the pages."""
+"""Collect the manifests in the examples, golden repositories and documentation."""
 
 from __future__ import annotations
 
@@ -22,27 +22,30 @@ _DIRECTORIES = ("examples", "tests/golden/repositories")
 
 
 def committed_files() -> list[Path]:
-    """Every YAML file that a user could have written."""
+    """Return all YAML source files, excluding rendered and vendored ones."""
     found = [path for directory in _DIRECTORIES for path in (REPOSITORY / directory).rglob("*.yaml")]
     return sorted(path for path in found if "rendered" not in path.parts and ".kagent" not in path.parts)
 
 
 def valid_manifests() -> list[Document]:
-    """Those without an error of their own; the name of a plugin is one that the operator can use."""
+    """Return the manifests that pass validation on their own."""
     return [
         document
         for document in committed_manifests()
-        if not any(fault.is_error for fault in (*decode_documents([document])[1], *check_in_use([document])))
+        if not any(
+            diagnostic.is_error
+            for diagnostic in (*decode_documents([document])[1], *check_in_use([document]))
+        )
         and (document.ref.kind != "AgentPlugin" or is_valid_name(document.ref.name or ""))
     ]
 
 
 def committed_manifests() -> Iterator[Document]:
-    """The objects of kinds that are read, of every file and of the page that shows every field."""
+    """Yield the supported objects from all source files and the manifest reference."""
     for path in committed_files():
         try:
             yield from read_objects(str(path.relative_to(REPOSITORY)), path.read_bytes())
         except YAMLInvalidError:
-            continue  # wrong on purpose
+            continue  # Some fixtures are deliberately invalid.
     for fence in code_blocks(read_page("docs/manifests.md"), "yaml"):
         yield from read_objects(fence.path or "docs/manifests.md", fence.text.encode())

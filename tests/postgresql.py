@@ -1,4 +1,4 @@
-"""A real PostgreSQL server for tests: made, started, killed and started again."""
+"""Run a real PostgreSQL server for tests."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _DEADLINE = 60.0
 
 @dataclass
 class PostgreSQL:
-    """One server on a free port of the loopback interface, whose files are in a folder of its own."""
+    """A server on a free loopback port, with a temporary data directory."""
 
     binaries: Path
     directory: Path
@@ -38,11 +38,10 @@ class PostgreSQL:
     _numbers: Iterator[int] = field(default_factory=itertools.count)
 
     def url(self, database: str = "postgres", password: str = PASSWORD) -> str:
-        """The URL of a database."""
         return f"postgresql://{USER}:{password}@127.0.0.1:{self.port}/{database}"
 
     def fresh_database(self) -> str:
-        """The URL of a database that nobody has used."""
+        """Create an empty database and return its URL."""
         name = f"fresh{next(self._numbers)}"
         self.execute(f"CREATE DATABASE {name}")
         return self.url(name)
@@ -54,30 +53,30 @@ class PostgreSQL:
             return cursor.fetchall() if cursor.description else []
 
     def start(self) -> None:
-        """Start the server and wait until it answers; what a killed one left behind may hold it up."""
+        """Start the server and wait for it, retrying while a killed server's processes exit."""
         deadline = time.monotonic() + _DEADLINE
-        while not self._answers():
+        while not self._is_reachable():
             assert time.monotonic() < deadline, (self.directory / "log").read_text()[-2000:]
             if self.process is None or self.process.poll() is not None:
-                self.process = self._started()
+                self.process = self._spawn()
             time.sleep(0.02)
 
     def kill(self) -> None:
-        """End the server as a crash does: nothing is written any more."""
+        """Kill the server to simulate a crash."""
         assert self.process is not None
         self.process.kill()
         self.process.wait()
 
     def freeze(self) -> None:
-        """Have the server and all of its processes stop where they are; connections stay open."""
+        """Pause all server processes, leaving their connections open."""
         self._signal(signal.SIGSTOP)
 
     def thaw(self) -> None:
-        """Have them go on."""
+        """Resume the paused processes."""
         self._signal(signal.SIGCONT)
 
     def _signal(self, number: int) -> None:
-        """To the server first, so that it starts no further process."""
+        """Signal the postmaster first, so that it cannot start more children."""
         assert self.process is not None
         os.kill(self.process.pid, number)
         children = Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children").read_text().split()
@@ -86,12 +85,12 @@ class PostgreSQL:
                 os.kill(int(child), number)
 
     def stop(self) -> None:
-        """End the server, its connections with it, and leave its files as they are."""
+        """Shut down immediately, keeping the data directory."""
         if self.process is not None and self.process.poll() is None:
             self.process.send_signal(signal.SIGQUIT)
             self.process.wait(_DEADLINE)
 
-    def _started(self) -> subprocess.Popen[bytes]:
+    def _spawn(self) -> subprocess.Popen[bytes]:
         settings = {
             "unix_socket_directories": str(self.directory),
             "listen_addresses": "127.0.0.1",
@@ -110,7 +109,7 @@ class PostgreSQL:
                 **_not_as_root(),
             )
 
-    def _answers(self) -> bool:
+    def _is_reachable(self) -> bool:
         try:
             psycopg.connect(self.url(), connect_timeout=5).close()
         except psycopg.OperationalError:
@@ -120,11 +119,11 @@ class PostgreSQL:
 
 @contextlib.contextmanager
 def running(*, fsync: bool = False) -> Iterator[PostgreSQL]:
-    """A server while the test runs; with `fsync` it survives what a killed machine does."""
+    """Run a temporary server. Set `fsync` for durability tests."""
     binaries = _binaries()
     directory = Path(tempfile.mkdtemp(prefix="kagent-postgresql-"))
     try:
-        _make(binaries, directory)
+        _init_database(binaries, directory)
         server = PostgreSQL(binaries, directory, fsync, free_port())
         server.start()
         try:
@@ -135,7 +134,7 @@ def running(*, fsync: bool = False) -> Iterator[PostgreSQL]:
         shutil.rmtree(directory)
 
 
-def _make(binaries: Path, directory: Path) -> None:
+def _init_database(binaries: Path, directory: Path) -> None:
     password = directory / "password"
     password.write_text(PASSWORD)
     if account := _not_as_root():
@@ -154,7 +153,7 @@ def _make(binaries: Path, directory: Path) -> None:
 
 
 def _not_as_root() -> dict[str, Any]:
-    """PostgreSQL refuses to run as root; its package brings a user for it."""
+    """Return subprocess options that switch from root to the `postgres` user, as the server requires."""
     if os.geteuid():
         return {}
     try:
@@ -166,7 +165,7 @@ def _not_as_root() -> dict[str, Any]:
 
 
 def _binaries() -> Path:
-    """The folder of `initdb`, which distributions keep off PATH."""
+    """Find the directory that contains `initdb`, which is often not on PATH."""
     if found := shutil.which("initdb"):
         return Path(found).resolve().parent
     installed = sorted(Path("/usr/lib/postgresql").glob("*/bin/initdb"), key=lambda path: int(path.parts[4]))

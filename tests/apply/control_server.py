@@ -1,4 +1,4 @@
-"""The embedded Control as a gRPC server, for clients on the same machine."""
+"""Expose the local backend over gRPC, so that tests can use it as a remote Substrate."""
 
 from __future__ import annotations
 
@@ -22,25 +22,22 @@ if TYPE_CHECKING:
 
 
 DEFAULT_TIMEOUT: Final = 60.0
-"""Seconds for a call that has no deadline of its own."""
+"""Timeout in seconds for calls without a deadline."""
 
-_LONGEST: Final = 86_400.0
+_MAX_TIMEOUT_SECONDS: Final = 86_400.0
 _THREADS: Final = 16
 
 
 def serve_control(control: LocalControl, address: str) -> tuple[grpc.Server, int]:
-    """Serve at `HOST:PORT` of the loopback interface; the server, which is started, and its port.
-
-    Raises ControlError for an address that other machines reach: whoever calls may do everything.
-    """
+    """Start an unauthenticated server on a loopback `HOST:PORT`. Return the server and its port."""
     if not is_loopback_address(address):
-        raise ControlError("INVALID_ARGUMENT", "the embedded Control listens at loopback addresses alone")
+        raise ControlError("INVALID_ARGUMENT", "the test server requires a loopback address")
     server = grpc.server(futures.ThreadPoolExecutor(_THREADS), options=[("grpc.so_reuseport", 0)])
     server.add_generic_rpc_handlers((grpc.method_handlers_generic_handler(SERVICE, _handlers(control)),))
     try:
         port = server.add_insecure_port(address)
     except RuntimeError as error:
-        raise ControlError("UNAVAILABLE", f"nothing can listen at `{address}`") from error
+        raise ControlError("UNAVAILABLE", f"cannot listen on `{address}`") from error
     server.start()
     return server, port
 
@@ -53,23 +50,23 @@ def _handlers(control: LocalControl) -> dict[str, grpc.RpcMethodHandler[Any, Any
 def _handler(control: LocalControl, method: MethodDescriptor) -> grpc.RpcMethodHandler[Any, Any]:
     request, reply = GetMessageClass(method.input_type), GetMessageClass(method.output_type)
     return grpc.unary_unary_rpc_method_handler(
-        _answer(control, method.name, reply),
+        _make_callback(control, method.name, reply),
         request_deserializer=request.FromString,
         response_serializer=reply.SerializeToString,
     )
 
 
-def _seconds(left: float | None) -> float:
-    """How long a call may take; one without a deadline has, to grpcio, one at the end of time."""
-    return DEFAULT_TIMEOUT if left is None or left > _LONGEST else left
+def _timeout(left: float | None) -> float:
+    """Return the call's timeout. grpcio reports a missing deadline as a very large value."""
+    return DEFAULT_TIMEOUT if left is None or left > _MAX_TIMEOUT_SECONDS else left
 
 
-def _answer(
+def _make_callback(
     control: LocalControl, method: str, reply: type[Message]
 ) -> Callable[[Message, grpc.ServicerContext], Message]:
     def answer(request: Message, context: grpc.ServicerContext) -> Message:
         try:
-            return control.call(method, request, reply, _seconds(context.time_remaining()))
+            return control.call(method, request, reply, _timeout(context.time_remaining()))
         except ControlError as error:
             context.abort(grpc.StatusCode[error.code], error.text)
             raise AssertionError from error

@@ -1,4 +1,4 @@
-"""Who waits together is served together, in order, by one of them; nobody waits for ever."""
+"""Test batch ordering and the handover between leader threads."""
 
 from __future__ import annotations
 
@@ -10,21 +10,21 @@ import pytest
 
 from kagent_apply.store.batching import Batcher, BatchItem
 
-PATIENCE = 60
+WAIT_SECONDS = 60
 
 
-class Scene:
-    """Batches whose first waits until so many others have come."""
+class BlockedBatcher:
+    """Blocks the first batch until `others` more items are queued."""
 
-    def __init__(self, others: int, most: int) -> None:
+    def __init__(self, others: int, max_size: int) -> None:
         self.done: list[list[int]] = []
-        self._begun, self._others, self._most = threading.Event(), others, most
+        self._begun, self._others, self._max_size = threading.Event(), others, max_size
 
     def run(self) -> list[Future[int]]:
-        batches: Batcher[int] = Batcher(self._do, self._most)
+        batches: Batcher[int] = Batcher(self._do, self._max_size)
         with ThreadPoolExecutor(self._others + 1) as pool:
             first = pool.submit(batches.run, 0)
-            assert self._begun.wait(PATIENCE)
+            assert self._begun.wait(WAIT_SECONDS)
             others = []
             for number in range(1, self._others + 1):
                 others.append(pool.submit(batches.run, number))
@@ -33,22 +33,22 @@ class Scene:
             self._begun.clear()
         return [first, *others]
 
-    def _do(self, turns: Sequence[BatchItem[int]]) -> None:
-        self.done.append([turn.work for turn in turns])
+    def _do(self, items: Sequence[BatchItem[int]]) -> None:
+        self.done.append([item.work for item in items])
         if len(self.done) == 1:
             self._begun.set()
             while self._begun.is_set():
                 threading.Event().wait(0.001)
-        for turn in turns:
-            if turn.work == 3:
-                turn.error = ValueError("three")
-            turn.result = turn.work * 10
-        if turns[0].work == 5:
+        for item in items:
+            if item.work == 3:
+                item.error = ValueError("three")
+            item.result = item.work * 10
+        if items[0].work == 5:
             raise KeyboardInterrupt
 
 
-def test_who_waits_is_served_in_order_and_so_many_at_once() -> None:
-    scene = Scene(others=4, most=3)
+def test_batches_are_fifo_and_limited_in_size() -> None:
+    scene = BlockedBatcher(others=4, max_size=3)
     results = scene.run()
     assert scene.done == [[0], [1, 2, 3], [4]]
     assert [results[number].result() for number in (0, 1, 2, 4)] == [0, 10, 20, 40]
@@ -56,8 +56,8 @@ def test_who_waits_is_served_in_order_and_so_many_at_once() -> None:
         results[3].result()
 
 
-def test_an_interrupted_leader_leaves_nobody_waiting() -> None:
-    scene = Scene(others=7, most=2)
+def test_interrupted_leader_wakes_all_waiters() -> None:
+    scene = BlockedBatcher(others=7, max_size=2)
     results = scene.run()
     assert scene.done == [[0], [1, 2], [3, 4], [5, 6], [7]]
     with pytest.raises(KeyboardInterrupt):

@@ -1,11 +1,10 @@
-"""A process of an actor, without anything but the standard library, that behaves as its arguments say.
+"""A fake actor process whose arguments select its behavior. It records its PID in `$LIVES`.
 
-It marks that it lives by a file `alive/PID` below the folder `LIVES`, answers `/readyz`, and then
-
-- `serve` waits for SIGTERM; `stubborn` ignores it; `die N` exits when the file `die` is in its folder
-- `unready` answers 503; `flood` writes without end; `exit N` exits at once
-- `fork` leaves two children, of which one is in a session of its own; `daemon` one whose parent is gone,
-  and `generations` three, each the parent of the next and in a session of its own
+- `serve` runs until SIGTERM, and `stubborn` ignores SIGTERM.
+- `exit N` exits immediately, and `die N` exits when a file named `die` appears.
+- `unready` fails its probe, and `flood` writes output forever.
+- `fork` starts two children, one of them in a new session.
+- `daemon` leaves an orphaned grandchild, and `generations` starts a chain of three descendants.
 """
 
 from __future__ import annotations
@@ -45,7 +44,6 @@ def _fork() -> None:
 
 
 def _leave_a_daemon() -> None:
-    """A child of a child that ended, in a session of its own."""
     again = "import subprocess, sys; print(subprocess.Popen(sys.argv[1:],\
  stdout=2, start_new_session=True).pid)"
     sleeper = [sys.executable, "-c", "import time; time.sleep(600)"]

@@ -1,4 +1,4 @@
-"""Calls on an embedded Control in few words, and the template that they are about."""
+"""A test client and a sample template for the local backend."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ STATE = {
 
 
 def template(name: str = TEMPLATE, atespace: str = TEAM, **env: str) -> ateapi_pb2.ActorTemplate:
-    """A template with one container that has a probe; `env` in its variables."""
+    """Build a template with one container, a readiness probe and the given variables."""
     made = ateapi_pb2.ActorTemplate()
     made.metadata.atespace, made.metadata.name = atespace, name
     container = made.containers.add(name="kagent", image=IMAGE)
@@ -43,8 +43,6 @@ def ref(name: str, atespace: str = TEAM) -> ateapi_pb2.ObjectRef:
 
 @dataclass
 class Client:
-    """What tests ask of a Control, in its messages' own words."""
-
     control: LocalControl
     timeout: float = 30.0
     made: list[str] = field(default_factory=list)
@@ -55,7 +53,7 @@ class Client:
         return self.control.call(method, request, reply, self.timeout)
 
     def begin(self, made: ateapi_pb2.ActorTemplate | None = None) -> Client:
-        """An atespace with a template."""
+        """Create an atespace and a template."""
         self.atespace(TEAM)
         self.template(made or template())
         return self
@@ -99,7 +97,7 @@ class Client:
 
 
 def code_of(call: Callable[[], object]) -> str:
-    """The status that a call is refused with."""
+    """Return the status code of a call that must fail."""
     with pytest.raises(ControlError) as refused:
         call()
     assert refused.value.text
@@ -108,5 +106,4 @@ def code_of(call: Callable[[], object]) -> str:
 
 
 def python(program: Path | str, *more: str) -> list[str]:
-    """A command that runs a file with this Python."""
     return [sys.executable, str(program), *more]

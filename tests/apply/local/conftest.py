@@ -1,4 +1,4 @@
-"""A Control for each test."""
+"""Provide each test with a fresh local backend."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`python -m tests.apply.local.kill_driver FOLDER SEED [BEHAVIOUR]`: moves actors until it is killed."""
+"""Change actor states at random until killed. Arguments: `DIRECTORY SEED [BEHAVIOUR]`."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ NAMES = ("a", "b", "c", "d")
 
 
 def note(client: Client, directory: Path, name: str) -> None:
-    """Have a running actor's folder hold something, and remember outside that it does."""
+    """Write a file in the actor's directory, and record outside it that the file must survive."""
     uid = client.get(name).metadata.uid
     data = client.control.directories.data(uid)
     (data / "partial").write_text(uid)

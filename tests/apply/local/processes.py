@@ -1,4 +1,4 @@
-"""Controls whose actors are processes, and which of these live."""
+"""Run `actor_program` in the local backend and inspect its processes."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def open_program(
     grace: float = 5.0,
     on_crash: Callable[[Crash], None] = lambda _crash: None,
 ) -> LocalControl:
-    """A Control whose actors all behave in one way; they mark their lives in `folder/lives`."""
+    """Open a backend whose actors record their PIDs in `directory/lives`."""
     lives = directory / "lives"
     lives.mkdir(parents=True, exist_ok=True)
     entry: dict[str, Any] = {
@@ -37,17 +37,17 @@ def open_program(
 
 
 def marked(directory: Path) -> list[int]:
-    """Every process that ever marked a life."""
+    """Return every recorded PID."""
     return [int(path.name.rpartition(".")[2]) for path in (directory / "lives").iterdir()]
 
 
 def living(directory: Path) -> list[int]:
-    """Those of them that live, and are no zombies; not who has their number now."""
+    """Return the recorded PIDs that are still running, excluding zombies and reused PIDs."""
     return [pid for pid in marked(directory) if is_alive(pid) and _is_below(directory, pid)]
 
 
 def daemons(directory: Path) -> list[int]:
-    """Those that live without the parent that they had."""
+    """Return the PIDs of running daemons."""
     return [
         pid
         for path in (directory / "lives").glob("daemon.*")
@@ -63,7 +63,7 @@ def is_alive(pid: int) -> bool:
 
 
 def _is_below(directory: Path, pid: int) -> bool:
-    """Whether a number is that of a process, not of a thread, which works below a folder."""
+    """Return whether `pid` is a process, not a thread, with a working directory under `directory`."""
     try:
         leads = f"\nTgid:\t{pid}\n" in Path(f"/proc/{pid}/status").read_text()
         return leads and directory in Path(f"/proc/{pid}/cwd").readlink().parents
@@ -72,7 +72,7 @@ def _is_below(directory: Path, pid: int) -> bool:
 
 
 def until(holds: Callable[[], bool], seconds: float = 15.0) -> bool:
-    """Whether something comes to hold in time."""
+    """Poll a condition and return whether it became true in time."""
     end = time.monotonic() + seconds
     while not (held := holds()) and time.monotonic() < end:
         time.sleep(0.01)

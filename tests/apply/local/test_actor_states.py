@@ -1,4 +1,4 @@
-"""Whatever is called in whatever order: states, uids and versions are those of a model."""
+"""Compare actor states, UIDs and versions with a model under random call sequences."""
 
 from __future__ import annotations
 
@@ -35,11 +35,11 @@ _MOVES = {
     "suspend": ({"RUNNING", "PAUSED"}, "SUSPENDED", {"SUSPENDED"}),
     "pause": ({"RUNNING"}, "PAUSED", {"PAUSED"}),
 }
-"""By call: from which states it leads to which, and in which it changes nothing."""
+"""For each call: its start states, its end state, and the states in which it does nothing."""
 
 
 class ActorStates(RuleBasedStateMachine):
-    """Three names, and a note that each actor finds in its folder for as long as it lives."""
+    """Three actors, each with a file that must survive until the actor is deleted."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -104,7 +104,7 @@ class ActorStates(RuleBasedStateMachine):
         self.client = Client(open_echo(self.directory))
 
     @invariant()
-    def all_is_as_in_the_model(self) -> None:
+    def state_matches_model(self) -> None:
         listed = self.client.call("ListActors", ateapi_pb2.ListActorsRequest(atespace=TEAM)).actors
         found = {
             actor.metadata.name: _Actor(

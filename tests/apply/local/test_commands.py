@@ -1,4 +1,4 @@
-"""Which command stands in for which image."""
+"""Test mapping images to local commands."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _OTHER = IMAGE.replace("0" * 64, "1" * 64)
         ({}, IMAGE, None),
     ],
 )
-def test_a_command_is_found_by_reference_and_by_digest(
+def test_finds_command_by_reference_or_digest(
     entries: dict[str, Any], image: str, arguments: tuple[str, ...] | None
 ) -> None:
     found = parse_commands(entries).for_image(image)
@@ -55,22 +55,22 @@ def test_a_command_is_found_by_reference_and_by_digest(
     ],
     ids=str,
 )
-def test_what_is_no_command_is_refused(entries: object) -> None:
+def test_rejects_invalid_commands(entries: object) -> None:
     with pytest.raises(InvalidCommandsError):
         parse_commands(entries)
 
 
-def test_the_missing_are_told_once_each() -> None:
+def test_missing_images_are_deduplicated() -> None:
     assert parse_commands({_DIGEST: ["run"]}).missing([IMAGE, _OTHER, _OTHER]) == (_OTHER,)
 
 
 @pytest.mark.parametrize("example", ["incident", "substrate-v0.4"])
-def test_images_are_found_in_the_manifests_of_both_targets(example: str) -> None:
+def test_lists_images_for_both_targets(example: str) -> None:
     for path in (REPOSITORY / "examples" / example / "rendered").rglob("actortemplates/*.yaml"):
         (image,) = list_images(yaml.safe_load(path.read_text()))
         assert image.startswith("registry.example.com/")
 
 
 @pytest.mark.parametrize("manifest", [{}, {"spec": None}, {"spec": {}}, {"containers": []}])
-def test_a_manifest_without_containers_has_no_image(manifest: dict[str, Any]) -> None:
+def test_manifest_without_containers_has_no_images(manifest: dict[str, Any]) -> None:
     assert list(list_images(manifest)) == []

@@ -1,4 +1,4 @@
-"""Each call with its statuses, as Substrate's newest generation has them (facts 10.3)."""
+"""Test the local backend's RPCs and error statuses."""
 
 from __future__ import annotations
 
@@ -35,41 +35,45 @@ def _policy(**metadata: Any) -> ateapi_pb2.EgressPolicy:
 
 
 @pytest.mark.parametrize("method", [method.name for method in _METHODS if method.name not in _SERVED])
-def test_what_kagent_does_not_use_is_unimplemented_by_name(echo: Client, method: str) -> None:
+def test_unused_rpcs_are_unimplemented(echo: Client, method: str) -> None:
     request = getattr(ateapi_pb2, f"{method}Request")()
     assert code_of(lambda: echo.call(method, request)) == "UNIMPLEMENTED"
 
 
-def test_a_method_that_is_none_is_unimplemented(echo: Client) -> None:
+def test_unknown_method_is_unimplemented(echo: Client) -> None:
     get = ateapi_pb2.GetActorRequest()
     assert code_of(lambda: echo.control.call("__init__", get, ateapi_pb2.Actor, 1)) == "UNIMPLEMENTED"
 
 
-_REFUSED: list[tuple[str, Callable[[Client], object], str]] = [
+_INVALID_CALLS: list[tuple[str, Callable[[Client], object], str]] = [
     ("an atespace twice", lambda c: c.atespace(TEAM), "ALREADY_EXISTS"),
     ("an atespace without a name", lambda c: c.atespace(""), "INVALID_ARGUMENT"),
     ("an atespace with a dot", lambda c: c.atespace("a.b"), "INVALID_ARGUMENT"),
     ("an atespace with a slash", lambda c: c.atespace("../a"), "INVALID_ARGUMENT"),
-    ("an atespace of 64", lambda c: c.atespace("a" * 64), "INVALID_ARGUMENT"),
+    ("an atespace name of 64 characters", lambda c: c.atespace("a" * 64), "INVALID_ARGUMENT"),
     ("a template twice", lambda c: c.template(template()), "ALREADY_EXISTS"),
-    ("a template nowhere", lambda c: c.template(template(atespace="other")), "FAILED_PRECONDITION"),
+    (
+        "a template in a missing atespace",
+        lambda c: c.template(template(atespace="other")),
+        "FAILED_PRECONDITION",
+    ),
     ("a template with a dot", lambda c: c.template(template("a.b")), "INVALID_ARGUMENT"),
     ("a template with a slash", lambda c: c.template(template("a/b")), "INVALID_ARGUMENT"),
     ("a null in a variable", lambda c: c.template(template("n", A="a\0b")), "INVALID_ARGUMENT"),
     ("a huge variable", lambda c: c.template(template("n", A="a" * 131_072)), "INVALID_ARGUMENT"),
     ("an actor twice", lambda c: c.create("there"), "ALREADY_EXISTS"),
-    ("an actor of nothing", lambda c: c.create("new", "other"), "FAILED_PRECONDITION"),
-    ("an actor nowhere", lambda c: c.create("new", atespace="other"), "FAILED_PRECONDITION"),
+    ("an actor with a missing template", lambda c: c.create("new", "other"), "FAILED_PRECONDITION"),
+    ("an actor in a missing atespace", lambda c: c.create("new", atespace="other"), "FAILED_PRECONDITION"),
     ("an actor with a dot", lambda c: c.create("a.b"), "INVALID_ARGUMENT"),
     ("an actor with a slash", lambda c: c.create("../../a"), "INVALID_ARGUMENT"),
-    ("an actor of none", lambda c: c.create(""), "INVALID_ARGUMENT"),
-    ("reading no actor", lambda c: c.get("gone"), "NOT_FOUND"),
-    ("resuming no actor", lambda c: c.resume("gone"), "NOT_FOUND"),
-    ("suspending no actor", lambda c: c.suspend("gone"), "NOT_FOUND"),
-    ("pausing no actor", lambda c: c.pause("gone"), "NOT_FOUND"),
-    ("deleting no actor", lambda c: c.delete("gone"), "NOT_FOUND"),
-    ("deleting what runs", lambda c: c.delete("runs"), "FAILED_PRECONDITION"),
-    ("pausing what is suspended", lambda c: c.pause("there"), "FAILED_PRECONDITION"),
+    ("an actor without a name", lambda c: c.create(""), "INVALID_ARGUMENT"),
+    ("reading a missing actor", lambda c: c.get("gone"), "NOT_FOUND"),
+    ("resuming a missing actor", lambda c: c.resume("gone"), "NOT_FOUND"),
+    ("suspending a missing actor", lambda c: c.suspend("gone"), "NOT_FOUND"),
+    ("pausing a missing actor", lambda c: c.pause("gone"), "NOT_FOUND"),
+    ("deleting a missing actor", lambda c: c.delete("gone"), "NOT_FOUND"),
+    ("deleting a running actor", lambda c: c.delete("runs"), "FAILED_PRECONDITION"),
+    ("pausing a suspended actor", lambda c: c.pause("there"), "FAILED_PRECONDITION"),
     (
         "deleting another uid",
         lambda c: c.delete("there", options=ateapi_pb2.DeleteOptions(uid="other")),
@@ -80,18 +84,18 @@ _REFUSED: list[tuple[str, Callable[[Client], object], str]] = [
         lambda c: c.delete("there", options=ateapi_pb2.DeleteOptions(version=9)),
         "FAILED_PRECONDITION",
     ),
-    ("using what is suspended", lambda c: c.control.endpoint(TEAM, "there", 1), "FAILED_PRECONDITION"),
-    ("using nothing", lambda c: c.control.endpoint(TEAM, "gone", 1), "NOT_FOUND"),
-    ("a policy of nothing", lambda c: c.policy("Create", actor=ref("gone")), "NOT_FOUND"),
-    ("reading no policy", lambda c: c.policy("Get", actor=ref("there")), "NOT_FOUND"),
-    ("deleting no policy", lambda c: c.policy("Delete", actor=ref("there")), "NOT_FOUND"),
+    ("using a suspended actor", lambda c: c.control.endpoint(TEAM, "there", 1), "FAILED_PRECONDITION"),
+    ("using a missing actor", lambda c: c.control.endpoint(TEAM, "gone", 1), "NOT_FOUND"),
+    ("a policy for a missing actor", lambda c: c.policy("Create", actor=ref("gone")), "NOT_FOUND"),
+    ("reading a missing policy", lambda c: c.policy("Get", actor=ref("there")), "NOT_FOUND"),
+    ("deleting a missing policy", lambda c: c.policy("Delete", actor=ref("there")), "NOT_FOUND"),
     (
         "a policy of another name",
         lambda c: c.policy("Create", actor=ref("there"), egress_policy=_policy(name="other")),
         "INVALID_ARGUMENT",
     ),
     (
-        "a policy with a rule that is none",
+        "a policy with an invalid rule",
         lambda c: c.policy(
             "Create",
             actor=ref("there"),
@@ -100,7 +104,7 @@ _REFUSED: list[tuple[str, Callable[[Client], object], str]] = [
         "INVALID_ARGUMENT",
     ),
     (
-        "updating a policy unseen",
+        "updating a policy without a version",
         lambda c: c.policy("Update", actor=ref("runs"), egress_policy=_policy()),
         "INVALID_ARGUMENT",
     ),
@@ -123,12 +127,12 @@ _REFUSED: list[tuple[str, Callable[[Client], object], str]] = [
         "FAILED_PRECONDITION",
     ),
     (
-        "a page before the first",
+        "a negative page size",
         lambda c: c.call("ListActors", ateapi_pb2.ListActorsRequest(page_size=-1)),
         "INVALID_ARGUMENT",
     ),
     (
-        "a token that is none",
+        "an invalid token",
         lambda c: c.call("ListActors", ateapi_pb2.ListActorsRequest(page_token="é")),
         "INVALID_ARGUMENT",
     ),
@@ -136,9 +140,9 @@ _REFUSED: list[tuple[str, Callable[[Client], object], str]] = [
 
 
 @pytest.mark.parametrize(
-    ("call", "code"), [case[1:] for case in _REFUSED], ids=[case[0] for case in _REFUSED]
+    ("call", "code"), [case[1:] for case in _INVALID_CALLS], ids=[case[0] for case in _INVALID_CALLS]
 )
-def test_a_call_is_refused_with_the_status_of_its_reason(
+def test_invalid_call_returns_status_and_changes_nothing(
     echo: Client, call: Callable[[Client], object], code: str
 ) -> None:
     echo.begin()
@@ -152,7 +156,7 @@ def test_a_call_is_refused_with_the_status_of_its_reason(
 
 
 @pytest.mark.parametrize("asked", [{"source_tag": ref("tag")}, {"actor_template": ref("agent", "other")}])
-def test_an_actor_starts_from_a_template_of_its_own_atespace(echo: Client, asked: dict[str, Any]) -> None:
+def test_actor_requires_template_in_same_atespace(echo: Client, asked: dict[str, Any]) -> None:
     echo.begin()
     actor = ateapi_pb2.Actor(
         **{
@@ -165,7 +169,7 @@ def test_an_actor_starts_from_a_template_of_its_own_atespace(echo: Client, asked
     assert code in ("UNIMPLEMENTED", "INVALID_ARGUMENT")
 
 
-def test_the_server_writes_its_own_fields_whatever_was_sent(echo: Client) -> None:
+def test_overwrites_server_managed_fields(echo: Client) -> None:
     echo.atespace(TEAM)
     sent = template()
     sent.metadata.uid, sent.metadata.version = "mine", 7
@@ -181,7 +185,7 @@ def test_the_server_writes_its_own_fields_whatever_was_sent(echo: Client) -> Non
     )
 
 
-def test_an_actor_keeps_its_uid_and_counts_its_changes(echo: Client) -> None:
+def test_actor_keeps_uid_and_increments_version(echo: Client) -> None:
     echo.begin()
     made = echo.create("a")
     assert made.status.state == ateapi_pb2.ACTOR_STATE_SUSPENDED
@@ -197,7 +201,7 @@ def test_an_actor_keeps_its_uid_and_counts_its_changes(echo: Client) -> None:
     assert [actor.metadata.version for actor in (made, resumed.actor, suspended)] == [1, 2, 3]
 
 
-def test_an_actor_of_a_name_that_was_free_again_is_another(echo: Client) -> None:
+def test_recreated_actor_has_new_uid(echo: Client) -> None:
     echo.begin()
     first = echo.create("a")
     echo.delete("a", options=ateapi_pb2.DeleteOptions(uid=first.metadata.uid, version=1))
@@ -205,7 +209,7 @@ def test_an_actor_of_a_name_that_was_free_again_is_another(echo: Client) -> None
     assert echo.create("a").metadata.uid != first.metadata.uid
 
 
-def test_what_runs_is_deleted_with_any_state_and_its_policy(echo: Client) -> None:
+def test_forced_deletion_removes_running_actor_and_policy(echo: Client) -> None:
     echo.begin()
     echo.create("a")
     echo.resume("a")
@@ -215,7 +219,7 @@ def test_what_runs_is_deleted_with_any_state_and_its_policy(echo: Client) -> Non
     assert code_of(lambda: echo.policy("Get", actor=ref("a"))) == "NOT_FOUND"
 
 
-def test_a_policy_is_named_default_and_replaced_by_who_saw_it(echo: Client) -> None:
+def test_policy_update_requires_current_version(echo: Client) -> None:
     echo.begin()
     echo.create("a")
     made = echo.policy("Create", actor=ref("a"), egress_policy=_policy())
@@ -229,14 +233,14 @@ def test_a_policy_is_named_default_and_replaced_by_who_saw_it(echo: Client) -> N
     assert echo.policy("Get", actor=ref("a")).rules == [_rule("other.example.com")]
 
 
-def test_a_template_gives_its_actors_their_policy(echo: Client) -> None:
+def test_actor_inherits_default_policy(echo: Client) -> None:
     made = template()
     made.default_egress_policy.rules.append(_rule("api.example.com"))
     echo.begin(made).create("a")
     assert echo.policy("Get", actor=ref("a")).rules == [_rule("api.example.com")]
 
 
-def test_lists_are_in_order_and_in_pages(echo: Client) -> None:
+def test_lists_are_sorted_and_paginated(echo: Client) -> None:
     echo.begin()
     echo.atespace("aaa")
     echo.template(template(atespace="aaa"))
@@ -258,13 +262,13 @@ def test_lists_are_in_order_and_in_pages(echo: Client) -> None:
     assert len(templates.actor_templates) == 1
 
 
-def test_an_atespace_goes_with_its_templates(echo: Client) -> None:
+def test_deleting_atespace_deletes_templates(echo: Client) -> None:
     echo.begin()
     echo.call("DeleteAtespace", ateapi_pb2.DeleteAtespaceRequest(atespace=ref(TEAM, "")))
     echo.begin()
 
 
-def test_everything_is_there_again_when_the_control_is_opened_again(tmp_path: Path) -> None:
+def test_state_survives_reopening(tmp_path: Path) -> None:
     first = Client(open_echo(tmp_path)).begin()
     first.create("a")
     running = first.resume("a").actor
@@ -275,19 +279,19 @@ def test_everything_is_there_again_when_the_control_is_opened_again(tmp_path: Pa
     second.control.close()
 
 
-def test_one_directory_has_one_control(tmp_path: Path) -> None:
+def test_directory_is_locked(tmp_path: Path) -> None:
     control = open_echo(tmp_path)
     assert code_of(lambda: open_echo(tmp_path, lock_timeout=0)) == "UNAVAILABLE"
     control.close()
     open_echo(tmp_path, lock_timeout=0).close()
 
 
-def test_a_directory_that_cannot_be_is_told(tmp_path: Path) -> None:
+def test_reports_invalid_directory(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     assert code_of(lambda: open_echo(tmp_path / "file" / "control")) == "UNAVAILABLE"
 
 
-def test_the_directory_is_the_users_alone(tmp_path: Path) -> None:
+def test_directory_is_private(tmp_path: Path) -> None:
     (tmp_path / "control").mkdir(mode=0o755)
     open_echo(tmp_path / "control").close()
     assert (tmp_path / "control").stat().st_mode & 0o777 == 0o700
@@ -298,7 +302,7 @@ def _committed() -> list[Path]:
 
 
 @pytest.mark.parametrize("path", _committed(), ids=lambda path: path.stem)
-def test_what_the_renderer_wrote_is_taken_as_it_is(echo: Client, path: Path) -> None:
+def test_accepts_rendered_template(echo: Client, path: Path) -> None:
     sent = read_template(yaml.safe_load(path.read_text()))
     assert isinstance(sent, ateapi_pb2.ActorTemplate)
     echo.atespace(sent.metadata.atespace)
@@ -308,7 +312,7 @@ def test_what_the_renderer_wrote_is_taken_as_it_is(echo: Client, path: Path) -> 
     assert echo.resume("a").actor.status.state == ateapi_pb2.ACTOR_STATE_RUNNING
 
 
-def test_several_threads_get_what_each_asked_for(echo: Client) -> None:
+def test_concurrent_creates_succeed_once_per_name(echo: Client) -> None:
     from concurrent.futures import ThreadPoolExecutor
 
     echo.begin()
@@ -326,11 +330,11 @@ def test_several_threads_get_what_each_asked_for(echo: Client) -> None:
     assert sorted(told) == ["ALREADY_EXISTS"] * 40 + ["made True"] * 40
 
 
-def test_echoes_run_any_image(echo: Client) -> None:
+def test_echo_accepts_any_image(echo: Client) -> None:
     assert echo.control.missing_commands({"containers": [{"image": IMAGE}]}) == ()
 
 
-def test_nothing_is_left_of_actors_that_are_gone(echo: Client, tmp_path: Path) -> None:
+def test_deleted_actors_leak_no_resources(echo: Client, tmp_path: Path) -> None:
     def churn(first: int, last: int) -> int:
         for number in range(first, last):
             name = f"a{number}"

@@ -1,4 +1,4 @@
-"""Revisions of June's target run here as those of the newest do."""
+"""Test converting `ate.dev/v1alpha1` templates to the v0.4 format."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ def _manifest(example: str, stem: str) -> dict[str, Any]:
 
 
 _ROOT = "incident-coordinator-python-runtime-"
-_JUNE = _manifest("incident", f"{_ROOT}6")
+_V1ALPHA1 = _manifest("incident", f"{_ROOT}6")
 
 
-def test_it_is_what_the_newest_target_says_but_for_what_june_has_not(echo: Client) -> None:
-    got = from_custom_resource(_JUNE)
+def test_conversion_matches_v04_rendering_on_shared_fields(echo: Client) -> None:
+    got = from_custom_resource(_V1ALPHA1)
     wanted = read_template(_manifest("substrate-v0.4", f"{_ROOT}1"))
     assert isinstance(wanted, ateapi_pb2.ActorTemplate)
     echo.atespace(got.metadata.atespace)
@@ -64,8 +64,8 @@ def test_it_is_what_the_newest_target_says_but_for_what_june_has_not(echo: Clien
     ],
     ids=str,
 )
-def test_what_is_no_such_resource_is_refused(path: tuple[Any, ...], value: object) -> None:
-    manifest: Any = copy.deepcopy(_JUNE)
+def test_rejects_invalid_custom_resource(path: tuple[Any, ...], value: object) -> None:
+    manifest: Any = copy.deepcopy(_V1ALPHA1)
     inner = manifest
     for key in path[:-1]:
         inner = inner[key]

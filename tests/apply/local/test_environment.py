@@ -1,4 +1,4 @@
-"""What a local process gets of its template, and what it never gets."""
+"""Test the environment and arguments of local processes."""
 
 from __future__ import annotations
 
@@ -21,17 +21,19 @@ from kagent_render.target.messages import ateapi_pb2
 from tests.apply.local.calls import template
 from tests.support import REPOSITORY
 
-_PLACE = Workspace(Path("/actors/u/data"), Path("/actors/u/scratch"), Ports(4001, 4002))
+_WORKSPACE = Workspace(Path("/actors/u/data"), Path("/actors/u/scratch"), Ports(4001, 4002))
 _RUN = Command(("run",))
 
 
-def test_the_environment_is_the_templates_with_ports_of_its_own() -> None:
+def test_environment_uses_local_ports() -> None:
     path = next(
         (REPOSITORY / "examples/substrate-v0.4/rendered").rglob("incident-coordinator-python-runtime-1*")
     )
     sent = read_template(yaml.safe_load(path.read_text()))
     assert isinstance(sent, ateapi_pb2.ActorTemplate)
-    got = build_environment(sent, _RUN, _PLACE, {"PATH": "/bin", "LANG": "C", "SECRET": "s", "HOME": "/root"})
+    got = build_environment(
+        sent, _RUN, _WORKSPACE, {"PATH": "/bin", "LANG": "C", "SECRET": "s", "HOME": "/root"}
+    )
     wanted = {entry.name: entry.value for entry in sent.containers[0].env}
     missing_bundle = {name for name, value in wanted.items() if value.startswith("/run/kagent/egress")}
     assert len(missing_bundle) == 6
@@ -52,14 +54,14 @@ def test_the_environment_is_the_templates_with_ports_of_its_own() -> None:
     ("name", "value"),
     [("PATH", "/bin"), ("LANG", "C"), ("HOME", "/actors/u/data"), ("TMPDIR", "/actors/u/scratch")],
 )
-def test_a_template_does_not_decide_where_programs_and_files_are(name: str, value: str) -> None:
-    got = build_environment(template(**{name: "/evil"}), _RUN, _PLACE, {"PATH": "/bin", "LANG": "C"})
+def test_template_cannot_override_paths_or_locale(name: str, value: str) -> None:
+    got = build_environment(template(**{name: "/evil"}), _RUN, _WORKSPACE, {"PATH": "/bin", "LANG": "C"})
     assert got[name] == value
 
 
 @pytest.mark.parametrize("card", ["", "{", "[]", "null", "1", '{"supportedInterfaces":1}', "[" * 100_000])
-def test_a_card_that_cannot_be_read_stays_as_it_is(card: str) -> None:
-    got = build_environment(template(KAGENT_AGENT_CARD_JSON=card), _RUN, _PLACE, {})
+def test_malformed_card_is_unchanged(card: str) -> None:
+    got = build_environment(template(KAGENT_AGENT_CARD_JSON=card), _RUN, _WORKSPACE, {})
     assert got["KAGENT_AGENT_CARD_JSON"] == card
 
 
@@ -80,7 +82,7 @@ def test_a_card_that_cannot_be_read_stays_as_it_is(card: str) -> None:
         "DOCKER_CONFIG", "CLOUDSDK_CONFIG",
     ],
 )  # fmt: skip
-def test_a_template_does_not_decide_what_a_program_loads(name: str) -> None:
+def test_detects_unsafe_variable_unless_overridden(name: str) -> None:
     assert find_unsafe_variables(template(**{name: "x"}), _RUN) == (name,)
     assert find_unsafe_variables(template(**{name: "x"}), Command(("run",), {name: "mine"})) == ()
 
@@ -95,7 +97,7 @@ def test_a_template_does_not_decide_what_a_program_loads(name: str) -> None:
         "UVICORN_PORT", "COREDNS", "PATH",
     ],
 )  # fmt: skip
-def test_ordinary_variables_are_nothing_to_refuse(name: str) -> None:
+def test_allows_ordinary_variable(name: str) -> None:
     assert find_unsafe_variables(template(**{name: "x"}), _RUN) == ()
 
 
@@ -110,13 +112,13 @@ def test_ordinary_variables_are_nothing_to_refuse(name: str) -> None:
         ("$(PORT", "$(PORT"),
     ],
 )
-def test_arguments_refer_to_variables_as_kubernetes_has_it(argument: str, expanded: str) -> None:
+def test_expands_variable_references(argument: str, expanded: str) -> None:
     made = template(PORT="80")
     made.containers[0].args.append(argument)
     got = build_arguments(made.containers[0], Command(("run", argument)), {"PORT": "4001"})
     assert got == ["run", expanded, expanded]
 
 
-def test_the_commands_own_variables_come_before_the_templates() -> None:
-    got = build_environment(template(A="theirs"), Command(("run",), {"A": "mine"}), _PLACE, {})
+def test_command_env_overrides_template() -> None:
+    got = build_environment(template(A="theirs"), Command(("run",), {"A": "mine"}), _WORKSPACE, {})
     assert got["A"] == "mine"

@@ -1,4 +1,4 @@
-"""A Control that is killed at any point knows every actor when it is opened again, and none lives twice."""
+"""Kill the local backend at random times and check that no actor is lost or duplicated."""
 
 from __future__ import annotations
 
@@ -49,17 +49,17 @@ def _kill(driver: subprocess.Popen[bytes], *others: int) -> None:
 
 def _drive_and_kill(directory: Path, dice: random.Random) -> None:
     driver = _drive(directory, dice.getrandbits(30))
-    time.sleep(dice.uniform(0.0, 0.8))  # the point where it is killed, not a wait for anything
+    time.sleep(dice.uniform(0.0, 0.8))  # Choose a random moment for the kill.
     doomed = _children(driver.pid) if dice.random() < 0.3 else []
     _kill(driver, *doomed)
 
 
 def _living(directory: Path) -> Counter[str]:
-    """How many processes live, by the uid of their actor."""
+    """Count running processes by actor UID."""
     return Counter(Path(f"/proc/{pid}/cwd").readlink().parts[-3] for pid in living(directory))
 
 
-def test_nobody_opens_a_directory_before_the_actors_of_who_was_killed_are_gone(tmp_path: Path) -> None:
+def test_reopening_waits_for_old_actors_to_exit(tmp_path: Path) -> None:
     (tmp_path / "noted").mkdir()
     driver = _drive(tmp_path, 0, "stubborn")
     assert until(lambda: bool(living(tmp_path)))
@@ -70,7 +70,7 @@ def test_nobody_opens_a_directory_before_the_actors_of_who_was_killed_are_gone(t
 
 
 @pytest.mark.parametrize("seed", range(2))
-def test_one_process_lives_for_each_actor_that_runs_and_none_for_others(tmp_path: Path, seed: int) -> None:
+def test_each_running_actor_has_exactly_one_process(tmp_path: Path, seed: int) -> None:
     dice = random.Random(seed)
     (tmp_path / "noted").mkdir()
     states: Counter[str] = Counter()

@@ -1,4 +1,4 @@
-"""Actors as local processes: started, probed, ended, and never left behind."""
+"""Test starting, probing and cleaning up actor processes."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def _quick(seconds: int) -> ateapi_pb2.ActorTemplate:
     return made
 
 
-def test_an_actor_runs_from_resume_to_suspend(opened: _Opening, tmp_path: Path) -> None:
+def test_process_runs_between_resume_and_suspend(opened: _Opening, tmp_path: Path) -> None:
     client = opened("serve")
     assert not marked(tmp_path)
     assert client.resume("a").resumed
@@ -74,7 +74,7 @@ def test_an_actor_runs_from_resume_to_suspend(opened: _Opening, tmp_path: Path) 
 
 
 @pytest.mark.parametrize("everything", [False, True])
-def test_a_snapshot_has_what_its_scope_says(opened: _Opening, everything: bool) -> None:
+def test_snapshot_follows_scope(opened: _Opening, everything: bool) -> None:
     made = template()
     scope = ateapi_pb2.SNAPSHOT_CONTENT_SCOPE_FULL if everything else ateapi_pb2.SNAPSHOT_CONTENT_SCOPE_DATA
     made.snapshot_config.on_commit = scope
@@ -95,12 +95,12 @@ def test_a_snapshot_has_what_its_scope_says(opened: _Opening, everything: bool) 
     assert modes == {0o700}
 
 
-def test_a_process_that_exits_has_crashed_at_once_and_says_how(opened: _Opening, tmp_path: Path) -> None:
+def test_exit_marks_actor_crashed_with_redacted_output(opened: _Opening, tmp_path: Path) -> None:
     client = opened("die", "3", API_KEY="sk-0123456789abcdef")
     uid = client.resume("a").actor.metadata.uid
     (client.control.directories.data(uid) / "die").touch()
     assert until(lambda: client.state("a") == "CRASHED")
-    assert client.get("a").status.crash.message == "it exited with status 3: gone with ***"
+    assert client.get("a").status.crash.message == "the process exited with status 3: gone with ***"
     assert code_of(lambda: client.resume("a")) == "FAILED_PRECONDITION"
     assert code_of(lambda: client.control.endpoint(TEAM, "a", 1)) == "FAILED_PRECONDITION"
     client.delete("a")
@@ -108,23 +108,23 @@ def test_a_process_that_exits_has_crashed_at_once_and_says_how(opened: _Opening,
     assert client.resume("a").actor.status.state == ateapi_pb2.ACTOR_STATE_RUNNING
 
 
-def test_a_process_that_is_killed_has_crashed(opened: _Opening, tmp_path: Path) -> None:
+def test_kill_marks_actor_crashed(opened: _Opening, tmp_path: Path) -> None:
     client = opened("serve")
     client.resume("a")
     (pid,) = living(tmp_path)
     os.kill(pid, signal.SIGKILL)
     assert until(lambda: client.state("a") == "CRASHED")
-    assert client.get("a").status.crash.message == "signal 9 ended it"
+    assert client.get("a").status.crash.message == "the process was killed by signal 9"
 
 
 @pytest.mark.parametrize(
     ("behaviour", "told"),
     [
-        (("exit", "7"), "it exited with status 7: the last words [31m"),
-        (("unready",), "it was not ready within 1 seconds: 503"),
+        (("exit", "7"), "the process exited with status 7: the last words [31m"),
+        (("unready",), "the process was not ready within 1 seconds: 503"),
     ],
 )
-def test_what_does_not_become_ready_has_crashed(
+def test_unready_process_marks_actor_crashed(
     opened: _Opening, tmp_path: Path, behaviour: tuple[str, ...], told: str
 ) -> None:
     client = opened(*behaviour, made=_quick(1), grace=5)
@@ -138,13 +138,11 @@ def test_what_does_not_become_ready_has_crashed(
 @pytest.mark.parametrize(
     ("script", "how", "written"),
     [
-        ("echo the last words; exit 7", "it exited with status 7", "the last words\n"),
-        ("echo waiting; sleep 60", "it was not ready within 1 seconds", "waiting\n"),
+        ("echo the last words; exit 7", "the process exited with status 7", "the last words\n"),
+        ("echo waiting; sleep 60", "the process was not ready within 1 seconds", "waiting\n"),
     ],
 )
-def test_a_crash_is_told_once_by_its_status_and_its_log_without_what_was_written(
-    tmp_path: Path, script: str, how: str, written: str
-) -> None:
+def test_crash_is_reported_once_without_output(tmp_path: Path, script: str, how: str, written: str) -> None:
     told: list[Crash] = []
     commands = parse_commands({IMAGE: ["/bin/sh", "-c", script]})
     client = Client(open_processes(tmp_path / "control", commands, {}, on_crash=told.append)).begin(_quick(1))
@@ -157,7 +155,7 @@ def test_a_crash_is_told_once_by_its_status_and_its_log_without_what_was_written
     client.control.close()
 
 
-def test_a_crash_of_what_was_ready_is_told_and_an_end_that_was_asked_for_is_not(tmp_path: Path) -> None:
+def test_requested_stop_is_not_reported_as_crash(tmp_path: Path) -> None:
     told: list[Crash] = []
     made = template()
     made.containers[0].env.add(name="KAGENT_NAME", value="agent")
@@ -170,19 +168,19 @@ def test_a_crash_of_what_was_ready_is_told_and_an_end_that_was_asked_for_is_not(
     (client.control.directories.data(uid) / "die").touch()
     assert until(lambda: client.state("a") == "CRASHED")
     client.control.close()
-    assert [crash.cause for crash in told] == ["it exited with status 3"]
+    assert [crash.cause for crash in told] == ["the process exited with status 3"]
 
 
-def test_a_command_that_is_not_there_has_crashed(tmp_path: Path) -> None:
+def test_missing_executable_marks_actor_crashed(tmp_path: Path) -> None:
     commands = parse_commands({IMAGE: [str(tmp_path / "nothing")]})
     client = Client(open_processes(tmp_path / "control", commands, {})).begin()
     client.create("a")
     crash = client.resume("a").actor.status.crash
-    assert crash.message == "the command could not be started: No such file or directory"
+    assert crash.message == "cannot start the command: No such file or directory"
     client.control.close()
 
 
-def test_who_waits_too_briefly_is_told_so_and_joins_later(opened: _Opening, tmp_path: Path) -> None:
+def test_resume_can_be_repeated_after_timeout(opened: _Opening, tmp_path: Path) -> None:
     client = opened("serve")
     client.timeout = 0.0
     assert code_of(lambda: client.resume("a")) == "DEADLINE_EXCEEDED"
@@ -192,7 +190,7 @@ def test_who_waits_too_briefly_is_told_so_and_joins_later(opened: _Opening, tmp_
     assert len(marked(tmp_path)) == 1
 
 
-def test_who_ignores_sigterm_is_killed(opened: _Opening, tmp_path: Path) -> None:
+def test_process_that_ignores_sigterm_is_killed(opened: _Opening, tmp_path: Path) -> None:
     client = opened("stubborn", grace=0.2)
     client.resume("a")
     client.timeout = 0.0
@@ -202,9 +200,7 @@ def test_who_ignores_sigterm_is_killed(opened: _Opening, tmp_path: Path) -> None
     assert living(tmp_path) == []
 
 
-def test_children_end_with_their_actor_also_in_a_session_of_their_own(
-    opened: _Opening, tmp_path: Path
-) -> None:
+def test_suspend_kills_children_in_other_sessions(opened: _Opening, tmp_path: Path) -> None:
     client = opened("fork")
     client.resume("a")
     assert until(lambda: len(living(tmp_path)) == 3)
@@ -212,9 +208,7 @@ def test_children_end_with_their_actor_also_in_a_session_of_their_own(
     assert until(lambda: not living(tmp_path))
 
 
-def test_children_of_an_actor_that_crashed_end_and_those_of_others_go_on(
-    opened: _Opening, tmp_path: Path
-) -> None:
+def test_suspend_spares_children_of_other_actors(opened: _Opening, tmp_path: Path) -> None:
     client = opened("fork")
     client.create("b")
     client.resume("a")
@@ -229,7 +223,7 @@ def test_children_of_an_actor_that_crashed_end_and_those_of_others_go_on(
     assert first in before
 
 
-def test_a_daemon_lives_as_long_as_its_actor_and_no_longer(opened: _Opening, tmp_path: Path) -> None:
+def test_daemon_stops_with_its_actor(opened: _Opening, tmp_path: Path) -> None:
     client = opened("daemon")
     client.create("b")
     client.resume("a")
@@ -241,7 +235,7 @@ def test_a_daemon_lives_as_long_as_its_actor_and_no_longer(opened: _Opening, tmp
     assert until(lambda: not daemons(tmp_path))
 
 
-def test_no_generation_of_daemons_outlives_its_actor(opened: _Opening, tmp_path: Path) -> None:
+def test_suspend_kills_nested_daemons(opened: _Opening, tmp_path: Path) -> None:
     client = opened("generations")
     client.resume("a")
     assert len(daemons(tmp_path)) == 3
@@ -249,7 +243,7 @@ def test_no_generation_of_daemons_outlives_its_actor(opened: _Opening, tmp_path:
     assert until(lambda: not daemons(tmp_path))
 
 
-def test_no_generation_of_daemons_outlives_the_service(opened: _Opening, tmp_path: Path) -> None:
+def test_shutdown_kills_nested_daemons(opened: _Opening, tmp_path: Path) -> None:
     client = opened("generations")
     client.resume("a")
     client.control.close()
@@ -257,7 +251,7 @@ def test_no_generation_of_daemons_outlives_the_service(opened: _Opening, tmp_pat
     assert not daemons(tmp_path)
 
 
-def test_a_flood_of_output_fills_no_disk_and_nobody_else_waits(opened: _Opening, tmp_path: Path) -> None:
+def test_output_flood_is_rotated_and_does_not_block(opened: _Opening, tmp_path: Path) -> None:
     client = opened("flood")
     uid = client.resume("a").actor.metadata.uid
     log = client.control.directories.log(uid)
@@ -271,7 +265,7 @@ def test_a_flood_of_output_fills_no_disk_and_nobody_else_waits(opened: _Opening,
     assert not log.exists()
 
 
-def test_an_image_without_a_command_is_refused_by_its_digest(tmp_path: Path) -> None:
+def test_rejects_image_without_command(tmp_path: Path) -> None:
     client = Client(open_processes(tmp_path / "control", parse_commands({}), {})).begin()
     client.create("a")
     with pytest.raises(ControlError) as refused:
@@ -283,15 +277,13 @@ def test_an_image_without_a_command_is_refused_by_its_digest(tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("made", [template(LD_PRELOAD="/data/x.so"), template(BASH_ENV="$(touch evil)")])
-def test_a_template_that_would_run_something_else_is_refused(
-    opened: _Opening, tmp_path: Path, made: ateapi_pb2.ActorTemplate
-) -> None:
+def test_rejects_unsafe_variables(opened: _Opening, tmp_path: Path, made: ateapi_pb2.ActorTemplate) -> None:
     client = opened("serve", made=made)
     assert code_of(lambda: client.resume("a")) == "FAILED_PRECONDITION"
     assert marked(tmp_path) == []
 
 
-def test_a_template_of_several_containers_is_refused(opened: _Opening) -> None:
+def test_rejects_multiple_containers(opened: _Opening) -> None:
     made = template()
     made.containers.add().CopyFrom(made.containers[0])
     made.containers[1].name = "other"
@@ -299,7 +291,7 @@ def test_a_template_of_several_containers_is_refused(opened: _Opening) -> None:
     assert code_of(lambda: client.resume("a")) == "FAILED_PRECONDITION"
 
 
-def test_closing_makes_no_crash_of_what_was_about_to_run(opened: _Opening, tmp_path: Path) -> None:
+def test_shutdown_during_start_is_not_crash(opened: _Opening, tmp_path: Path) -> None:
     client = opened("unready")
     with ThreadPoolExecutor(1) as pool:
         resuming = pool.submit(lambda: code_of(lambda: client.resume("a")))
@@ -312,7 +304,7 @@ def test_closing_makes_no_crash_of_what_was_about_to_run(opened: _Opening, tmp_p
     again.control.close()
 
 
-def test_what_ran_runs_again_before_its_next_use(opened: _Opening, tmp_path: Path) -> None:
+def test_running_actor_restarts_on_next_use(opened: _Opening, tmp_path: Path) -> None:
     client = opened("serve")
     running = client.resume("a").actor
     (before,) = living(tmp_path)
@@ -329,9 +321,7 @@ def test_what_ran_runs_again_before_its_next_use(opened: _Opening, tmp_path: Pat
     again.control.close()
 
 
-def test_actors_of_a_supervisor_that_is_killed_have_crashed_and_none_lives_on(
-    opened: _Opening, tmp_path: Path
-) -> None:
+def test_killing_supervisor_crashes_its_actors(opened: _Opening, tmp_path: Path) -> None:
     client = opened("serve")
     client.resume("a")
     (pid,) = living(tmp_path)
@@ -342,7 +332,7 @@ def test_actors_of_a_supervisor_that_is_killed_have_crashed_and_none_lives_on(
     assert client.resume("b").actor.status.state == ateapi_pb2.ACTOR_STATE_RUNNING
 
 
-def test_fifty_actors_run_at_once(opened: _Opening, tmp_path: Path) -> None:
+def test_runs_fifty_actors(opened: _Opening, tmp_path: Path) -> None:
     client = opened("serve")
     names = [f"a{number}" for number in range(50)]
     for name in names:
@@ -359,13 +349,13 @@ def test_fifty_actors_run_at_once(opened: _Opening, tmp_path: Path) -> None:
     assert time.monotonic() - started < 3 * 20
 
 
-def test_more_variables_than_a_process_can_have_are_a_crash(opened: _Opening) -> None:
+def test_oversized_environment_marks_actor_crashed(opened: _Opening) -> None:
     client = opened("serve", made=template(**{f"V{number}": "v" * 131_000 for number in range(31)}))
     crash = client.resume("a").actor.status.crash
-    assert crash.message == "the command could not be started: Argument list too long"
+    assert crash.message == "cannot start the command: Argument list too long"
 
 
-def test_a_directory_that_cannot_be_used_is_unavailable(opened: _Opening, tmp_path: Path) -> None:
+def test_missing_directory_returns_unavailable(opened: _Opening, tmp_path: Path) -> None:
     client = opened("serve")
     (tmp_path / "control" / "actors").rename(tmp_path / "away")
     assert code_of(lambda: client.resume("a")) == "UNAVAILABLE"

@@ -1,4 +1,4 @@
-"""What counts as an answer to a probe, also of a process that means ill."""
+"""Test the readiness probe against valid and hostile responses."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from kagent_apply.local.processes import find_free_ports, is_ready
 
 @contextlib.contextmanager
 def _answering(*parts: bytes, pause: float = 0.0) -> Iterator[int]:
-    """A listener that answers one connection in parts; with `pause`, without end."""
+    """Serve one connection in chunks. With `pause`, keep sending bytes indefinitely."""
     done = threading.Event()
 
     def answer() -> None:
@@ -49,23 +49,23 @@ def _answering(*parts: bytes, pause: float = 0.0) -> Iterator[int]:
     ],
     ids=range(9),
 )
-def test_ready_is_who_answers_200(parts: tuple[bytes, ...], ready: bool) -> None:
+def test_only_status_200_is_ready(parts: tuple[bytes, ...], ready: bool) -> None:
     with _answering(*parts) as port:
         assert is_ready(port, "/readyz") is ready
 
 
-def test_nobody_is_not_ready() -> None:
+def test_closed_port_is_not_ready() -> None:
     assert not is_ready(find_free_ports(1, ())[0], "/readyz")
 
 
-def test_who_answers_without_end_takes_no_longer_than_who_does_not() -> None:
+def test_endless_response_times_out() -> None:
     began = time.monotonic()
     with _answering(b"HTTP/1.1 ", pause=0.1) as port:
         assert not is_ready(port, "/readyz")
     assert time.monotonic() - began < 3
 
 
-def test_ports_are_free_and_were_not_given_out() -> None:
+def test_free_ports_exclude_taken_ones() -> None:
     first = find_free_ports(3, ())
     assert len(set(first)) == 3
     assert not set(find_free_ports(20, first)) & set(first)

@@ -1,4 +1,4 @@
-"""Transactions that share a commit: each whole, none in another's way, all of them on disk."""
+"""Test group commit and caching in the local backend's database."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def _key(name: str) -> Key:
     return Key("actor", "team", name)
 
 
-def test_a_change_that_fails_leaves_nothing_and_those_beside_it_alone(records: ResourceDatabase) -> None:
+def test_failed_change_does_not_affect_batch(records: ResourceDatabase) -> None:
     outcomes: dict[str, str] = {}
     begun = threading.Event()
     go_on = threading.Event()
@@ -69,7 +69,7 @@ def test_a_change_that_fails_leaves_nothing_and_those_beside_it_alone(records: R
     assert kept == ["a", "b", "c"]
 
 
-def test_nothing_is_told_as_done_where_the_commit_failed(records: ResourceDatabase) -> None:
+def test_failed_commit_is_reported(records: ResourceDatabase) -> None:
     records.change(lambda change: change.put(_key("a"), b"1"))
 
     def spoil(change: Change) -> None:
@@ -83,7 +83,7 @@ def test_nothing_is_told_as_done_where_the_commit_failed(records: ResourceDataba
     records.change(lambda change: change.put(_key("c"), b"1"))
 
 
-def test_what_another_version_wrote_is_not_touched(tmp_path: Path) -> None:
+def test_rejects_other_schema_version(tmp_path: Path) -> None:
     path = tmp_path / "records"
     with sqlite3.connect(path) as connection:
         connection.execute("PRAGMA user_version = 7")
@@ -92,7 +92,7 @@ def test_what_another_version_wrote_is_not_touched(tmp_path: Path) -> None:
     assert refused.value.code == "FAILED_PRECONDITION"
 
 
-def test_what_is_no_database_is_told(tmp_path: Path) -> None:
+def test_rejects_corrupt_file(tmp_path: Path) -> None:
     path = tmp_path / "records"
     path.write_bytes(b"not a database, however long the file may be" * 100)
     with pytest.raises(ControlError) as refused:
@@ -100,7 +100,7 @@ def test_what_is_no_database_is_told(tmp_path: Path) -> None:
     assert refused.value.code == "UNAVAILABLE"
 
 
-def test_a_page_goes_on_behind_what_it_is_asked_for(records: ResourceDatabase) -> None:
+def test_page_starts_after_given_key(records: ResourceDatabase) -> None:
 
     def fill(change: Change) -> None:
         for atespace, name in (("b", "a"), ("a", "b"), ("a", "a")):
@@ -132,7 +132,7 @@ def _drop_all(change: Change) -> None:
         ([_put("a", b"1"), lambda change: change.drop(_key("a")), _put("a", b"2")], b"2"),
     ],
 )
-def test_what_is_known_is_what_is_kept(
+def test_cache_matches_database(
     records: ResourceDatabase, changes: list[Callable[[Change], None]], left: bytes | None, together: bool
 ) -> None:
     seen: list[bytes | None] = []
@@ -152,7 +152,7 @@ def test_what_is_known_is_what_is_kept(
     assert records.read(lambda view: view.page("actor", "team", ("", ""), 9)) == ([left] if left else [])
 
 
-def test_what_failed_is_not_known(records: ResourceDatabase) -> None:
+def test_failed_change_is_not_cached(records: ResourceDatabase) -> None:
     records.change(_put("a", b"1"))
 
     def fail(change: Change) -> None:
@@ -164,7 +164,7 @@ def test_what_failed_is_not_known(records: ResourceDatabase) -> None:
     assert records.read(lambda view: view.get(_key("a"))) == b"1"
 
 
-def test_few_of_many_resources_are_known(records: ResourceDatabase, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_cache_size_is_limited(records: ResourceDatabase, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kagent_apply.local.database._MAX_CACHED_RESOURCES", 10)
     for number in range(40):
         records.change(_put(f"a{number}", b"%d" % number))
@@ -174,7 +174,7 @@ def test_few_of_many_resources_are_known(records: ResourceDatabase, monkeypatch:
     ]
 
 
-def test_a_batch_is_few_statements_however_many_changes_it_has(records: ResourceDatabase) -> None:
+def test_batch_uses_constant_number_of_statements(records: ResourceDatabase) -> None:
     records.change(_put("there", b"0"))
     records._cache.clear()
     statements: list[str] = []
@@ -195,7 +195,7 @@ def test_a_batch_is_few_statements_however_many_changes_it_has(records: Resource
     assert len(records.read(lambda view: view.page("actor", "team", ("", ""), 99))) == 32
 
 
-def test_a_page_within_a_change_has_what_others_of_the_batch_wrote(records: ResourceDatabase) -> None:
+def test_change_sees_earlier_writes_in_batch(records: ResourceDatabase) -> None:
     seen: list[object] = []
 
     def look(change: Change) -> None:
@@ -208,7 +208,7 @@ def test_a_page_within_a_change_has_what_others_of_the_batch_wrote(records: Reso
     assert seen == [(False, False), (True, True), (False, False)]
 
 
-def test_what_is_asked_for_is_searched_for(records: ResourceDatabase) -> None:
+def test_prefetch_uses_primary_key(records: ResourceDatabase) -> None:
     plan = records._write.execute(f"EXPLAIN QUERY PLAN {_prefetch_statement(3)}", ["a"] * 9).fetchall()
     assert any("SEARCH resource USING PRIMARY KEY" in step[3] for step in plan)
     assert not any("SCAN resource" in step[3] for step in plan)

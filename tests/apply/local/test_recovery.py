@@ -1,4 +1,4 @@
-"""What a Control that was killed between two steps left, as it is after the next opening."""
+"""Test recovery from the intermediate states that a killed backend can leave."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ def _opened(directory: Path) -> Client:
     return Client(open_echo(directory))
 
 
-def _left(client: Client, state: str) -> str:
-    """Have an actor be in a state that only a kill leaves, with a file in its folder; its uid."""
+def _leave_in_state(client: Client, state: str) -> str:
+    """Store an actor in `state` with a data file, close the backend and return the actor's UID."""
     client.begin()
     actor = client.create("a")
     uid = str(actor.metadata.uid)
@@ -44,8 +44,8 @@ def _left(client: Client, state: str) -> str:
     ("left", "found"),
     [("SUSPENDING", "SUSPENDED"), ("PAUSING", "PAUSED"), ("RESUMING", "RESUMING"), ("RUNNING", "RUNNING")],
 )
-def test_what_was_begun_is_carried_on_and_loses_nothing(tmp_path: Path, left: str, found: str) -> None:
-    uid = _left(_opened(tmp_path), left)
+def test_interrupted_transition_keeps_data(tmp_path: Path, left: str, found: str) -> None:
+    uid = _leave_in_state(_opened(tmp_path), left)
     client = _opened(tmp_path)
     assert client.state("a") == found
     assert (tmp_path / "actors" / uid / "snapshot").exists() is (found == "SUSPENDED")
@@ -54,16 +54,16 @@ def test_what_was_begun_is_carried_on_and_loses_nothing(tmp_path: Path, left: st
     client.control.close()
 
 
-def test_a_deletion_that_was_begun_is_finished(tmp_path: Path) -> None:
-    uid = _left(_opened(tmp_path), "DELETING")
+def test_interrupted_deletion_is_completed(tmp_path: Path) -> None:
+    uid = _leave_in_state(_opened(tmp_path), "DELETING")
     client = _opened(tmp_path)
     assert code_of(lambda: client.get("a")) == "NOT_FOUND"
     assert not (tmp_path / "actors" / uid).exists()
     client.control.close()
 
 
-def test_directories_of_actors_that_are_no_more_are_removed_and_nothing_else_is(tmp_path: Path) -> None:
-    kept = _left(_opened(tmp_path), "PAUSED")
+def test_removes_only_orphaned_actor_directories(tmp_path: Path) -> None:
+    kept = _leave_in_state(_opened(tmp_path), "PAUSED")
     (tmp_path / "actors" / _ANOTHER / "live").mkdir(parents=True)
     (tmp_path / "actors" / "notes").mkdir()
     _opened(tmp_path).control.close()
@@ -71,7 +71,7 @@ def test_directories_of_actors_that_are_no_more_are_removed_and_nothing_else_is(
 
 
 def _moved(client: Client, uid: str) -> None:
-    """The folder was moved, and the process killed before that was stored."""
+    """Simulate a kill between renaming the directory and storing the new state."""
     client.control.directories.save_snapshot(uid, include_scratch=False)
 
 
@@ -82,10 +82,10 @@ def _restored(client: Client, uid: str) -> None:
 
 @pytest.mark.parametrize("between", [_moved, _restored])
 @pytest.mark.parametrize("then", [Client.suspend, Client.resume])
-def test_a_directory_is_found_wherever_a_kill_left_it(
+def test_data_survives_kill_after_rename(
     tmp_path: Path, between: Callable[[Client, str], None], then: Callable[[Client, str], Any]
 ) -> None:
-    uid = _left(_opened(tmp_path), "RUNNING")
+    uid = _leave_in_state(_opened(tmp_path), "RUNNING")
     client = _opened(tmp_path)
     between(client, uid)
     then(client, "a")
@@ -95,7 +95,7 @@ def test_a_directory_is_found_wherever_a_kill_left_it(
     client.control.close()
 
 
-def test_an_end_is_told_of_the_actor_that_ended_alone(echo: Client) -> None:
+def test_crash_applies_only_to_running_actor_with_same_uid(echo: Client) -> None:
     echo.begin()
     made = echo.create("a")
     crashed = echo.control._lifecycle.record_crash

@@ -1,4 +1,4 @@
-"""Folders are removed whatever agents made of them."""
+"""Test removing hostile directory trees."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from kagent_apply.local.directories import remove_directory
 
 
 def _deep(directory: Path) -> None:
-    """Deeper than any recursion, and longer than any path."""
+    """Nest directories beyond the recursion limit and the maximum path length."""
     here = os.open(directory, os.O_RDONLY)
     for _ in range(3_000):
         os.mkdir("below", dir_fd=here)
@@ -41,7 +41,7 @@ def _nothing(_: Path) -> None:
 
 
 @pytest.mark.parametrize("make", [_deep, _locked, _linked, _nothing])
-def test_a_directory_goes_and_nothing_else(tmp_path: Path, make: Callable[[Path], None]) -> None:
+def test_removes_only_given_tree(tmp_path: Path, make: Callable[[Path], None]) -> None:
     directory, kept = tmp_path / "folder", tmp_path / "kept"
     directory.mkdir()
     kept.mkdir()
@@ -52,13 +52,13 @@ def test_a_directory_goes_and_nothing_else(tmp_path: Path, make: Callable[[Path]
     assert (kept / "file").exists()
 
 
-def test_of_a_link_to_a_directory_the_link_goes(tmp_path: Path) -> None:
+def test_removes_symlink_but_not_target(tmp_path: Path) -> None:
     (tmp_path / "kept").mkdir()
     (tmp_path / "link").symlink_to("kept")
     remove_directory(tmp_path / "link")
     assert [path.name for path in tmp_path.iterdir()] == ["kept"]
 
 
-def test_where_no_directory_is_there_is_nothing_to_do(tmp_path: Path) -> None:
+def test_ignores_missing_directory(tmp_path: Path) -> None:
     remove_directory(tmp_path / "missing")
     assert not list(tmp_path.iterdir())

@@ -1,4 +1,4 @@
-"""The embedded Control over a socket: the same calls and statuses, and no other machine."""
+"""Test the local backend through the gRPC test server."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from tests.apply.control_server import serve_control
 from tests.apply.local.calls import TEAM, Client, code_of, ref
 
 
-def test_it_listens_at_loopback_alone(echo: Client) -> None:
+def test_listens_only_on_loopback(echo: Client) -> None:
     assert code_of(lambda: serve_control(echo.control, "0.0.0.0:0")) == "INVALID_ARGUMENT"
 
 
 @pytest.mark.server
-def test_calls_and_statuses_are_the_same_over_a_socket(tmp_path: Path) -> None:
+def test_serves_calls_and_errors_over_grpc(tmp_path: Path) -> None:
     client = Client(open_echo(tmp_path)).begin()
     made = client.create("a")
     server, port = serve_control(client.control, "127.0.0.1:0")
@@ -33,16 +33,16 @@ def test_calls_and_statuses_are_the_same_over_a_socket(tmp_path: Path) -> None:
         with pytest.raises(grpc.RpcError) as missing:
             get(ateapi_pb2.GetActorRequest(actor=ref("gone")), timeout=10)
         assert missing.value.code() == grpc.StatusCode.NOT_FOUND
-        assert missing.value.details() == f"there is no actor `{TEAM}/gone`"
+        assert missing.value.details() == f"actor `{TEAM}/gone` not found"
         resume = channel.unary_unary(
             call_path("ResumeActor"),
             request_serializer=ateapi_pb2.ResumeActorRequest.SerializeToString,
             response_deserializer=ateapi_pb2.ResumeActorResponse.FromString,
         )
-        assert resume(ateapi_pb2.ResumeActorRequest(actor=ref("a"))).resumed  # without a deadline
+        assert resume(ateapi_pb2.ResumeActorRequest(actor=ref("a"))).resumed  # This call has no deadline.
         for method in ateapi_pb2.DESCRIPTOR.services_by_name["Control"].methods:
             with pytest.raises(grpc.RpcError) as refused:
                 channel.unary_unary(call_path(method.name))(b"\xff", timeout=10)
-            assert refused.value.code() == grpc.StatusCode.INTERNAL  # no message
+            assert refused.value.code() == grpc.StatusCode.INTERNAL  # The request cannot be decoded.
     server.stop(None).wait()
     client.control.close()

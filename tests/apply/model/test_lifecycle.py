@@ -1,4 +1,4 @@
-"""Which operation may begin in which state, what asking for it gives, and how it ends."""
+"""Test every transition of the instance state machine."""
 
 from __future__ import annotations
 
@@ -35,9 +35,9 @@ from kagent_apply.model.lifecycle import (
 
 AGENT = AgentName("payments", "python", "triage")
 GONE = Failure(FailureReason.ACTOR_MISSING, "the Actor of the root is gone")
-OTHERS = Failure(FailureReason.ACTOR_MISMATCH, "the Actor of the root has another template")
+MISMATCH = Failure(FailureReason.ACTOR_MISMATCH, "the Actor of the root has another template")
 
-STANDINGS = {
+STATUSES = {
     "none": None,
     "creating": LifecycleStatus(State.CREATING, Operation.CREATE, 1),
     "ready": LifecycleStatus(State.READY, None, 1),
@@ -51,15 +51,15 @@ STANDINGS = {
     "deleting": LifecycleStatus(State.DELETING, Operation.DELETE, 3, issued=True),
     "deleted": LifecycleStatus(State.DELETED, None, 3),
 }
-"""Everything that can be stored, but for what is issued."""
+"""Every reachable combination of state and operation."""
 
 TABLE = """
                           | create again        | suspend   | resume    | delete
 none                      | claimed             | NOT_FOUND | NOT_FOUND | NOT_FOUND
 creating                  | joined              | ABORTED   | ABORTED   | ABORTED
-ready                     | answered            | claimed   | ABORTED   | claimed
-ready, to be suspended    | answered            | joined    | ABORTED   | ABORTED
-ready, to be deleted      | answered            | ABORTED   | ABORTED   | joined
+ready                     | alreadydone         | claimed   | ABORTED   | claimed
+ready, to be suspended    | alreadydone         | joined    | ABORTED   | ABORTED
+ready, to be deleted      | alreadydone         | ABORTED   | ABORTED   | joined
 suspended                 | FAILED_PRECONDITION | ABORTED   | claimed   | claimed
 suspended, to be resumed  | FAILED_PRECONDITION | ABORTED   | joined    | ABORTED
 suspended, to be deleted  | FAILED_PRECONDITION | ABORTED   | ABORTED   | joined
@@ -70,32 +70,32 @@ deleted                   | FAILED_PRECONDITION | NOT_FOUND | NOT_FOUND | NOT_FO
 """
 ROWS = [[cell.strip() for cell in line.split("|")] for line in TABLE.strip("\n").splitlines()]
 CASES = [
-    pytest.param(row[0], operation, given, id=f"{operation.name} of {row[0]}")
+    pytest.param(row[0], operation, expected, id=f"{operation.name} of {row[0]}")
     for row in ROWS[1:]
-    for operation, given in zip(Operation, row[1:], strict=True)
+    for operation, expected in zip(Operation, row[1:], strict=True)
 ]
 
 
-def _asked(operation: Operation, found: LifecycleStatus | None, *, prepared: bool = True) -> Outcome:
+def _request(operation: Operation, found: LifecycleStatus | None, *, prepared: bool = True) -> Outcome:
     if operation is Operation.CREATE:
         reserved = Reservation(AGENT, found) if found else None
         return begin_creation(AGENT, reserved, prepared=prepared)
     return begin(operation, found)
 
 
-def _word(outcome: Outcome) -> str:
+def _outcome_name(outcome: Outcome) -> str:
     return str(outcome.code) if isinstance(outcome, Rejected) else type(outcome).__name__.lower()
 
 
-def test_the_table_has_every_standing() -> None:
-    assert [row[0] for row in ROWS[1:]] == list(STANDINGS)
+def test_table_covers_every_status() -> None:
+    assert [row[0] for row in ROWS[1:]] == list(STATUSES)
 
 
-@pytest.mark.parametrize(("standing", "operation", "given"), CASES)
-def test_asking_gives_what_the_table_says(standing: str, operation: Operation, given: str) -> None:
-    found = STANDINGS[standing]
-    outcome = _asked(operation, found)
-    assert _word(outcome) == given
+@pytest.mark.parametrize(("standing", "operation", "expected"), CASES)
+def test_outcome_matches_table(standing: str, operation: Operation, expected: str) -> None:
+    found = STATUSES[standing]
+    outcome = _request(operation, found)
+    assert _outcome_name(outcome) == expected
     if isinstance(outcome, Joined | AlreadyDone):
         assert outcome.status is found
     elif isinstance(outcome, Claimed):
@@ -104,26 +104,26 @@ def test_asking_gives_what_the_table_says(standing: str, operation: Operation, g
         assert outcome.status == replace(begun, operation=operation, claim=number + 1)
 
 
-@pytest.mark.parametrize(("standing", "operation", "given"), CASES)
+@pytest.mark.parametrize(("standing", "operation", "expected"), CASES)
 @pytest.mark.parametrize("issued", [False, True])
-def test_a_deletion_takes_the_place_of_what_rests(
-    standing: str, operation: Operation, given: str, issued: bool
+def test_delete_preempts_stalled_operation(
+    standing: str, operation: Operation, expected: str, issued: bool
 ) -> None:
-    found = STANDINGS[standing]
+    found = STATUSES[standing]
     if found is None or operation is Operation.CREATE:
         return
     found = replace(found, issued=issued and found.operation is not None)
     outcome = begin(operation, found, stalled=True)
     if operation is Operation.DELETE is not found.operation and found.operation is not None:
-        assert given == "ABORTED"
+        assert expected == "ABORTED"
         assert outcome == Claimed(replace(found, operation=operation, claim=found.claim + 1))
     else:
-        assert _word(outcome) == given
+        assert _outcome_name(outcome) == expected
 
 
-@pytest.mark.parametrize("standing", [name for name, found in STANDINGS.items() if found])
-def test_a_request_id_stands_for_one_agent_for_ever(standing: str) -> None:
-    found = STANDINGS[standing]
+@pytest.mark.parametrize("standing", [name for name, found in STATUSES.items() if found])
+def test_request_id_cannot_be_reused_for_another_agent(standing: str) -> None:
+    found = STATUSES[standing]
     assert found is not None
     outcome = begin_creation(replace(AGENT, harness="claude"), Reservation(AGENT, found), prepared=True)
     assert outcome == Rejected(
@@ -134,16 +134,16 @@ def test_a_request_id_stands_for_one_agent_for_ever(standing: str) -> None:
     )
 
 
-@pytest.mark.parametrize("standing", STANDINGS)
-def test_only_a_new_instance_needs_a_revision_that_serves(standing: str) -> None:
-    with_it, without = (_asked(Operation.CREATE, STANDINGS[standing], prepared=now) for now in (True, False))
+@pytest.mark.parametrize("standing", STATUSES)
+def test_only_new_instance_requires_revision(standing: str) -> None:
+    with_it, without = (_request(Operation.CREATE, STATUSES[standing], prepared=now) for now in (True, False))
     if standing == "none":
-        assert _word(without) == "FAILED_PRECONDITION"
+        assert _outcome_name(without) == "FAILED_PRECONDITION"
     else:
         assert without == with_it
 
 
-REFUSALS = [
+REJECTIONS = [
     (Operation.SUSPEND, "none", "there is no such AgentInstance", "list those of the namespace"),
     (
         Operation.DELETE,
@@ -197,11 +197,9 @@ REFUSALS = [
 ]
 
 
-@pytest.mark.parametrize(("operation", "standing", "message", "hint"), REFUSALS)
-def test_a_refusal_says_why_and_what_to_do(
-    operation: Operation, standing: str, message: str, hint: str
-) -> None:
-    outcome = _asked(operation, STANDINGS[standing])
+@pytest.mark.parametrize(("operation", "standing", "message", "hint"), REJECTIONS)
+def test_rejection_message(operation: Operation, standing: str, message: str, hint: str) -> None:
+    outcome = _request(operation, STATUSES[standing])
     assert isinstance(outcome, Rejected)
     assert (outcome.message, outcome.hint) == (message, hint)
 
@@ -213,22 +211,24 @@ REASONS = {
 }
 
 
-@pytest.mark.parametrize(("standing", "operation", "given"), CASES)
-def test_a_reason_tells_waiting_from_what_never_helps(
-    standing: str, operation: Operation, given: str
+@pytest.mark.parametrize(("standing", "operation", "expected"), CASES)
+def test_reason_distinguishes_busy_from_wrong_state(
+    standing: str, operation: Operation, expected: str
 ) -> None:
-    found = STANDINGS[standing]
-    outcome = _asked(operation, found)
+    found = STATUSES[standing]
+    outcome = _request(operation, found)
     if not isinstance(outcome, Rejected):
         return
-    assert outcome.reason in REASONS[given]
+    assert outcome.reason in REASONS[expected]
     assert (
-        found is None or given != "ABORTED" or (outcome.reason is Reason.WRONG_STATE) == (not found.operation)
+        found is None
+        or expected != "ABORTED"
+        or (outcome.reason is Reason.WRONG_STATE) == (not found.operation)
     )
 
 
-UNDER_WAY = {name: found for name, found in STANDINGS.items() if found and found.operation}
-GIVEN_UP = {name: name.partition(",")[0] for name in UNDER_WAY if "," in name}
+IN_PROGRESS = {name: found for name, found in STATUSES.items() if found and found.operation}
+STATUS_AFTER_ABANDON = {name: name.partition(",")[0] for name in IN_PROGRESS if "," in name}
 ENDS = {
     "creating": State.READY,
     "ready, to be suspended": State.SUSPENDED,
@@ -240,23 +240,23 @@ ENDS = {
 }
 
 
-@pytest.mark.parametrize("standing", UNDER_WAY)
-def test_a_finished_operation_leaves_a_state_and_the_number_of_its_claim(standing: str) -> None:
-    mine = UNDER_WAY[standing]
+@pytest.mark.parametrize("standing", IN_PROGRESS)
+def test_finish_sets_end_state_and_keeps_claim_number(standing: str) -> None:
+    mine = IN_PROGRESS[standing]
     assert finish(mine, mine) == LifecycleStatus(ENDS[standing], claim=mine.claim)
 
 
-@pytest.mark.parametrize("standing", UNDER_WAY)
-def test_what_was_not_issued_is_given_up_but_for_a_creation(standing: str) -> None:
-    mine = UNDER_WAY[standing]
-    before = STANDINGS[GIVEN_UP.get(standing, standing)]
+@pytest.mark.parametrize("standing", IN_PROGRESS)
+def test_what_was_not_issued_is_expected_up_but_for_a_creation(standing: str) -> None:
+    mine = IN_PROGRESS[standing]
+    before = STATUSES[STATUS_AFTER_ABANDON.get(standing, standing)]
     assert before is not None
     assert abandon(mine, mine) == replace(before, claim=mine.claim)
 
 
-@pytest.mark.parametrize("standing", UNDER_WAY)
-def test_what_was_issued_stays_and_is_joined(standing: str) -> None:
-    mine = UNDER_WAY[standing]
+@pytest.mark.parametrize("standing", IN_PROGRESS)
+def test_issued_operation_can_be_joined_but_not_abandoned(standing: str) -> None:
+    mine = IN_PROGRESS[standing]
     issued = issue(mine, mine)
     assert isinstance(issued, LifecycleStatus)
     assert issued.issued
@@ -264,43 +264,43 @@ def test_what_was_issued_stays_and_is_joined(standing: str) -> None:
     assert issued.state is (State.DELETING if mine.operation is Operation.DELETE else mine.state)
     assert issue(issued, mine) == abandon(issued, mine) == issued
     assert mine.operation is not None
-    assert _asked(mine.operation, issued) == Joined(issued)
+    assert _request(mine.operation, issued) == Joined(issued)
 
 
-@pytest.mark.parametrize("standing", UNDER_WAY)
+@pytest.mark.parametrize("standing", IN_PROGRESS)
 @pytest.mark.parametrize("reason", FailureReason)
-def test_a_failure_ends_an_operation_that_can_have_it(standing: str, reason: FailureReason) -> None:
-    mine = UNDER_WAY[standing]
+def test_fail_accepts_only_reasons_valid_for_operation(standing: str, reason: FailureReason) -> None:
+    mine = IN_PROGRESS[standing]
     failure = Failure(reason, "as it is")
     assert mine.operation is not None
     if reason in FAILURE_REASONS[mine.operation]:
         assert fail(mine, mine, failure) == LifecycleStatus(State.FAILED, claim=mine.claim, failure=failure)
     else:
-        with pytest.raises(ValueError, match="does not fail for"):
+        with pytest.raises(ValueError, match="not a valid failure reason"):
             fail(mine, mine, failure)
 
 
-@pytest.mark.parametrize("standing", UNDER_WAY)
-def test_who_comes_second_gets_what_the_first_made(standing: str) -> None:
-    mine = UNDER_WAY[standing]
+@pytest.mark.parametrize("standing", IN_PROGRESS)
+def test_second_worker_sees_first_workers_result(standing: str) -> None:
+    mine = IN_PROGRESS[standing]
     ended = finish(mine, mine)
     assert isinstance(ended, LifecycleStatus)
     assert finish(ended, mine) is ended
-    assert isinstance(fail(ended, mine, OTHERS), Rejected)
-    failed = fail(mine, mine, OTHERS)
+    assert isinstance(fail(ended, mine, MISMATCH), Rejected)
+    failed = fail(mine, mine, MISMATCH)
     assert isinstance(failed, LifecycleStatus)
-    assert _word(cast("Rejected", finish(failed, mine))) == "ABORTED"
+    assert _outcome_name(cast("Rejected", finish(failed, mine))) == "ABORTED"
 
 
-@pytest.mark.parametrize("standing", UNDER_WAY)
-def test_who_comes_late_cannot_end_the_next_operation(standing: str) -> None:
-    mine = UNDER_WAY[standing]
+@pytest.mark.parametrize("standing", IN_PROGRESS)
+def test_stale_worker_cannot_end_later_operation(standing: str) -> None:
+    mine = IN_PROGRESS[standing]
     later = replace(mine, claim=mine.claim + 2)
     assert all(isinstance(step(later, mine), Rejected) for step in (issue, finish))
-    assert isinstance(fail(later, mine, OTHERS), Rejected)
+    assert isinstance(fail(later, mine, MISMATCH), Rejected)
     assert abandon(later, mine) is later
 
 
-@pytest.mark.parametrize("standing", [found for found in STANDINGS.values() if found])
-def test_messages_are_taken_where_nothing_is_about_to_happen(standing: LifecycleStatus) -> None:
-    assert admits_messages(standing) == (standing == STANDINGS["ready"])
+@pytest.mark.parametrize("standing", [found for found in STATUSES.values() if found])
+def test_admits_messages_only_when_ready_and_idle(standing: LifecycleStatus) -> None:
+    assert admits_messages(standing) == (standing == STATUSES["ready"])

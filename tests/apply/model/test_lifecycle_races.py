@@ -1,4 +1,4 @@
-"""Whatever workers do in whatever order, an instance's life is one operation after the other."""
+"""Check the state machine against a model, with workers interleaved in arbitrary order."""
 
 from __future__ import annotations
 
@@ -35,8 +35,8 @@ from kagent_apply.model.lifecycle import (
 
 AGENT = AgentName("payments", "python", "triage")
 OPERATIONS = st.sampled_from([*[Operation.SUSPEND, Operation.RESUME] * 3, Operation.CREATE, Operation.DELETE])
-"""Deleting is the end of a life, which long ones show more of."""
-LEADS = {
+"""Weighted against DELETE, which ends the scenario."""
+END_MODEL_STATES = {
     Operation.CREATE: "ready",
     Operation.SUSPEND: "suspended",
     Operation.RESUME: "ready",
@@ -45,11 +45,11 @@ LEADS = {
 
 
 @dataclass
-class Work:
-    """The model's operation: what it is, whether anything was touched, and what the instance was before.
+class ModelOperation:
+    """An operation in the model.
 
-    What was nothing before is never given up: a creation, and a deletion in its place. `marked` says that a
-    worker of its own said so; what it took the place of may have touched things, too.
+    `before` is the previous state. `touched` means that this operation, or one it preempted, was issued.
+    `marked` means that this operation itself was issued.
     """
 
     operation: Operation
@@ -58,77 +58,79 @@ class Work:
     marked: bool = False
 
 
-class Life(RuleBasedStateMachine):
-    """The model knows four words, and the one operation that is open; it has no numbers and no states."""
+class LifecycleMachine(RuleBasedStateMachine):
+    """A model that tracks the open operation by identity instead of by claim number."""
 
     def __init__(self) -> None:
         super().__init__()
         self.stored: LifecycleStatus | None = None
-        self.workers: list[tuple[LifecycleStatus, Work, bool]] = []
-        self.is_now = "none"
-        self.open: Work | None = None
+        self.workers: list[tuple[LifecycleStatus, ModelOperation, bool]] = []
+        self.model_state = "none"
+        self.open: ModelOperation | None = None
 
     @initialize(prepared=st.booleans())
     def create(self, prepared: bool) -> None:
         found = Reservation(AGENT, self.stored) if self.stored else None
         outcome = begin_creation(AGENT, found, prepared=prepared)
-        if self.is_now == "none" and self.open is None:
+        if self.model_state == "none" and self.open is None:
             assert isinstance(outcome, Claimed) == prepared
         else:
             assert not isinstance(outcome, Claimed), "a second instance"
         self._take(Operation.CREATE, outcome)
 
     @rule(operation=OPERATIONS)
-    def ask(self, operation: Operation) -> None:
+    def request(self, operation: Operation) -> None:
         if operation is Operation.CREATE:
             self.create(prepared=True)
         else:
             self.change(operation)
 
     @rule()
-    def delete_what_rests(self) -> None:
-        """Whoever began what is under way may come back all the same, and must not end the deletion."""
-        self.change(Operation.DELETE, resting=True)
+    def preempt_with_delete(self) -> None:
+        """Preempt the open operation. Its worker may return later and must not end the deletion."""
+        self.change(Operation.DELETE, stalled=True)
 
-    def change(self, operation: ChangeOperation, *, resting: bool = False) -> None:
-        outcome = begin(operation, self.stored, stalled=resting)
+    def change(self, operation: ChangeOperation, *, stalled: bool = False) -> None:
+        outcome = begin(operation, self.stored, stalled=stalled)
         assert isinstance(outcome, Claimed | Joined | Rejected)
         if self.open is not None:
-            gives_way = resting and self.open.operation is not operation
+            preempts = stalled and self.open.operation is not operation
             assert isinstance(outcome, Joined) == (self.open.operation is operation)
-            assert isinstance(outcome, Claimed) == gives_way, "two operations at once"
+            assert isinstance(outcome, Claimed) == preempts, "two operations at once"
         else:
-            usual = (self.is_now, operation) in {
+            usual = (self.model_state, operation) in {
                 ("ready", Operation.SUSPEND),
                 ("suspended", Operation.RESUME),
             }
-            deletes = operation is Operation.DELETE and self.is_now in {"ready", "suspended", "failed"}
+            deletes = operation is Operation.DELETE and self.model_state in {"ready", "suspended", "failed"}
             assert isinstance(outcome, Claimed) == (usual or deletes)
         self._take(operation, outcome)
 
     @rule(operation=OPERATIONS)
     def do(self, operation: Operation) -> None:
-        """From beginning to end; the worker does not hear of it, and may end the operation again later."""
+        """Run an operation to completion, leaving its worker free to finish it again later."""
         known = len(self.workers)
-        self.ask(operation)
+        self.request(operation)
         if len(self.workers) > known:
             self._finish(*self.workers[-1][:2])
 
     def _take(self, operation: Operation, outcome: object) -> None:
         if isinstance(outcome, Claimed):
             self.stored = outcome.status
-            self.open = Work(operation, self.is_now, touched=bool(self.open and self.open.touched))
+            self.open = ModelOperation(
+                operation, self.model_state, touched=bool(self.open and self.open.touched)
+            )
         if isinstance(outcome, Claimed | Joined):
             assert self.open is not None
             self.workers.append((outcome.status, self.open, isinstance(outcome, Claimed)))
 
-    def _worker(self, data: st.DataObject) -> tuple[LifecycleStatus, LifecycleStatus, Work, bool]:
+    def _worker(self, data: st.DataObject) -> tuple[LifecycleStatus, LifecycleStatus, ModelOperation, bool]:
         assert self.stored is not None
         return self.stored, *data.draw(st.just(self.workers[-1]) | st.sampled_from(self.workers))
 
     @precondition(lambda self: self.workers)
     @rule(data=st.data())
-    def touch(self, data: st.DataObject) -> None:
+    def try_issue(self, data: st.DataObject) -> None:
         now, mine, work, _ = self._worker(data)
         stored = issue(now, mine)
         assert isinstance(stored, LifecycleStatus) == (work is self.open)
@@ -137,7 +139,7 @@ class Life(RuleBasedStateMachine):
 
     @precondition(lambda self: self.workers)
     @rule(data=st.data())
-    def trouble(self, data: st.DataObject) -> None:
+    def try_abandon(self, data: st.DataObject) -> None:
         now, mine, work, claimed = self._worker(data)
         if not claimed:
             return
@@ -153,34 +155,34 @@ class Life(RuleBasedStateMachine):
         _, mine, work, _ = self._worker(data)
         self._finish(mine, work)
 
-    def _finish(self, mine: LifecycleStatus, work: Work) -> None:
+    def _finish(self, mine: LifecycleStatus, work: ModelOperation) -> None:
         now = self.stored
         assert now is not None
         stored = finish(now, mine)
         if work is self.open:
             assert isinstance(stored, LifecycleStatus)
-            self.stored, self.open, self.is_now = stored, None, LEADS[work.operation]
+            self.stored, self.open, self.model_state = stored, None, END_MODEL_STATES[work.operation]
         else:
-            assert isinstance(stored, Rejected) or stored is now, "one worker ended what another does"
+            assert isinstance(stored, Rejected) or stored is now, "a stale worker ended another operation"
 
     @precondition(lambda self: self.workers)
     @rule(data=st.data())
-    def find_broken(self, data: st.DataObject) -> None:
+    def try_fail(self, data: st.DataObject) -> None:
         now, mine, work, _ = self._worker(data)
         reason = data.draw(st.sampled_from(sorted(FAILURE_REASONS[work.operation])))
         stored = fail(now, mine, Failure(FailureReason(reason), "as it is"))
         assert isinstance(stored, LifecycleStatus) == (work is self.open)
         if isinstance(stored, LifecycleStatus):
-            self.stored, self.open, self.is_now = stored, None, "failed"
+            self.stored, self.open, self.model_state = stored, None, "failed"
 
     @invariant()
-    def nobody_ends_what_another_does(self) -> None:
+    def stale_workers_have_no_effect(self) -> None:
         for mine, work, _ in self.workers:
             now = self.stored
             assert now is not None
-            given_up, finished = abandon(now, mine), finish(now, mine)
+            abandoned, finished = abandon(now, mine), finish(now, mine)
             if work is not self.open:
-                assert given_up is now
+                assert abandoned is now
                 assert isinstance(issue(now, mine), Rejected)
                 assert (
                     finished is now
@@ -188,25 +190,25 @@ class Life(RuleBasedStateMachine):
                     else isinstance(finished, Rejected)
                 )
             elif work.touched or work.before == "none":
-                assert given_up == now
+                assert abandoned == now
 
     @invariant()
-    def what_is_stored_is_what_happened(self) -> None:
+    def status_matches_model(self) -> None:
         if self.stored is None:
-            assert self.is_now == "none"
+            assert self.model_state == "none"
             return
         assert self.stored.operation is (self.open and self.open.operation)
         assert self.stored.state is self._state()
         assert self.stored.issued == bool(self.open and self.open.touched)
-        assert admits_messages(self.stored) == (self.is_now == "ready" and self.open is None)
+        assert admits_messages(self.stored) == (self.model_state == "ready" and self.open is None)
         assert (self.stored.failure is not None) == (self.stored.state is State.FAILED)
 
     def _state(self) -> State:
         if self.open and self.open.operation is Operation.DELETE and self.open.marked:
             return State.DELETING
         words = {"none": State.CREATING, "gone": State.DELETED}
-        return words.get(self.is_now) or State[self.is_now.upper()]
+        return words.get(self.model_state) or State[self.model_state.upper()]
 
 
-TestLife = Life.TestCase
-TestLife.settings = settings(max_examples=100, stateful_step_count=25, deadline=None)
+TestLifecycle = LifecycleMachine.TestCase
+TestLifecycle.settings = settings(max_examples=100, stateful_step_count=25, deadline=None)

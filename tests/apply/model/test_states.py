@@ -1,4 +1,4 @@
-"""The numbers inside are those of the API."""
+"""Test that model enums match the protobuf API."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ ENUMS: dict[str, type[IntEnum]] = {
 
 
 @pytest.mark.parametrize("name", ENUMS)
-def test_a_number_is_that_of_the_message(name: str) -> None:
+def test_enum_values_match_protobuf(name: str) -> None:
     values: Any = agent_instances_pb2.DESCRIPTOR.enum_types_by_name[name].values[1:]
     inside = {member.name: member.value for member in ENUMS[name]}
     prefix = values[0].name.removesuffix(next(iter(inside)))

@@ -1,4 +1,4 @@
-"""What a request has to be: every fault, and what becomes of a request without one."""
+"""Test request parsing and validation."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ CALLS: dict[str, tuple[Read, dict[str, Any], object]] = {
 
 
 @pytest.mark.parametrize("call", CALLS)
-def test_a_request_without_a_fault_becomes_a_value(call: str) -> None:
+def test_parses_valid_request(call: str) -> None:
     read, fields, expected = CALLS[call]
     assert read(**fields) == expected
 
@@ -102,7 +102,7 @@ _NO_UUID = ("`agent_instance_id` is no UUID", _IDENTITY)
 _NO_NAMESPACE = ("`namespace` is not the name of a namespace", _NAME)
 _NO_OBJECT = ("`harness` is not the name of an object", _OBJECT)
 
-FAULTS: list[tuple[str, dict[str, Any], str, tuple[str, str]]] = [
+INVALID_FIELDS: list[tuple[str, dict[str, Any], str, tuple[str, str]]] = [
     ("Get", {"namespace": ""}, "namespace", ("`namespace` is missing", "name the namespace of the agent")),
     ("Get", {"namespace": "Payments"}, "namespace", _NO_NAMESPACE),
     ("Get", {"namespace": "pay.ments"}, "namespace", _NO_NAMESPACE),
@@ -201,8 +201,8 @@ _SHORT = {
 }
 
 
-@pytest.mark.parametrize(("call", "wrong", "field", "told"), FAULTS)
-def test_a_fault_names_its_field_and_what_to_do(
+@pytest.mark.parametrize(("call", "wrong", "field", "told"), INVALID_FIELDS)
+def test_invalid_field_is_reported(
     call: str, wrong: dict[str, Any], field: str, told: tuple[str, str]
 ) -> None:
     read, fields, _ = CALLS[_SHORT[call]]
@@ -210,31 +210,31 @@ def test_a_fault_names_its_field_and_what_to_do(
 
 
 @pytest.mark.parametrize("call", CALLS)
-def test_every_fault_of_a_request_is_told_at_once(call: str) -> None:
+def test_reports_all_violations(call: str) -> None:
     read, fields, _ = CALLS[call]
     wrong: dict[str, Any] = {"limit": -1, "permission": 0, "match_labels": {"": ""}, "all_creators": True}
-    faults = read(**{name: wrong.get(name, "\0") for name in fields})
+    violations = read(**{name: wrong.get(name, "\0") for name in fields})
     named = {"limit": "page.limit", "token": "page.page_token"}
-    assert [fault.field for fault in faults] == [
+    assert [violation.field for violation in violations] == [
         named.get(name, name) for name in fields if name != "all_creators"
     ]
 
 
-def test_neither_message_nor_hint_shows_what_was_sent() -> None:
+def test_violations_do_not_quote_input() -> None:
     secret = "\x1b[31m`hunter2`"
     read = partial(requests.parse_create, "payments", "python", "triage")
-    faults = [read(f" {secret}"), requests.parse_instance_name(secret, secret)]
+    violations = [read(f" {secret}"), requests.parse_instance_name(secret, secret)]
     labels = requests.parse_list_instances("a", {secret: secret}, all_creators=False, limit=0, token=secret)
-    told = f"{faults} {labels}"
-    assert "FieldFault" in told
+    told = f"{violations} {labels}"
+    assert "FieldViolation" in told
     assert "hunter2" not in told
 
 
-SPELLINGS = [ID, ID.upper(), f"urn:uuid:{ID}", f"URN:UUID:{ID}", f"{{{ID}}}", ID.replace("-", "")]
+UUID_FORMATS = [ID, ID.upper(), f"urn:uuid:{ID}", f"URN:UUID:{ID}", f"{{{ID}}}", ID.replace("-", "")]
 
 
-@pytest.mark.parametrize("spelling", SPELLINGS)
-def test_an_id_has_one_spelling_inside(spelling: str) -> None:
+@pytest.mark.parametrize("spelling", UUID_FORMATS)
+def test_ids_are_normalized(spelling: str) -> None:
     assert requests.parse_instance_name("payments", spelling) == InstanceName("payments", ID)
     listed = requests.parse_list_instances(
         "payments", {}, all_creators=True, limit=1, token=encode_page_token(spelling)
@@ -242,19 +242,19 @@ def test_an_id_has_one_spelling_inside(spelling: str) -> None:
     assert listed == ListInstancesRequest("payments", {}, all_creators=True, page=Page(1, ID))
 
 
-def test_a_token_is_the_text_of_an_id_in_base64url() -> None:
+def test_page_token_is_base64url_of_id() -> None:
     assert encode_page_token(ID) == "MWYwZTRlMTItOTNhNy00ZDVlLThhNTItMGM2YzRmM2Y5YjEx"
     assert encode_page_token(ID) != encode_page_token(OTHER)
 
 
 @pytest.mark.parametrize(("limit", "items"), [(0, 50), (1, 1), (50, 50), (100, 100)])
-def test_a_limit_of_0_means_50(limit: int, items: int) -> None:
+def test_page_size_defaults_to_50(limit: int, items: int) -> None:
     shares = requests.parse_list_shares("payments", ID, limit=limit, token="")
     assert shares == ListSharesRequest(InstanceName("payments", ID), Page(items, ""))
 
 
 @pytest.mark.parametrize("request_id", ["r", "é" * 64, "a b", "a\nb", "\x1conce\x1c", "\u200bonce"])
-def test_a_request_id_is_kept_as_it_was_sent(request_id: str) -> None:
+def test_request_id_is_preserved(request_id: str) -> None:
     read = requests.parse_create("payments", "python.v2", "t" * 253, request_id)
     assert isinstance(read, CreateRequest)
     assert read.request_id == request_id

@@ -1,4 +1,4 @@
-"""A process that is killed at a step: nothing that it does afterwards reaches anybody."""
+"""Simulate killing a replica before or after any store or driver call."""
 
 from __future__ import annotations
 
@@ -8,16 +8,16 @@ from tests.apply.operations.memory_store import nothing
 from tests.apply.operations.scene import Scene
 
 _STEPS = {"reserve", "replace", "renew", "prepare", "create", "restrict", "resume", "suspend", "delete"}
-"""Calls that leave something behind; a kill at another is one between two of these."""
+"""Calls with side effects. A kill at any other call is equivalent to a kill between two of these."""
 
 
 class Killed(BaseException):
-    """The process is no more."""
+    """The simulated process was killed."""
 
 
 @dataclass
 class Kill:
-    """Kills at the step of a number, which counts those before and those after each call."""
+    """Raises `Killed` at step `at`. The moments before and after a call count as separate steps."""
 
     at: int
     steps: int = 0
@@ -34,10 +34,8 @@ class Kill:
 
 
 def arm(scene: Scene, kill: Kill) -> None:
-    """From now on the process can be killed."""
     scene.store.meet = scene.compute.meet = kill.meet
 
 
 def bury(scene: Scene) -> None:
-    """The process is gone; others come."""
     scene.store.meet = scene.compute.meet = nothing

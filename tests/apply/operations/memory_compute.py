@@ -1,4 +1,4 @@
-"""Actors in memory: each call minds the order of the steps, and meets the trouble that the test planned."""
+"""An in-memory driver that injects faults and asserts that steps run in a safe order."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ T = TypeVar("T")
 
 
 class Trouble(StrEnum):
-    """What can happen at a call."""
+    """A fault to inject into one driver call."""
 
-    NO_ANSWER = "no answer, no effect"
-    LOST_ANSWER = "the effect, and no answer"
-    SLOW = "no answer until all of the time is over"
+    NO_ANSWER = "request lost"
+    LOST_ANSWER = "response lost"
+    SLOW = "timeout"
     REFUSED = "refused"
     DENIED = "denied to this service"
     NOT_READY = "templates are not ready"
@@ -45,11 +45,11 @@ class Trouble(StrEnum):
     OTHERS = "another Actor of another template has its name"
 
 
-AT_REST = {ActorState.SUSPENDED, ActorState.CRASHED, ActorState.DELETING}
+STOPPED_STATES = {ActorState.SUSPENDED, ActorState.CRASHED, ActorState.DELETING}
 
 
 class MemoryCompute:
-    """Substrate with a store beside it, in which it looks whether a call was allowed."""
+    """A fake driver that checks each call against the stored instance."""
 
     def __init__(self, store: MemoryStore, seconds: Seconds) -> None:
         self.actors: dict[ActorName, Actor] = {}
@@ -65,26 +65,26 @@ class MemoryCompute:
         self._lock = RLock()
 
     def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
-        return self._meet(None, "prepare", timeout, lambda: True)
+        return self._call(None, "prepare", timeout, lambda: True)
 
     def actor(self, name: ActorName, timeout: float) -> Actor | None:
-        return self._meet(name, "actor", timeout, lambda: self.actors.get(name))
+        return self._call(name, "actor", timeout, lambda: self.actors.get(name))
 
     def create(self, name: ActorName, member: PreparedMember, timeout: float) -> Actor:
-        return self._meet(name, "create", timeout, lambda: self._create(name, member.actor_template))
+        return self._call(name, "create", timeout, lambda: self._create(name, member.actor_template))
 
     def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
         assert actor.actor_template == member.actor_template
-        return self._meet(actor.name, "restrict", timeout, lambda: self._restrict(actor))
+        return self._call(actor.name, "restrict", timeout, lambda: self._restrict(actor))
 
     def resume(self, actor: Actor, timeout: float) -> Actor:
-        return self._meet(actor.name, "resume", timeout, lambda: self._resume(actor))
+        return self._call(actor.name, "resume", timeout, lambda: self._resume(actor))
 
     def suspend(self, actor: Actor, timeout: float) -> Actor:
-        return self._meet(actor.name, "suspend", timeout, lambda: self._suspend(actor))
+        return self._call(actor.name, "suspend", timeout, lambda: self._suspend(actor))
 
     def delete(self, actor: Actor, timeout: float, *, any_state: bool = False) -> None:
-        self._meet(actor.name, "delete", timeout, lambda: self._delete(actor, any_state=any_state))
+        self._call(actor.name, "delete", timeout, lambda: self._delete(actor, any_state=any_state))
 
     def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
         raise NotImplementedError
@@ -96,7 +96,7 @@ class MemoryCompute:
         raise NotImplementedError
 
     def put(self, name: ActorName, template: str, state: ActorState = ActorState.SUSPENDED) -> Actor:
-        """Another's Actor."""
+        """Add an actor that belongs to no instance."""
         self._uids += 1
         actor = Actor(name, f"uid-{self._uids}", name.atespace, template, state)
         self.foreign.add(actor.uid)
@@ -112,38 +112,38 @@ class MemoryCompute:
         return self.actors[name]
 
     def _restrict(self, actor: Actor) -> Actor:
-        self._restricted.add(self._there(actor).uid)
+        self._restricted.add(self._require_actor(actor).uid)
         return self.actors[actor.name]
 
     def _resume(self, actor: Actor) -> Actor:
-        self._there(actor)
+        self._require_actor(actor)
         assert actor.uid in self._restricted, "it runs before it is restricted"
         owner = self._owner(actor.name)
         assert owner.status.issued
         (member,) = (member for member in owner.members if member.actor == actor.name.name)
         assert member.uid == actor.uid, "it runs before its UID is stored"
-        self._after(actor, "the root runs before a leaf", ActorState.RUNNING)
+        self._assert_children_in_state(actor, "the root runs before a leaf", ActorState.RUNNING)
         return self._move(actor, ActorState.RUNNING)
 
     def _suspend(self, actor: Actor) -> Actor:
-        self._there(actor)
-        self._fenced(actor)
+        self._require_actor(actor)
+        self._assert_fenced(actor)
         return self._move(actor, ActorState.SUSPENDED)
 
     def _delete(self, actor: Actor, *, any_state: bool) -> None:
-        self._fenced(actor)
+        self._assert_fenced(actor)
         assert self._owner(actor.name).status.state is State.DELETING
         now = self.actors.get(actor.name)
         if now is not None and now.uid == actor.uid:
-            assert any_state or now.state in AT_REST, "it is deleted while it runs"
+            assert any_state or now.state in STOPPED_STATES, "it is deleted while it runs"
             del self.actors[actor.name]
 
-    def _fenced(self, actor: Actor) -> None:
+    def _assert_fenced(self, actor: Actor) -> None:
         owner = self._owner(actor.name)
         assert owner.status.issued
         assert all(member.progress is MemberProgress.FENCED for member in owner.members), "not all are fenced"
 
-    def _after(self, actor: Actor, told: str, state: ActorState) -> None:
+    def _assert_children_in_state(self, actor: Actor, told: str, state: ActorState) -> None:
         members = self._owner(actor.name).members
         place = [member.actor for member in members].index(actor.name.name)
         for member in members[place + 1 :]:
@@ -155,27 +155,27 @@ class MemoryCompute:
             self.actors[actor.name] = replace(self.actors[actor.name], state=state)
         return self.actors[actor.name]
 
-    def _there(self, actor: Actor) -> Actor:
+    def _require_actor(self, actor: Actor) -> Actor:
         now = self.actors.get(actor.name)
         if now is None or now.uid != actor.uid:
             raise ActorGoneError("there is no such Actor", "look for it")
         return now
 
     def _owner(self, name: ActorName) -> Instance:
-        """The instance, which has an operation under way: else nobody may touch its Actor."""
+        """Return the actor's instance, which must have an operation in progress."""
         for instance in self._store.all():
             if name.name in {member.actor for member in instance.members}:
-                assert instance.status.operation in set(Operation), "touched while nothing is under way"
+                assert instance.status.operation in set(Operation), "actor changed outside an operation"
                 return instance
-        raise AssertionError("an Actor of no instance")
+        raise AssertionError("the actor belongs to no instance")
 
-    def _meet(self, name: ActorName | None, call: str, timeout: float, effect: Callable[[], T]) -> T:
+    def _call(self, name: ActorName | None, call: str, timeout: float, effect: Callable[[], T]) -> T:
         self.meet("before", call)
         trouble = self.trouble.pop(len(self.calls), None)
         self.calls.append((call, name.name if name else ""))
         with self._lock:
             if trouble is not None:
-                self._befall(name, trouble, timeout)
+                self._inject(name, trouble, timeout)
             done = effect()
         self.meet("after", call)
         if trouble is Trouble.LOST_ANSWER:
@@ -184,7 +184,7 @@ class MemoryCompute:
             return False  # type: ignore[return-value]
         return done
 
-    def _befall(self, name: ActorName | None, trouble: Trouble, timeout: float) -> None:
+    def _inject(self, name: ActorName | None, trouble: Trouble, timeout: float) -> None:
         if trouble is Trouble.SLOW:
             self._seconds.now += timeout
         if trouble in {Trouble.NO_ANSWER, Trouble.SLOW}:

@@ -1,4 +1,4 @@
-"""A store in memory, with leases by a clock that the test moves, which minds the rules of what is stored."""
+"""An in-memory store with a manual clock that asserts invariants on every write."""
 
 from __future__ import annotations
 
@@ -21,16 +21,14 @@ from kagent_apply.store.interface import LeaseRequest
 from tests.apply.operations.seconds import Seconds
 
 Meet = Callable[[str, str], None]
-"""Called `before` and `after` each call, with its name; raises what the test has planned."""
+"""A hook that receives `before` or `after` and the name of the call."""
 
 
 def nothing(_moment: str, _call: str) -> None:
-    """No plan."""
+    """Do nothing. This is the default hook."""
 
 
 class MemoryStore:
-    """Exactly what the port says, and an error where somebody stores what never should be."""
-
     def __init__(self, seconds: Seconds) -> None:
         self.meet: Meet = nothing
         self.written: list[Instance] = []
@@ -60,7 +58,7 @@ class MemoryStore:
             stored, _, _ = self._rows[instance_name(before)]
             if stored.version != before.version:
                 return None
-            _mind(stored, after)
+            _assert_invariants(stored, after)
             self._write(replace(after, version=before.version + 1), lease_request)
             now = self._read(instance_name(before))
         self.meet("after", "replace")
@@ -128,11 +126,10 @@ class MemoryStore:
         return replace(instance, lease=lease)
 
     def all(self) -> list[Instance]:
-        """Everything that is stored."""
         return [self._read(name) for name in self._rows]
 
     def left(self) -> float:
-        """Seconds that the only lease has left."""
+        """Return the seconds remaining on the only lease."""
         ((_, _, until),) = self._rows.values()
         return until - self._seconds.now
 
@@ -163,9 +160,8 @@ class MemoryStore:
         raise NotImplementedError
 
 
-def _mind(stored: Instance, after: Instance) -> None:
-    """What no operation may ever do to what is stored."""
-    assert stored.status.state is not State.DELETED, "what is deleted changes no more"
+def _assert_invariants(stored: Instance, after: Instance) -> None:
+    assert stored.status.state is not State.DELETED, "a deleted instance was modified"
     assert after.status.claim >= stored.status.claim
     assert (stored.id, stored.agent, stored.creator, stored.revision) == (
         after.id,
@@ -179,4 +175,4 @@ def _mind(stored: Instance, after: Instance) -> None:
     if stored.status.issued and after.status.operation is None:
         assert after.status.state in {State.READY, State.SUSPENDED, State.FAILED, State.DELETED}
         done = after.status.state is State.FAILED or after.status.state is not stored.status.state
-        assert done, "what was issued was given up"
+        assert done, "an issued operation was abandoned"

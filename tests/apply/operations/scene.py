@@ -1,4 +1,4 @@
-"""Everything that an operation needs, in memory, and what tests say of the end."""
+"""An in-memory environment for testing operations on a single instance."""
 
 from __future__ import annotations
 
@@ -28,14 +28,13 @@ from tests.apply.operations.seconds import Seconds
 AGENT = AgentName("payments", "python", "triage")
 CREATION = CreateRequest(AGENT, "first")
 PATHS = ("", "billing", "billing/ledger", "search")
-"""Of trees of up to four members."""
+"""Member paths for trees of up to four members."""
 
 CREATOR = "alice"
 TIMEOUT = 300.0
 
 
 def revision(members: int) -> PreparedRevision:
-    """Of a tree with so many members."""
     return PreparedRevision(
         AGENT,
         f"sha256:{members:064}",
@@ -47,8 +46,6 @@ def revision(members: int) -> PreparedRevision:
 
 @dataclass
 class MemoryRevisions:
-    """One agent, or none."""
-
     served: PreparedRevision | NotServed
 
     def serving(self, agent: AgentName) -> PreparedRevision | NotServed:
@@ -63,7 +60,7 @@ class MemoryRevisions:
 
 @dataclass
 class Scene:
-    """A store, Substrate and revisions that outlive the processes which use them."""
+    """A store, driver and revision index shared by simulated replicas."""
 
     members: int = 1
     seconds: Seconds = field(default_factory=Seconds)
@@ -75,21 +72,20 @@ class Scene:
         self.revisions = MemoryRevisions(revision(self.members))
 
     def process(self, **changed: Any) -> Operations:
-        """A new one, whose workers work at once."""
+        """Create a replica that runs operations synchronously."""
         parts: dict[str, Any] = {"clock": self.seconds.clock(), "submit": at_once, "limits": self.limits}
         return Operations(self.store, self.revisions, lambda _: self.compute, **(parts | changed))
 
     def instance(self) -> Instance:
-        """The only one, as it is stored."""
+        """Return the only stored instance."""
         (instance,) = self.store.all()
         return instance
 
     def named(self) -> InstanceName:
-        """Its name."""
         return instance_name(self.instance())
 
     def ask(self, process: Operations, operation: Operation, timeout: float = TIMEOUT) -> Instance:
-        """Ask for an operation on the only instance, or for it to be created."""
+        """Request an operation on the instance."""
         if operation is Operation.CREATE:
             return process.create(CREATOR, CREATION, timeout)
         method: Callable[[str, InstanceName, float], Instance] = {
@@ -100,7 +96,7 @@ class Scene:
         return method(CREATOR, self.named(), timeout)
 
     def until(self, operation: Operation) -> None:
-        """Go where an operation may begin, and forget what was called on the way."""
+        """Bring the instance to the operation's start state and clear the recorded calls."""
         process = self.process()
         for before in BEFORE[operation]:
             self.ask(process, before)
@@ -108,7 +104,7 @@ class Scene:
         self.store.written.clear()
 
     def settle(self) -> None:
-        """Let new processes take up what was left until nothing is."""
+        """Run recovery on new replicas until no operation remains."""
         for _ in range(20):
             self.seconds.now += 120
             if not self.store.list_orphaned(10):
@@ -117,7 +113,7 @@ class Scene:
         raise AssertionError("an operation is never done")
 
     def states(self) -> list[ActorState | None]:
-        """Of the Actors that the stored members name and that are the instance's own, root first."""
+        """Return each member's actor state, or None if the actor is missing or replaced."""
         return [
             actor.state if actor and actor.uid not in self.compute.foreign else None
             for member in self.instance().members
@@ -125,7 +121,7 @@ class Scene:
         ]
 
     def is_whole(self) -> None:
-        """Nothing is under way, the Actors are as the state says, and none was ever made twice."""
+        """Assert that the instance is idle, its actors match its state, and none was created twice."""
         standing = self.instance().status
         assert standing.operation is None
         assert self.instance().lease is None
@@ -135,7 +131,6 @@ class Scene:
 
 
 def at_once(work: Callable[[], None]) -> None:
-    """A worker that is always free."""
     work()
 
 

@@ -1,4 +1,4 @@
-"""Time that passes only where the test lets it."""
+"""A manually advanced clock."""
 
 from __future__ import annotations
 
@@ -13,18 +13,15 @@ _BEGINNING = datetime(2026, 1, 1, tzinfo=UTC)
 
 @dataclass
 class Seconds:
-    """Seconds since the beginning."""
-
     now: float = 0.0
 
     def wait(self, event: Event, seconds: float) -> bool:
-        """All of the time passes at once where nobody else could set the event."""
+        """Advance the clock by the full timeout unless the event is already set."""
         if not event.is_set():
             self.now += seconds
         return event.is_set()
 
     def clock(self) -> Clock:
-        """As operations have it."""
         return Clock(
             utc=lambda: _BEGINNING + timedelta(seconds=self.now),
             monotonic=lambda: self.now,

@@ -1,4 +1,4 @@
-"""What who waited is told, by what became of the operation meanwhile."""
+"""Test the result returned to a request that waited for an operation."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ from tests.apply.operations.scene import Scene
 
 CRASHED = Failure(FailureReason.ACTOR_CRASHED, "the Actor of the root has crashed")
 SUSPENDING = LifecycleStatus(State.READY, Operation.SUSPEND, 2)
-LEFT = [
+OUTCOMES = [
     (SUSPENDING, LifecycleStatus(State.SUSPENDED, claim=2), ""),
     (SUSPENDING, LifecycleStatus(State.SUSPENDED, Operation.RESUME, 3), ""),
-    (SUSPENDING, LifecycleStatus(State.READY, claim=2), "UNAVAILABLE OPERATION_GIVEN_UP"),
+    (SUSPENDING, LifecycleStatus(State.READY, claim=2), "UNAVAILABLE OPERATION_ABANDONED"),
     (SUSPENDING, LifecycleStatus(State.FAILED, claim=2, failure=CRASHED), "FAILED_PRECONDITION ActorCrashed"),
     (SUSPENDING, LifecycleStatus(State.READY, claim=3), "ABORTED OPERATION_SUPERSEDED"),
     (SUSPENDING, LifecycleStatus(State.FAILED, claim=3, failure=CRASHED), "ABORTED OPERATION_SUPERSEDED"),
@@ -38,8 +38,8 @@ LEFT = [
 ]
 
 
-@pytest.mark.parametrize(("mine", "now", "told"), LEFT)
-def test_who_waited_is_told_what_became_of_it(mine: LifecycleStatus, now: LifecycleStatus, told: str) -> None:
+@pytest.mark.parametrize(("mine", "now", "told"), OUTCOMES)
+def test_result_depends_on_final_status(mine: LifecycleStatus, now: LifecycleStatus, told: str) -> None:
     scene = Scene()
     scene.until(Operation.SUSPEND)
     found = replace(scene.instance(), status=now)
@@ -51,16 +51,16 @@ def test_who_waited_is_told_what_became_of_it(mine: LifecycleStatus, now: Lifecy
     assert f"{caught.value.status} {caught.value.reason}" == told
 
 
-def test_the_trouble_of_a_later_operation_is_no_answer() -> None:
-    """It began between the reading of the store and of what this process does."""
+def test_error_of_later_operation_is_not_returned() -> None:
+    """The later operation starts between reading the store and looking up the local run."""
     scene = Scene()
     scene.until(Operation.SUSPEND)
-    carrier = scene.process()._executor
-    later = cast("Run", carrier.runs.begin(scene.named()))
+    executor = scene.process()._executor
+    later = cast("Run", executor.runs.begin(scene.named()))
     later.lease = cast("HeldLease", SimpleNamespace(mine=LifecycleStatus(State.READY, Operation.DELETE, 3)))
     later.error = abandoned_error()
     later.done.set()
     read = replace(scene.instance(), status=SUSPENDING)
     with pytest.raises(OperationError) as caught:
-        _await_operation(carrier, read, SUSPENDING, _start_waiter(carrier.clock, 10))
+        _await_operation(executor, read, SUSPENDING, _start_waiter(executor.clock, 10))
     assert caught.value.status == "ABORTED"

@@ -1,4 +1,4 @@
-"""An operation that had trouble is in nobody's way: the instance can be deleted before it is tried again."""
+"""Test that DELETE can preempt a stalled operation."""
 
 from __future__ import annotations
 
@@ -13,23 +13,23 @@ from tests.apply.operations.memory_compute import Trouble
 from tests.apply.operations.memory_store import nothing
 from tests.apply.operations.scene import AGENT, Scene
 
-PLACES = {Operation.CREATE: range(7), Operation.SUSPEND: range(2, 4), Operation.RESUME: range(2, 6)}
-"""The calls of an operation on two members that come after it was issued; a creation is from its start."""
+ISSUED_CALLS = {Operation.CREATE: range(7), Operation.SUSPEND: range(2, 4), Operation.RESUME: range(2, 6)}
+"""Indexes of the driver calls made after a two-member operation is issued."""
 
-UNKNOWING = range(3)
-"""Those of a creation before which no UID is stored."""
+CALLS_BEFORE_UIDS = range(3)
+"""Indexes of the CREATE calls made before the UIDs are stored."""
 
 CASES = [
     (operation, place, trouble)
-    for operation, places in PLACES.items()
+    for operation, places in ISSUED_CALLS.items()
     for place in places
     for trouble in (Trouble.REFUSED, Trouble.DENIED, Trouble.NO_ANSWER, Trouble.LOST_ANSWER)
-    if (operation, trouble) != (Operation.CREATE, Trouble.REFUSED)  # which ends it
+    if (operation, trouble) != (Operation.CREATE, Trouble.REFUSED)  # This fails the instance instead.
 ]
 
 
-def _left(operation: Operation, place: int, trouble: Trouble) -> tuple[Scene, Operations]:
-    """A scene in which an operation stayed behind, and the process that had the trouble."""
+def _stall(operation: Operation, place: int, trouble: Trouble) -> tuple[Scene, Operations]:
+    """Stall an issued operation with a fault. Return the scenario and the lease holder."""
     scene = Scene(2)
     scene.until(operation)
     process = scene.process()
@@ -42,39 +42,36 @@ def _left(operation: Operation, place: int, trouble: Trouble) -> tuple[Scene, Op
     return scene, process
 
 
-def _refused(scene: Scene, process: Operations) -> OperationError:
+def _delete_error(scene: Scene, process: Operations) -> OperationError:
     with pytest.raises(OperationError) as refused:
         scene.ask(process, Operation.DELETE)
     return refused.value
 
 
 @pytest.mark.parametrize(("operation", "place", "trouble"), CASES)
-def test_the_process_that_had_the_trouble_deletes_at_once(
+def test_lease_holder_can_delete_without_waiting_for_expiry(
     operation: Operation, place: int, trouble: Trouble
 ) -> None:
-    scene, process = _left(operation, place, trouble)
+    scene, process = _stall(operation, place, trouble)
     begun = scene.seconds.now
     assert scene.ask(process, Operation.DELETE).status.state is State.DELETED
-    waits = operation is Operation.CREATE and place in UNKNOWING
+    waits = operation is Operation.CREATE and place in CALLS_BEFORE_UIDS
     assert scene.seconds.now - begun == (scene.limits.rpc_timeout if waits else 0)
     assert not scene.compute.actors
     scene.is_whole()
 
 
-def test_another_process_deletes_once_the_lease_has_lapsed() -> None:
-    scene, _ = _left(Operation.RESUME, 4, Trouble.REFUSED)
+def test_other_replica_can_delete_after_lease_expires() -> None:
+    scene, _ = _stall(Operation.RESUME, 4, Trouble.REFUSED)
     another = scene.process()
-    told = _refused(scene, another)
-    assert (told.status, told.message) == (
-        StatusCode.ABORTED,
-        "`RESUME` of the AgentInstance is under way",
-    )
+    told = _delete_error(scene, another)
+    assert (told.status, told.reason) == (StatusCode.ABORTED, Reason.OPERATION_IN_PROGRESS)
     scene.seconds.now += scene.limits.lease_seconds
     assert scene.ask(another, Operation.DELETE).status.state is State.DELETED
     scene.is_whole()
 
 
-def test_what_is_carried_out_just_now_is_not_disturbed() -> None:
+def test_running_operation_is_not_preempted() -> None:
     scene = Scene(2)
     scene.until(Operation.SUSPEND)
     process = scene.process()
@@ -82,19 +79,19 @@ def test_what_is_carried_out_just_now_is_not_disturbed() -> None:
 
     def meet(moment: str, call: str) -> None:
         if (moment, call) == ("before", "suspend"):
-            told.extend(_refused(scene, asking).status for asking in (process, scene.process()))
+            told.extend(_delete_error(scene, asking).status for asking in (process, scene.process()))
 
     scene.compute.meet = meet
     assert scene.ask(process, Operation.SUSPEND).status.state is State.SUSPENDED
     assert set(told) == {StatusCode.ABORTED}
 
 
-def test_an_actor_that_a_creation_asked_for_and_that_comes_late_is_deleted_with_it() -> None:
-    scene, process = _left(Operation.CREATE, 2, Trouble.NO_ANSWER)
+def test_actor_from_late_create_call_is_deleted() -> None:
+    scene, process = _stall(Operation.CREATE, 2, Trouble.NO_ANSWER)
     late = ActorName(AGENT.namespace, scene.instance().members[0].actor)
 
     def arrive(moment: str, call: str) -> None:
-        if (moment, call) == ("after", "replace"):  # as the deletion is claimed
+        if (moment, call) == ("after", "replace"):  # The deletion has just been claimed.
             scene.store.meet = nothing
             scene.compute._create(late, "triage-0")
 
@@ -105,8 +102,8 @@ def test_an_actor_that_a_creation_asked_for_and_that_comes_late_is_deleted_with_
     scene.is_whole()
 
 
-def test_a_creation_is_not_gone_on_with_once_it_is_deleted() -> None:
-    scene, process = _left(Operation.CREATE, 1, Trouble.NO_ANSWER)
+def test_create_retry_is_rejected_during_deletion() -> None:
+    scene, process = _stall(Operation.CREATE, 1, Trouble.NO_ANSWER)
     told: list[OperationError] = []
 
     def ask(moment: str, call: str) -> None:
@@ -119,11 +116,11 @@ def test_a_creation_is_not_gone_on_with_once_it_is_deleted() -> None:
     assert scene.instance().status.state is State.CREATING
     scene.ask(process, Operation.DELETE)
     assert (told[0].status, told[0].reason) == (StatusCode.FAILED_PRECONDITION, Reason.WRONG_STATE)
-    assert told[0].message == "the AgentInstance of `request_id` is being deleted"
+    assert "being deleted" in told[0].message
 
 
-def test_a_deletion_that_waits_for_what_may_come_stops_with_its_server_and_goes_on_elsewhere() -> None:
-    scene, process = _left(Operation.CREATE, 1, Trouble.NO_ANSWER)
+def test_waiting_deletion_stops_on_shutdown_and_is_recovered() -> None:
+    scene, process = _stall(Operation.CREATE, 1, Trouble.NO_ANSWER)
     process._executor.stop.set()
     with pytest.raises(OperationError) as told:
         scene.ask(process, Operation.DELETE)
@@ -138,8 +135,8 @@ def test_a_deletion_that_waits_for_what_may_come_stops_with_its_server_and_goes_
     scene.is_whole()
 
 
-def test_who_asks_for_a_deletion_cuts_short_the_patience_of_what_it_waits_for() -> None:
-    """An image that cannot be pulled takes all the time of each call."""
+def test_delete_request_stops_repeated_timeouts() -> None:
+    """Simulate an image that cannot be pulled, which makes every call time out."""
     scene = Scene()
     process = scene.process()
     scene.compute.trouble = dict.fromkeys(range(3, 30), Trouble.SLOW)
@@ -148,7 +145,7 @@ def test_who_asks_for_a_deletion_cuts_short_the_patience_of_what_it_waits_for() 
     def ask(moment: str, call: str) -> None:
         if (moment, call) == ("before", "resume"):
             scene.compute.meet = nothing
-            told.append(_refused(scene, process))
+            told.append(_delete_error(scene, process))
 
     scene.compute.meet = ask
     with pytest.raises(OperationError) as ended:
@@ -162,9 +159,9 @@ def test_who_asks_for_a_deletion_cuts_short_the_patience_of_what_it_waits_for() 
 
 @pytest.mark.parametrize("trouble", [Trouble.REFUSED, Trouble.NO_ANSWER, Trouble.LOST_ANSWER])
 @pytest.mark.parametrize("place", range(6))
-def test_the_deletion_stays_whatever_happens_to_it(place: int, trouble: Trouble) -> None:
-    """What took its place was issued: an instance of which a part is suspended is not READY again."""
-    scene, process = _left(Operation.SUSPEND, 2, Trouble.REFUSED)
+def test_preempting_deletion_is_never_abandoned(place: int, trouble: Trouble) -> None:
+    """Abandoning it would report READY for a partly suspended instance."""
+    scene, process = _stall(Operation.SUSPEND, 2, Trouble.REFUSED)
     scene.compute.trouble[place] = trouble
     with pytest.raises(OperationError):
         scene.ask(process, Operation.DELETE)
@@ -175,11 +172,11 @@ def test_the_deletion_stays_whatever_happens_to_it(place: int, trouble: Trouble)
     scene.is_whole()
 
 
-def test_an_actor_that_never_comes_to_run_and_cannot_be_suspended_is_deleted_as_it_is() -> None:
+def test_stuck_actor_is_deleted_by_force() -> None:
     scene = Scene(2)
     scene.until(Operation.DELETE)
     stuck = scene.compute.actors[ActorName(AGENT.namespace, scene.instance().members[1].actor)]
-    scene.compute.trouble = dict.fromkeys(range(3, 15), Trouble.SLOW)  # all suspensions of the second one
+    scene.compute.trouble = dict.fromkeys(range(3, 15), Trouble.SLOW)  # Every attempt to suspend the child.
     assert scene.ask(scene.process(), Operation.DELETE).status.state is State.DELETED
     assert scene.compute.calls.count(("suspend", stuck.name.name)) == 12
     assert scene.seconds.now == scene.limits.step_timeout
@@ -187,13 +184,13 @@ def test_an_actor_that_never_comes_to_run_and_cannot_be_suspended_is_deleted_as_
     scene.is_whole()
 
 
-def test_whoever_waits_for_what_gave_way_is_told() -> None:
-    scene, process = _left(Operation.SUSPEND, 2, Trouble.REFUSED)
+def test_waiter_on_preempted_operation_is_aborted() -> None:
+    scene, process = _stall(Operation.SUSPEND, 2, Trouble.REFUSED)
     reads: list[str] = []
 
     def meet(_moment: str, call: str) -> None:
         reads.append(call)
-        if reads.count("instance") == 2:  # after it joined the operation
+        if reads.count("instance") == 2:  # The request has joined the operation.
             scene.store.meet = nothing
             scene.ask(process, Operation.DELETE)
 

@@ -1,4 +1,4 @@
-"""Every operation, with every trouble at every call: what the caller is told, what stays, and how it ends."""
+"""Inject every fault into every driver call of every operation."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ from kagent_apply.substrate.driver import ActorDriver, ActorState
 from tests.apply.operations.memory_compute import Trouble
 from tests.apply.operations.scene import ENDS, Scene, at_once
 
-HARM = {
+ACTOR_FAULTS = {
     Trouble.CRASHED: FailureReason.ACTOR_CRASHED,
     Trouble.GONE: FailureReason.ACTOR_MISSING,
     Trouble.REPLACED: FailureReason.ACTOR_MISMATCH,
     Trouble.OTHERS: FailureReason.ACTOR_MISMATCH,
 }
-"""What an Actor's trouble is where it is read; later, another Actor means that ours is gone."""
+"""The failure reason if a read detects the fault. In later calls, a replaced actor appears as missing."""
 
 
 STATUSES = {
@@ -34,12 +34,12 @@ STATUSES = {
     Trouble.DENIED: StatusCode.UNAVAILABLE,
     Trouble.NOT_READY: StatusCode.UNAVAILABLE,
 }
-"""What the caller is told of trouble that is not an Actor's."""
+"""The status returned for faults that do not affect an actor."""
 
 
 @dataclass(frozen=True)
 class Case:
-    """A trouble at one call of an operation on two members."""
+    """A fault in one call of a two-member operation."""
 
     operation: Operation
     place: int
@@ -72,35 +72,35 @@ def _cases() -> Iterator[Case]:
 CASES = [case for case in _cases() if not case.recovered or case.trouble in STATUSES]
 
 
-def _is_given_up(case: Case) -> bool:
+def _is_abandoned(case: Case) -> bool:
     return case.operation is not Operation.CREATE and case.call == "actor"
 
 
 def _reason(case: Case) -> FailureReason | None:
-    """Why the instance is FAILED afterwards, where it is."""
+    """Return the expected failure reason, or None if the instance should not fail."""
     if case.operation is Operation.CREATE and case.trouble is Trouble.REFUSED:
         return FailureReason.ACTOR_REFUSED
-    if case.trouble not in HARM or case.call == "prepare":
+    if case.trouble not in ACTOR_FAULTS or case.call == "prepare":
         return None
-    if case.call == "create":  # where there is no Actor yet: only another's can be in its place
+    if case.call == "create":  # The actor does not exist yet, so only a name clash matters.
         return FailureReason.ACTOR_MISMATCH if case.trouble is Trouble.OTHERS else None
     if case.operation is Operation.DELETE:
         others = case.trouble in {Trouble.REPLACED, Trouble.OTHERS} and case.call == "actor"
         return FailureReason.ACTOR_MISMATCH if others else None
     if case.trouble is Trouble.CRASHED and case.call == "restrict":
-        return FailureReason.ACTOR_CRASHED  # which is seen where it should run
+        return FailureReason.ACTOR_CRASHED  # Detected by the following resume.
     read = case.call == "actor" or case.trouble is Trouble.CRASHED
-    return HARM[case.trouble] if read else FailureReason.ACTOR_MISSING
+    return ACTOR_FAULTS[case.trouble] if read else FailureReason.ACTOR_MISSING
 
 
-PASSING_REASONS = {
+RETRYABLE_REASONS = {
     *(Reason.SUBSTRATE_REFUSED, Reason.SUBSTRATE_DENIED, Reason.SUBSTRATE_UNAVAILABLE),
     Reason.TEMPLATES_NOT_READY,
 }
-"""What is told of trouble that leaves the instance as it was, or the operation under way."""
+"""Reasons for errors that do not fail the instance."""
 
 
-def _told(scene: Scene, operation: Operation) -> OperationError | None:
+def _try_request(scene: Scene, operation: Operation) -> OperationError | None:
     try:
         given = scene.ask(scene.process(), operation)
     except OperationError as error:
@@ -110,30 +110,30 @@ def _told(scene: Scene, operation: Operation) -> OperationError | None:
 
 
 @pytest.mark.parametrize("case", CASES, ids=str)
-def test_trouble_at_a_call(case: Case) -> None:
+def test_fault_at_each_call(case: Case) -> None:
     scene = Scene(2)
     scene.until(case.operation)
     state = None if case.operation is Operation.CREATE else scene.instance().status.state
     scene.compute.trouble[case.place] = case.trouble
-    error = _told(scene, case.operation)
+    error = _try_request(scene, case.operation)
     assert not scene.compute.trouble, "the call was not made"
     reason = _reason(case)
     if reason is not None:
         assert error is not None
         assert (error.status, error.reason) == (StatusCode.FAILED_PRECONDITION, reason)
-        _ends_by_deletion(scene, case, reason)
+        _assert_deletable(scene, case, reason)
     elif case.trouble in STATUSES:
         assert error is not None
         assert error.status is STATUSES[case.trouble]
-        assert error.reason in PASSING_REASONS
-        _goes_on(scene, case, state)
+        assert error.reason in RETRYABLE_REASONS
+        _assert_completes(scene, case, state)
     else:
         assert error is None
     if scene.instance().status.state is not State.FAILED:
         scene.is_whole()
 
 
-def _ends_by_deletion(scene: Scene, case: Case, reason: FailureReason) -> None:
+def _assert_deletable(scene: Scene, case: Case, reason: FailureReason) -> None:
     standing = scene.instance().status
     assert (standing.state, standing.operation) == (State.FAILED, None)
     assert standing.failure is not None
@@ -141,23 +141,25 @@ def _ends_by_deletion(scene: Scene, case: Case, reason: FailureReason) -> None:
     others = {
         name: actor for name, actor in scene.compute.actors.items() if actor.uid in scene.compute.foreign
     }
-    deletion = _told(scene, Operation.DELETE)
-    assert {name: scene.compute.actors.get(name) for name in others} == others, "another's Actor was touched"
+    deletion = _try_request(scene, Operation.DELETE)
+    assert {name: scene.compute.actors.get(name) for name in others} == others, (
+        "an unrelated Actor was modified"
+    )
     if others:
         assert deletion is not None
         assert deletion.reason is FailureReason.ACTOR_MISMATCH
         for name in others:
             del scene.compute.actors[name]
-        assert _told(scene, Operation.DELETE) is None
+        assert _try_request(scene, Operation.DELETE) is None
     else:
         assert deletion is None
     assert not scene.compute.actors
 
 
-def _goes_on(scene: Scene, case: Case, state: State | None) -> None:
+def _assert_completes(scene: Scene, case: Case, state: State | None) -> None:
     standing = scene.instance().status
-    recovered = case.recovered and not _is_given_up(case)
-    if _is_given_up(case):
+    recovered = case.recovered and not _is_abandoned(case)
+    if _is_abandoned(case):
         assert (standing.state, standing.operation, standing.issued) == (state, None, False)
         assert scene.instance().lease is None
         scene.is_whole()
@@ -166,7 +168,7 @@ def _goes_on(scene: Scene, case: Case, state: State | None) -> None:
     if recovered:
         scene.settle()
     else:
-        assert _told(scene, case.operation) is None
+        assert _try_request(scene, case.operation) is None
     assert scene.instance().status.state is ENDS[case.operation]
 
 
@@ -180,9 +182,7 @@ def _goes_on(scene: Scene, case: Case, state: State | None) -> None:
         (None, PhaseResult.DONE),
     ],
 )
-def test_observers_are_told_why_an_operation_did_not_end(
-    trouble: Trouble | None, outcome: PhaseResult
-) -> None:
+def test_event_reports_outcome_of_attempt(trouble: Trouble | None, outcome: PhaseResult) -> None:
     scene, events = Scene(), list[OperationEvent]()
     scene.compute.trouble = {0: trouble} if trouble else {}
     try:
@@ -194,12 +194,12 @@ def test_observers_are_told_why_an_operation_did_not_end(
 
 
 @pytest.mark.parametrize("operation", Operation)
-def test_a_server_that_was_started_for_another_target_ends_nothing(operation: Operation) -> None:
-    """As for whoever mistypes `--target`: what is under way goes on when that is right."""
+def test_replica_with_wrong_target_does_not_fail_instance(operation: Operation) -> None:
+    """After a mistyped `--target` is corrected, the operation must be able to continue."""
     scene = Scene(2)
     scene.until(operation)
     scene.compute.trouble[len(_calls(operation)) - 1] = Trouble.NO_ANSWER
-    _told(scene, operation)
+    _try_request(scene, operation)
     scene.seconds.now += 2 * scene.limits.lease_seconds
 
     def none_of(_target: str) -> ActorDriver:
@@ -218,30 +218,33 @@ def test_a_server_that_was_started_for_another_target_ends_nothing(operation: Op
     scene.is_whole()
 
 
-def test_an_interrupted_creation_misses_what_it_had_made() -> None:
+def test_resumed_create_detects_lost_actor() -> None:
     scene = Scene(3)
-    scene.compute.trouble[4] = Trouble.NO_ANSWER  # the first `restrict`, when the UIDs are stored
-    _told(scene, Operation.CREATE)
+    scene.compute.trouble[4] = Trouble.NO_ANSWER  # The first call after the UIDs are stored.
+    _try_request(scene, Operation.CREATE)
     gone = next(iter(scene.compute.actors))
     del scene.compute.actors[gone]
-    error = _told(scene, Operation.CREATE)
+    error = _try_request(scene, Operation.CREATE)
     assert error is not None
-    assert (error.reason, error.message) == ("ActorMissing", "the Actor of `billing/ledger` is gone")
+    assert (error.reason, error.message) == (
+        "ActorMissing",
+        "the Actor for `billing/ledger` no longer exists",
+    )
     assert scene.compute.made[gone] == 1
 
 
 @pytest.mark.parametrize("operation", Operation)
-def test_trouble_that_stays_is_told_to_everyone_who_asks(operation: Operation) -> None:
+def test_persistent_error_is_returned_to_every_caller(operation: Operation) -> None:
     scene = Scene()
     scene.until(operation)
     for _ in range(3):
         scene.compute.trouble[len(scene.compute.calls)] = Trouble.NO_ANSWER
-        error = _told(scene, operation)
+        error = _try_request(scene, operation)
         assert error is not None
         assert (error.status, error.message) == (StatusCode.UNAVAILABLE, "Substrate does not answer")
 
 
-FOUND = {
+FAILING_STATES = {
     Operation.SUSPEND: {
         ActorState.CRASHED: FailureReason.ACTOR_CRASHED,
         ActorState.DELETING: FailureReason.ACTOR_MISSING,
@@ -252,18 +255,18 @@ FOUND = {
     },
     Operation.DELETE: {},
 }
-"""In which states an Actor makes an operation fail; in all others it is carried to where it should be."""
+"""Actor states that fail each operation. It succeeds from all other states."""
 
 
 @pytest.mark.parametrize("state", ActorState)
-@pytest.mark.parametrize("operation", FOUND)
-def test_an_operation_goes_on_from_whatever_its_actors_do(operation: Operation, state: ActorState) -> None:
+@pytest.mark.parametrize("operation", FAILING_STATES)
+def test_operation_handles_every_actor_state(operation: Operation, state: ActorState) -> None:
     scene = Scene(2)
     scene.until(operation)
     for name, actor in scene.compute.actors.items():
         scene.compute.actors[name] = replace(actor, state=state)
-    error = _told(scene, operation)
-    assert (error.reason if error else None) == FOUND[operation].get(state)
+    error = _try_request(scene, operation)
+    assert (error.reason if error else None) == FAILING_STATES[operation].get(state)
     if error is None:
         scene.is_whole()
 
@@ -276,21 +279,23 @@ def test_an_operation_goes_on_from_whatever_its_actors_do(operation: Operation, 
         (Operation.SUSPEND, "suspend", ActorState.SUSPENDING),
     ],
 )
-def test_what_is_not_there_yet_is_not_said_to_be(operation: Operation, call: str, state: ActorState) -> None:
+def test_incomplete_transition_is_not_reported_as_success(
+    operation: Operation, call: str, state: ActorState
+) -> None:
     scene = Scene()
     scene.until(operation)
     with patch.object(scene.compute, call, lambda actor, timeout: replace(actor, state=state)):
-        error = _told(scene, operation)
+        error = _try_request(scene, operation)
     assert error is not None
     assert (error.status, scene.instance().status.operation) == (StatusCode.UNAVAILABLE, operation)
     scene.settle()
     scene.is_whole()
 
 
-def test_a_call_that_takes_all_its_time_is_made_again_until_patience_is_over() -> None:
+def test_timed_out_call_repeats_until_step_timeout() -> None:
     scene = Scene()
     scene.compute.trouble = dict.fromkeys(range(30), Trouble.SLOW)
-    error = _told(scene, Operation.CREATE)
+    error = _try_request(scene, Operation.CREATE)
     assert error is not None
     assert error.status is StatusCode.UNAVAILABLE
     assert 120 <= scene.seconds.now <= 135

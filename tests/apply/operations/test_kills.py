@@ -1,4 +1,4 @@
-"""A process that is killed before or after any of its steps leaves nothing that the next cannot carry on."""
+"""Kill a replica at every step and check that another one completes the operation."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ NEVER = 10_000
 
 
 def _attempt(scene: Scene, operation: Operation, at: int) -> bool:
-    """Ask a new process, which is killed at a step; whether it came to its end before that."""
+    """Run an operation on a replica that is killed at step `at`. Return whether it finished first."""
     kill = Kill(at)
     arm(scene, kill)
     try:
@@ -42,7 +42,7 @@ CASES = [(operation, members) for operation in Operation for members in (1, 2, 4
 
 
 @pytest.mark.parametrize(("operation", "members"), CASES)
-def test_what_a_killed_process_left_is_recovered(operation: Operation, members: int) -> None:
+def test_recovery_completes_killed_operation(operation: Operation, members: int) -> None:
     for at in range(_steps(operation, members)):
         scene = Scene(members)
         scene.until(operation)
@@ -60,14 +60,14 @@ def test_what_a_killed_process_left_is_recovered(operation: Operation, members: 
 
 
 @pytest.mark.parametrize(("operation", "members"), CASES)
-def test_the_same_request_carries_on_what_a_killed_process_left(operation: Operation, members: int) -> None:
+def test_retry_completes_killed_operation(operation: Operation, members: int) -> None:
     for at in range(_steps(operation, members)):
         scene = Scene(members)
         scene.until(operation)
         assert not _attempt(scene, operation, at)
         ended = bool(scene.store.all()) and scene.instance().status.state is ENDS[operation]
-        if ended and operation is not Operation.CREATE:  # then there is nothing left to ask for
-            with pytest.raises(OperationError, match=r"(needs an|no such) AgentInstance"):
+        if ended and operation is not Operation.CREATE:  # The operation had already finished.
+            with pytest.raises(OperationError, match=r"requires state|not found"):
                 scene.ask(scene.process(), operation)
         else:
             given = scene.ask(scene.process(), operation)
@@ -76,7 +76,7 @@ def test_the_same_request_carries_on_what_a_killed_process_left(operation: Opera
 
 
 @pytest.mark.parametrize("operation", Operation)
-def test_whoever_carries_it_on_may_be_killed_as_well(operation: Operation) -> None:
+def test_survives_kill_during_recovery(operation: Operation) -> None:
     steps = _steps(operation, 2)
     for first in range(1, steps, 2):
         for second in range(0, steps, 2):
@@ -98,10 +98,10 @@ def test_whoever_carries_it_on_may_be_killed_as_well(operation: Operation) -> No
 
 
 @pytest.mark.parametrize("operation", [Operation.SUSPEND, Operation.RESUME, Operation.DELETE])
-def test_who_took_an_operation_over_never_gives_it_up(operation: Operation) -> None:
+def test_operation_is_not_abandoned_after_takeover(operation: Operation) -> None:
     scene = Scene(2)
     scene.until(operation)
-    assert not _attempt(scene, operation, at=2)  # it is claimed, and not issued
+    assert not _attempt(scene, operation, at=2)  # Claimed but not yet issued.
     scene.seconds.now += 120
     scene.compute.trouble[len(scene.compute.calls)] = Trouble.NO_ANSWER
     assert scene.process().recover() == 1
@@ -112,7 +112,7 @@ def test_who_took_an_operation_over_never_gives_it_up(operation: Operation) -> N
 
 
 @pytest.mark.parametrize("operation", [Operation.SUSPEND, Operation.RESUME, Operation.DELETE])
-def test_an_actor_that_vanished_meanwhile_is_never_made_again(operation: Operation) -> None:
+def test_lost_actor_is_never_recreated(operation: Operation) -> None:
     for at in range(_steps(operation, 2)):
         scene = Scene(2)
         scene.until(operation)
@@ -126,7 +126,7 @@ def test_an_actor_that_vanished_meanwhile_is_never_made_again(operation: Operati
         assert (scene.instance().status.state is State.DELETED) <= (left == [None, None])
 
 
-def test_a_creation_whose_actor_vanished_is_made_whole_or_has_failed() -> None:
+def test_create_recreates_lost_actor_only_before_uids_are_stored() -> None:
     ends = set()
     for at in range(_steps(Operation.CREATE, 2)):
         scene = Scene(2)

@@ -1,4 +1,4 @@
-"""Who holds an operation: leases are renewed while it is carried, taken over when they lapse, given back."""
+"""Test lease renewal, takeover, retry backoff and operation limits."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from tests.apply.operations.scene import CREATION, ENDS, Scene
 
 @dataclass
 class Sleep:
-    """At one call of Substrate's, the process sleeps beyond its lease, and another carries on."""
+    """Pauses a replica after call `at` until its lease expires and another replica takes over."""
 
     scene: Scene
     at: int
@@ -42,8 +42,8 @@ class Sleep:
 
 
 @pytest.mark.parametrize("operation", Operation)
-def test_who_lost_the_lease_does_nothing_more_and_answers_right(operation: Operation) -> None:
-    calls = len(_called(operation))
+def test_replica_makes_no_calls_after_losing_lease(operation: Operation) -> None:
+    calls = len(_expected_calls(operation))
     for at in range(calls):
         scene = Scene(2)
         scene.until(operation)
@@ -57,11 +57,11 @@ def test_who_lost_the_lease_does_nothing_more_and_answers_right(operation: Opera
 
 
 @pytest.mark.parametrize("operation", Operation)
-def test_who_wakes_while_another_takes_over_keeps_the_operation_or_loses_it_whole(
+def test_renewal_defeats_concurrent_takeover(
     operation: Operation,
 ) -> None:
-    """The other saw the lease lapsed; before it takes over, the one that slept renews."""
-    for at in range(len(_called(operation))):
+    """The paused replica renews after the other has read the expired lease, but before it writes."""
+    for at in range(len(_expected_calls(operation))):
         scene = Scene(2)
         scene.until(operation)
         sleeper, calls = scene.process(), iter(range(100))
@@ -82,11 +82,13 @@ def test_who_wakes_while_another_takes_over_keeps_the_operation_or_loses_it_whol
 
         scene.compute.meet = sleep
         assert scene.ask(sleeper, operation).status.state is ENDS[operation]
-        assert len(scene.compute.calls) == len(_called(operation)), "both carried it out"
+        assert len(scene.compute.calls) == len(_expected_calls(operation)), (
+            "both replicas executed the operation"
+        )
         scene.is_whole()
 
 
-def _called(operation: Operation) -> list[tuple[str, str]]:
+def _expected_calls(operation: Operation) -> list[tuple[str, str]]:
     scene = Scene(2)
     scene.until(operation)
     scene.ask(scene.process(), operation)
@@ -94,8 +96,7 @@ def _called(operation: Operation) -> list[tuple[str, str]]:
 
 
 @pytest.mark.parametrize("seconds", [1, 5, 9])
-def test_a_call_never_outlives_the_lease(seconds: int) -> None:
-    """Each call takes its time; whatever is left of the lease has to cover the next."""
+def test_call_never_outlives_lease(seconds: int) -> None:
     scene = Scene(4)
     given: list[float] = []
 
@@ -112,7 +113,7 @@ def test_a_call_never_outlives_the_lease(seconds: int) -> None:
     assert min(given) >= scene.limits.rpc_timeout
 
 
-def test_a_lease_that_lapsed_and_that_nobody_took_is_renewed() -> None:
+def test_expired_lease_is_renewed_if_not_taken_over() -> None:
     scene = Scene()
     slept: list[str] = []
 
@@ -126,9 +127,8 @@ def test_a_lease_that_lapsed_and_that_nobody_took_is_renewed() -> None:
 
 
 @pytest.mark.parametrize("operation", Operation)
-def test_what_another_process_holds_is_waited_for(operation: Operation) -> None:
-    """The other has trouble and is gone; who waits goes on when its lease lapses, not before."""
-    scene = _left(operation)
+def test_request_waits_for_other_replicas_lease_to_expire(operation: Operation) -> None:
+    scene = _orphan_operation(operation)
     begun = scene.seconds.now
     given = scene.ask(scene.process(), operation)
     assert given.status.state is ENDS[operation]
@@ -136,19 +136,19 @@ def test_what_another_process_holds_is_waited_for(operation: Operation) -> None:
     scene.is_whole()
 
 
-def _left(operation: Operation) -> Scene:
-    """An operation that had no answer after it was issued, and whose process is gone."""
+def _orphan_operation(operation: Operation) -> Scene:
+    """Leave an issued operation leased to a replica that has exited."""
     scene = Scene(2)
     scene.until(operation)
-    scene.compute.trouble[len(_called(operation)) - 1] = Trouble.NO_ANSWER
+    scene.compute.trouble[len(_expected_calls(operation)) - 1] = Trouble.NO_ANSWER
     with pytest.raises(OperationError):
         scene.ask(scene.process(), operation)
     return scene
 
 
 @pytest.mark.parametrize("operation", Operation)
-def test_who_waits_no_longer_is_told_so_and_the_operation_stays(operation: Operation) -> None:
-    scene = _left(operation)
+def test_request_timeout_keeps_operation(operation: Operation) -> None:
+    scene = _orphan_operation(operation)
     process = scene.process()
     with pytest.raises(OperationError) as caught:
         scene.ask(process, operation, timeout=5)
@@ -159,7 +159,7 @@ def test_who_waits_no_longer_is_told_so_and_the_operation_stays(operation: Opera
 
 
 def _taken_over(scene: Scene, process_of: Callable[[list[OperationEvent]], Operations]) -> int:
-    """How many operations a process says that it took over, of the one that was left."""
+    """Run recovery and count the takeover events."""
     events: list[OperationEvent] = []
     process = process_of(events)
     scene.seconds.now += scene.limits.max_backoff + scene.limits.lease_seconds
@@ -169,8 +169,8 @@ def _taken_over(scene: Scene, process_of: Callable[[list[OperationEvent]], Opera
 
 @pytest.mark.parametrize("released", [False, True])
 @pytest.mark.parametrize("operation", Operation)
-def test_what_others_left_is_told_as_taken_over(operation: Operation, released: bool) -> None:
-    scene = _left(operation)
+def test_takeover_emits_event(operation: Operation, released: bool) -> None:
+    scene = _orphan_operation(operation)
     if released:
         lease = scene.instance().lease
         assert lease is not None
@@ -178,7 +178,7 @@ def test_what_others_left_is_told_as_taken_over(operation: Operation, released: 
     assert _taken_over(scene, lambda events: scene.process(on_event=events.append)) == 1
 
 
-def test_what_had_trouble_here_is_not_taken_over_from_anybody() -> None:
+def test_retry_on_same_replica_is_not_takeover() -> None:
     scene, told = Scene(2), list[OperationEvent]()
     process = scene.process(on_event=told.append)
     scene.compute.trouble[0] = Trouble.NO_ANSWER
@@ -188,10 +188,10 @@ def test_what_had_trouble_here_is_not_taken_over_from_anybody() -> None:
     assert Phase.TAKE_OVER not in {event.phase for event in told}
 
 
-def test_what_was_left_is_taken_up_when_it_is_due_and_no_sooner() -> None:
-    scene = _left(Operation.SUSPEND)
+def test_recovery_backs_off() -> None:
+    scene = _orphan_operation(Operation.SUSPEND)
     process = scene.process()
-    waits = [_until_taken_up(scene, process) for _ in range(8)]
+    waits = [_time_until_retry(scene, process) for _ in range(8)]
     assert waits[0] == scene.limits.lease_seconds
     assert waits == sorted(waits)
     assert scene.limits.max_backoff / 2 <= waits[-1] <= scene.limits.max_backoff
@@ -199,11 +199,11 @@ def test_what_was_left_is_taken_up_when_it_is_due_and_no_sooner() -> None:
     scene.is_whole()
 
 
-def test_after_others_ended_it_nothing_is_remembered_of_its_trouble() -> None:
-    scene = _left(Operation.SUSPEND)
+def test_backoff_resets_after_other_replica_finishes() -> None:
+    scene = _orphan_operation(Operation.SUSPEND)
     process = scene.process()
     for _ in range(8):
-        _until_taken_up(scene, process)
+        _time_until_retry(scene, process)
     scene.settle()
     scene.ask(scene.process(), Operation.RESUME)
     scene.seconds.now += 2 * scene.limits.max_backoff
@@ -211,11 +211,11 @@ def test_after_others_ended_it_nothing_is_remembered_of_its_trouble() -> None:
     scene.compute.trouble[len(scene.compute.calls) + 2] = Trouble.NO_ANSWER
     with pytest.raises(OperationError):
         scene.ask(scene.process(), Operation.SUSPEND)
-    assert [_until_taken_up(scene, process) for _ in range(3)] == [scene.limits.lease_seconds] * 3
+    assert [_time_until_retry(scene, process) for _ in range(3)] == [scene.limits.lease_seconds] * 3
 
 
-def _until_taken_up(scene: Scene, process: Operations) -> float:
-    """Seconds until an operation that will have trouble again is."""
+def _time_until_retry(scene: Scene, process: Operations) -> float:
+    """Make the next attempt fail and return the seconds until it starts."""
     begun = scene.seconds.now
     scene.compute.trouble[len(scene.compute.calls)] = Trouble.NO_ANSWER
     while not process.recover():
@@ -223,7 +223,7 @@ def _until_taken_up(scene: Scene, process: Operations) -> float:
     return scene.seconds.now - begun
 
 
-def test_no_more_is_recovered_at_once_than_may_be() -> None:
+def test_concurrent_recoveries_are_limited() -> None:
     scene = Scene(limits=OperationLimits(max_recovering=2))
     for number in range(5):
         scene.compute.trouble[len(scene.compute.calls)] = Trouble.NO_ANSWER
@@ -239,7 +239,7 @@ def test_no_more_is_recovered_at_once_than_may_be() -> None:
     assert process.recover() == 2
 
 
-def test_one_operation_too_many_leaves_nothing_behind() -> None:
+def test_operation_over_limit_stores_nothing() -> None:
     scene = Scene(limits=OperationLimits(max_operations=1))
     waiting: list[Callable[[], None]] = []
     process = scene.process(submit=waiting.append)
@@ -254,9 +254,7 @@ def test_one_operation_too_many_leaves_nothing_behind() -> None:
 
 @pytest.mark.parametrize("moment", ["before", "after"])
 @pytest.mark.parametrize("operation", Operation)
-def test_trouble_of_the_store_is_internal_and_the_same_request_goes_on(
-    operation: Operation, moment: str
-) -> None:
+def test_store_error_is_internal_and_retryable(operation: Operation, moment: str) -> None:
     for at in range(3):
         scene = Scene(2)
         scene.until(operation)
@@ -274,12 +272,12 @@ def test_trouble_of_the_store_is_internal_and_the_same_request_goes_on(
         elif scene.store.all():
             begun = scene.seconds.now
             assert scene.ask(process, operation).status.state is ENDS[operation]
-            assert scene.seconds.now == begun, "its own lease is nothing to wait for"
+            assert scene.seconds.now == begun, "the replica waited for its own lease"
         scene.settle()
 
 
 def _failing(moment: str, at: int) -> Callable[[str, str], None]:
-    """The store's trouble before or after one of its changes."""
+    """Return a hook that raises StoreError before or after write number `at`."""
     changes = iter(range(100))
 
     def meet(now: str, call: str) -> None:
@@ -289,7 +287,7 @@ def _failing(moment: str, at: int) -> Callable[[str, str], None]:
     return meet
 
 
-def test_an_error_of_our_own_keeps_nobody_waiting() -> None:
+def test_unexpected_exception_is_reported_as_internal() -> None:
     scene, events = Scene(), list[OperationEvent]()
 
     def broken(moment: str, call: str) -> None:
@@ -310,7 +308,9 @@ def test_an_error_of_our_own_keeps_nobody_waiting() -> None:
     scene.is_whole()
 
 
-@pytest.mark.parametrize("limits", [{"call": 0.0}, {"call": 11.0}, {"lease": 5.0}, {"workers": 0}], ids=str)
-def test_limits_that_cannot_hold_are_refused(limits: dict[str, float]) -> None:
-    with pytest.raises(ValueError, match="to be"):
+@pytest.mark.parametrize(
+    "limits", [{"rpc_timeout": 0.0}, {"rpc_timeout": 11.0}, {"lease_seconds": 5.0}, {"workers": 0}], ids=str
+)
+def test_rejects_invalid_limits(limits: dict[str, float]) -> None:
+    with pytest.raises(ValueError, match="must be"):
         OperationLimits(**limits)  # type: ignore[arg-type]

@@ -1,4 +1,4 @@
-"""Whatever callers ask, and whatever breaks or is killed in between, the answers and the Actors are right."""
+"""Check operations against a model under random requests, faults and kills."""
 
 from __future__ import annotations
 
@@ -21,14 +21,19 @@ BEGINS = {
     (State.SUSPENDED, Operation.DELETE),
     (State.FAILED, Operation.DELETE),
 }
-TOLD = {StatusCode.UNAVAILABLE, StatusCode.FAILED_PRECONDITION, StatusCode.ABORTED, StatusCode.NOT_FOUND}
-PASSING = st.sampled_from([Trouble.NO_ANSWER, Trouble.LOST_ANSWER, Trouble.SLOW, Trouble.REFUSED])
+EXPECTED_CODES = {
+    StatusCode.UNAVAILABLE,
+    StatusCode.FAILED_PRECONDITION,
+    StatusCode.ABORTED,
+    StatusCode.NOT_FOUND,
+}
+CALL_FAULTS = st.sampled_from([Trouble.NO_ANSWER, Trouble.LOST_ANSWER, Trouble.SLOW, Trouble.REFUSED])
 OPERATIONS = st.sampled_from([*[Operation.SUSPEND, Operation.RESUME] * 3, Operation.CREATE, Operation.DELETE])
 STEPS = st.integers(0, 18)
 
 
-class Life(RuleBasedStateMachine):
-    """One instance of two members, two processes, and a Substrate that has its troubles."""
+class OperationsMachine(RuleBasedStateMachine):
+    """One two-member instance, two replicas and an unreliable Substrate."""
 
     @initialize()
     def begin(self) -> None:
@@ -37,40 +42,40 @@ class Life(RuleBasedStateMachine):
         self.harmed = False
 
     @rule(operation=OPERATIONS, process=st.integers(0, 1))
-    def ask(self, operation: Operation, process: int) -> None:
-        """Without trouble, the answer is what stands in the table of an instance's life."""
-        if not self._can_ask(operation):
+    def request(self, operation: Operation, process: int) -> None:
+        """Without faults, the result must follow the lifecycle table."""
+        if not self._can_request(operation):
             return
-        state, under_way = self._standing()
-        possible = under_way is operation or (under_way is None and (state, operation) in BEGINS)
+        state, in_progress = self._status()
+        possible = in_progress is operation or (in_progress is None and (state, operation) in BEGINS)
         possible |= state is State.READY and operation is Operation.CREATE
-        may_take_over = operation is Operation.DELETE is not under_way is not None
-        error = self._told(operation, process)
+        may_take_over = operation is Operation.DELETE is not in_progress is not None
+        error = self._try_request(operation, process)
         if may_take_over and error is None:
-            return  # what was under way rested
+            return  # The deletion preempted a stalled operation.
         if possible:
             assert error is None or (self.harmed and isinstance(error.reason, FailureReason))
         else:
             assert error is not None
-            assert error.status in TOLD - {StatusCode.UNAVAILABLE}
-            assert self._standing() == (state, under_way), "a refusal changed something"
+            assert error.status in EXPECTED_CODES - {StatusCode.UNAVAILABLE}
+            assert self._status() == (state, in_progress), "a refusal changed something"
 
-    @rule(operation=OPERATIONS, process=st.integers(0, 1), place=st.integers(0, 7), trouble=PASSING)
-    def ask_in_trouble(self, operation: Operation, process: int, place: int, trouble: Trouble) -> None:
-        if not self._can_ask(operation):
+    @rule(operation=OPERATIONS, process=st.integers(0, 1), place=st.integers(0, 7), trouble=CALL_FAULTS)
+    def request_with_fault(self, operation: Operation, process: int, place: int, trouble: Trouble) -> None:
+        if not self._can_request(operation):
             return
         self.scene.compute.trouble = {len(self.scene.compute.calls) + place: trouble}
-        error = self._told(operation, process)
-        assert error is None or error.status in TOLD
+        error = self._try_request(operation, process)
+        assert error is None or error.status in EXPECTED_CODES
         self.scene.compute.trouble.clear()
 
     @rule(operation=OPERATIONS, at=STEPS, process=st.integers(0, 1))
-    def ask_and_be_killed(self, operation: Operation, at: int, process: int) -> None:
-        if not self._can_ask(operation):
+    def request_and_kill(self, operation: Operation, at: int, process: int) -> None:
+        if not self._can_request(operation):
             return
         arm(self.scene, Kill(at))
         try:
-            self._told(operation, process)
+            self._try_request(operation, process)
         except Killed:
             self.processes[process] = self.scene.process()
         finally:
@@ -89,9 +94,9 @@ class Life(RuleBasedStateMachine):
             self.harmed = True
 
     @invariant()
-    def what_is_stored_is_what_runs(self) -> None:
-        state, under_way = self._standing()
-        if under_way is None and state in ACTORS and (not self.harmed or state is State.DELETED):
+    def actors_match_stored_state(self) -> None:
+        state, in_progress = self._status()
+        if in_progress is None and state in ACTORS and (not self.harmed or state is State.DELETED):
             assert set(self.scene.states()) == {ACTORS[state]}
 
     @invariant()
@@ -101,19 +106,19 @@ class Life(RuleBasedStateMachine):
     def teardown(self) -> None:
         if self.scene.store.all():
             self.scene.settle()
-            assert self._standing()[1] is None
-            self.what_is_stored_is_what_runs()
+            assert self._status()[1] is None
+            self.actors_match_stored_state()
 
-    def _can_ask(self, operation: Operation) -> bool:
+    def _can_request(self, operation: Operation) -> bool:
         return operation is Operation.CREATE or bool(self.scene.store.all())
 
-    def _standing(self) -> tuple[State | None, Operation | None]:
+    def _status(self) -> tuple[State | None, Operation | None]:
         if not self.scene.store.all():
             return None, None
         standing = self.scene.instance().status
         return standing.state, standing.operation
 
-    def _told(self, operation: Operation, process: int) -> OperationError | None:
+    def _try_request(self, operation: Operation, process: int) -> OperationError | None:
         try:
             given = self.scene.ask(self.processes[process], operation)
         except OperationError as error:
@@ -123,5 +128,5 @@ class Life(RuleBasedStateMachine):
         return None
 
 
-TestLife = Life.TestCase
-TestLife.settings = settings(max_examples=60, stateful_step_count=20, deadline=None)
+TestOperations = OperationsMachine.TestCase
+TestOperations.settings = settings(max_examples=60, stateful_step_count=20, deadline=None)

@@ -1,4 +1,4 @@
-"""Each operation without trouble: what is stored, what is called, and what is refused before anything is."""
+"""Test the calls and writes of each operation when nothing fails."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ CALLS = {
     Operation.RESUME: "actor . -1 -2; restrict -2 -1 .; resume -2 -1 .",
     Operation.DELETE: "actor . -1 -2; suspend . -1 -2; delete -2 -1 .",
 }
-"""Of a tree of three: the root is a point, and the others what their Actors' names end with."""
+"""Expected calls for three members. `.` is the root; the others are actor name suffixes."""
 
 WRITES = {
     Operation.CREATE: "CREATING CREATE planned, CREATING CREATE created, READY running",
@@ -30,14 +30,14 @@ WRITES = {
 
 
 def _calls(scene: Scene) -> str:
-    told: list[str] = []
+    groups: list[str] = []
     for call, actor in scene.compute.calls:
-        whose = actor.removeprefix(f"ai-{scene.instance().id}") or "."
-        if told and told[-1].split()[0] == call:
-            told[-1] += f" {whose}"
+        suffix = actor.removeprefix(f"ai-{scene.instance().id}") or "."
+        if groups and groups[-1].split()[0] == call:
+            groups[-1] += f" {suffix}"
         else:
-            told.append(f"{call} {whose}" if actor else call)
-    return "; ".join(told)
+            groups.append(f"{call} {suffix}" if actor else call)
+    return "; ".join(groups)
 
 
 def _writes(scene: Scene) -> str:
@@ -54,7 +54,7 @@ def _writes(scene: Scene) -> str:
 
 
 @pytest.mark.parametrize("operation", Operation)
-def test_an_operation_has_three_commits_and_calls_in_the_safe_order(operation: Operation) -> None:
+def test_operation_makes_three_writes_and_ordered_calls(operation: Operation) -> None:
     scene = Scene(members=3)
     scene.until(operation)
     given = scene.ask(scene.process(), operation)
@@ -65,14 +65,14 @@ def test_an_operation_has_three_commits_and_calls_in_the_safe_order(operation: O
     scene.is_whole()
 
 
-def test_deleting_what_is_suspended_wakes_nobody() -> None:
+def test_deleting_suspended_instance_does_not_resume_it() -> None:
     scene = Scene(members=2)
     scene.until(Operation.RESUME)
     scene.ask(scene.process(), Operation.DELETE)
     assert _calls(scene) == "actor . -1; delete -1 ."
 
 
-def test_a_creation_is_issued_where_it_is_reserved_and_pins_what_serves() -> None:
+def test_create_starts_issued_and_pins_revision() -> None:
     scene = Scene(members=2)
     given = scene.process().create(CREATOR, CREATION, TIMEOUT)
     assert scene.store.written[0].status.issued
@@ -85,7 +85,7 @@ def test_a_creation_is_issued_where_it_is_reserved_and_pins_what_serves() -> Non
     assert all(member.uid for member in given.members)
 
 
-def test_creating_again_gives_the_same_instance_whatever_serves_now() -> None:
+def test_repeated_create_ignores_current_revision() -> None:
     scene = Scene()
     first = scene.process().create(CREATOR, CREATION, TIMEOUT)
     scene.revisions.served = NotServed("nothing serves", "commit something")
@@ -94,16 +94,16 @@ def test_creating_again_gives_the_same_instance_whatever_serves_now() -> None:
     assert scene.process().resume(CREATOR, scene.named(), TIMEOUT).revision == first.revision
 
 
-def _refused(call: object) -> OperationError:
+def _expect_error(call: object) -> OperationError:
     with pytest.raises(OperationError) as caught:
         call()  # type: ignore[operator]
     return caught.value
 
 
-def test_what_cannot_be_leaves_nothing_behind() -> None:
+def test_create_without_revision_stores_nothing() -> None:
     scene = Scene()
     scene.revisions.served = NotServed("nothing serves", "commit something")
-    error = _refused(lambda: scene.process().create(CREATOR, CREATION, TIMEOUT))
+    error = _expect_error(lambda: scene.process().create(CREATOR, CREATION, TIMEOUT))
     assert (error.status, error.message, error.hint) == (
         StatusCode.FAILED_PRECONDITION,
         "nothing serves",
@@ -117,51 +117,51 @@ class _Checking(MemoryCompute):
         raise DriverRejectedError("the image has no command", "write one")
 
 
-def test_a_revision_that_will_never_run_leaves_nothing_behind() -> None:
+def test_create_with_unrunnable_revision_stores_nothing() -> None:
     scene = Scene()
     scene.compute = _Checking(scene.store, scene.seconds)
-    error = _refused(lambda: scene.process().create(CREATOR, CREATION, TIMEOUT))
+    error = _expect_error(lambda: scene.process().create(CREATOR, CREATION, TIMEOUT))
     assert (error.status, error.message) == (StatusCode.FAILED_PRECONDITION, "the image has no command")
     assert not scene.store.all()
 
 
-def test_a_request_id_is_per_creator_and_for_one_agent() -> None:
+def test_request_id_is_scoped_to_creator_and_bound_to_agent() -> None:
     scene = Scene()
     process = scene.process()
     process.create(CREATOR, CREATION, TIMEOUT)
     process.create("bob", CREATION, TIMEOUT)
     assert len(scene.store.all()) == 2
     other = CreateRequest(AgentName("payments", "claude", "triage"), CREATION.request_id)
-    assert _refused(lambda: process.create(CREATOR, other, TIMEOUT)).status is StatusCode.ALREADY_EXISTS
+    assert _expect_error(lambda: process.create(CREATOR, other, TIMEOUT)).status is StatusCode.ALREADY_EXISTS
 
 
 @pytest.mark.parametrize("operation", [Operation.SUSPEND, Operation.RESUME, Operation.DELETE])
-def test_another_creators_instance_is_not_found_and_not_touched(operation: Operation) -> None:
+def test_other_creators_instance_is_not_found(operation: Operation) -> None:
     scene = Scene()
     scene.until(operation)
     before = scene.instance()
     method = getattr(scene.process(), operation.name.lower())
-    others = _refused(lambda: method("mallory", scene.named(), TIMEOUT))
-    nobodys = _refused(lambda: method(CREATOR, InstanceName("payments", "none"), TIMEOUT))
-    assert others.args == nobodys.args
+    others = _expect_error(lambda: method("mallory", scene.named(), TIMEOUT))
+    unknown = _expect_error(lambda: method(CREATOR, InstanceName("payments", "none"), TIMEOUT))
+    assert others.args == unknown.args
     assert others.status is StatusCode.NOT_FOUND
     assert (scene.instance(), scene.compute.calls) == (before, [])
 
 
-def test_a_deleted_instance_stays_as_a_tombstone() -> None:
+def test_deleted_instance_remains_as_tombstone() -> None:
     scene = Scene()
     scene.until(Operation.DELETE)
     scene.ask(scene.process(), Operation.DELETE)
     assert scene.instance().status.state is State.DELETED
     assert {member.progress for member in scene.instance().members} == {MemberProgress.DELETED}
-    assert _refused(lambda: scene.ask(scene.process(), Operation.DELETE)).status is StatusCode.NOT_FOUND
+    assert _expect_error(lambda: scene.ask(scene.process(), Operation.DELETE)).status is StatusCode.NOT_FOUND
     assert (
-        _refused(lambda: scene.ask(scene.process(), Operation.CREATE)).status
+        _expect_error(lambda: scene.ask(scene.process(), Operation.CREATE)).status
         is StatusCode.FAILED_PRECONDITION
     )
 
 
-def test_observers_are_told_of_every_call_and_of_the_whole() -> None:
+def test_emits_event_per_call_and_per_attempt() -> None:
     scene, events = Scene(), list[OperationEvent]()
     scene.ask(scene.process(on_event=events.append), Operation.CREATE)
     assert [event.phase for event in events] == [
@@ -176,7 +176,7 @@ def test_observers_are_told_of_every_call_and_of_the_whole() -> None:
     }
 
 
-def test_an_observers_error_stops_nothing() -> None:
+def test_event_handler_error_is_ignored() -> None:
     scene = Scene()
 
     def broken(event: OperationEvent) -> None:

@@ -1,4 +1,4 @@
-"""A process with its real threads: workers, renewal, recovery, and how it ends."""
+"""Test workers, lease renewal, recovery and shutdown with real threads."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from tests.apply.operations.memory_compute import Trouble
 from tests.apply.operations.scene import AGENT, CREATION, CREATOR, Scene
 from tests.apply.operations.seconds import Seconds
 
-PATIENCE = 20.0
-"""Seconds within which anything happens on a busy machine."""
+WAIT_SECONDS = 20.0
+"""A generous timeout for a busy machine."""
 
 QUICK = OperationLimits(
     lease_seconds=0.6, rpc_timeout=0.4, recovery_interval=0.05, max_backoff=0.1, workers=4
@@ -27,7 +27,7 @@ QUICK = OperationLimits(
 
 
 class RealSeconds(Seconds):
-    """The machine's, for a store beside real threads."""
+    """Adapts the system clock for the in-memory store."""
 
     def __getattribute__(self, attribute: str) -> object:
         return time.monotonic() if attribute == "now" else super().__getattribute__(attribute)
@@ -44,14 +44,14 @@ def _scene(limits: OperationLimits = QUICK) -> Scene:
 
 
 def _until(condition: Callable[[], bool]) -> None:
-    end = time.monotonic() + PATIENCE
+    end = time.monotonic() + WAIT_SECONDS
     while not condition():
-        assert time.monotonic() < end, "it never happens"
+        assert time.monotonic() < end, "timed out waiting for the condition"
         Event().wait(0.005)
 
 
 class Gate:
-    """Holds one call of Substrate's until the test lets it go."""
+    """Blocks one driver call until `open` is set."""
 
     def __init__(self, scene: Scene, call: str) -> None:
         self.reached, self.open = Event(), Event()
@@ -61,37 +61,37 @@ class Gate:
     def meet(self, moment: str, call: str) -> None:
         if moment == "before" and call == self._call:
             self.reached.set()
-            assert self.open.wait(PATIENCE)
+            assert self.open.wait(WAIT_SECONDS)
 
 
-def test_many_callers_share_the_workers() -> None:
+def test_concurrent_callers_share_workers() -> None:
     scene = _scene()
     process = scene.process(submit=None)
     with ThreadPoolExecutor(16) as callers:
         creations = [CreateRequest(AGENT, f"request-{number % 10}") for number in range(40)]
-        given = list(callers.map(lambda creation: process.create(CREATOR, creation, PATIENCE), creations))
+        given = list(callers.map(lambda creation: process.create(CREATOR, creation, WAIT_SECONDS), creations))
     assert {instance.status.state for instance in given} == {State.READY}
     assert len({instance.id for instance in given}) == len(scene.store.all()) == 10
     assert set(scene.compute.made.values()) == {1}
-    assert process.drain(PATIENCE)
+    assert process.drain(WAIT_SECONDS)
 
 
-def test_a_lease_is_renewed_while_a_call_lasts() -> None:
+def test_lease_is_renewed_during_slow_call() -> None:
     scene = _scene()
     process = scene.process(submit=None)
     process.start()
     gate = Gate(scene, "prepare")
     with ThreadPoolExecutor(1) as callers:
-        given = callers.submit(process.create, CREATOR, CREATION, PATIENCE)
-        assert gate.reached.wait(PATIENCE)
+        given = callers.submit(process.create, CREATOR, CREATION, WAIT_SECONDS)
+        assert gate.reached.wait(WAIT_SECONDS)
         first = scene.store.left() + time.monotonic()
         _until(lambda: scene.store.left() + time.monotonic() > first + QUICK.lease_seconds)
         gate.open.set()
         assert given.result().status.state is State.READY
-    assert process.drain(PATIENCE)
+    assert process.drain(WAIT_SECONDS)
 
 
-def test_a_caller_whose_time_is_over_stops_nothing() -> None:
+def test_operation_continues_after_request_times_out() -> None:
     scene = _scene()
     process = scene.process(submit=None)
     gate = Gate(scene, "create")
@@ -100,10 +100,10 @@ def test_a_caller_whose_time_is_over_stops_nothing() -> None:
     assert caught.value.status is StatusCode.DEADLINE_EXCEEDED
     gate.open.set()
     _until(lambda: scene.instance().status.state is State.READY)
-    assert process.drain(PATIENCE)
+    assert process.drain(WAIT_SECONDS)
 
 
-def test_a_process_that_starts_takes_up_what_was_left_and_tries_again_after_trouble() -> None:
+def test_startup_recovers_and_retries_orphaned_operation() -> None:
     scene = _scene()
     scene.compute.trouble = dict.fromkeys(range(2), Trouble.NO_ANSWER)
     with pytest.raises(OperationError):
@@ -111,21 +111,21 @@ def test_a_process_that_starts_takes_up_what_was_left_and_tries_again_after_trou
     process = scene.process(submit=None)
     process.start()
     _until(lambda: scene.instance().status.operation is None)
-    assert process.drain(PATIENCE)
+    assert process.drain(WAIT_SECONDS)
     scene.is_whole()
 
 
-def test_a_drained_process_begins_nothing_and_ends_what_it_does() -> None:
+def test_drain_rejects_new_operations_and_finishes_running_ones() -> None:
     scene = _scene()
     process = scene.process(submit=None)
     gate = Gate(scene, "create")
     with ThreadPoolExecutor(2) as callers:
-        given = callers.submit(process.create, CREATOR, CREATION, PATIENCE)
-        assert gate.reached.wait(PATIENCE)
-        drained = callers.submit(process.drain, PATIENCE)
+        given = callers.submit(process.create, CREATOR, CREATION, WAIT_SECONDS)
+        assert gate.reached.wait(WAIT_SECONDS)
+        drained = callers.submit(process.drain, WAIT_SECONDS)
         _until(lambda: process.draining)
         with pytest.raises(OperationError) as caught:
-            process.create("bob", CREATION, PATIENCE)
+            process.create("bob", CREATION, WAIT_SECONDS)
         assert (caught.value.status, caught.value.message) == (
             StatusCode.UNAVAILABLE,
             "the server is stopping",
@@ -136,13 +136,13 @@ def test_a_drained_process_begins_nothing_and_ends_what_it_does() -> None:
     scene.is_whole()
 
 
-def test_what_does_not_end_in_time_is_left_between_two_calls_for_others_at_once() -> None:
+def test_drain_stops_slow_operation_between_calls() -> None:
     scene = _scene(OperationLimits())
     process = scene.process(submit=None)
     gate = Gate(scene, "create")
     with ThreadPoolExecutor(2) as callers:
-        given = callers.submit(process.create, CREATOR, CREATION, PATIENCE)
-        assert gate.reached.wait(PATIENCE)
+        given = callers.submit(process.create, CREATOR, CREATION, WAIT_SECONDS)
+        assert gate.reached.wait(WAIT_SECONDS)
         drained = callers.submit(process.drain, 0.4)
         _until(process._executor.stop.is_set)
         gate.open.set()
@@ -151,11 +151,11 @@ def test_what_does_not_end_in_time_is_left_between_two_calls_for_others_at_once(
         assert (error.status, error.message) == (StatusCode.UNAVAILABLE, "the server is stopping")
         drained.result()
     assert scene.instance().status.operation is Operation.CREATE
-    _left_or_lapsing(scene, released=drained.result())
+    _check_takeover(scene, released=drained.result())
 
 
-def _left_or_lapsing(scene: Scene, *, released: bool) -> None:
-    """Whether the machine was quick enough or not, nobody does the same twice."""
+def _check_takeover(scene: Scene, *, released: bool) -> None:
+    """Check that takeover is possible only if the drain released the lease in time."""
     if released:
         assert scene.process().recover() == 1
         scene.is_whole()
@@ -163,30 +163,30 @@ def _left_or_lapsing(scene: Scene, *, released: bool) -> None:
         assert scene.process().recover() == 0
 
 
-def test_who_waits_for_another_process_is_told_that_this_one_stops() -> None:
+def test_drain_ends_wait_for_other_replica() -> None:
     scene = _scene(OperationLimits())
     gate = Gate(scene, "create")
     with ThreadPoolExecutor(2) as callers:
         theirs, ours = scene.process(submit=None), scene.process(submit=None)
-        first = callers.submit(theirs.create, CREATOR, CREATION, PATIENCE)
-        assert gate.reached.wait(PATIENCE)
-        second = callers.submit(ours.create, CREATOR, CREATION, PATIENCE)
-        assert ours.drain(PATIENCE)
+        first = callers.submit(theirs.create, CREATOR, CREATION, WAIT_SECONDS)
+        assert gate.reached.wait(WAIT_SECONDS)
+        second = callers.submit(ours.create, CREATOR, CREATION, WAIT_SECONDS)
+        assert ours.drain(WAIT_SECONDS)
         error = second.exception()
         assert isinstance(error, OperationError)
         assert (error.status, error.message) == (StatusCode.UNAVAILABLE, "the server is stopping")
         gate.open.set()
         assert first.result().status.state is State.READY
-        assert theirs.drain(PATIENCE)
+        assert theirs.drain(WAIT_SECONDS)
 
 
-def test_a_call_that_never_ends_keeps_its_lease() -> None:
+def test_drain_keeps_lease_while_call_is_in_flight() -> None:
     scene = _scene(OperationLimits())
     process = scene.process(submit=None)
     gate = Gate(scene, "create")
     with ThreadPoolExecutor(1) as callers:
-        given = callers.submit(process.create, CREATOR, CREATION, PATIENCE)
-        assert gate.reached.wait(PATIENCE)
+        given = callers.submit(process.create, CREATOR, CREATION, WAIT_SECONDS)
+        assert gate.reached.wait(WAIT_SECONDS)
         assert not process.drain(0.05)
         assert scene.process().recover() == 0
         gate.open.set()

@@ -1,4 +1,4 @@
-"""Two requests at once, in one process and in two, interrupted at every step: each is answered rightly."""
+"""Interleave two requests step by step, on one replica and on two."""
 
 from __future__ import annotations
 
@@ -26,10 +26,10 @@ PAIRS = [
     (DELETE, DELETE),
     (DELETE, CREATE),
 ]
-REFUSALS = {StatusCode.ABORTED, StatusCode.NOT_FOUND, StatusCode.FAILED_PRECONDITION}
+REJECTION_CODES = {StatusCode.ABORTED, StatusCode.NOT_FOUND, StatusCode.FAILED_PRECONDITION}
 
 
-def _asking(scene: Scene, turns: Turns, pair: tuple[Operation, Operation], apart: bool) -> list[object]:
+def _requests(scene: Scene, turns: Turns, pair: tuple[Operation, Operation], apart: bool) -> list[object]:
     clock = turns.clock()
     first = scene.process(clock=clock)
     second = scene.process(clock=clock) if apart else first
@@ -41,11 +41,11 @@ def _race(pair: tuple[Operation, Operation], apart: bool, changes: list[tuple[in
     scene.until(pair[0])
     begun = scene.seconds.now
     turns = Turns(scene.seconds)
-    acts = _asking(scene, turns, pair, apart)
+    acts = _requests(scene, turns, pair, apart)
     scene.store.meet = scene.compute.meet = turns.point
     given = turns.run(acts, changes)  # type: ignore[arg-type]
     scene.store.meet = scene.compute.meet = nothing
-    _are_right(scene, pair, given)
+    _check_results(scene, pair, given)
     assert scene.seconds.now - begun < scene.limits.lease_seconds, (
         "one waited for a lease, rather than for the other"
     )
@@ -53,7 +53,7 @@ def _race(pair: tuple[Operation, Operation], apart: bool, changes: list[tuple[in
     return scene.instance().status.state
 
 
-def _are_right(scene: Scene, pair: tuple[Operation, Operation], given: list[object]) -> None:
+def _check_results(scene: Scene, pair: tuple[Operation, Operation], given: list[object]) -> None:
     done = set()
     for operation, answer in zip(pair, given, strict=True):
         if isinstance(answer, Instance):
@@ -62,7 +62,7 @@ def _are_right(scene: Scene, pair: tuple[Operation, Operation], given: list[obje
             done.add(operation)
         else:
             assert isinstance(answer, OperationError), answer
-            assert answer.status in REFUSALS
+            assert answer.status in REJECTION_CODES
     assert done, "neither was done"
     end = scene.instance().status.state
     assert end in {ENDS[operation] for operation in done}
@@ -71,23 +71,22 @@ def _are_right(scene: Scene, pair: tuple[Operation, Operation], given: list[obje
 
 @pytest.mark.parametrize("apart", [False, True], ids=["one process", "two processes"])
 @pytest.mark.parametrize("pair", PAIRS, ids=lambda pair: f"{pair[0].name} and {pair[1].name}")
-def test_two_requests_at_once(pair: tuple[Operation, Operation], apart: bool) -> None:
-    """The first is interrupted after some steps, the second after some, then each goes on until it waits."""
+def test_concurrent_requests(pair: tuple[Operation, Operation], apart: bool) -> None:
+    """Pause each request after a varying number of steps, then let both finish."""
     for first, second in product(range(0, 26, 3), (1, 4, 9, 1000)):
         _race(pair, apart, [(0, first), (1, second), (0, 3)])
 
 
-def test_two_creations_give_both_callers_the_same_instance() -> None:
+def test_concurrent_creates_return_same_instance() -> None:
     for first in range(12):
         assert _race((CREATE, CREATE), apart=True, changes=[(0, first), (1, 1000)]) is State.READY
 
 
 @pytest.mark.parametrize("apart", [False, True], ids=["one process", "two processes"])
 @pytest.mark.parametrize("operation", Operation)
-def test_a_recovery_comes_between_whenever_it_likes(operation: Operation, apart: bool) -> None:
-    """It takes up what lapsed: never what is carried on here, and once only by two at the same time."""
+def test_only_one_concurrent_recovery_takes_over(operation: Operation, apart: bool) -> None:
     for first, second in product(range(0, 20, 3), range(1, 16, 3)):
-        scene = _lapsed(operation)
+        scene = _expired_operation(operation)
         turns = Turns(scene.seconds)
         one = scene.process(clock=turns.clock())
         two = scene.process(clock=turns.clock()) if apart else one
@@ -100,8 +99,7 @@ def test_a_recovery_comes_between_whenever_it_likes(operation: Operation, apart:
         scene.is_whole()
 
 
-def _lapsed(operation: Operation) -> Scene:
-    """An operation whose process is gone since a long time."""
+def _expired_operation(operation: Operation) -> Scene:
     scene = Scene(2)
     scene.until(operation)
     arm(scene, Kill(6))

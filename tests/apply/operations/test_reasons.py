@@ -1,4 +1,4 @@
-"""Every refusal of an operation as whoever asked for it is told: code, reason, sentence, and what to do."""
+"""Trigger every operation error and check its status, reason, message and hint."""
 
 from __future__ import annotations
 
@@ -27,11 +27,10 @@ from tests.apply.operations.memory_compute import Trouble
 from tests.apply.operations.scene import CREATION, CREATOR, TIMEOUT, Scene
 
 Arrange = Callable[[], object]
-"""Brings an operation to where it is refused."""
+"""Runs a scenario that raises OperationError."""
 
 
-def asked(operation: Operation, *before: Operation) -> Arrange:
-    """One operation after others."""
+def after_operations(operation: Operation, *before: Operation) -> Arrange:
 
     def arrange() -> object:
         scene = Scene()
@@ -42,8 +41,7 @@ def asked(operation: Operation, *before: Operation) -> Arrange:
     return arrange
 
 
-def troubled(operation: Operation, trouble: Trouble, place: int = 0) -> Arrange:
-    """An operation that meets trouble at one of its calls."""
+def with_fault(operation: Operation, trouble: Trouble, place: int = 0) -> Arrange:
 
     def arrange() -> object:
         scene = Scene()
@@ -54,13 +52,13 @@ def troubled(operation: Operation, trouble: Trouble, place: int = 0) -> Arrange:
     return arrange
 
 
-def nothing_serves() -> object:
+def no_revision() -> object:
     scene = Scene()
     scene.revisions.served = NotServed("no revision of the agent serves", "commit its lock")
     return scene.ask(scene.process(), Operation.CREATE)
 
 
-def nothing_was_read() -> object:
+def ref_not_read() -> object:
     scene = Scene()
     scene.revisions.served = NotServed("the ref was not read", "ask for the same again", unknown=True)
     return scene.ask(scene.process(), Operation.CREATE)
@@ -73,17 +71,17 @@ def used_for_another_agent() -> object:
     return scene.process().create(CREATOR, other, TIMEOUT)
 
 
-def never_was() -> object:
+def unknown_instance() -> object:
     return Scene().process().suspend(CREATOR, InstanceName("payments", "0" * 32), TIMEOUT)
 
 
-def of_somebody_else() -> object:
+def other_creator() -> object:
     scene = Scene()
     scene.ask(scene.process(), Operation.CREATE)
     return scene.process().delete("bob", scene.named(), TIMEOUT)
 
 
-def another_under_way() -> object:
+def operation_in_progress() -> object:
     scene = Scene()
     scene.compute.trouble[0] = Trouble.NO_ANSWER
     with pytest.raises(OperationError):
@@ -91,8 +89,8 @@ def another_under_way() -> object:
     return scene.ask(scene.process(), Operation.DELETE)
 
 
-def answered(mine: LifecycleStatus, now: LifecycleStatus) -> Arrange:
-    """Who waited finds that something else became of the instance."""
+def after_waiting(mine: LifecycleStatus, now: LifecycleStatus) -> Arrange:
+    """Simulate a request that finds status `now` after waiting."""
 
     def arrange() -> object:
         scene = Scene()
@@ -102,7 +100,7 @@ def answered(mine: LifecycleStatus, now: LifecycleStatus) -> Arrange:
     return arrange
 
 
-def beyond_what_may_be() -> object:
+def too_many_operations() -> object:
     process = Scene(limits=OperationLimits(max_operations=1)).process(submit=lambda _: None)
     with pytest.raises(OperationError):
         process.create("first", CREATION, 10)
@@ -141,53 +139,57 @@ def with_a_bug() -> object:
     return scene.ask(scene.process(), Operation.CREATE)
 
 
-MINE = LifecycleStatus(State.READY, Operation.SUSPEND, 2)
+CLAIMED = LifecycleStatus(State.READY, Operation.SUSPEND, 2)
 CREATE, SUSPEND, RESUME, DELETE = Operation
 CASES: list[tuple[Arrange, StatusCode, Reason | FailureReason]] = [
-    (nothing_serves, StatusCode.FAILED_PRECONDITION, Reason.NO_REVISION_SERVES),
-    (nothing_was_read, StatusCode.UNAVAILABLE, Reason.REVISION_UNKNOWN),
+    (no_revision, StatusCode.FAILED_PRECONDITION, Reason.NO_REVISION_SERVES),
+    (ref_not_read, StatusCode.UNAVAILABLE, Reason.REVISION_UNKNOWN),
     (used_for_another_agent, StatusCode.ALREADY_EXISTS, Reason.REQUEST_ID_USED),
-    (asked(CREATE, CREATE, SUSPEND), StatusCode.FAILED_PRECONDITION, Reason.WRONG_STATE),
-    (asked(CREATE, CREATE, DELETE), StatusCode.FAILED_PRECONDITION, Reason.WRONG_STATE),
-    (asked(RESUME, CREATE), StatusCode.ABORTED, Reason.WRONG_STATE),
-    (asked(SUSPEND, CREATE, SUSPEND), StatusCode.ABORTED, Reason.WRONG_STATE),
-    (asked(DELETE, CREATE, DELETE), StatusCode.NOT_FOUND, Reason.INSTANCE_NOT_FOUND),
-    (never_was, StatusCode.NOT_FOUND, Reason.INSTANCE_NOT_FOUND),
-    (of_somebody_else, StatusCode.NOT_FOUND, Reason.INSTANCE_NOT_FOUND),
-    (another_under_way, StatusCode.ABORTED, Reason.OPERATION_IN_PROGRESS),
-    (answered(MINE, LifecycleStatus(State.READY, None, 3)), StatusCode.ABORTED, Reason.OPERATION_SUPERSEDED),
+    (after_operations(CREATE, CREATE, SUSPEND), StatusCode.FAILED_PRECONDITION, Reason.WRONG_STATE),
+    (after_operations(CREATE, CREATE, DELETE), StatusCode.FAILED_PRECONDITION, Reason.WRONG_STATE),
+    (after_operations(RESUME, CREATE), StatusCode.ABORTED, Reason.WRONG_STATE),
+    (after_operations(SUSPEND, CREATE, SUSPEND), StatusCode.ABORTED, Reason.WRONG_STATE),
+    (after_operations(DELETE, CREATE, DELETE), StatusCode.NOT_FOUND, Reason.INSTANCE_NOT_FOUND),
+    (unknown_instance, StatusCode.NOT_FOUND, Reason.INSTANCE_NOT_FOUND),
+    (other_creator, StatusCode.NOT_FOUND, Reason.INSTANCE_NOT_FOUND),
+    (operation_in_progress, StatusCode.ABORTED, Reason.OPERATION_IN_PROGRESS),
     (
-        answered(MINE, LifecycleStatus(State.READY, None, 2)),
+        after_waiting(CLAIMED, LifecycleStatus(State.READY, None, 3)),
+        StatusCode.ABORTED,
+        Reason.OPERATION_SUPERSEDED,
+    ),
+    (
+        after_waiting(CLAIMED, LifecycleStatus(State.READY, None, 2)),
         StatusCode.UNAVAILABLE,
         Reason.OPERATION_ABANDONED,
     ),
-    (troubled(CREATE, Trouble.NOT_READY), StatusCode.UNAVAILABLE, Reason.TEMPLATES_NOT_READY),
-    (troubled(CREATE, Trouble.NO_ANSWER), StatusCode.UNAVAILABLE, Reason.SUBSTRATE_UNAVAILABLE),
-    (troubled(CREATE, Trouble.DENIED), StatusCode.UNAVAILABLE, Reason.SUBSTRATE_DENIED),
-    (troubled(SUSPEND, Trouble.REFUSED), StatusCode.FAILED_PRECONDITION, Reason.SUBSTRATE_REFUSED),
-    (troubled(CREATE, Trouble.REFUSED), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_REFUSED),
-    (troubled(SUSPEND, Trouble.GONE), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISSING),
-    (troubled(SUSPEND, Trouble.CRASHED), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_CRASHED),
-    (troubled(DELETE, Trouble.OTHERS), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISMATCH),
-    (beyond_what_may_be, StatusCode.UNAVAILABLE, Reason.TOO_MANY_OPERATIONS),
+    (with_fault(CREATE, Trouble.NOT_READY), StatusCode.UNAVAILABLE, Reason.TEMPLATES_NOT_READY),
+    (with_fault(CREATE, Trouble.NO_ANSWER), StatusCode.UNAVAILABLE, Reason.SUBSTRATE_UNAVAILABLE),
+    (with_fault(CREATE, Trouble.DENIED), StatusCode.UNAVAILABLE, Reason.SUBSTRATE_DENIED),
+    (with_fault(SUSPEND, Trouble.REFUSED), StatusCode.FAILED_PRECONDITION, Reason.SUBSTRATE_REFUSED),
+    (with_fault(CREATE, Trouble.REFUSED), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_REFUSED),
+    (with_fault(SUSPEND, Trouble.GONE), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISSING),
+    (with_fault(SUSPEND, Trouble.CRASHED), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_CRASHED),
+    (with_fault(DELETE, Trouble.OTHERS), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISMATCH),
+    (too_many_operations, StatusCode.UNAVAILABLE, Reason.TOO_MANY_OPERATIONS),
     (while_stopping, StatusCode.UNAVAILABLE, Reason.SERVER_STOPPING),
     (waited_for_too_long, StatusCode.DEADLINE_EXCEEDED, Reason.DEADLINE_EXCEEDED),
     (without_a_store, StatusCode.INTERNAL, Reason.STORE_FAILED),
     (with_a_bug, StatusCode.INTERNAL, Reason.INTERNAL),
 ]
 
-OF_CALLS = {
+RPC_REASONS = {
     *(Reason.INVALID_REQUEST, Reason.MALFORMED_REQUEST, Reason.NOT_ALLOWED, Reason.LIMIT_EXCEEDED),
     *(Reason.UNAUTHENTICATED, Reason.AUTHENTICATION_UNAVAILABLE, Reason.SHARE_NOT_FOUND),
     *(Reason.CHECKPOINTS_NOT_SERVED, Reason.CALL_NOT_SERVED),
 }
-"""What a call is refused for before any operation begins (`tests/apply/server`)."""
+"""Reasons returned before an operation begins. They are tested in `tests/apply/server`."""
 
 
 @pytest.mark.parametrize(
     ("arrange", "status", "reason"), CASES, ids=[f"{status} {reason}" for _, status, reason in CASES]
 )
-def test_a_refusal_has_a_code_a_reason_a_sentence_and_a_way_on(
+def test_error_status_reason_and_message(
     arrange: Arrange, status: StatusCode, reason: Reason | FailureReason
 ) -> None:
     with pytest.raises(OperationError) as caught:
@@ -200,13 +202,13 @@ def test_a_refusal_has_a_code_a_reason_a_sentence_and_a_way_on(
         assert "secret" not in text
 
 
-def test_every_reason_is_arranged_for() -> None:
-    assert {reason for *_, reason in CASES} == {*Reason, *FailureReason} - OF_CALLS
+def test_cases_cover_every_reason() -> None:
+    assert {reason for *_, reason in CASES} == {*Reason, *FailureReason} - RPC_REASONS
 
 
 def test_an_instance_whose_actor_is_anothers_says_that_this_one_has_to_go_first() -> None:
     with pytest.raises(OperationError) as caught:
-        troubled(DELETE, Trouble.OTHERS)()
+        with_fault(DELETE, Trouble.OTHERS)()
     assert re.fullmatch(
         r"see who made that Actor, and once it is gone delete the instance `[0-9a-f-]{36}`,"
         r" and create one with another `request_id`",
@@ -216,7 +218,7 @@ def test_an_instance_whose_actor_is_anothers_says_that_this_one_has_to_go_first(
 
 def test_an_instance_whose_actor_crashed_says_where_it_is_told_why() -> None:
     with pytest.raises(OperationError) as caught:
-        troubled(SUSPEND, Trouble.CRASHED)()
+        with_fault(SUSPEND, Trouble.CRASHED)()
     assert caught.value.hint.startswith(
         "see why in the log of the server or of Substrate, delete the instance"
     )

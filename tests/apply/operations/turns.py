@@ -1,4 +1,4 @@
-"""Threads that go one at a time, and change where the test says: between two calls, or where one waits."""
+"""A deterministic scheduler that runs one thread at a time."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _TICK = 0.05
 
 @dataclass(eq=False)
 class Turn:
-    """One thread: how it goes on, and how far it is."""
+    """The state of one scheduled thread."""
 
     act: Callable[[], object]
     go: Semaphore = field(default_factory=lambda: Semaphore(0))
@@ -26,7 +26,7 @@ class Turn:
 
 
 class Turns:
-    """Has threads take turns; `point` is where one may be interrupted."""
+    """Switches between threads when they call `point` or wait on the clock."""
 
     def __init__(self, seconds: Seconds) -> None:
         self._seconds = seconds
@@ -34,33 +34,34 @@ class Turns:
         self._turns: dict[Thread, Turn] = {}
 
     def run(self, acts: list[Callable[[], object]], changes: list[tuple[int, int]]) -> list[object]:
-        """What the acts give, or the exceptions they end with.
+        """Run `acts` and return their results or exceptions.
 
-        A change is an act and for how many steps it goes on; after the last, each goes on until it waits.
+        `changes` lists `(act index, step count)` pairs to run first. The acts then alternate until all
+        finish.
         """
         turns = [Turn(act) for act in acts]
         for turn in turns:
-            turn.thread = Thread(target=self._live, args=(turn,), daemon=True)
+            turn.thread = Thread(target=self._run_thread, args=(turn,), daemon=True)
             self._turns[turn.thread] = turn
             turn.thread.start()
         for number, steps in changes:
-            self._go_on(turns[number], steps)
+            self._advance(turns[number], steps)
         for _ in range(1000):
             for turn in turns:
-                self._go_on(turn, 1000)
+                self._advance(turn, 1000)
             if all(turn.done for turn in turns):
                 return [turn.given for turn in turns]
-        raise AssertionError("they wait for each other")
+        raise AssertionError("deadlock")
 
     def point(self, _moment: str = "", _call: str = "") -> None:
-        """Somebody else may come first."""
+        """Yield control to the scheduler."""
         turn = self._turns.get(current_thread())
         if turn is not None:
             self._main.release()
             turn.go.acquire()
 
     def clock(self) -> Clock:
-        """Time passes while one waits, which is when others go on."""
+        """Return a clock whose waits let other threads run."""
         clock = self._seconds.clock()
         return Clock(clock.utc, clock.monotonic, self._wait, clock.jitter)
 
@@ -74,7 +75,7 @@ class Turns:
         turn.waiting = False
         return event.is_set()
 
-    def _go_on(self, turn: Turn, steps: int) -> None:
+    def _advance(self, turn: Turn, steps: int) -> None:
         turn.waiting = False
         while steps and not turn.done and not turn.waiting:
             turn.go.release()
@@ -82,11 +83,11 @@ class Turns:
             steps -= 1
             turn.steps += 1
 
-    def _live(self, turn: Turn) -> None:
+    def _run_thread(self, turn: Turn) -> None:
         turn.go.acquire()
         try:
             turn.given = turn.act()
-        except BaseException as error:  # which the test looks at
+        except BaseException as error:  # Returned to the test.
             turn.given = error
         turn.done = True
         self._main.release()

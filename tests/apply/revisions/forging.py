@@ -1,4 +1,4 @@
-"""Files of a hostile committer: every digest fits, and kagent-render never wrote them."""
+"""Forge locks and manifests that have valid digests, as a hostile committer could."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.apply.revisions.world import HARNESS, NAMESPACE, Edit, directory, loc
 
 
 def sealed(name: str, change: Callable[[Lock], Lock]) -> Edit:
-    """Another lock with the digest that it has to have."""
+    """Return an edit that changes a lock and recomputes its digest."""
 
     def edit(files: dict[str, Any]) -> None:
         files[lock_of(name)] = dump_lock(seal_lock(change(read(name, files)))).encode()
@@ -28,7 +28,7 @@ def sealed(name: str, change: Callable[[Lock], Lock]) -> Edit:
 
 
 def forged(name: str, change: Callable[[dict[str, Any]], None]) -> Edit:
-    """Another spec of the root's manifest, with the file name and the lock that belong to it."""
+    """Return an edit that changes the root manifest's spec and updates its name and lock to match."""
 
     def edit(files: dict[str, Any]) -> None:
         lock = read(name, files)

@@ -1,4 +1,4 @@
-"""A repository in memory with objects as Git has them: many commits in no time."""
+"""A fast in-memory repository that stores real Git objects."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _MODES = {"file": b"100644", "program": b"100755", "link": b"120000", "submodule
 
 @dataclass
 class MemoryRepository:
-    """Commits to one branch; `away` makes a server of it that does not answer, `lost` lacks some objects."""
+    """A single-branch repository. Set `away` to simulate an outage, or `lost` to hide objects."""
 
     branch: str = ""
     objects: dict[str, tuple[str, bytes]] = field(default_factory=dict)
@@ -29,7 +29,7 @@ class MemoryRepository:
         return "`main` of a test"
 
     def commit(self, files: Files, parent: str | None = "") -> str:
-        """Commit exactly some files; onto the tip, another parent, or None: as a first commit."""
+        """Commit exactly `files`. The parent defaults to the tip; None creates a root commit."""
         before = self.branch if parent == "" else parent
         nested: dict[str, Any] = {}
         for path, content in files.items():

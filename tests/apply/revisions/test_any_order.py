@@ -1,4 +1,4 @@
-"""Whatever is committed in whatever order, whenever it is read: each pair has its newest good revision."""
+"""Test revision selection under random sequences of commits, polls and restarts."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ STATES = st.sampled_from([*GOOD, *GOOD, BROKEN, BROKEN, GONE])
 
 @dataclass(frozen=True)
 class Step:
-    """One commit: the state of each pair, whether their list is broken, and whether it is read at once."""
+    """One commit: each pair's state, whether the kustomization is broken, and whether the index polls it."""
 
     states: tuple[int | str, ...]
     unlisted: bool
@@ -65,7 +65,7 @@ def expected(steps: list[Step]) -> dict[str, int | None]:
 
 @settings(max_examples=15, deadline=None)
 @given(STEPS)
-def test_each_pair_has_its_newest_good_revision(steps: list[Step]) -> None:
+def test_each_pair_serves_latest_valid_revision(steps: list[Step]) -> None:
     editions = [edition(number + 1) for number in GOOD]
     with tempfile.TemporaryDirectory() as place:
         upstream = MemoryRepository()

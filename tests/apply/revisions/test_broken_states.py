@@ -1,4 +1,4 @@
-"""Whatever is wrong with a commit: its own pairs go on with what they served, all others with what is new."""
+"""Test that invalid or forged files affect only their own pairs."""
 
 from __future__ import annotations
 
@@ -38,18 +38,18 @@ LOCK = lock_of("researcher")
 CONFIG = "kagent-render.yaml"
 
 
-def putting(path: str, content: bytes | Node) -> Edit:
+def put_file(path: str, content: bytes | Node) -> Edit:
     return lambda files: files.update({path: content})
 
 
-def without(path: str) -> Edit:
+def remove_file(path: str) -> Edit:
     def edit(files: dict[str, Any]) -> None:
         del files[path]
 
     return edit
 
 
-def replacing(path: str, old: bytes, new: bytes) -> Edit:
+def replace_text(path: str, old: bytes, new: bytes) -> Edit:
     def edit(files: dict[str, Any]) -> None:
         assert old in files[path]
         files[path] = files[path].replace(old, new, 1)
@@ -71,8 +71,8 @@ def manifest(change: Callable[[bytes], bytes | Node | None]) -> Edit:
     return edit
 
 
-def everything_of(name: str, gone: str = "") -> Edit:
-    """A pair's folder without the files whose names begin with `gone`."""
+def remove_pair_files(name: str, gone: str = "") -> Edit:
+    """Return an edit that removes a pair's files whose names start with `gone`."""
 
     def edit(files: dict[str, Any]) -> None:
         for path in [path for path in files if path.startswith(f"{directory(name)}/{gone}")]:
@@ -97,12 +97,12 @@ def labelled(lock: Lock, count: int) -> tuple[LockedTemplate, ...]:
 def another_root(files: dict[str, Any]) -> None:
     files |= {f"other/{path}": data for path, data in files.items()}
     for name in ("coordinator", "reviewer"):
-        everything_of(name)(_Below(files, "other/"))
+        remove_pair_files(name)(_PrefixView(files, "other/"))
     files[f"other/{OUTPUT}/kustomization.yaml"] = kustomization(f"{HARNESS}/incident-researcher")
 
 
-class _Below(dict[str, Any]):
-    """A copy's files as if it were the root, to take some away."""
+class _PrefixView(dict[str, Any]):
+    """A view of the files under a prefix. Deletions apply to the underlying mapping."""
 
     def __init__(self, files: dict[str, Any], prefix: str) -> None:
         super().__init__(
@@ -125,30 +125,30 @@ def with_boundaries(change: Callable[[Lock], Any]) -> Edit:
     return sealed("researcher", lambda lock: dataclasses.replace(lock, boundaries=change(lock)))
 
 
-def big(spec: dict[str, Any]) -> None:
+def unpin_pause_image(spec: dict[str, Any]) -> None:
     spec["pauseImage"] = "registry.example.com/pause:latest"
 
 
 BROKEN: dict[str, tuple[Edit, frozenset[str], str]] = {
-    "conflict markers": (putting(LOCK, b"<<<<<<< ours\nspec: {}\n"), ONE, "conflict markers"),
-    "hand edit": (replacing(LOCK, b"name: incident", b"name: accident"), ONE, "does not name"),
-    "edited prompt": (replacing(LOCK, b"    text: Inv", b"    text: Dev"), ONE, "the lock was edited"),
-    "newer schema": (replacing(LOCK, b"version: 1", b"version: 2"), ONE, "newer kagent-render"),
-    "not YAML": (putting(LOCK, b"\0{"), ONE, "not YAML"),
-    "deep YAML": (putting(LOCK, b"[" * 100_000), ONE, "the lock is not YAML"),
-    "huge lock": (putting(LOCK, b" " * (9 << 20)), ONE, "is larger than 8 MiB"),
+    "conflict markers": (put_file(LOCK, b"<<<<<<< ours\nspec: {}\n"), ONE, "conflict markers"),
+    "hand edit": (replace_text(LOCK, b"name: incident", b"name: accident"), ONE, "does not name"),
+    "edited prompt": (replace_text(LOCK, b"    text: Inv", b"    text: Dev"), ONE, "the lock was edited"),
+    "newer schema": (replace_text(LOCK, b"version: 1", b"version: 2"), ONE, "newer kagent-render"),
+    "not YAML": (put_file(LOCK, b"\0{"), ONE, "not YAML"),
+    "deep YAML": (put_file(LOCK, b"[" * 100_000), ONE, "the lock is not YAML"),
+    "huge lock": (put_file(LOCK, b" " * (9 << 20)), ONE, "is larger than 8 MiB"),
     "lock is a link": (
-        putting(LOCK, link("../incident-reviewer/revision.lock.yaml")),
+        put_file(LOCK, link("../incident-reviewer/revision.lock.yaml")),
         ONE,
         "no regular file",
     ),
-    "lock is a submodule": (putting(LOCK, submodule()), ONE, "no regular file"),
+    "lock is a submodule": (put_file(LOCK, submodule()), ONE, "no regular file"),
     "lock of another pair": (
         lambda files: files.update({LOCK: files[lock_of("reviewer")]}),
         ONE,
         "is that of",
     ),
-    "carriage returns": (replacing(LOCK, b"\n", b"\r\n"), ONE, "carriage returns"),
+    "carriage returns": (replace_text(LOCK, b"\n", b"\r\n"), ONE, "carriage returns"),
     "manifest missing": (manifest(lambda _: None), ONE, "is missing"),
     "manifest of another spec": (manifest(lambda data: data.replace(b":80", b":81", 1)), ONE, "another spec"),
     "manifest with other labels": (
@@ -165,13 +165,13 @@ BROKEN: dict[str, tuple[Edit, frozenset[str], str]] = {
     "manifest is a submodule": (manifest(lambda _: submodule()), ONE, "no regular file"),
     "manifests are a submodule": (
         both(
-            everything_of("researcher", "actortemplates"),
-            putting(f"{directory('researcher')}/actortemplates", submodule()),
+            remove_pair_files("researcher", "actortemplates"),
+            put_file(f"{directory('researcher')}/actortemplates", submodule()),
         ),
         ONE,
         "is missing",
     ),
-    "forged: no pinned image": (forged("researcher", big), ONE, "`spec.pauseImage`"),
+    "forged: no pinned image": (forged("researcher", unpin_pause_image), ONE, "`spec.pauseImage`"),
     "forged: unknown field": (
         forged("researcher", lambda spec: spec.update(hostPath="/")),
         ONE,
@@ -194,30 +194,30 @@ BROKEN: dict[str, tuple[Edit, frozenset[str], str]] = {
         ONE,
         "newer kagent-apply",
     ),
-    "pair's folder missing": (everything_of("researcher"), ONE, "no folder"),
+    "pair's folder missing": (remove_pair_files("researcher"), ONE, "no folder"),
     "pair's folder is a link": (
-        both(everything_of("researcher"), putting(directory("researcher"), link("incident-reviewer"))),
+        both(remove_pair_files("researcher"), put_file(directory("researcher"), link("incident-reviewer"))),
         ONE,
         "no folder",
     ),
     "two roots": (another_root, ONE, "`.` and `other`"),
     "namespace's kustomization in conflict": (
-        putting(f"{OUTPUT}/kustomization.yaml", b"<<<<<<< ours\n"),
+        put_file(f"{OUTPUT}/kustomization.yaml", b"<<<<<<< ours\n"),
         ALL,
         "does not hold one object",
     ),
-    "namespace's kustomization missing": (without(f"{OUTPUT}/kustomization.yaml"), ALL, "has no"),
-    "kustomization is a list": (putting(f"{OUTPUT}/kustomization.yaml", b"- a\n"), ALL, "one object"),
-    "output's kustomization missing": (without("rendered/kustomization.yaml"), ALL, "has locks and no"),
+    "namespace's kustomization missing": (remove_file(f"{OUTPUT}/kustomization.yaml"), ALL, "has no"),
+    "kustomization is a list": (put_file(f"{OUTPUT}/kustomization.yaml", b"- a\n"), ALL, "one object"),
+    "output's kustomization missing": (remove_file("rendered/kustomization.yaml"), ALL, "has locks and no"),
     "output's kustomization is a link": (
-        putting("rendered/kustomization.yaml", link("x")),
+        put_file("rendered/kustomization.yaml", link("x")),
         ALL,
         "no regular file",
     ),
-    "RenderConfig in conflict": (putting(CONFIG, b"=======\n>>>>>>> theirs\n"), ALL, CONFIG),
-    "RenderConfig of another kind": (putting(CONFIG, b"kind: Other\n"), ALL, "is no `RenderConfig`"),
-    "RenderConfig's output leads out": (
-        putting(
+    "RenderConfig in conflict": (put_file(CONFIG, b"=======\n>>>>>>> theirs\n"), ALL, CONFIG),
+    "RenderConfig of another kind": (put_file(CONFIG, b"kind: Other\n"), ALL, "is no `RenderConfig`"),
+    "RenderConfig's output escapes the root": (
+        put_file(
             CONFIG, b"apiVersion: render.kagent.dev/v1alpha1\nkind: RenderConfig\nspec: {output: ../x}\n"
         ),
         ALL,
@@ -227,9 +227,7 @@ BROKEN: dict[str, tuple[Edit, frozenset[str], str]] = {
 
 
 @pytest.mark.parametrize("case", BROKEN)
-def test_what_is_broken_stays_with_what_served_until_it_is_mended_and_stops_no_other(
-    case: str, tmp_path: Path
-) -> None:
+def test_broken_pair_serves_previous_revision_until_fixed(case: str, tmp_path: Path) -> None:
     edit, broken, said = BROKEN[case]
     first, second = edition(1), edition(2)
     upstream = MemoryRepository()
@@ -258,21 +256,21 @@ def without_output(files: dict[str, Any]) -> None:
 
 WITHDRAWN: dict[str, tuple[Edit, frozenset[str]]] = {
     "not listed in its namespace": (
-        putting(
+        put_file(
             f"{OUTPUT}/kustomization.yaml",
             kustomization(f"{HARNESS}/incident-coordinator", f"{HARNESS}/incident-reviewer"),
         ),
         ONE,
     ),
-    "namespace not listed": (putting("rendered/kustomization.yaml", kustomization("other")), ALL),
-    "only what retention keeps": (without(LOCK), ONE),
+    "namespace not listed": (put_file("rendered/kustomization.yaml", kustomization("other")), ALL),
+    "only retained manifests": (remove_file(LOCK), ONE),
     "no output": (without_output, ALL),
-    "no RenderConfig": (without(CONFIG), ALL),
+    "no RenderConfig": (remove_file(CONFIG), ALL),
 }
 
 
 @pytest.mark.parametrize("case", WITHDRAWN)
-def test_a_pair_that_is_no_longer_listed_is_not_served(case: str, tmp_path: Path) -> None:
+def test_unlisted_pair_is_withdrawn(case: str, tmp_path: Path) -> None:
     edit, gone = WITHDRAWN[case]
     first, second = edition(1), edition(2)
     upstream = MemoryRepository()
@@ -285,20 +283,20 @@ def test_a_pair_that_is_no_longer_listed_is_not_served(case: str, tmp_path: Path
     assert running.restart().serving(first, second) == expected
     answer = running.index.serving(agent("researcher"))
     assert isinstance(answer, NotServed)
-    assert "is committed at the ref that is served" in answer.message
+    assert "is committed" in answer.message
 
 
-def test_a_directory_is_listed_in_every_spelling_that_kustomize_takes(tmp_path: Path) -> None:
+def test_resource_paths_are_normalized(tmp_path: Path) -> None:
     upstream = MemoryRepository()
-    listed = putting(f"{OUTPUT}/kustomization.yaml", kustomization(f"./{HARNESS}/incident-researcher/"))
+    listed = put_file(f"{OUTPUT}/kustomization.yaml", kustomization(f"./{HARNESS}/incident-researcher/"))
     upstream.commit(edited(edition(1), listed))
     running = Served(upstream, tmp_path / "kept").refresh()
     assert running.serving(edition(1)) == {"coordinator": None, "researcher": 0, "reviewer": None}
 
 
-def test_other_names_than_a_pair_can_have_are_no_pairs(tmp_path: Path) -> None:
+def test_ignores_invalid_pair_names(tmp_path: Path) -> None:
     names = ("../x/y", "a/b/c", "A/b", "kustomization.yaml/x", ".", "", "x/" + "y" * 300)
-    listed = putting(f"{OUTPUT}/kustomization.yaml", kustomization(*(f'"{name}"' for name in names)))
+    listed = put_file(f"{OUTPUT}/kustomization.yaml", kustomization(*(f'"{name}"' for name in names)))
     upstream = MemoryRepository()
     files = edited(edition(1), listed)
     upstream.commit({**files, "rendered/\udcff/x": b"", "docs/\udcfe.md": b""})
@@ -307,19 +305,17 @@ def test_other_names_than_a_pair_can_have_are_no_pairs(tmp_path: Path) -> None:
     assert not running.index.problem()
 
 
-def test_all_revisions_of_a_commit_together_are_bounded(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_total_revision_size_is_limited(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     files = edition(1)
     monkeypatch.setattr(reader, "MAX_SNAPSHOT_BYTES", len(files[lock_of("coordinator")]))
     upstream = MemoryRepository()
     upstream.commit(files)
     running = Served(upstream, tmp_path / "kept").refresh()
     assert running.serving(files) == {"coordinator": 0, "researcher": None, "reviewer": None}
-    assert "the revisions of the commit together take more than" in running.problem("reviewer")
+    assert "MiB in total" in running.problem("reviewer")
 
 
-def test_what_a_lock_says_is_what_is_served(tmp_path: Path) -> None:
+def test_served_revision_matches_lock(tmp_path: Path) -> None:
     for example in ("incident", "substrate-v0.4"):
         files = edition(1, example)
         upstream = MemoryRepository()
@@ -348,8 +344,7 @@ def with_rules(change: Callable[[Any], Any]) -> Edit:
     return sealed("researcher", edit)
 
 
-def naming(place: str) -> Edit:
-    """Egress rules whose credentials are elsewhere."""
+def move_credentials(place: str) -> Edit:
 
     def change(rules: Any) -> Any:
         text = json.dumps(rules).replace("/default/agent-team/", f"/default/{place}/")
@@ -360,7 +355,7 @@ def naming(place: str) -> Edit:
 
 
 FORGED: dict[str, tuple[Edit, str]] = {
-    "a variable that is none": (
+    "invalid variable": (
         forged(
             "researcher", lambda spec: spec["containers"][0]["env"].append({"name": "A", "valueFrom": {}})
         ),
@@ -372,15 +367,18 @@ FORGED: dict[str, tuple[Edit, str]] = {
         ),
         "containers[0].image",
     ),
-    "credentials of another namespace": (naming("payments"), "credential of another namespace"),
-    "credentials by a detour": (naming("agent-team/../payments"), "credential of another namespace"),
-    "no rules": (with_rules(lambda _: None), "has no rules"),
-    "rules that are none": (with_rules(lambda _: ({"allow": "all"},)), "is no policy"),
+    "credentials of another namespace": (move_credentials("payments"), "credential in another namespace"),
+    "credential path traversal": (
+        move_credentials("agent-team/../payments"),
+        "credential in another namespace",
+    ),
+    "no rules": (with_rules(lambda _: None), "are missing"),
+    "invalid rules": (with_rules(lambda _: ({"allow": "all"},)), "are invalid"),
 }
 
 
 @pytest.mark.parametrize("case", FORGED)
-def test_what_substrate_would_not_know_is_refused_though_its_digests_fit(case: str, tmp_path: Path) -> None:
+def test_rejects_forged_revision_with_valid_digests(case: str, tmp_path: Path) -> None:
     edit, said = FORGED[case]
     upstream = MemoryRepository()
     files = edition(1, "substrate-v0.4")

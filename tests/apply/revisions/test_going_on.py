@@ -1,4 +1,4 @@
-"""What serves across restarts, and what a process without any memory finds in the history."""
+"""Test the revision cache, history fallback and events."""
 
 from __future__ import annotations
 
@@ -31,29 +31,29 @@ NONE = dict.fromkeys(PAIRS)
 BROKEN = {lock_of("researcher"): b"broken"}
 
 
-def test_what_served_last_serves_from_the_start_of_the_next_process(tmp_path: Path) -> None:
+def test_cached_revision_is_served_after_restart(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
     running = Served(upstream, tmp_path / "kept").refresh()
     upstream.away = True
     restarted = running.restart()
     assert restarted.serving(edition(1)) == EVERY
-    assert restarted.problem("researcher") == "the ref has not been read since the start"
+    assert restarted.problem("researcher") == "the Git ref has not been read yet"
     assert restarted.refresh().serving(edition(1)) == EVERY
     assert "nobody answers" in restarted.index.problem()
-    assert restarted.substrate.asked  # its ActorTemplates may be gone since
+    assert restarted.substrate.asked  # Its ActorTemplates may have been deleted since.
 
 
-def test_without_memory_and_repository_nothing_serves_and_says_why(tmp_path: Path) -> None:
+def test_nothing_is_served_without_cache_or_repository(tmp_path: Path) -> None:
     running = Served(MemoryRepository(away=True), tmp_path / "kept")
     answer = running.index.serving(agent("researcher"))
     assert isinstance(answer, NotServed)
     assert answer.unknown
-    assert "has not been read since the start" in answer.message
+    assert "not been read" in answer.message
     answer = running.refresh().index.serving(agent("researcher"))
     assert isinstance(answer, NotServed)
     assert "nobody answers" in running.index.problem()
-    assert "of a test" not in answer.message + answer.hint  # callers are not told where the repository is
+    assert "of a test" not in answer.message + answer.hint  # The repository location is hidden.
 
 
 def change(where: str, to: Any) -> Callable[[Path], None]:
@@ -87,7 +87,7 @@ def elsewhere(path: Path) -> None:
         elsewhere,
     ],
 )
-def test_what_was_kept_is_verified_like_a_commit(tamper: Callable[[Path], None], tmp_path: Path) -> None:
+def test_tampered_cache_is_ignored(tamper: Callable[[Path], None], tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
     Served(upstream, tmp_path).refresh()
@@ -99,7 +99,7 @@ def test_what_was_kept_is_verified_like_a_commit(tamper: Callable[[Path], None],
     assert Served(upstream, tmp_path).serving(edition(1)) == NONE
 
 
-def test_a_directory_that_cannot_be_written_stops_nothing(tmp_path: Path) -> None:
+def test_unwritable_cache_does_not_prevent_serving(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
     (tmp_path / "kept").write_text("a file")
@@ -108,7 +108,7 @@ def test_a_directory_that_cannot_be_written_stops_nothing(tmp_path: Path) -> Non
     assert sum(isinstance(event, CacheWriteFailed) for event in running.events) == len(PAIRS)
 
 
-def test_a_write_that_was_cut_short_leaves_what_was_there(tmp_path: Path) -> None:
+def test_partial_cache_write_is_ignored(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
     Served(upstream, tmp_path).refresh()
@@ -116,7 +116,7 @@ def test_a_write_that_was_cut_short_leaves_what_was_there(tmp_path: Path) -> Non
     assert Served(upstream, tmp_path).serving(edition(1)) == EVERY
 
 
-def test_a_process_without_memory_finds_the_last_good_one_in_the_history(tmp_path: Path) -> None:
+def test_finds_last_valid_revision_in_history_without_cache(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
     upstream.commit(edition(2))
@@ -131,7 +131,7 @@ def test_a_process_without_memory_finds_the_last_good_one_in_the_history(tmp_pat
     assert Served(upstream, tmp_path / "late").refresh().serving(*editions) == beyond
 
 
-def test_a_good_one_between_two_readings_is_not_missed(tmp_path: Path) -> None:
+def test_finds_valid_revision_committed_between_polls(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
     running = Served(upstream, tmp_path / "kept").refresh()
@@ -142,7 +142,7 @@ def test_a_good_one_between_two_readings_is_not_missed(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("seen", [True, False])
-def test_what_was_withdrawn_does_not_come_back_broken(seen: bool, tmp_path: Path) -> None:
+def test_withdrawn_pair_is_not_restored_by_broken_commit(seen: bool, tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
     running = Served(upstream, tmp_path / "kept").refresh()
@@ -158,7 +158,7 @@ def test_what_was_withdrawn_does_not_come_back_broken(seen: bool, tmp_path: Path
         }
 
 
-def test_an_object_that_comes_later_is_read_without_another_commit(tmp_path: Path) -> None:
+def test_missing_object_is_retried_without_new_commit(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
     running = Served(upstream, tmp_path / "kept").refresh()
@@ -171,7 +171,7 @@ def test_an_object_that_comes_later_is_read_without_another_commit(tmp_path: Pat
     assert running.refresh().serving(edition(1), edition(2)) == dict.fromkeys(PAIRS, 1)
 
 
-def test_only_what_changed_is_read(tmp_path: Path) -> None:
+def test_reads_only_changed_files(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
     running = Served(upstream, tmp_path / "kept").refresh()
@@ -180,10 +180,10 @@ def test_only_what_changed_is_read(tmp_path: Path) -> None:
     kept = {path: data for path, data in edition(1).items() if "incident-reviewer/" not in path}
     upstream.commit({**kept, **changed, "docs/x.md": b"a change of no pair"})
     running.refresh()
-    assert len(upstream.read) == 2  # the lock and its one manifest
+    assert len(upstream.read) == 2  # The lock and its manifest.
 
 
-def test_labels_are_new_although_the_revision_is_not(tmp_path: Path) -> None:
+def test_label_change_applies_without_new_revision(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     files = edition(1)
     upstream.commit(files)
@@ -201,7 +201,7 @@ def test_labels_are_new_although_the_revision_is_not(tmp_path: Path) -> None:
         )
 
 
-def test_each_change_is_told_once(tmp_path: Path) -> None:
+def test_each_change_emits_one_event(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     first = upstream.commit(edition(1))
     running = Served(upstream, tmp_path / "kept").refresh().refresh()
@@ -227,7 +227,7 @@ def test_each_change_is_told_once(tmp_path: Path) -> None:
     assert set(running.events[1:]) == {PairWithdrawn(agent(name), last) for name in PAIRS}
 
 
-def test_each_time_that_the_ref_is_read_is_told(tmp_path: Path) -> None:
+def test_each_successful_poll_emits_event(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     running = Served(upstream, tmp_path / "kept").refresh()
     assert (running.reads, running.index.is_loaded) == (0, False)
@@ -236,12 +236,10 @@ def test_each_time_that_the_ref_is_read_is_told(tmp_path: Path) -> None:
     upstream.away = True
     assert (running.refresh().reads, running.index.is_loaded) == (2, True)
     restarted = running.restart().refresh()
-    assert (restarted.reads, restarted.index.is_loaded) == (0, True)  # by what served before
+    assert (restarted.reads, restarted.index.is_loaded) == (0, True)  # Loaded from the cache.
 
 
-def test_what_is_the_same_byte_for_byte_is_not_parsed_again(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_identical_files_are_not_verified_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
     running = Served(upstream, tmp_path / "kept").refresh()
@@ -259,7 +257,7 @@ def test_what_is_the_same_byte_for_byte_is_not_parsed_again(
     assert set(parsed) == {"incident-reviewer"}
 
 
-def test_pairs_that_do_not_serve_at_the_start_are_told_together(tmp_path: Path) -> None:
+def test_initial_sync_summarizes_failing_pairs(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     first = upstream.commit({**edition(1), **BROKEN})
     running = Served(upstream, tmp_path / "kept").refresh().refresh()

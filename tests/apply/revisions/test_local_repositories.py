@@ -1,4 +1,4 @@
-"""Real repositories on this machine, whole, damaged and hostile, and every way to name a commit."""
+"""Test the index against real local Git repositories, including corrupt and hostile ones."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from kagent_render.git.local import LocalRepository
 from tests.apply.revisions.world import PAIRS, Served, Upstream, directory, edition, local, lock_of
 from tests.artifacts.git.repositories import git
 
-pytestmark = pytest.mark.server
+pytestmark = pytest.mark.process
 
 EVERY = dict.fromkeys(PAIRS, 0)
 NONE = dict.fromkeys(PAIRS)
@@ -54,7 +54,7 @@ REFS: dict[str, tuple[str, Callable[[Upstream], object]]] = {
     ("case", "object_format"),
     [*((case, "sha1") for case in REFS), ("branch", "sha256"), ("packed tag", "sha256")],
 )
-def test_a_ref_leads_to_its_commit(case: str, object_format: str, tmp_path: Path) -> None:
+def test_resolves_ref(case: str, object_format: str, tmp_path: Path) -> None:
     ref, prepare = REFS[case]
     upstream = Upstream.make(tmp_path / "r", object_format)
     upstream.commit({"README": b"nothing yet"})
@@ -68,7 +68,7 @@ def test_a_ref_leads_to_its_commit(case: str, object_format: str, tmp_path: Path
 @pytest.mark.parametrize(
     "ref", ["", "a b", "..", "a..b", "refs/", "@{1}", "-x", "/x", "a\nb", "a~1", "x:y", ".", "a/"]
 )
-def test_what_no_ref_can_be_called_is_refused_at_once(ref: str) -> None:
+def test_rejects_invalid_ref_name(ref: str) -> None:
     with pytest.raises(ValueError, match="the ref is not the name"):
         LocalRepository(Path(), ref)
 
@@ -76,30 +76,30 @@ def test_what_no_ref_can_be_called_is_refused_at_once(ref: str) -> None:
 @pytest.mark.parametrize(
     ("location", "said"),
     [
-        ("ssh://git@example.com/x", "not fetched from"),
-        ("git://example.com/x", "not fetched from"),
-        ("ext::sh -c 'touch x'://", "neither a folder"),
-        ("file://elsewhere/x", "not fetched from"),
-        ("git@example.com:x/y", "neither a folder"),
-        ("example.com:x", "neither a folder"),
+        ("ssh://git@example.com/x", "unsupported URL scheme"),
+        ("git://example.com/x", "unsupported URL scheme"),
+        ("ext::sh -c 'touch x'://", "neither a local directory"),
+        ("file://elsewhere/x", "unsupported URL scheme"),
+        ("git@example.com:x/y", "neither a local directory"),
+        ("example.com:x", "neither a local directory"),
         ("https://reader:secret@example.com/x", "without credentials"),
         ("https://", "no URL"),
     ],
 )
-def test_what_is_no_place_to_read_from_is_refused_at_once(location: str, said: str) -> None:
+def test_rejects_unsupported_location(location: str, said: str) -> None:
     with pytest.raises(ValueError, match=said) as raised:
         open_repository(location, "main")
     assert "secret" not in str(raised.value)
 
 
-def test_a_file_url_is_a_directory(tmp_path: Path) -> None:
+def test_opens_file_url(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "a repository")
     upstream.commit(edition(1))
     location = f"file://{str(upstream.directory).replace(' ', '%20')}"
     assert Served(open_repository(location, "main"), tmp_path / "kept").refresh().serving(edition(1)) == EVERY
 
 
-def test_a_work_tree_is_never_read(tmp_path: Path) -> None:
+def test_ignores_working_tree_and_index(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
     for name, arguments in {"clone": ("clone", "-q"), "linked": ("worktree", "add", "-q", "-b", "x")}.items():
@@ -112,7 +112,7 @@ def test_a_work_tree_is_never_read(tmp_path: Path) -> None:
         assert (served.index.problem(), served.serving(edition(1))) == ("", EVERY)
 
 
-def test_a_directory_that_is_not_there_is_no_part_of_the_repository_above_it(tmp_path: Path) -> None:
+def test_missing_directory_does_not_fall_back_to_parent_repository(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
     git(upstream.directory, "clone", "-q", ".", str(tmp_path / "clone"))
@@ -121,7 +121,7 @@ def test_a_directory_that_is_not_there_is_no_part_of_the_repository_above_it(tmp
     assert not served.index.pairs()
 
 
-def test_alternates_are_read(tmp_path: Path) -> None:
+def test_reads_alternates(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
     git(upstream.directory, "clone", "-q", "--shared", "--bare", ".", str(tmp_path / "shared"))
@@ -129,7 +129,7 @@ def test_alternates_are_read(tmp_path: Path) -> None:
     assert served.serving(edition(1)) == EVERY
 
 
-def test_a_shallow_repository_serves_what_it_has(tmp_path: Path) -> None:
+def test_shallow_repository_uses_available_history(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
     upstream.commit({**edition(2), lock_of("researcher"): b"broken"})
@@ -141,7 +141,7 @@ def test_a_shallow_repository_serves_what_it_has(tmp_path: Path) -> None:
     assert whole.serving(edition(1), edition(2)) == {"coordinator": 1, "researcher": 0, "reviewer": 1}
 
 
-def gone(upstream: Upstream) -> None:
+def deleted_ref(upstream: Upstream) -> None:
     upstream.git("update-ref", "-d", "refs/heads/main")
 
 
@@ -149,25 +149,27 @@ def unreadable(upstream: Upstream) -> None:
     shutil.rmtree(upstream.directory)
 
 
-def to_nothing(upstream: Upstream) -> None:
+def dangling_ref(upstream: Upstream) -> None:
     (upstream.directory / "refs/heads/main").write_text("1" * 40 + "\n")
 
 
-def to_a_blob(upstream: Upstream) -> None:
+def ref_to_blob(upstream: Upstream) -> None:
     blob = upstream.git("hash-object", "-w", "--stdin", stdin=b"x")
     (upstream.directory / "refs/heads/main").write_text(f"{blob}\n")
 
 
-def in_circles(upstream: Upstream) -> None:
+def circular_ref(upstream: Upstream) -> None:
     (upstream.directory / "refs/heads/main").write_text("ref: refs/heads/main\n")
 
 
-def of_the_future(upstream: Upstream) -> None:
+def unknown_format(upstream: Upstream) -> None:
     upstream.git("config", "core.repositoryformatversion", "9")
 
 
-@pytest.mark.parametrize("lose", [gone, unreadable, to_nothing, to_a_blob, in_circles, of_the_future])
-def test_without_a_ref_everything_goes_on(lose: Callable[[Upstream], None], tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    "lose", [deleted_ref, unreadable, dangling_ref, ref_to_blob, circular_ref, unknown_format]
+)
+def test_keeps_serving_when_ref_is_unreadable(lose: Callable[[Upstream], None], tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
     running = local(upstream, tmp_path / "kept").refresh()
@@ -193,29 +195,26 @@ def garbage(place: Path) -> None:
     place.write_bytes(b"garbage")
 
 
-def another(place: Path) -> None:
+def wrong_content(place: Path) -> None:
     place.write_bytes(zlib.compress(b"blob 3\0abc"))
 
 
-def without_end(place: Path) -> None:
+def oversized(place: Path) -> None:
     place.write_bytes(zlib.compress(b"blob 99999999999\0" + b"\0" * (64 << 20)))
 
 
-def of_another_kind(place: Path) -> None:
+def wrong_type(place: Path) -> None:
     place.write_bytes(zlib.compress(b"tree 0\0"))
 
 
 @pytest.mark.parametrize(
     ("what", "damage"),
     [
-        *(
-            (lock_of("researcher"), each)
-            for each in (missing, garbage, another, without_end, of_another_kind)
-        ),
-        *((directory("researcher"), each) for each in (missing, another, without_end)),
+        *((lock_of("researcher"), each) for each in (missing, garbage, wrong_content, oversized, wrong_type)),
+        *((directory("researcher"), each) for each in (missing, wrong_content, oversized)),
     ],
 )
-def test_a_damaged_object_keeps_only_its_own_pair(
+def test_corrupt_object_affects_only_its_pair(
     what: str, damage: Callable[[Path], None], tmp_path: Path
 ) -> None:
     upstream = Upstream.make(tmp_path / "r")
@@ -231,12 +230,12 @@ def test_a_damaged_object_keeps_only_its_own_pair(
     assert running.refresh().serving(first, second) == {"coordinator": 1, "researcher": 0, "reviewer": 1}
     place.unlink(missing_ok=True)
     place.write_bytes(whole)
-    if damage is without_end and what != directory("researcher"):
-        return  # what is too large by its own word is not read again
+    if damage is oversized and what != directory("researcher"):
+        return  # A blob that declares an excessive size is not read again.
     assert running.refresh().serving(first, second) == dict.fromkeys(PAIRS, 1)
 
 
-def test_a_damaged_pack_keeps_what_served(tmp_path: Path) -> None:
+def test_keeps_serving_when_pack_is_corrupt(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
     running = local(upstream, tmp_path / "kept").refresh()
@@ -251,7 +250,7 @@ def test_a_damaged_pack_keeps_what_served(tmp_path: Path) -> None:
     assert "damaged" in running.index.problem()
 
 
-def test_a_tree_that_holds_itself_again_and_again_ends(tmp_path: Path) -> None:
+def test_tree_bomb_hits_directory_limit(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
     running = local(upstream, tmp_path / "kept").refresh()
@@ -265,10 +264,10 @@ def test_a_tree_that_holds_itself_again_and_again_ends(tmp_path: Path) -> None:
     made = upstream.git(*author, "commit-tree", "-m", "x", "-p", "main", bomb)
     upstream.git("update-ref", "refs/heads/main", made)
     assert running.refresh().serving(edition(1)) == EVERY
-    assert ListingProblem("the commit has more than 200,000 folders", made) in running.events
+    assert ListingProblem("the commit has more than 200,000 directories", made) in running.events
 
 
-def test_a_forced_push_is_followed(tmp_path: Path) -> None:
+def test_follows_force_push(tmp_path: Path) -> None:
     editions = [edition(number) for number in (1, 2, 3)]
     upstream = Upstream.make(tmp_path / "r")
     first = upstream.commit(editions[0])

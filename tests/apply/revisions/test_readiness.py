@@ -1,4 +1,4 @@
-"""A revision serves once Substrate has its ActorTemplates; until then, what served before does."""
+"""Test that a revision is served only after Substrate has prepared its ActorTemplates."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ from tests.apply.revisions.memory import MemoryRepository
 from tests.apply.revisions.world import PAIRS, Clock, Served, Substrate, agent, edition, revision
 
 EVERY = dict.fromkeys(PAIRS, 0)
-AWAY = DriverUnavailableError("nobody answers", "try again")
+UNAVAILABLE = DriverUnavailableError("nobody answers", "try again")
 DENIED = DriverDeniedError("it has no role", "give it one")
-REFUSED = DriverRejectedError("the template differs", "render again")
+REJECTED = DriverRejectedError("the template differs", "render again")
 WAIT_SECONDS = 60.0
 
 
 def waiting_for(answer: bool | Exception, tmp_path: Path) -> tuple[Served, MemoryRepository, str]:
-    """A process that serves edition 1, and of whose second edition Substrate says something of one pair."""
+    """Serve edition 1, then commit edition 2 with `answer` as one pair's prepare result."""
     upstream = MemoryRepository()
     upstream.commit(edition(1))
     running = Served(upstream, tmp_path / "kept").refresh()
@@ -45,14 +45,14 @@ STALLED = {"coordinator": 1, "researcher": 0, "reviewer": 1}
 @pytest.mark.parametrize(
     ("answer", "said"),
     [
-        (False, "its ActorTemplates are not ready yet"),
-        (AWAY, "Substrate cannot be asked: nobody answers"),
-        (DENIED, "Substrate does not let this service make it: it has no role"),
-        (REFUSED, "Substrate refuses it: the template differs"),
-        (RuntimeError("a token that is secret"), "it failed unexpectedly with `RuntimeError`"),
+        (False, "not ready yet"),
+        (UNAVAILABLE, "unavailable: nobody answers"),
+        (DENIED, "denied access: it has no role"),
+        (REJECTED, "rejected the revision: the template differs"),
+        (RuntimeError("a token that is secret"), "unexpected `RuntimeError`"),
     ],
 )
-def test_what_is_not_ready_does_not_serve(answer: bool | Exception, said: str, tmp_path: Path) -> None:
+def test_unready_revision_is_not_served(answer: bool | Exception, said: str, tmp_path: Path) -> None:
     running, _, newest = waiting_for(answer, tmp_path)
     assert running.serving(edition(1), edition(2)) == STALLED
     assert running.problem("researcher").endswith(said)
@@ -64,24 +64,21 @@ def test_what_is_not_ready_does_not_serve(answer: bool | Exception, said: str, t
 @pytest.mark.parametrize(
     ("answer", "hint"),
     [
-        *(
-            (waits, "wait until it is prepared, and ask for the same again")
-            for waits in (False, AWAY, DENIED)
-        ),
-        (REFUSED, "correct that, and commit it"),
+        *((waits, "retry") for waits in (False, UNAVAILABLE, DENIED)),
+        (REJECTED, "fix"),
     ],
 )
-def test_who_may_only_wait_is_told_to(answer: bool | Exception, hint: str, tmp_path: Path) -> None:
+def test_hint_distinguishes_waiting_from_fixing(answer: bool | Exception, hint: str, tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
     running = Served(upstream, tmp_path / "kept")
     running.substrate.answers[revision("researcher", edition(1))] = answer
     found = running.refresh().index.serving(agent("researcher"))
     assert isinstance(found, NotServed)
-    assert (found.hint, found.unknown) == (hint, False)
+    assert (found.hint.split()[0], found.unknown) == (hint, False)
 
 
-def test_what_substrate_was_not_asked_for_yet_is_not_known(tmp_path: Path) -> None:
+def test_status_is_unknown_before_first_prepare(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
     running = Served(upstream, tmp_path / "kept")
@@ -89,11 +86,11 @@ def test_what_substrate_was_not_asked_for_yet_is_not_known(tmp_path: Path) -> No
     found = running.index.serving(agent("researcher"))
     assert isinstance(found, NotServed)
     assert found.unknown
-    assert found.message.endswith("its ActorTemplates have not been asked for yet")
+    assert found.message.endswith("not been prepared yet")
 
 
-@pytest.mark.parametrize("answer", [False, AWAY, DENIED, RuntimeError("x")])
-def test_it_is_tried_again_after_longer_and_longer_pauses(answer: bool | Exception, tmp_path: Path) -> None:
+@pytest.mark.parametrize("answer", [False, UNAVAILABLE, DENIED, RuntimeError("x")])
+def test_retries_with_exponential_backoff(answer: bool | Exception, tmp_path: Path) -> None:
     running, _, newest = waiting_for(answer, tmp_path)
     for tries in range(10):
         asked = running.substrate.asked.count(newest)
@@ -108,8 +105,8 @@ def test_it_is_tried_again_after_longer_and_longer_pauses(answer: bool | Excepti
     assert running.problem("researcher") == ""
 
 
-def test_a_refusal_holds_until_there_is_another_commit(tmp_path: Path) -> None:
-    running, upstream, _ = waiting_for(REFUSED, tmp_path)
+def test_rejected_revision_is_retried_on_next_commit(tmp_path: Path) -> None:
+    running, upstream, _ = waiting_for(REJECTED, tmp_path)
     running.substrate.answers.clear()
     running.clock.now += 10 * MAX_RETRY_SECONDS
     assert running.refresh().serving(edition(1), edition(2)) == STALLED
@@ -117,10 +114,8 @@ def test_a_refusal_holds_until_there_is_another_commit(tmp_path: Path) -> None:
     assert running.refresh().serving(edition(1), edition(2)) == dict.fromkeys(PAIRS, 1)
 
 
-@pytest.mark.parametrize("answer", [False, REFUSED])
-def test_a_retry_asks_at_once_for_what_is_not_ready_and_for_nothing_else(
-    answer: bool | Exception, tmp_path: Path
-) -> None:
+@pytest.mark.parametrize("answer", [False, REJECTED])
+def test_retry_prepares_only_unready_revisions(answer: bool | Exception, tmp_path: Path) -> None:
     running, _, newest = waiting_for(answer, tmp_path)
     running.substrate.asked.clear()
     assert running.refresh().substrate.asked == []
@@ -130,7 +125,7 @@ def test_a_retry_asks_at_once_for_what_is_not_ready_and_for_nothing_else(
     assert len(running.substrate.asked) == 1
 
 
-def test_what_is_ready_is_not_asked_for_again(tmp_path: Path) -> None:
+def test_ready_revision_is_not_prepared_again(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
     running = Served(upstream, tmp_path / "kept").refresh()
@@ -140,8 +135,8 @@ def test_what_is_ready_is_not_asked_for_again(tmp_path: Path) -> None:
     assert sorted(running.substrate.asked) == sorted(revision(name, edition(1)) for name in PAIRS)
 
 
-def test_a_revision_of_another_generation_is_a_problem_of_its_pair(tmp_path: Path) -> None:
-    class OneGeneration(Substrate):
+def test_wrong_target_is_reported_as_pair_problem(tmp_path: Path) -> None:
+    class SingleTarget(Substrate):
         def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
             if revision.target != "ateapi/v0.4":
                 raise DriverRejectedError(f"this Substrate takes no `{revision.target}`", "render for it")
@@ -149,21 +144,21 @@ def test_a_revision_of_another_generation_is_a_problem_of_its_pair(tmp_path: Pat
 
     upstream = MemoryRepository()
     upstream.commit(edition(1))
-    running = Served(upstream, tmp_path / "kept", OneGeneration()).refresh()
+    running = Served(upstream, tmp_path / "kept", SingleTarget()).refresh()
     assert running.serving(edition(1)) == dict.fromkeys(PAIRS)
     assert "takes no `ate.dev/v1alpha1`" in running.problem("researcher")
     upstream.commit(edition(1, "substrate-v0.4"))
     assert running.refresh().serving(edition(1, "substrate-v0.4")) == EVERY
 
 
-def made_up(number: int) -> PreparedRevision:
+def fake_revision(number: int) -> PreparedRevision:
     return PreparedRevision(AgentName("a", "h", f"t{number}"), f"sha256:{number:064}", "ateapi/v0.4", {}, ())
 
 
-def test_while_substrate_is_away_it_is_not_asked_for_every_pair() -> None:
-    substrate, clock = Substrate(default=AWAY), Clock()
+def test_all_pairs_back_off_during_outage() -> None:
+    substrate, clock = Substrate(default=UNAVAILABLE), Clock()
     readiness = ReadinessTracker(substrate, clock, 1.0)
-    wanted = {made_up(number).agent: made_up(number) for number in range(100)}
+    wanted = {fake_revision(number).agent: fake_revision(number) for number in range(100)}
     asked = []
     for _ in range(3):
         list(readiness.prepare_due(wanted, "c"))
@@ -174,20 +169,20 @@ def test_while_substrate_is_away_it_is_not_asked_for_every_pair() -> None:
         assert due > clock.now
         clock.now = due
     assert asked == [PREPARE_WORKERS, 2 * PREPARE_WORKERS, 3 * PREPARE_WORKERS]
-    assert len(set(substrate.asked)) == 3 * PREPARE_WORKERS  # those that failed wait behind the others
+    assert len(set(substrate.asked)) == 3 * PREPARE_WORKERS  # Failed pairs move to the back of the queue.
     substrate.default = True
     clock.now += MAX_RETRY_SECONDS
     assert len(list(readiness.prepare_due(wanted, "c"))) == len(wanted)
     assert readiness.next_due() is None
 
 
-def test_failures_of_some_keep_no_other_from_being_asked() -> None:
-    wanted = {made_up(number).agent: made_up(number) for number in range(100)}
-    substrate = Substrate({made_up(number).revision: AWAY for number in range(0, 100, 2)})
+def test_isolated_failures_do_not_block_other_pairs() -> None:
+    wanted = {fake_revision(number).agent: fake_revision(number) for number in range(100)}
+    substrate = Substrate({fake_revision(number).revision: UNAVAILABLE for number in range(0, 100, 2)})
     assert len(list(ReadinessTracker(substrate, Clock(), 1.0).prepare_due(wanted, "c"))) == len(wanted)
 
 
-def test_the_index_answers_while_it_loads_and_follows_a_poke(tmp_path: Path) -> None:
+def test_queries_do_not_block_and_refresh_can_be_requested(tmp_path: Path) -> None:
     asked, go_on = threading.Event(), threading.Event()
 
     class Slow(Substrate):
@@ -224,7 +219,7 @@ def test_the_index_answers_while_it_loads_and_follows_a_poke(tmp_path: Path) -> 
     assert not loader.is_alive()
 
 
-def test_what_no_reader_foresaw_does_not_end_the_loader(tmp_path: Path) -> None:
+def test_loader_survives_unexpected_exception(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
     running = Served(upstream, tmp_path / "kept").refresh()

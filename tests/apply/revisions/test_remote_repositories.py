@@ -1,4 +1,4 @@
-"""A real Git server over HTTP, in both versions of the protocol, with and without what it may grant."""
+"""Test the index against a real Git HTTP server, with protocol versions 0 and 2."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.servers import Answer, Request, ScriptedServer, serving, stall
 pytestmark = pytest.mark.server
 
 LOGIN = "reader:secret-of-the-user"
-BOUNDS = Timeouts(retry_window=0.05, retry_delay=0.02)
+TIMEOUTS = Timeouts(retry_window=0.05, retry_delay=0.02)
 QUICK = Timeouts(connect=0.3, read=0.3, headers=0.4, body=0.4, retry_window=0.05, retry_delay=0.02)
 
 __all__ = ["no_settings"]
@@ -30,7 +30,7 @@ def upstream_in(tmp_path: Path, object_format: str = "sha1") -> Upstream:
 
 
 def remote(url: str, place: Path, ref: str = "main", context: FetchContext | None = None) -> Served:
-    return Served(RemoteRepository(f"{url}/r", ref, context or FetchContext(timeouts=BOUNDS)), place)
+    return Served(RemoteRepository(f"{url}/r", ref, context or FetchContext(timeouts=TIMEOUTS)), place)
 
 
 @contextmanager
@@ -42,7 +42,7 @@ def served_by(
 
 
 def sizes(server: ScriptedServer) -> list[int]:
-    """The lengths of the requests for objects so far."""
+    """Return the body size of each POST request so far."""
     return [len(request.body) for request in server.requests if request.command == "POST"]
 
 
@@ -56,7 +56,7 @@ KINDS = {
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_commits_are_followed(kind: str, tmp_path: Path) -> None:
+def test_follows_commits(kind: str, tmp_path: Path) -> None:
     version_2, object_format, granted = KINDS[kind]
     upstream = upstream_in(tmp_path, object_format)
     for name in granted:
@@ -82,7 +82,7 @@ def test_commits_are_followed(kind: str, tmp_path: Path) -> None:
         assert running.index.problem() == ""
 
 
-def test_nothing_is_fetched_while_the_ref_stays(tmp_path: Path) -> None:
+def test_unchanged_ref_fetches_no_objects(tmp_path: Path) -> None:
     upstream = upstream_in(tmp_path)
     upstream.git("config", "uploadpack.allowFilter", "true")
     upstream.commit(edition(1))
@@ -90,10 +90,10 @@ def test_nothing_is_fetched_while_the_ref_stays(tmp_path: Path) -> None:
         running = remote(server.url, tmp_path / "kept").refresh()
         before = len(sizes(server))
         running.refresh()
-        assert len(sizes(server)) == before + 1  # the refs
+        assert len(sizes(server)) == before + 1  # Only the ref listing.
 
 
-def test_only_what_changed_is_fetched(tmp_path: Path) -> None:
+def test_fetches_only_changed_objects(tmp_path: Path) -> None:
     upstream = upstream_in(tmp_path)
     upstream.git("config", "uploadpack.allowFilter", "true")
     upstream.commit(edition(1))
@@ -106,12 +106,12 @@ def test_only_what_changed_is_fetched(tmp_path: Path) -> None:
         assert running.refresh().serving(edition(1), edition(2))["reviewer"] == 1
         trees, files = (request.body for request in server.requests[-2:])
         assert trees.count(b"have ") == trees.count(b"want ") == 1
-        assert files.count(b"want ") == 2  # the lock and its one manifest
+        assert files.count(b"want ") == 2  # The lock and its manifest.
 
 
 @pytest.mark.parametrize("ref", ["HEAD", "main", "refs/heads/main", "v1", "refs/tags/v1", "light"])
 @pytest.mark.parametrize("version_2", [True, False])
-def test_a_ref_leads_to_its_commit(ref: str, version_2: bool, tmp_path: Path) -> None:
+def test_resolves_ref(ref: str, version_2: bool, tmp_path: Path) -> None:
     upstream = upstream_in(tmp_path)
     newest = upstream.commit(edition(1))
     upstream.git("-c", "user.name=t", "-c", "user.email=t@example.com", "tag", "-am", "x", "v1", "main")
@@ -122,7 +122,7 @@ def test_a_ref_leads_to_its_commit(ref: str, version_2: bool, tmp_path: Path) ->
         assert running.serving(edition(1)) == dict.fromkeys(PAIRS, 0)
 
 
-def test_a_server_goes_and_comes_back(tmp_path: Path) -> None:
+def test_recovers_after_server_outage(tmp_path: Path) -> None:
     upstream = upstream_in(tmp_path)
     upstream.commit(edition(1))
     with served_by(upstream) as server:
@@ -144,7 +144,7 @@ def test_a_server_goes_and_comes_back(tmp_path: Path) -> None:
 
 
 def cut_off(honest: Answer) -> Answer:
-    """Objects break off in the middle."""
+    """Wrap a handler so that pack responses are truncated."""
 
     def answer(request: Request) -> None:
         if request.command == "POST" and b"want" in request.body:
@@ -168,11 +168,11 @@ HOSTILE: dict[str, Answer] = {
 
 
 @pytest.mark.parametrize("case", [*HOSTILE, "cut off"])
-def test_a_server_that_does_not_play_its_part_changes_nothing(case: str, tmp_path: Path) -> None:
+def test_keeps_serving_when_server_misbehaves(case: str, tmp_path: Path) -> None:
     upstream = upstream_in(tmp_path)
     upstream.commit(edition(1))
     with served_by(upstream) as server:
-        context = FetchContext(timeouts=QUICK if case == "silence" else BOUNDS)
+        context = FetchContext(timeouts=QUICK if case == "silence" else TIMEOUTS)
         first = remote(server.url, tmp_path / "kept").refresh()
         upstream.commit(edition(2))
         server.answer = HOSTILE.get(case) or cut_off(server.answer)
@@ -182,7 +182,7 @@ def test_a_server_that_does_not_play_its_part_changes_nothing(case: str, tmp_pat
             assert running.index.problem().isprintable()
 
 
-def test_a_ref_that_is_gone_is_told(tmp_path: Path) -> None:
+def test_reports_deleted_ref(tmp_path: Path) -> None:
     upstream = upstream_in(tmp_path)
     upstream.commit(edition(1))
     with served_by(upstream) as server:
@@ -192,7 +192,7 @@ def test_a_ref_that_is_gone_is_told(tmp_path: Path) -> None:
         assert running.index.problem() == f"`main` of `{server.url}/r` does not exist"
 
 
-def test_credentials_come_from_where_git_has_them_and_are_told_to_nobody(tmp_path: Path) -> None:
+def test_uses_git_credential_helper_without_leaking_secrets(tmp_path: Path) -> None:
     upstream = upstream_in(tmp_path)
     upstream.commit(edition(1))
     with served_by(upstream, login=LOGIN) as server:
@@ -206,10 +206,10 @@ def test_credentials_come_from_where_git_has_them_and_are_told_to_nobody(tmp_pat
         assert "secret" not in repr(running.events)
 
 
-def test_a_repository_that_is_more_than_is_read_is_refused(tmp_path: Path) -> None:
+def test_rejects_oversized_repository(tmp_path: Path) -> None:
     upstream = upstream_in(tmp_path)
     upstream.commit({**edition(1), "large": bytes(range(256)) * 40_000, "noise": str(hash("x")).encode()})
-    context = FetchContext(SizeLimits(content=1 << 20, archive=1 << 20), BOUNDS)
+    context = FetchContext(SizeLimits(content=1 << 20, archive=1 << 20), TIMEOUTS)
     with served_by(upstream) as server:
         running = remote(server.url, tmp_path / "kept", context=context).refresh()
         assert "larger than 1 MiB" in running.index.problem()

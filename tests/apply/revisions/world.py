@@ -1,4 +1,4 @@
-"""Repositories with rendered agents, edition after edition, and a Substrate that says what a test wants."""
+"""Rendered example repositories, a fake Substrate and a wrapper around the revision index."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from tests.running import run, tree
 from tests.support import REPOSITORY
 
 PAIRS = ("coordinator", "researcher", "reviewer")
-"""The pairs of the example, by what tells their templates apart."""
+"""The example's pairs, by the suffix of their template names."""
 
 NAMESPACE, HARNESS = "agent-team", "python-runtime"
 OUTPUT = f"rendered/{NAMESPACE}"
@@ -33,7 +33,6 @@ def agent(name: str) -> AgentName:
 
 
 def directory(name: str) -> str:
-    """Where the files of a pair are."""
     return f"{OUTPUT}/{HARNESS}/incident-{name}"
 
 
@@ -43,7 +42,7 @@ def lock_of(name: str) -> str:
 
 @functools.cache
 def edition(number: int, example: str = "incident") -> Mapping[str, bytes]:
-    """The files of an example whose prompts are those of an edition, rendered; no pair is as in another."""
+    """Render an example with `number` in its prompts, so that each edition has distinct revisions."""
     with tempfile.TemporaryDirectory() as place:
         root = Path(place) / "agents"
         files = tree(REPOSITORY / "examples" / example)
@@ -60,12 +59,12 @@ def edition(number: int, example: str = "incident") -> Mapping[str, bytes]:
 
 
 def revision(name: str, files: Mapping[str, bytes | Node]) -> str:
-    """The id of a pair's revision among some files."""
+    """Return a pair's revision digest."""
     return read(name, files).revision
 
 
 def read(name: str, files: Mapping[str, bytes | Node]) -> Lock:
-    """A pair's lock among some files."""
+    """Parse a pair's lock."""
     data = files[lock_of(name)]
     assert isinstance(data, bytes)
     found = read_lock(data, "lock")
@@ -75,7 +74,7 @@ def read(name: str, files: Mapping[str, bytes | Node]) -> Lock:
 
 @dataclass
 class Upstream:
-    """A bare repository that commits are added to."""
+    """A real bare repository."""
 
     directory: Path
 
@@ -89,10 +88,10 @@ class Upstream:
         return git(self.directory, *arguments, stdin=stdin).decode().strip()
 
     def commit(self, files: Files, branch: str = "main", parent: str | None = "") -> str:
-        """Commit exactly some files; onto the branch's tip, another parent, or None: as a first commit."""
+        """Commit exactly `files`. The parent defaults to the tip; None creates a root commit."""
         at = self.tip(branch) if parent == "" else parent
         before = b"from %b\n" % at.encode() if at else b""
-        # `fast-import` only moves a branch forward, so that the commit is made on another one.
+        # `fast-import` only fast-forwards branches, so commit to a scratch ref first.
         head = b"commit refs/import\ncommitter T <t@example.com> 1700000000 +0000\ndata 1\nx\n"
         entries = b"".join(_entry(path, content) for path, content in files.items())
         self.git("fast-import", "--quiet", "--force", stdin=head + before + b"deleteall\n" + entries)
@@ -117,7 +116,7 @@ def _entry(path: str, content: bytes | Node) -> bytes:
 
 @dataclass
 class Substrate:
-    """Says of each revision what it was told to, else that it is ready; `asked` has every question."""
+    """Returns scripted prepare results, ready by default, and records each call."""
 
     answers: dict[str, bool | Exception] = field(default_factory=dict)
     default: bool | Exception = True
@@ -133,7 +132,7 @@ class Substrate:
 
 @dataclass
 class Clock:
-    """A clock that a test moves."""
+    """A manually advanced clock."""
 
     now: float = 0.0
 
@@ -143,10 +142,7 @@ class Clock:
 
 @dataclass
 class Served:
-    """An index over one repository, as a process has it; `restart` makes the one of the next process.
-
-    `events` are what it told of changes, `reads` how often of the ref.
-    """
+    """A revision index that records its events and counts its polls. `restart` reuses the cache."""
 
     repository: Repository
     kept: Path
@@ -173,7 +169,7 @@ class Served:
         return Served(repository or self.repository, self.kept)
 
     def serving(self, *editions: Mapping[str, bytes]) -> dict[str, int | None]:
-        """Which of some editions each pair serves, by its place; None where it serves nothing."""
+        """Return the index in `editions` that each pair serves, or None if it is not served."""
         return {name: self._edition(name, editions) for name in PAIRS}
 
     def _edition(self, name: str, editions: Sequence[Mapping[str, bytes]]) -> int | None:
@@ -183,7 +179,7 @@ class Served:
         return [revision(name, files) for files in editions].index(found.revision)
 
     def problem(self, name: str) -> str:
-        """What the status of a pair says; that there is none where the pair is not known."""
+        """Return a pair's problem, or "not listed" if the pair is unknown."""
         statuses = {status.agent: status for status in self.index.pairs()}
         return statuses[agent(name)].problem if agent(name) in statuses else "not listed"
 
@@ -193,7 +189,7 @@ def local(upstream: Upstream, place: Path, ref: str = "main") -> Served:
 
 
 Edit = Callable[[dict[str, bytes | Node]], None]
-"""Breaks the files of an edition."""
+"""Modifies an edition's files in place."""
 
 
 def edited(files: Mapping[str, bytes], edit: Edit) -> Files:

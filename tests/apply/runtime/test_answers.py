@@ -1,4 +1,4 @@
-"""What the echo agent answers, and that its tasks stay."""
+"""Test the echo agent's tasks and task store."""
 
 from __future__ import annotations
 
@@ -18,21 +18,21 @@ def _message(*texts: str, task_id: str = "", context_id: str = "") -> a2a_pb2.Me
 @pytest.mark.parametrize(
     ("texts", "said"), [((), ""), (("a",), "a"), (("a", "é\n"), "a\né\n"), (("", ""), "\n")], ids=str
 )
-def test_the_answer_is_the_text_of_the_message(texts: tuple[str, ...], said: str) -> None:
+def test_task_echoes_message_text(texts: tuple[str, ...], said: str) -> None:
     task = echo_task(_message(*texts))
     assert [part.text for artifact in task.artifacts for part in artifact.parts] == [said]
     assert task.status.state == a2a_pb2.TASK_STATE_COMPLETED
     assert (task.history[0].task_id, task.history[0].context_id) == (task.id, task.context_id)
 
 
-def test_ids_are_the_messages_own_or_new() -> None:
+def test_task_reuses_or_generates_ids() -> None:
     given = echo_task(_message("a", task_id="t", context_id="c"))
     assert (given.id, given.context_id) == ("t", "c")
     first, second = echo_task(_message("a")), echo_task(_message("a"))
     assert len({first.id, second.id, first.context_id, second.context_id}) == 4
 
 
-def test_the_events_add_up_to_the_task() -> None:
+def test_events_reconstruct_task() -> None:
     task = echo_task(_message("a"))
     begun, artifact, ended = task_events(task)
     rebuilt = begun.task
@@ -43,7 +43,7 @@ def test_the_events_add_up_to_the_task() -> None:
 
 
 @pytest.mark.parametrize(("length", "left"), [(None, 3), (0, 0), (1, 1), (3, 3), (9, 3)])
-def test_a_history_is_trimmed_from_its_beginning(length: int | None, left: int) -> None:
+def test_history_keeps_latest_messages(length: int | None, left: int) -> None:
     task = a2a_pb2.Task(history=[a2a_pb2.Message(message_id=str(number)) for number in range(3)])
     assert [message.message_id for message in trim_history(task, length).history] == ["0", "1", "2"][
         3 - left :
@@ -51,7 +51,7 @@ def test_a_history_is_trimmed_from_its_beginning(length: int | None, left: int) 
 
 
 @pytest.mark.parametrize("task_id", ["t", "../../t", "a/b", "\0", "é" * 500, ""])
-def test_a_task_is_kept_below_its_directory_whatever_its_id(tmp_path: Path, task_id: str) -> None:
+def test_task_id_cannot_escape_directory(tmp_path: Path, task_id: str) -> None:
     tasks = TaskStore(tmp_path / "tasks")
     assert tasks.get(task_id) is None
     assert list(tasks.all()) == []

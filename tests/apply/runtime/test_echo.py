@@ -1,4 +1,4 @@
-"""The echo agent over real gRPC: as a process, and as one of many in this process."""
+"""Test the echo agent over gRPC, both as a process and in-process."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ def _code(call: Any, request: Any) -> str:
     return str(failed.value.code().name)
 
 
-def test_a_conversation_survives_suspending_and_is_nobody_elses(client: Client) -> None:
+def test_tasks_survive_suspend_and_are_isolated_per_actor(client: Client) -> None:
     with _agent(client, "a") as agent:
         task = agent.SendMessage(_send("héllo"), timeout=10).task
         assert task.artifacts[0].parts[0].text == "héllo"
@@ -121,9 +121,7 @@ def test_a_conversation_survives_suspending_and_is_nobody_elses(client: Client) 
         ("..", "INVALID_ARGUMENT"),
     ],
 )
-def test_an_authority_that_names_no_running_echo_reaches_none(
-    tmp_path: Path, authority: str, code: str
-) -> None:
+def test_rejects_authority_without_running_actor(tmp_path: Path, authority: str, code: str) -> None:
     client = Client(open_echo(tmp_path)).begin(template(**_VARIABLES))
     for name in ("a", "b"):
         client.create(name)

@@ -1,4 +1,4 @@
-"""One suite for both databases."""
+"""Fixtures that run each test against both SQLite and PostgreSQL."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ BOTH = ["sqlite", pytest.param("postgresql", marks=pytest.mark.server)]
 
 @pytest.fixture(scope="session")
 def empty_file(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """An SQLite file with the tables, to copy: making them takes longer than most tests."""
+    """Create a migrated SQLite file to copy, because migrating takes longer than most tests."""
     path = tmp_path_factory.mktemp("empty") / "store.db"
     open_store(f"sqlite:///{path}").close()
     return path
@@ -24,7 +24,7 @@ def empty_file(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(params=BOTH)
 def url(request: pytest.FixtureRequest, tmp_path: Path, empty_file: Path) -> str:
-    """Where nothing is stored yet."""
+    """Return the URL of an empty database."""
     if request.param == "sqlite":
         shutil.copy(empty_file, tmp_path / "store.db")
         return f"sqlite:///{tmp_path / 'store.db'}"
@@ -33,7 +33,6 @@ def url(request: pytest.FixtureRequest, tmp_path: Path, empty_file: Path) -> str
 
 @pytest.fixture
 def store(url: str) -> Iterator[Store]:
-    """A store that is empty."""
     opened = open_store(url)
     yield opened
     opened.close()
@@ -41,7 +40,7 @@ def store(url: str) -> Iterator[Store]:
 
 @pytest.fixture
 def another(url: str, store: Store) -> Iterator[Callable[[], Store]]:
-    """Gives another store over the same database, which SQLite has no second of: there it is the same one."""
+    """Return a factory for more stores on the same database. With SQLite it reuses the first store."""
     opened: list[Store] = []
 
     def open_another() -> Store:

@@ -1,4 +1,4 @@
-"""Many instances at once, written past the store: only lists of them are looked at."""
+"""Bulk-insert instances for query cost tests, bypassing the store."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from kagent_apply.store.schema import INSTANCE, LISTING, immutable_values, listi
 from tests.apply.store.values import instance, revision, stand
 
 RARE = 60
-"""So many instances have a label that few have, however many there are."""
+"""Number of instances with the rare label, regardless of the total."""
 
 
 def labels(number: int, count: int) -> Mapping[str, str]:
-    """Every instance has a team, every second a tier, and few a name."""
+    """Give every instance a team, every second one a tier, and a few the rare label."""
     found = {"team": "payments"}
     if number % 2:
         found["tier"] = "gold"
@@ -26,7 +26,7 @@ def labels(number: int, count: int) -> Mapping[str, str]:
 
 
 def fill(connection: Connection, count: int) -> None:
-    """Store so many READY instances of two creators, ids in the order of their numbers."""
+    """Insert `count` READY instances with ascending IDs and two creators."""
     rows, entries = [], []
     for number in range(count):
         found = str(UUID(int=number << 64 | 1))
@@ -41,5 +41,5 @@ def fill(connection: Connection, count: int) -> None:
 
 
 def middle(count: int) -> str:
-    """The id of the instance in the middle."""
+    """Return the median instance ID."""
     return str(UUID(int=(count // 2) << 64 | 1))

@@ -1,4 +1,4 @@
-"""Changes of many callers go into few commits, and none of them notices the others."""
+"""Test that concurrent SQLite writes share commits without affecting each other."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from kagent_apply.store.interface import StoreError
 from kagent_apply.store.sqlite import SQLiteDatabase, open_sqlite
 
 
-class RefusedError(Exception):
-    """What a change raises on purpose."""
+class InjectedError(Exception):
+    """Raised deliberately by a test write."""
 
 
 @pytest.fixture
 def database(tmp_path: Path) -> Iterator[SQLiteDatabase]:
-    """A file with one more table, whose values have to be different."""
+    """Open a database with an extra table of unique integers."""
     opened = open_sqlite(tmp_path / "store.db")
     opened.write(lambda connection: connection.execute(text("CREATE TABLE t (n INTEGER UNIQUE)")))
     yield opened
@@ -30,7 +30,6 @@ def database(tmp_path: Path) -> Iterator[SQLiteDatabase]:
 
 
 def insert(number: int) -> Work[int]:
-    """A change that gives what it stored."""
 
     def work(connection: Connection) -> int:
         connection.execute(text("INSERT INTO t VALUES (:n)"), {"n": number})
@@ -39,30 +38,27 @@ def insert(number: int) -> Work[int]:
     return work
 
 
-def refusing(number: int) -> Work[int]:
-    """A change that stores something, and then raises."""
+def insert_then_raise(number: int) -> Work[int]:
 
     def work(connection: Connection) -> int:
         insert(number)(connection)
-        raise RefusedError(number)
+        raise InjectedError(number)
 
     return work
 
 
 def stored(database: SQLiteDatabase) -> list[int]:
-    """What is durable."""
     return database.read(lambda connection: list(connection.scalars(text("SELECT n FROM t ORDER BY n"))))
 
 
 def driver(database: SQLiteDatabase) -> sqlite3.Connection:
-    """The connection that writes."""
     found = database.connection.connection.driver_connection
     assert isinstance(found, sqlite3.Connection)
     return found
 
 
-def together(database: SQLiteDatabase, works: list[Work[int]]) -> list[Future[int]]:
-    """Have changes wait for one that takes as long as it needs for all of them to come."""
+def run_as_batch(database: SQLiteDatabase, works: list[Work[int]]) -> list[Future[int]]:
+    """Queue writes behind a blocking one so that they form a single batch."""
     begun, may_end = threading.Event(), threading.Event()
 
     def hold(connection: Connection) -> int:
@@ -80,24 +76,26 @@ def together(database: SQLiteDatabase, works: list[Work[int]]) -> list[Future[in
     return [first, *others]
 
 
-def test_who_waits_together_is_committed_together(database: SQLiteDatabase) -> None:
+def test_queued_writes_share_one_commit(database: SQLiteDatabase) -> None:
     statements: list[str] = []
     driver(database).set_trace_callback(statements.append)
-    results = together(database, [insert(number) for number in range(20)])
+    results = run_as_batch(database, [insert(number) for number in range(20)])
     assert [result.result() for result in results] == [0, *range(20)]
     assert stored(database) == list(range(20))
     assert statements.count("COMMIT") == 2
 
 
-def test_a_change_that_raises_takes_no_other_with_it(database: SQLiteDatabase) -> None:
-    results = together(database, [insert(1), refusing(2), insert(1), insert(3), refusing(4), insert(5)])
+def test_failing_write_does_not_affect_others(database: SQLiteDatabase) -> None:
+    results = run_as_batch(
+        database, [insert(1), insert_then_raise(2), insert(1), insert(3), insert_then_raise(4), insert(5)]
+    )
     assert [result.exception() and type(result.exception()) for result in results] == [
-        *(None, None, RefusedError, StoreError, None, RefusedError, None),
+        *(None, None, InjectedError, StoreError, None, InjectedError, None),
     ]
     assert stored(database) == [1, 3, 5]
 
 
-def test_a_commit_that_fails_fails_all_of_it_and_nothing_after(database: SQLiteDatabase) -> None:
+def test_failed_commit_fails_only_its_batch(database: SQLiteDatabase) -> None:
     orphan = text("INSERT INTO prepared_member VALUES ('k', 0, '', '', '', '', NULL)")
     deferred = text("PRAGMA defer_foreign_keys = ON")
 
@@ -106,7 +104,7 @@ def test_a_commit_that_fails_fails_all_of_it_and_nothing_after(database: SQLiteD
         connection.execute(orphan)
         return 0
 
-    results = together(database, [insert(1), break_commit, insert(2)])
+    results = run_as_batch(database, [insert(1), break_commit, insert(2)])
     assert results[0].result() == 0
     assert [type(result.exception()) for result in results[1:]] == [StoreError] * 3
     assert stored(database) == []
@@ -114,7 +112,7 @@ def test_a_commit_that_fails_fails_all_of_it_and_nothing_after(database: SQLiteD
     assert stored(database) == [3]
 
 
-def test_a_full_disk_fails_the_commit_and_nothing_after(database: SQLiteDatabase) -> None:
+def test_recovers_from_full_disk(database: SQLiteDatabase) -> None:
     pages = database.connection.exec_driver_sql("PRAGMA page_count").scalar_one()
     database.connection.rollback()
 
@@ -126,7 +124,7 @@ def test_a_full_disk_fails_the_commit_and_nothing_after(database: SQLiteDatabase
         return 0
 
     limit(pages + 1)
-    results = together(database, [insert(1), fill, insert(2)])
+    results = run_as_batch(database, [insert(1), fill, insert(2)])
     assert isinstance(results[2].exception(), StoreError)
     outcomes = {number: results[place].exception() for number, place in ((1, 1), (2, 3))}
     limit(1_000_000)
@@ -135,7 +133,7 @@ def test_a_full_disk_fails_the_commit_and_nothing_after(database: SQLiteDatabase
     assert 3 in stored(database)
 
 
-def test_readers_see_what_is_committed_and_cannot_write(database: SQLiteDatabase) -> None:
+def test_readers_see_only_committed_data_and_cannot_write(database: SQLiteDatabase) -> None:
     def look(connection: Connection) -> int:
         insert(1)(connection)
         assert stored(database) == []

@@ -1,4 +1,4 @@
-"""Whatever a text says, it is stored as it is, or refused by one error that does not quote it."""
+"""Test that hostile text is either stored unchanged or rejected without being quoted."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from kagent_apply.model.requests import Page, ShareName
 from kagent_apply.store.interface import LeaseRequest, Store, StoreError
 from tests.apply.store.values import FIRST_PAGE, HOLD, delete, instance, name, revision, share
 
-STORED = {
+STORABLE = {
     "quotes": """'; DROP TABLE instance; --"\\""",
     "placeholders": "%s :id ? ${x} {0} %(id)s",
     "emoji": "\U0001f469‍\U0001f680\U0001f1e9\U0001f1ea",
@@ -21,11 +21,11 @@ STORED = {
     "megabyte": "é" * 2**19,
     "empty": "",
 }
-REFUSED = {"null": "a\0b", "high half": "a\ud800", "low half": "\udfffb"}
+UNSTORABLE = {"null": "a\0b", "high half": "a\ud800", "low half": "\udfffb"}
 
 
-@pytest.mark.parametrize("text", STORED.values(), ids=list(STORED))
-def test_any_text_comes_back_as_it_was(store: Store, text: str) -> None:
+@pytest.mark.parametrize("text", STORABLE.values(), ids=list(STORABLE))
+def test_hostile_text_round_trips(store: Store, text: str) -> None:
     prepared = revision(labels={text: text, "team": text})
     new = instance(prepared, creator=text, request_id=text or "r")
     assert store.reserve(new, prepared, LeaseRequest(text, 60.0))
@@ -46,18 +46,18 @@ def test_any_text_comes_back_as_it_was(store: Store, text: str) -> None:
     assert store.instances("payments", text, {}, FIRST_PAGE) == []
 
 
-@pytest.mark.parametrize("text", REFUSED.values(), ids=list(REFUSED))
+@pytest.mark.parametrize("text", UNSTORABLE.values(), ids=list(UNSTORABLE))
 @pytest.mark.parametrize("field", ["creator", "request_id"])
-def test_what_postgresql_cannot_hold_is_refused_by_both(store: Store, field: str, text: str) -> None:
+def test_both_databases_reject_unstorable_text(store: Store, field: str, text: str) -> None:
     new = instance(creator=text) if field == "creator" else instance(request_id=text)
-    with pytest.raises(StoreError, match="null character or half a surrogate pair"):
+    with pytest.raises(StoreError, match="null character"):
         store.reserve(new, revision(), HOLD)
     assert store.instance(name(new)) is None
     assert store.reserve(instance(), revision(), HOLD)
 
 
-@pytest.mark.parametrize("text", REFUSED.values(), ids=list(REFUSED))
-def test_labels_and_failures_are_kept_even_so(store: Store, text: str) -> None:
+@pytest.mark.parametrize("text", UNSTORABLE.values(), ids=list(UNSTORABLE))
+def test_json_labels_accept_unstorable_text(store: Store, text: str) -> None:
     prepared = revision(labels={"team": text})
     new = instance(prepared)
     assert store.reserve(new, prepared, HOLD)
@@ -65,7 +65,7 @@ def test_labels_and_failures_are_kept_even_so(store: Store, text: str) -> None:
     assert store.revision(new.agent, new.revision) == prepared
 
 
-ASKED: list[Callable[[Store, str], object]] = [
+QUERIES: list[Callable[[Store, str], object]] = [
     lambda store, text: store.instance(InstanceName("payments", text)),
     lambda store, text: store.instances("payments", None, {}, Page(50, text)),
     lambda store, text: store.shares(InstanceName("payments", text), FIRST_PAGE),
@@ -74,11 +74,9 @@ ASKED: list[Callable[[Store, str], object]] = [
 ]
 
 
-@pytest.mark.parametrize("text", REFUSED.values(), ids=list(REFUSED))
-@pytest.mark.parametrize("ask", ASKED)
-def test_nothing_can_be_asked_with_such_a_text(
-    store: Store, ask: Callable[[Store, str], object], text: str
-) -> None:
+@pytest.mark.parametrize("text", UNSTORABLE.values(), ids=list(UNSTORABLE))
+@pytest.mark.parametrize("ask", QUERIES)
+def test_queries_reject_unstorable_text(store: Store, ask: Callable[[Store, str], object], text: str) -> None:
     with pytest.raises(StoreError) as refused:
         ask(store, text)
     assert text not in str(refused.value)

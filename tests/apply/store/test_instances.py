@@ -1,4 +1,4 @@
-"""What is reserved is stored whole, and replaced by compare and set."""
+"""Test inserting instances and updating them by compare-and-swap."""
 
 from __future__ import annotations
 
@@ -43,14 +43,14 @@ from tests.apply.store.values import (
 )
 
 
-def test_a_reserved_instance_is_stored_whole_and_held(store: Store) -> None:
+def test_reserve_stores_instance_with_lease(store: Store) -> None:
     new = instance()
     assert store.reserve(new, revision(), HOLD)
     assert store.instance(name(new)) == replace(new, lease=Lease("here"))
     assert store.find_by_request("ann", "payments", new.request_id) == store.instance(name(new))
 
 
-def test_what_is_stored_outlives_the_process(url: str) -> None:
+def test_data_survives_reopening(url: str) -> None:
     store = open_store(url)
     found = ready(store)
     store.close()
@@ -61,7 +61,7 @@ def test_what_is_stored_outlives_the_process(url: str) -> None:
 
 
 @pytest.mark.parametrize("asked", [InstanceName("other", ""), InstanceName("payments", ABSENT)])
-def test_an_instance_is_found_by_its_namespace_and_id_alone(store: Store, asked: InstanceName) -> None:
+def test_lookup_requires_matching_namespace_and_id(store: Store, asked: InstanceName) -> None:
     found = reserved(store)
     assert store.instance(replace(asked, id=asked.id or found.id)) is None
 
@@ -76,7 +76,7 @@ def test_an_instance_is_found_by_its_namespace_and_id_alone(store: Store, asked:
         ("annp", "ayments", "once", False),
     ],
 )
-def test_a_request_id_is_taken_per_creator_and_namespace(
+def test_request_id_is_unique_per_creator_and_namespace(
     store: Store, creator: str, namespace: str, request_id: str, taken: bool
 ) -> None:
     assert store.reserve(instance(request_id="once"), revision(), HOLD)
@@ -87,7 +87,7 @@ def test_a_request_id_is_taken_per_creator_and_namespace(
     assert (store.instance(name(new)) is None) == taken
 
 
-def test_a_request_id_is_never_free_again(store: Store) -> None:
+def test_request_id_stays_used_after_deletion(store: Store) -> None:
     found = ready(store)
     delete(store, found)
     assert not store.reserve(instance(request_id=found.request_id), revision(), HOLD)
@@ -96,14 +96,14 @@ def test_a_request_id_is_never_free_again(store: Store) -> None:
     assert tombstone.status.state is State.DELETED
 
 
-def test_a_request_id_that_was_used_stores_nothing(store: Store) -> None:
+def test_duplicate_request_id_stores_nothing(store: Store) -> None:
     found = reserved(store)
     assert not store.reserve(instance(revision(SECOND), request_id=found.request_id), revision(SECOND), HOLD)
     assert store.revision(AGENT, SECOND) is None
     assert [one.id for one in store.instances("payments", None, {}, FIRST_PAGE)] == [found.id]
 
 
-STANDINGS = [
+STATUSES = [
     LifecycleStatus(State.CREATING, Operation.CREATE, 1, issued=True),
     LifecycleStatus(State.READY, None, 2**40),
     LifecycleStatus(State.READY, Operation.SUSPEND, 7),
@@ -116,8 +116,8 @@ STANDINGS = [
 ]
 
 
-@pytest.mark.parametrize("standing", STANDINGS, ids=lambda found: found.state.name)
-def test_a_replacement_is_stored_whole(store: Store, standing: LifecycleStatus) -> None:
+@pytest.mark.parametrize("standing", STATUSES, ids=lambda found: found.state.name)
+def test_replace_stores_all_mutable_fields(store: Store, standing: LifecycleStatus) -> None:
     before = reserved(store)
     members = (
         replace(before.members[0], uid="u-1", progress=MemberProgress.FENCED),
@@ -130,20 +130,20 @@ def test_a_replacement_is_stored_whole(store: Store, standing: LifecycleStatus) 
     assert store.instance(name(before)) == stored
 
 
-def test_who_replaces_what_was_replaced_changes_nothing(store: Store) -> None:
+def test_replace_with_stale_version_changes_nothing(store: Store) -> None:
     before = reserved(store)
     after = store.replace(before, stand(before, State.READY), None)
     assert store.replace(before, stand(before, State.FAILED), HOLD) is None
     assert store.instance(name(before)) == after
 
 
-def test_what_was_never_stored_is_not_replaced(store: Store) -> None:
+def test_replace_does_not_insert(store: Store) -> None:
     new = instance()
     assert store.replace(new, stand(new, State.READY), None) is None
     assert store.instance(name(new)) is None
 
 
-OTHERS = [
+IMMUTABLE_CHANGES = [
     lambda one: replace(one, id=new_id()),
     lambda one: replace(one, agent=replace(AGENT, harness="another")),
     lambda one: replace(one, creator="bob"),
@@ -154,17 +154,17 @@ OTHERS = [
 ]
 
 
-@pytest.mark.parametrize("change", OTHERS)
-def test_a_replacement_has_to_be_of_the_same_instance(
+@pytest.mark.parametrize("change", IMMUTABLE_CHANGES)
+def test_replace_rejects_change_to_immutable_field(
     store: Store, change: Callable[[Instance], Instance]
 ) -> None:
     before = reserved(store)
-    with pytest.raises(ValueError, match="the same instance"):
+    with pytest.raises(ValueError, match="immutable"):
         store.replace(before, change(before), None)
     assert store.instance(name(before)) == before
 
 
-def test_of_many_that_replace_one_version_one_wins(store: Store, another: Callable[[], Store]) -> None:
+def test_one_concurrent_replace_wins(store: Store, another: Callable[[], Store]) -> None:
     before, stores = reserved(store), [store, another()]
 
     def attempt(number: int) -> bool:
@@ -175,7 +175,7 @@ def test_of_many_that_replace_one_version_one_wins(store: Store, another: Callab
         assert sum(pool.map(attempt, range(100))) == 1
 
 
-def test_of_many_that_use_one_request_id_one_wins(store: Store, another: Callable[[], Store]) -> None:
+def test_one_concurrent_reserve_wins(store: Store, another: Callable[[], Store]) -> None:
     stores = [store, another()]
     new = [instance(request_id="once") for _ in range(60)]
     with ThreadPoolExecutor(16) as pool:
@@ -186,7 +186,7 @@ def test_of_many_that_use_one_request_id_one_wins(store: Store, another: Callabl
     assert found.id == new[won.index(True)].id
 
 
-def test_times_are_points_in_time(store: Store) -> None:
+def test_timestamps_are_returned_in_utc(store: Store) -> None:
     tokyo = datetime(2026, 1, 1, 3, 4, 5, 678901, tzinfo=timezone(timedelta(hours=9)))
     new = instance(at=tokyo)
     store.reserve(new, revision(), HOLD)
@@ -196,21 +196,21 @@ def test_times_are_points_in_time(store: Store) -> None:
     assert found.created_at.tzinfo is UTC
 
 
-def test_a_time_without_a_zone_is_refused(store: Store) -> None:
+def test_rejects_naive_timestamp(store: Store) -> None:
     with pytest.raises((ValueError, StoreError)):
         store.reserve(instance(at=datetime(2026, 1, 1)), revision(), HOLD)
     assert not store.instances("payments", None, {}, FIRST_PAGE)
 
 
-def test_what_is_deleted_stays_so(store: Store) -> None:
+def test_deleted_instance_cannot_be_restored(store: Store) -> None:
     tombstone = delete(store, ready(store))
     assert tombstone is not None
-    with pytest.raises(ValueError, match="stays so"):
+    with pytest.raises(ValueError, match="deleted instance"):
         store.replace(tombstone, stand(tombstone, State.READY), None)
     assert store.instance(name(tombstone)) == tombstone
 
 
-def test_a_deletion_takes_the_shares_with_it(store: Store) -> None:
+def test_deletion_removes_shares(store: Store) -> None:
     found, other = ready(store), ready(store)
     kept = share(other, b"2")
     assert store.add_share(share(found, b"1"))
@@ -222,11 +222,11 @@ def test_a_deletion_takes_the_shares_with_it(store: Store) -> None:
     assert store.shares(name(other), FIRST_PAGE) == [kept]
 
 
-def test_a_store_that_answers_is_silent(store: Store) -> None:
+def test_ping_succeeds(store: Store) -> None:
     store.ping()
 
 
-def test_instances_are_counted_by_state(store: SqlStore) -> None:
+def test_counts_instances_by_state(store: SqlStore) -> None:
     assert store.counts() == {}
     ready(store)
     gone = ready(store, creator="bea")

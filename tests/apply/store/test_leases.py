@@ -1,4 +1,4 @@
-"""Who carries an operation on: by the store's clock, and until somebody else does."""
+"""Test lease expiry, renewal, takeover and release."""
 
 from __future__ import annotations
 
@@ -15,22 +15,20 @@ from kagent_apply.store.interface import LeaseRequest, Store
 from kagent_apply.store.sql import open_store
 from tests.apply.store.values import HOLD, instance, name, ready, reserved, revision, stand
 
-OVER = LeaseRequest("here", 0.0)
+EXPIRED_LEASE = LeaseRequest("here", 0.0)
 
 
-def test_a_hold_lapses_by_the_clock_of_the_store(store: Store) -> None:
+def test_lease_expires_by_database_clock(store: Store) -> None:
     new = instance()
-    store.reserve(new, revision(), OVER)
+    store.reserve(new, revision(), EXPIRED_LEASE)
     found = store.instance(name(new))
     assert found is not None
     assert found.lease == Lease("here", expired=True)
     assert store.list_orphaned(10) == [name(new)]
 
 
-@pytest.mark.parametrize(("hold", "lapsed"), [(HOLD, False), (OVER, True)])
-def test_a_replacement_tells_of_its_hold_as_reading_does(
-    store: Store, hold: LeaseRequest, lapsed: bool
-) -> None:
+@pytest.mark.parametrize(("hold", "lapsed"), [(HOLD, False), (EXPIRED_LEASE, True)])
+def test_replace_returns_same_lease_as_read(store: Store, hold: LeaseRequest, lapsed: bool) -> None:
     before = reserved(store)
     stored = store.replace(before, before, hold)
     assert stored is not None
@@ -38,7 +36,7 @@ def test_a_replacement_tells_of_its_hold_as_reading_does(
     assert store.instance(name(before)) == stored
 
 
-def test_nobody_holds_what_was_replaced_without_a_hold(store: Store) -> None:
+def test_replace_without_lease_request_releases_lease(store: Store) -> None:
     before = reserved(store)
     stored = store.replace(before, before, None)
     assert stored is not None
@@ -46,12 +44,12 @@ def test_nobody_holds_what_was_replaced_without_a_hold(store: Store) -> None:
     assert store.list_orphaned(10) == [name(before)]
 
 
-def test_what_has_no_operation_is_not_unattended(store: Store) -> None:
+def test_idle_instance_is_not_orphaned(store: Store) -> None:
     ready(store)
     assert store.list_orphaned(10) == []
 
 
-def test_the_unattended_come_longest_first_and_no_more_than_asked_for(store: Store) -> None:
+def test_orphans_are_listed_oldest_first_up_to_limit(store: Store) -> None:
     new = [instance() for _ in range(4)]
     for one, seconds in zip(new, (-30.0, -10.0, 60.0, -20.0), strict=True):
         store.reserve(one, revision(), LeaseRequest("here", seconds))
@@ -59,38 +57,35 @@ def test_the_unattended_come_longest_first_and_no_more_than_asked_for(store: Sto
     assert store.list_orphaned(2) == [name(new[0]), name(new[3])]
 
 
-def _lapsed(store: Store) -> Instance:
-    """An operation whose holder let its time go by."""
+def _reserve_expired(store: Store) -> Instance:
     new = instance()
-    store.reserve(new, revision(), OVER)
+    store.reserve(new, revision(), EXPIRED_LEASE)
     found = store.instance(name(new))
     assert found is not None
     return found
 
 
-def test_renewing_holds_on_by_another_version(store: Store) -> None:
-    found = _lapsed(store)
+def test_renewal_increments_version(store: Store) -> None:
+    found = _reserve_expired(store)
     renewed = store.renew(found, HOLD)
     assert renewed == replace(found, version=found.version + 1, lease=Lease("here"))
     assert store.instance(name(found)) == renewed
     assert store.list_orphaned(10) == []
 
 
-def test_who_saw_a_hold_lapsed_before_it_was_renewed_takes_nothing_over(store: Store) -> None:
-    seen = _lapsed(store)
+def test_renewal_prevents_takeover_based_on_stale_read(store: Store) -> None:
+    seen = _reserve_expired(store)
     renewed = store.renew(seen, HOLD)
     assert store.replace(seen, seen, LeaseRequest("there", 60.0)) is None
     assert store.renew(seen, LeaseRequest("there", 60.0)) is None
     assert store.instance(name(seen)) == renewed
 
 
-def test_of_many_that_renew_or_take_over_what_lapsed_one_holds_it(
-    store: Store, another: Callable[[], Store]
-) -> None:
+def test_one_concurrent_renewal_or_takeover_wins(store: Store, another: Callable[[], Store]) -> None:
     stores = [store, another()]
     with ThreadPoolExecutor(8) as pool:
         for _ in range(10):
-            seen = _lapsed(store)
+            seen = _reserve_expired(store)
             asked = [
                 partial(stores[place % 2].renew, seen, HOLD)
                 if place % 4 < 2
@@ -101,7 +96,7 @@ def test_of_many_that_renew_or_take_over_what_lapsed_one_holds_it(
             assert [one for one in given if one is not None] == [store.instance(name(seen))]
 
 
-def test_what_was_replaced_is_not_renewed(store: Store) -> None:
+def test_stale_version_cannot_be_renewed(store: Store) -> None:
     before = reserved(store)
     after = store.replace(before, stand(before, State.READY, Operation.SUSPEND), None)
     assert not store.renew(before, HOLD)
@@ -112,12 +107,12 @@ def test_what_was_replaced_is_not_renewed(store: Store) -> None:
     ("first", "second", "renewed"),
     [
         (HOLD, LeaseRequest("there", 60.0), False),
-        (OVER, LeaseRequest("there", 60.0), True),
+        (EXPIRED_LEASE, LeaseRequest("there", 60.0), True),
         (None, LeaseRequest("there", 60.0), True),
         (HOLD, HOLD, True),
     ],
 )
-def test_a_hold_is_taken_over_only_when_it_has_lapsed(
+def test_valid_lease_cannot_be_taken_over(
     store: Store, first: LeaseRequest | None, second: LeaseRequest, renewed: bool
 ) -> None:
     before = reserved(store)
@@ -129,7 +124,7 @@ def test_a_hold_is_taken_over_only_when_it_has_lapsed(
     assert found.lease == Lease(second.holder if renewed else "here")
 
 
-def test_a_holder_who_goes_lets_go_of_all(store: Store) -> None:
+def test_release_affects_only_given_holder(store: Store) -> None:
     mine, theirs = [instance(), instance()], instance()
     for one in mine:
         store.reserve(one, revision(), HOLD)
@@ -141,7 +136,7 @@ def test_a_holder_who_goes_lets_go_of_all(store: Store) -> None:
     assert found == mine[0]
 
 
-def test_a_file_that_is_opened_again_is_held_by_nobody(tmp_path: Path) -> None:
+def test_reopening_sqlite_releases_all_leases(tmp_path: Path) -> None:
     url = f"sqlite:///{tmp_path / 'store.db'}"
     store = open_store(url)
     found = reserved(store)

@@ -1,4 +1,4 @@
-"""Lists of instances: by id, page by page, of one creator or of all, with labels."""
+"""Test filtering and pagination of instances."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ SETS: list[dict[str, str]] = [
 
 @pytest.fixture
 def stored(store: Store) -> list[Instance]:
-    """Instances of two creators with every set of labels, a deleted one among them, in the order of ids."""
+    """Store instances for each creator and label set, plus a deleted one. Return the live ones by ID."""
     found = [
         ready(store, revision(labels=labels), creator)
         for labels, creator in itertools.product(SETS, ("ann", "bob"))
@@ -36,7 +36,7 @@ def stored(store: Store) -> list[Instance]:
 
 
 def pages(store: Store, creator: str | None, labels: Mapping[str, str], limit: int) -> Iterator[str]:
-    """The ids of all pages, asked for one after the other as the service does."""
+    """Yield the instance IDs from all pages."""
     after = ""
     while True:
         found = store.instances("payments", creator, labels, Page(limit, after))
@@ -47,7 +47,7 @@ def pages(store: Store, creator: str | None, labels: Mapping[str, str], limit: i
         after = found[limit - 1].id
 
 
-def test_pages_hold_what_matches_and_nothing_else(store: Store, stored: list[Instance]) -> None:
+def test_pages_contain_exactly_the_matching_instances(store: Store, stored: list[Instance]) -> None:
     for creator, labels, limit in itertools.product((None, "ann", "bob", "eve"), SETS, (1, 3, 100)):
         expected = [
             one.id
@@ -57,14 +57,12 @@ def test_pages_hold_what_matches_and_nothing_else(store: Store, stored: list[Ins
         assert list(pages(store, creator, labels, limit)) == expected, (creator, labels, limit)
 
 
-def test_a_page_has_its_instances_whole(store: Store, stored: list[Instance]) -> None:
+def test_page_contains_complete_instances(store: Store, stored: list[Instance]) -> None:
     assert store.instances("payments", None, {}, FIRST_PAGE) == stored
     assert store.instances("billing", None, {}, FIRST_PAGE) == []
 
 
 @pytest.mark.parametrize("after", ["", "00000000-0000-0000-0000-000000000000", ABSENT, "zz", "'"])
-def test_a_page_goes_on_after_an_id_that_nothing_has(
-    store: Store, stored: list[Instance], after: str
-) -> None:
+def test_page_can_start_after_unknown_id(store: Store, stored: list[Instance], after: str) -> None:
     expected = [one for one in stored if one.id > after]
     assert store.instances("payments", None, {}, Page(50, after)) == expected

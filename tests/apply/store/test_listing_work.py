@@ -1,4 +1,4 @@
-"""A page is as much work among many instances as among few, whatever is asked for."""
+"""Test that the cost of fetching a page does not grow with the number of instances."""
 
 from __future__ import annotations
 
@@ -29,18 +29,18 @@ LABELS: list[dict[str, str]] = [
     {"team": "nobody"},
     {"team": "payments", "tier": "none"},
 ]
-ASKED = list(itertools.product((None, "ann"), LABELS, (True, False)))
+QUERIES = list(itertools.product((None, "ann"), LABELS, (True, False)))
 LIMIT = 50
 
 
 def steps(database: SQLiteDatabase, count: int) -> list[int]:
-    """How many steps SQLite's machine takes for each question, which no other program has a part in."""
+    """Count SQLite VM steps for each query, which unlike timing is independent of system load."""
     database.write(lambda connection: fill(connection, count))
 
     def work(connection: Connection) -> list[int]:
         driver = cast("sqlite3.Connection", connection.connection.driver_connection)
         found = []
-        for creator, labels, halfway in ASKED:
+        for creator, labels, halfway in QUERIES:
             taken = itertools.count()
             driver.set_progress_handler(lambda: next(taken) and 0, 1)  # noqa: B023
             page = Page(LIMIT, middle(count) if halfway else "")
@@ -53,24 +53,25 @@ def steps(database: SQLiteDatabase, count: int) -> list[int]:
 
 
 @pytest.mark.process
-def test_a_page_of_sqlite_takes_as_many_steps_among_many(tmp_path: Path) -> None:
+def test_sqlite_page_cost_is_constant(tmp_path: Path) -> None:
     few, many = open_sqlite(tmp_path / "few.db"), open_sqlite(tmp_path / "many.db")
-    for asked, less, more in zip(ASKED, steps(few, 3000), steps(many, 9000), strict=True):
+    for asked, less, more in zip(QUERIES, steps(few, 3000), steps(many, 9000), strict=True):
         assert more < 1.3 * less + 200, asked
     few.close()
     many.close()
 
 
 def visited(plan: dict[str, Any]) -> float:
-    """How many rows a plan's scans looked at, those included that were not wanted."""
+    """Count the rows that a query plan scanned, including filtered ones."""
     own = 0.0
     if "Scan" in plan["Node Type"]:
         own = (plan["Actual Rows"] + plan.get("Rows Removed by Filter", 0)) * plan["Actual Loops"]
     return own + sum(visited(part) for part in plan.get("Plans", ()))
 
 
-def explained(connection: Connection, creator: str | None, labels: Mapping[str, str], page: Page) -> float:
-    """How many rows PostgreSQL looks at for a page."""
+def count_scanned_rows(
+    connection: Connection, creator: str | None, labels: Mapping[str, str], page: Page
+) -> float:
     keys = sort_short_lists_first(connection, matching_keys("payments", creator, labels), page.after)
     statement = page_statement(len(keys)).compile(
         dialect=connection.dialect, compile_kwargs={"render_postcompile": True}
@@ -85,9 +86,7 @@ def explained(connection: Connection, creator: str | None, labels: Mapping[str, 
 
 @pytest.mark.server
 @pytest.mark.parametrize("analyzed", [False, True])
-def test_a_page_of_postgresql_looks_at_few_rows_among_many(
-    postgresql_server: PostgreSQL, analyzed: bool
-) -> None:
+def test_postgresql_page_scans_few_rows(postgresql_server: PostgreSQL, analyzed: bool) -> None:
     url = postgresql_server.fresh_database()
     database = open_postgresql(parse_url(url))
     database.write(lambda connection: fill(connection, 9000))
@@ -96,9 +95,13 @@ def test_a_page_of_postgresql_looks_at_few_rows_among_many(
             connection.execute("ANALYZE")
 
     def check(connection: Connection) -> None:
-        for creator, labels, halfway in ASKED:
+        for creator, labels, halfway in QUERIES:
             page = Page(LIMIT, middle(9000) if halfway else "")
-            assert explained(connection, creator, labels, page) < 10 * LIMIT, (creator, labels, halfway)
+            assert count_scanned_rows(connection, creator, labels, page) < 10 * LIMIT, (
+                creator,
+                labels,
+                halfway,
+            )
 
     database.read(check)
     database.close()

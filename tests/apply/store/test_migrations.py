@@ -1,4 +1,4 @@
-"""The steps of the tables lead to what the program uses, once, and never back."""
+"""Test schema migrations."""
 
 from __future__ import annotations
 
@@ -23,14 +23,13 @@ from tests.postgresql import PostgreSQL
 
 @contextmanager
 def connected(url: str) -> Iterator[Connection]:
-    """A connection beside the store's."""
     engine = create_engine(url.replace("postgresql://", "postgresql+psycopg://"))
     with engine.begin() as connection:
         yield connection
     engine.dispose()
 
 
-def test_the_steps_lead_to_the_tables_that_the_program_uses(url: str) -> None:
+def test_migrations_match_table_definitions(url: str) -> None:
     open_store(url).close()
     with connected(url) as connection:
         context = MigrationContext.configure(connection, opts={"compare_type": False})
@@ -49,11 +48,11 @@ def test_the_steps_lead_to_the_tables_that_the_program_uses(url: str) -> None:
 
 
 def kind(column: TypeEngine[Any], connection: Connection) -> str:
-    """A type as the database writes it; SQLAlchemy names text in two ways, which are one here."""
+    """Return the SQL type name, treating VARCHAR as TEXT."""
     return column.compile(connection.dialect).replace("VARCHAR", "TEXT")
 
 
-def test_tables_of_a_newer_program_are_refused_and_left(url: str) -> None:
+def test_newer_schema_is_rejected_and_unchanged(url: str) -> None:
     store = open_store(url)
     found = reserved(store)
     store.close()
@@ -66,7 +65,7 @@ def test_tables_of_a_newer_program_are_refused_and_left(url: str) -> None:
         assert connection.scalar(text("SELECT id FROM instance")) == found.id
 
 
-def test_a_step_that_fails_leaves_nothing(tmp_path: Path) -> None:
+def test_failed_migration_is_rolled_back(tmp_path: Path) -> None:
     url = f"sqlite:///{tmp_path}/store.db"
     with connected(url) as connection:
         connection.execute(text("CREATE TABLE share (mine TEXT)"))
@@ -77,7 +76,7 @@ def test_a_step_that_fails_leaves_nothing(tmp_path: Path) -> None:
 
 
 @pytest.mark.server
-def test_programs_that_start_at_once_take_the_steps_once(postgresql_server: PostgreSQL) -> None:
+def test_concurrent_startups_migrate_once(postgresql_server: PostgreSQL) -> None:
     url = postgresql_server.fresh_database()
     with ThreadPoolExecutor(6) as pool:
         stores = list(pool.map(lambda _: open_store(url), range(6)))

@@ -1,4 +1,4 @@
-"""Whatever is called in whatever order, the store does as a few dictionaries do, over both databases."""
+"""Compare both store backends with a dictionary model under random call sequences."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ from tests.postgresql import PostgreSQL
 
 CREATORS = st.sampled_from(["ann", "bob"])
 HOLDERS = st.sampled_from(["here", "there"])
-HOLDS = st.builds(LeaseRequest, HOLDERS, st.sampled_from([-1.0, 1000.0]))
-STANDINGS = st.builds(
+LEASES = st.builds(LeaseRequest, HOLDERS, st.sampled_from([-1.0, 1000.0]))
+STATUSES = st.builds(
     LifecycleStatus,
     st.sampled_from([State.READY, State.SUSPENDED, State.FAILED, State.DELETED]),
     st.none() | st.sampled_from(Operation),
@@ -34,11 +34,11 @@ STANDINGS = st.builds(
 LABELS = st.sampled_from([{}, {"team": "a"}, {"team": "b"}, {"team": "a", "tier": "gold"}])
 
 
-class Life(RuleBasedStateMachine):
-    """The model has instances by id as they have to be read, and shares by digest."""
+class StoreMachine(RuleBasedStateMachine):
+    """Tracks the expected instances by ID and shares by digest."""
 
     fresh: ClassVar[Callable[[], str]]
-    """Gives the URL of an empty database."""
+    """Returns the URL of an empty database."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -50,7 +50,7 @@ class Life(RuleBasedStateMachine):
     def teardown(self) -> None:
         self.store.close()
 
-    def living(self) -> list[Instance]:
+    def live_instances(self) -> list[Instance]:
         found = [one for one in self.instances.values() if one.status.state is not State.DELETED]
         return sorted(found, key=lambda one: one.id)
 
@@ -62,7 +62,7 @@ class Life(RuleBasedStateMachine):
         request=st.sampled_from("abcdef"),
         digest=st.sampled_from([FIRST, SECOND]),
         labels=LABELS,
-        hold=HOLDS,
+        hold=LEASES,
     )
     def reserve(
         self, creator: str, request: str, digest: str, labels: dict[str, str], hold: LeaseRequest
@@ -78,7 +78,7 @@ class Life(RuleBasedStateMachine):
         assert found == self.instances[found.id]
 
     @precondition(lambda self: self.instances)
-    @rule(data=st.data(), standing=STANDINGS, hold=st.none() | HOLDS, stale=st.booleans())
+    @rule(data=st.data(), standing=STATUSES, hold=st.none() | LEASES, stale=st.booleans())
     def put(
         self, data: st.DataObject, standing: LifecycleStatus, hold: LeaseRequest | None, stale: bool
     ) -> None:
@@ -100,7 +100,7 @@ class Life(RuleBasedStateMachine):
             self.shares = {key: kept for key, kept in self.shares.items() if kept.instance != before.id}
 
     @precondition(lambda self: self.instances)
-    @rule(data=st.data(), hold=HOLDS)
+    @rule(data=st.data(), hold=LEASES)
     def renew(self, data: st.DataObject, hold: LeaseRequest) -> None:
         found = self.some(data)
         free = found.lease is None or found.lease.expired or found.lease.holder == hold.holder
@@ -142,11 +142,11 @@ class Life(RuleBasedStateMachine):
             del self.shares[kept.digest]
 
     @rule(creator=st.none() | CREATORS, labels=LABELS, limit=st.integers(1, 3), data=st.data())
-    def look(self, creator: str | None, labels: dict[str, str], limit: int, data: st.DataObject) -> None:
+    def list_page(self, creator: str | None, labels: dict[str, str], limit: int, data: st.DataObject) -> None:
         after = data.draw(st.sampled_from(["", *self.instances]))
         expected = [
             one
-            for one in self.living()
+            for one in self.live_instances()
             if one.id > after and creator in (None, one.creator) and labels.items() <= one.labels.items()
         ]
         assert self.store.instances("payments", creator, labels, Page(limit, after)) == expected[: limit + 1]
@@ -159,7 +159,7 @@ class Life(RuleBasedStateMachine):
                 (kept for kept in self.shares.values() if kept.instance == one.id), key=lambda s: s.id
             )
             assert self.store.shares(name(one), Page(100, "")) == mine
-        needed = {one.revision for one in self.living()}
+        needed = {one.revision for one in self.live_instances()}
         assert {d for d in (FIRST, SECOND) if self.store.revision(AGENT, d)} == needed
         names = {member.actor_template for digest in needed for member in revision(digest).members}
         assert set(self.store.actor_templates().get("payments", ())) == names
@@ -172,17 +172,16 @@ class Life(RuleBasedStateMachine):
 
 
 def run(fresh: Callable[[], str], examples: int) -> None:
-    """Run the machine over databases of one sort."""
-    machine = type("LifeHere", (Life,), {"fresh": staticmethod(fresh)})
+    machine = type("BoundStoreMachine", (StoreMachine,), {"fresh": staticmethod(fresh)})
     run_state_machine_as_test(machine, settings=settings(max_examples=examples, stateful_step_count=25))
 
 
-def test_sqlite_does_as_the_model(tmp_path: Path) -> None:
+def test_sqlite_matches_model(tmp_path: Path) -> None:
     run(lambda: f"sqlite:///{tempfile.mkdtemp(dir=tmp_path)}/store.db", 8)
 
 
 @pytest.mark.server
-def test_postgresql_does_as_the_model(postgresql_server: PostgreSQL) -> None:
+def test_postgresql_matches_model(postgresql_server: PostgreSQL) -> None:
     url = postgresql_server.fresh_database()
     open_store(url).close()
 

@@ -1,4 +1,4 @@
-"""Which URLs are stores, what is made of them, and what is told where they cannot be opened."""
+"""Test store URLs and the errors for stores that cannot be opened."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.postgresql import PASSWORD, PostgreSQL
 
 SECRET = "s3cr3t"
 
-REFUSED = [
+INVALID_URLS = [
     "",
     "store.db",
     "sqlite://",
@@ -38,8 +38,8 @@ REFUSED = [
 ]
 
 
-@pytest.mark.parametrize("url", REFUSED)
-def test_what_is_no_url_of_a_store_is_refused_by_a_message_without_it(
+@pytest.mark.parametrize("url", INVALID_URLS)
+def test_invalid_url_is_rejected_without_being_quoted(
     url: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -53,11 +53,10 @@ def test_what_is_no_url_of_a_store_is_refused_by_a_message_without_it(
 
 
 def mode(path: Path) -> int:
-    """Who may do what with a file."""
     return stat.S_IMODE(path.stat().st_mode)
 
 
-def test_a_new_file_and_its_directory_are_their_owners_alone(tmp_path: Path) -> None:
+def test_new_files_are_private(tmp_path: Path) -> None:
     before = os.umask(0)
     try:
         store = open_store(f"sqlite:///{tmp_path}/new/folder/store.db")
@@ -71,13 +70,13 @@ def test_a_new_file_and_its_directory_are_their_owners_alone(tmp_path: Path) -> 
         os.umask(before)
 
 
-def test_a_path_is_relative_to_the_working_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_path_is_relative_to_working_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     open_store("sqlite:///a b%20#.db").close()
     assert (tmp_path / "a b%20#.db").exists()
 
 
-def test_a_commit_waits_for_the_disk(tmp_path: Path) -> None:
+def test_commit_is_visible_to_other_connections_in_wal_mode(tmp_path: Path) -> None:
     store = open_store(f"sqlite:///{tmp_path}/store.db")
     found = reserved(store)
     with sqlite3.connect(tmp_path / "store.db") as other:
@@ -88,10 +87,10 @@ def test_a_commit_waits_for_the_disk(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("path", ["store.db", "./store.db", "link.db"])
-def test_a_file_that_is_open_is_refused(tmp_path: Path, path: str) -> None:
+def test_rejects_file_that_is_already_open(tmp_path: Path, path: str) -> None:
     store = open_store(f"sqlite:///{tmp_path}/store.db")
     (tmp_path / "link.db").symlink_to("store.db")
-    with pytest.raises(StoreOpenError, match="another process has the store open"):
+    with pytest.raises(StoreOpenError, match="in use"):
         open_store(f"sqlite:///{tmp_path}/{path}")
     found = reserved(store)
     store.close()
@@ -101,22 +100,18 @@ def test_a_file_that_is_open_is_refused(tmp_path: Path, path: str) -> None:
 
 
 def directory(path: Path) -> None:
-    """Something else than a file."""
     path.mkdir()
 
 
 def pipe(path: Path) -> None:
-    """Something that who opens it waits for."""
     os.mkfifo(path)
 
 
 def text(path: Path) -> None:
-    """A file that is no database."""
     path.write_text(f"password: {SECRET}\n" * 100)
 
 
 def damaged(path: Path) -> None:
-    """A store of which the middle was overwritten."""
     store = open_store(f"sqlite:///{path}")
     reserved(store)
     store.close()
@@ -126,7 +121,7 @@ def damaged(path: Path) -> None:
 
 
 @pytest.mark.parametrize("make", [directory, pipe, text, damaged])
-def test_what_is_no_database_is_refused_and_left(tmp_path: Path, make: object) -> None:
+def test_non_database_file_is_rejected_and_unchanged(tmp_path: Path, make: object) -> None:
     assert callable(make)
     path = tmp_path / "store.db"
     make(path)
@@ -138,23 +133,23 @@ def test_what_is_no_database_is_refused_and_left(tmp_path: Path, make: object) -
     assert (path.read_bytes() if path.is_file() else b"") == before
 
 
-def test_a_directory_that_is_a_file_is_told(tmp_path: Path) -> None:
+def test_rejects_parent_that_is_not_a_directory(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
-    with pytest.raises(StoreOpenError, match="cannot be used"):
+    with pytest.raises(StoreOpenError, match="cannot open"):
         open_store(f"sqlite:///{tmp_path}/file/store.db")
 
 
-def test_a_server_that_is_not_there_is_told() -> None:
+def test_reports_unreachable_server() -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         port = taken.getsockname()[1]
-        with pytest.raises(StoreOpenError, match="cannot be reached") as refused:
+        with pytest.raises(StoreOpenError, match="unreachable") as refused:
             open_store(f"postgresql://ann:{SECRET}@127.0.0.1:{port}/kagent")
     assert SECRET not in f"{refused.value} {refused.value.hint}"
 
 
 @pytest.mark.server
-def test_a_store_does_not_show_its_password(postgresql_server: PostgreSQL) -> None:
+def test_repr_hides_password(postgresql_server: PostgreSQL) -> None:
     url = postgresql_server.fresh_database()
     store = open_store(url)
     assert PASSWORD in url
@@ -163,9 +158,9 @@ def test_a_store_does_not_show_its_password(postgresql_server: PostgreSQL) -> No
 
 
 @pytest.mark.server
-def test_a_server_that_does_not_let_us_in_is_told(postgresql_server: PostgreSQL) -> None:
+def test_reports_rejected_login(postgresql_server: PostgreSQL) -> None:
     for url in (postgresql_server.url(password=SECRET), postgresql_server.url("no_such_database")):
-        with pytest.raises(StoreOpenError, match="does not let this user in") as refused:
+        with pytest.raises(StoreOpenError, match="login") as refused:
             open_store(url)
         assert SECRET not in f"{refused.value} {refused.value.hint}"
         assert refused.value.__cause__ is None

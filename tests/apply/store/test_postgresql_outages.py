@@ -1,4 +1,4 @@
-"""PostgreSQL goes away at any time: nothing that was promised is lost, and what comes after works again."""
+"""Test that acknowledged writes survive PostgreSQL outages and that the store reconnects."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ pytestmark = pytest.mark.server
 
 @contextmanager
 def losing_replies(port: int, armed: threading.Event) -> Iterator[int]:
-    """A port that leads to another; while `armed`, a COMMIT goes there and is done, and nobody is told."""
+    """Run a TCP proxy that, while `armed` is set, forwards COMMIT but drops its response."""
     listener = socket.create_server(("127.0.0.1", 0))
     connections: list[threading.Thread] = []
 
@@ -63,7 +63,7 @@ def _forward(client: socket.socket, server: socket.socket, armed: threading.Even
                     return
 
 
-def test_a_reply_that_is_lost_with_a_commit_is_told_and_the_next_call_finds_the_change(
+def test_lost_commit_response_is_reported_as_unconfirmed(
     postgresql_server: PostgreSQL,
 ) -> None:
     url, armed = postgresql_server.fresh_database(), threading.Event()
@@ -74,9 +74,9 @@ def test_a_reply_that_is_lost_with_a_commit_is_told_and_the_next_call_finds_the_
     ):
         found, new = ready(store), instance()
         armed.set()
-        with pytest.raises(StoreError, match="did not say what became of the change"):
+        with pytest.raises(StoreError, match="did not confirm"):
             store.reserve(new, revision(), HOLD)
-        with pytest.raises(StoreError, match="did not say what became of the change"):
+        with pytest.raises(StoreError, match="did not confirm"):
             store.add_share(share(found, b"1"))
         armed.clear()
         assert store.instance(name(new)) is not None
@@ -84,7 +84,7 @@ def test_a_reply_that_is_lost_with_a_commit_is_told_and_the_next_call_finds_the_
         assert store.share(b"1") is not None
 
 
-def test_connections_that_the_server_ended_are_replaced(postgresql_server: PostgreSQL) -> None:
+def test_reconnects_after_connections_are_terminated(postgresql_server: PostgreSQL) -> None:
     url = postgresql_server.fresh_database()
     store = open_store(url)
     with ThreadPoolExecutor(8) as pool:
@@ -100,56 +100,54 @@ def test_connections_that_the_server_ended_are_replaced(postgresql_server: Postg
 
 
 class Client:
-    """Creates one instance after the other, whatever happens to the database, and remembers the promises."""
+    """Creates instances in a loop and records the acknowledged ones."""
 
     def __init__(self, store: Store, stop: threading.Event) -> None:
         self.store = store
         self.stop = stop
-        self.promised: list[Instance] = []
+        self.acknowledged: list[Instance] = []
         self.refused = 0
 
     def work(self) -> None:
-        """Go on until told to stop."""
         while not self.stop.is_set():
             try:
-                self.promised.append(ready(self.store))
+                self.acknowledged.append(ready(self.store))
             except StoreError:
                 self.refused += 1
                 self.stop.wait(0.01)
 
 
 def until(condition: Callable[[], bool]) -> None:
-    """Wait for something that other threads do."""
     deadline = time.monotonic() + 60
     while not condition():
         assert time.monotonic() < deadline
         time.sleep(0.01)
 
 
-def test_a_server_that_is_killed_under_load_has_kept_what_it_promised() -> None:
+def test_a_server_that_is_killed_under_load_has_kept_what_it_acknowledged() -> None:
     stop = threading.Event()
     with postgresql.running(fsync=True) as server, ThreadPoolExecutor(8) as pool:
         store = open_store(server.fresh_database())
         clients = [Client(store, stop) for _ in range(8)]
         try:
             working = [pool.submit(client.work) for client in clients]
-            until(lambda: all(len(client.promised) >= 10 for client in clients))
+            until(lambda: all(len(client.acknowledged) >= 10 for client in clients))
             server.kill()
             until(lambda: all(client.refused for client in clients))
             server.start()
-            before = [len(client.promised) for client in clients]
-            until(lambda: all(len(one.promised) > n for one, n in zip(clients, before, strict=True)))
+            before = [len(client.acknowledged) for client in clients]
+            until(lambda: all(len(one.acknowledged) > n for one, n in zip(clients, before, strict=True)))
         finally:
             stop.set()
         for done in working:
             done.result()
-        promised = [one for client in clients for one in client.promised]
-        assert [store.instance(name(one)) for one in promised] == promised
+        acknowledged = [one for client in clients for one in client.acknowledged]
+        assert [store.instance(name(one)) for one in acknowledged] == acknowledged
         store.close()
 
 
-def test_a_server_that_is_frozen_holds_up_nobody_for_long(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its machine acknowledges all that it is sent, so that neither TCP nor the server's own limits help."""
+def test_calls_to_frozen_server_time_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A frozen server's host still acknowledges packets, so only a client-side timeout can detect it."""
     monkeypatch.setattr("kagent_apply.store.postgresql._RESPONSE_TIMEOUT", 1.0)
     with (
         postgresql.running() as server,
@@ -157,7 +155,7 @@ def test_a_server_that_is_frozen_holds_up_nobody_for_long(monkeypatch: pytest.Mo
         ThreadPoolExecutor(24) as pool,
     ):
         found = ready(store)
-        list(pool.map(lambda _: store.ping(), range(64)))  # so that there are connections
+        list(pool.map(lambda _: store.ping(), range(64)))  # Fill the connection pool.
         calls: list[Callable[[], object]] = [
             store.ping,
             lambda: store.instance(name(found)),
@@ -171,14 +169,14 @@ def test_a_server_that_is_frozen_holds_up_nobody_for_long(monkeypatch: pytest.Mo
         finally:
             server.thaw()
         assert {type(error) for error in given} == {StoreError}
-        assert time.monotonic() - began < 3 * (1 + 2 + 10)  # an answer, a connection, a place in the pool
-        until(lambda: _answers(store))
+        assert time.monotonic() - began < 3 * (1 + 2 + 10)  # Response, connect and pool timeouts.
+        until(lambda: _is_reachable(store))
         now = store.instance(name(found))
         assert now is not None
         assert store.replace(now, stand(now, State.SUSPENDED), None) is not None
 
 
-def _answers(store: Store) -> bool:
+def _is_reachable(store: Store) -> bool:
     try:
         store.ping()
     except StoreError:
@@ -186,7 +184,7 @@ def _answers(store: Store) -> bool:
     return True
 
 
-def test_what_the_server_is_asked_is_bounded_in_time(postgresql_server: PostgreSQL) -> None:
+def test_url_can_override_lock_timeout(postgresql_server: PostgreSQL) -> None:
     url = postgresql_server.fresh_database()
     store = open_store(url + "?application_name=bounded&options=-c%20lock_timeout%3D50ms")
     found = reserved(store)

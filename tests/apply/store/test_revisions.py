@@ -1,4 +1,4 @@
-"""A revision stays as long as an instance that is not deleted needs it, and no longer."""
+"""Test that a revision is stored exactly as long as an instance uses it."""
 
 from __future__ import annotations
 
@@ -28,14 +28,14 @@ from tests.apply.store.values import (
 ELSEWHERE = replace(AGENT, namespace="billing")
 
 
-def test_a_revision_comes_back_as_it_was_stored(store: Store) -> None:
+def test_revision_round_trips(store: Store) -> None:
     reserved(store)
     assert store.revision(AGENT, FIRST) == revision()
     assert store.revision(AGENT, SECOND) is None
     assert store.revision(ELSEWHERE, FIRST) is None
 
 
-def test_no_policy_is_not_an_empty_one(store: Store) -> None:
+def test_missing_and_empty_egress_stay_distinct(store: Store) -> None:
     prepared = revision()
     root, leaf = prepared.members
     prepared = replace(prepared, members=(replace(root, egress=()), replace(leaf, egress=None)))
@@ -43,7 +43,7 @@ def test_no_policy_is_not_an_empty_one(store: Store) -> None:
     assert store.revision(AGENT, FIRST) == prepared
 
 
-def test_the_labels_of_a_revision_are_those_of_its_first_reservation(store: Store) -> None:
+def test_revision_keeps_labels_of_first_instance(store: Store) -> None:
     reserved(store, revision(labels={"team": "a"}))
     later = reserved(store, revision(labels={"team": "b"}))
     found = store.revision(AGENT, FIRST)
@@ -52,7 +52,7 @@ def test_the_labels_of_a_revision_are_those_of_its_first_reservation(store: Stor
     assert later.labels == {"team": "b"}
 
 
-def test_a_revision_goes_with_the_last_instance_that_needs_it(store: Store) -> None:
+def test_revision_is_deleted_with_last_instance(store: Store) -> None:
     first, second, other = ready(store), ready(store), ready(store, revision(SECOND))
     delete(store, first)
     assert store.revision(AGENT, FIRST) == revision()
@@ -65,7 +65,7 @@ def test_a_revision_goes_with_the_last_instance_that_needs_it(store: Store) -> N
     delete(store, other)
 
 
-def test_a_deletion_that_came_late_removes_nothing(store: Store) -> None:
+def test_stale_deletion_removes_nothing(store: Store) -> None:
     found = ready(store)
     store.replace(found, stand(found, State.SUSPENDED), None)
     assert delete(store, found) is None
@@ -73,7 +73,7 @@ def test_a_deletion_that_came_late_removes_nothing(store: Store) -> None:
     assert store.instances("payments", None, {}, FIRST_PAGE)
 
 
-def test_the_actor_templates_are_those_of_instances_that_are_not_deleted(store: Store) -> None:
+def test_actor_templates_exclude_deleted_instances(store: Store) -> None:
     assert store.actor_templates() == {}
     found = ready(store, revision(agent=ELSEWHERE))
     for prepared in (revision(), revision(), revision(SECOND)):
@@ -85,7 +85,7 @@ def test_the_actor_templates_are_those_of_instances_that_are_not_deleted(store: 
     assert store.actor_templates() == {"payments": here}
 
 
-def test_no_reservation_is_without_its_revision_whatever_is_deleted_meanwhile(
+def test_concurrent_deletion_never_removes_revision_in_use(
     store: Store, another: Callable[[], Store]
 ) -> None:
     stores = [store, another()]
@@ -107,9 +107,7 @@ def test_no_reservation_is_without_its_revision_whatever_is_deleted_meanwhile(
     assert store.actor_templates() == {}
 
 
-def test_no_share_outlives_its_instance_whatever_order_they_come_in(
-    store: Store, another: Callable[[], Store]
-) -> None:
+def test_concurrent_deletion_leaves_no_share_behind(store: Store, another: Callable[[], Store]) -> None:
     other = another()
     for number in range(20):
         found, start = ready(store), threading.Barrier(2)

@@ -1,4 +1,4 @@
-"""Shares: kept per instance, paged by id, revoked by their creator, found by a digest."""
+"""Test storing, listing and revoking shares."""
 
 from __future__ import annotations
 
@@ -12,29 +12,29 @@ from kagent_apply.store.interface import Store, StoreError
 from tests.apply.store.values import FIRST_PAGE, instance, name, new_id, ready, share
 
 
-def test_a_share_is_found_by_the_digest_of_its_token(store: Store) -> None:
+def test_finds_share_by_digest(store: Store) -> None:
     kept = share(ready(store), b"\0" * 32)
     assert store.add_share(kept)
     assert store.share(b"\0" * 32) == kept
     assert store.share(b"\0" * 31) is None
 
 
-def test_nothing_is_shared_that_is_not_there(store: Store) -> None:
+def test_cannot_share_unknown_instance(store: Store) -> None:
     found = ready(store)
     assert not store.add_share(share(instance(), b"1"))
     assert not store.add_share(replace(share(found, b"1"), namespace="other"))
     assert store.share(b"1") is None
 
 
-def test_two_shares_have_two_digests(store: Store) -> None:
+def test_rejects_duplicate_digest(store: Store) -> None:
     found = ready(store)
     assert store.add_share(share(found, b"1"))
-    with pytest.raises(StoreError, match="refused"):
+    with pytest.raises(StoreError, match="rejected"):
         store.add_share(share(found, b"1"))
     assert len(store.shares(name(found), FIRST_PAGE)) == 1
 
 
-def test_pages_of_shares_are_by_id_and_tell_of_the_next(store: Store) -> None:
+def test_share_pages_are_ordered_and_include_one_extra_item(store: Store) -> None:
     found = ready(store)
     for number in range(5):
         store.add_share(share(found, bytes([number])))
@@ -55,7 +55,7 @@ def test_pages_of_shares_are_by_id_and_tell_of_the_next(store: Store) -> None:
         ("payments", False, "ann", False),
     ],
 )
-def test_a_share_is_revoked_by_its_creator_alone(
+def test_only_creator_can_revoke_share(
     store: Store, namespace: str, own_id: bool, creator: str, revoked: bool
 ) -> None:
     kept = share(ready(store), b"1")

@@ -1,4 +1,4 @@
-"""Instances and revisions to store."""
+"""Builders for instances, revisions and shares."""
 
 from __future__ import annotations
 
@@ -32,13 +32,13 @@ NOON = datetime(2026, 9, 1, 12, tzinfo=UTC)
 HOLD = LeaseRequest("here", 60.0)
 FIRST_PAGE = Page(50, "")
 ABSENT = "c2b0c1f2-7f4e-4d8e-8d0a-5a1f8f3c9b7e"
-"""An id that nothing has, and the same one in every process that collects tests."""
+"""An unused ID. It is fixed so that test IDs match across pytest workers."""
 
 
 def revision(
     digest: str = FIRST, *, agent: AgentName = AGENT, labels: Mapping[str, str] | None = None
 ) -> PreparedRevision:
-    """A revision of two members; the name of an ActorTemplate says of which revision it is."""
+    """Build a two-member revision whose template names include part of the digest."""
     end = digest[7:11]
     members = (
         PreparedMember("", f"triage-{end}", f"{digest}-a", b"\0manifest\xff", EGRESS),
@@ -48,7 +48,6 @@ def revision(
 
 
 def new_id() -> str:
-    """An id that nothing has yet."""
     return str(uuid.uuid4())
 
 
@@ -60,7 +59,7 @@ def instance(
     at: datetime = NOON,
     instance_id: str = "",
 ) -> Instance:
-    """A new instance of a revision, as it is reserved: CREATE is under way."""
+    """Build an instance with CREATE in progress."""
     prepared = prepared or revision()
     found = instance_id or new_id()
     return Instance(
@@ -78,18 +77,16 @@ def instance(
 
 
 def name(of: Instance) -> InstanceName:
-    """What an instance is asked for by."""
     return InstanceName(of.agent.namespace, of.id)
 
 
 def share(of: Instance, digest: bytes, creator: str = "ann") -> Share:
-    """A share of an instance."""
     namespace, read_only = of.agent.namespace, Permission.READ_ONLY
     return Share(new_id(), namespace, of.id, creator, read_only, NOON + timedelta(microseconds=1), digest)
 
 
 def reserved(store: Store, prepared: PreparedRevision | None = None, creator: str = "ann") -> Instance:
-    """An instance that was reserved, as it is stored."""
+    """Store a CREATING instance and return it."""
     prepared = prepared or revision()
     new = instance(prepared, creator=creator)
     assert store.reserve(new, prepared, HOLD)
@@ -99,12 +96,11 @@ def reserved(store: Store, prepared: PreparedRevision | None = None, creator: st
 
 
 def stand(of: Instance, state: State, operation: Operation | None = None) -> Instance:
-    """An instance in another state."""
     return replace(of, status=LifecycleStatus(state, operation, claim=of.status.claim))
 
 
 def ready(store: Store, prepared: PreparedRevision | None = None, creator: str = "ann") -> Instance:
-    """An instance that was created."""
+    """Store a READY instance and return it."""
     before = reserved(store, prepared, creator)
     after = store.replace(before, stand(before, State.READY), None)
     assert after is not None
@@ -112,5 +108,4 @@ def ready(store: Store, prepared: PreparedRevision | None = None, creator: str =
 
 
 def delete(store: Store, found: Instance) -> Instance | None:
-    """Store that an instance is deleted."""
     return store.replace(found, stand(found, State.DELETED), None)

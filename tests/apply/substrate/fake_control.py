@@ -1,4 +1,4 @@
-"""Control services for faults: they keep what they are told, follow some rules, and fail as scripted."""
+"""A fake Control service and transport with scripted fault injection."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ FULL_POOL = "no free workers available"
 
 @dataclass(frozen=True)
 class Fault:
-    """What a call ends with; `late` has the effect come about, and only the reply be lost."""
+    """An injected error status. With `late`, the call takes effect and only its response is lost."""
 
     code: str
     text: str = ""
@@ -24,11 +24,11 @@ class Fault:
 
 
 HANG = Fault("HANG")
-"""No reply at all, until the caller's time is over."""
+"""Sends no response until the caller times out."""
 
 
 class FakeClock:
-    """A clock that goes on while somebody waits, and nowhere else."""
+    """A clock that advances only in `wait`."""
 
     def __init__(self) -> None:
         self.time = 0.0
@@ -41,7 +41,7 @@ class FakeClock:
 
 
 class FakeControl:
-    """What both generations do: a handler by method, faults and changed replies as scripted."""
+    """Dispatches calls to `handlers`, injects `faults` and lets `changed` modify responses."""
 
     def __init__(self) -> None:
         self.calls: list[str] = []
@@ -50,11 +50,11 @@ class FakeControl:
         self.handlers: dict[str, tuple[type[Message], Callable[[Any], Message]]] = {}
 
     def fail(self, method: str, *faults: Fault | None, forever: bool = False) -> None:
-        """Have the next calls of a method fail, each as told; None lets one pass."""
+        """Script the next calls of a method. None lets a call succeed."""
         self.faults[method] = itertools.cycle(faults) if forever else iter(faults)
 
     def answer(self, method: str, request: bytes) -> bytes:
-        """One call, in bytes as over a network; raises StatusError."""
+        """Handle one serialized request, or raise StatusError."""
         self.calls.append(method)
         fault = next(self.faults.get(method, iter(())), None)
         if fault is not None and not fault.late:
@@ -73,13 +73,13 @@ class FakeControl:
         return reply.SerializeToString()
 
     def take_calls(self) -> list[str]:
-        """The methods that were called since the last time."""
+        """Return and clear the list of called methods."""
         taken, self.calls = self.calls, []
         return taken
 
 
 class FakeTransport:
-    """A Control service in this process; a call that hangs takes all the time that it is given."""
+    """An in-process transport. A hanging call advances the clock by its full timeout."""
 
     def __init__(self, control: FakeControl, clock: FakeClock) -> None:
         self.control = control
@@ -100,6 +100,6 @@ class FakeTransport:
 
 
 def states_in_turn(states: Iterable[int]) -> Callable[[int], int]:
-    """For the state of an actor, with each look the next; the last stays."""
+    """Return a function that yields one state per read and then repeats the last."""
     left = list(states)
     return lambda _: left.pop(0) if len(left) > 1 else left[0]

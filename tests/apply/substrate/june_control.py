@@ -1,4 +1,4 @@
-"""A Control service of June 2026, as far as its rules matter to a client."""
+"""A fake `ate.dev/v1alpha1` Control service."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ RUNNING, SUSPENDED = june.Actor.STATUS_RUNNING, june.Actor.STATUS_SUSPENDED
 
 
 class JuneControl(FakeControl):
-    """Actors and atespaces; there are no templates, policies and UIDs."""
+    """Stores actors and atespaces. This API has no templates, policies or UIDs."""
 
     def __init__(self) -> None:
         super().__init__()

@@ -1,4 +1,4 @@
-"""A Control service of v0.4.0, as far as its rules matter to a client."""
+"""A fake `ateapi/v0.4` Control service."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from kagent_render.target.messages import ateapi_pb2 as api
 from tests.apply.substrate.fake_control import FakeControl
 
 Key = tuple[str, str]
-Kept = TypeVar("Kept", bound=Message)
+Resource = TypeVar("Kept", bound=Message)
 RUNNING, SUSPENDED, PAUSED = api.ACTOR_STATE_RUNNING, api.ACTOR_STATE_SUSPENDED, api.ACTOR_STATE_PAUSED
 DELETING = api.ACTOR_STATE_DELETING
 SUSPENDING, RESUMING, CRASHED = (
@@ -24,7 +24,7 @@ SUSPENDING, RESUMING, CRASHED = (
 
 
 class NewestControl(FakeControl):
-    """`ends` has where a suspend or resume leaves an actor, `next_state` what comes of one with each look."""
+    """`ends` sets the state after a suspend or resume. `next_state` advances the state on each read."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -54,7 +54,7 @@ class NewestControl(FakeControl):
         ):
             self.handlers[method] = (getattr(api, f"{method}Request"), handler)
 
-    def _owned(self, metadata: api.ResourceMetadata) -> None:
+    def _set_metadata(self, metadata: api.ResourceMetadata) -> None:
         number = next(self._numbers)
         metadata.uid, metadata.version = f"uid-{number}", number
         metadata.create_time.FromSeconds(number)
@@ -63,12 +63,12 @@ class NewestControl(FakeControl):
         key = ("", request.atespace.metadata.name)
         if key in self.atespaces:
             raise StatusError("ALREADY_EXISTS", f"Atespace {key[1]} already exists")
-        self._owned(request.atespace.metadata)
+        self._set_metadata(request.atespace.metadata)
         self.atespaces[key] = request.atespace
         return request.atespace
 
     def _get_atespace(self, request: api.GetAtespaceRequest) -> api.Atespace:
-        return _kept(self.atespaces, _key(request.atespace))
+        return _require(self.atespaces, _key(request.atespace))
 
     def _create_template(self, request: api.CreateActorTemplateRequest) -> api.ActorTemplate:
         template = request.actor_template
@@ -77,7 +77,7 @@ class NewestControl(FakeControl):
             raise StatusError("FAILED_PRECONDITION", f"Atespace {key[0]} not found")
         if key in self.templates:
             raise StatusError("ALREADY_EXISTS", f"ActorTemplate {key} already exists")
-        self._owned(template.metadata)
+        self._set_metadata(template.metadata)
         for container in template.containers:
             if container.HasField("wakeup_probe") and not container.wakeup_probe.timeout_seconds:
                 container.wakeup_probe.timeout_seconds = 30
@@ -88,21 +88,21 @@ class NewestControl(FakeControl):
         return template
 
     def _get_template(self, request: api.GetActorTemplateRequest) -> api.ActorTemplate:
-        template = _kept(self.templates, _key(request.actor_template))
+        template = _require(self.templates, _key(request.actor_template))
         if self.golden:
             template.status.golden_snapshot_status.golden_tag.name = "golden"
         return template
 
     def _list_templates(self, request: api.ListActorTemplatesRequest) -> api.ListActorTemplatesResponse:
-        """Two of an atespace at a time, however many are asked for."""
+        """Return two templates per page, regardless of the requested size."""
         found = [found for key, found in sorted(self.templates.items()) if key[0] == request.atespace]
         begin = int(request.page_token or 0)
         token = str(begin + 2) if len(found) > begin + 2 else ""
         return api.ListActorTemplatesResponse(actor_templates=found[begin : begin + 2], next_page_token=token)
 
     def _delete_template(self, request: api.DeleteActorTemplateRequest) -> api.ActorTemplate:
-        template = _kept(self.templates, _key(request.actor_template))
-        _see_uid(request.options, template.metadata)
+        template = _require(self.templates, _key(request.actor_template))
+        _check_uid(request.options, template.metadata)
         return self.templates.pop(_key(request.actor_template))
 
     def _create_actor(self, request: api.CreateActorRequest) -> api.Actor:
@@ -112,13 +112,13 @@ class NewestControl(FakeControl):
             raise StatusError("FAILED_PRECONDITION", "actor template not found")
         if key in self.actors:
             raise StatusError("ALREADY_EXISTS", f"Actor {key} already exists")
-        self._owned(actor.metadata)
+        self._set_metadata(actor.metadata)
         actor.status.state = SUSPENDED
         self.actors[key] = actor
         return actor
 
     def _get_actor(self, request: api.GetActorRequest) -> api.Actor:
-        actor = _kept(self.actors, _key(request.actor))
+        actor = _require(self.actors, _key(request.actor))
         _put(actor, self.next_state(actor.status.state))
         return actor
 
@@ -131,15 +131,15 @@ class NewestControl(FakeControl):
         return api.SuspendActorResponse(actor=actor)
 
     def _move(self, ref: api.ObjectRef, method: str, allowed: set[int]) -> api.Actor:
-        actor = _kept(self.actors, _key(ref))
+        actor = _require(self.actors, _key(ref))
         if actor.status.state not in allowed:
             raise StatusError("FAILED_PRECONDITION", f"prerequisite not met: {actor.status.state}")
         _put(actor, self.ends[method])
         return actor
 
     def _delete_actor(self, request: api.DeleteActorRequest) -> api.Actor:
-        actor = _kept(self.actors, _key(request.actor))
-        _see_uid(request.options, actor.metadata)
+        actor = _require(self.actors, _key(request.actor))
+        _check_uid(request.options, actor.metadata)
         if not request.any_state and actor.status.state not in {SUSPENDED, CRASHED, DELETING}:
             raise StatusError("FAILED_PRECONDITION", "Actor is not in a deletable state")
         self.policies.pop(_key(request.actor), None)
@@ -156,17 +156,17 @@ class NewestControl(FakeControl):
         return self._keep_policy(key, request.egress_policy)
 
     def _get_policy(self, request: api.GetActorEgressPolicyRequest) -> api.EgressPolicy:
-        return _kept(self.policies, _key(request.actor))
+        return _require(self.policies, _key(request.actor))
 
     def _update_policy(self, request: api.UpdateActorEgressPolicyRequest) -> api.EgressPolicy:
         key = _key(request.actor)
-        held, sent = _kept(self.policies, key).metadata, request.egress_policy.metadata
+        held, sent = _require(self.policies, key).metadata, request.egress_policy.metadata
         if (held.uid, held.version) != (sent.uid, sent.version):
             raise StatusError("ABORTED", "EgressPolicy version conflict")
         return self._keep_policy(key, request.egress_policy)
 
     def _keep_policy(self, key: Key, policy: api.EgressPolicy) -> api.EgressPolicy:
-        self._owned(policy.metadata)
+        self._set_metadata(policy.metadata)
         for rule in policy.rules:
             if rule.HasField("https") and not rule.https.HasField("ports"):
                 rule.https.ports.numbers.append(443)
@@ -178,13 +178,13 @@ def _key(ref: api.ObjectRef) -> Key:
     return ref.atespace, ref.name
 
 
-def _kept(kept: dict[Key, Kept], key: Key) -> Kept:
+def _require(kept: dict[Key, Resource], key: Key) -> Resource:
     if (found := kept.get(key)) is None:
         raise StatusError("NOT_FOUND", f"{key} not found")
     return found
 
 
-def _see_uid(options: api.DeleteOptions, metadata: api.ResourceMetadata) -> None:
+def _check_uid(options: api.DeleteOptions, metadata: api.ResourceMetadata) -> None:
     if options.uid and options.uid != metadata.uid:
         raise StatusError("ABORTED", "UID conflict")
 

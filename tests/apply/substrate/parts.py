@@ -1,4 +1,4 @@
-"""What the tests of the driver have in common: a committed revision, and drivers over fake servers."""
+"""A sample revision and fixtures that connect drivers to fake servers."""
 
 from __future__ import annotations
 
@@ -42,19 +42,17 @@ DOCUMENT: Mapping[str, Any] = {
 
 
 def member(document: Mapping[str, Any] = DOCUMENT, **fields: Any) -> PreparedMember:
-    """A member whose manifest holds a document."""
-    told = {"path": "", "actor_template": TEMPLATE, "spec_digest": "sha256:0", "egress": RULES, **fields}
-    return PreparedMember(manifest=dump_yaml(document).encode(), **told)
+    values = {"path": "", "actor_template": TEMPLATE, "spec_digest": "sha256:0", "egress": RULES, **fields}
+    return PreparedMember(manifest=dump_yaml(document).encode(), **values)
 
 
 def revision(*members: PreparedMember, target: str = "ateapi/v0.4") -> PreparedRevision:
-    """A revision of these members, or of one."""
     agent = AgentName("team", "python", "triage")
     return PreparedRevision(agent, "sha256:" + "1" * 64, target, {}, members or (member(),))
 
 
 def elsewhere() -> PreparedRevision:
-    """A revision in an atespace that nothing was prepared in yet."""
+    """Build a revision in an atespace that does not exist yet."""
     place = {"atespace": "elsewhere", "name": TEMPLATE}
     there = revision(member({**DOCUMENT, "metadata": place}))
     return replace(there, agent=AgentName("elsewhere", "python", "triage"))
@@ -62,7 +60,7 @@ def elsewhere() -> PreparedRevision:
 
 @dataclass
 class Driven:
-    """A driver, its server and its clock; the generation of the server was asked for already."""
+    """A driver with its fake server and clock."""
 
     compute: ActorDriver
     control: Any
@@ -70,7 +68,7 @@ class Driven:
     transport: FakeTransport
 
     def made(self, state: int | None = None) -> Actor:
-        """An actor that is there and prepared for, as it was seen in a state."""
+        """Create an actor, optionally set its state, and clear the recorded calls."""
         self.compute.prepare(revision(target=self.target), 10)
         actor = self.compute.create(NAME, member(), 10)
         if state is not None:
@@ -86,7 +84,7 @@ class Driven:
         return "ateapi/v0.4" if isinstance(self.compute, V04Driver) else "ate.dev/v1alpha1"
 
     def put(self, state: int) -> None:
-        """Have the actor be in a state."""
+        """Set the actor's state on the server."""
         actor = self.control.actors[KEY]
         if isinstance(self.control, NewestControl):
             actor.status.state = state
@@ -95,11 +93,11 @@ class Driven:
 
 
 def drive(control: FakeControl, *, asked: bool = True) -> Driven:
-    """The driver of the generation that a fake is of."""
+    """Create the matching driver for a fake server, by default with the version check already done."""
     clock = FakeClock()
     transport = FakeTransport(control, clock)
-    newest = isinstance(control, NewestControl)
-    compute = V04Driver(transport, clock) if newest else V1Alpha1Driver(transport, clock)
+    is_v04 = isinstance(control, NewestControl)
+    compute = V04Driver(transport, clock) if is_v04 else V1Alpha1Driver(transport, clock)
     if asked:
         compute.ping(1)
         control.calls.clear()
@@ -117,7 +115,6 @@ def either(request: pytest.FixtureRequest) -> Driven:
 
 
 def state_number(state: ActorState) -> int:
-    """A state as both generations number it."""
     return list(ActorState).index(state) + 1
 
 

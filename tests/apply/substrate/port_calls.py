@@ -1,4 +1,4 @@
-"""Each method of the port as a test calls it, and the call that matters most to it."""
+"""A sample call of each driver method, and the main RPC that it sends."""
 
 from __future__ import annotations
 

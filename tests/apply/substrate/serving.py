@@ -1,4 +1,4 @@
-"""Fake Control services over real sockets, and a connection to them that can be cut."""
+"""Serve fake Control services over gRPC, and interrupt their connections."""
 
 from __future__ import annotations
 
@@ -20,10 +20,9 @@ PREFIX = call_path("")
 
 
 class Served(grpc.GenericRpcHandler):  # type: ignore[misc] # grpcio has no types
-    """A fake Control service for gRPC: a call that hangs does so until `release`, or the caller is gone.
+    """A gRPC handler for a fake Control service. Hanging calls block until `release` is set.
 
-    `raw` has replies that are sent instead of the fake's, byte for byte, and with `packed` are compressed.
-    `peers` are the names in the certificates of callers.
+    `raw` overrides responses and `packed` compresses them. `peers` records client certificate names.
     """
 
     def __init__(self, control: FakeControl) -> None:
@@ -62,7 +61,7 @@ class Served(grpc.GenericRpcHandler):  # type: ignore[misc] # grpcio has no type
 
 @contextlib.contextmanager
 def serve(control: FakeControl, credentials: Any = None, port: int = 0) -> Iterator[tuple[Served, int]]:
-    """A server on a port of this machine, or on a free one."""
+    """Serve on a loopback port, by default a free one."""
     served = Served(control)
     with ThreadPoolExecutor(8) as threads:
         server = grpc.server(threads, handlers=[served])
@@ -77,7 +76,7 @@ def serve(control: FakeControl, credentials: Any = None, port: int = 0) -> Itera
 
 
 class Wire:
-    """Connections to a port that are handed on byte for byte, until they are cut."""
+    """A TCP proxy whose connections can be cut."""
 
     def __init__(self, target: int) -> None:
         self._target = target
@@ -90,7 +89,7 @@ class Wire:
         threading.Thread(target=self._accept, daemon=True).start()
 
     def cut(self) -> None:
-        """Break every connection; the next is handed on as before."""
+        """Close all current connections while still accepting new ones."""
         ends, self._ends = self._ends, []
         for end in ends:
             with contextlib.suppress(OSError):
@@ -98,7 +97,7 @@ class Wire:
             end.close()
 
     def wait_for_open(self, connections: int, seconds: float) -> bool:
-        """Wait until clients have just so many connections open."""
+        """Wait until exactly this many connections are open."""
         with self._changed:
             return self._changed.wait_for(lambda: self._open == connections, seconds)
 
@@ -117,10 +116,10 @@ class Wire:
             self._count(1)
             self._ends += [near, far]
             threading.Thread(target=self._from_client, args=(near, far), daemon=True).start()
-            threading.Thread(target=_hand_on, args=(far, near), daemon=True).start()
+            threading.Thread(target=_forward, args=(far, near), daemon=True).start()
 
     def _from_client(self, near: socket.socket, far: socket.socket) -> None:
-        _hand_on(near, far)
+        _forward(near, far)
         self._count(-1)
 
     def _count(self, more: int) -> None:
@@ -129,7 +128,7 @@ class Wire:
             self._changed.notify_all()
 
 
-def _hand_on(one: socket.socket, other: socket.socket) -> None:
+def _forward(one: socket.socket, other: socket.socket) -> None:
     with contextlib.suppress(OSError):
         while content := one.recv(65536):
             other.sendall(content)
@@ -138,7 +137,6 @@ def _hand_on(one: socket.socket, other: socket.socket) -> None:
 
 @contextlib.contextmanager
 def wire(target: int) -> Iterator[Wire]:
-    """A connection to a port that can be cut."""
     made = Wire(target)
     try:
         yield made

@@ -1,4 +1,4 @@
-"""What comes of an actor that is stuck, on its way, or crashed, and of a full pool."""
+"""Test transitions of stuck, transitional and crashed actors, and a full worker pool."""
 
 from __future__ import annotations
 
@@ -26,9 +26,7 @@ __all__ = ["either", "newest"]
         ("suspend", ActorState.REVERTING),
     ],
 )
-def test_a_state_that_stays_is_unavailable_after_few_calls(
-    newest: Driven, port: str, stuck: ActorState
-) -> None:
+def test_stuck_actor_times_out_without_flooding_server(newest: Driven, port: str, stuck: ActorState) -> None:
     actor = newest.made(state_number(stuck))
     newest.control.next_state = lambda _: state_number(stuck)
     newest.control.ends = dict.fromkeys(newest.control.ends, state_number(stuck))
@@ -42,7 +40,7 @@ def test_a_state_that_stays_is_unavailable_after_few_calls(
 
 @pytest.mark.parametrize("passing", [ActorState.PAUSING, ActorState.REVERTING])
 @pytest.mark.parametrize("port", ["resume", "suspend"])
-def test_a_state_that_passes_is_waited_for(newest: Driven, port: str, passing: ActorState) -> None:
+def test_waits_for_transitional_state(newest: Driven, port: str, passing: ActorState) -> None:
     actor = newest.made(state_number(passing))
     turn = map(state_number, [passing, passing, ActorState.PAUSED])
     newest.control.next_state = states_in_turn(turn)
@@ -52,7 +50,7 @@ def test_a_state_that_passes_is_waited_for(newest: Driven, port: str, passing: A
 
 
 @pytest.mark.parametrize("port", ["resume", "suspend"])
-def test_a_reply_from_halfway_is_followed_by_looks_alone(newest: Driven, port: str) -> None:
+def test_only_polls_after_transition_is_accepted(newest: Driven, port: str) -> None:
     begin, halfway, there = (
         (ActorState.SUSPENDED, ActorState.RESUMING, ActorState.RUNNING)
         if port == "resume"
@@ -66,14 +64,14 @@ def test_a_reply_from_halfway_is_followed_by_looks_alone(newest: Driven, port: s
     assert newest.control.take_calls() == [method, GET, GET, GET]
 
 
-def test_a_crash_on_the_way_is_given_to_the_caller(newest: Driven) -> None:
+def test_returns_actor_that_crashes_during_transition(newest: Driven) -> None:
     actor = newest.made()
     newest.control.ends["ResumeActor"] = state_number(ActorState.CRASHED)
     newest.control.fail("ResumeActor", Fault("ABORTED", "actor crashed", late=True))
     assert newest.compute.resume(actor, TIMEOUT).state is ActorState.CRASHED
 
 
-def test_a_full_pool_is_waited_for_and_told_at_the_end(newest: Driven) -> None:
+def test_waits_for_full_worker_pool(newest: Driven) -> None:
     actor = newest.made()
     full = Fault("FAILED_PRECONDITION", "no free workers available")
     newest.control.fail("ResumeActor", full, forever=True)
@@ -86,7 +84,7 @@ def test_a_full_pool_is_waited_for_and_told_at_the_end(newest: Driven) -> None:
 
 
 @pytest.mark.parametrize("port", ["resume", "suspend"])
-def test_a_hanging_call_leaves_time_to_see_that_it_worked(either: Driven, port: str) -> None:
+def test_hanging_call_leaves_time_for_read_back(either: Driven, port: str) -> None:
     actor = either.made(state_number(ActorState.SUSPENDED if port == "resume" else ActorState.RUNNING))
     method, there = ("ResumeActor", 2) if port == "resume" else ("SuspendActor", 4)
     either.control.fail(method, Fault(HANG.code, late=True))
@@ -94,7 +92,7 @@ def test_a_hanging_call_leaves_time_to_see_that_it_worked(either: Driven, port: 
     assert either.control.take_calls() == [method, GET]
 
 
-def test_what_is_not_found_besides_the_actor_may_come_again(newest: Driven) -> None:
+def test_missing_dependency_is_retryable(newest: Driven) -> None:
     actor = newest.made(state_number(ActorState.SUSPENDING))
     newest.control.fail("ResumeActor", Fault("NOT_FOUND", "no snapshot"), forever=True)
     with pytest.raises(DriverUnavailableError, match="no snapshot"):
@@ -102,7 +100,7 @@ def test_what_is_not_found_besides_the_actor_may_come_again(newest: Driven) -> N
     assert newest.control.take_calls() == ["ResumeActor", GET]
 
 
-def test_a_policy_of_an_actor_that_vanished_tells_that_it_is_gone(newest: Driven) -> None:
+def test_restrict_detects_vanished_actor(newest: Driven) -> None:
     actor = newest.made()
     message, create = newest.control.handlers["CreateActorEgressPolicy"]
 

@@ -1,4 +1,4 @@
-"""Where a Control service may be, and what may go there in clear text."""
+"""Test validation of the Substrate address and TLS settings."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from kagent_apply.substrate.transport import ClientTLS, GrpcTransport, parse_add
         ("127.0.0.1.nip.io:443", "dns:///127.0.0.1.nip.io:443", False),
     ],
 )
-def test_an_address_is_a_host_and_a_port(text: str, target: str, loopback: bool) -> None:
+def test_parses_address(text: str, target: str, loopback: bool) -> None:
     address = parse_address(text)
     assert (str(address), address.is_loopback) == (target, loopback)
 
@@ -52,14 +52,14 @@ def test_an_address_is_a_host_and_a_port(text: str, target: str, loopback: bool)
         "::1:80",
     ],
 )
-def test_anything_else_is_refused_without_being_quoted(text: str) -> None:
-    with pytest.raises(DriverRejectedError, match="is not one of a host and a port") as caught:
+def test_invalid_address_is_rejected_without_being_quoted(text: str) -> None:
+    with pytest.raises(DriverRejectedError, match="address is invalid") as caught:
         parse_address(text)
     assert "secret" not in caught.value.message
 
 
-def test_clear_text_stays_on_the_machine_unless_told() -> None:
-    with pytest.raises(DriverRejectedError, match="in clear text") as caught:
+def test_remote_plaintext_requires_insecure() -> None:
+    with pytest.raises(DriverRejectedError, match="without TLS") as caught:
         GrpcTransport("api.ate-system.svc:443")
     assert "insecure" in caught.value.hint
     GrpcTransport("api.ate-system.svc:443", insecure=True).close()
@@ -67,22 +67,22 @@ def test_clear_text_stays_on_the_machine_unless_told() -> None:
 
 
 @pytest.mark.parametrize("name", ["authority", "certificate", "key"])
-def test_a_file_that_is_missing_is_told_by_its_path(tmp_path: Path, name: str) -> None:
+def test_missing_tls_file_error_includes_path(tmp_path: Path, name: str) -> None:
     pem = tmp_path / "present.pem"
     pem.write_text("-----BEGIN CERTIFICATE-----\n")
     files = {"authority": pem, "certificate": pem, "key": pem, name: tmp_path / "missing.pem"}
-    with pytest.raises(DriverRejectedError, match=r"missing\.pem` cannot be read: No such file"):
+    with pytest.raises(DriverRejectedError, match=r"missing\.pem`: No such file"):
         GrpcTransport("localhost:443", ClientTLS(files["authority"], files["certificate"], files["key"]))
 
 
-def test_a_file_that_is_no_pem_is_not_quoted(tmp_path: Path) -> None:
+def test_invalid_pem_is_not_quoted(tmp_path: Path) -> None:
     wrong = tmp_path / "wrong.pem"
     wrong.write_text("hunter2")
-    with pytest.raises(DriverRejectedError, match="is not in PEM") as caught:
+    with pytest.raises(DriverRejectedError, match="PEM") as caught:
         GrpcTransport("localhost:443", ClientTLS(ca_bundle=wrong))
     assert "hunter2" not in caught.value.message
 
 
-def test_a_key_needs_a_certificate(tmp_path: Path) -> None:
-    with pytest.raises(DriverRejectedError, match="without a certificate"):
+def test_key_requires_certificate(tmp_path: Path) -> None:
+    with pytest.raises(DriverRejectedError, match="no certificate"):
         GrpcTransport("localhost:443", ClientTLS(key=tmp_path / "key.pem"))

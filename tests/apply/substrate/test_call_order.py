@@ -1,4 +1,4 @@
-"""Which calls each method of the port makes, and in which order (facts 8.3, 8.4)."""
+"""Test the sequence of RPCs that each driver method sends."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ from tests.apply.substrate.parts import (
 __all__ = ["either", "newest"]
 
 LOST = Fault("UNAVAILABLE", "connection reset", late=True)
-"""The effect came about, and its reply did not arrive."""
+"""The call takes effect, but its response is lost."""
 
 DOWN = Fault("UNAVAILABLE", "connection refused")
 
 
-def test_the_first_call_is_preceded_by_one_for_the_generation() -> None:
+def test_first_call_checks_api_version() -> None:
     control = NewestControl()
     driven = drive(control, asked=False)
     driven.compute.actor(NAME, 1)
@@ -39,13 +39,13 @@ def test_the_first_call_is_preceded_by_one_for_the_generation() -> None:
     assert control.take_calls() == ["GetActor"]
 
 
-def test_june_is_told_by_what_it_has_and_what_it_has_not() -> None:
+def test_v1alpha1_version_check_uses_two_probes() -> None:
     control = JuneControl()
     drive(control, asked=False).compute.actor(NAME, 1)
     assert control.take_calls() == ["GetActorTemplate", "GetAtespace", "GetActor"]
 
 
-def test_prepare_makes_the_atespace_then_each_template(newest: Driven) -> None:
+def test_prepare_creates_atespace_then_templates(newest: Driven) -> None:
     second = member({**DOCUMENT, "metadata": {"atespace": "team", "name": "second"}}, actor_template="second")
     both = revision(member(), second)
     newest.control.golden = False
@@ -57,7 +57,7 @@ def test_prepare_makes_the_atespace_then_each_template(newest: Driven) -> None:
     assert newest.control.take_calls() == ["GetActorTemplate", "GetActorTemplate"]
 
 
-def test_prepare_makes_the_atespace_again_where_a_template_is_gone(newest: Driven) -> None:
+def test_prepare_recreates_atespace_when_template_is_missing(newest: Driven) -> None:
     newest.compute.prepare(revision(), 1)
     newest.control.templates.clear()
     newest.control.take_calls()
@@ -65,7 +65,7 @@ def test_prepare_makes_the_atespace_again_where_a_template_is_gone(newest: Drive
     assert newest.control.take_calls() == ["GetActorTemplate", "CreateAtespace", "CreateActorTemplate"]
 
 
-def test_prepare_makes_the_atespace_again_after_a_refusal(newest: Driven) -> None:
+def test_prepare_recreates_atespace_after_error(newest: Driven) -> None:
     newest.compute.prepare(revision(), 1)
     newest.control.fail("GetActorTemplate", Fault("FAILED_PRECONDITION", "no atespace"))
     with pytest.raises(DriverRejectedError):
@@ -75,7 +75,7 @@ def test_prepare_makes_the_atespace_again_after_a_refusal(newest: Driven) -> Non
     assert newest.control.take_calls() == ["CreateAtespace", "GetActorTemplate"]
 
 
-def test_june_prepares_the_atespace_alone() -> None:
+def test_v1alpha1_prepare_creates_only_atespace() -> None:
     june = drive(JuneControl())
     for _ in range(2):
         assert june.compute.prepare(revision(target="ate.dev/v1alpha1"), 1)
@@ -93,7 +93,7 @@ def test_june_prepares_the_atespace_alone() -> None:
         ([Fault("INTERNAL", late=True)], ["CreateActor", "GetActor"]),
     ],
 )
-def test_create_looks_before_it_calls_again(either: Driven, faults: list[Fault], calls: list[str]) -> None:
+def test_create_reads_back_before_retrying(either: Driven, faults: list[Fault], calls: list[str]) -> None:
     either.compute.prepare(revision(target=either.target), 1)
     either.control.calls.clear()
     either.control.fail("CreateActor", *faults)
@@ -103,7 +103,7 @@ def test_create_looks_before_it_calls_again(either: Driven, faults: list[Fault],
     assert len(either.control.actors) == 1
 
 
-def test_create_gives_the_actor_of_the_name_whatever_its_template(newest: Driven) -> None:
+def test_create_returns_existing_actor_with_any_template(newest: Driven) -> None:
     made = newest.made()
     newest.control.actors[NAME.atespace, NAME.name].actor_template.name = "another"
     found = newest.compute.create(NAME, member(), 1)
@@ -132,9 +132,7 @@ MOVES: list[tuple[str, ActorState, list[str]]] = [
 
 @pytest.mark.parametrize("state", list(ActorState))
 @pytest.mark.parametrize("method", ["resume", "suspend"])
-def test_an_actor_that_is_elsewhere_than_it_was_seen_gets_there_all_the_same(
-    newest: Driven, method: str, state: ActorState
-) -> None:
+def test_transition_succeeds_from_stale_state(newest: Driven, method: str, state: ActorState) -> None:
     seen = newest.made(state_number(state))
     there = ActorState.RUNNING if method == "resume" else ActorState.SUSPENDED
     for now in (ActorState.RUNNING, ActorState.SUSPENDED, ActorState.PAUSED, ActorState.CRASHED):
@@ -144,7 +142,7 @@ def test_an_actor_that_is_elsewhere_than_it_was_seen_gets_there_all_the_same(
 
 
 @pytest.mark.parametrize(("method", "state", "calls"), MOVES)
-def test_what_is_called_is_decided_by_the_state(
+def test_calls_depend_on_actor_state(
     newest: Driven, method: str, state: ActorState, calls: list[str]
 ) -> None:
     actor = newest.made(state_number(state))
@@ -164,7 +162,7 @@ def test_what_is_called_is_decided_by_the_state(
         ("resume", ActorState.SUSPENDING, [RESUME, GET, SUSPEND, GET]),
     ],
 )
-def test_a_refusal_that_no_state_explains_is_one(
+def test_persistent_rejection_is_raised(
     newest: Driven, method: str, state: ActorState, calls: list[str]
 ) -> None:
     actor = newest.made(state_number(state))
@@ -175,7 +173,7 @@ def test_a_refusal_that_no_state_explains_is_one(
     assert newest.control.take_calls() == calls
 
 
-def test_a_refusal_in_a_state_that_passed_is_none(newest: Driven) -> None:
+def test_rejection_is_ignored_if_state_has_changed(newest: Driven) -> None:
     actor = newest.made(state_number(ActorState.RUNNING))
     passed = map(state_number, [ActorState.SUSPENDING, ActorState.SUSPENDED])
     newest.control.next_state = states_in_turn(passed)
@@ -184,7 +182,7 @@ def test_a_refusal_in_a_state_that_passed_is_none(newest: Driven) -> None:
 
 
 @pytest.mark.parametrize("state", [ActorState.CRASHED, ActorState.DELETING])
-def test_what_crashed_or_is_half_deleted_is_deleted(newest: Driven, state: ActorState) -> None:
+def test_deletes_crashed_or_deleting_actor(newest: Driven, state: ActorState) -> None:
     actor = newest.made(state_number(state))
     newest.compute.delete(actor, 10)
     assert newest.control.take_calls() == [GET, "DeleteActor"]
@@ -200,7 +198,7 @@ def test_what_crashed_or_is_half_deleted_is_deleted(newest: Driven, state: Actor
         (Fault("RESOURCE_EXHAUSTED"), [RESUME, GET, RESUME]),
     ],
 )
-def test_a_resume_that_may_have_worked_is_looked_at(either: Driven, fault: Fault, calls: list[str]) -> None:
+def test_resume_reads_back_after_ambiguous_error(either: Driven, fault: Fault, calls: list[str]) -> None:
     actor = either.made()
     either.control.fail("ResumeActor", fault)
     assert either.compute.resume(actor, 10).state is ActorState.RUNNING
@@ -216,7 +214,7 @@ def test_a_resume_that_may_have_worked_is_looked_at(either: Driven, fault: Fault
         ([Fault("NOT_FOUND", late=True)], [GET, "DeleteActor"]),
     ],
 )
-def test_delete_looks_before_each_call(either: Driven, faults: list[Fault], calls: list[str]) -> None:
+def test_delete_reads_before_each_attempt(either: Driven, faults: list[Fault], calls: list[str]) -> None:
     actor = either.made()
     either.control.fail("DeleteActor", *faults)
     either.compute.delete(actor, 10)
@@ -239,7 +237,7 @@ CREATE_POLICY, GET_POLICY, UPDATE_POLICY = (
         ([DOWN], [GET, CREATE_POLICY, GET_POLICY, CREATE_POLICY, GET]),
     ],
 )
-def test_restrict_looks_at_the_actor_before_and_after(
+def test_restrict_verifies_actor_before_and_after(
     newest: Driven, faults: list[Fault], calls: list[str]
 ) -> None:
     actor = newest.made()
@@ -250,7 +248,7 @@ def test_restrict_looks_at_the_actor_before_and_after(
     assert newest.control.take_calls() == [GET, CREATE_POLICY, GET_POLICY, GET]
 
 
-def test_a_policy_that_differs_is_replaced(newest: Driven) -> None:
+def test_restrict_replaces_different_policy(newest: Driven) -> None:
     actor = newest.made()
     newest.compute.restrict(actor, member(egress=()), 10)
     newest.control.calls.clear()
@@ -261,13 +259,13 @@ def test_a_policy_that_differs_is_replaced(newest: Driven) -> None:
     assert len(newest.control.policies[NAME.atespace, NAME.name].rules) == 2
 
 
-def test_without_rules_there_is_nothing_to_restrict(newest: Driven) -> None:
+def test_restrict_without_egress_sends_nothing(newest: Driven) -> None:
     actor = newest.made()
     newest.compute.restrict(actor, member(egress=None), 1)
     assert not newest.control.take_calls()
 
 
-def test_june_has_neither_policies_nor_templates() -> None:
+def test_v1alpha1_sends_no_policy_or_template_calls() -> None:
     june = drive(JuneControl())
     actor = june.made()
     june.compute.restrict(actor, member(), 1)
@@ -283,7 +281,7 @@ def test_june_has_neither_policies_nor_templates() -> None:
         ([DOWN], ["GetActorTemplate", "DeleteActorTemplate"] * 2),
     ],
 )
-def test_delete_template_looks_before_each_call(
+def test_delete_template_reads_before_each_attempt(
     newest: Driven, faults: list[Fault], calls: list[str]
 ) -> None:
     newest.compute.prepare(revision(), 1)
@@ -294,14 +292,14 @@ def test_delete_template_looks_before_each_call(
     assert not newest.control.templates
 
 
-def test_ping_asks_each_time(either: Driven) -> None:
+def test_ping_is_not_cached(either: Driven) -> None:
     either.compute.ping(1)
     asked = either.control.take_calls()
     either.compute.ping(1)
     assert either.control.take_calls() == asked != []
 
 
-def test_close_closes_the_transport_and_calls_nothing(either: Driven) -> None:
+def test_close_only_closes_transport(either: Driven) -> None:
     either.compute.close()
     assert either.transport.closed
     assert not either.control.take_calls()

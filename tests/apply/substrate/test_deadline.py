@@ -1,4 +1,4 @@
-"""How long the driver waits, and how long it goes on."""
+"""Test the driver's retry budget."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.apply.substrate.fake_control import FakeClock
 
 
 @given(some.floats(0, 3600), some.floats(0, 1))
-def test_pauses_end_before_the_deadline(seconds: float, jitter: float) -> None:
+def test_backoff_ends_before_deadline(seconds: float, jitter: float) -> None:
     clock = FakeClock()
     deadline = RetryBudget(clock, seconds, lambda: jitter)
     pauses = 0
@@ -21,7 +21,7 @@ def test_pauses_end_before_the_deadline(seconds: float, jitter: float) -> None:
     assert pauses < seconds + 25
 
 
-def test_pauses_grow_and_are_not_the_same_for_all() -> None:
+def test_backoff_is_exponential_with_jitter() -> None:
     def waits(jitter: float) -> list[float]:
         clock, found = FakeClock(), []
         deadline = RetryBudget(clock, 1000, lambda: jitter)
@@ -35,15 +35,15 @@ def test_pauses_grow_and_are_not_the_same_for_all() -> None:
     assert waits(0)[0] < waits(1)[0]
 
 
-def test_a_call_has_some_time_even_after_the_end() -> None:
+def test_timeout_is_positive_after_deadline() -> None:
     assert RetryBudget(FakeClock(), -5).remaining() > 0
 
 
-def test_a_change_leaves_time_for_a_look() -> None:
+def test_mutation_reserves_time_for_read_back() -> None:
     assert RetryBudget(FakeClock(), 10).mutation_timeout() == 9
 
 
-def test_the_clock_of_the_machine_goes_on() -> None:
+def test_system_clock_advances() -> None:
     clock = SystemClock()
     before = clock.now()
     clock.wait(0.001)

@@ -1,4 +1,4 @@
-"""Rules of egress policies are a set: what allows and changes the same is the same."""
+"""Test comparing and enforcing committed egress rules."""
 
 from __future__ import annotations
 
@@ -34,7 +34,6 @@ def rules(draw: Any) -> api.EgressRule:
 
 
 def shuffled(rule: api.EgressRule, draw: Any) -> api.EgressRule:
-    """The same rule with every list in another order."""
     copied = api.EgressRule()
     copied.CopyFrom(rule)
     part: Any = copied.https if copied.HasField("https") else copied.tls_passthrough
@@ -47,14 +46,14 @@ def shuffled(rule: api.EgressRule, draw: Any) -> api.EgressRule:
 
 @settings(max_examples=40)
 @given(some.lists(rules(), max_size=4), some.data())
-def test_no_order_matters(found: list[api.EgressRule], data: Any) -> None:
+def test_order_is_ignored(found: list[api.EgressRule], data: Any) -> None:
     again = [shuffled(rule, data.draw) for rule in data.draw(some.permutations(found))]
     assert rule_set(again) == rule_set(found)
 
 
 @settings(max_examples=40)
 @given(rules())
-def test_comparing_changes_no_rule(rule: api.EgressRule) -> None:
+def test_normalization_does_not_mutate_rules(rule: api.EgressRule) -> None:
     before = rule.SerializeToString(deterministic=True)
     rule_set([rule])
     assert rule.SerializeToString(deterministic=True) == before
@@ -80,7 +79,7 @@ def _header(name: str, **fields: Any) -> api.HttpRuleEffects:
         ),
     ],
 )
-def test_what_a_server_fills_in_is_no_difference(one: api.EgressRule, other: api.EgressRule) -> None:
+def test_server_defaults_are_ignored(one: api.EgressRule, other: api.EgressRule) -> None:
     assert rule_set([one]) == rule_set([other])
 
 
@@ -107,7 +106,7 @@ def _unknown(rule: api.EgressRule) -> api.EgressRule:
         (_https("a"), api.EgressRule()),
     ],
 )
-def test_what_allows_something_else_differs(one: api.EgressRule, other: api.EgressRule) -> None:
+def test_different_rules_compare_unequal(one: api.EgressRule, other: api.EgressRule) -> None:
     assert rule_set([one]) != rule_set([other])
 
 
@@ -119,14 +118,14 @@ def test_what_allows_something_else_differs(one: api.EgressRule, other: api.Egre
         lambda policy: policy.rules[0].https.hostnames.append("evil.example.com"),
     ],
 )
-def test_a_server_that_stores_other_rules_is_refused(newest: Driven, change: Callable[[Any], None]) -> None:
+def test_rejects_server_that_stores_different_rules(newest: Driven, change: Callable[[Any], None]) -> None:
     actor = newest.made()
     newest.control.changed["CreateActorEgressPolicy"] = change
-    with pytest.raises(DriverRejectedError, match="is not the committed one"):
+    with pytest.raises(DriverRejectedError, match="differs"):
         newest.compute.restrict(actor, member(), 1)
 
 
-def test_a_policy_that_somebody_widened_is_narrowed_again(newest: Driven) -> None:
+def test_widened_policy_is_restored(newest: Driven) -> None:
     actor = newest.made()
     newest.compute.restrict(actor, member(), 1)
     newest.control.policies[KEY].rules.add().https.hostnames.append("evil.example.com")
@@ -134,13 +133,13 @@ def test_a_policy_that_somebody_widened_is_narrowed_again(newest: Driven) -> Non
     assert len(newest.control.policies[KEY].rules) == len(RULES)
 
 
-def test_no_rules_are_a_policy_that_allows_nothing(newest: Driven) -> None:
+def test_empty_rules_create_empty_policy(newest: Driven) -> None:
     actor = newest.made()
     newest.compute.restrict(actor, member(egress=()), 1)
     assert not newest.control.policies[KEY].rules
 
 
-def test_rules_that_are_none_are_refused_without_a_call(newest: Driven) -> None:
+def test_invalid_rules_are_rejected_before_any_call(newest: Driven) -> None:
     actor = newest.made()
     with pytest.raises(DriverRejectedError, match=r"`\[0\]\.https\.hostname`"):
         newest.compute.restrict(actor, member(egress=({"https": {"hostname": ["a"]}},)), 1)

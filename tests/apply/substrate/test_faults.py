@@ -1,4 +1,4 @@
-"""What the port raises for what a server does wrong, and how long that takes."""
+"""Test how the driver classifies server errors and handles replaced actors."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from tests.apply.substrate.port_calls import GET, METHODS, TIMEOUT
 
 __all__ = ["either", "newest"]
 
-TRY_AGAIN = (
+TRANSIENT_CODES = (
     "UNAVAILABLE",
     "DEADLINE_EXCEEDED",
     "ABORTED",
@@ -32,19 +32,19 @@ TRY_AGAIN = (
     "UNKNOWN",
     "CANCELLED",
 )
-CHANGE_SOMETHING = {
+PERMANENT_CODES = {
     **dict.fromkeys(("OUT_OF_RANGE", "DATA_LOSS", "INVALID_ARGUMENT"), DriverRejectedError),
     **dict.fromkeys(("UNAUTHENTICATED", "PERMISSION_DENIED", "UNIMPLEMENTED"), DriverDeniedError),
 }
-"""What does not pass by itself: it is refused for what was asked, or denied to who asks."""
+"""Statuses that the driver does not retry, and the error that each one raises."""
 
 
-LOOKS = {"create": "GetActor", "restrict": "GetActorEgressPolicy"}
+READ_BACK_METHODS = {"create": "GetActor", "restrict": "GetActorEgressPolicy"}
 
 
-@pytest.mark.parametrize("code", TRY_AGAIN)
+@pytest.mark.parametrize("code", TRANSIENT_CODES)
 @pytest.mark.parametrize("port", METHODS)
-def test_a_status_that_may_pass_is_unavailable_within_the_time(newest: Driven, port: str, code: str) -> None:
+def test_transient_status_raises_unavailable_within_timeout(newest: Driven, port: str, code: str) -> None:
     method, ask = METHODS[port]
     actor = newest.made()
     newest.control.fail(method, Fault(code, "no answer"), forever=True)
@@ -58,12 +58,12 @@ def test_a_status_that_may_pass_is_unavailable_within_the_time(newest: Driven, p
 
 
 @pytest.mark.parametrize("port", ["create", "restrict"])
-def test_what_is_there_already_when_no_time_is_left_is_asked_for_again(newest: Driven, port: str) -> None:
-    """As after a lost reply: a look would tell that it is ours, and a refusal would end the instance."""
+def test_unconfirmed_already_exists_is_retryable(newest: Driven, port: str) -> None:
+    """This can follow a lost response. Treating it as a rejection would fail the instance."""
     method, ask = METHODS[port]
     actor = newest.made()
     newest.control.fail(method, Fault("ALREADY_EXISTS", "there is one"), forever=True)
-    newest.control.fail(LOOKS[port], Fault("NOT_FOUND", "there is none"), forever=True)
+    newest.control.fail(READ_BACK_METHODS[port], Fault("NOT_FOUND", "there is none"), forever=True)
     with pytest.raises(DriverUnavailableError):
         ask(newest.compute, actor)
 
@@ -73,23 +73,23 @@ def test_what_is_there_already_when_no_time_is_left_is_asked_for_again(newest: D
     [
         (port, code)
         for port in METHODS
-        for code in CHANGE_SOMETHING
-        # To `ping` some of these are an answer, and who may not make an atespace may use one.
+        for code in PERMANENT_CODES
+        # `ping` accepts some of these statuses, and `prepare` may use an atespace that it cannot create.
         if port != "ping" and (port, code) != ("prepare", "PERMISSION_DENIED")
     ],
 )
-def test_a_status_that_stays_is_told_at_once(newest: Driven, port: str, code: str) -> None:
+def test_permanent_status_is_raised_immediately(newest: Driven, port: str, code: str) -> None:
     method, ask = METHODS[port]
     actor = newest.made()
     newest.control.fail(method, Fault(code, "no"), forever=True)
-    with pytest.raises(CHANGE_SOMETHING[code], match=f"`{method}`.*`{code}`: no"):
+    with pytest.raises(PERMANENT_CODES[code], match=f"`{method}`.*`{code}`: no"):
         ask(newest.compute, actor)
     assert newest.clock.now() == 0
     assert newest.control.take_calls().count(method) == 1
 
 
 @pytest.mark.parametrize("port", METHODS)
-def test_a_server_that_says_nothing_takes_no_longer_than_it_may(newest: Driven, port: str) -> None:
+def test_hanging_server_respects_timeout(newest: Driven, port: str) -> None:
     method, ask = METHODS[port]
     actor = newest.made()
     newest.control.fail(method, HANG, forever=True)
@@ -99,42 +99,40 @@ def test_a_server_that_says_nothing_takes_no_longer_than_it_may(newest: Driven, 
 
 
 @pytest.mark.parametrize("port", ["create", "restrict", "resume", "delete", "delete_template"])
-def test_a_missing_precondition_is_told(newest: Driven, port: str) -> None:
+def test_reports_failed_precondition(newest: Driven, port: str) -> None:
     method, ask = METHODS[port]
     actor = newest.made()
     newest.control.fail(method, Fault("FAILED_PRECONDITION", "SandboxConfig is missing."), forever=True)
     with pytest.raises(DriverError) as caught:
         ask(newest.compute, actor)
-    refused = port != "delete"  # of which it says that the actor is not suspended
+    refused = port != "delete"  # For a deletion, this status means that the actor is not suspended.
     assert isinstance(caught.value, DriverRejectedError if refused else DriverUnavailableError)
     assert caught.value.message.endswith("SandboxConfig is missing") is refused
     assert caught.value.hint
 
 
-def test_a_running_actor_is_not_deleted(either: Driven) -> None:
+def test_running_actor_is_not_deleted(either: Driven) -> None:
     actor = either.made(state_number(ActorState.RUNNING))
-    with pytest.raises(DriverUnavailableError, match="is `running`, and only what is suspended") as caught:
+    with pytest.raises(DriverUnavailableError, match="is `running`") as caught:
         either.compute.delete(actor, TIMEOUT)
-    assert caught.value.hint == "suspend it first, then try again"
+    assert "suspend" in caught.value.hint
     assert either.control.actors
 
 
 @pytest.mark.parametrize("state", [ActorState.RUNNING, ActorState.RESUMING])
-def test_an_actor_in_any_state_is_deleted_where_that_is_asked_for_and_the_generation_can(
-    either: Driven, state: ActorState
-) -> None:
+def test_forced_deletion_requires_v04(either: Driven, state: ActorState) -> None:
     actor = either.made(state_number(state))
     if isinstance(either.control, NewestControl):
         either.compute.delete(actor, TIMEOUT, any_state=True)
         assert not either.control.actors
     else:
-        with pytest.raises(DriverUnavailableError, match="only what is suspended"):
+        with pytest.raises(DriverUnavailableError, match="cannot delete"):
             either.compute.delete(actor, TIMEOUT, any_state=True)
 
 
 @pytest.mark.parametrize("port", ["restrict", "resume", "suspend, reading"])
 @pytest.mark.parametrize("become", ["none", "another", "deleting"])
-def test_an_actor_that_is_gone_is_told_apart(newest: Driven, port: str, become: str) -> None:
+def test_missing_replaced_or_deleting_actor_is_gone(newest: Driven, port: str, become: str) -> None:
     actor = newest.made()
     if become == "none":
         newest.control.actors.clear()
@@ -142,20 +140,20 @@ def test_an_actor_that_is_gone_is_told_apart(newest: Driven, port: str, become: 
         newest.control.actors[KEY].metadata.uid = "uid-of-another"
     else:
         newest.put(state_number(ActorState.DELETING))
-    with pytest.raises(ActorGoneError, match="the Actor `team/ai-1` is"):
+    with pytest.raises(ActorGoneError, match="the Actor `team/ai-1`"):
         METHODS[port][1](newest.compute, actor)
     assert newest.control.take_calls() == (["ResumeActor", GET] if port == "resume" else [GET])
     assert not newest.control.policies
 
 
-def test_an_actor_with_another_uid_is_not_deleted(newest: Driven) -> None:
+def test_actor_with_different_uid_is_not_deleted(newest: Driven) -> None:
     actor = newest.made()
     newest.control.actors[KEY].metadata.uid = "uid-of-another"
     newest.compute.delete(actor, TIMEOUT)
     assert newest.control.actors
 
 
-def test_an_actor_that_another_follows_during_its_deletion_is_gone(newest: Driven) -> None:
+def test_actor_replaced_during_deletion_is_kept(newest: Driven) -> None:
     actor = newest.made()
 
     def another(_: Any) -> Any:
@@ -169,7 +167,7 @@ def test_an_actor_that_another_follows_during_its_deletion_is_gone(newest: Drive
     assert newest.control.actors
 
 
-def test_an_actor_whose_uid_nobody_told_is_deleted_alone(newest: Driven) -> None:
+def test_deletion_without_uid_pins_first_actor_read(newest: Driven) -> None:
     actor = newest.made()
     message, remove = newest.control.handlers["DeleteActor"]
 
@@ -185,7 +183,7 @@ def test_an_actor_whose_uid_nobody_told_is_deleted_alone(newest: Driven) -> None
 @pytest.mark.parametrize(
     ("port", "method"), [("resume", "ResumeActor"), ("restrict", "CreateActorEgressPolicy")]
 )
-def test_an_actor_that_another_follows_during_a_call_is_gone(newest: Driven, port: str, method: str) -> None:
+def test_actor_replaced_during_call_is_gone(newest: Driven, port: str, method: str) -> None:
     actor = newest.made()
     message, handler = newest.control.handlers[method]
 
@@ -199,7 +197,7 @@ def test_an_actor_that_another_follows_during_a_call_is_gone(newest: Driven, por
 
 
 @pytest.mark.parametrize("port", ["resume", "suspend"])
-def test_an_actor_that_vanishes_during_a_call_is_gone(newest: Driven, port: str) -> None:
+def test_actor_deleted_during_call_is_gone(newest: Driven, port: str) -> None:
     actor = newest.made(state_number(ActorState.RUNNING if port == "suspend" else ActorState.SUSPENDED))
     method = "ResumeActor" if port == "resume" else "SuspendActor"
     message, _ = newest.control.handlers[method]
@@ -227,29 +225,29 @@ WRONG_REPLIES: dict[str, Callable[[Any], None]] = {
 
 
 @pytest.mark.parametrize("wrong", WRONG_REPLIES)
-def test_a_reply_that_cannot_be_one_is_refused(newest: Driven, wrong: str) -> None:
+def test_rejects_invalid_response(newest: Driven, wrong: str) -> None:
     newest.made()
     newest.control.changed[GET] = WRONG_REPLIES[wrong]
     with pytest.raises(DriverDeniedError, match=r"is no message of Substrate v0\.4\.0"):
         newest.compute.actor(NAME, TIMEOUT)
 
 
-def test_a_state_of_a_newer_release_may_pass(newest: Driven) -> None:
+def test_unknown_state_is_retryable(newest: Driven) -> None:
     newest.made()
     newest.put(10)
-    with pytest.raises(DriverUnavailableError, match="the state 10, which is not known here"):
+    with pytest.raises(DriverUnavailableError, match="unknown state 10"):
         newest.compute.actor(NAME, TIMEOUT)
 
 
-def test_june_tells_a_crash_by_its_number(either: Driven) -> None:
+def test_both_versions_parse_crashed_state(either: Driven) -> None:
     actor = either.made(7)
     assert either.compute.suspend(actor, TIMEOUT).state is ActorState.CRASHED
 
 
-def test_who_may_not_make_an_atespace_uses_the_one_that_is_there(either: Driven) -> None:
+def test_uses_existing_atespace_without_create_permission(either: Driven) -> None:
     denied = Fault("PERMISSION_DENIED", "no role")
     either.control.fail("CreateAtespace", denied, forever=True)
-    with pytest.raises(DriverDeniedError, match="`CreateAtespace` of the atespace `team`"):
+    with pytest.raises(DriverDeniedError, match="`CreateAtespace` for the atespace `team`"):
         either.compute.prepare(revision(target=either.target), TIMEOUT)
     either.control.fail("CreateAtespace")
     either.made()

@@ -1,4 +1,4 @@
-"""A server is of the generation that it is spoken to in, or it is refused before anything is changed."""
+"""Test detection of a server with the wrong API version."""
 
 from __future__ import annotations
 
@@ -24,17 +24,17 @@ WRONG: list[tuple[str, type[FakeControl]]] = [
 ]
 
 
-def _over(driver: str, control: FakeControl) -> ActorDriver:
+def _make_driver(version: str, control: FakeControl) -> ActorDriver:
     clock = FakeClock()
-    compute: ActorDriver = DRIVERS[driver](FakeTransport(control, clock), clock)
+    compute: ActorDriver = DRIVERS[version](FakeTransport(control, clock), clock)
     return compute
 
 
-@pytest.mark.parametrize(("driver", "server"), WRONG)
-def test_another_server_is_refused_before_anything_is_changed(driver: str, server: type[FakeControl]) -> None:
+@pytest.mark.parametrize(("version", "server"), WRONG)
+def test_wrong_version_is_rejected_before_any_mutation(version: str, server: type[FakeControl]) -> None:
     control = server()
-    compute = _over(driver, control)
-    target = "ateapi/v0.4" if driver == "newest" else "ate.dev/v1alpha1"
+    compute = _make_driver(version, control)
+    target = "ateapi/v0.4" if version == "newest" else "ate.dev/v1alpha1"
     for ask in (
         lambda: compute.ping(1),
         lambda: compute.prepare(revision(target=target), 1),
@@ -49,13 +49,13 @@ def test_another_server_is_refused_before_anything_is_changed(driver: str, serve
 
 @pytest.mark.parametrize("server", [NewestControl, JuneControl])
 @pytest.mark.parametrize("code", ["PERMISSION_DENIED", "INVALID_ARGUMENT", "NOT_FOUND"])
-def test_a_refusal_of_the_question_is_an_answer(server: type[FakeControl], code: str) -> None:
+def test_error_status_shows_that_probe_is_implemented(server: type[FakeControl], code: str) -> None:
     control = server()
     control.fail("GetAtespace" if server is JuneControl else "GetActorTemplate", Fault(code))
     drive(control, asked=False).compute.ping(1)
 
 
-def test_without_an_answer_it_is_asked_again_until_there_is_one() -> None:
+def test_probe_is_retried_until_server_responds() -> None:
     control = NewestControl()
     driven = drive(control, asked=False)
     control.fail("GetActorTemplate", Fault("UNAVAILABLE"), forever=True)
@@ -67,7 +67,7 @@ def test_without_an_answer_it_is_asked_again_until_there_is_one() -> None:
     assert control.take_calls() == ["GetActorTemplate", "GetActorTemplate", "GetActor"]
 
 
-def test_a_server_that_was_replaced_by_another_is_found_by_ping() -> None:
+def test_ping_detects_replaced_server() -> None:
     driven = drive(NewestControl())
     driven.transport.control = JuneControl()
     with pytest.raises(DriverDeniedError):
@@ -76,8 +76,8 @@ def test_a_server_that_was_replaced_by_another_is_found_by_ping() -> None:
         driven.compute.actor(NAME, 1)
 
 
-def test_an_actor_of_the_other_generation_is_never_taken_for_one() -> None:
-    """Where a server is replaced between two calls: what June replies is read in the newest's messages."""
+def test_response_of_other_version_is_rejected() -> None:
+    """Simulate a server that is replaced after the version check has passed."""
     driven, june = drive(NewestControl()), drive(JuneControl())
     june.made()
     driven.transport.control = june.control
@@ -86,25 +86,25 @@ def test_an_actor_of_the_other_generation_is_never_taken_for_one() -> None:
     newest = drive(NewestControl())
     newest.made()
     june.transport.control = newest.control
-    with pytest.raises(DriverDeniedError, match="is no message of Substrate of June 2026"):
+    with pytest.raises(DriverDeniedError, match="is no message of Substrate `ate"):
         june.compute.actor(NAME, 1)
 
 
 @pytest.mark.parametrize("target", TARGETS)
-def test_every_target_has_a_driver(target: str) -> None:
+def test_every_target_has_driver(target: str) -> None:
     control = JuneControl() if target == "ate.dev/v1alpha1" else NewestControl()
     open_driver(target, FakeTransport(control, FakeClock())).ping(1)
 
 
-@pytest.mark.parametrize(("driver", "target"), [("newest", "ate.dev/v1alpha1"), ("june", "ateapi/v0.4")])
-def test_a_revision_for_the_other_generation_is_refused_without_a_call(driver: str, target: str) -> None:
-    control = NewestControl() if driver == "newest" else JuneControl()
+@pytest.mark.parametrize(("version", "target"), [("newest", "ate.dev/v1alpha1"), ("june", "ateapi/v0.4")])
+def test_revision_for_other_target_is_rejected_before_any_call(version: str, target: str) -> None:
+    control = NewestControl() if version == "newest" else JuneControl()
     with pytest.raises(DriverRejectedError, match=f"a revision for `{target}` cannot run on Substrate"):
-        _over(driver, control).prepare(revision(target=target), 1)
+        _make_driver(version, control).prepare(revision(target=target), 1)
     assert not control.calls
 
 
-def test_june_actors_are_told_apart_by_their_names_alone() -> None:
+def test_v1alpha1_identifies_actors_by_name_only() -> None:
     june = drive(JuneControl())
     actor = june.made()
     assert (actor.uid, actor.template_namespace) == ("", "team")

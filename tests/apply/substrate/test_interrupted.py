@@ -1,4 +1,4 @@
-"""Whatever goes wrong and however often it is asked again: one actor, with its policy, where it shall be."""
+"""Test that driver methods are idempotent under random failures and pauses."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.apply.substrate.june_control import JuneControl
 from tests.apply.substrate.newest_control import NewestControl
 from tests.apply.substrate.parts import KEY, NAME, RULES, Driven, drive, member, revision
 
-Gave = TypeVar("Gave")
+Result = TypeVar("Gave")
 
 CODES = (
     "UNAVAILABLE",
@@ -54,8 +54,7 @@ SCRIPTS = some.fixed_dictionaries(
 SERVERS = pytest.mark.parametrize("server", [NewestControl, JuneControl], ids=["newest", "june"])
 
 
-def _until_it_works(ask: Callable[[], Gave]) -> Gave:
-    """What a caller does that tries again, as long as it is told to."""
+def _retry(ask: Callable[[], Result]) -> Result:
     for _ in range(60):
         try:
             return ask()
@@ -66,8 +65,8 @@ def _until_it_works(ask: Callable[[], Gave]) -> Gave:
 
 @SERVERS
 @pytest.mark.parametrize("move", ["suspend", "delete"])
-def test_who_sleeps_after_a_look_changes_nothing_any_more(server: type[FakeControl], move: str) -> None:
-    """Whoever held the actor may have lost it meanwhile."""
+def test_no_mutation_after_deadline_passes_during_read(server: type[FakeControl], move: str) -> None:
+    """The caller's lease may have expired while it was paused."""
     driven = drive(server())
     actor = _create(driven)
     if move == "suspend":
@@ -80,7 +79,7 @@ def test_who_sleeps_after_a_look_changes_nothing_any_more(server: type[FakeContr
 
 
 @SERVERS
-def test_who_was_asleep_all_the_time_changes_nothing(server: type[FakeControl]) -> None:
+def test_no_mutation_with_expired_deadline(server: type[FakeControl]) -> None:
     driven = drive(server())
     actor = _create(driven)
     driven.control.take_calls()
@@ -92,24 +91,24 @@ def test_who_was_asleep_all_the_time_changes_nothing(server: type[FakeControl]) 
 @SERVERS
 @settings(max_examples=40)
 @given(script=SCRIPTS)
-def test_a_life_is_the_same_whatever_goes_wrong(
+def test_lifecycle_converges_despite_faults(
     server: type[FakeControl], script: dict[str, list[Fault | None]]
 ) -> None:
     driven = drive(server())
     for method, faults in script.items():
         driven.control.fail(method, *faults)
-    actor = _until_it_works(lambda: _create(driven))
+    actor = _retry(lambda: _create(driven))
     assert list(driven.control.actors) == [KEY]
     for ask, state in ((driven.compute.resume, 2), (driven.compute.suspend, 4), (driven.compute.resume, 2)):
-        moved = _until_it_works(lambda ask=ask: ask(actor, 2))  # type: ignore[misc] # mypy: a default's type
+        moved = _retry(lambda ask=ask: ask(actor, 2))  # type: ignore[misc]
         assert moved.uid == actor.uid
         assert moved.state is list(ActorState)[state - 1]
     if isinstance(driven.control, NewestControl):
         rules = driven.control.policies[KEY].rules
         assert len(rule_set(rules)) == len(rules) == len(RULES)
-    _until_it_works(lambda: driven.compute.delete(driven.compute.suspend(actor, 2), 2))
+    _retry(lambda: driven.compute.delete(driven.compute.suspend(actor, 2), 2))
     assert not driven.control.actors
-    _until_it_works(lambda: driven.compute.delete_template("team", member().actor_template, 2))
+    _retry(lambda: driven.compute.delete_template("team", member().actor_template, 2))
     assert not getattr(driven.control, "templates", {})
 
 
@@ -121,7 +120,7 @@ def _create(driven: Driven) -> Actor:
 
 
 @SERVERS
-def test_many_who_create_at_once_get_one_actor(server: type[FakeControl]) -> None:
+def test_concurrent_creates_make_one_actor(server: type[FakeControl]) -> None:
     driven = drive(server())
     driven.compute.prepare(revision(target=driven.target), 10)
 

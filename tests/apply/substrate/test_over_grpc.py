@@ -1,4 +1,4 @@
-"""The driver and a server of each generation over a real connection, which fails in every way it can."""
+"""Test the drivers against fake servers over real gRPC connections."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ from tests.apply.substrate.serving import Served, serve, wire
 pytestmark = pytest.mark.server
 
 BOTH = pytest.mark.parametrize("server", [NewestControl, JuneControl], ids=["newest", "june"])
-ANSWER = 10.0
-"""Seconds that an answer may take here, where none is expected to take long."""
+TIMEOUT = 10.0
+"""A generous timeout for calls that should succeed quickly."""
 
 
 @contextlib.contextmanager
@@ -51,32 +51,32 @@ def _target(control: FakeControl) -> str:
 
 
 @BOTH
-def test_a_life_over_the_network(server: type[FakeControl]) -> None:
+def test_full_lifecycle(server: type[FakeControl]) -> None:
     control = server()
     with _served(control) as (_, compute):
-        compute.prepare(revision(target=_target(control)), ANSWER)
-        assert compute.prepare(revision(target=_target(control)), ANSWER)
-        assert compute.actor(NAME, ANSWER) is None
-        actor = compute.create(NAME, member(), ANSWER)
-        compute.restrict(actor, member(), ANSWER)
-        assert compute.resume(actor, ANSWER).state is ActorState.RUNNING
-        suspended = compute.suspend(actor, ANSWER)
-        assert suspended == compute.actor(NAME, ANSWER)
-        compute.delete(suspended, ANSWER)
-        compute.delete_template("team", member().actor_template, ANSWER)
-        assert compute.actor(NAME, ANSWER) is None
+        compute.prepare(revision(target=_target(control)), TIMEOUT)
+        assert compute.prepare(revision(target=_target(control)), TIMEOUT)
+        assert compute.actor(NAME, TIMEOUT) is None
+        actor = compute.create(NAME, member(), TIMEOUT)
+        compute.restrict(actor, member(), TIMEOUT)
+        assert compute.resume(actor, TIMEOUT).state is ActorState.RUNNING
+        suspended = compute.suspend(actor, TIMEOUT)
+        assert suspended == compute.actor(NAME, TIMEOUT)
+        compute.delete(suspended, TIMEOUT)
+        compute.delete_template("team", member().actor_template, TIMEOUT)
+        assert compute.actor(NAME, TIMEOUT) is None
 
 
 @pytest.mark.parametrize(
-    ("server", "driver"),
+    ("server", "driver_class"),
     [(NewestControl, V1Alpha1Driver), (JuneControl, V04Driver), (FakeControl, V04Driver)],
 )
-def test_a_server_of_another_generation_is_refused(server: type[FakeControl], driver: type) -> None:
+def test_rejects_wrong_api_version(server: type[FakeControl], driver_class: type) -> None:
     control = server()
     with serve(control) as (_, port):
-        compute: ActorDriver = driver(GrpcTransport(f"127.0.0.1:{port}"))
+        compute: ActorDriver = driver_class(GrpcTransport(f"127.0.0.1:{port}"))
         with pytest.raises(DriverDeniedError, match="is not of the generation"):
-            compute.create(NAME, member(), ANSWER)
+            compute.create(NAME, member(), TIMEOUT)
         compute.close()
     assert "CreateActor" not in control.calls
 
@@ -100,21 +100,21 @@ def test_a_server_of_another_generation_is_refused(server: type[FakeControl], dr
         ("UNKNOWN", DriverUnavailableError),
     ],
 )
-def test_every_status_arrives_as_what_it_means(code: str, error: type[Exception]) -> None:
+def test_classifies_each_status(code: str, error: type[Exception]) -> None:
     control = NewestControl()
     with _served(control) as (_, compute):
-        compute.ping(ANSWER)
+        compute.ping(TIMEOUT)
         control.fail("GetActor", Fault(code, "of\nseveral `lines`"), forever=True)
         with pytest.raises(error, match=f"ended with `{code}`: of several 'lines'"):
             compute.actor(NAME, 0.3)
 
 
 @BOTH
-def test_the_deadline_is_kept_where_the_server_is_silent(server: type[FakeControl]) -> None:
+def test_hanging_call_times_out(server: type[FakeControl]) -> None:
     control = server()
     with _served(control) as (_, compute):
-        compute.prepare(revision(target=_target(control)), ANSWER)
-        actor = compute.create(NAME, member(), ANSWER)
+        compute.prepare(revision(target=_target(control)), TIMEOUT)
+        actor = compute.create(NAME, member(), TIMEOUT)
         control.fail("ResumeActor", HANG, forever=True)
         begin = time.monotonic()
         with pytest.raises(DriverUnavailableError):
@@ -122,7 +122,7 @@ def test_the_deadline_is_kept_where_the_server_is_silent(server: type[FakeContro
         assert time.monotonic() - begin < 1.5
 
 
-def test_the_deadline_is_kept_where_nobody_speaks_the_protocol() -> None:
+def test_silent_socket_times_out() -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         compute = V04Driver(GrpcTransport(f"127.0.0.1:{silent.getsockname()[1]}"))
         begin = time.monotonic()
@@ -132,105 +132,105 @@ def test_the_deadline_is_kept_where_nobody_speaks_the_protocol() -> None:
         compute.close()
 
 
-def test_a_server_that_starts_later_is_reached() -> None:
+def test_connects_to_server_that_starts_later() -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
     with _driver(NewestControl(), port) as compute:
         with pytest.raises(DriverUnavailableError, match="`UNAVAILABLE`"):
             compute.ping(0.3)
         with serve(NewestControl(), port=port):
-            compute.ping(ANSWER)
+            compute.ping(TIMEOUT)
 
 
 @BOTH
 @pytest.mark.parametrize("late", [False, True], ids=["before the effect", "after the effect"])
-def test_a_connection_that_breaks_during_a_creation_makes_one_actor(
+def test_disconnect_during_create_makes_one_actor(
     server: type[NewestControl | JuneControl], late: bool
 ) -> None:
     control = server()
     with serve(control) as (served, port), wire(port) as line, _driver(control, line.port) as compute:
-        compute.prepare(revision(target=_target(control)), ANSWER)
+        compute.prepare(revision(target=_target(control)), TIMEOUT)
         control.fail("CreateActor", Fault("HANG", late=late))
         made: list[object] = []
-        thread = threading.Thread(target=lambda: made.append(compute.create(NAME, member(), ANSWER)))
+        thread = threading.Thread(target=lambda: made.append(compute.create(NAME, member(), TIMEOUT)))
         thread.start()
-        assert served.hanging.acquire(timeout=ANSWER)
+        assert served.hanging.acquire(timeout=TIMEOUT)
         line.cut()
-        thread.join(ANSWER)
+        thread.join(TIMEOUT)
         assert len(made) == 1
         assert list(control.actors) == [KEY]
         assert line.opened == 2
 
 
-def test_a_connection_that_breaks_during_a_resume_is_made_again() -> None:
+def test_reconnects_during_resume() -> None:
     control = NewestControl()
     with serve(control) as (served, port), wire(port) as line, _driver(control, line.port) as compute:
-        compute.prepare(revision(), ANSWER)
-        actor = compute.create(NAME, member(), ANSWER)
+        compute.prepare(revision(), TIMEOUT)
+        actor = compute.create(NAME, member(), TIMEOUT)
         control.fail("ResumeActor", HANG)
         moved: list[Actor] = []
-        thread = threading.Thread(target=lambda: moved.append(compute.resume(actor, ANSWER)))
+        thread = threading.Thread(target=lambda: moved.append(compute.resume(actor, TIMEOUT)))
         thread.start()
-        assert served.hanging.acquire(timeout=ANSWER)
+        assert served.hanging.acquire(timeout=TIMEOUT)
         line.cut()
-        thread.join(ANSWER)
+        thread.join(TIMEOUT)
         assert [found.state for found in moved] == [ActorState.RUNNING]
 
 
 @pytest.mark.parametrize(
     "reply",
     [b"\0" * (MAX_MESSAGE_BYTES + 1), b"\xff\xff", b"\x0a\xff\xff\xff\xff\x0f"],
-    ids=["oversized", "no message", "a length that is none"],
+    ids=["oversized", "no message", "invalid length"],
 )
-def test_a_reply_that_cannot_be_read_is_no_answer(reply: bytes) -> None:
+def test_malformed_response_is_retryable(reply: bytes) -> None:
     with _served(NewestControl()) as (served, compute):
-        compute.prepare(revision(), ANSWER)
-        compute.create(NAME, member(), ANSWER)
+        compute.prepare(revision(), TIMEOUT)
+        compute.create(NAME, member(), TIMEOUT)
         served.raw["GetActor"] = reply
         with pytest.raises(DriverUnavailableError):
-            compute.actor(NAME, ANSWER)
+            compute.actor(NAME, TIMEOUT)
         served.raw.clear()
-        assert compute.actor(NAME, ANSWER)
+        assert compute.actor(NAME, TIMEOUT)
 
 
-def test_a_request_that_is_too_large_is_not_sent() -> None:
+def test_oversized_request_is_not_sent() -> None:
     control = NewestControl()
     with serve(control) as (_, port):
         transport = GrpcTransport(f"127.0.0.1:{port}")
         request = ateapi_pb2.GetActorRequest(actor=ateapi_pb2.ObjectRef(name="a" * (MAX_MESSAGE_BYTES + 1)))
         with pytest.raises(StatusError) as caught:
-            transport.call("GetActor", request, ateapi_pb2.Actor, ANSWER)
+            transport.call("GetActor", request, ateapi_pb2.Actor, TIMEOUT)
         assert caught.value.code == "RESOURCE_EXHAUSTED"
         assert not control.calls
         transport.close()
 
 
-def test_the_environment_sends_calls_nowhere_else(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ignores_proxy_variables(monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("grpc_proxy", "http_proxy", "https_proxy", "HTTP_PROXY"):
         monkeypatch.setenv(name, "http://127.0.0.1:1")
     for name in ("no_grpc_proxy", "no_proxy", "NO_PROXY"):
         monkeypatch.delenv(name, raising=False)
     with _served(NewestControl()) as (_, compute):
-        compute.ping(ANSWER)
+        compute.ping(TIMEOUT)
 
 
-def test_many_threads_share_one_connection() -> None:
+def test_threads_share_one_connection() -> None:
     control = NewestControl()
     with serve(control) as (_, port), wire(port) as line, _driver(control, line.port) as compute:
-        compute.prepare(revision(), ANSWER)
-        threads = [threading.Thread(target=compute.create, args=(NAME, member(), ANSWER)) for _ in range(8)]
+        compute.prepare(revision(), TIMEOUT)
+        threads = [threading.Thread(target=compute.create, args=(NAME, member(), TIMEOUT)) for _ in range(8)]
         for thread in threads:
             thread.start()
         for thread in threads:
-            thread.join(ANSWER)
+            thread.join(TIMEOUT)
         assert list(control.actors) == [KEY]
         assert line.opened == 1
 
 
-def test_after_closing_no_call_is_made() -> None:
+def test_call_after_close_is_cancelled() -> None:
     with serve(NewestControl()) as (_, port):
         transport = GrpcTransport(f"127.0.0.1:{port}")
         transport.close()
         with pytest.raises(StatusError) as caught:
-            transport.call("GetActor", ateapi_pb2.GetActorRequest(), ateapi_pb2.Actor, ANSWER)
+            transport.call("GetActor", ateapi_pb2.GetActorRequest(), ateapi_pb2.Actor, TIMEOUT)
         assert caught.value.code == "CANCELLED"

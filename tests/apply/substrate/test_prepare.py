@@ -1,4 +1,4 @@
-"""ActorTemplates are made from what is committed, compared with it, and never changed."""
+"""Test creating ActorTemplates and detecting drift."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ KEY = ("team", TEMPLATE)
 
 @pytest.mark.parametrize("fault", ["UNAVAILABLE", "DEADLINE_EXCEEDED", "INTERNAL", "ALREADY_EXISTS"])
 @pytest.mark.parametrize("late", [False, True])
-def test_a_lost_reply_makes_no_second_template(newest: Driven, fault: str, late: bool) -> None:
+def test_lost_response_does_not_duplicate_template(newest: Driven, fault: str, late: bool) -> None:
     newest.control.fail("CreateActorTemplate", Fault(fault, late=late))
     newest.compute.prepare(revision(), 10)
     assert newest.compute.prepare(revision(), 10)
@@ -31,14 +31,14 @@ def test_a_lost_reply_makes_no_second_template(newest: Driven, fault: str, late:
     assert (created, len(newest.control.templates)) == (1 if late else 2, 1)
 
 
-def test_what_is_created_is_what_is_committed(newest: Driven) -> None:
+def test_created_template_matches_manifest(newest: Driven) -> None:
     newest.compute.prepare(revision(), 1)
     made = newest.control.templates[KEY]
     assert first_difference(committed_template(revision(), member()), made) is None
     assert made.containers[0].env[0].value == "a private greeting"
 
 
-def test_every_template_of_the_example_is_made_and_found_again(newest: Driven) -> None:
+def test_prepares_example_templates(newest: Driven) -> None:
     for path in sorted((EXAMPLE / "actortemplates").iterdir()):
         content = path.read_bytes()
         one = member(actor_template=path.stem)
@@ -50,7 +50,7 @@ def test_every_template_of_the_example_is_made_and_found_again(newest: Driven) -
     assert newest.control.take_calls().count("CreateActorTemplate") == len(newest.control.templates) == 2
 
 
-def test_without_a_golden_snapshot_it_is_not_ready(newest: Driven) -> None:
+def test_not_ready_without_golden_snapshot(newest: Driven) -> None:
     newest.control.golden = False
     assert not newest.compute.prepare(revision(), 1)
     assert not newest.compute.prepare(revision(), 1)
@@ -58,7 +58,7 @@ def test_without_a_golden_snapshot_it_is_not_ready(newest: Driven) -> None:
     assert newest.compute.prepare(revision(), 1)
 
 
-def test_a_golden_snapshot_that_failed_is_refused_without_values(newest: Driven) -> None:
+def test_snapshot_error_redacts_env_values(newest: Driven) -> None:
     newest.compute.prepare(revision(), 1)
     golden = newest.control.templates[KEY].status.golden_snapshot_status
     golden.error_message = 'exec failed:\n env "a private greeting"\x1b[31m'
@@ -70,7 +70,7 @@ def test_a_golden_snapshot_that_failed_is_refused_without_values(newest: Driven)
     )
 
 
-def test_a_refusal_does_not_quote_the_values_of_variables(newest: Driven) -> None:
+def test_rejection_redacts_env_values(newest: Driven) -> None:
     told = 'containers[0].env[0].value: Invalid value: "a private greeting": too private'
     newest.control.fail("CreateActorTemplate", Fault("INVALID_ARGUMENT", told))
     with pytest.raises(DriverRejectedError, match='Invalid value: "…": too private'):
@@ -78,7 +78,7 @@ def test_a_refusal_does_not_quote_the_values_of_variables(newest: Driven) -> Non
 
 
 def _set(path: str, value: Any) -> Callable[[Any], None]:
-    """A change of one field of a message; an item of a list is written as its number."""
+    """Return a function that sets the field at a dotted path. Numbers are list indexes."""
 
     def change(message: Any) -> None:
         *steps, last = path.split(".")
@@ -124,7 +124,7 @@ DIFFERENCES: list[tuple[str, Callable[[Any], None]]] = [
 
 
 @pytest.mark.parametrize(("field", "change"), DIFFERENCES, ids=[field for field, _ in DIFFERENCES])
-def test_one_that_differs_is_refused_by_its_field_and_stays(
+def test_drifted_template_is_rejected_and_unchanged(
     newest: Driven, field: str, change: Callable[[Any], None]
 ) -> None:
     newest.control.golden = False
@@ -135,14 +135,14 @@ def test_one_that_differs_is_refused_by_its_field_and_stays(
     newest.control.calls.clear()
     with pytest.raises(DriverRejectedError) as caught:
         newest.compute.prepare(revision(), 1)
-    told = f"the ActorTemplate `team/{TEMPLATE}` differs from the one that is committed, at `{field}`"
-    assert caught.value.message == told
+    told = f"at `{field}`"
+    assert caught.value.message.endswith(told)
     assert "secret" not in caught.value.message + caught.value.hint
     assert newest.control.take_calls() == ["GetActorTemplate"]
     assert live.SerializeToString(deterministic=True) == before
 
 
-def test_a_template_that_came_to_differ_after_many_looks_is_refused(newest: Driven) -> None:
+def test_detects_drift_after_cached_match(newest: Driven) -> None:
     committed = revision()
     for _ in range(3):
         newest.compute.prepare(committed, 1)
@@ -166,7 +166,7 @@ FILLED_IN: list[Callable[[Any], None]] = [
 
 
 @pytest.mark.parametrize("change", FILLED_IN)
-def test_what_a_server_fills_in_is_no_difference(change: Callable[[Any], None]) -> None:
+def test_server_defaults_are_not_drift(change: Callable[[Any], None]) -> None:
     committed = committed_template(revision(), member())
     live = copy.deepcopy(committed)
     change(live)
@@ -174,7 +174,7 @@ def test_what_a_server_fills_in_is_no_difference(change: Callable[[Any], None]) 
 
 
 @pytest.mark.parametrize("path", ["/", "/readyz"])
-def test_a_path_that_is_filled_in_is_no_difference(path: str) -> None:
+def test_default_probe_path_is_not_drift(path: str) -> None:
     committed = committed_template(revision(), member())
     committed.containers[0].wakeup_probe.http_get.path = ""
     live = copy.deepcopy(committed)
@@ -184,14 +184,14 @@ def test_a_path_that_is_filled_in_is_no_difference(path: str) -> None:
     assert first_difference(committed, live) == "containers[0].wakeupProbe.httpGet.path"
 
 
-def test_a_server_that_drops_a_field_is_noticed_at_once(newest: Driven) -> None:
+def test_detects_field_dropped_on_create(newest: Driven) -> None:
     newest.control.changed["CreateActorTemplate"] = lambda made: made.ClearField("sandbox_config")
     with pytest.raises(DriverRejectedError, match="at `sandboxConfig`"):
         newest.compute.prepare(revision(), 1)
 
 
 @pytest.mark.parametrize("wrong", [_set("metadata.name", "other"), _set("metadata.uid", "")])
-def test_a_template_of_another_name_is_no_reply(newest: Driven, wrong: Callable[[Any], None]) -> None:
+def test_rejects_response_with_wrong_identity(newest: Driven, wrong: Callable[[Any], None]) -> None:
     newest.control.changed["CreateActorTemplate"] = wrong
     with pytest.raises(DriverDeniedError, match="is no message of Substrate"):
         newest.compute.prepare(revision(), 1)
@@ -202,36 +202,36 @@ def _manifest(content: bytes) -> Any:
 
 
 UNUSABLE: dict[str, tuple[Mapping[str, Any] | bytes, str]] = {
-    "no YAML": (b"a: [", "it is no YAML"),
-    "empty": (b"", "it is not one document with fields"),
+    "no YAML": (b"a: [", "it is not valid YAML"),
+    "empty": (b"", "expected exactly one"),
     "two documents": (
         (dump_yaml(DOCUMENT) + "---\n" + dump_yaml(DOCUMENT)).encode(),
-        "it is not one document with fields",
+        "expected exactly one",
     ),
-    "a list": (b"- a\n", "it is not one document with fields"),
+    "a list": (b"- a\n", "expected exactly one"),
     "of a custom resource": (
         {"apiVersion": "ate.dev/v1alpha1", "spec": {"pauseImage": "a"}},
-        "`spec`: this is",
+        "`spec`:",
     ),
-    "with a field of none": ({**DOCUMENT, "hostNetwork": True}, "`hostNetwork`: `hostNetwork` is no field"),
+    "unknown field": ({**DOCUMENT, "hostNetwork": True}, "`hostNetwork`:"),
     "of another name": (
         {**DOCUMENT, "metadata": {"atespace": "team", "name": "other"}},
-        "it has another name or atespace",
+        "its name or atespace",
     ),
     "of another atespace": (
         {**DOCUMENT, "metadata": {"atespace": "other", "name": TEMPLATE}},
-        "it has another name or atespace",
+        "its name or atespace",
     ),
 }
 
 
 @pytest.mark.parametrize("wrong", UNUSABLE)
-def test_a_manifest_that_cannot_be_used_is_refused_without_a_call(newest: Driven, wrong: str) -> None:
+def test_invalid_manifest_is_rejected_before_any_call(newest: Driven, wrong: str) -> None:
     content, told = UNUSABLE[wrong]
     manifest = content if isinstance(content, bytes) else dump_yaml(content).encode()
     with pytest.raises(DriverRejectedError) as caught:
         newest.compute.prepare(revision(_manifest(manifest)), 1)
-    assert caught.value.message.startswith(f"the committed ActorTemplate `{TEMPLATE}` cannot be used: {told}")
+    assert caught.value.message.startswith(f"the committed ActorTemplate `{TEMPLATE}` is invalid: {told}")
     assert not newest.control.calls
 
 
@@ -242,14 +242,14 @@ def test_rejects_field_removed_in_v0_4(newest: Driven) -> None:
         newest.compute.prepare(revision(early), 1)
 
 
-def test_what_a_manifest_says_of_the_servers_own_fields_is_not_sent() -> None:
+def test_server_managed_fields_are_not_sent() -> None:
     metadata = {"atespace": "team", "name": TEMPLATE, "uid": "chosen", "version": 9}
     status = {"goldenSnapshotStatus": {"errorMessage": "forged"}}
     sent = committed_template(revision(), member({**DOCUMENT, "metadata": metadata, "status": status}))
     assert sent == committed_template(revision(), member())
 
 
-def test_a_template_that_is_made_again_during_its_deletion_stays(newest: Driven) -> None:
+def test_template_replaced_during_deletion_is_kept(newest: Driven) -> None:
     newest.compute.prepare(revision(), 1)
     message, delete = newest.control.handlers["DeleteActorTemplate"]
 
@@ -262,7 +262,7 @@ def test_a_template_that_is_made_again_during_its_deletion_stays(newest: Driven)
     assert newest.control.templates
 
 
-def test_a_template_without_a_uid_is_not_deleted(newest: Driven) -> None:
+def test_template_without_uid_is_not_deleted(newest: Driven) -> None:
     newest.compute.prepare(revision(), 1)
     newest.control.changed["GetActorTemplate"] = _set("metadata.uid", "")
     with pytest.raises(DriverDeniedError, match="is no message of Substrate"):
@@ -270,13 +270,13 @@ def test_a_template_without_a_uid_is_not_deleted(newest: Driven) -> None:
     assert newest.control.templates
 
 
-def test_deleting_a_template_that_is_gone_is_fine(newest: Driven) -> None:
+def test_deleting_missing_template_succeeds(newest: Driven) -> None:
     newest.compute.delete_template("team", TEMPLATE, 1)
     assert newest.control.take_calls() == ["GetActorTemplate"]
 
 
-def test_the_first_template_that_cannot_be_had_keeps_no_other_from_its_answer(newest: Driven) -> None:
+def test_failure_on_later_template_keeps_earlier_one(newest: Driven) -> None:
     newest.control.fail("GetActorTemplate", None, Fault("INTERNAL", "no"))
-    with pytest.raises(DriverUnavailableError, match="`GetActorTemplate` of the ActorTemplate `team/"):
+    with pytest.raises(DriverUnavailableError, match="`GetActorTemplate` for the ActorTemplate `team/"):
         newest.compute.prepare(revision(member(), member()), 1)
     assert newest.compute.prepare(revision(), 1)

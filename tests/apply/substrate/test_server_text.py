@@ -1,4 +1,4 @@
-"""What a server says is one bounded, printable line, without what is nobody's business."""
+"""Test sanitization of untrusted text from Substrate."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from kagent_apply.substrate.transport import StatusError
 
 
 @given(some.text(max_size=400))
-def test_any_text_is_one_printable_line(text: str) -> None:
+def test_output_is_one_short_printable_line(text: str) -> None:
     line = sanitize_text(text)
     assert len(line) <= MAX_TEXT_LENGTH
     assert line.isprintable()
@@ -27,7 +27,7 @@ def test_any_text_is_one_printable_line(text: str) -> None:
 
 
 @given(some.text(min_size=4, max_size=50), some.text(max_size=50), some.text(max_size=50))
-def test_what_is_hidden_is_not_in_it(hidden: str, before: str, after: str) -> None:
+def test_secrets_are_redacted(hidden: str, before: str, after: str) -> None:
     assert hidden not in sanitize_text(f"{before} {hidden} {after}", [hidden]).replace("…", "")
 
 
@@ -44,45 +44,45 @@ def test_what_is_hidden_is_not_in_it(hidden: str, before: str, after: str) -> No
         ("https://user:hunter2@example.com", ""),
     ],
 )
-def test_how_a_text_is_shown(text: str, line: str) -> None:
+def test_sanitizes_text(text: str, line: str) -> None:
     assert sanitize_text(text) == line
 
 
 @pytest.mark.parametrize("quoted", ['line 1\\nsaid \\"yes\\"', 'line 1\nsaid "yes"'])
-def test_a_value_is_hidden_as_it_is_and_as_it_is_quoted(quoted: str) -> None:
+def test_redacts_raw_and_escaped_secret(quoted: str) -> None:
     assert sanitize_text(f'Invalid value: "{quoted}": no', ['line 1\nsaid "yes"']) == 'Invalid value: "…": no'
 
 
 @pytest.mark.parametrize("text", ["", "a b", "<b>", "-a", "a-", "ü", "a" * 254, "a\n"])
-def test_what_is_no_name(text: str) -> None:
+def test_rejects_unsafe_name(text: str) -> None:
     assert not is_safe_name(text)
 
 
 @pytest.mark.parametrize("text", ["a", "0d5f8cd2-6a1b-4a52-9c39-e7a0a1d0c1aa", "incident.v1_x", "a" * 253])
-def test_what_is_a_name(text: str) -> None:
+def test_accepts_safe_name(text: str) -> None:
     assert is_safe_name(text)
 
 
-def test_a_fault_is_one_sentence_with_what_to_do() -> None:
-    fault = to_driver_error(
+def test_error_includes_method_status_and_hint() -> None:
+    error = to_driver_error(
         "CreateActor", "the Actor `team/ai-1`", StatusError("FAILED_PRECONDITION", "no template.")
     )
-    assert isinstance(fault, DriverRejectedError)
+    assert isinstance(error, DriverRejectedError)
     assert (
-        fault.message
-        == "`CreateActor` of the Actor `team/ai-1` ended with `FAILED_PRECONDITION`: no template"
+        error.message
+        == "`CreateActor` for the Actor `team/ai-1` ended with `FAILED_PRECONDITION`: no template"
     )
-    assert str(fault) == fault.message
-    assert fault.hint
+    assert str(error) == error.message
+    assert error.hint
 
 
 @pytest.mark.parametrize("code", ["", "`OK`", "A B", "\x1b"])
-def test_a_code_that_is_none_is_unknown(code: str) -> None:
-    fault = to_driver_error("GetActor", "it", StatusError(code))
-    assert isinstance(fault, DriverUnavailableError)
-    assert fault.message == "`GetActor` of it ended with `UNKNOWN`"
+def test_malformed_status_becomes_unknown(code: str) -> None:
+    error = to_driver_error("GetActor", "it", StatusError(code))
+    assert isinstance(error, DriverUnavailableError)
+    assert error.message == "`GetActor` for it ended with `UNKNOWN`"
 
 
-def test_every_status_has_a_hint() -> None:
+def test_hints_have_no_trailing_period() -> None:
     for code in {*AMBIGUOUS_CODES, "INVALID_ARGUMENT", "UNIMPLEMENTED", "DATA_LOSS"}:
         assert not to_driver_error("GetActor", "it", StatusError(code)).hint.endswith(".")

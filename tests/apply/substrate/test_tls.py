@@ -1,4 +1,4 @@
-"""Connections with certificates of both sides, which are replaced while they are in use."""
+"""Test mutual TLS and certificate rotation."""
 
 from __future__ import annotations
 
@@ -21,24 +21,24 @@ from tests.apply.substrate.serving import serve, wire
 
 pytestmark = pytest.mark.server
 
-ANSWER = 10.0
+TIMEOUT = 10.0
 
 
 @dataclass
 class Authority:
-    """A certificate authority, and files of what it issued."""
+    """A test CA that writes its certificates to a directory."""
 
     ca: trustme.CA
     directory: Path
 
     def server(self, *names: str) -> Any:
-        """Credentials of a server that asks for a certificate of this authority."""
+        """Return server credentials that require a client certificate from this CA."""
         issued = self.ca.issue_cert(*names)
         pair = (issued.private_key_pem.bytes(), b"".join(pem.bytes() for pem in issued.cert_chain_pems))
         return grpc.ssl_server_credentials([pair], self.ca.cert_pem.bytes(), require_client_auth=True)
 
     def write_client(self, name: str) -> None:
-        """Replace the client's files, as whoever rotates certificates does: whole files by rename."""
+        """Rotate the client certificate and key, replacing each file atomically."""
         issued = self.ca.issue_cert(name)
         self._replace("client.pem", b"".join(pem.bytes() for pem in issued.cert_chain_pems))
         self._replace("client-key.pem", issued.private_key_pem.bytes())
@@ -49,14 +49,13 @@ class Authority:
         partial.replace(self.directory / name)
 
     def tls(self, **fields: Any) -> ClientTLS:
-        """The files as a client is configured."""
         self.ca.cert_pem.write_to_path(str(self.directory / "ca.pem"))
-        told = {
+        files = {
             "certificate": self.directory / "client.pem",
             "key": self.directory / "client-key.pem",
             **fields,
         }
-        return ClientTLS(self.directory / "ca.pem", **told)
+        return ClientTLS(self.directory / "ca.pem", **files)
 
 
 @pytest.fixture
@@ -66,37 +65,37 @@ def authority(tmp_path: Path) -> Authority:
     return made
 
 
-def test_both_sides_show_a_certificate(authority: Authority) -> None:
+def test_mutual_tls(authority: Authority) -> None:
     with serve(NewestControl(), authority.server("localhost")) as (served, port):
         compute = V04Driver(GrpcTransport(f"dns:///localhost:{port}", authority.tls()))
-        compute.ping(ANSWER)
+        compute.ping(TIMEOUT)
         compute.close()
     assert served.peers == ["first.clients.example"]
 
 
-def test_one_file_may_hold_certificate_and_key(authority: Authority) -> None:
+def test_certificate_and_key_can_share_file(authority: Authority) -> None:
     both = authority.directory / "both.pem"
     authority.ca.issue_cert("bundle.clients.example").private_key_and_cert_chain_pem.write_to_path(str(both))
     with serve(NewestControl(), authority.server("localhost")) as (served, port):
         compute = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls(certificate=both, key=None)))
-        compute.ping(ANSWER)
+        compute.ping(TIMEOUT)
         compute.close()
     assert served.peers == ["bundle.clients.example"]
 
 
-def test_a_server_of_another_name_needs_to_be_expected(authority: Authority) -> None:
+def test_different_server_name_requires_override(authority: Authority) -> None:
     with serve(NewestControl(), authority.server("api.ate-system.svc")) as (_, port):
         wrong = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
         with pytest.raises(DriverUnavailableError):
             wrong.ping(0.5)
         right = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls(server_name="api.ate-system.svc")))
-        right.ping(ANSWER)
+        right.ping(TIMEOUT)
         for compute in (wrong, right):
             compute.close()
 
 
 @pytest.mark.parametrize("wrong", ["another authority", "no certificate", "another client", "clear text"])
-def test_without_the_right_certificates_there_is_no_answer(authority: Authority, wrong: str) -> None:
+def test_wrong_certificates_fail_to_connect(authority: Authority, wrong: str) -> None:
     tls: ClientTLS | None = authority.tls()
     other = Authority(trustme.CA(), authority.directory / "other")
     other.directory.mkdir()
@@ -120,62 +119,62 @@ def test_without_the_right_certificates_there_is_no_answer(authority: Authority,
     assert not control.calls
 
 
-def test_certificates_that_are_replaced_are_used_from_the_next_call_on(authority: Authority) -> None:
+def test_rotated_certificate_is_used_on_next_call(authority: Authority) -> None:
     with serve(NewestControl(), authority.server("localhost")) as (served, port):
         compute = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
-        compute.ping(ANSWER)
-        compute.ping(ANSWER)
+        compute.ping(TIMEOUT)
+        compute.ping(TIMEOUT)
         authority.write_client("second.clients.example")
-        compute.ping(ANSWER)
+        compute.ping(TIMEOUT)
         compute.close()
     assert served.peers == [*["first.clients.example"] * 2, "second.clients.example"]
 
 
-def test_a_call_under_way_outlives_the_certificates_that_it_began_with(authority: Authority) -> None:
+def test_in_flight_call_survives_rotation(authority: Authority) -> None:
     control = NewestControl()
     with serve(control, authority.server("localhost")) as (served, port), wire(port) as line:
         compute = V04Driver(GrpcTransport(f"localhost:{line.port}", authority.tls()))
-        compute.ping(ANSWER)
+        compute.ping(TIMEOUT)
         control.fail("GetActor", HANG)
         done: list[object] = []
-        thread = threading.Thread(target=lambda: done.append(compute.actor(NAME, ANSWER)))
+        thread = threading.Thread(target=lambda: done.append(compute.actor(NAME, TIMEOUT)))
         thread.start()
-        assert served.hanging.acquire(timeout=ANSWER)
+        assert served.hanging.acquire(timeout=TIMEOUT)
         authority.write_client("second.clients.example")
-        compute.ping(ANSWER)
-        assert line.wait_for_open(2, ANSWER)
+        compute.ping(TIMEOUT)
+        assert line.wait_for_open(2, TIMEOUT)
         control.fail("GetActor")
         served.release.set()
-        thread.join(ANSWER)
-        assert line.wait_for_open(1, ANSWER), "the connection before is closed with its last call"
+        thread.join(TIMEOUT)
+        assert line.wait_for_open(1, TIMEOUT), "the old connection was not closed"
         compute.close()
-        assert line.wait_for_open(0, ANSWER)
+        assert line.wait_for_open(0, TIMEOUT)
     assert len(done) == 1
     assert served.peers[-2:] == ["first.clients.example", "second.clients.example"]
 
 
 @pytest.mark.parametrize("damage", ["gone", "no PEM"])
-def test_files_that_cannot_be_used_leave_the_connection_as_it_is(authority: Authority, damage: str) -> None:
+def test_invalid_files_keep_current_connection(authority: Authority, damage: str) -> None:
     with serve(NewestControl(), authority.server("localhost")) as (served, port):
         compute = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
-        compute.ping(ANSWER)
+        compute.ping(TIMEOUT)
         key = authority.directory / "client-key.pem"
         if damage == "gone":
             key.unlink()
         else:
             key.write_text("half a k")
-        compute.ping(ANSWER)
+        compute.ping(TIMEOUT)
         authority.write_client("second.clients.example")
-        compute.ping(ANSWER)
+        compute.ping(TIMEOUT)
         compute.close()
     assert served.peers == [*["first.clients.example"] * 2, "second.clients.example"]
 
 
-def test_a_certificate_whose_key_comes_later_is_used_once_both_are_there(authority: Authority) -> None:
-    """Two files are not replaced at one moment: in between they do not fit, and no server is reached."""
+def test_recovers_when_key_is_rotated_after_certificate(authority: Authority) -> None:
+    """The two files do not match during rotation, so connections fail briefly."""
     with serve(NewestControl(), authority.server("localhost")) as (served, port):
         compute = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
-        compute.ping(ANSWER)
+        compute.ping(TIMEOUT)
         key = (authority.directory / "client-key.pem").read_bytes()
         authority.write_client("second.clients.example")
         newer = (authority.directory / "client-key.pem").read_bytes()
@@ -183,6 +182,6 @@ def test_a_certificate_whose_key_comes_later_is_used_once_both_are_there(authori
         with pytest.raises(DriverUnavailableError):
             compute.ping(0.3)
         (authority.directory / "client-key.pem").write_bytes(newer)
-        compute.ping(ANSWER)
+        compute.ping(TIMEOUT)
         compute.close()
     assert served.peers[-1] == "second.clients.example"
