@@ -47,8 +47,10 @@ def _leave_a_daemon() -> None:
     again = "import subprocess, sys; print(subprocess.Popen(sys.argv[1:],\
  stdout=2, start_new_session=True).pid)"
     sleeper = [sys.executable, "-c", "import time; time.sleep(600)"]
-    told = subprocess.run([sys.executable, "-c", again, *sleeper], stdout=subprocess.PIPE, check=False).stdout
-    (Path(os.environ["LIVES"]) / f"daemon.{int(told)}").touch()
+    reported = subprocess.run(
+        [sys.executable, "-c", again, *sleeper], stdout=subprocess.PIPE, check=False
+    ).stdout
+    (Path(os.environ["LIVES"]) / f"daemon.{int(reported)}").touch()
 
 
 def _leave_generations() -> None:

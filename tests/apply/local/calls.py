@@ -24,17 +24,17 @@ STATE = {
 
 def template(name: str = TEMPLATE, atespace: str = TEAM, **env: str) -> ateapi_pb2.ActorTemplate:
     """Build a template with one container, a readiness probe and the given variables."""
-    made = ateapi_pb2.ActorTemplate()
-    made.metadata.atespace, made.metadata.name = atespace, name
-    container = made.containers.add(name="kagent", image=IMAGE)
+    created = ateapi_pb2.ActorTemplate()
+    created.metadata.atespace, created.metadata.name = atespace, name
+    container = created.containers.add(name="kagent", image=IMAGE)
     container.wakeup_probe.http_get.path, container.wakeup_probe.http_get.port = "/readyz", 8081
     for key, value in env.items():
         container.env.add(name=key, value=value)
-    made.snapshot_config.on_commit = ateapi_pb2.SNAPSHOT_CONTENT_SCOPE_DATA
-    made.snapshot_config.storage_location = "s3://snapshots/team"
-    made.sandbox_config.sandbox_class = ateapi_pb2.SANDBOX_CLASS_GVISOR
-    made.sandbox_config.config_name = "gvisor-default"
-    return made
+    created.snapshot_config.on_commit = ateapi_pb2.SNAPSHOT_CONTENT_SCOPE_DATA
+    created.snapshot_config.storage_location = "s3://snapshots/team"
+    created.sandbox_config.sandbox_class = ateapi_pb2.SANDBOX_CLASS_GVISOR
+    created.sandbox_config.config_name = "gvisor-default"
+    return created
 
 
 def ref(name: str, atespace: str = TEAM) -> ateapi_pb2.ObjectRef:
@@ -45,25 +45,25 @@ def ref(name: str, atespace: str = TEAM) -> ateapi_pb2.ObjectRef:
 class Client:
     control: LocalControl
     timeout: float = 30.0
-    made: list[str] = field(default_factory=list)
+    created: list[str] = field(default_factory=list)
 
     def call(self, method: str, request: Any) -> Any:
         service = ateapi_pb2.DESCRIPTOR.services_by_name["Control"]
         reply = getattr(ateapi_pb2, service.methods_by_name[method].output_type.name)
         return self.control.call(method, request, reply, self.timeout)
 
-    def begin(self, made: ateapi_pb2.ActorTemplate | None = None) -> Client:
+    def begin(self, created: ateapi_pb2.ActorTemplate | None = None) -> Client:
         """Create an atespace and a template."""
         self.atespace(TEAM)
-        self.template(made or template())
+        self.template(created or template())
         return self
 
     def atespace(self, name: str) -> Any:
         atespace = ateapi_pb2.Atespace(metadata=ateapi_pb2.ResourceMetadata(name=name))
         return self.call("CreateAtespace", ateapi_pb2.CreateAtespaceRequest(atespace=atespace))
 
-    def template(self, made: ateapi_pb2.ActorTemplate) -> Any:
-        request = ateapi_pb2.CreateActorTemplateRequest(actor_template=made)
+    def template(self, created: ateapi_pb2.ActorTemplate) -> Any:
+        request = ateapi_pb2.CreateActorTemplateRequest(actor_template=created)
         return self.call("CreateActorTemplate", request)
 
     def create(self, name: str, made_from: str = TEMPLATE, atespace: str = TEAM) -> Any:
@@ -85,24 +85,24 @@ class Client:
     def pause(self, name: str) -> Any:
         return self.call("PauseActor", ateapi_pb2.PauseActorRequest(actor=ref(name))).actor
 
-    def delete(self, name: str, **asked: Any) -> Any:
-        return self.call("DeleteActor", ateapi_pb2.DeleteActorRequest(actor=ref(name), **asked))
+    def delete(self, name: str, **fields: Any) -> Any:
+        return self.call("DeleteActor", ateapi_pb2.DeleteActorRequest(actor=ref(name), **fields))
 
     def state(self, name: str) -> str:
         return ateapi_pb2.ActorState.Name(self.get(name).status.state).removeprefix("ACTOR_STATE_")
 
-    def policy(self, method: str, **asked: Any) -> Any:
+    def policy(self, method: str, **fields: Any) -> Any:
         request = getattr(ateapi_pb2, f"{method}ActorEgressPolicyRequest")
-        return self.call(f"{method}ActorEgressPolicy", request(**asked))
+        return self.call(f"{method}ActorEgressPolicy", request(**fields))
 
 
 def code_of(call: Callable[[], object]) -> str:
     """Return the status code of a call that must fail."""
-    with pytest.raises(ControlError) as refused:
+    with pytest.raises(ControlError) as raised:
         call()
-    assert refused.value.text
-    assert "\n" not in refused.value.text
-    return refused.value.code
+    assert raised.value.text
+    assert "\n" not in raised.value.text
+    return raised.value.code
 
 
 def python(program: Path | str, *more: str) -> list[str]:

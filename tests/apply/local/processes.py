@@ -36,14 +36,14 @@ def open_program(
     return open_processes(directory / "control", commands, inherited, grace=grace, on_crash=on_crash)
 
 
-def marked(directory: Path) -> list[int]:
+def recorded_pids(directory: Path) -> list[int]:
     """Return every recorded PID."""
     return [int(path.name.rpartition(".")[2]) for path in (directory / "lives").iterdir()]
 
 
 def living(directory: Path) -> list[int]:
     """Return the recorded PIDs that are still running, excluding zombies and reused PIDs."""
-    return [pid for pid in marked(directory) if is_alive(pid) and _is_below(directory, pid)]
+    return [pid for pid in recorded_pids(directory) if is_alive(pid) and _is_below(directory, pid)]
 
 
 def daemons(directory: Path) -> list[int]:

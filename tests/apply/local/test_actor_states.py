@@ -55,12 +55,12 @@ class ActorStates(RuleBasedStateMachine):
     @rule(name=_NAMES)
     def create(self, name: str) -> None:
         expected = "ALREADY_EXISTS" if name in self.model else ""
-        made, code = self._try(lambda: self.client.create(name))
+        created, code = self._try(lambda: self.client.create(name))
         assert code == expected
-        if made is not None:
-            assert made.metadata.uid not in self.uids
-            self.uids.add(made.metadata.uid)
-            self.model[name] = _Actor(made.metadata.uid)
+        if created is not None:
+            assert created.metadata.uid not in self.uids
+            self.uids.add(created.metadata.uid)
+            self.model[name] = _Actor(created.metadata.uid)
 
     @rule(name=_NAMES, move=st.sampled_from(sorted(_MOVES)))
     def move(self, name: str, move: str) -> None:
@@ -87,8 +87,8 @@ class ActorStates(RuleBasedStateMachine):
     @rule(name=_NAMES, any_state=st.booleans(), uid=st.sampled_from(["own", "other", ""]))
     def delete(self, name: str, any_state: bool, uid: str) -> None:
         actor = self.model.get(name)
-        asked = {"own": actor.uid if actor else "none", "other": "other", "": ""}[uid]
-        options = ateapi_pb2.DeleteOptions(uid=asked)
+        fields = {"own": actor.uid if actor else "none", "other": "other", "": ""}[uid]
+        options = ateapi_pb2.DeleteOptions(uid=fields)
         _, code = self._try(lambda: self.client.delete(name, any_state=any_state, options=options))
         if actor is None:
             assert code == "NOT_FOUND"

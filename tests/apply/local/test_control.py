@@ -155,14 +155,14 @@ def test_invalid_call_returns_status_and_changes_nothing(
     assert [echo.get(name) for name in ("there", "runs")] == before
 
 
-@pytest.mark.parametrize("asked", [{"source_tag": ref("tag")}, {"actor_template": ref("agent", "other")}])
-def test_actor_requires_template_in_same_atespace(echo: Client, asked: dict[str, Any]) -> None:
+@pytest.mark.parametrize("fields", [{"source_tag": ref("tag")}, {"actor_template": ref("agent", "other")}])
+def test_actor_requires_template_in_same_atespace(echo: Client, fields: dict[str, Any]) -> None:
     echo.begin()
     actor = ateapi_pb2.Actor(
         **{
             "metadata": ateapi_pb2.ResourceMetadata(atespace=TEAM, name="a"),
             "actor_template": ref("agent"),
-            **asked,
+            **fields,
         }
     )
     code = code_of(lambda: echo.call("CreateActor", ateapi_pb2.CreateActorRequest(actor=actor)))
@@ -174,21 +174,22 @@ def test_overwrites_server_managed_fields(echo: Client) -> None:
     sent = template()
     sent.metadata.uid, sent.metadata.version = "mine", 7
     sent.status.golden_snapshot_status.error_message = "mine"
-    made = echo.template(sent)
-    assert len(made.metadata.uid) == 36
-    assert (made.metadata.version, made.metadata.create_time) == (1, made.metadata.update_time)
-    assert made.status.golden_snapshot_status.golden_tag == ref(made.metadata.uid, "ate-golden")
-    assert not made.status.golden_snapshot_status.error_message
-    assert made.containers[0].wakeup_probe.timeout_seconds == 30
+    created = echo.template(sent)
+    assert len(created.metadata.uid) == 36
+    assert (created.metadata.version, created.metadata.create_time) == (1, created.metadata.update_time)
+    assert created.status.golden_snapshot_status.golden_tag == ref(created.metadata.uid, "ate-golden")
+    assert not created.status.golden_snapshot_status.error_message
+    assert created.containers[0].wakeup_probe.timeout_seconds == 30
     assert (
-        echo.call("GetActorTemplate", ateapi_pb2.GetActorTemplateRequest(actor_template=ref("agent"))) == made
+        echo.call("GetActorTemplate", ateapi_pb2.GetActorTemplateRequest(actor_template=ref("agent")))
+        == created
     )
 
 
 def test_actor_keeps_uid_and_increments_version(echo: Client) -> None:
     echo.begin()
-    made = echo.create("a")
-    assert made.status.state == ateapi_pb2.ACTOR_STATE_SUSPENDED
+    created = echo.create("a")
+    assert created.status.state == ateapi_pb2.ACTOR_STATE_SUSPENDED
     resumed = echo.resume("a")
     again = echo.resume("a")
     assert (resumed.resumed, again.resumed) == (True, False)
@@ -196,9 +197,9 @@ def test_actor_keeps_uid_and_increments_version(echo: Client) -> None:
     suspended = echo.suspend("a")
     assert suspended.status.external_snapshot.content_scope == ateapi_pb2.SNAPSHOT_CONTENT_SCOPE_DATA
     assert echo.suspend("a") == suspended
-    uids = {actor.metadata.uid for actor in (made, resumed.actor, suspended)}
+    uids = {actor.metadata.uid for actor in (created, resumed.actor, suspended)}
     assert len(uids) == 1
-    assert [actor.metadata.version for actor in (made, resumed.actor, suspended)] == [1, 2, 3]
+    assert [actor.metadata.version for actor in (created, resumed.actor, suspended)] == [1, 2, 3]
 
 
 def test_recreated_actor_has_new_uid(echo: Client) -> None:
@@ -222,11 +223,11 @@ def test_forced_deletion_removes_running_actor_and_policy(echo: Client) -> None:
 def test_policy_update_requires_current_version(echo: Client) -> None:
     echo.begin()
     echo.create("a")
-    made = echo.policy("Create", actor=ref("a"), egress_policy=_policy())
-    assert (made.metadata.atespace, made.metadata.name) == (TEAM, "default")
-    wanted = ateapi_pb2.EgressPolicy(metadata=made.metadata, rules=[_rule("other.example.com")])
+    created = echo.policy("Create", actor=ref("a"), egress_policy=_policy())
+    assert (created.metadata.atespace, created.metadata.name) == (TEAM, "default")
+    wanted = ateapi_pb2.EgressPolicy(metadata=created.metadata, rules=[_rule("other.example.com")])
     updated = echo.policy("Update", actor=ref("a"), egress_policy=wanted)
-    assert (updated.metadata.uid, updated.metadata.version) == (made.metadata.uid, 2)
+    assert (updated.metadata.uid, updated.metadata.version) == (created.metadata.uid, 2)
     assert (
         code_of(lambda: echo.policy("Update", actor=ref("a"), egress_policy=wanted)) == "FAILED_PRECONDITION"
     )
@@ -234,9 +235,9 @@ def test_policy_update_requires_current_version(echo: Client) -> None:
 
 
 def test_actor_inherits_default_policy(echo: Client) -> None:
-    made = template()
-    made.default_egress_policy.rules.append(_rule("api.example.com"))
-    echo.begin(made).create("a")
+    created = template()
+    created.default_egress_policy.rules.append(_rule("api.example.com"))
+    echo.begin(created).create("a")
     assert echo.policy("Get", actor=ref("a")).rules == [_rule("api.example.com")]
 
 
@@ -306,8 +307,8 @@ def test_accepts_rendered_template(echo: Client, path: Path) -> None:
     sent = read_template(yaml.safe_load(path.read_text()))
     assert isinstance(sent, ateapi_pb2.ActorTemplate)
     echo.atespace(sent.metadata.atespace)
-    made = echo.template(sent)
-    assert made.containers == sent.containers
+    created = echo.template(sent)
+    assert created.containers == sent.containers
     echo.create("a", sent.metadata.name)
     assert echo.resume("a").actor.status.state == ateapi_pb2.ACTOR_STATE_RUNNING
 
@@ -326,8 +327,8 @@ def test_concurrent_creates_succeed_once_per_name(echo: Client) -> None:
         return f"made {echo.resume(name).actor.metadata.name == name}"
 
     with ThreadPoolExecutor(16) as pool:
-        told = list(pool.map(make, range(80)))
-    assert sorted(told) == ["ALREADY_EXISTS"] * 40 + ["made True"] * 40
+        reported = list(pool.map(make, range(80)))
+    assert sorted(reported) == ["ALREADY_EXISTS"] * 40 + ["made True"] * 40
 
 
 def test_echo_accepts_any_image(echo: Client) -> None:

@@ -32,18 +32,18 @@ def test_conversion_matches_v04_rendering_on_shared_fields(echo: Client) -> None
     wanted = read_template(_manifest("substrate-v0.4", f"{_ROOT}1"))
     assert isinstance(wanted, ateapi_pb2.ActorTemplate)
     echo.atespace(got.metadata.atespace)
-    made = echo.template(got)
-    names = {entry.name for entry in made.containers[0].env}
+    created = echo.template(got)
+    names = {entry.name for entry in created.containers[0].env}
     assert [entry for entry in wanted.containers[0].env if entry.name in names] == list(
-        made.containers[0].env
+        created.containers[0].env
     )
-    for template in (made, wanted):
+    for template in (created, wanted):
         del template.containers[0].env[:]
     del wanted.volumes[1:], wanted.containers[0].volume_mounts[1:]
     for field in ("metadata", "status"):
-        made.ClearField(field)
+        created.ClearField(field)
         wanted.ClearField(field)
-    assert made == wanted
+    assert created == wanted
 
 
 @pytest.mark.parametrize(

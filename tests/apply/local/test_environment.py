@@ -113,9 +113,9 @@ def test_allows_ordinary_variable(name: str) -> None:
     ],
 )
 def test_expands_variable_references(argument: str, expanded: str) -> None:
-    made = template(PORT="80")
-    made.containers[0].args.append(argument)
-    got = build_arguments(made.containers[0], Command(("run", argument)), {"PORT": "4001"})
+    created = template(PORT="80")
+    created.containers[0].args.append(argument)
+    got = build_arguments(created.containers[0], Command(("run", argument)), {"PORT": "4001"})
     assert got == ["run", expanded, expanded]
 
 

@@ -18,14 +18,14 @@ from kagent_apply.local.driver import open_processes
 from kagent_apply.local.processes import Crash
 from kagent_render.target.messages import ateapi_pb2
 from tests.apply.local.calls import IMAGE, TEAM, Client, code_of, template
-from tests.apply.local.processes import daemons, is_alive, living, marked, open_program, until
+from tests.apply.local.processes import daemons, is_alive, living, open_program, recorded_pids, until
 
 pytestmark = pytest.mark.server
 
 
 class _Opening(Protocol):
     def __call__(
-        self, *behaviour: str, made: ateapi_pb2.ActorTemplate | None = None, grace: float = 5.0, **env: str
+        self, *behaviour: str, created: ateapi_pb2.ActorTemplate | None = None, grace: float = 5.0, **env: str
     ) -> Client: ...
 
 
@@ -34,11 +34,11 @@ def opened(tmp_path: Path) -> Iterator[_Opening]:
     clients: list[Client] = []
 
     def open_it(
-        *behaviour: str, made: ateapi_pb2.ActorTemplate | None = None, grace: float = 5.0, **env: str
+        *behaviour: str, created: ateapi_pb2.ActorTemplate | None = None, grace: float = 5.0, **env: str
     ) -> Client:
-        made = made or template()
-        made.containers[0].env.add(name="KAGENT_NAME", value="agent")
-        client = Client(open_program(tmp_path, *behaviour, env=env, grace=grace)).begin(made)
+        created = created or template()
+        created.containers[0].env.add(name="KAGENT_NAME", value="agent")
+        client = Client(open_program(tmp_path, *behaviour, env=env, grace=grace)).begin(created)
         clients.append(client)
         client.create("a")
         return client
@@ -50,14 +50,14 @@ def opened(tmp_path: Path) -> Iterator[_Opening]:
 
 
 def _quick(seconds: int) -> ateapi_pb2.ActorTemplate:
-    made = template()
-    made.containers[0].wakeup_probe.timeout_seconds = seconds
-    return made
+    created = template()
+    created.containers[0].wakeup_probe.timeout_seconds = seconds
+    return created
 
 
 def test_process_runs_between_resume_and_suspend(opened: _Opening, tmp_path: Path) -> None:
     client = opened("serve")
-    assert not marked(tmp_path)
+    assert not recorded_pids(tmp_path)
     assert client.resume("a").resumed
     assert len(living(tmp_path)) == 1
     assert not client.resume("a").resumed
@@ -75,10 +75,10 @@ def test_process_runs_between_resume_and_suspend(opened: _Opening, tmp_path: Pat
 
 @pytest.mark.parametrize("everything", [False, True])
 def test_snapshot_follows_scope(opened: _Opening, everything: bool) -> None:
-    made = template()
+    created = template()
     scope = ateapi_pb2.SNAPSHOT_CONTENT_SCOPE_FULL if everything else ateapi_pb2.SNAPSHOT_CONTENT_SCOPE_DATA
-    made.snapshot_config.on_commit = scope
-    client = opened("serve", made=made)
+    created.snapshot_config.on_commit = scope
+    client = opened("serve", created=created)
     uid = client.resume("a").actor.metadata.uid
     directories = client.control.directories
     (directories.data(uid) / "kept").write_text("data")
@@ -118,57 +118,59 @@ def test_kill_marks_actor_crashed(opened: _Opening, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("behaviour", "told"),
+    ("behaviour", "reported"),
     [
         (("exit", "7"), "the process exited with status 7: the last words [31m"),
         (("unready",), "the process was not ready within 1 seconds: 503"),
     ],
 )
 def test_unready_process_marks_actor_crashed(
-    opened: _Opening, tmp_path: Path, behaviour: tuple[str, ...], told: str
+    opened: _Opening, tmp_path: Path, behaviour: tuple[str, ...], reported: str
 ) -> None:
-    client = opened(*behaviour, made=_quick(1), grace=5)
+    client = opened(*behaviour, created=_quick(1), grace=5)
     crashed = client.resume("a").actor
     assert crashed.status.state == ateapi_pb2.ACTOR_STATE_CRASHED
-    assert crashed.status.crash.message == told
+    assert crashed.status.crash.message == reported
     assert living(tmp_path) == []
     client.delete("a")
 
 
 @pytest.mark.parametrize(
-    ("script", "how", "written"),
+    ("script", "cause", "written"),
     [
         ("echo the last words; exit 7", "the process exited with status 7", "the last words\n"),
         ("echo waiting; sleep 60", "the process was not ready within 1 seconds", "waiting\n"),
     ],
 )
-def test_crash_is_reported_once_without_output(tmp_path: Path, script: str, how: str, written: str) -> None:
-    told: list[Crash] = []
+def test_crash_is_reported_once_without_output(tmp_path: Path, script: str, cause: str, written: str) -> None:
+    reported: list[Crash] = []
     commands = parse_commands({IMAGE: ["/bin/sh", "-c", script]})
-    client = Client(open_processes(tmp_path / "control", commands, {}, on_crash=told.append)).begin(_quick(1))
+    client = Client(open_processes(tmp_path / "control", commands, {}, on_crash=reported.append)).begin(
+        _quick(1)
+    )
     client.create("a")
     crashed = client.resume("a").actor
-    (crash,) = told
-    assert (crash.atespace, crash.actor, crash.cause) == (TEAM, "a", how)
+    (crash,) = reported
+    assert (crash.atespace, crash.actor, crash.cause) == (TEAM, "a", cause)
     assert crash.log.read_text() == written
-    assert crashed.status.crash.message == f"{how}: {written.strip()}"
+    assert crashed.status.crash.message == f"{cause}: {written.strip()}"
     client.control.close()
 
 
 def test_requested_stop_is_not_reported_as_crash(tmp_path: Path) -> None:
-    told: list[Crash] = []
-    made = template()
-    made.containers[0].env.add(name="KAGENT_NAME", value="agent")
-    client = Client(open_program(tmp_path, "die", "3", on_crash=told.append)).begin(made)
+    reported: list[Crash] = []
+    created = template()
+    created.containers[0].env.add(name="KAGENT_NAME", value="agent")
+    client = Client(open_program(tmp_path, "die", "3", on_crash=reported.append)).begin(created)
     client.create("a")
     client.resume("a")
     client.suspend("a")
     uid = client.resume("a").actor.metadata.uid
-    assert told == []
+    assert reported == []
     (client.control.directories.data(uid) / "die").touch()
     assert until(lambda: client.state("a") == "CRASHED")
     client.control.close()
-    assert [crash.cause for crash in told] == ["the process exited with status 3"]
+    assert [crash.cause for crash in reported] == ["the process exited with status 3"]
 
 
 def test_missing_executable_marks_actor_crashed(tmp_path: Path) -> None:
@@ -187,7 +189,7 @@ def test_resume_can_be_repeated_after_timeout(opened: _Opening, tmp_path: Path) 
     client.timeout = 30.0
     assert client.state("a") == "RESUMING"
     assert client.resume("a").actor.status.state == ateapi_pb2.ACTOR_STATE_RUNNING
-    assert len(marked(tmp_path)) == 1
+    assert len(recorded_pids(tmp_path)) == 1
 
 
 def test_process_that_ignores_sigterm_is_killed(opened: _Opening, tmp_path: Path) -> None:
@@ -268,26 +270,28 @@ def test_output_flood_is_rotated_and_does_not_block(opened: _Opening, tmp_path: 
 def test_rejects_image_without_command(tmp_path: Path) -> None:
     client = Client(open_processes(tmp_path / "control", parse_commands({}), {})).begin()
     client.create("a")
-    with pytest.raises(ControlError) as refused:
+    with pytest.raises(ControlError) as raised:
         client.resume("a")
-    assert (refused.value.code, client.state("a")) == ("FAILED_PRECONDITION", "SUSPENDED")
-    assert f"sha256:{'0' * 64}" in refused.value.text
+    assert (raised.value.code, client.state("a")) == ("FAILED_PRECONDITION", "SUSPENDED")
+    assert f"sha256:{'0' * 64}" in raised.value.text
     assert client.control.missing_commands({"containers": [{"image": IMAGE}]}) == (IMAGE,)
     client.control.close()
 
 
-@pytest.mark.parametrize("made", [template(LD_PRELOAD="/data/x.so"), template(BASH_ENV="$(touch evil)")])
-def test_rejects_unsafe_variables(opened: _Opening, tmp_path: Path, made: ateapi_pb2.ActorTemplate) -> None:
-    client = opened("serve", made=made)
+@pytest.mark.parametrize("created", [template(LD_PRELOAD="/data/x.so"), template(BASH_ENV="$(touch evil)")])
+def test_rejects_unsafe_variables(
+    opened: _Opening, tmp_path: Path, created: ateapi_pb2.ActorTemplate
+) -> None:
+    client = opened("serve", created=created)
     assert code_of(lambda: client.resume("a")) == "FAILED_PRECONDITION"
-    assert marked(tmp_path) == []
+    assert recorded_pids(tmp_path) == []
 
 
 def test_rejects_multiple_containers(opened: _Opening) -> None:
-    made = template()
-    made.containers.add().CopyFrom(made.containers[0])
-    made.containers[1].name = "other"
-    client = opened("serve", made=made)
+    created = template()
+    created.containers.add().CopyFrom(created.containers[0])
+    created.containers[1].name = "other"
+    client = opened("serve", created=created)
     assert code_of(lambda: client.resume("a")) == "FAILED_PRECONDITION"
 
 
@@ -350,7 +354,7 @@ def test_runs_fifty_actors(opened: _Opening, tmp_path: Path) -> None:
 
 
 def test_oversized_environment_marks_actor_crashed(opened: _Opening) -> None:
-    client = opened("serve", made=template(**{f"V{number}": "v" * 131_000 for number in range(31)}))
+    client = opened("serve", created=template(**{f"V{number}": "v" * 131_000 for number in range(31)}))
     crash = client.resume("a").actor.status.crash
     assert crash.message == "cannot start the command: Argument list too long"
 

@@ -21,7 +21,7 @@ from kagent_apply.store.batching import BatchItem
 
 
 @pytest.fixture
-def records(tmp_path: Path) -> Iterator[ResourceDatabase]:
+def database(tmp_path: Path) -> Iterator[ResourceDatabase]:
     opened = ResourceDatabase(tmp_path / "records")
     yield opened
     opened.close()
@@ -31,13 +31,13 @@ def _key(name: str) -> Key:
     return Key("actor", "team", name)
 
 
-def test_failed_change_does_not_affect_batch(records: ResourceDatabase) -> None:
+def test_failed_change_does_not_affect_batch(database: ResourceDatabase) -> None:
     outcomes: dict[str, str] = {}
-    begun = threading.Event()
+    started = threading.Event()
     go_on = threading.Event()
 
     def hold(change: Change) -> None:
-        begun.set()
+        started.set()
         assert go_on.wait(10)
 
     def put(name: str, change: Change) -> None:
@@ -47,70 +47,70 @@ def test_failed_change_does_not_affect_batch(records: ResourceDatabase) -> None:
 
     def make(name: str) -> None:
         try:
-            records.change(lambda change: put(name, change))
+            database.change(lambda change: put(name, change))
             outcomes[name] = "made"
         except ControlError as error:
             outcomes[name] = error.code
 
     names = ["a", "bad1", "b", "bad2", "c"]
-    threads = [threading.Thread(target=lambda: records.change(hold))]
+    threads = [threading.Thread(target=lambda: database.change(hold))]
     threads[0].start()
-    assert begun.wait(10)
+    assert started.wait(10)
     threads += [threading.Thread(target=make, args=(name,)) for name in names]
     for thread in threads[1:]:
         thread.start()
-    while records._batcher.waiting < len(names):
-        begun.wait(0.01)
+    while database._batcher.waiting < len(names):
+        started.wait(0.01)
     go_on.set()
     for thread in threads:
         thread.join(10)
     assert outcomes == {name: "ABORTED" if name.startswith("bad") else "made" for name in names}
-    kept = records.read(lambda view: [name for name in names if view.get(_key(name))])
+    kept = database.read(lambda view: [name for name in names if view.get(_key(name))])
     assert kept == ["a", "b", "c"]
 
 
-def test_failed_commit_is_reported(records: ResourceDatabase) -> None:
-    records.change(lambda change: change.put(_key("a"), b"1"))
+def test_failed_commit_is_reported(database: ResourceDatabase) -> None:
+    database.change(lambda change: change.put(_key("a"), b"1"))
 
     def spoil(change: Change) -> None:
         change.put(_key("b"), b"1")
         change._batch._connection.execute("ROLLBACK")
 
-    with pytest.raises(ControlError) as refused:
-        records.change(spoil)
-    assert refused.value.code == "UNAVAILABLE"
-    assert records.read(lambda view: view.get(_key("b"))) is None
-    records.change(lambda change: change.put(_key("c"), b"1"))
+    with pytest.raises(ControlError) as raised:
+        database.change(spoil)
+    assert raised.value.code == "UNAVAILABLE"
+    assert database.read(lambda view: view.get(_key("b"))) is None
+    database.change(lambda change: change.put(_key("c"), b"1"))
 
 
 def test_rejects_other_schema_version(tmp_path: Path) -> None:
     path = tmp_path / "records"
     with sqlite3.connect(path) as connection:
         connection.execute("PRAGMA user_version = 7")
-    with pytest.raises(ControlError) as refused:
+    with pytest.raises(ControlError) as raised:
         ResourceDatabase(path)
-    assert refused.value.code == "FAILED_PRECONDITION"
+    assert raised.value.code == "FAILED_PRECONDITION"
 
 
 def test_rejects_corrupt_file(tmp_path: Path) -> None:
     path = tmp_path / "records"
     path.write_bytes(b"not a database, however long the file may be" * 100)
-    with pytest.raises(ControlError) as refused:
+    with pytest.raises(ControlError) as raised:
         ResourceDatabase(path)
-    assert refused.value.code == "UNAVAILABLE"
+    assert raised.value.code == "UNAVAILABLE"
 
 
-def test_page_starts_after_given_key(records: ResourceDatabase) -> None:
+def test_page_starts_after_given_key(database: ResourceDatabase) -> None:
 
     def fill(change: Change) -> None:
         for atespace, name in (("b", "a"), ("a", "b"), ("a", "a")):
             change.put(Key("actor", atespace, name), f"{atespace}{name}".encode(), "t")
 
-    records.change(fill)
-    assert records.read(lambda view: view.page("actor", "", ("a", "a"), 9)) == [b"ab", b"ba"]
-    assert records.read(lambda view: view.page("actor", "a", ("", ""), 1)) == [b"aa"]
-    assert records.read(lambda view: view.any_referring("actor", "a", "t"))
-    assert not records.read(lambda view: view.any_referring("actor", "a", ""))
+    database.change(fill)
+    assert database.read(lambda view: view.page("actor", "", ("a", "a"), 9)) == [b"ab", b"ba"]
+    assert database.read(lambda view: view.page("actor", "a", ("", ""), 1)) == [b"aa"]
+    assert database.read(lambda view: view.any_referring("actor", "a", "t"))
+    assert not database.read(lambda view: view.any_referring("actor", "a", ""))
 
 
 def _put(name: str, body: bytes) -> Callable[[Change], None]:
@@ -133,7 +133,7 @@ def _drop_all(change: Change) -> None:
     ],
 )
 def test_cache_matches_database(
-    records: ResourceDatabase, changes: list[Callable[[Change], None]], left: bytes | None, together: bool
+    database: ResourceDatabase, changes: list[Callable[[Change], None]], left: bytes | None, together: bool
 ) -> None:
     seen: list[bytes | None] = []
 
@@ -141,44 +141,44 @@ def test_cache_matches_database(
         seen.append(change.get(_key("a")))
 
     if together:
-        records._commit([BatchItem(_Work(do, ())) for do in [*changes, look]])
+        database._commit([BatchItem(_Work(do, ())) for do in [*changes, look]])
     else:
         for do in [*changes, look]:
-            records.change(do)
+            database.change(do)
     assert seen == [left]
-    assert records.read(lambda view: view.get(_key("a"))) == left
-    records._cache.clear()
-    assert records.read(lambda view: view.get(_key("a"))) == left
-    assert records.read(lambda view: view.page("actor", "team", ("", ""), 9)) == ([left] if left else [])
+    assert database.read(lambda view: view.get(_key("a"))) == left
+    database._cache.clear()
+    assert database.read(lambda view: view.get(_key("a"))) == left
+    assert database.read(lambda view: view.page("actor", "team", ("", ""), 9)) == ([left] if left else [])
 
 
-def test_failed_change_is_not_cached(records: ResourceDatabase) -> None:
-    records.change(_put("a", b"1"))
+def test_failed_change_is_not_cached(database: ResourceDatabase) -> None:
+    database.change(_put("a", b"1"))
 
     def fail(change: Change) -> None:
         _put("a", b"2")(change)
         raise ControlError("ABORTED", "on purpose")
 
     with pytest.raises(ControlError):
-        records.change(fail)
-    assert records.read(lambda view: view.get(_key("a"))) == b"1"
+        database.change(fail)
+    assert database.read(lambda view: view.get(_key("a"))) == b"1"
 
 
-def test_cache_size_is_limited(records: ResourceDatabase, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_cache_size_is_limited(database: ResourceDatabase, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kagent_apply.local.database._MAX_CACHED_RESOURCES", 10)
     for number in range(40):
-        records.change(_put(f"a{number}", b"%d" % number))
-        assert len(records._cache) <= 11
-    assert [records.read(lambda view, n=n: view.get(_key(f"a{n}"))) for n in range(40)] == [  # type: ignore[misc]
+        database.change(_put(f"a{number}", b"%d" % number))
+        assert len(database._cache) <= 11
+    assert [database.read(lambda view, n=n: view.get(_key(f"a{n}"))) for n in range(40)] == [  # type: ignore[misc]
         b"%d" % number for number in range(40)
     ]
 
 
-def test_batch_uses_constant_number_of_statements(records: ResourceDatabase) -> None:
-    records.change(_put("there", b"0"))
-    records._cache.clear()
+def test_batch_uses_constant_number_of_statements(database: ResourceDatabase) -> None:
+    database.change(_put("there", b"0"))
+    database._cache.clear()
     statements: list[str] = []
-    records._write.set_trace_callback(statements.append)
+    database._write.set_trace_callback(statements.append)
     seen: list[bytes | None] = []
 
     def work(name: str) -> _Work:
@@ -188,14 +188,14 @@ def test_batch_uses_constant_number_of_statements(records: ResourceDatabase) -> 
 
         return _Work(do, (_key(name),))
 
-    records._commit([BatchItem(work(name)) for name in ("there", *(f"a{number}" for number in range(30)))])
+    database._commit([BatchItem(work(name)) for name in ("there", *(f"a{number}" for number in range(30)))])
     assert seen == [b"0", *[None] * 30]
     assert [statement.split()[0] for statement in statements] == ["BEGIN", "WITH", "INSERT", "COMMIT"]
-    records._cache.clear()
-    assert len(records.read(lambda view: view.page("actor", "team", ("", ""), 99))) == 32
+    database._cache.clear()
+    assert len(database.read(lambda view: view.page("actor", "team", ("", ""), 99))) == 32
 
 
-def test_change_sees_earlier_writes_in_batch(records: ResourceDatabase) -> None:
+def test_change_sees_earlier_writes_in_batch(database: ResourceDatabase) -> None:
     seen: list[object] = []
 
     def look(change: Change) -> None:
@@ -204,11 +204,11 @@ def test_change_sees_earlier_writes_in_batch(records: ResourceDatabase) -> None:
     def put(change: Change) -> None:
         change.put(_key("a"), b"1", "x")
 
-    records._commit([BatchItem(_Work(do, ())) for do in (look, put, look, _drop_all, look)])
+    database._commit([BatchItem(_Work(do, ())) for do in (look, put, look, _drop_all, look)])
     assert seen == [(False, False), (True, True), (False, False)]
 
 
-def test_prefetch_uses_primary_key(records: ResourceDatabase) -> None:
-    plan = records._write.execute(f"EXPLAIN QUERY PLAN {_prefetch_statement(3)}", ["a"] * 9).fetchall()
+def test_prefetch_uses_primary_key(database: ResourceDatabase) -> None:
+    plan = database._write.execute(f"EXPLAIN QUERY PLAN {_prefetch_statement(3)}", ["a"] * 9).fetchall()
     assert any("SEARCH resource USING PRIMARY KEY" in step[3] for step in plan)
     assert not any("SCAN resource" in step[3] for step in plan)

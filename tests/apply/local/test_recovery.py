@@ -97,17 +97,17 @@ def test_data_survives_kill_after_rename(
 
 def test_crash_applies_only_to_running_actor_with_same_uid(echo: Client) -> None:
     echo.begin()
-    made = echo.create("a")
+    created = echo.create("a")
     crashed = echo.control._lifecycle.record_crash
-    crashed(_KEY, made.metadata.uid, "not running")
+    crashed(_KEY, created.metadata.uid, "not running")
     assert echo.state("a") == "SUSPENDED"
     version = echo.resume("a").actor.metadata.version
     crashed(_KEY, _ANOTHER, "another")
     assert echo.state("a") == "RUNNING"
-    crashed(_KEY, made.metadata.uid, "this")
+    crashed(_KEY, created.metadata.uid, "this")
     found = echo.get("a")
     assert (found.status.state, found.status.crash.message) == (ateapi_pb2.ACTOR_STATE_CRASHED, "this")
     assert found.metadata.version == version + 1
-    for refused in (echo.resume, echo.suspend, echo.pause):
-        assert code_of(partial(refused, "a")) == "FAILED_PRECONDITION"
+    for raised in (echo.resume, echo.suspend, echo.pause):
+        assert code_of(partial(raised, "a")) == "FAILED_PRECONDITION"
     echo.delete("a")

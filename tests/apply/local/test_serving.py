@@ -20,7 +20,7 @@ def test_listens_only_on_loopback(echo: Client) -> None:
 @pytest.mark.server
 def test_serves_calls_and_errors_over_grpc(tmp_path: Path) -> None:
     client = Client(open_echo(tmp_path)).begin()
-    made = client.create("a")
+    created = client.create("a")
     server, port = serve_control(client.control, "127.0.0.1:0")
     assert code_of(lambda: serve_control(client.control, f"127.0.0.1:{port}")) == "UNAVAILABLE"
     with grpc.insecure_channel(f"127.0.0.1:{port}") as channel:
@@ -29,7 +29,7 @@ def test_serves_calls_and_errors_over_grpc(tmp_path: Path) -> None:
             request_serializer=ateapi_pb2.GetActorRequest.SerializeToString,
             response_deserializer=ateapi_pb2.Actor.FromString,
         )
-        assert get(ateapi_pb2.GetActorRequest(actor=ref("a")), timeout=10) == made
+        assert get(ateapi_pb2.GetActorRequest(actor=ref("a")), timeout=10) == created
         with pytest.raises(grpc.RpcError) as missing:
             get(ateapi_pb2.GetActorRequest(actor=ref("gone")), timeout=10)
         assert missing.value.code() == grpc.StatusCode.NOT_FOUND
@@ -41,8 +41,8 @@ def test_serves_calls_and_errors_over_grpc(tmp_path: Path) -> None:
         )
         assert resume(ateapi_pb2.ResumeActorRequest(actor=ref("a"))).resumed  # This call has no deadline.
         for method in ateapi_pb2.DESCRIPTOR.services_by_name["Control"].methods:
-            with pytest.raises(grpc.RpcError) as refused:
+            with pytest.raises(grpc.RpcError) as raised:
                 channel.unary_unary(call_path(method.name))(b"\xff", timeout=10)
-            assert refused.value.code() == grpc.StatusCode.INTERNAL  # The request cannot be decoded.
+            assert raised.value.code() == grpc.StatusCode.INTERNAL  # The request cannot be decoded.
     server.stop(None).wait()
     client.control.close()

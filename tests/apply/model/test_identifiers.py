@@ -27,5 +27,5 @@ def test_accepted_text_normalizes_to_canonical_uuid(text: str) -> None:
 
 @given(st.text() | st.binary().map(lambda data: base64.urlsafe_b64encode(data).rstrip(b"=").decode()))
 def test_arbitrary_token_decodes_to_uuid_or_empty_string(text: str) -> None:
-    found = decode_page_token(text)
-    assert not found or canonical_uuid(found) == found
+    current = decode_page_token(text)
+    assert not current or canonical_uuid(current) == current

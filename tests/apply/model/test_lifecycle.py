@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import cast
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.model.errors import Reason, StatusCode
 from kagent_apply.model.instance import (
@@ -76,11 +77,11 @@ CASES = [
 ]
 
 
-def _request(operation: Operation, found: LifecycleStatus | None, *, prepared: bool = True) -> Outcome:
+def _request(operation: Operation, current: LifecycleStatus | None, *, prepared: bool = True) -> Outcome:
     if operation is Operation.CREATE:
-        reserved = Reservation(AGENT, found) if found else None
+        reserved = Reservation(AGENT, current) if current else None
         return begin_creation(AGENT, reserved, prepared=prepared)
-    return begin(operation, found)
+    return begin(operation, current)
 
 
 def _outcome_name(outcome: Outcome) -> str:
@@ -91,117 +92,76 @@ def test_table_covers_every_status() -> None:
     assert [row[0] for row in ROWS[1:]] == list(STATUSES)
 
 
-@pytest.mark.parametrize(("standing", "operation", "expected"), CASES)
-def test_outcome_matches_table(standing: str, operation: Operation, expected: str) -> None:
-    found = STATUSES[standing]
-    outcome = _request(operation, found)
+@pytest.mark.parametrize(("status", "operation", "expected"), CASES)
+def test_outcome_matches_table(status: str, operation: Operation, expected: str) -> None:
+    current = STATUSES[status]
+    outcome = _request(operation, current)
     assert _outcome_name(outcome) == expected
     if isinstance(outcome, Joined | AlreadyDone):
-        assert outcome.status is found
+        assert outcome.status is current
     elif isinstance(outcome, Claimed):
-        number = found.claim if found else 0
-        begun = found or LifecycleStatus(State.CREATING)
-        assert outcome.status == replace(begun, operation=operation, claim=number + 1)
+        number = current.claim if current else 0
+        started = current or LifecycleStatus(State.CREATING)
+        assert outcome.status == replace(started, operation=operation, claim=number + 1)
 
 
-@pytest.mark.parametrize(("standing", "operation", "expected"), CASES)
+@pytest.mark.parametrize(("status", "operation", "expected"), CASES)
 @pytest.mark.parametrize("issued", [False, True])
 def test_delete_preempts_stalled_operation(
-    standing: str, operation: Operation, expected: str, issued: bool
+    status: str, operation: Operation, expected: str, issued: bool
 ) -> None:
-    found = STATUSES[standing]
-    if found is None or operation is Operation.CREATE:
+    current = STATUSES[status]
+    if current is None or operation is Operation.CREATE:
         return
-    found = replace(found, issued=issued and found.operation is not None)
-    outcome = begin(operation, found, stalled=True)
-    if operation is Operation.DELETE is not found.operation and found.operation is not None:
+    current = replace(current, issued=issued and current.operation is not None)
+    outcome = begin(operation, current, stalled=True)
+    if operation is Operation.DELETE is not current.operation and current.operation is not None:
         assert expected == "ABORTED"
-        assert outcome == Claimed(replace(found, operation=operation, claim=found.claim + 1))
+        assert outcome == Claimed(replace(current, operation=operation, claim=current.claim + 1))
     else:
         assert _outcome_name(outcome) == expected
 
 
-@pytest.mark.parametrize("standing", [name for name, found in STATUSES.items() if found])
-def test_request_id_cannot_be_reused_for_another_agent(standing: str) -> None:
-    found = STATUSES[standing]
-    assert found is not None
-    outcome = begin_creation(replace(AGENT, harness="claude"), Reservation(AGENT, found), prepared=True)
-    assert outcome == Rejected(
-        StatusCode.ALREADY_EXISTS,
-        Reason.REQUEST_ID_USED,
-        "`request_id` was used for another agent",
-        "create an instance with another `request_id`",
+@pytest.mark.parametrize("status", [name for name, current in STATUSES.items() if current])
+def test_request_id_cannot_be_reused_for_another_agent(status: str) -> None:
+    current = STATUSES[status]
+    assert current is not None
+    outcome = begin_creation(replace(AGENT, harness="claude"), Reservation(AGENT, current), prepared=True)
+    assert isinstance(outcome, Rejected)
+    assert (outcome.code, outcome.reason) == (StatusCode.ALREADY_EXISTS, Reason.REQUEST_ID_USED)
+
+
+@pytest.mark.parametrize("status", STATUSES)
+def test_only_new_instance_requires_revision(status: str) -> None:
+    with_it, without = (
+        _request(Operation.CREATE, STATUSES[status], prepared=current_status)
+        for current_status in (True, False)
     )
-
-
-@pytest.mark.parametrize("standing", STATUSES)
-def test_only_new_instance_requires_revision(standing: str) -> None:
-    with_it, without = (_request(Operation.CREATE, STATUSES[standing], prepared=now) for now in (True, False))
-    if standing == "none":
+    if status == "none":
         assert _outcome_name(without) == "FAILED_PRECONDITION"
     else:
         assert without == with_it
 
 
 REJECTIONS = [
-    (Operation.SUSPEND, "none", "there is no such AgentInstance", "list those of the namespace"),
-    (
-        Operation.DELETE,
-        "creating",
-        "`CREATE` of the AgentInstance is under way",
-        "wait until it has ended; one that has trouble gives way when you ask again between two attempts",
-    ),
-    (
-        Operation.SUSPEND,
-        "creating",
-        "`CREATE` of the AgentInstance is under way",
-        "wait until it has ended",
-    ),
-    (
-        Operation.SUSPEND,
-        "suspended",
-        "`SUSPEND` needs an AgentInstance that is `READY`, and it is `SUSPENDED`",
-        "there is nothing to do",
-    ),
-    (
-        Operation.RESUME,
-        "ready",
-        "`RESUME` needs an AgentInstance that is `SUSPENDED`, and it is `READY`",
-        "there is nothing to do",
-    ),
-    (
-        Operation.RESUME,
-        "failed",
-        "`RESUME` needs an AgentInstance that is `SUSPENDED`, and it is `FAILED`",
-        "see its `failure`, and delete it",
-    ),
-    (Operation.CREATE, "suspended", "the AgentInstance of `request_id` is `SUSPENDED`", "resume it"),
-    (
-        Operation.CREATE,
-        "failed",
-        "the AgentInstance of `request_id` is `FAILED`",
-        "see its `failure`, delete it, and create an instance with another `request_id`",
-    ),
-    (
-        Operation.CREATE,
-        "deleting",
-        "the AgentInstance of `request_id` is `DELETING`",
-        "create an instance with another `request_id`",
-    ),
-    (
-        Operation.CREATE,
-        "deleted",
-        "the AgentInstance of `request_id` is `DELETED`",
-        "create an instance with another `request_id`",
-    ),
+    (Operation.SUSPEND, "none"),
+    (Operation.DELETE, "creating"),
+    (Operation.SUSPEND, "creating"),
+    (Operation.SUSPEND, "suspended"),
+    (Operation.RESUME, "ready"),
+    (Operation.RESUME, "failed"),
+    (Operation.CREATE, "suspended"),
+    (Operation.CREATE, "failed"),
+    (Operation.CREATE, "deleting"),
+    (Operation.CREATE, "deleted"),
 ]
 
 
-@pytest.mark.parametrize(("operation", "standing", "message", "hint"), REJECTIONS)
-def test_rejection_message(operation: Operation, standing: str, message: str, hint: str) -> None:
-    outcome = _request(operation, STATUSES[standing])
+@pytest.mark.parametrize(("operation", "status"), REJECTIONS)
+def test_rejection_message(operation: Operation, status: str, snapshot: SnapshotAssertion) -> None:
+    outcome = _request(operation, STATUSES[status])
     assert isinstance(outcome, Rejected)
-    assert (outcome.message, outcome.hint) == (message, hint)
+    assert f"{outcome.reason}: {outcome.message} ({outcome.hint})" == snapshot
 
 
 REASONS = {
@@ -211,23 +171,21 @@ REASONS = {
 }
 
 
-@pytest.mark.parametrize(("standing", "operation", "expected"), CASES)
-def test_reason_distinguishes_busy_from_wrong_state(
-    standing: str, operation: Operation, expected: str
-) -> None:
-    found = STATUSES[standing]
-    outcome = _request(operation, found)
+@pytest.mark.parametrize(("status", "operation", "expected"), CASES)
+def test_reason_distinguishes_busy_from_wrong_state(status: str, operation: Operation, expected: str) -> None:
+    current = STATUSES[status]
+    outcome = _request(operation, current)
     if not isinstance(outcome, Rejected):
         return
     assert outcome.reason in REASONS[expected]
     assert (
-        found is None
+        current is None
         or expected != "ABORTED"
-        or (outcome.reason is Reason.WRONG_STATE) == (not found.operation)
+        or (outcome.reason is Reason.WRONG_STATE) == (not current.operation)
     )
 
 
-IN_PROGRESS = {name: found for name, found in STATUSES.items() if found and found.operation}
+IN_PROGRESS = {name: current for name, current in STATUSES.items() if current and current.operation}
 STATUS_AFTER_ABANDON = {name: name.partition(",")[0] for name in IN_PROGRESS if "," in name}
 ENDS = {
     "creating": State.READY,
@@ -240,67 +198,69 @@ ENDS = {
 }
 
 
-@pytest.mark.parametrize("standing", IN_PROGRESS)
-def test_finish_sets_end_state_and_keeps_claim_number(standing: str) -> None:
-    mine = IN_PROGRESS[standing]
-    assert finish(mine, mine) == LifecycleStatus(ENDS[standing], claim=mine.claim)
+@pytest.mark.parametrize("status", IN_PROGRESS)
+def test_finish_sets_end_state_and_keeps_claim_number(status: str) -> None:
+    claimed = IN_PROGRESS[status]
+    assert finish(claimed, claimed) == LifecycleStatus(ENDS[status], claim=claimed.claim)
 
 
-@pytest.mark.parametrize("standing", IN_PROGRESS)
-def test_what_was_not_issued_is_expected_up_but_for_a_creation(standing: str) -> None:
-    mine = IN_PROGRESS[standing]
-    before = STATUSES[STATUS_AFTER_ABANDON.get(standing, standing)]
+@pytest.mark.parametrize("status", IN_PROGRESS)
+def test_what_was_not_issued_is_expected_up_but_for_a_creation(status: str) -> None:
+    claimed = IN_PROGRESS[status]
+    before = STATUSES[STATUS_AFTER_ABANDON.get(status, status)]
     assert before is not None
-    assert abandon(mine, mine) == replace(before, claim=mine.claim)
+    assert abandon(claimed, claimed) == replace(before, claim=claimed.claim)
 
 
-@pytest.mark.parametrize("standing", IN_PROGRESS)
-def test_issued_operation_can_be_joined_but_not_abandoned(standing: str) -> None:
-    mine = IN_PROGRESS[standing]
-    issued = issue(mine, mine)
+@pytest.mark.parametrize("status", IN_PROGRESS)
+def test_issued_operation_can_be_joined_but_not_abandoned(status: str) -> None:
+    claimed = IN_PROGRESS[status]
+    issued = issue(claimed, claimed)
     assert isinstance(issued, LifecycleStatus)
     assert issued.issued
     assert issued.failure is None
-    assert issued.state is (State.DELETING if mine.operation is Operation.DELETE else mine.state)
-    assert issue(issued, mine) == abandon(issued, mine) == issued
-    assert mine.operation is not None
-    assert _request(mine.operation, issued) == Joined(issued)
+    assert issued.state is (State.DELETING if claimed.operation is Operation.DELETE else claimed.state)
+    assert issue(issued, claimed) == abandon(issued, claimed) == issued
+    assert claimed.operation is not None
+    assert _request(claimed.operation, issued) == Joined(issued)
 
 
-@pytest.mark.parametrize("standing", IN_PROGRESS)
+@pytest.mark.parametrize("status", IN_PROGRESS)
 @pytest.mark.parametrize("reason", FailureReason)
-def test_fail_accepts_only_reasons_valid_for_operation(standing: str, reason: FailureReason) -> None:
-    mine = IN_PROGRESS[standing]
+def test_fail_accepts_only_reasons_valid_for_operation(status: str, reason: FailureReason) -> None:
+    claimed = IN_PROGRESS[status]
     failure = Failure(reason, "as it is")
-    assert mine.operation is not None
-    if reason in FAILURE_REASONS[mine.operation]:
-        assert fail(mine, mine, failure) == LifecycleStatus(State.FAILED, claim=mine.claim, failure=failure)
+    assert claimed.operation is not None
+    if reason in FAILURE_REASONS[claimed.operation]:
+        assert fail(claimed, claimed, failure) == LifecycleStatus(
+            State.FAILED, claim=claimed.claim, failure=failure
+        )
     else:
         with pytest.raises(ValueError, match="not a valid failure reason"):
-            fail(mine, mine, failure)
+            fail(claimed, claimed, failure)
 
 
-@pytest.mark.parametrize("standing", IN_PROGRESS)
-def test_second_worker_sees_first_workers_result(standing: str) -> None:
-    mine = IN_PROGRESS[standing]
-    ended = finish(mine, mine)
+@pytest.mark.parametrize("status", IN_PROGRESS)
+def test_second_worker_sees_first_workers_result(status: str) -> None:
+    claimed = IN_PROGRESS[status]
+    ended = finish(claimed, claimed)
     assert isinstance(ended, LifecycleStatus)
-    assert finish(ended, mine) is ended
-    assert isinstance(fail(ended, mine, MISMATCH), Rejected)
-    failed = fail(mine, mine, MISMATCH)
+    assert finish(ended, claimed) is ended
+    assert isinstance(fail(ended, claimed, MISMATCH), Rejected)
+    failed = fail(claimed, claimed, MISMATCH)
     assert isinstance(failed, LifecycleStatus)
-    assert _outcome_name(cast("Rejected", finish(failed, mine))) == "ABORTED"
+    assert _outcome_name(cast("Rejected", finish(failed, claimed))) == "ABORTED"
 
 
-@pytest.mark.parametrize("standing", IN_PROGRESS)
-def test_stale_worker_cannot_end_later_operation(standing: str) -> None:
-    mine = IN_PROGRESS[standing]
-    later = replace(mine, claim=mine.claim + 2)
-    assert all(isinstance(step(later, mine), Rejected) for step in (issue, finish))
-    assert isinstance(fail(later, mine, MISMATCH), Rejected)
-    assert abandon(later, mine) is later
+@pytest.mark.parametrize("status", IN_PROGRESS)
+def test_stale_worker_cannot_end_later_operation(status: str) -> None:
+    claimed = IN_PROGRESS[status]
+    later = replace(claimed, claim=claimed.claim + 2)
+    assert all(isinstance(step(later, claimed), Rejected) for step in (issue, finish))
+    assert isinstance(fail(later, claimed, MISMATCH), Rejected)
+    assert abandon(later, claimed) is later
 
 
-@pytest.mark.parametrize("standing", [found for found in STATUSES.values() if found])
-def test_admits_messages_only_when_ready_and_idle(standing: LifecycleStatus) -> None:
-    assert admits_messages(standing) == (standing == STATUSES["ready"])
+@pytest.mark.parametrize("status", [current for current in STATUSES.values() if current])
+def test_admits_messages_only_when_ready_and_idle(status: LifecycleStatus) -> None:
+    assert admits_messages(status) == (status == STATUSES["ready"])

@@ -70,8 +70,8 @@ class LifecycleMachine(RuleBasedStateMachine):
 
     @initialize(prepared=st.booleans())
     def create(self, prepared: bool) -> None:
-        found = Reservation(AGENT, self.stored) if self.stored else None
-        outcome = begin_creation(AGENT, found, prepared=prepared)
+        current = Reservation(AGENT, self.stored) if self.stored else None
+        outcome = begin_creation(AGENT, current, prepared=prepared)
         if self.model_state == "none" and self.open is None:
             assert isinstance(outcome, Claimed) == prepared
         else:
@@ -131,8 +131,8 @@ class LifecycleMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.workers)
     @rule(data=st.data())
     def try_issue(self, data: st.DataObject) -> None:
-        now, mine, work, _ = self._worker(data)
-        stored = issue(now, mine)
+        current_status, mine, work, _ = self._worker(data)
+        stored = issue(current_status, mine)
         assert isinstance(stored, LifecycleStatus) == (work is self.open)
         if isinstance(stored, LifecycleStatus):
             self.stored, work.touched, work.marked = stored, True, True
@@ -140,14 +140,14 @@ class LifecycleMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.workers)
     @rule(data=st.data())
     def try_abandon(self, data: st.DataObject) -> None:
-        now, mine, work, claimed = self._worker(data)
+        current_status, mine, work, claimed = self._worker(data)
         if not claimed:
             return
-        self.stored = abandon(now, mine)
+        self.stored = abandon(current_status, mine)
         if work is self.open and not work.touched and work.before != "none":
             self.open = None
         else:
-            assert self.stored == now
+            assert self.stored == current_status
 
     @precondition(lambda self: self.workers)
     @rule(data=st.data())
@@ -156,21 +156,23 @@ class LifecycleMachine(RuleBasedStateMachine):
         self._finish(mine, work)
 
     def _finish(self, mine: LifecycleStatus, work: ModelOperation) -> None:
-        now = self.stored
-        assert now is not None
-        stored = finish(now, mine)
+        current_status = self.stored
+        assert current_status is not None
+        stored = finish(current_status, mine)
         if work is self.open:
             assert isinstance(stored, LifecycleStatus)
             self.stored, self.open, self.model_state = stored, None, END_MODEL_STATES[work.operation]
         else:
-            assert isinstance(stored, Rejected) or stored is now, "a stale worker ended another operation"
+            assert isinstance(stored, Rejected) or stored is current_status, (
+                "a stale worker ended another operation"
+            )
 
     @precondition(lambda self: self.workers)
     @rule(data=st.data())
     def try_fail(self, data: st.DataObject) -> None:
-        now, mine, work, _ = self._worker(data)
+        current_status, mine, work, _ = self._worker(data)
         reason = data.draw(st.sampled_from(sorted(FAILURE_REASONS[work.operation])))
-        stored = fail(now, mine, Failure(FailureReason(reason), "as it is"))
+        stored = fail(current_status, mine, Failure(FailureReason(reason), "as it is"))
         assert isinstance(stored, LifecycleStatus) == (work is self.open)
         if isinstance(stored, LifecycleStatus):
             self.stored, self.open, self.model_state = stored, None, "failed"
@@ -178,19 +180,19 @@ class LifecycleMachine(RuleBasedStateMachine):
     @invariant()
     def stale_workers_have_no_effect(self) -> None:
         for mine, work, _ in self.workers:
-            now = self.stored
-            assert now is not None
-            abandoned, finished = abandon(now, mine), finish(now, mine)
+            current_status = self.stored
+            assert current_status is not None
+            abandoned, finished = abandon(current_status, mine), finish(current_status, mine)
             if work is not self.open:
-                assert abandoned is now
-                assert isinstance(issue(now, mine), Rejected)
+                assert abandoned is current_status
+                assert isinstance(issue(current_status, mine), Rejected)
                 assert (
-                    finished is now
-                    if now.state is END_STATES[work.operation]
+                    finished is current_status
+                    if current_status.state is END_STATES[work.operation]
                     else isinstance(finished, Rejected)
                 )
             elif work.touched or work.before == "none":
-                assert abandoned == now
+                assert abandoned == current_status
 
     @invariant()
     def status_matches_model(self) -> None:

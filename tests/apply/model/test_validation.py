@@ -7,9 +7,9 @@ from functools import partial
 from typing import Any
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.model import requests
-from kagent_apply.model.errors import FieldViolation
 from kagent_apply.model.instance import AgentName, InstanceName, Permission
 from kagent_apply.model.requests import (
     CheckpointName,
@@ -86,109 +86,53 @@ def test_parses_valid_request(call: str) -> None:
     assert read(**fields) == expected
 
 
-_NAME = "write at most 63 of `a-z`, `0-9` and `-`, the first and the last no `-`"
-_OBJECT = "write at most 253 of `a-z`, `0-9`, `-` and `.`, each part with a letter or digit at both ends"
-_IDENTITY = "give the id that the server replied with"
-_LABEL = "write labels as Kubernetes has them: at most 63 of `A-Z`, `a-z`, `0-9`, `-`, `_` and `.`"
-_TOKEN = "give the `next_page_token` of the page before, or leave it out for the first page"
-_LIMIT = "write 1 to 100, or leave it out for 50"
-_PERMISSION = (
-    "write `AGENT_INSTANCE_SHARE_PERMISSION_READ_ONLY` or `AGENT_INSTANCE_SHARE_PERMISSION_READ_WRITE`"
-)
-_AGAIN = "write one, and the same again when you repeat the request"
-_SPACE = ("`request_id` begins or ends with white space", "remove the white space")
-_NO_TOKEN = ("`page.page_token` is not one that this server replied with", _TOKEN)
-_NO_UUID = ("`agent_instance_id` is no UUID", _IDENTITY)
-_NO_NAMESPACE = ("`namespace` is not the name of a namespace", _NAME)
-_NO_OBJECT = ("`harness` is not the name of an object", _OBJECT)
-
-INVALID_FIELDS: list[tuple[str, dict[str, Any], str, tuple[str, str]]] = [
-    ("Get", {"namespace": ""}, "namespace", ("`namespace` is missing", "name the namespace of the agent")),
-    ("Get", {"namespace": "Payments"}, "namespace", _NO_NAMESPACE),
-    ("Get", {"namespace": "pay.ments"}, "namespace", _NO_NAMESPACE),
-    ("Get", {"namespace": "-payments"}, "namespace", _NO_NAMESPACE),
-    ("Get", {"namespace": "payments\n"}, "namespace", _NO_NAMESPACE),
-    ("Get", {"namespace": "p" * 64}, "namespace", _NO_NAMESPACE),
-    ("Get", {"namespace": "\u0661"}, "namespace", _NO_NAMESPACE),
-    (
-        "Create",
-        {"harness": ""},
-        "harness",
-        ("`harness` is missing", "give the name of the object in `metadata.name`"),
-    ),
-    ("Create", {"harness": "py_thon"}, "harness", _NO_OBJECT),
-    ("Create", {"harness": "python."}, "harness", _NO_OBJECT),
-    ("Create", {"harness": "../python"}, "harness", _NO_OBJECT),
-    ("Create", {"harness": "p" * 254}, "harness", _NO_OBJECT),
-    (
-        "Create",
-        {"agent_template": ""},
-        "agent_template",
-        ("`agent_template` is missing", "give the name of the object in `metadata.name`"),
-    ),
-    (
-        "Create",
-        {"agent_template": "a/b"},
-        "agent_template",
-        ("`agent_template` is not the name of an object", _OBJECT),
-    ),
-    ("Create", {"request_id": ""}, "request_id", ("`request_id` is missing", _AGAIN)),
-    (
-        "Create",
-        {"request_id": "é" * 65},
-        "request_id",
-        ("`request_id` is longer than 128 bytes", "shorten it, or write a UUID"),
-    ),
-    ("Create", {"request_id": " once"}, "request_id", _SPACE),
-    ("Create", {"request_id": "once\n"}, "request_id", _SPACE),
-    ("Create", {"request_id": "once\u3000"}, "request_id", _SPACE),
-    ("Create", {"request_id": "once\x85"}, "request_id", _SPACE),
-    ("Create", {"request_id": "on\0ce"}, "request_id", ("`request_id` holds a null character", "remove it")),
-    (
-        "Get",
-        {"agent_instance_id": ""},
-        "agent_instance_id",
-        ("`agent_instance_id` is missing", _IDENTITY),
-    ),
-    ("Get", {"agent_instance_id": ID[:-1]}, "agent_instance_id", _NO_UUID),
-    ("Get", {"agent_instance_id": f"{ID} "}, "agent_instance_id", _NO_UUID),
-    ("Get", {"agent_instance_id": "{" + ID}, "agent_instance_id", _NO_UUID),
-    ("Get", {"agent_instance_id": ID.replace("-", "", 1)}, "agent_instance_id", _NO_UUID),
-    ("Get", {"agent_instance_id": "-" * 36}, "agent_instance_id", _NO_UUID),
-    ("Get", {"agent_instance_id": ID.replace("1", "\u0661")}, "agent_instance_id", _NO_UUID),
-    ("Get", {"agent_instance_id": "a" * 1_000_000}, "agent_instance_id", _NO_UUID),
-    ("List", {"limit": -1}, "page.limit", ("`page.limit` is not from 0 to 100", _LIMIT)),
-    ("List", {"limit": 101}, "page.limit", ("`page.limit` is not from 0 to 100", _LIMIT)),
-    ("List", {"token": "once"}, "page.page_token", _NO_TOKEN),
-    ("List", {"token": "a"}, "page.page_token", _NO_TOKEN),
-    ("List", {"token": f"{encode_page_token(ID)}="}, "page.page_token", _NO_TOKEN),
-    ("List", {"token": ID}, "page.page_token", _NO_TOKEN),
-    ("List", {"token": "_" * 48}, "page.page_token", _NO_TOKEN),
-    ("List", {"token": encode_page_token(f"{ID[:-1]}'")}, "page.page_token", _NO_TOKEN),
-    (
-        "List",
-        {"match_labels": {f"key-{number}": "" for number in range(33)}},
-        "match_labels",
-        ("`match_labels` has more than 32 labels", "ask for fewer, and choose among what comes back"),
-    ),
-    (
-        "List",
-        {"match_labels": {"te am": "a"}},
-        "match_labels",
-        ("a key of `match_labels` cannot be that of a label", _LABEL),
-    ),
-    (
-        "List",
-        {"match_labels": {"team": "a b", "unit": "\n"}},
-        "match_labels",
-        ("the value of `team` in `match_labels` cannot be that of a label", _LABEL),
-    ),
-    ("Share", {"permission": 0}, "permission", ("`permission` is missing", _PERMISSION)),
-    ("Share", {"permission": 3}, "permission", ("`permission` is unknown", _PERMISSION)),
-    ("Share", {"permission": -1}, "permission", ("`permission` is unknown", _PERMISSION)),
-    ("Revoke", {"share_id": "once"}, "share_id", ("`share_id` is no UUID", _IDENTITY)),
-    ("Checkpoint", {"checkpoint_id": "once"}, "checkpoint_id", ("`checkpoint_id` is no UUID", _IDENTITY)),
-    ("Fork", {"request_id": ""}, "request_id", ("`request_id` is missing", _AGAIN)),
+INVALID_FIELDS: list[tuple[str, dict[str, Any], str]] = [
+    ("Get", {"namespace": ""}, "namespace"),
+    ("Get", {"namespace": "Payments"}, "namespace"),
+    ("Get", {"namespace": "pay.ments"}, "namespace"),
+    ("Get", {"namespace": "-payments"}, "namespace"),
+    ("Get", {"namespace": "payments\n"}, "namespace"),
+    ("Get", {"namespace": "p" * 64}, "namespace"),
+    ("Get", {"namespace": "\u0661"}, "namespace"),
+    ("Create", {"harness": ""}, "harness"),
+    ("Create", {"harness": "py_thon"}, "harness"),
+    ("Create", {"harness": "python."}, "harness"),
+    ("Create", {"harness": "../python"}, "harness"),
+    ("Create", {"harness": "p" * 254}, "harness"),
+    ("Create", {"agent_template": ""}, "agent_template"),
+    ("Create", {"agent_template": "a/b"}, "agent_template"),
+    ("Create", {"request_id": ""}, "request_id"),
+    ("Create", {"request_id": "é" * 65}, "request_id"),
+    ("Create", {"request_id": " once"}, "request_id"),
+    ("Create", {"request_id": "once\n"}, "request_id"),
+    ("Create", {"request_id": "once\u3000"}, "request_id"),
+    ("Create", {"request_id": "once\x85"}, "request_id"),
+    ("Create", {"request_id": "on\0ce"}, "request_id"),
+    ("Get", {"agent_instance_id": ""}, "agent_instance_id"),
+    ("Get", {"agent_instance_id": ID[:-1]}, "agent_instance_id"),
+    ("Get", {"agent_instance_id": f"{ID} "}, "agent_instance_id"),
+    ("Get", {"agent_instance_id": "{" + ID}, "agent_instance_id"),
+    ("Get", {"agent_instance_id": ID.replace("-", "", 1)}, "agent_instance_id"),
+    ("Get", {"agent_instance_id": "-" * 36}, "agent_instance_id"),
+    ("Get", {"agent_instance_id": ID.replace("1", "\u0661")}, "agent_instance_id"),
+    ("Get", {"agent_instance_id": "a" * 1_000_000}, "agent_instance_id"),
+    ("List", {"limit": -1}, "page.limit"),
+    ("List", {"limit": 101}, "page.limit"),
+    ("List", {"token": "once"}, "page.page_token"),
+    ("List", {"token": "a"}, "page.page_token"),
+    ("List", {"token": f"{encode_page_token(ID)}="}, "page.page_token"),
+    ("List", {"token": ID}, "page.page_token"),
+    ("List", {"token": "_" * 48}, "page.page_token"),
+    ("List", {"token": encode_page_token(f"{ID[:-1]}'")}, "page.page_token"),
+    ("List", {"match_labels": {f"key-{number}": "" for number in range(33)}}, "match_labels"),
+    ("List", {"match_labels": {"te am": "a"}}, "match_labels"),
+    ("List", {"match_labels": {"team": "a b", "unit": "\n"}}, "match_labels"),
+    ("Share", {"permission": 0}, "permission"),
+    ("Share", {"permission": 3}, "permission"),
+    ("Share", {"permission": -1}, "permission"),
+    ("Revoke", {"share_id": "once"}, "share_id"),
+    ("Checkpoint", {"checkpoint_id": "once"}, "checkpoint_id"),
+    ("Fork", {"request_id": ""}, "request_id"),
 ]
 _SHORT = {
     "Get": "GetAgentInstance",
@@ -201,12 +145,18 @@ _SHORT = {
 }
 
 
-@pytest.mark.parametrize(("call", "wrong", "field", "told"), INVALID_FIELDS)
-def test_invalid_field_is_reported(
-    call: str, wrong: dict[str, Any], field: str, told: tuple[str, str]
-) -> None:
+@pytest.mark.parametrize(("call", "wrong", "field"), INVALID_FIELDS)
+def test_invalid_field_is_reported(call: str, wrong: dict[str, Any], field: str) -> None:
     read, fields, _ = CALLS[_SHORT[call]]
-    assert read(**{**fields, **wrong}) == [FieldViolation(field, *told)]
+    assert [violation.field for violation in read(**{**fields, **wrong})] == [field]
+
+
+def test_violation_messages(snapshot: SnapshotAssertion) -> None:
+    messages = []
+    for call, wrong, _ in INVALID_FIELDS:
+        read, fields, _ = CALLS[_SHORT[call]]
+        messages += [str(violation) for violation in read(**{**fields, **wrong})]
+    assert messages == snapshot
 
 
 @pytest.mark.parametrize("call", CALLS)
@@ -225,9 +175,9 @@ def test_violations_do_not_quote_input() -> None:
     read = partial(requests.parse_create, "payments", "python", "triage")
     violations = [read(f" {secret}"), requests.parse_instance_name(secret, secret)]
     labels = requests.parse_list_instances("a", {secret: secret}, all_creators=False, limit=0, token=secret)
-    told = f"{violations} {labels}"
-    assert "FieldViolation" in told
-    assert "hunter2" not in told
+    message = f"{violations} {labels}"
+    assert "FieldViolation" in message
+    assert "hunter2" not in message
 
 
 UUID_FORMATS = [ID, ID.upper(), f"urn:uuid:{ID}", f"URN:UUID:{ID}", f"{{{ID}}}", ID.replace("-", "")]

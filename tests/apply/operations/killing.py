@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from tests.apply.operations.memory_store import nothing
-from tests.apply.operations.scene import Scene
+from tests.apply.operations.memory_store import no_hook
+from tests.apply.operations.scene import Scenario
 
 _STEPS = {"reserve", "replace", "renew", "prepare", "create", "restrict", "resume", "suspend", "delete"}
 """Calls with side effects. A kill at any other call is equivalent to a kill between two of these."""
@@ -23,7 +23,7 @@ class Kill:
     steps: int = 0
     dead: bool = False
 
-    def meet(self, moment: str, call: str) -> None:
+    def hook(self, moment: str, call: str) -> None:
         assert not self.dead, f"a killed process calls `{call}`"
         if call not in _STEPS and not (moment == "before" and call == "actor"):
             return
@@ -33,9 +33,9 @@ class Kill:
             raise Killed
 
 
-def arm(scene: Scene, kill: Kill) -> None:
-    scene.store.meet = scene.compute.meet = kill.meet
+def arm(scenario: Scenario, kill: Kill) -> None:
+    scenario.store.hook = scenario.driver.hook = kill.hook
 
 
-def bury(scene: Scene) -> None:
-    scene.store.meet = scene.compute.meet = nothing
+def disarm(scenario: Scenario) -> None:
+    scenario.store.hook = scenario.driver.hook = no_hook

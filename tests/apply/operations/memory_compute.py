@@ -24,17 +24,17 @@ from kagent_apply.model.instance import (
     State,
 )
 from kagent_apply.substrate.driver import Actor, ActorName, ActorState
-from tests.apply.operations.memory_store import Meet, MemoryStore, nothing
-from tests.apply.operations.seconds import Seconds
+from tests.apply.operations.memory_store import Hook, MemoryStore, no_hook
+from tests.apply.operations.seconds import ManualClock
 
 T = TypeVar("T")
 
 
-class Trouble(StrEnum):
+class Fault(StrEnum):
     """A fault to inject into one driver call."""
 
-    NO_ANSWER = "request lost"
-    LOST_ANSWER = "response lost"
+    REQUEST_LOST = "request lost"
+    RESPONSE_LOST = "response lost"
     SLOW = "timeout"
     REFUSED = "refused"
     DENIED = "denied to this service"
@@ -42,21 +42,21 @@ class Trouble(StrEnum):
     CRASHED = "the Actor has crashed"
     GONE = "the Actor is gone"
     REPLACED = "another Actor has its name"
-    OTHERS = "another Actor of another template has its name"
+    NAME_CLASH = "another Actor of another template has its name"
 
 
 STOPPED_STATES = {ActorState.SUSPENDED, ActorState.CRASHED, ActorState.DELETING}
 
 
-class MemoryCompute:
+class MemoryDriver:
     """A fake driver that checks each call against the stored instance."""
 
-    def __init__(self, store: MemoryStore, seconds: Seconds) -> None:
+    def __init__(self, store: MemoryStore, seconds: ManualClock) -> None:
         self.actors: dict[ActorName, Actor] = {}
-        self.made: Counter[ActorName] = Counter()
+        self.created: Counter[ActorName] = Counter()
         self.calls: list[tuple[str, str]] = []
-        self.trouble: dict[int, Trouble] = {}
-        self.meet: Meet = nothing
+        self.faults: dict[int, Fault] = {}
+        self.hook: Hook = no_hook
         self.foreign: set[str] = set()
         self._store = store
         self._seconds = seconds
@@ -108,7 +108,7 @@ class MemoryCompute:
             self._owner(name)
             self.put(name, template)
             self.foreign.discard(self.actors[name].uid)
-            self.made[name] += 1
+            self.created[name] += 1
         return self.actors[name]
 
     def _restrict(self, actor: Actor) -> Actor:
@@ -143,12 +143,12 @@ class MemoryCompute:
         assert owner.status.issued
         assert all(member.progress is MemberProgress.FENCED for member in owner.members), "not all are fenced"
 
-    def _assert_children_in_state(self, actor: Actor, told: str, state: ActorState) -> None:
+    def _assert_children_in_state(self, actor: Actor, reported: str, state: ActorState) -> None:
         members = self._owner(actor.name).members
-        place = [member.actor for member in members].index(actor.name.name)
-        for member in members[place + 1 :]:
+        index = [member.actor for member in members].index(actor.name.name)
+        for member in members[index + 1 :]:
             leaf = self.actors.get(ActorName(actor.name.atespace, member.actor))
-            assert leaf is None or leaf.state in {state, ActorState.CRASHED}, told
+            assert leaf is None or leaf.state in {state, ActorState.CRASHED}, reported
 
     def _move(self, actor: Actor, state: ActorState) -> Actor:
         if self.actors[actor.name].state is not ActorState.CRASHED:
@@ -170,39 +170,39 @@ class MemoryCompute:
         raise AssertionError("the actor belongs to no instance")
 
     def _call(self, name: ActorName | None, call: str, timeout: float, effect: Callable[[], T]) -> T:
-        self.meet("before", call)
-        trouble = self.trouble.pop(len(self.calls), None)
+        self.hook("before", call)
+        fault = self.faults.pop(len(self.calls), None)
         self.calls.append((call, name.name if name else ""))
         with self._lock:
-            if trouble is not None:
-                self._inject(name, trouble, timeout)
+            if fault is not None:
+                self._inject(name, fault, timeout)
             done = effect()
-        self.meet("after", call)
-        if trouble is Trouble.LOST_ANSWER:
-            raise DriverUnavailableError("Substrate does not answer", "ask again")
-        if trouble is Trouble.NOT_READY and call == "prepare":
+        self.hook("after", call)
+        if fault is Fault.RESPONSE_LOST:
+            raise DriverUnavailableError("Substrate is unavailable", "retry")
+        if fault is Fault.NOT_READY and call == "prepare":
             return False  # type: ignore[return-value]
         return done
 
-    def _inject(self, name: ActorName | None, trouble: Trouble, timeout: float) -> None:
-        if trouble is Trouble.SLOW:
+    def _inject(self, name: ActorName | None, fault: Fault, timeout: float) -> None:
+        if fault is Fault.SLOW:
             self._seconds.now += timeout
-        if trouble in {Trouble.NO_ANSWER, Trouble.SLOW}:
-            raise DriverUnavailableError("Substrate does not answer", "ask again")
-        if trouble is Trouble.DENIED:
+        if fault in {Fault.REQUEST_LOST, Fault.SLOW}:
+            raise DriverUnavailableError("Substrate is unavailable", "retry")
+        if fault is Fault.DENIED:
             raise DriverDeniedError("Substrate does not know this service", "give it a certificate")
-        if trouble is Trouble.REFUSED:
+        if fault is Fault.REFUSED:
             raise DriverRejectedError("Substrate refuses it", "change something")
         if name is not None:
-            self._harm(name, trouble)
+            self.damage_actor(name, fault)
 
-    def _harm(self, name: ActorName, trouble: Trouble) -> None:
+    def damage_actor(self, name: ActorName, fault: Fault) -> None:
         now = self.actors.get(name)
-        if trouble is Trouble.CRASHED and now:
+        if fault is Fault.CRASHED and now:
             self.actors[name] = replace(now, state=ActorState.CRASHED)
-        elif trouble is Trouble.GONE:
+        elif fault is Fault.GONE:
             self.actors.pop(name, None)
-        elif trouble is Trouble.REPLACED and now:
+        elif fault is Fault.REPLACED and now:
             self.put(name, now.actor_template)
-        elif trouble is Trouble.OTHERS:
+        elif fault is Fault.NAME_CLASH:
             self.put(name, "of-another")

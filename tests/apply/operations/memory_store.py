@@ -18,19 +18,19 @@ from kagent_apply.model.instance import (
 from kagent_apply.model.requests import Page, ShareName
 from kagent_apply.operations.steps import instance_name
 from kagent_apply.store.interface import LeaseRequest
-from tests.apply.operations.seconds import Seconds
+from tests.apply.operations.seconds import ManualClock
 
-Meet = Callable[[str, str], None]
+Hook = Callable[[str, str], None]
 """A hook that receives `before` or `after` and the name of the call."""
 
 
-def nothing(_moment: str, _call: str) -> None:
+def no_hook(_moment: str, _call: str) -> None:
     """Do nothing. This is the default hook."""
 
 
 class MemoryStore:
-    def __init__(self, seconds: Seconds) -> None:
-        self.meet: Meet = nothing
+    def __init__(self, seconds: ManualClock) -> None:
+        self.hook: Hook = no_hook
         self.written: list[Instance] = []
         self._seconds = seconds
         self._lock = RLock()
@@ -39,7 +39,7 @@ class MemoryStore:
         self._revisions: dict[str, PreparedRevision] = {}
 
     def reserve(self, instance: Instance, revision: PreparedRevision, lease_request: LeaseRequest) -> bool:
-        self.meet("before", "reserve")
+        self.hook("before", "reserve")
         with self._lock:
             request = (instance.creator, instance.agent.namespace, instance.request_id)
             if request in self._requests:
@@ -47,13 +47,13 @@ class MemoryStore:
             self._requests[request] = instance_name(instance)
             self._revisions[revision.revision] = revision
             self._write(instance, lease_request)
-        self.meet("after", "reserve")
+        self.hook("after", "reserve")
         return True
 
     def replace(
         self, before: Instance, after: Instance, lease_request: LeaseRequest | None
     ) -> Instance | None:
-        self.meet("before", "replace")
+        self.hook("before", "replace")
         with self._lock:
             stored, _, _ = self._rows[instance_name(before)]
             if stored.version != before.version:
@@ -61,11 +61,11 @@ class MemoryStore:
             _assert_invariants(stored, after)
             self._write(replace(after, version=before.version + 1), lease_request)
             now = self._read(instance_name(before))
-        self.meet("after", "replace")
+        self.hook("after", "replace")
         return now
 
     def renew(self, instance: Instance, lease_request: LeaseRequest) -> Instance | None:
-        self.meet("before", "renew")
+        self.hook("before", "renew")
         with self._lock:
             stored, _, _ = self._rows[instance_name(instance)]
             lease = self._read(instance_name(instance)).lease
@@ -80,49 +80,53 @@ class MemoryStore:
                 self._seconds.now + lease_request.seconds,
             )
             now = self._read(instance_name(instance))
-        self.meet("after", "renew")
+        self.hook("after", "renew")
         return now
 
     def instance(self, name: InstanceName) -> Instance | None:
-        self.meet("before", "instance")
+        self.hook("before", "instance")
         return self._read(name) if name in self._rows else None
 
     def find_by_request(self, creator: str, namespace: str, request_id: str) -> Instance | None:
-        self.meet("before", "by_request")
+        self.hook("before", "by_request")
         found = self._requests.get((creator, namespace, request_id))
         return self._read(found) if found else None
 
     def list_orphaned(self, limit: int) -> Sequence[InstanceName]:
-        self.meet("before", "unattended")
+        self.hook("before", "unattended")
         rows = sorted(self._rows.items(), key=lambda row: row[1][2])
         return [
             name
-            for name, (found, hold, until) in rows
-            if found.status.operation and (hold is None or until <= self._seconds.now)
+            for name, (found, lease_request, until) in rows
+            if found.status.operation and (lease_request is None or until <= self._seconds.now)
         ][:limit]
 
     def release(self, holder: str) -> int:
-        self.meet("before", "release")
-        held = [row for row, (_, hold, _) in self._rows.items() if hold and hold.holder == holder]
+        self.hook("before", "release")
+        held = [
+            row
+            for row, (_, lease_request, _) in self._rows.items()
+            if lease_request and lease_request.holder == holder
+        ]
         for row in held:
             self._rows[row] = (self._rows[row][0], None, 0)
         return len(held)
 
     def revision(self, agent: AgentName, revision: str) -> PreparedRevision | None:
-        self.meet("before", "revision")
+        self.hook("before", "revision")
         return self._revisions.get(revision)
 
-    def _write(self, instance: Instance, hold: LeaseRequest | None) -> None:
+    def _write(self, instance: Instance, lease_request: LeaseRequest | None) -> None:
         self.written.append(instance)
         self._rows[instance_name(instance)] = (
             instance,
-            hold,
-            self._seconds.now + hold.seconds if hold else 0,
+            lease_request,
+            self._seconds.now + lease_request.seconds if lease_request else 0,
         )
 
     def _read(self, name: InstanceName) -> Instance:
-        instance, hold, until = self._rows[name]
-        lease = Lease(hold.holder, expired=until <= self._seconds.now) if hold else None
+        instance, lease_request, until = self._rows[name]
+        lease = Lease(lease_request.holder, expired=until <= self._seconds.now) if lease_request else None
         return replace(instance, lease=lease)
 
     def all(self) -> list[Instance]:

@@ -21,9 +21,9 @@ from kagent_apply.operations.service import Operations
 from kagent_apply.operations.steps import instance_name
 from kagent_apply.revisions.status import NotServed, PairStatus
 from kagent_apply.substrate.driver import ActorName, ActorState
-from tests.apply.operations.memory_compute import MemoryCompute
+from tests.apply.operations.memory_compute import MemoryDriver
 from tests.apply.operations.memory_store import MemoryStore
-from tests.apply.operations.seconds import Seconds
+from tests.apply.operations.seconds import ManualClock
 
 AGENT = AgentName("payments", "python", "triage")
 CREATION = CreateRequest(AGENT, "first")
@@ -40,7 +40,7 @@ def revision(members: int) -> PreparedRevision:
         f"sha256:{members:064}",
         "ateapi/v0.4",
         {"team": "payments"},
-        tuple(PreparedMember(path, f"triage-{place}", "", b"") for place, path in enumerate(PATHS[:members])),
+        tuple(PreparedMember(path, f"triage-{index}", "", b"") for index, path in enumerate(PATHS[:members])),
     )
 
 
@@ -59,32 +59,32 @@ class MemoryRevisions:
 
 
 @dataclass
-class Scene:
+class Scenario:
     """A store, driver and revision index shared by simulated replicas."""
 
     members: int = 1
-    seconds: Seconds = field(default_factory=Seconds)
+    seconds: ManualClock = field(default_factory=ManualClock)
     limits: OperationLimits = field(default_factory=OperationLimits)
 
     def __post_init__(self) -> None:
         self.store = MemoryStore(self.seconds)
-        self.compute = MemoryCompute(self.store, self.seconds)
+        self.driver = MemoryDriver(self.store, self.seconds)
         self.revisions = MemoryRevisions(revision(self.members))
 
     def process(self, **changed: Any) -> Operations:
         """Create a replica that runs operations synchronously."""
-        parts: dict[str, Any] = {"clock": self.seconds.clock(), "submit": at_once, "limits": self.limits}
-        return Operations(self.store, self.revisions, lambda _: self.compute, **(parts | changed))
+        parts: dict[str, Any] = {"clock": self.seconds.clock(), "submit": run_inline, "limits": self.limits}
+        return Operations(self.store, self.revisions, lambda _: self.driver, **(parts | changed))
 
     def instance(self) -> Instance:
         """Return the only stored instance."""
         (instance,) = self.store.all()
         return instance
 
-    def named(self) -> InstanceName:
+    def instance_name(self) -> InstanceName:
         return instance_name(self.instance())
 
-    def ask(self, process: Operations, operation: Operation, timeout: float = TIMEOUT) -> Instance:
+    def request(self, process: Operations, operation: Operation, timeout: float = TIMEOUT) -> Instance:
         """Request an operation on the instance."""
         if operation is Operation.CREATE:
             return process.create(CREATOR, CREATION, timeout)
@@ -93,14 +93,14 @@ class Scene:
             Operation.RESUME: process.resume,
             Operation.DELETE: process.delete,
         }[operation]
-        return method(CREATOR, self.named(), timeout)
+        return method(CREATOR, self.instance_name(), timeout)
 
-    def until(self, operation: Operation) -> None:
+    def advance_to(self, operation: Operation) -> None:
         """Bring the instance to the operation's start state and clear the recorded calls."""
         process = self.process()
         for before in BEFORE[operation]:
-            self.ask(process, before)
-        self.compute.calls.clear()
+            self.request(process, before)
+        self.driver.calls.clear()
         self.store.written.clear()
 
     def settle(self) -> None:
@@ -115,22 +115,22 @@ class Scene:
     def states(self) -> list[ActorState | None]:
         """Return each member's actor state, or None if the actor is missing or replaced."""
         return [
-            actor.state if actor and actor.uid not in self.compute.foreign else None
+            actor.state if actor and actor.uid not in self.driver.foreign else None
             for member in self.instance().members
-            for actor in [self.compute.actors.get(ActorName(AGENT.namespace, member.actor))]
+            for actor in [self.driver.actors.get(ActorName(AGENT.namespace, member.actor))]
         ]
 
-    def is_whole(self) -> None:
+    def assert_consistent(self) -> None:
         """Assert that the instance is idle, its actors match its state, and none was created twice."""
-        standing = self.instance().status
-        assert standing.operation is None
+        status = self.instance().status
+        assert status.operation is None
         assert self.instance().lease is None
-        if standing.state in ACTORS:
-            assert set(self.states()) == {ACTORS[standing.state]}
-        assert all(made == 1 for made in self.compute.made.values()), "an Actor was made twice"
+        if status.state in ACTORS:
+            assert set(self.states()) == {ACTORS[status.state]}
+        assert all(created == 1 for created in self.driver.created.values()), "an Actor was made twice"
 
 
-def at_once(work: Callable[[], None]) -> None:
+def run_inline(work: Callable[[], None]) -> None:
     work()
 
 

@@ -12,7 +12,7 @@ _BEGINNING = datetime(2026, 1, 1, tzinfo=UTC)
 
 
 @dataclass
-class Seconds:
+class ManualClock:
     now: float = 0.0
 
     def wait(self, event: Event, seconds: float) -> bool:

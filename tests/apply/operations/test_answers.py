@@ -13,7 +13,7 @@ from kagent_apply.operations.errors import OperationError, abandoned_error
 from kagent_apply.operations.executor import Run
 from kagent_apply.operations.lease import HeldLease
 from kagent_apply.operations.service import _await_operation, _result_or_raise, _start_waiter
-from tests.apply.operations.scene import Scene
+from tests.apply.operations.scene import Scenario
 
 CRASHED = Failure(FailureReason.ACTOR_CRASHED, "the Actor of the root has crashed")
 SUSPENDING = LifecycleStatus(State.READY, Operation.SUSPEND, 2)
@@ -38,29 +38,33 @@ OUTCOMES = [
 ]
 
 
-@pytest.mark.parametrize(("mine", "now", "told"), OUTCOMES)
-def test_result_depends_on_final_status(mine: LifecycleStatus, now: LifecycleStatus, told: str) -> None:
-    scene = Scene()
-    scene.until(Operation.SUSPEND)
-    found = replace(scene.instance(), status=now)
-    if not told:
-        assert _result_or_raise(found, mine) is found
+@pytest.mark.parametrize(("claimed", "now", "reported"), OUTCOMES)
+def test_result_depends_on_final_status(
+    claimed: LifecycleStatus, now: LifecycleStatus, reported: str
+) -> None:
+    scenario = Scenario()
+    scenario.advance_to(Operation.SUSPEND)
+    found = replace(scenario.instance(), status=now)
+    if not reported:
+        assert _result_or_raise(found, claimed) is found
         return
     with pytest.raises(OperationError) as caught:
-        _result_or_raise(found, mine)
-    assert f"{caught.value.status} {caught.value.reason}" == told
+        _result_or_raise(found, claimed)
+    assert f"{caught.value.status} {caught.value.reason}" == reported
 
 
 def test_error_of_later_operation_is_not_returned() -> None:
     """The later operation starts between reading the store and looking up the local run."""
-    scene = Scene()
-    scene.until(Operation.SUSPEND)
-    executor = scene.process()._executor
-    later = cast("Run", executor.runs.begin(scene.named()))
-    later.lease = cast("HeldLease", SimpleNamespace(mine=LifecycleStatus(State.READY, Operation.DELETE, 3)))
+    scenario = Scenario()
+    scenario.advance_to(Operation.SUSPEND)
+    executor = scenario.process()._executor
+    later = cast("Run", executor.runs.begin(scenario.instance_name()))
+    later.lease = cast(
+        "HeldLease", SimpleNamespace(claimed=LifecycleStatus(State.READY, Operation.DELETE, 3))
+    )
     later.error = abandoned_error()
     later.done.set()
-    read = replace(scene.instance(), status=SUSPENDING)
+    read = replace(scenario.instance(), status=SUSPENDING)
     with pytest.raises(OperationError) as caught:
         _await_operation(executor, read, SUSPENDING, _start_waiter(executor.clock, 10))
     assert caught.value.status == "ABORTED"

@@ -15,24 +15,24 @@ from kagent_apply.operations.errors import OperationError
 from kagent_apply.operations.events import OperationEvent, Phase, PhaseResult
 from kagent_apply.operations.service import Operations
 from kagent_apply.substrate.driver import ActorDriver, ActorState
-from tests.apply.operations.memory_compute import Trouble
-from tests.apply.operations.scene import ENDS, Scene, at_once
+from tests.apply.operations.memory_compute import Fault
+from tests.apply.operations.scene import ENDS, Scenario, run_inline
 
 ACTOR_FAULTS = {
-    Trouble.CRASHED: FailureReason.ACTOR_CRASHED,
-    Trouble.GONE: FailureReason.ACTOR_MISSING,
-    Trouble.REPLACED: FailureReason.ACTOR_MISMATCH,
-    Trouble.OTHERS: FailureReason.ACTOR_MISMATCH,
+    Fault.CRASHED: FailureReason.ACTOR_CRASHED,
+    Fault.GONE: FailureReason.ACTOR_MISSING,
+    Fault.REPLACED: FailureReason.ACTOR_MISMATCH,
+    Fault.NAME_CLASH: FailureReason.ACTOR_MISMATCH,
 }
 """The failure reason if a read detects the fault. In later calls, a replaced actor appears as missing."""
 
 
 STATUSES = {
-    Trouble.NO_ANSWER: StatusCode.UNAVAILABLE,
-    Trouble.LOST_ANSWER: StatusCode.UNAVAILABLE,
-    Trouble.REFUSED: StatusCode.FAILED_PRECONDITION,
-    Trouble.DENIED: StatusCode.UNAVAILABLE,
-    Trouble.NOT_READY: StatusCode.UNAVAILABLE,
+    Fault.REQUEST_LOST: StatusCode.UNAVAILABLE,
+    Fault.RESPONSE_LOST: StatusCode.UNAVAILABLE,
+    Fault.REFUSED: StatusCode.FAILED_PRECONDITION,
+    Fault.DENIED: StatusCode.UNAVAILABLE,
+    Fault.NOT_READY: StatusCode.UNAVAILABLE,
 }
 """The status returned for faults that do not affect an actor."""
 
@@ -42,34 +42,34 @@ class Case:
     """A fault in one call of a two-member operation."""
 
     operation: Operation
-    place: int
+    index: int
     call: str
-    trouble: Trouble
+    fault: Fault
     recovered: bool = False
 
     def __str__(self) -> str:
-        where = f"{self.operation.name}, call {self.place} ({self.call})"
-        return f"{where}: {self.trouble}" + (", then recovered" if self.recovered else "")
+        where = f"{self.operation.name}, call {self.index} ({self.call})"
+        return f"{where}: {self.fault}" + (", then recovered" if self.recovered else "")
 
 
 @cache
 def _calls(operation: Operation) -> list[str]:
-    scene = Scene(2)
-    scene.until(operation)
-    scene.ask(scene.process(), operation)
-    return [call for call, _ in scene.compute.calls]
+    scenario = Scenario(2)
+    scenario.advance_to(operation)
+    scenario.request(scenario.process(), operation)
+    return [call for call, _ in scenario.driver.calls]
 
 
 def _cases() -> Iterator[Case]:
     for operation in Operation:
-        for place, call in enumerate(_calls(operation)):
-            for trouble in Trouble:
-                if (trouble is Trouble.NOT_READY) <= (call == "prepare"):
-                    yield Case(operation, place, call, trouble)
-                    yield Case(operation, place, call, trouble, recovered=True)
+        for index, call in enumerate(_calls(operation)):
+            for fault in Fault:
+                if (fault is Fault.NOT_READY) <= (call == "prepare"):
+                    yield Case(operation, index, call, fault)
+                    yield Case(operation, index, call, fault, recovered=True)
 
 
-CASES = [case for case in _cases() if not case.recovered or case.trouble in STATUSES]
+CASES = [case for case in _cases() if not case.recovered or case.fault in STATUSES]
 
 
 def _is_abandoned(case: Case) -> bool:
@@ -78,19 +78,19 @@ def _is_abandoned(case: Case) -> bool:
 
 def _reason(case: Case) -> FailureReason | None:
     """Return the expected failure reason, or None if the instance should not fail."""
-    if case.operation is Operation.CREATE and case.trouble is Trouble.REFUSED:
+    if case.operation is Operation.CREATE and case.fault is Fault.REFUSED:
         return FailureReason.ACTOR_REFUSED
-    if case.trouble not in ACTOR_FAULTS or case.call == "prepare":
+    if case.fault not in ACTOR_FAULTS or case.call == "prepare":
         return None
     if case.call == "create":  # The actor does not exist yet, so only a name clash matters.
-        return FailureReason.ACTOR_MISMATCH if case.trouble is Trouble.OTHERS else None
+        return FailureReason.ACTOR_MISMATCH if case.fault is Fault.NAME_CLASH else None
     if case.operation is Operation.DELETE:
-        others = case.trouble in {Trouble.REPLACED, Trouble.OTHERS} and case.call == "actor"
+        others = case.fault in {Fault.REPLACED, Fault.NAME_CLASH} and case.call == "actor"
         return FailureReason.ACTOR_MISMATCH if others else None
-    if case.trouble is Trouble.CRASHED and case.call == "restrict":
+    if case.fault is Fault.CRASHED and case.call == "restrict":
         return FailureReason.ACTOR_CRASHED  # Detected by the following resume.
-    read = case.call == "actor" or case.trouble is Trouble.CRASHED
-    return ACTOR_FAULTS[case.trouble] if read else FailureReason.ACTOR_MISSING
+    read = case.call == "actor" or case.fault is Fault.CRASHED
+    return ACTOR_FAULTS[case.fault] if read else FailureReason.ACTOR_MISSING
 
 
 RETRYABLE_REASONS = {
@@ -100,148 +100,150 @@ RETRYABLE_REASONS = {
 """Reasons for errors that do not fail the instance."""
 
 
-def _try_request(scene: Scene, operation: Operation) -> OperationError | None:
+def _try_request(scenario: Scenario, operation: Operation) -> OperationError | None:
     try:
-        given = scene.ask(scene.process(), operation)
+        result = scenario.request(scenario.process(), operation)
     except OperationError as error:
         return error
-    assert given.status.state is ENDS[operation]
+    assert result.status.state is ENDS[operation]
     return None
 
 
 @pytest.mark.parametrize("case", CASES, ids=str)
 def test_fault_at_each_call(case: Case) -> None:
-    scene = Scene(2)
-    scene.until(case.operation)
-    state = None if case.operation is Operation.CREATE else scene.instance().status.state
-    scene.compute.trouble[case.place] = case.trouble
-    error = _try_request(scene, case.operation)
-    assert not scene.compute.trouble, "the call was not made"
+    scenario = Scenario(2)
+    scenario.advance_to(case.operation)
+    state = None if case.operation is Operation.CREATE else scenario.instance().status.state
+    scenario.driver.faults[case.index] = case.fault
+    error = _try_request(scenario, case.operation)
+    assert not scenario.driver.faults, "the call was not made"
     reason = _reason(case)
     if reason is not None:
         assert error is not None
         assert (error.status, error.reason) == (StatusCode.FAILED_PRECONDITION, reason)
-        _assert_deletable(scene, case, reason)
-    elif case.trouble in STATUSES:
+        _assert_deletable(scenario, case, reason)
+    elif case.fault in STATUSES:
         assert error is not None
-        assert error.status is STATUSES[case.trouble]
+        assert error.status is STATUSES[case.fault]
         assert error.reason in RETRYABLE_REASONS
-        _assert_completes(scene, case, state)
+        _assert_completes(scenario, case, state)
     else:
         assert error is None
-    if scene.instance().status.state is not State.FAILED:
-        scene.is_whole()
+    if scenario.instance().status.state is not State.FAILED:
+        scenario.assert_consistent()
 
 
-def _assert_deletable(scene: Scene, case: Case, reason: FailureReason) -> None:
-    standing = scene.instance().status
-    assert (standing.state, standing.operation) == (State.FAILED, None)
-    assert standing.failure is not None
-    assert standing.failure.reason is reason
+def _assert_deletable(scenario: Scenario, case: Case, reason: FailureReason) -> None:
+    status = scenario.instance().status
+    assert (status.state, status.operation) == (State.FAILED, None)
+    assert status.failure is not None
+    assert status.failure.reason is reason
     others = {
-        name: actor for name, actor in scene.compute.actors.items() if actor.uid in scene.compute.foreign
+        name: actor for name, actor in scenario.driver.actors.items() if actor.uid in scenario.driver.foreign
     }
-    deletion = _try_request(scene, Operation.DELETE)
-    assert {name: scene.compute.actors.get(name) for name in others} == others, (
+    deletion = _try_request(scenario, Operation.DELETE)
+    assert {name: scenario.driver.actors.get(name) for name in others} == others, (
         "an unrelated Actor was modified"
     )
     if others:
         assert deletion is not None
         assert deletion.reason is FailureReason.ACTOR_MISMATCH
         for name in others:
-            del scene.compute.actors[name]
-        assert _try_request(scene, Operation.DELETE) is None
+            del scenario.driver.actors[name]
+        assert _try_request(scenario, Operation.DELETE) is None
     else:
         assert deletion is None
-    assert not scene.compute.actors
+    assert not scenario.driver.actors
 
 
-def _assert_completes(scene: Scene, case: Case, state: State | None) -> None:
-    standing = scene.instance().status
+def _assert_completes(scenario: Scenario, case: Case, state: State | None) -> None:
+    status = scenario.instance().status
     recovered = case.recovered and not _is_abandoned(case)
     if _is_abandoned(case):
-        assert (standing.state, standing.operation, standing.issued) == (state, None, False)
-        assert scene.instance().lease is None
-        scene.is_whole()
+        assert (status.state, status.operation, status.issued) == (state, None, False)
+        assert scenario.instance().lease is None
+        scenario.assert_consistent()
     else:
-        assert (standing.operation, standing.issued) == (case.operation, True)
+        assert (status.operation, status.issued) == (case.operation, True)
     if recovered:
-        scene.settle()
+        scenario.settle()
     else:
-        assert _try_request(scene, case.operation) is None
-    assert scene.instance().status.state is ENDS[case.operation]
+        assert _try_request(scenario, case.operation) is None
+    assert scenario.instance().status.state is ENDS[case.operation]
 
 
 @pytest.mark.parametrize(
-    ("trouble", "outcome"),
+    ("fault", "outcome"),
     [
-        (Trouble.DENIED, PhaseResult.DENIED),
-        (Trouble.NO_ANSWER, PhaseResult.UNAVAILABLE),
-        (Trouble.NOT_READY, PhaseResult.UNAVAILABLE),
-        (Trouble.REFUSED, PhaseResult.FAILED),
+        (Fault.DENIED, PhaseResult.DENIED),
+        (Fault.REQUEST_LOST, PhaseResult.UNAVAILABLE),
+        (Fault.NOT_READY, PhaseResult.UNAVAILABLE),
+        (Fault.REFUSED, PhaseResult.FAILED),
         (None, PhaseResult.DONE),
     ],
 )
-def test_event_reports_outcome_of_attempt(trouble: Trouble | None, outcome: PhaseResult) -> None:
-    scene, events = Scene(), list[OperationEvent]()
-    scene.compute.trouble = {0: trouble} if trouble else {}
+def test_event_reports_outcome_of_attempt(fault: Fault | None, outcome: PhaseResult) -> None:
+    scenario, events = Scenario(), list[OperationEvent]()
+    scenario.driver.faults = {0: fault} if fault else {}
     try:
-        scene.ask(scene.process(on_event=events.append), Operation.CREATE)
-        told = ""
+        scenario.request(scenario.process(on_event=events.append), Operation.CREATE)
+        reported = ""
     except OperationError as error:
-        told = error.message
-    assert (events[-1].phase, events[-1].outcome, events[-1].problem) == (Phase.WHOLE, outcome, told)
+        reported = error.message
+    assert (events[-1].phase, events[-1].outcome, events[-1].problem) == (Phase.WHOLE, outcome, reported)
 
 
 @pytest.mark.parametrize("operation", Operation)
 def test_replica_with_wrong_target_does_not_fail_instance(operation: Operation) -> None:
     """After a mistyped `--target` is corrected, the operation must be able to continue."""
-    scene = Scene(2)
-    scene.until(operation)
-    scene.compute.trouble[len(_calls(operation)) - 1] = Trouble.NO_ANSWER
-    _try_request(scene, operation)
-    scene.seconds.now += 2 * scene.limits.lease_seconds
+    scenario = Scenario(2)
+    scenario.advance_to(operation)
+    scenario.driver.faults[len(_calls(operation)) - 1] = Fault.REQUEST_LOST
+    _try_request(scenario, operation)
+    scenario.seconds.now += 2 * scenario.limits.lease_seconds
 
     def none_of(_target: str) -> ActorDriver:
         raise DriverRejectedError("the revision is for another target", "give another `--target`")
 
-    mistaken = Operations(scene.store, scene.revisions, none_of, clock=scene.seconds.clock(), submit=at_once)
-    with pytest.raises(OperationError) as refused:
-        scene.ask(mistaken, operation)
-    assert (refused.value.status, refused.value.reason) == (
+    mistaken = Operations(
+        scenario.store, scenario.revisions, none_of, clock=scenario.seconds.clock(), submit=run_inline
+    )
+    with pytest.raises(OperationError) as raised:
+        scenario.request(mistaken, operation)
+    assert (raised.value.status, raised.value.reason) == (
         StatusCode.FAILED_PRECONDITION,
         Reason.SUBSTRATE_REFUSED,
     )
-    assert scene.instance().status.operation is operation
-    scene.settle()
-    assert scene.instance().status.state is ENDS[operation]
-    scene.is_whole()
+    assert scenario.instance().status.operation is operation
+    scenario.settle()
+    assert scenario.instance().status.state is ENDS[operation]
+    scenario.assert_consistent()
 
 
 def test_resumed_create_detects_lost_actor() -> None:
-    scene = Scene(3)
-    scene.compute.trouble[4] = Trouble.NO_ANSWER  # The first call after the UIDs are stored.
-    _try_request(scene, Operation.CREATE)
-    gone = next(iter(scene.compute.actors))
-    del scene.compute.actors[gone]
-    error = _try_request(scene, Operation.CREATE)
+    scenario = Scenario(3)
+    scenario.driver.faults[4] = Fault.REQUEST_LOST  # The first call after the UIDs are stored.
+    _try_request(scenario, Operation.CREATE)
+    gone = next(iter(scenario.driver.actors))
+    del scenario.driver.actors[gone]
+    error = _try_request(scenario, Operation.CREATE)
     assert error is not None
     assert (error.reason, error.message) == (
         "ActorMissing",
         "the Actor for `billing/ledger` no longer exists",
     )
-    assert scene.compute.made[gone] == 1
+    assert scenario.driver.created[gone] == 1
 
 
 @pytest.mark.parametrize("operation", Operation)
 def test_persistent_error_is_returned_to_every_caller(operation: Operation) -> None:
-    scene = Scene()
-    scene.until(operation)
+    scenario = Scenario()
+    scenario.advance_to(operation)
     for _ in range(3):
-        scene.compute.trouble[len(scene.compute.calls)] = Trouble.NO_ANSWER
-        error = _try_request(scene, operation)
+        scenario.driver.faults[len(scenario.driver.calls)] = Fault.REQUEST_LOST
+        error = _try_request(scenario, operation)
         assert error is not None
-        assert (error.status, error.message) == (StatusCode.UNAVAILABLE, "Substrate does not answer")
+        assert (error.status, error.message) == (StatusCode.UNAVAILABLE, "Substrate is unavailable")
 
 
 FAILING_STATES = {
@@ -261,14 +263,14 @@ FAILING_STATES = {
 @pytest.mark.parametrize("state", ActorState)
 @pytest.mark.parametrize("operation", FAILING_STATES)
 def test_operation_handles_every_actor_state(operation: Operation, state: ActorState) -> None:
-    scene = Scene(2)
-    scene.until(operation)
-    for name, actor in scene.compute.actors.items():
-        scene.compute.actors[name] = replace(actor, state=state)
-    error = _try_request(scene, operation)
+    scenario = Scenario(2)
+    scenario.advance_to(operation)
+    for name, actor in scenario.driver.actors.items():
+        scenario.driver.actors[name] = replace(actor, state=state)
+    error = _try_request(scenario, operation)
     assert (error.reason if error else None) == FAILING_STATES[operation].get(state)
     if error is None:
-        scene.is_whole()
+        scenario.assert_consistent()
 
 
 @pytest.mark.parametrize(
@@ -282,21 +284,21 @@ def test_operation_handles_every_actor_state(operation: Operation, state: ActorS
 def test_incomplete_transition_is_not_reported_as_success(
     operation: Operation, call: str, state: ActorState
 ) -> None:
-    scene = Scene()
-    scene.until(operation)
-    with patch.object(scene.compute, call, lambda actor, timeout: replace(actor, state=state)):
-        error = _try_request(scene, operation)
+    scenario = Scenario()
+    scenario.advance_to(operation)
+    with patch.object(scenario.driver, call, lambda actor, timeout: replace(actor, state=state)):
+        error = _try_request(scenario, operation)
     assert error is not None
-    assert (error.status, scene.instance().status.operation) == (StatusCode.UNAVAILABLE, operation)
-    scene.settle()
-    scene.is_whole()
+    assert (error.status, scenario.instance().status.operation) == (StatusCode.UNAVAILABLE, operation)
+    scenario.settle()
+    scenario.assert_consistent()
 
 
 def test_timed_out_call_repeats_until_step_timeout() -> None:
-    scene = Scene()
-    scene.compute.trouble = dict.fromkeys(range(30), Trouble.SLOW)
-    error = _try_request(scene, Operation.CREATE)
+    scenario = Scenario()
+    scenario.driver.faults = dict.fromkeys(range(30), Fault.SLOW)
+    error = _try_request(scenario, Operation.CREATE)
     assert error is not None
     assert error.status is StatusCode.UNAVAILABLE
-    assert 120 <= scene.seconds.now <= 135
-    assert scene.instance().status.operation is Operation.CREATE
+    assert 120 <= scenario.seconds.now <= 135
+    assert scenario.instance().status.operation is Operation.CREATE

@@ -11,9 +11,9 @@ NOW = datetime(2026, 11, 30, 12, tzinfo=UTC)
 
 
 def test_id_is_uuid7_with_timestamp() -> None:
-    made = uuid.UUID(new_instance_id(NOW))
-    assert (made.version, made.variant) == (7, uuid.RFC_4122)
-    assert made.int >> 80 == int(NOW.timestamp() * 1000)
+    created = uuid.UUID(new_instance_id(NOW))
+    assert (created.version, created.variant) == (7, uuid.RFC_4122)
+    assert created.int >> 80 == int(NOW.timestamp() * 1000)
 
 
 def test_ids_are_time_ordered_and_unique() -> None:

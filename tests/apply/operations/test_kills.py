@@ -8,33 +8,33 @@ import pytest
 
 from kagent_apply.model.instance import Operation, State
 from kagent_apply.operations.errors import OperationError
-from tests.apply.operations.killing import Kill, Killed, arm, bury
-from tests.apply.operations.memory_compute import Trouble
-from tests.apply.operations.scene import ENDS, Scene
+from tests.apply.operations.killing import Kill, Killed, arm, disarm
+from tests.apply.operations.memory_compute import Fault
+from tests.apply.operations.scene import ENDS, Scenario
 
 NEVER = 10_000
 
 
-def _attempt(scene: Scene, operation: Operation, at: int) -> bool:
+def _attempt(scenario: Scenario, operation: Operation, at: int) -> bool:
     """Run an operation on a replica that is killed at step `at`. Return whether it finished first."""
     kill = Kill(at)
-    arm(scene, kill)
+    arm(scenario, kill)
     try:
-        scene.ask(scene.process(), operation)
+        scenario.request(scenario.process(), operation)
     except Killed:
         return False
     finally:
-        bury(scene)
+        disarm(scenario)
     return True
 
 
 @cache
 def _steps(operation: Operation, members: int) -> int:
-    scene = Scene(members)
-    scene.until(operation)
+    scenario = Scenario(members)
+    scenario.advance_to(operation)
     kill = Kill(NEVER)
-    arm(scene, kill)
-    scene.ask(scene.process(), operation)
+    arm(scenario, kill)
+    scenario.request(scenario.process(), operation)
     return kill.steps
 
 
@@ -44,35 +44,35 @@ CASES = [(operation, members) for operation in Operation for members in (1, 2, 4
 @pytest.mark.parametrize(("operation", "members"), CASES)
 def test_recovery_completes_killed_operation(operation: Operation, members: int) -> None:
     for at in range(_steps(operation, members)):
-        scene = Scene(members)
-        scene.until(operation)
-        before = scene.instance().status.state if scene.store.all() else None
-        assert not _attempt(scene, operation, at)
-        begun = bool(scene.store.all()) and scene.instance().status.operation is operation
-        scene.settle()
-        if not scene.store.all():
+        scenario = Scenario(members)
+        scenario.advance_to(operation)
+        before = scenario.instance().status.state if scenario.store.all() else None
+        assert not _attempt(scenario, operation, at)
+        started = bool(scenario.store.all()) and scenario.instance().status.operation is operation
+        scenario.settle()
+        if not scenario.store.all():
             assert operation is Operation.CREATE
-            assert not scene.compute.actors, "an Actor without an instance"
+            assert not scenario.driver.actors, "an Actor without an instance"
             continue
-        state = scene.instance().status.state
-        assert state in ({ENDS[operation]} if begun else {before, ENDS[operation]}), f"killed at {at}"
-        scene.is_whole()
+        state = scenario.instance().status.state
+        assert state in ({ENDS[operation]} if started else {before, ENDS[operation]}), f"killed at {at}"
+        scenario.assert_consistent()
 
 
 @pytest.mark.parametrize(("operation", "members"), CASES)
 def test_retry_completes_killed_operation(operation: Operation, members: int) -> None:
     for at in range(_steps(operation, members)):
-        scene = Scene(members)
-        scene.until(operation)
-        assert not _attempt(scene, operation, at)
-        ended = bool(scene.store.all()) and scene.instance().status.state is ENDS[operation]
+        scenario = Scenario(members)
+        scenario.advance_to(operation)
+        assert not _attempt(scenario, operation, at)
+        ended = bool(scenario.store.all()) and scenario.instance().status.state is ENDS[operation]
         if ended and operation is not Operation.CREATE:  # The operation had already finished.
             with pytest.raises(OperationError, match=r"requires state|not found"):
-                scene.ask(scene.process(), operation)
+                scenario.request(scenario.process(), operation)
         else:
-            given = scene.ask(scene.process(), operation)
-            assert given.status.state is ENDS[operation], f"killed at {at}"
-        scene.is_whole()
+            result = scenario.request(scenario.process(), operation)
+            assert result.status.state is ENDS[operation], f"killed at {at}"
+        scenario.assert_consistent()
 
 
 @pytest.mark.parametrize("operation", Operation)
@@ -80,65 +80,65 @@ def test_survives_kill_during_recovery(operation: Operation) -> None:
     steps = _steps(operation, 2)
     for first in range(1, steps, 2):
         for second in range(0, steps, 2):
-            scene = Scene(2)
-            scene.until(operation)
-            _attempt(scene, operation, first)
+            scenario = Scenario(2)
+            scenario.advance_to(operation)
+            _attempt(scenario, operation, first)
             kill = Kill(second)
-            scene.seconds.now += 120
-            arm(scene, kill)
+            scenario.seconds.now += 120
+            arm(scenario, kill)
             try:
-                scene.process().recover()
+                scenario.process().recover()
             except Killed:
                 pass
             finally:
-                bury(scene)
-            scene.settle()
-            scene.is_whole()
-            assert scene.instance().status.state is ENDS[operation] or first == 1
+                disarm(scenario)
+            scenario.settle()
+            scenario.assert_consistent()
+            assert scenario.instance().status.state is ENDS[operation] or first == 1
 
 
 @pytest.mark.parametrize("operation", [Operation.SUSPEND, Operation.RESUME, Operation.DELETE])
 def test_operation_is_not_abandoned_after_takeover(operation: Operation) -> None:
-    scene = Scene(2)
-    scene.until(operation)
-    assert not _attempt(scene, operation, at=2)  # Claimed but not yet issued.
-    scene.seconds.now += 120
-    scene.compute.trouble[len(scene.compute.calls)] = Trouble.NO_ANSWER
-    assert scene.process().recover() == 1
-    assert scene.instance().status.operation is operation
-    assert not scene.instance().status.issued
-    scene.settle()
-    assert scene.instance().status.state is ENDS[operation]
+    scenario = Scenario(2)
+    scenario.advance_to(operation)
+    assert not _attempt(scenario, operation, at=2)  # Claimed but not yet issued.
+    scenario.seconds.now += 120
+    scenario.driver.faults[len(scenario.driver.calls)] = Fault.REQUEST_LOST
+    assert scenario.process().recover() == 1
+    assert scenario.instance().status.operation is operation
+    assert not scenario.instance().status.issued
+    scenario.settle()
+    assert scenario.instance().status.state is ENDS[operation]
 
 
 @pytest.mark.parametrize("operation", [Operation.SUSPEND, Operation.RESUME, Operation.DELETE])
 def test_lost_actor_is_never_recreated(operation: Operation) -> None:
     for at in range(_steps(operation, 2)):
-        scene = Scene(2)
-        scene.until(operation)
-        _attempt(scene, operation, at)
-        if scene.compute.actors:
-            scene.compute.actors.popitem()
-        scene.settle()
-        assert scene.instance().status.operation is None
-        assert all(made == 1 for made in scene.compute.made.values())
-        left = scene.states()
-        assert (scene.instance().status.state is State.DELETED) <= (left == [None, None])
+        scenario = Scenario(2)
+        scenario.advance_to(operation)
+        _attempt(scenario, operation, at)
+        if scenario.driver.actors:
+            scenario.driver.actors.popitem()
+        scenario.settle()
+        assert scenario.instance().status.operation is None
+        assert all(created == 1 for created in scenario.driver.created.values())
+        left = scenario.states()
+        assert (scenario.instance().status.state is State.DELETED) <= (left == [None, None])
 
 
 def test_create_recreates_lost_actor_only_before_uids_are_stored() -> None:
     ends = set()
     for at in range(_steps(Operation.CREATE, 2)):
-        scene = Scene(2)
-        _attempt(scene, Operation.CREATE, at)
-        known = bool(scene.store.all()) and all(member.uid for member in scene.instance().members)
-        ended = known and scene.instance().status.state is State.READY
-        gone = scene.compute.actors.popitem()[0] if scene.compute.actors else None
-        scene.settle()
-        if not scene.store.all() or ended:
+        scenario = Scenario(2)
+        _attempt(scenario, Operation.CREATE, at)
+        known = bool(scenario.store.all()) and all(member.uid for member in scenario.instance().members)
+        ended = known and scenario.instance().status.state is State.READY
+        gone = scenario.driver.actors.popitem()[0] if scenario.driver.actors else None
+        scenario.settle()
+        if not scenario.store.all() or ended:
             continue
-        state = scene.instance().status.state
+        state = scenario.instance().status.state
         ends.add((known, state))
         assert state is (State.FAILED if known else State.READY)
-        assert gone is None or scene.compute.made[gone] == (1 if known else 2)
+        assert gone is None or scenario.driver.created[gone] == (1 if known else 2)
     assert ends == {(True, State.FAILED), (False, State.READY)}

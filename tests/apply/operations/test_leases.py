@@ -14,46 +14,46 @@ from kagent_apply.operations.events import OperationEvent, Phase, PhaseResult
 from kagent_apply.operations.lease import OperationLimits
 from kagent_apply.operations.service import Operations
 from kagent_apply.store.interface import StoreError
-from tests.apply.operations.memory_compute import Trouble
-from tests.apply.operations.memory_store import nothing
-from tests.apply.operations.scene import CREATION, ENDS, Scene
+from tests.apply.operations.memory_compute import Fault
+from tests.apply.operations.memory_store import no_hook
+from tests.apply.operations.scene import CREATION, ENDS, Scenario
 
 
 @dataclass
 class Sleep:
     """Pauses a replica after call `at` until its lease expires and another replica takes over."""
 
-    scene: Scene
+    scenario: Scenario
     at: int
     calls: int = 0
     after: list[str] = field(default_factory=list)
 
-    def meet(self, moment: str, call: str) -> None:
+    def hook(self, moment: str, call: str) -> None:
         if moment == "before":
             return
         if self.calls > self.at:
             self.after.append(call)
         self.calls += 1
         if self.calls == self.at + 1:
-            self.scene.compute.meet = nothing
-            self.scene.seconds.now += self.scene.limits.lease_seconds + 1
-            assert self.scene.process().recover() == 1
-            self.scene.compute.meet = self.meet
+            self.scenario.driver.hook = no_hook
+            self.scenario.seconds.now += self.scenario.limits.lease_seconds + 1
+            assert self.scenario.process().recover() == 1
+            self.scenario.driver.hook = self.hook
 
 
 @pytest.mark.parametrize("operation", Operation)
 def test_replica_makes_no_calls_after_losing_lease(operation: Operation) -> None:
     calls = len(_expected_calls(operation))
     for at in range(calls):
-        scene = Scene(2)
-        scene.until(operation)
-        sleep = Sleep(scene, at)
-        scene.compute.meet = sleep.meet
-        given = scene.ask(scene.process(), operation)
+        scenario = Scenario(2)
+        scenario.advance_to(operation)
+        sleep = Sleep(scenario, at)
+        scenario.driver.hook = sleep.hook
+        result = scenario.request(scenario.process(), operation)
         assert sleep.after == [], f"after call {at}"
-        assert given == scene.instance()
-        assert given.status.state is ENDS[operation]
-        scene.is_whole()
+        assert result == scenario.instance()
+        assert result.status.state is ENDS[operation]
+        scenario.assert_consistent()
 
 
 @pytest.mark.parametrize("operation", Operation)
@@ -62,107 +62,111 @@ def test_renewal_defeats_concurrent_takeover(
 ) -> None:
     """The paused replica renews after the other has read the expired lease, but before it writes."""
     for at in range(len(_expected_calls(operation))):
-        scene = Scene(2)
-        scene.until(operation)
-        sleeper, calls = scene.process(), iter(range(100))
+        scenario = Scenario(2)
+        scenario.advance_to(operation)
+        sleeper, calls = scenario.process(), iter(range(100))
 
-        def wake(moment: str, call: str, scene: Scene = scene, sleeper: Operations = sleeper) -> None:
+        def wake(
+            moment: str, call: str, scenario: Scenario = scenario, sleeper: Operations = sleeper
+        ) -> None:
             if (moment, call) == ("before", "replace"):
-                scene.store.meet = nothing
+                scenario.store.hook = no_hook
                 sleeper._loops.renew()
 
         def sleep(
-            moment: str, call: str, scene: Scene = scene, at: int = at, calls: Iterator[int] = calls
+            moment: str, call: str, scenario: Scenario = scenario, at: int = at, calls: Iterator[int] = calls
         ) -> None:
             if moment == "after" and next(calls) == at:
-                scene.compute.meet = nothing
-                scene.seconds.now += scene.limits.lease_seconds + 1
-                scene.store.meet = wake
-                assert scene.process().recover() == 0
+                scenario.driver.hook = no_hook
+                scenario.seconds.now += scenario.limits.lease_seconds + 1
+                scenario.store.hook = wake
+                assert scenario.process().recover() == 0
 
-        scene.compute.meet = sleep
-        assert scene.ask(sleeper, operation).status.state is ENDS[operation]
-        assert len(scene.compute.calls) == len(_expected_calls(operation)), (
+        scenario.driver.hook = sleep
+        assert scenario.request(sleeper, operation).status.state is ENDS[operation]
+        assert len(scenario.driver.calls) == len(_expected_calls(operation)), (
             "both replicas executed the operation"
         )
-        scene.is_whole()
+        scenario.assert_consistent()
 
 
 def _expected_calls(operation: Operation) -> list[tuple[str, str]]:
-    scene = Scene(2)
-    scene.until(operation)
-    scene.ask(scene.process(), operation)
-    return scene.compute.calls
+    scenario = Scenario(2)
+    scenario.advance_to(operation)
+    scenario.request(scenario.process(), operation)
+    return scenario.driver.calls
 
 
 @pytest.mark.parametrize("seconds", [1, 5, 9])
 def test_call_never_outlives_lease(seconds: int) -> None:
-    scene = Scene(4)
-    given: list[float] = []
+    scenario = Scenario(4)
+    result: list[float] = []
 
     def slow(moment: str, call: str) -> None:
         if moment == "before":
-            (now,) = scene.store.all()
+            (now,) = scenario.store.all()
             assert now.lease is not None
             assert not now.lease.expired
-            given.append(scene.store.left())
-            scene.seconds.now += seconds
+            result.append(scenario.store.left())
+            scenario.seconds.now += seconds
 
-    scene.compute.meet = slow
-    scene.ask(scene.process(), Operation.CREATE)
-    assert min(given) >= scene.limits.rpc_timeout
+    scenario.driver.hook = slow
+    scenario.request(scenario.process(), Operation.CREATE)
+    assert min(result) >= scenario.limits.rpc_timeout
 
 
 def test_expired_lease_is_renewed_if_not_taken_over() -> None:
-    scene = Scene()
+    scenario = Scenario()
     slept: list[str] = []
 
     def sleep(moment: str, call: str) -> None:
         if not slept:
-            scene.seconds.now += 100
+            scenario.seconds.now += 100
             slept.append(call)
 
-    scene.compute.meet = sleep
-    assert scene.ask(scene.process(), Operation.CREATE).status.state is State.READY
+    scenario.driver.hook = sleep
+    assert scenario.request(scenario.process(), Operation.CREATE).status.state is State.READY
 
 
 @pytest.mark.parametrize("operation", Operation)
 def test_request_waits_for_other_replicas_lease_to_expire(operation: Operation) -> None:
-    scene = _orphan_operation(operation)
-    begun = scene.seconds.now
-    given = scene.ask(scene.process(), operation)
-    assert given.status.state is ENDS[operation]
-    assert scene.limits.lease_seconds <= scene.seconds.now - begun <= scene.limits.lease_seconds + 2
-    scene.is_whole()
+    scenario = _orphan_operation(operation)
+    started = scenario.seconds.now
+    result = scenario.request(scenario.process(), operation)
+    assert result.status.state is ENDS[operation]
+    assert (
+        scenario.limits.lease_seconds <= scenario.seconds.now - started <= scenario.limits.lease_seconds + 2
+    )
+    scenario.assert_consistent()
 
 
-def _orphan_operation(operation: Operation) -> Scene:
+def _orphan_operation(operation: Operation) -> Scenario:
     """Leave an issued operation leased to a replica that has exited."""
-    scene = Scene(2)
-    scene.until(operation)
-    scene.compute.trouble[len(_expected_calls(operation)) - 1] = Trouble.NO_ANSWER
+    scenario = Scenario(2)
+    scenario.advance_to(operation)
+    scenario.driver.faults[len(_expected_calls(operation)) - 1] = Fault.REQUEST_LOST
     with pytest.raises(OperationError):
-        scene.ask(scene.process(), operation)
-    return scene
+        scenario.request(scenario.process(), operation)
+    return scenario
 
 
 @pytest.mark.parametrize("operation", Operation)
 def test_request_timeout_keeps_operation(operation: Operation) -> None:
-    scene = _orphan_operation(operation)
-    process = scene.process()
+    scenario = _orphan_operation(operation)
+    process = scenario.process()
     with pytest.raises(OperationError) as caught:
-        scene.ask(process, operation, timeout=5)
+        scenario.request(process, operation, timeout=5)
     assert caught.value.status is StatusCode.DEADLINE_EXCEEDED
-    assert scene.instance().status.operation is operation
-    scene.settle()
-    assert scene.instance().status.state is ENDS[operation]
+    assert scenario.instance().status.operation is operation
+    scenario.settle()
+    assert scenario.instance().status.state is ENDS[operation]
 
 
-def _taken_over(scene: Scene, process_of: Callable[[list[OperationEvent]], Operations]) -> int:
+def _taken_over(scenario: Scenario, process_of: Callable[[list[OperationEvent]], Operations]) -> int:
     """Run recovery and count the takeover events."""
     events: list[OperationEvent] = []
     process = process_of(events)
-    scene.seconds.now += scene.limits.max_backoff + scene.limits.lease_seconds
+    scenario.seconds.now += scenario.limits.max_backoff + scenario.limits.lease_seconds
     assert process.recover() == 1
     return [event.phase for event in events].count(Phase.TAKE_OVER)
 
@@ -170,68 +174,68 @@ def _taken_over(scene: Scene, process_of: Callable[[list[OperationEvent]], Opera
 @pytest.mark.parametrize("released", [False, True])
 @pytest.mark.parametrize("operation", Operation)
 def test_takeover_emits_event(operation: Operation, released: bool) -> None:
-    scene = _orphan_operation(operation)
+    scenario = _orphan_operation(operation)
     if released:
-        lease = scene.instance().lease
+        lease = scenario.instance().lease
         assert lease is not None
-        scene.store.release(lease.holder)
-    assert _taken_over(scene, lambda events: scene.process(on_event=events.append)) == 1
+        scenario.store.release(lease.holder)
+    assert _taken_over(scenario, lambda events: scenario.process(on_event=events.append)) == 1
 
 
 def test_retry_on_same_replica_is_not_takeover() -> None:
-    scene, told = Scene(2), list[OperationEvent]()
-    process = scene.process(on_event=told.append)
-    scene.compute.trouble[0] = Trouble.NO_ANSWER
+    scenario, reported = Scenario(2), list[OperationEvent]()
+    process = scenario.process(on_event=reported.append)
+    scenario.driver.faults[0] = Fault.REQUEST_LOST
     with pytest.raises(OperationError):
-        scene.ask(process, Operation.CREATE)
-    assert _taken_over(scene, lambda events: process) == 0
-    assert Phase.TAKE_OVER not in {event.phase for event in told}
+        scenario.request(process, Operation.CREATE)
+    assert _taken_over(scenario, lambda events: process) == 0
+    assert Phase.TAKE_OVER not in {event.phase for event in reported}
 
 
 def test_recovery_backs_off() -> None:
-    scene = _orphan_operation(Operation.SUSPEND)
-    process = scene.process()
-    waits = [_time_until_retry(scene, process) for _ in range(8)]
-    assert waits[0] == scene.limits.lease_seconds
+    scenario = _orphan_operation(Operation.SUSPEND)
+    process = scenario.process()
+    waits = [_time_until_retry(scenario, process) for _ in range(8)]
+    assert waits[0] == scenario.limits.lease_seconds
     assert waits == sorted(waits)
-    assert scene.limits.max_backoff / 2 <= waits[-1] <= scene.limits.max_backoff
-    scene.settle()
-    scene.is_whole()
+    assert scenario.limits.max_backoff / 2 <= waits[-1] <= scenario.limits.max_backoff
+    scenario.settle()
+    scenario.assert_consistent()
 
 
 def test_backoff_resets_after_other_replica_finishes() -> None:
-    scene = _orphan_operation(Operation.SUSPEND)
-    process = scene.process()
+    scenario = _orphan_operation(Operation.SUSPEND)
+    process = scenario.process()
     for _ in range(8):
-        _time_until_retry(scene, process)
-    scene.settle()
-    scene.ask(scene.process(), Operation.RESUME)
-    scene.seconds.now += 2 * scene.limits.max_backoff
+        _time_until_retry(scenario, process)
+    scenario.settle()
+    scenario.request(scenario.process(), Operation.RESUME)
+    scenario.seconds.now += 2 * scenario.limits.max_backoff
     assert process.recover() == 0
-    scene.compute.trouble[len(scene.compute.calls) + 2] = Trouble.NO_ANSWER
+    scenario.driver.faults[len(scenario.driver.calls) + 2] = Fault.REQUEST_LOST
     with pytest.raises(OperationError):
-        scene.ask(scene.process(), Operation.SUSPEND)
-    assert [_time_until_retry(scene, process) for _ in range(3)] == [scene.limits.lease_seconds] * 3
+        scenario.request(scenario.process(), Operation.SUSPEND)
+    assert [_time_until_retry(scenario, process) for _ in range(3)] == [scenario.limits.lease_seconds] * 3
 
 
-def _time_until_retry(scene: Scene, process: Operations) -> float:
+def _time_until_retry(scenario: Scenario, process: Operations) -> float:
     """Make the next attempt fail and return the seconds until it starts."""
-    begun = scene.seconds.now
-    scene.compute.trouble[len(scene.compute.calls)] = Trouble.NO_ANSWER
+    started = scenario.seconds.now
+    scenario.driver.faults[len(scenario.driver.calls)] = Fault.REQUEST_LOST
     while not process.recover():
-        scene.seconds.now += 1
-    return scene.seconds.now - begun
+        scenario.seconds.now += 1
+    return scenario.seconds.now - started
 
 
 def test_concurrent_recoveries_are_limited() -> None:
-    scene = Scene(limits=OperationLimits(max_recovering=2))
+    scenario = Scenario(limits=OperationLimits(max_recovering=2))
     for number in range(5):
-        scene.compute.trouble[len(scene.compute.calls)] = Trouble.NO_ANSWER
+        scenario.driver.faults[len(scenario.driver.calls)] = Fault.REQUEST_LOST
         with pytest.raises(OperationError):
-            scene.process().create(f"creator-{number}", CREATION, 10)
-    scene.seconds.now += 100
+            scenario.process().create(f"creator-{number}", CREATION, 10)
+    scenario.seconds.now += 100
     waiting: list[Callable[[], None]] = []
-    process = scene.process(submit=waiting.append)
+    process = scenario.process(submit=waiting.append)
     assert process.recover() == 2
     assert process.recover() == 0
     while waiting:
@@ -240,62 +244,62 @@ def test_concurrent_recoveries_are_limited() -> None:
 
 
 def test_operation_over_limit_stores_nothing() -> None:
-    scene = Scene(limits=OperationLimits(max_operations=1))
+    scenario = Scenario(limits=OperationLimits(max_operations=1))
     waiting: list[Callable[[], None]] = []
-    process = scene.process(submit=waiting.append)
+    process = scenario.process(submit=waiting.append)
     statuses = []
     for creator in ("first", "second"):
         with pytest.raises(OperationError) as caught:
             process.create(creator, CREATION, 10)
         statuses.append(caught.value.status)
     assert statuses == [StatusCode.DEADLINE_EXCEEDED, StatusCode.UNAVAILABLE]
-    assert [instance.creator for instance in scene.store.all()] == ["first"]
+    assert [instance.creator for instance in scenario.store.all()] == ["first"]
 
 
 @pytest.mark.parametrize("moment", ["before", "after"])
 @pytest.mark.parametrize("operation", Operation)
 def test_store_error_is_internal_and_retryable(operation: Operation, moment: str) -> None:
     for at in range(3):
-        scene = Scene(2)
-        scene.until(operation)
-        scene.store.meet = _failing(moment, at)
-        process = scene.process()
+        scenario = Scenario(2)
+        scenario.advance_to(operation)
+        scenario.store.hook = _failing(moment, at)
+        process = scenario.process()
         with pytest.raises(OperationError) as caught:
-            scene.ask(process, operation)
+            scenario.request(process, operation)
         assert (caught.value.status, caught.value.message) == (
             StatusCode.INTERNAL,
-            "the store does not answer",
+            "the store is unavailable",
         )
-        scene.store.meet = nothing
-        if scene.store.all() and scene.instance().status.operation is None:
-            scene.is_whole()
-        elif scene.store.all():
-            begun = scene.seconds.now
-            assert scene.ask(process, operation).status.state is ENDS[operation]
-            assert scene.seconds.now == begun, "the replica waited for its own lease"
-        scene.settle()
+        scenario.store.hook = no_hook
+        if scenario.store.all() and scenario.instance().status.operation is None:
+            scenario.assert_consistent()
+        elif scenario.store.all():
+            started = scenario.seconds.now
+            assert scenario.request(process, operation).status.state is ENDS[operation]
+            assert scenario.seconds.now == started, "the replica waited for its own lease"
+        scenario.settle()
 
 
 def _failing(moment: str, at: int) -> Callable[[str, str], None]:
     """Return a hook that raises StoreError before or after write number `at`."""
     changes = iter(range(100))
 
-    def meet(now: str, call: str) -> None:
+    def hook(now: str, call: str) -> None:
         if now == moment and call in {"reserve", "replace"} and next(changes) == at:
-            raise StoreError("the store does not answer")
+            raise StoreError("the store is unavailable")
 
-    return meet
+    return hook
 
 
 def test_unexpected_exception_is_reported_as_internal() -> None:
-    scene, events = Scene(), list[OperationEvent]()
+    scenario, events = Scenario(), list[OperationEvent]()
 
     def broken(moment: str, call: str) -> None:
         raise KeyError("a secret")
 
-    scene.compute.meet = broken
+    scenario.driver.hook = broken
     with pytest.raises(OperationError) as caught:
-        scene.ask(scene.process(on_event=events.append), Operation.CREATE)
+        scenario.request(scenario.process(on_event=events.append), Operation.CREATE)
     assert caught.value.status is StatusCode.INTERNAL
     assert "secret" not in str(caught.value.args)
     assert (events[-1].phase, events[-1].outcome, events[-1].error) == (
@@ -303,9 +307,9 @@ def test_unexpected_exception_is_reported_as_internal() -> None:
         PhaseResult.INTERNAL,
         "KeyError",
     )
-    scene.compute.meet = nothing
-    scene.settle()
-    scene.is_whole()
+    scenario.driver.hook = no_hook
+    scenario.settle()
+    scenario.assert_consistent()
 
 
 @pytest.mark.parametrize(

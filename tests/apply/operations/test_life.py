@@ -9,9 +9,9 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 from kagent_apply.model.errors import StatusCode
 from kagent_apply.model.instance import FailureReason, Operation, State
 from kagent_apply.operations.errors import OperationError
-from tests.apply.operations.killing import Kill, Killed, arm, bury
-from tests.apply.operations.memory_compute import Trouble
-from tests.apply.operations.scene import ACTORS, ENDS, Scene
+from tests.apply.operations.killing import Kill, Killed, arm, disarm
+from tests.apply.operations.memory_compute import Fault
+from tests.apply.operations.scene import ACTORS, ENDS, Scenario
 
 BEGINS = {
     (None, Operation.CREATE),
@@ -27,7 +27,7 @@ EXPECTED_CODES = {
     StatusCode.ABORTED,
     StatusCode.NOT_FOUND,
 }
-CALL_FAULTS = st.sampled_from([Trouble.NO_ANSWER, Trouble.LOST_ANSWER, Trouble.SLOW, Trouble.REFUSED])
+CALL_FAULTS = st.sampled_from([Fault.REQUEST_LOST, Fault.RESPONSE_LOST, Fault.SLOW, Fault.REFUSED])
 OPERATIONS = st.sampled_from([*[Operation.SUSPEND, Operation.RESUME] * 3, Operation.CREATE, Operation.DELETE])
 STEPS = st.integers(0, 18)
 
@@ -37,8 +37,8 @@ class OperationsMachine(RuleBasedStateMachine):
 
     @initialize()
     def begin(self) -> None:
-        self.scene = Scene(2)
-        self.processes = [self.scene.process(), self.scene.process()]
+        self.scenario = Scenario(2)
+        self.processes = [self.scenario.process(), self.scenario.process()]
         self.harmed = False
 
     @rule(operation=OPERATIONS, process=st.integers(0, 1))
@@ -60,71 +60,71 @@ class OperationsMachine(RuleBasedStateMachine):
             assert error.status in EXPECTED_CODES - {StatusCode.UNAVAILABLE}
             assert self._status() == (state, in_progress), "a refusal changed something"
 
-    @rule(operation=OPERATIONS, process=st.integers(0, 1), place=st.integers(0, 7), trouble=CALL_FAULTS)
-    def request_with_fault(self, operation: Operation, process: int, place: int, trouble: Trouble) -> None:
+    @rule(operation=OPERATIONS, process=st.integers(0, 1), index=st.integers(0, 7), fault=CALL_FAULTS)
+    def request_with_fault(self, operation: Operation, process: int, index: int, fault: Fault) -> None:
         if not self._can_request(operation):
             return
-        self.scene.compute.trouble = {len(self.scene.compute.calls) + place: trouble}
+        self.scenario.driver.faults = {len(self.scenario.driver.calls) + index: fault}
         error = self._try_request(operation, process)
         assert error is None or error.status in EXPECTED_CODES
-        self.scene.compute.trouble.clear()
+        self.scenario.driver.faults.clear()
 
     @rule(operation=OPERATIONS, at=STEPS, process=st.integers(0, 1))
     def request_and_kill(self, operation: Operation, at: int, process: int) -> None:
         if not self._can_request(operation):
             return
-        arm(self.scene, Kill(at))
+        arm(self.scenario, Kill(at))
         try:
             self._try_request(operation, process)
         except Killed:
-            self.processes[process] = self.scene.process()
+            self.processes[process] = self.scenario.process()
         finally:
-            bury(self.scene)
+            disarm(self.scenario)
 
     @rule(process=st.integers(0, 1), seconds=st.integers(0, 100))
     def recover(self, process: int, seconds: int) -> None:
-        self.scene.seconds.now += seconds
+        self.scenario.seconds.now += seconds
         self.processes[process].recover()
 
-    @rule(trouble=st.sampled_from([Trouble.GONE, Trouble.CRASHED]), place=st.integers(0, 1))
-    def harm(self, trouble: Trouble, place: int) -> None:
-        names = sorted(self.scene.compute.actors, key=lambda name: name.name)
-        if place < len(names):
-            self.scene.compute._harm(names[place], trouble)
+    @rule(fault=st.sampled_from([Fault.GONE, Fault.CRASHED]), index=st.integers(0, 1))
+    def harm(self, fault: Fault, index: int) -> None:
+        names = sorted(self.scenario.driver.actors, key=lambda name: name.name)
+        if index < len(names):
+            self.scenario.driver.damage_actor(names[index], fault)
             self.harmed = True
 
     @invariant()
     def actors_match_stored_state(self) -> None:
         state, in_progress = self._status()
         if in_progress is None and state in ACTORS and (not self.harmed or state is State.DELETED):
-            assert set(self.scene.states()) == {ACTORS[state]}
+            assert set(self.scenario.states()) == {ACTORS[state]}
 
     @invariant()
     def no_actor_is_made_twice(self) -> None:
-        assert self.harmed or set(self.scene.compute.made.values()) <= {1}
+        assert self.harmed or set(self.scenario.driver.created.values()) <= {1}
 
     def teardown(self) -> None:
-        if self.scene.store.all():
-            self.scene.settle()
+        if self.scenario.store.all():
+            self.scenario.settle()
             assert self._status()[1] is None
             self.actors_match_stored_state()
 
     def _can_request(self, operation: Operation) -> bool:
-        return operation is Operation.CREATE or bool(self.scene.store.all())
+        return operation is Operation.CREATE or bool(self.scenario.store.all())
 
     def _status(self) -> tuple[State | None, Operation | None]:
-        if not self.scene.store.all():
+        if not self.scenario.store.all():
             return None, None
-        standing = self.scene.instance().status
-        return standing.state, standing.operation
+        status = self.scenario.instance().status
+        return status.state, status.operation
 
     def _try_request(self, operation: Operation, process: int) -> OperationError | None:
         try:
-            given = self.scene.ask(self.processes[process], operation)
+            result = self.scenario.request(self.processes[process], operation)
         except OperationError as error:
             return error
-        assert given.status.state is ENDS[operation]
-        assert given == self.scene.instance()
+        assert result.status.state is ENDS[operation]
+        assert result == self.scenario.instance()
         return None
 
 

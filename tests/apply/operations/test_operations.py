@@ -10,8 +10,8 @@ from kagent_apply.model.requests import CreateRequest
 from kagent_apply.operations.errors import OperationError
 from kagent_apply.operations.events import OperationEvent, Phase, PhaseResult
 from kagent_apply.revisions.status import NotServed
-from tests.apply.operations.memory_compute import MemoryCompute
-from tests.apply.operations.scene import CREATION, CREATOR, ENDS, TIMEOUT, Scene, revision
+from tests.apply.operations.memory_compute import MemoryDriver
+from tests.apply.operations.scene import CREATION, CREATOR, ENDS, TIMEOUT, Scenario, revision
 
 CALLS = {
     Operation.CREATE: "prepare; create -2 -1 .; restrict -2 -1 .; resume -2 -1 .",
@@ -29,10 +29,10 @@ WRITES = {
 }
 
 
-def _calls(scene: Scene) -> str:
+def _calls(scenario: Scenario) -> str:
     groups: list[str] = []
-    for call, actor in scene.compute.calls:
-        suffix = actor.removeprefix(f"ai-{scene.instance().id}") or "."
+    for call, actor in scenario.driver.calls:
+        suffix = actor.removeprefix(f"ai-{scenario.instance().id}") or "."
         if groups and groups[-1].split()[0] == call:
             groups[-1] += f" {suffix}"
         else:
@@ -40,7 +40,7 @@ def _calls(scene: Scene) -> str:
     return "; ".join(groups)
 
 
-def _writes(scene: Scene) -> str:
+def _writes(scenario: Scenario) -> str:
     return ", ".join(
         " ".join(
             [
@@ -49,49 +49,49 @@ def _writes(scene: Scene) -> str:
                 *{member.progress for member in written.members},
             ]
         )
-        for written in scene.store.written
+        for written in scenario.store.written
     )
 
 
 @pytest.mark.parametrize("operation", Operation)
 def test_operation_makes_three_writes_and_ordered_calls(operation: Operation) -> None:
-    scene = Scene(members=3)
-    scene.until(operation)
-    given = scene.ask(scene.process(), operation)
-    assert given.status.state is ENDS[operation]
-    assert given == scene.instance()
-    assert _calls(scene) == CALLS[operation]
-    assert _writes(scene) == WRITES[operation]
-    scene.is_whole()
+    scenario = Scenario(members=3)
+    scenario.advance_to(operation)
+    result = scenario.request(scenario.process(), operation)
+    assert result.status.state is ENDS[operation]
+    assert result == scenario.instance()
+    assert _calls(scenario) == CALLS[operation]
+    assert _writes(scenario) == WRITES[operation]
+    scenario.assert_consistent()
 
 
 def test_deleting_suspended_instance_does_not_resume_it() -> None:
-    scene = Scene(members=2)
-    scene.until(Operation.RESUME)
-    scene.ask(scene.process(), Operation.DELETE)
-    assert _calls(scene) == "actor . -1; delete -1 ."
+    scenario = Scenario(members=2)
+    scenario.advance_to(Operation.RESUME)
+    scenario.request(scenario.process(), Operation.DELETE)
+    assert _calls(scenario) == "actor . -1; delete -1 ."
 
 
 def test_create_starts_issued_and_pins_revision() -> None:
-    scene = Scene(members=2)
-    given = scene.process().create(CREATOR, CREATION, TIMEOUT)
-    assert scene.store.written[0].status.issued
-    assert (given.labels, given.revision, given.creator) == (
+    scenario = Scenario(members=2)
+    result = scenario.process().create(CREATOR, CREATION, TIMEOUT)
+    assert scenario.store.written[0].status.issued
+    assert (result.labels, result.revision, result.creator) == (
         {"team": "payments"},
         revision(2).revision,
         CREATOR,
     )
-    assert [member.actor for member in given.members] == [f"ai-{given.id}", f"ai-{given.id}-1"]
-    assert all(member.uid for member in given.members)
+    assert [member.actor for member in result.members] == [f"ai-{result.id}", f"ai-{result.id}-1"]
+    assert all(member.uid for member in result.members)
 
 
 def test_repeated_create_ignores_current_revision() -> None:
-    scene = Scene()
-    first = scene.process().create(CREATOR, CREATION, TIMEOUT)
-    scene.revisions.served = NotServed("nothing serves", "commit something")
-    assert scene.process().create(CREATOR, CREATION, TIMEOUT) == first
-    scene.process().suspend(CREATOR, scene.named(), TIMEOUT)
-    assert scene.process().resume(CREATOR, scene.named(), TIMEOUT).revision == first.revision
+    scenario = Scenario()
+    first = scenario.process().create(CREATOR, CREATION, TIMEOUT)
+    scenario.revisions.served = NotServed("nothing serves", "commit something")
+    assert scenario.process().create(CREATOR, CREATION, TIMEOUT) == first
+    scenario.process().suspend(CREATOR, scenario.instance_name(), TIMEOUT)
+    assert scenario.process().resume(CREATOR, scenario.instance_name(), TIMEOUT).revision == first.revision
 
 
 def _expect_error(call: object) -> OperationError:
@@ -101,69 +101,72 @@ def _expect_error(call: object) -> OperationError:
 
 
 def test_create_without_revision_stores_nothing() -> None:
-    scene = Scene()
-    scene.revisions.served = NotServed("nothing serves", "commit something")
-    error = _expect_error(lambda: scene.process().create(CREATOR, CREATION, TIMEOUT))
+    scenario = Scenario()
+    scenario.revisions.served = NotServed("nothing serves", "commit something")
+    error = _expect_error(lambda: scenario.process().create(CREATOR, CREATION, TIMEOUT))
     assert (error.status, error.message, error.hint) == (
         StatusCode.FAILED_PRECONDITION,
         "nothing serves",
         "commit something",
     )
-    assert not scene.store.all()
+    assert not scenario.store.all()
 
 
-class _Checking(MemoryCompute):
+class _Checking(MemoryDriver):
     def check(self, revision: object) -> None:
         raise DriverRejectedError("the image has no command", "write one")
 
 
 def test_create_with_unrunnable_revision_stores_nothing() -> None:
-    scene = Scene()
-    scene.compute = _Checking(scene.store, scene.seconds)
-    error = _expect_error(lambda: scene.process().create(CREATOR, CREATION, TIMEOUT))
+    scenario = Scenario()
+    scenario.driver = _Checking(scenario.store, scenario.seconds)
+    error = _expect_error(lambda: scenario.process().create(CREATOR, CREATION, TIMEOUT))
     assert (error.status, error.message) == (StatusCode.FAILED_PRECONDITION, "the image has no command")
-    assert not scene.store.all()
+    assert not scenario.store.all()
 
 
 def test_request_id_is_scoped_to_creator_and_bound_to_agent() -> None:
-    scene = Scene()
-    process = scene.process()
+    scenario = Scenario()
+    process = scenario.process()
     process.create(CREATOR, CREATION, TIMEOUT)
     process.create("bob", CREATION, TIMEOUT)
-    assert len(scene.store.all()) == 2
+    assert len(scenario.store.all()) == 2
     other = CreateRequest(AgentName("payments", "claude", "triage"), CREATION.request_id)
     assert _expect_error(lambda: process.create(CREATOR, other, TIMEOUT)).status is StatusCode.ALREADY_EXISTS
 
 
 @pytest.mark.parametrize("operation", [Operation.SUSPEND, Operation.RESUME, Operation.DELETE])
 def test_other_creators_instance_is_not_found(operation: Operation) -> None:
-    scene = Scene()
-    scene.until(operation)
-    before = scene.instance()
-    method = getattr(scene.process(), operation.name.lower())
-    others = _expect_error(lambda: method("mallory", scene.named(), TIMEOUT))
+    scenario = Scenario()
+    scenario.advance_to(operation)
+    before = scenario.instance()
+    method = getattr(scenario.process(), operation.name.lower())
+    others = _expect_error(lambda: method("mallory", scenario.instance_name(), TIMEOUT))
     unknown = _expect_error(lambda: method(CREATOR, InstanceName("payments", "none"), TIMEOUT))
     assert others.args == unknown.args
     assert others.status is StatusCode.NOT_FOUND
-    assert (scene.instance(), scene.compute.calls) == (before, [])
+    assert (scenario.instance(), scenario.driver.calls) == (before, [])
 
 
 def test_deleted_instance_remains_as_tombstone() -> None:
-    scene = Scene()
-    scene.until(Operation.DELETE)
-    scene.ask(scene.process(), Operation.DELETE)
-    assert scene.instance().status.state is State.DELETED
-    assert {member.progress for member in scene.instance().members} == {MemberProgress.DELETED}
-    assert _expect_error(lambda: scene.ask(scene.process(), Operation.DELETE)).status is StatusCode.NOT_FOUND
+    scenario = Scenario()
+    scenario.advance_to(Operation.DELETE)
+    scenario.request(scenario.process(), Operation.DELETE)
+    assert scenario.instance().status.state is State.DELETED
+    assert {member.progress for member in scenario.instance().members} == {MemberProgress.DELETED}
     assert (
-        _expect_error(lambda: scene.ask(scene.process(), Operation.CREATE)).status
+        _expect_error(lambda: scenario.request(scenario.process(), Operation.DELETE)).status
+        is StatusCode.NOT_FOUND
+    )
+    assert (
+        _expect_error(lambda: scenario.request(scenario.process(), Operation.CREATE)).status
         is StatusCode.FAILED_PRECONDITION
     )
 
 
 def test_emits_event_per_call_and_per_attempt() -> None:
-    scene, events = Scene(), list[OperationEvent]()
-    scene.ask(scene.process(on_event=events.append), Operation.CREATE)
+    scenario, events = Scenario(), list[OperationEvent]()
+    scenario.request(scenario.process(on_event=events.append), Operation.CREATE)
     assert [event.phase for event in events] == [
         Phase.PREPARE,
         Phase.CREATE,
@@ -172,14 +175,14 @@ def test_emits_event_per_call_and_per_attempt() -> None:
         Phase.WHOLE,
     ]
     assert {(event.operation, event.instance, event.outcome) for event in events} == {
-        (Operation.CREATE, scene.named(), PhaseResult.DONE)
+        (Operation.CREATE, scenario.instance_name(), PhaseResult.DONE)
     }
 
 
 def test_event_handler_error_is_ignored() -> None:
-    scene = Scene()
+    scenario = Scenario()
 
     def broken(event: OperationEvent) -> None:
         raise KeyError(event)
 
-    assert scene.ask(scene.process(on_event=broken), Operation.CREATE).status.state is State.READY
+    assert scenario.request(scenario.process(on_event=broken), Operation.CREATE).status.state is State.READY

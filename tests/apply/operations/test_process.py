@@ -14,9 +14,9 @@ from kagent_apply.model.instance import Operation, State
 from kagent_apply.model.requests import CreateRequest
 from kagent_apply.operations.errors import OperationError
 from kagent_apply.operations.lease import Clock, OperationLimits, system_clock
-from tests.apply.operations.memory_compute import Trouble
-from tests.apply.operations.scene import AGENT, CREATION, CREATOR, Scene
-from tests.apply.operations.seconds import Seconds
+from tests.apply.operations.memory_compute import Fault
+from tests.apply.operations.scene import AGENT, CREATION, CREATOR, Scenario
+from tests.apply.operations.seconds import ManualClock
 
 WAIT_SECONDS = 20.0
 """A generous timeout for a busy machine."""
@@ -26,7 +26,7 @@ QUICK = OperationLimits(
 )
 
 
-class RealSeconds(Seconds):
+class RealClock(ManualClock):
     """Adapts the system clock for the in-memory store."""
 
     def __getattribute__(self, attribute: str) -> object:
@@ -36,11 +36,11 @@ class RealSeconds(Seconds):
         return system_clock()
 
 
-def _scene(limits: OperationLimits = QUICK) -> Scene:
-    scene = Scene(2, limits=limits)
-    scene.seconds = RealSeconds()
-    scene.store._seconds = scene.compute._seconds = scene.seconds
-    return scene
+def _scenario(limits: OperationLimits = QUICK) -> Scenario:
+    scenario = Scenario(2, limits=limits)
+    scenario.seconds = RealClock()
+    scenario.store._seconds = scenario.driver._seconds = scenario.seconds
+    return scenario
 
 
 def _until(condition: Callable[[], bool]) -> None:
@@ -53,74 +53,76 @@ def _until(condition: Callable[[], bool]) -> None:
 class Gate:
     """Blocks one driver call until `open` is set."""
 
-    def __init__(self, scene: Scene, call: str) -> None:
+    def __init__(self, scenario: Scenario, call: str) -> None:
         self.reached, self.open = Event(), Event()
         self._call = call
-        scene.compute.meet = self.meet
+        scenario.driver.hook = self.hook
 
-    def meet(self, moment: str, call: str) -> None:
+    def hook(self, moment: str, call: str) -> None:
         if moment == "before" and call == self._call:
             self.reached.set()
             assert self.open.wait(WAIT_SECONDS)
 
 
 def test_concurrent_callers_share_workers() -> None:
-    scene = _scene()
-    process = scene.process(submit=None)
+    scenario = _scenario()
+    process = scenario.process(submit=None)
     with ThreadPoolExecutor(16) as callers:
         creations = [CreateRequest(AGENT, f"request-{number % 10}") for number in range(40)]
-        given = list(callers.map(lambda creation: process.create(CREATOR, creation, WAIT_SECONDS), creations))
-    assert {instance.status.state for instance in given} == {State.READY}
-    assert len({instance.id for instance in given}) == len(scene.store.all()) == 10
-    assert set(scene.compute.made.values()) == {1}
+        result = list(
+            callers.map(lambda creation: process.create(CREATOR, creation, WAIT_SECONDS), creations)
+        )
+    assert {instance.status.state for instance in result} == {State.READY}
+    assert len({instance.id for instance in result}) == len(scenario.store.all()) == 10
+    assert set(scenario.driver.created.values()) == {1}
     assert process.drain(WAIT_SECONDS)
 
 
 def test_lease_is_renewed_during_slow_call() -> None:
-    scene = _scene()
-    process = scene.process(submit=None)
+    scenario = _scenario()
+    process = scenario.process(submit=None)
     process.start()
-    gate = Gate(scene, "prepare")
+    gate = Gate(scenario, "prepare")
     with ThreadPoolExecutor(1) as callers:
-        given = callers.submit(process.create, CREATOR, CREATION, WAIT_SECONDS)
+        result = callers.submit(process.create, CREATOR, CREATION, WAIT_SECONDS)
         assert gate.reached.wait(WAIT_SECONDS)
-        first = scene.store.left() + time.monotonic()
-        _until(lambda: scene.store.left() + time.monotonic() > first + QUICK.lease_seconds)
+        first = scenario.store.left() + time.monotonic()
+        _until(lambda: scenario.store.left() + time.monotonic() > first + QUICK.lease_seconds)
         gate.open.set()
-        assert given.result().status.state is State.READY
+        assert result.result().status.state is State.READY
     assert process.drain(WAIT_SECONDS)
 
 
 def test_operation_continues_after_request_times_out() -> None:
-    scene = _scene()
-    process = scene.process(submit=None)
-    gate = Gate(scene, "create")
+    scenario = _scenario()
+    process = scenario.process(submit=None)
+    gate = Gate(scenario, "create")
     with pytest.raises(OperationError) as caught:
         process.create(CREATOR, CREATION, 0.05)
     assert caught.value.status is StatusCode.DEADLINE_EXCEEDED
     gate.open.set()
-    _until(lambda: scene.instance().status.state is State.READY)
+    _until(lambda: scenario.instance().status.state is State.READY)
     assert process.drain(WAIT_SECONDS)
 
 
 def test_startup_recovers_and_retries_orphaned_operation() -> None:
-    scene = _scene()
-    scene.compute.trouble = dict.fromkeys(range(2), Trouble.NO_ANSWER)
+    scenario = _scenario()
+    scenario.driver.faults = dict.fromkeys(range(2), Fault.REQUEST_LOST)
     with pytest.raises(OperationError):
-        scene.ask(scene.process(), Operation.CREATE)
-    process = scene.process(submit=None)
+        scenario.request(scenario.process(), Operation.CREATE)
+    process = scenario.process(submit=None)
     process.start()
-    _until(lambda: scene.instance().status.operation is None)
+    _until(lambda: scenario.instance().status.operation is None)
     assert process.drain(WAIT_SECONDS)
-    scene.is_whole()
+    scenario.assert_consistent()
 
 
 def test_drain_rejects_new_operations_and_finishes_running_ones() -> None:
-    scene = _scene()
-    process = scene.process(submit=None)
-    gate = Gate(scene, "create")
+    scenario = _scenario()
+    process = scenario.process(submit=None)
+    gate = Gate(scenario, "create")
     with ThreadPoolExecutor(2) as callers:
-        given = callers.submit(process.create, CREATOR, CREATION, WAIT_SECONDS)
+        result = callers.submit(process.create, CREATOR, CREATION, WAIT_SECONDS)
         assert gate.reached.wait(WAIT_SECONDS)
         drained = callers.submit(process.drain, WAIT_SECONDS)
         _until(lambda: process.draining)
@@ -131,43 +133,43 @@ def test_drain_rejects_new_operations_and_finishes_running_ones() -> None:
             "the server is stopping",
         )
         gate.open.set()
-        assert given.result().status.state is State.READY
+        assert result.result().status.state is State.READY
         assert drained.result()
-    scene.is_whole()
+    scenario.assert_consistent()
 
 
 def test_drain_stops_slow_operation_between_calls() -> None:
-    scene = _scene(OperationLimits())
-    process = scene.process(submit=None)
-    gate = Gate(scene, "create")
+    scenario = _scenario(OperationLimits())
+    process = scenario.process(submit=None)
+    gate = Gate(scenario, "create")
     with ThreadPoolExecutor(2) as callers:
-        given = callers.submit(process.create, CREATOR, CREATION, WAIT_SECONDS)
+        result = callers.submit(process.create, CREATOR, CREATION, WAIT_SECONDS)
         assert gate.reached.wait(WAIT_SECONDS)
         drained = callers.submit(process.drain, 0.4)
         _until(process._executor.stop.is_set)
         gate.open.set()
-        error = given.exception()
+        error = result.exception()
         assert isinstance(error, OperationError)
         assert (error.status, error.message) == (StatusCode.UNAVAILABLE, "the server is stopping")
         drained.result()
-    assert scene.instance().status.operation is Operation.CREATE
-    _check_takeover(scene, released=drained.result())
+    assert scenario.instance().status.operation is Operation.CREATE
+    _check_takeover(scenario, released=drained.result())
 
 
-def _check_takeover(scene: Scene, *, released: bool) -> None:
+def _check_takeover(scenario: Scenario, *, released: bool) -> None:
     """Check that takeover is possible only if the drain released the lease in time."""
     if released:
-        assert scene.process().recover() == 1
-        scene.is_whole()
+        assert scenario.process().recover() == 1
+        scenario.assert_consistent()
     else:
-        assert scene.process().recover() == 0
+        assert scenario.process().recover() == 0
 
 
 def test_drain_ends_wait_for_other_replica() -> None:
-    scene = _scene(OperationLimits())
-    gate = Gate(scene, "create")
+    scenario = _scenario(OperationLimits())
+    gate = Gate(scenario, "create")
     with ThreadPoolExecutor(2) as callers:
-        theirs, ours = scene.process(submit=None), scene.process(submit=None)
+        theirs, ours = scenario.process(submit=None), scenario.process(submit=None)
         first = callers.submit(theirs.create, CREATOR, CREATION, WAIT_SECONDS)
         assert gate.reached.wait(WAIT_SECONDS)
         second = callers.submit(ours.create, CREATOR, CREATION, WAIT_SECONDS)
@@ -181,13 +183,13 @@ def test_drain_ends_wait_for_other_replica() -> None:
 
 
 def test_drain_keeps_lease_while_call_is_in_flight() -> None:
-    scene = _scene(OperationLimits())
-    process = scene.process(submit=None)
-    gate = Gate(scene, "create")
+    scenario = _scenario(OperationLimits())
+    process = scenario.process(submit=None)
+    gate = Gate(scenario, "create")
     with ThreadPoolExecutor(1) as callers:
-        given = callers.submit(process.create, CREATOR, CREATION, WAIT_SECONDS)
+        result = callers.submit(process.create, CREATOR, CREATION, WAIT_SECONDS)
         assert gate.reached.wait(WAIT_SECONDS)
         assert not process.drain(0.05)
-        assert scene.process().recover() == 0
+        assert scenario.process().recover() == 0
         gate.open.set()
-        assert isinstance(given.exception(), OperationError)
+        assert isinstance(result.exception(), OperationError)

@@ -10,10 +10,10 @@ import pytest
 from kagent_apply.model.errors import StatusCode
 from kagent_apply.model.instance import Instance, Operation, State
 from kagent_apply.operations.errors import OperationError
-from tests.apply.operations.killing import Kill, Killed, arm, bury
-from tests.apply.operations.memory_store import nothing
-from tests.apply.operations.scene import ENDS, Scene
-from tests.apply.operations.turns import Turns
+from tests.apply.operations.killing import Kill, Killed, arm, disarm
+from tests.apply.operations.memory_store import no_hook
+from tests.apply.operations.scene import ENDS, Scenario
+from tests.apply.operations.turns import Scheduler
 
 CREATE, SUSPEND, RESUME, DELETE = Operation
 PAIRS = [
@@ -29,42 +29,44 @@ PAIRS = [
 REJECTION_CODES = {StatusCode.ABORTED, StatusCode.NOT_FOUND, StatusCode.FAILED_PRECONDITION}
 
 
-def _requests(scene: Scene, turns: Turns, pair: tuple[Operation, Operation], apart: bool) -> list[object]:
-    clock = turns.clock()
-    first = scene.process(clock=clock)
-    second = scene.process(clock=clock) if apart else first
-    return [lambda: scene.ask(first, pair[0]), lambda: scene.ask(second, pair[1])]
+def _requests(
+    scenario: Scenario, scheduler: Scheduler, pair: tuple[Operation, Operation], apart: bool
+) -> list[object]:
+    clock = scheduler.clock()
+    first = scenario.process(clock=clock)
+    second = scenario.process(clock=clock) if apart else first
+    return [lambda: scenario.request(first, pair[0]), lambda: scenario.request(second, pair[1])]
 
 
 def _race(pair: tuple[Operation, Operation], apart: bool, changes: list[tuple[int, int]]) -> State:
-    scene = Scene(2)
-    scene.until(pair[0])
-    begun = scene.seconds.now
-    turns = Turns(scene.seconds)
-    acts = _requests(scene, turns, pair, apart)
-    scene.store.meet = scene.compute.meet = turns.point
-    given = turns.run(acts, changes)  # type: ignore[arg-type]
-    scene.store.meet = scene.compute.meet = nothing
-    _check_results(scene, pair, given)
-    assert scene.seconds.now - begun < scene.limits.lease_seconds, (
+    scenario = Scenario(2)
+    scenario.advance_to(pair[0])
+    started = scenario.seconds.now
+    scheduler = Scheduler(scenario.seconds)
+    acts = _requests(scenario, scheduler, pair, apart)
+    scenario.store.hook = scenario.driver.hook = scheduler.point
+    result = scheduler.run(acts, changes)  # type: ignore[arg-type]
+    scenario.store.hook = scenario.driver.hook = no_hook
+    _check_results(scenario, pair, result)
+    assert scenario.seconds.now - started < scenario.limits.lease_seconds, (
         "one waited for a lease, rather than for the other"
     )
-    scene.is_whole()
-    return scene.instance().status.state
+    scenario.assert_consistent()
+    return scenario.instance().status.state
 
 
-def _check_results(scene: Scene, pair: tuple[Operation, Operation], given: list[object]) -> None:
+def _check_results(scenario: Scenario, pair: tuple[Operation, Operation], result: list[object]) -> None:
     done = set()
-    for operation, answer in zip(pair, given, strict=True):
+    for operation, answer in zip(pair, result, strict=True):
         if isinstance(answer, Instance):
             assert answer.status.state is ENDS[operation]
-            assert answer.id == scene.instance().id
+            assert answer.id == scenario.instance().id
             done.add(operation)
         else:
             assert isinstance(answer, OperationError), answer
             assert answer.status in REJECTION_CODES
     assert done, "neither was done"
-    end = scene.instance().status.state
+    end = scenario.instance().status.state
     assert end in {ENDS[operation] for operation in done}
     assert (DELETE in done) <= (end is State.DELETED)
 
@@ -86,25 +88,25 @@ def test_concurrent_creates_return_same_instance() -> None:
 @pytest.mark.parametrize("operation", Operation)
 def test_only_one_concurrent_recovery_takes_over(operation: Operation, apart: bool) -> None:
     for first, second in product(range(0, 20, 3), range(1, 16, 3)):
-        scene = _expired_operation(operation)
-        turns = Turns(scene.seconds)
-        one = scene.process(clock=turns.clock())
-        two = scene.process(clock=turns.clock()) if apart else one
+        scenario = _expired_operation(operation)
+        scheduler = Scheduler(scenario.seconds)
+        one = scenario.process(clock=scheduler.clock())
+        two = scenario.process(clock=scheduler.clock()) if apart else one
         acts: list[Callable[[], object]] = [lambda p=one: p.recover(), lambda p=two: p.recover()]  # type: ignore[misc]
-        scene.store.meet = scene.compute.meet = turns.point
-        taken = turns.run(acts, [(0, first), (1, second)])
-        scene.store.meet = scene.compute.meet = nothing
+        scenario.store.hook = scenario.driver.hook = scheduler.point
+        taken = scheduler.run(acts, [(0, first), (1, second)])
+        scenario.store.hook = scenario.driver.hook = no_hook
         assert sorted(taken) == [0, 1]  # type: ignore[type-var]
-        assert scene.instance().status.state is ENDS[operation]
-        scene.is_whole()
+        assert scenario.instance().status.state is ENDS[operation]
+        scenario.assert_consistent()
 
 
-def _expired_operation(operation: Operation) -> Scene:
-    scene = Scene(2)
-    scene.until(operation)
-    arm(scene, Kill(6))
+def _expired_operation(operation: Operation) -> Scenario:
+    scenario = Scenario(2)
+    scenario.advance_to(operation)
+    arm(scenario, Kill(6))
     with pytest.raises(Killed):
-        scene.ask(scene.process(), operation)
-    bury(scene)
-    scene.seconds.now += 100
-    return scene
+        scenario.request(scenario.process(), operation)
+    disarm(scenario)
+    scenario.seconds.now += 100
+    return scenario

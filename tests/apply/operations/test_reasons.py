@@ -7,6 +7,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.model.errors import Reason, StatusCode
 from kagent_apply.model.instance import (
@@ -23,8 +24,8 @@ from kagent_apply.operations.lease import OperationLimits
 from kagent_apply.operations.service import _result_or_raise
 from kagent_apply.revisions.status import NotServed
 from kagent_apply.store.interface import StoreError
-from tests.apply.operations.memory_compute import Trouble
-from tests.apply.operations.scene import CREATION, CREATOR, TIMEOUT, Scene
+from tests.apply.operations.memory_compute import Fault
+from tests.apply.operations.scene import CREATION, CREATOR, TIMEOUT, Scenario
 
 Arrange = Callable[[], object]
 """Runs a scenario that raises OperationError."""
@@ -33,110 +34,110 @@ Arrange = Callable[[], object]
 def after_operations(operation: Operation, *before: Operation) -> Arrange:
 
     def arrange() -> object:
-        scene = Scene()
+        scenario = Scenario()
         for each in before:
-            scene.ask(scene.process(), each)
-        return scene.ask(scene.process(), operation)
+            scenario.request(scenario.process(), each)
+        return scenario.request(scenario.process(), operation)
 
     return arrange
 
 
-def with_fault(operation: Operation, trouble: Trouble, place: int = 0) -> Arrange:
+def with_fault(operation: Operation, fault: Fault, index: int = 0) -> Arrange:
 
     def arrange() -> object:
-        scene = Scene()
-        scene.until(operation)
-        scene.compute.trouble[place] = trouble
-        return scene.ask(scene.process(), operation)
+        scenario = Scenario()
+        scenario.advance_to(operation)
+        scenario.driver.faults[index] = fault
+        return scenario.request(scenario.process(), operation)
 
     return arrange
 
 
 def no_revision() -> object:
-    scene = Scene()
-    scene.revisions.served = NotServed("no revision of the agent serves", "commit its lock")
-    return scene.ask(scene.process(), Operation.CREATE)
+    scenario = Scenario()
+    scenario.revisions.served = NotServed("no revision of the agent serves", "commit its lock")
+    return scenario.request(scenario.process(), Operation.CREATE)
 
 
 def ref_not_read() -> object:
-    scene = Scene()
-    scene.revisions.served = NotServed("the ref was not read", "ask for the same again", unknown=True)
-    return scene.ask(scene.process(), Operation.CREATE)
+    scenario = Scenario()
+    scenario.revisions.served = NotServed("the ref was not read", "retry", unknown=True)
+    return scenario.request(scenario.process(), Operation.CREATE)
 
 
 def used_for_another_agent() -> object:
-    scene = Scene()
-    scene.ask(scene.process(), Operation.CREATE)
+    scenario = Scenario()
+    scenario.request(scenario.process(), Operation.CREATE)
     other = CreateRequest(AgentName("payments", "python", "other"), CREATION.request_id)
-    return scene.process().create(CREATOR, other, TIMEOUT)
+    return scenario.process().create(CREATOR, other, TIMEOUT)
 
 
 def unknown_instance() -> object:
-    return Scene().process().suspend(CREATOR, InstanceName("payments", "0" * 32), TIMEOUT)
+    return Scenario().process().suspend(CREATOR, InstanceName("payments", "0" * 32), TIMEOUT)
 
 
 def other_creator() -> object:
-    scene = Scene()
-    scene.ask(scene.process(), Operation.CREATE)
-    return scene.process().delete("bob", scene.named(), TIMEOUT)
+    scenario = Scenario()
+    scenario.request(scenario.process(), Operation.CREATE)
+    return scenario.process().delete("bob", scenario.instance_name(), TIMEOUT)
 
 
 def operation_in_progress() -> object:
-    scene = Scene()
-    scene.compute.trouble[0] = Trouble.NO_ANSWER
+    scenario = Scenario()
+    scenario.driver.faults[0] = Fault.REQUEST_LOST
     with pytest.raises(OperationError):
-        scene.ask(scene.process(), Operation.CREATE)
-    return scene.ask(scene.process(), Operation.DELETE)
+        scenario.request(scenario.process(), Operation.CREATE)
+    return scenario.request(scenario.process(), Operation.DELETE)
 
 
-def after_waiting(mine: LifecycleStatus, now: LifecycleStatus) -> Arrange:
+def after_waiting(claimed: LifecycleStatus, now: LifecycleStatus) -> Arrange:
     """Simulate a request that finds status `now` after waiting."""
 
     def arrange() -> object:
-        scene = Scene()
-        scene.ask(scene.process(), Operation.CREATE)
-        return _result_or_raise(replace(scene.instance(), status=now), mine)
+        scenario = Scenario()
+        scenario.request(scenario.process(), Operation.CREATE)
+        return _result_or_raise(replace(scenario.instance(), status=now), claimed)
 
     return arrange
 
 
 def too_many_operations() -> object:
-    process = Scene(limits=OperationLimits(max_operations=1)).process(submit=lambda _: None)
+    process = Scenario(limits=OperationLimits(max_operations=1)).process(submit=lambda _: None)
     with pytest.raises(OperationError):
         process.create("first", CREATION, 10)
     return process.create("second", CREATION, 10)
 
 
 def waited_for_too_long() -> object:
-    scene = Scene()
-    return scene.ask(scene.process(submit=lambda _: None), Operation.CREATE, timeout=5)
+    scenario = Scenario()
+    return scenario.request(scenario.process(submit=lambda _: None), Operation.CREATE, timeout=5)
 
 
 def while_stopping() -> object:
-    scene = Scene()
-    process = scene.process()
+    scenario = Scenario()
+    process = scenario.process()
     process.drain(0)
-    return scene.ask(process, Operation.CREATE)
+    return scenario.request(process, Operation.CREATE)
 
 
 def without_a_store() -> object:
-    scene = Scene()
+    scenario = Scenario()
 
-    def meet(_moment: str, _call: str) -> None:
-        raise StoreError("the store does not answer")
+    def hook(_moment: str, _call: str) -> None:
+        raise StoreError("the store is unavailable")
 
-    scene.store.meet = meet
-    return scene.ask(scene.process(), Operation.CREATE)
+    scenario.store.hook = hook
+    return scenario.request(scenario.process(), Operation.CREATE)
 
 
 def with_a_bug() -> object:
-    scene = Scene()
+    scenario = Scenario()
 
-    def meet(_moment: str, _call: str) -> None:
+    def hook(_moment: str, _call: str) -> None:
         raise KeyError("a secret")
 
-    scene.compute.meet = meet
-    return scene.ask(scene.process(), Operation.CREATE)
+    scenario.driver.hook = hook
+    return scenario.request(scenario.process(), Operation.CREATE)
 
 
 CLAIMED = LifecycleStatus(State.READY, Operation.SUSPEND, 2)
@@ -163,14 +164,14 @@ CASES: list[tuple[Arrange, StatusCode, Reason | FailureReason]] = [
         StatusCode.UNAVAILABLE,
         Reason.OPERATION_ABANDONED,
     ),
-    (with_fault(CREATE, Trouble.NOT_READY), StatusCode.UNAVAILABLE, Reason.TEMPLATES_NOT_READY),
-    (with_fault(CREATE, Trouble.NO_ANSWER), StatusCode.UNAVAILABLE, Reason.SUBSTRATE_UNAVAILABLE),
-    (with_fault(CREATE, Trouble.DENIED), StatusCode.UNAVAILABLE, Reason.SUBSTRATE_DENIED),
-    (with_fault(SUSPEND, Trouble.REFUSED), StatusCode.FAILED_PRECONDITION, Reason.SUBSTRATE_REFUSED),
-    (with_fault(CREATE, Trouble.REFUSED), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_REFUSED),
-    (with_fault(SUSPEND, Trouble.GONE), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISSING),
-    (with_fault(SUSPEND, Trouble.CRASHED), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_CRASHED),
-    (with_fault(DELETE, Trouble.OTHERS), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISMATCH),
+    (with_fault(CREATE, Fault.NOT_READY), StatusCode.UNAVAILABLE, Reason.TEMPLATES_NOT_READY),
+    (with_fault(CREATE, Fault.REQUEST_LOST), StatusCode.UNAVAILABLE, Reason.SUBSTRATE_UNAVAILABLE),
+    (with_fault(CREATE, Fault.DENIED), StatusCode.UNAVAILABLE, Reason.SUBSTRATE_DENIED),
+    (with_fault(SUSPEND, Fault.REFUSED), StatusCode.FAILED_PRECONDITION, Reason.SUBSTRATE_REFUSED),
+    (with_fault(CREATE, Fault.REFUSED), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_REFUSED),
+    (with_fault(SUSPEND, Fault.GONE), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISSING),
+    (with_fault(SUSPEND, Fault.CRASHED), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_CRASHED),
+    (with_fault(DELETE, Fault.NAME_CLASH), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISMATCH),
     (too_many_operations, StatusCode.UNAVAILABLE, Reason.TOO_MANY_OPERATIONS),
     (while_stopping, StatusCode.UNAVAILABLE, Reason.SERVER_STOPPING),
     (waited_for_too_long, StatusCode.DEADLINE_EXCEEDED, Reason.DEADLINE_EXCEEDED),
@@ -190,12 +191,13 @@ RPC_REASONS = {
     ("arrange", "status", "reason"), CASES, ids=[f"{status} {reason}" for _, status, reason in CASES]
 )
 def test_error_status_reason_and_message(
-    arrange: Arrange, status: StatusCode, reason: Reason | FailureReason
+    arrange: Arrange, status: StatusCode, reason: Reason | FailureReason, snapshot: SnapshotAssertion
 ) -> None:
     with pytest.raises(OperationError) as caught:
         arrange()
     error = caught.value
     assert (error.status, error.reason) == (status, reason)
+    assert re.sub(r"[0-9a-f-]{36}", "ID", f"{error.message} ({error.hint})") == snapshot
     for text in (error.message, error.hint):
         assert text
         assert not text.endswith(".")
@@ -204,21 +206,3 @@ def test_error_status_reason_and_message(
 
 def test_cases_cover_every_reason() -> None:
     assert {reason for *_, reason in CASES} == {*Reason, *FailureReason} - RPC_REASONS
-
-
-def test_an_instance_whose_actor_is_anothers_says_that_this_one_has_to_go_first() -> None:
-    with pytest.raises(OperationError) as caught:
-        with_fault(DELETE, Trouble.OTHERS)()
-    assert re.fullmatch(
-        r"see who made that Actor, and once it is gone delete the instance `[0-9a-f-]{36}`,"
-        r" and create one with another `request_id`",
-        caught.value.hint,
-    )
-
-
-def test_an_instance_whose_actor_crashed_says_where_it_is_told_why() -> None:
-    with pytest.raises(OperationError) as caught:
-        with_fault(SUSPEND, Trouble.CRASHED)()
-    assert caught.value.hint.startswith(
-        "see why in the log of the server or of Substrate, delete the instance"
-    )

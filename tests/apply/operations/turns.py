@@ -7,13 +7,13 @@ from dataclasses import dataclass, field
 from threading import Event, Semaphore, Thread, current_thread
 
 from kagent_apply.operations.lease import Clock
-from tests.apply.operations.seconds import Seconds
+from tests.apply.operations.seconds import ManualClock
 
 _TICK = 0.05
 
 
 @dataclass(eq=False)
-class Turn:
+class ScheduledThread:
     """The state of one scheduled thread."""
 
     act: Callable[[], object]
@@ -21,17 +21,17 @@ class Turn:
     steps: int = 0
     waiting: bool = False
     done: bool = False
-    given: object = None
+    result: object = None
     thread: Thread | None = None
 
 
-class Turns:
+class Scheduler:
     """Switches between threads when they call `point` or wait on the clock."""
 
-    def __init__(self, seconds: Seconds) -> None:
+    def __init__(self, seconds: ManualClock) -> None:
         self._seconds = seconds
         self._main = Semaphore(0)
-        self._turns: dict[Thread, Turn] = {}
+        self._turns: dict[Thread, ScheduledThread] = {}
 
     def run(self, acts: list[Callable[[], object]], changes: list[tuple[int, int]]) -> list[object]:
         """Run `acts` and return their results or exceptions.
@@ -39,7 +39,7 @@ class Turns:
         `changes` lists `(act index, step count)` pairs to run first. The acts then alternate until all
         finish.
         """
-        turns = [Turn(act) for act in acts]
+        turns = [ScheduledThread(act) for act in acts]
         for turn in turns:
             turn.thread = Thread(target=self._run_thread, args=(turn,), daemon=True)
             self._turns[turn.thread] = turn
@@ -50,7 +50,7 @@ class Turns:
             for turn in turns:
                 self._advance(turn, 1000)
             if all(turn.done for turn in turns):
-                return [turn.given for turn in turns]
+                return [turn.result for turn in turns]
         raise AssertionError("deadlock")
 
     def point(self, _moment: str = "", _call: str = "") -> None:
@@ -75,7 +75,7 @@ class Turns:
         turn.waiting = False
         return event.is_set()
 
-    def _advance(self, turn: Turn, steps: int) -> None:
+    def _advance(self, turn: ScheduledThread, steps: int) -> None:
         turn.waiting = False
         while steps and not turn.done and not turn.waiting:
             turn.go.release()
@@ -83,11 +83,11 @@ class Turns:
             steps -= 1
             turn.steps += 1
 
-    def _run_thread(self, turn: Turn) -> None:
+    def _run_thread(self, turn: ScheduledThread) -> None:
         turn.go.acquire()
         try:
-            turn.given = turn.act()
+            turn.result = turn.act()
         except BaseException as error:  # Returned to the test.
-            turn.given = error
+            turn.result = error
         turn.done = True
         self._main.release()

@@ -37,13 +37,16 @@ def forged(name: str, change: Callable[[dict[str, Any]], None]) -> Edit:
         spec = value["spec"] if "spec" in value else {k: v for k, v in value.items() if k != "metadata"}
         change(spec)
         template = f"incident-{name}"
-        made = f"{root.actor_template[:-12]}{identity_hash(NAMESPACE, HARNESS, template, '', canonical_json(spec))}"
+        suffix = identity_hash(NAMESPACE, HARNESS, template, "", canonical_json(spec))
+        created = root.actor_template[:-12] + suffix
         if "spec" in value:
-            value = ate_v1alpha1._build_object(made, (NAMESPACE, HARNESS, template, ""), spec, protect=True)
+            value = ate_v1alpha1._build_object(
+                created, (NAMESPACE, HARNESS, template, ""), spec, protect=True
+            )
             text = dump_yaml(value)
         else:
-            text = _heading("") + dump_yaml(_resource(made, NAMESPACE, spec))
-        boundary = dataclasses.replace(root, actor_template=made, spec_digest=json_digest(spec))
+            text = _heading("") + dump_yaml(_resource(created, NAMESPACE, spec))
+        boundary = dataclasses.replace(root, actor_template=created, spec_digest=json_digest(spec))
         files[f"{directory(name)}/{boundary.manifest}"] = text.encode()
         lock = dataclasses.replace(lock, boundaries=(boundary, *lock.boundaries[1:]))
         files[lock_of(name)] = dump_lock(seal_lock(lock)).encode()

@@ -16,11 +16,11 @@ _MODES = {"file": b"100644", "program": b"100755", "link": b"120000", "submodule
 
 @dataclass
 class MemoryRepository:
-    """A single-branch repository. Set `away` to simulate an outage, or `lost` to hide objects."""
+    """A single-branch repository. Set `offline` to simulate an outage, or `lost` to hide objects."""
 
     branch: str = ""
     objects: dict[str, tuple[str, bytes]] = field(default_factory=dict)
-    away: bool = False
+    offline: bool = False
     lost: set[str] = field(default_factory=set)
     read: list[str] = field(default_factory=list)
 
@@ -44,8 +44,8 @@ class MemoryRepository:
         return self.branch
 
     def tip(self) -> Commit:
-        if self.away:
-            raise RefError(f"{self.description} cannot be read: nobody answers")
+        if self.offline:
+            raise RefError(f"{self.description} cannot be read: connection refused")
         if not self.branch:
             raise RefError(f"{self.description} does not exist")
         return self.ancestor(self.branch)
@@ -57,8 +57,8 @@ class MemoryRepository:
         return self._get(name, "tree")
 
     def prefetch(self, blobs: Collection[str]) -> None:
-        if self.away:
-            raise RefError(f"{self.description} cannot be read: nobody answers")
+        if self.offline:
+            raise RefError(f"{self.description} cannot be read: connection refused")
 
     def blob(self, name: str) -> bytes:
         data = self._get(name, "blob")

@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.apply.revisions.memory import MemoryRepository
-from tests.apply.revisions.world import HARNESS, OUTPUT, PAIRS, Served, directory, edition, lock_of
+from tests.apply.revisions.world import HARNESS, OUTPUT, PAIRS, IndexHarness, directory, edition, lock_of
 
 EDITIONS = 3
 GOOD = range(EDITIONS)
@@ -67,14 +67,14 @@ def expected(steps: list[Step]) -> dict[str, int | None]:
 @given(STEPS)
 def test_each_pair_serves_latest_valid_revision(steps: list[Step]) -> None:
     editions = [edition(number + 1) for number in GOOD]
-    with tempfile.TemporaryDirectory() as place:
+    with tempfile.TemporaryDirectory() as location:
         upstream = MemoryRepository()
-        running = Served(upstream, Path(place) / "kept")
+        running = IndexHarness(upstream, Path(location) / "cache")
         for number, step in enumerate(steps):
             upstream.commit({**files_of(step), "number": b"%d" % number})
             if step.read:
                 running.refresh()
         wanted = expected(steps)
-        for served in (running, running.restart(), Served(upstream, Path(place) / "fresh")):
+        for served in (running, running.restart(), IndexHarness(upstream, Path(location) / "fresh")):
             assert served.refresh().serving(*editions) == wanted
             assert served.index.problem() == ""

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import re
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.model.instance import AgentName
 from kagent_apply.revisions import reader
@@ -22,7 +24,7 @@ from tests.apply.revisions.world import (
     OUTPUT,
     PAIRS,
     Edit,
-    Served,
+    IndexHarness,
     agent,
     directory,
     edited,
@@ -129,119 +131,89 @@ def unpin_pause_image(spec: dict[str, Any]) -> None:
     spec["pauseImage"] = "registry.example.com/pause:latest"
 
 
-BROKEN: dict[str, tuple[Edit, frozenset[str], str]] = {
-    "conflict markers": (put_file(LOCK, b"<<<<<<< ours\nspec: {}\n"), ONE, "conflict markers"),
-    "hand edit": (replace_text(LOCK, b"name: incident", b"name: accident"), ONE, "does not name"),
-    "edited prompt": (replace_text(LOCK, b"    text: Inv", b"    text: Dev"), ONE, "the lock was edited"),
-    "newer schema": (replace_text(LOCK, b"version: 1", b"version: 2"), ONE, "newer kagent-render"),
-    "not YAML": (put_file(LOCK, b"\0{"), ONE, "not YAML"),
-    "deep YAML": (put_file(LOCK, b"[" * 100_000), ONE, "the lock is not YAML"),
-    "huge lock": (put_file(LOCK, b" " * (9 << 20)), ONE, "is larger than 8 MiB"),
-    "lock is a link": (
-        put_file(LOCK, link("../incident-reviewer/revision.lock.yaml")),
-        ONE,
-        "no regular file",
-    ),
-    "lock is a submodule": (put_file(LOCK, submodule()), ONE, "no regular file"),
-    "lock of another pair": (
-        lambda files: files.update({LOCK: files[lock_of("reviewer")]}),
-        ONE,
-        "is that of",
-    ),
-    "carriage returns": (replace_text(LOCK, b"\n", b"\r\n"), ONE, "carriage returns"),
-    "manifest missing": (manifest(lambda _: None), ONE, "is missing"),
-    "manifest of another spec": (manifest(lambda data: data.replace(b":80", b":81", 1)), ONE, "another spec"),
+BROKEN: dict[str, tuple[Edit, frozenset[str]]] = {
+    "conflict markers": (put_file(LOCK, b"<<<<<<< ours\nspec: {}\n"), ONE),
+    "hand edit": (replace_text(LOCK, b"name: incident", b"name: accident"), ONE),
+    "edited prompt": (replace_text(LOCK, b"    text: Inv", b"    text: Dev"), ONE),
+    "newer schema": (replace_text(LOCK, b"version: 1", b"version: 2"), ONE),
+    "not YAML": (put_file(LOCK, b"\0{"), ONE),
+    "deep YAML": (put_file(LOCK, b"[" * 100_000), ONE),
+    "huge lock": (put_file(LOCK, b" " * (9 << 20)), ONE),
+    "lock is a link": (put_file(LOCK, link("../incident-reviewer/revision.lock.yaml")), ONE),
+    "lock is a submodule": (put_file(LOCK, submodule()), ONE),
+    "lock of another pair": (lambda files: files.update({LOCK: files[lock_of("reviewer")]}), ONE),
+    "carriage returns": (replace_text(LOCK, b"\n", b"\r\n"), ONE),
+    "manifest missing": (manifest(lambda _: None), ONE),
+    "manifest of another spec": (manifest(lambda data: data.replace(b":80", b":81", 1)), ONE),
     "manifest with other labels": (
         manifest(lambda data: data.replace(b"managed-by: kagent", b"managed-by: nobody")),
         ONE,
-        "not as kagent-render writes it",
     ),
-    "manifest with a comment": (
-        manifest(lambda data: b"# mine\n" + data),
-        ONE,
-        "not as kagent-render writes",
-    ),
-    "manifest is a link": (manifest(lambda _: link("/etc/passwd")), ONE, "no regular file"),
-    "manifest is a submodule": (manifest(lambda _: submodule()), ONE, "no regular file"),
+    "manifest with a comment": (manifest(lambda data: b"# mine\n" + data), ONE),
+    "manifest is a link": (manifest(lambda _: link("/etc/passwd")), ONE),
+    "manifest is a submodule": (manifest(lambda _: submodule()), ONE),
     "manifests are a submodule": (
         both(
             remove_pair_files("researcher", "actortemplates"),
             put_file(f"{directory('researcher')}/actortemplates", submodule()),
         ),
         ONE,
-        "is missing",
     ),
-    "forged: no pinned image": (forged("researcher", unpin_pause_image), ONE, "`spec.pauseImage`"),
-    "forged: unknown field": (
-        forged("researcher", lambda spec: spec.update(hostPath="/")),
-        ONE,
-        "`hostPath`",
-    ),
-    "forged: no containers": (
-        forged("researcher", lambda spec: spec.update(containers=[])),
-        ONE,
-        "containers",
-    ),
-    "forged: no boundary": (with_boundaries(lambda _: ()), ONE, "boundaries"),
-    "forged: a boundary twice": (with_boundaries(lambda lock: lock.boundaries * 2), ONE, "boundaries"),
+    "forged: no pinned image": (forged("researcher", unpin_pause_image), ONE),
+    "forged: unknown field": (forged("researcher", lambda spec: spec.update(hostPath="/")), ONE),
+    "forged: no containers": (forged("researcher", lambda spec: spec.update(containers=[])), ONE),
+    "forged: no boundary": (with_boundaries(lambda _: ()), ONE),
+    "forged: a boundary twice": (with_boundaries(lambda lock: lock.boundaries * 2), ONE),
     "more labels than instances can have": (
         sealed("researcher", lambda lock: dataclasses.replace(lock, templates=labelled(lock, 257))),
         ONE,
-        "an AgentTemplate has more than 256 labels",
     ),
-    "forged: target": (
-        sealed("researcher", lambda lock: dataclasses.replace(lock, target="ateapi/v9")),
-        ONE,
-        "newer kagent-apply",
-    ),
-    "pair's folder missing": (remove_pair_files("researcher"), ONE, "no folder"),
-    "pair's folder is a link": (
+    "forged: target": (sealed("researcher", lambda lock: dataclasses.replace(lock, target="ateapi/v9")), ONE),
+    "pair's directory missing": (remove_pair_files("researcher"), ONE),
+    "pair's directory is a link": (
         both(remove_pair_files("researcher"), put_file(directory("researcher"), link("incident-reviewer"))),
         ONE,
-        "no folder",
     ),
-    "two roots": (another_root, ONE, "`.` and `other`"),
+    "two roots": (another_root, ONE),
     "namespace's kustomization in conflict": (
         put_file(f"{OUTPUT}/kustomization.yaml", b"<<<<<<< ours\n"),
         ALL,
-        "does not hold one object",
     ),
-    "namespace's kustomization missing": (remove_file(f"{OUTPUT}/kustomization.yaml"), ALL, "has no"),
-    "kustomization is a list": (put_file(f"{OUTPUT}/kustomization.yaml", b"- a\n"), ALL, "one object"),
-    "output's kustomization missing": (remove_file("rendered/kustomization.yaml"), ALL, "has locks and no"),
-    "output's kustomization is a link": (
-        put_file("rendered/kustomization.yaml", link("x")),
-        ALL,
-        "no regular file",
-    ),
-    "RenderConfig in conflict": (put_file(CONFIG, b"=======\n>>>>>>> theirs\n"), ALL, CONFIG),
-    "RenderConfig of another kind": (put_file(CONFIG, b"kind: Other\n"), ALL, "is no `RenderConfig`"),
+    "namespace's kustomization missing": (remove_file(f"{OUTPUT}/kustomization.yaml"), ALL),
+    "kustomization is a list": (put_file(f"{OUTPUT}/kustomization.yaml", b"- a\n"), ALL),
+    "output's kustomization missing": (remove_file("rendered/kustomization.yaml"), ALL),
+    "output's kustomization is a link": (put_file("rendered/kustomization.yaml", link("x")), ALL),
+    "RenderConfig in conflict": (put_file(CONFIG, b"=======\n>>>>>>> theirs\n"), ALL),
+    "RenderConfig of another kind": (put_file(CONFIG, b"kind: Other\n"), ALL),
     "RenderConfig's output escapes the root": (
         put_file(
             CONFIG, b"apiVersion: render.kagent.dev/v1alpha1\nkind: RenderConfig\nspec: {output: ../x}\n"
         ),
         ALL,
-        "inside the root",
     ),
 }
 
 
 @pytest.mark.parametrize("case", BROKEN)
-def test_broken_pair_serves_previous_revision_until_fixed(case: str, tmp_path: Path) -> None:
-    edit, broken, said = BROKEN[case]
+def test_broken_pair_serves_previous_revision_until_fixed(
+    case: str, tmp_path: Path, snapshot: SnapshotAssertion
+) -> None:
+    edit, broken = BROKEN[case]
     first, second = edition(1), edition(2)
     upstream = MemoryRepository()
     upstream.commit(first)
-    running = Served(upstream, tmp_path / "kept").refresh()
+    running = IndexHarness(upstream, tmp_path / "cache").refresh()
     upstream.commit(edited(second, edit))
     expected = {name: 0 if name in broken else 1 for name in PAIRS}
     assert running.refresh().serving(first, second) == expected
     assert running.index.problem() == ""
+    (problem,) = {running.problem(name) for name in broken}
+    assert re.sub(r"[0-9a-f]{12,}", "HASH", problem) == snapshot
     for name in PAIRS:
-        told = running.problem(name)
-        assert (said in told) if name in broken else not told
-        assert told.isprintable()
-    fresh = Served(upstream, tmp_path / "another").refresh()
+        message = running.problem(name)
+        assert bool(message) == (name in broken)
+        assert message.isprintable()
+    fresh = IndexHarness(upstream, tmp_path / "another").refresh()
     assert fresh.serving(first, second) == expected
     assert {fresh.problem(name) for name in broken} == {running.problem(name) for name in broken}
     upstream.commit({**second, "note": b""})
@@ -275,7 +247,7 @@ def test_unlisted_pair_is_withdrawn(case: str, tmp_path: Path) -> None:
     first, second = edition(1), edition(2)
     upstream = MemoryRepository()
     upstream.commit(first)
-    running = Served(upstream, tmp_path / "kept").refresh()
+    running = IndexHarness(upstream, tmp_path / "cache").refresh()
     upstream.commit(edited(second, edit))
     expected = {name: None if name in gone else 1 for name in PAIRS}
     assert running.refresh().serving(first, second) == expected
@@ -290,7 +262,7 @@ def test_resource_paths_are_normalized(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     listed = put_file(f"{OUTPUT}/kustomization.yaml", kustomization(f"./{HARNESS}/incident-researcher/"))
     upstream.commit(edited(edition(1), listed))
-    running = Served(upstream, tmp_path / "kept").refresh()
+    running = IndexHarness(upstream, tmp_path / "cache").refresh()
     assert running.serving(edition(1)) == {"coordinator": None, "researcher": 0, "reviewer": None}
 
 
@@ -300,7 +272,7 @@ def test_ignores_invalid_pair_names(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     files = edited(edition(1), listed)
     upstream.commit({**files, "rendered/\udcff/x": b"", "docs/\udcfe.md": b""})
-    running = Served(upstream, tmp_path / "kept").refresh()
+    running = IndexHarness(upstream, tmp_path / "cache").refresh()
     assert not running.index.pairs()
     assert not running.index.problem()
 
@@ -310,7 +282,7 @@ def test_total_revision_size_is_limited(tmp_path: Path, monkeypatch: pytest.Monk
     monkeypatch.setattr(reader, "MAX_SNAPSHOT_BYTES", len(files[lock_of("coordinator")]))
     upstream = MemoryRepository()
     upstream.commit(files)
-    running = Served(upstream, tmp_path / "kept").refresh()
+    running = IndexHarness(upstream, tmp_path / "cache").refresh()
     assert running.serving(files) == {"coordinator": 0, "researcher": None, "reviewer": None}
     assert "MiB in total" in running.problem("reviewer")
 
@@ -320,7 +292,11 @@ def test_served_revision_matches_lock(tmp_path: Path) -> None:
         files = edition(1, example)
         upstream = MemoryRepository()
         upstream.commit(files)
-        served = Served(upstream, tmp_path / f"kept-{example}").refresh().index.serving(agent("coordinator"))
+        served = (
+            IndexHarness(upstream, tmp_path / f"cache-{example}")
+            .refresh()
+            .index.serving(agent("coordinator"))
+        )
         assert not isinstance(served, NotServed)
         lock = read("coordinator", files)
         assert served.agent == AgentName(NAMESPACE, HARNESS, "incident-coordinator")
@@ -344,11 +320,11 @@ def with_rules(change: Callable[[Any], Any]) -> Edit:
     return sealed("researcher", edit)
 
 
-def move_credentials(place: str) -> Edit:
+def move_credentials(location: str) -> Edit:
 
     def change(rules: Any) -> Any:
-        text = json.dumps(rules).replace("/default/agent-team/", f"/default/{place}/")
-        assert place in text
+        text = json.dumps(rules).replace("/default/agent-team/", f"/default/{location}/")
+        assert location in text
         return tuple(json.loads(text))
 
     return with_rules(change)
@@ -379,10 +355,10 @@ FORGED: dict[str, tuple[Edit, str]] = {
 
 @pytest.mark.parametrize("case", FORGED)
 def test_rejects_forged_revision_with_valid_digests(case: str, tmp_path: Path) -> None:
-    edit, said = FORGED[case]
+    edit, expected_text = FORGED[case]
     upstream = MemoryRepository()
     files = edition(1, "substrate-v0.4")
     upstream.commit(edited(files, edit))
-    running = Served(upstream, tmp_path / "kept").refresh()
+    running = IndexHarness(upstream, tmp_path / "cache").refresh()
     assert running.serving(files) == {name: None if name == "researcher" else 0 for name in PAIRS}
-    assert said in running.problem("researcher")
+    assert expected_text in running.problem("researcher")

@@ -24,7 +24,7 @@ from kagent_apply.revisions.verified import VerifiedRevision
 from kagent_render import InvalidRevisionError
 from kagent_render.git.objects import MAX_HISTORY_DEPTH
 from tests.apply.revisions.memory import MemoryRepository
-from tests.apply.revisions.world import OUTPUT, PAIRS, Served, agent, edition, lock_of, revision
+from tests.apply.revisions.world import OUTPUT, PAIRS, IndexHarness, agent, edition, lock_of, revision
 
 EVERY = dict.fromkeys(PAIRS, 0)
 NONE = dict.fromkeys(PAIRS)
@@ -34,25 +34,25 @@ BROKEN = {lock_of("researcher"): b"broken"}
 def test_cached_revision_is_served_after_restart(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
-    running = Served(upstream, tmp_path / "kept").refresh()
-    upstream.away = True
+    running = IndexHarness(upstream, tmp_path / "cache").refresh()
+    upstream.offline = True
     restarted = running.restart()
     assert restarted.serving(edition(1)) == EVERY
     assert restarted.problem("researcher") == "the Git ref has not been read yet"
     assert restarted.refresh().serving(edition(1)) == EVERY
-    assert "nobody answers" in restarted.index.problem()
-    assert restarted.substrate.asked  # Its ActorTemplates may have been deleted since.
+    assert "connection refused" in restarted.index.problem()
+    assert restarted.substrate.calls  # Its ActorTemplates may have been deleted since.
 
 
 def test_nothing_is_served_without_cache_or_repository(tmp_path: Path) -> None:
-    running = Served(MemoryRepository(away=True), tmp_path / "kept")
+    running = IndexHarness(MemoryRepository(offline=True), tmp_path / "cache")
     answer = running.index.serving(agent("researcher"))
     assert isinstance(answer, NotServed)
     assert answer.unknown
     assert "not been read" in answer.message
     answer = running.refresh().index.serving(agent("researcher"))
     assert isinstance(answer, NotServed)
-    assert "nobody answers" in running.index.problem()
+    assert "connection refused" in running.index.problem()
     assert "of a test" not in answer.message + answer.hint  # The repository location is hidden.
 
 
@@ -90,20 +90,20 @@ def elsewhere(path: Path) -> None:
 def test_tampered_cache_is_ignored(tamper: Callable[[Path], None], tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
-    Served(upstream, tmp_path).refresh()
-    assert Served(upstream, tmp_path).serving(edition(1)) == EVERY
+    IndexHarness(upstream, tmp_path).refresh()
+    assert IndexHarness(upstream, tmp_path).serving(edition(1)) == EVERY
     for path in list(tmp_path.glob("*.json")):
         before = path.read_bytes()
         tamper(path)
         assert path.is_symlink() or path.read_bytes() != before
-    assert Served(upstream, tmp_path).serving(edition(1)) == NONE
+    assert IndexHarness(upstream, tmp_path).serving(edition(1)) == NONE
 
 
 def test_unwritable_cache_does_not_prevent_serving(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
-    (tmp_path / "kept").write_text("a file")
-    running = Served(upstream, tmp_path / "kept").refresh()
+    (tmp_path / "cache").write_text("a file")
+    running = IndexHarness(upstream, tmp_path / "cache").refresh()
     assert running.serving(edition(1)) == EVERY
     assert sum(isinstance(event, CacheWriteFailed) for event in running.events) == len(PAIRS)
 
@@ -111,9 +111,9 @@ def test_unwritable_cache_does_not_prevent_serving(tmp_path: Path) -> None:
 def test_partial_cache_write_is_ignored(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
-    Served(upstream, tmp_path).refresh()
+    IndexHarness(upstream, tmp_path).refresh()
     (tmp_path / ".x.partial").write_text("{")
-    assert Served(upstream, tmp_path).serving(edition(1)) == EVERY
+    assert IndexHarness(upstream, tmp_path).serving(edition(1)) == EVERY
 
 
 def test_finds_last_valid_revision_in_history_without_cache(tmp_path: Path) -> None:
@@ -125,19 +125,19 @@ def test_finds_last_valid_revision_in_history_without_cache(tmp_path: Path) -> N
     upstream.commit({**edition(3), **BROKEN})
     editions = edition(1), edition(2), edition(3)
     expected = {"coordinator": 2, "researcher": 1, "reviewer": 2}
-    assert Served(upstream, tmp_path / "fresh").refresh().serving(*editions) == expected
+    assert IndexHarness(upstream, tmp_path / "fresh").refresh().serving(*editions) == expected
     upstream.commit({**edition(3), **BROKEN, "more": b""})
     beyond = {**expected, "researcher": None}
-    assert Served(upstream, tmp_path / "late").refresh().serving(*editions) == beyond
+    assert IndexHarness(upstream, tmp_path / "late").refresh().serving(*editions) == beyond
 
 
 def test_finds_valid_revision_committed_between_polls(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
-    running = Served(upstream, tmp_path / "kept").refresh()
+    running = IndexHarness(upstream, tmp_path / "cache").refresh()
     upstream.commit(edition(2))
     upstream.commit({**edition(3), **BROKEN})
-    for served in (running, running.restart(), Served(upstream, tmp_path / "fresh")):
+    for served in (running, running.restart(), IndexHarness(upstream, tmp_path / "fresh")):
         assert served.refresh().serving(edition(1), edition(2), edition(3))["researcher"] == 1
 
 
@@ -145,12 +145,12 @@ def test_finds_valid_revision_committed_between_polls(tmp_path: Path) -> None:
 def test_withdrawn_pair_is_not_restored_by_broken_commit(seen: bool, tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
-    running = Served(upstream, tmp_path / "kept").refresh()
+    running = IndexHarness(upstream, tmp_path / "cache").refresh()
     upstream.commit({"README": b"nothing here"})
     if seen:
         running.refresh()
     upstream.commit({**edition(2), **BROKEN})
-    for served in (running, running.restart(), Served(upstream, tmp_path / "fresh")):
+    for served in (running, running.restart(), IndexHarness(upstream, tmp_path / "fresh")):
         assert served.refresh().serving(edition(1), edition(2)) == {
             "coordinator": 1,
             "researcher": None,
@@ -161,7 +161,7 @@ def test_withdrawn_pair_is_not_restored_by_broken_commit(seen: bool, tmp_path: P
 def test_missing_object_is_retried_without_new_commit(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
-    running = Served(upstream, tmp_path / "kept").refresh()
+    running = IndexHarness(upstream, tmp_path / "cache").refresh()
     before = set(upstream.objects)
     upstream.commit(edition(2))
     upstream.lost = {name for name in set(upstream.objects) - before if upstream.objects[name][0] == "blob"}
@@ -174,11 +174,11 @@ def test_missing_object_is_retried_without_new_commit(tmp_path: Path) -> None:
 def test_reads_only_changed_files(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
-    running = Served(upstream, tmp_path / "kept").refresh()
+    running = IndexHarness(upstream, tmp_path / "cache").refresh()
     upstream.read.clear()
     changed = {path: data for path, data in edition(2).items() if "incident-reviewer/" in path}
-    kept = {path: data for path, data in edition(1).items() if "incident-reviewer/" not in path}
-    upstream.commit({**kept, **changed, "docs/x.md": b"a change of no pair"})
+    retained = {path: data for path, data in edition(1).items() if "incident-reviewer/" not in path}
+    upstream.commit({**retained, **changed, "docs/x.md": b"a change of no pair"})
     running.refresh()
     assert len(upstream.read) == 2  # The lock and its manifest.
 
@@ -187,7 +187,7 @@ def test_label_change_applies_without_new_revision(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     files = edition(1)
     upstream.commit(files)
-    running = Served(upstream, tmp_path / "kept").refresh()
+    running = IndexHarness(upstream, tmp_path / "cache").refresh()
     labelled = files[lock_of("researcher")].replace(
         b"example.com/runtime: python", b"example.com/runtime: other"
     )
@@ -204,7 +204,7 @@ def test_label_change_applies_without_new_revision(tmp_path: Path) -> None:
 def test_each_change_emits_one_event(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     first = upstream.commit(edition(1))
-    running = Served(upstream, tmp_path / "kept").refresh().refresh()
+    running = IndexHarness(upstream, tmp_path / "cache").refresh().refresh()
     served = {RevisionPromoted(agent(name), revision(name, edition(1)), first) for name in PAIRS}
     assert running.events[0] == CommitRead(first, 3)
     assert (set(running.events[1:-1]), len(running.events)) == (served, 5)
@@ -213,10 +213,10 @@ def test_each_change_emits_one_event(tmp_path: Path) -> None:
     second = upstream.commit({**edition(1), **BROKEN})
     running.refresh()
     running.refresh()
-    (read, told) = running.events
+    (read, message) = running.events
     assert read == CommitRead(second, 3)
-    assert isinstance(told, PairProblem)
-    assert told.agent == agent("researcher")
+    assert isinstance(message, PairProblem)
+    assert message.agent == agent("researcher")
     running.events.clear()
     third = upstream.commit(edition(1))
     running.refresh()
@@ -229,11 +229,11 @@ def test_each_change_emits_one_event(tmp_path: Path) -> None:
 
 def test_each_successful_poll_emits_event(tmp_path: Path) -> None:
     upstream = MemoryRepository()
-    running = Served(upstream, tmp_path / "kept").refresh()
+    running = IndexHarness(upstream, tmp_path / "cache").refresh()
     assert (running.reads, running.index.is_loaded) == (0, False)
     upstream.commit(edition(1))
     assert running.refresh().refresh().reads == 2
-    upstream.away = True
+    upstream.offline = True
     assert (running.refresh().reads, running.index.is_loaded) == (2, True)
     restarted = running.restart().refresh()
     assert (restarted.reads, restarted.index.is_loaded) == (0, True)  # Loaded from the cache.
@@ -242,7 +242,7 @@ def test_each_successful_poll_emits_event(tmp_path: Path) -> None:
 def test_identical_files_are_not_verified_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
-    running = Served(upstream, tmp_path / "kept").refresh()
+    running = IndexHarness(upstream, tmp_path / "cache").refresh()
     restarted = running.restart()
     upstream.commit({**edition(1), lock_of("reviewer"): edition(2)[lock_of("reviewer")]})
     parsed: list[str] = []
@@ -260,7 +260,7 @@ def test_identical_files_are_not_verified_again(tmp_path: Path, monkeypatch: pyt
 def test_initial_sync_summarizes_failing_pairs(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     first = upstream.commit({**edition(1), **BROKEN})
-    running = Served(upstream, tmp_path / "kept").refresh().refresh()
+    running = IndexHarness(upstream, tmp_path / "cache").refresh().refresh()
     (tried,) = (event for event in running.events if isinstance(event, InitialSyncDone))
     assert (tried.commit, tried.current, tried.behind) == (first, 2, 1)
     assert tried.example is not None

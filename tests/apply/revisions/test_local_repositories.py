@@ -12,7 +12,7 @@ import pytest
 from kagent_apply.revisions.index import open_repository
 from kagent_apply.revisions.status import ListingProblem
 from kagent_render.git.local import LocalRepository
-from tests.apply.revisions.world import PAIRS, Served, Upstream, directory, edition, local, lock_of
+from tests.apply.revisions.world import PAIRS, IndexHarness, Upstream, directory, edition, local, lock_of
 from tests.artifacts.git.repositories import git
 
 pytestmark = pytest.mark.process
@@ -60,7 +60,7 @@ def test_resolves_ref(case: str, object_format: str, tmp_path: Path) -> None:
     upstream.commit({"README": b"nothing yet"})
     newest = upstream.commit(edition(1))
     prepare(upstream)
-    running = local(upstream, tmp_path / "kept", ref).refresh()
+    running = local(upstream, tmp_path / "cache", ref).refresh()
     assert (running.index.problem(), running.serving(edition(1))) == ("", EVERY)
     assert running.index.commit == newest
 
@@ -74,7 +74,7 @@ def test_rejects_invalid_ref_name(ref: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("location", "said"),
+    ("location", "expected_text"),
     [
         ("ssh://git@example.com/x", "unsupported URL scheme"),
         ("git://example.com/x", "unsupported URL scheme"),
@@ -86,8 +86,8 @@ def test_rejects_invalid_ref_name(ref: str) -> None:
         ("https://", "no URL"),
     ],
 )
-def test_rejects_unsupported_location(location: str, said: str) -> None:
-    with pytest.raises(ValueError, match=said) as raised:
+def test_rejects_unsupported_location(location: str, expected_text: str) -> None:
+    with pytest.raises(ValueError, match=expected_text) as raised:
         open_repository(location, "main")
     assert "secret" not in str(raised.value)
 
@@ -96,19 +96,24 @@ def test_opens_file_url(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "a repository")
     upstream.commit(edition(1))
     location = f"file://{str(upstream.directory).replace(' ', '%20')}"
-    assert Served(open_repository(location, "main"), tmp_path / "kept").refresh().serving(edition(1)) == EVERY
+    assert (
+        IndexHarness(open_repository(location, "main"), tmp_path / "cache").refresh().serving(edition(1))
+        == EVERY
+    )
 
 
 def test_ignores_working_tree_and_index(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
     for name, arguments in {"clone": ("clone", "-q"), "linked": ("worktree", "add", "-q", "-b", "x")}.items():
-        place = tmp_path / name
-        end = (str(place), "main") if name == "linked" else (str(upstream.directory), str(place))
+        location = tmp_path / name
+        end = (str(location), "main") if name == "linked" else (str(upstream.directory), str(location))
         git(upstream.directory, *arguments, *end)
-        (place / lock_of("researcher")).write_text("edited")
-        git(place, "add", ".")
-        served = Served(LocalRepository(place / "agents", "HEAD"), tmp_path / f"kept-{name}").refresh()
+        (location / lock_of("researcher")).write_text("edited")
+        git(location, "add", ".")
+        served = IndexHarness(
+            LocalRepository(location / "agents", "HEAD"), tmp_path / f"cache-{name}"
+        ).refresh()
         assert (served.index.problem(), served.serving(edition(1))) == ("", EVERY)
 
 
@@ -116,7 +121,7 @@ def test_missing_directory_does_not_fall_back_to_parent_repository(tmp_path: Pat
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
     git(upstream.directory, "clone", "-q", ".", str(tmp_path / "clone"))
-    served = Served(LocalRepository(tmp_path / "clone/nothing", "main"), tmp_path / "kept").refresh()
+    served = IndexHarness(LocalRepository(tmp_path / "clone/nothing", "main"), tmp_path / "cache").refresh()
     assert served.index.problem().startswith("there is no folder")
     assert not served.index.pairs()
 
@@ -125,7 +130,7 @@ def test_reads_alternates(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
     git(upstream.directory, "clone", "-q", "--shared", "--bare", ".", str(tmp_path / "shared"))
-    served = Served(LocalRepository(tmp_path / "shared", "main"), tmp_path / "kept").refresh()
+    served = IndexHarness(LocalRepository(tmp_path / "shared", "main"), tmp_path / "cache").refresh()
     assert served.serving(edition(1)) == EVERY
 
 
@@ -135,7 +140,7 @@ def test_shallow_repository_uses_available_history(tmp_path: Path) -> None:
     upstream.commit({**edition(2), lock_of("researcher"): b"broken"})
     url = f"file://{upstream.directory}"
     git(upstream.directory, "clone", "-q", "--bare", "--depth=1", url, str(tmp_path / "shallow"))
-    shallow = Served(LocalRepository(tmp_path / "shallow", "main"), tmp_path / "kept").refresh()
+    shallow = IndexHarness(LocalRepository(tmp_path / "shallow", "main"), tmp_path / "cache").refresh()
     assert shallow.serving(edition(1), edition(2)) == {"coordinator": 1, "researcher": None, "reviewer": 1}
     whole = local(upstream, tmp_path / "whole").refresh()
     assert whole.serving(edition(1), edition(2)) == {"coordinator": 1, "researcher": 0, "reviewer": 1}
@@ -172,7 +177,7 @@ def unknown_format(upstream: Upstream) -> None:
 def test_keeps_serving_when_ref_is_unreadable(lose: Callable[[Upstream], None], tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
-    running = local(upstream, tmp_path / "kept").refresh()
+    running = local(upstream, tmp_path / "cache").refresh()
     lose(upstream)
     assert running.refresh().serving(edition(1)) == EVERY
     assert running.index.problem()
@@ -187,24 +192,24 @@ def blob_of(upstream: Upstream, path: str) -> Path:
     return upstream.directory / "objects" / name[:2] / name[2:]
 
 
-def missing(place: Path) -> None:
-    place.unlink()
+def missing(location: Path) -> None:
+    location.unlink()
 
 
-def garbage(place: Path) -> None:
-    place.write_bytes(b"garbage")
+def garbage(location: Path) -> None:
+    location.write_bytes(b"garbage")
 
 
-def wrong_content(place: Path) -> None:
-    place.write_bytes(zlib.compress(b"blob 3\0abc"))
+def wrong_content(location: Path) -> None:
+    location.write_bytes(zlib.compress(b"blob 3\0abc"))
 
 
-def oversized(place: Path) -> None:
-    place.write_bytes(zlib.compress(b"blob 99999999999\0" + b"\0" * (64 << 20)))
+def oversized(location: Path) -> None:
+    location.write_bytes(zlib.compress(b"blob 99999999999\0" + b"\0" * (64 << 20)))
 
 
-def wrong_type(place: Path) -> None:
-    place.write_bytes(zlib.compress(b"tree 0\0"))
+def wrong_type(location: Path) -> None:
+    location.write_bytes(zlib.compress(b"tree 0\0"))
 
 
 @pytest.mark.parametrize(
@@ -220,16 +225,16 @@ def test_corrupt_object_affects_only_its_pair(
     upstream = Upstream.make(tmp_path / "r")
     first, second = edition(1), edition(2)
     upstream.commit(first)
-    running = local(upstream, tmp_path / "kept").refresh()
+    running = local(upstream, tmp_path / "cache").refresh()
     upstream.git("config", "fastimport.unpackLimit", "1000")
     upstream.commit(second)
-    place = blob_of(upstream, what)
-    whole = place.read_bytes()
-    place.chmod(0o644)
-    damage(place)
+    location = blob_of(upstream, what)
+    whole = location.read_bytes()
+    location.chmod(0o644)
+    damage(location)
     assert running.refresh().serving(first, second) == {"coordinator": 1, "researcher": 0, "reviewer": 1}
-    place.unlink(missing_ok=True)
-    place.write_bytes(whole)
+    location.unlink(missing_ok=True)
+    location.write_bytes(whole)
     if damage is oversized and what != directory("researcher"):
         return  # A blob that declares an excessive size is not read again.
     assert running.refresh().serving(first, second) == dict.fromkeys(PAIRS, 1)
@@ -238,14 +243,14 @@ def test_corrupt_object_affects_only_its_pair(
 def test_keeps_serving_when_pack_is_corrupt(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
-    running = local(upstream, tmp_path / "kept").refresh()
+    running = local(upstream, tmp_path / "cache").refresh()
     upstream.commit(edition(2))
     pack(upstream)
-    (place,) = (upstream.directory / "objects/pack").glob("*.pack")
-    data = bytearray(place.read_bytes())
+    (location,) = (upstream.directory / "objects/pack").glob("*.pack")
+    data = bytearray(location.read_bytes())
     data[12:] = bytes(byte ^ 0x5A for byte in data[12:])
-    place.chmod(0o644)
-    place.write_bytes(data)
+    location.chmod(0o644)
+    location.write_bytes(data)
     assert running.refresh().serving(edition(1)) == EVERY
     assert "damaged" in running.index.problem()
 
@@ -253,7 +258,7 @@ def test_keeps_serving_when_pack_is_corrupt(tmp_path: Path) -> None:
 def test_tree_bomb_hits_directory_limit(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
-    running = local(upstream, tmp_path / "kept").refresh()
+    running = local(upstream, tmp_path / "cache").refresh()
     tree = upstream.git("mktree", stdin=b"")
     for _ in range(12):
         lines = "".join(f"040000 tree {tree}\td{number}\n" for number in range(10))
@@ -261,10 +266,10 @@ def test_tree_bomb_hits_directory_limit(tmp_path: Path) -> None:
     top = upstream.git("ls-tree", "main") + f"\n040000 tree {tree}\tzz\n"
     bomb = upstream.git("mktree", stdin=top.encode())
     author = ("-c", "user.name=t", "-c", "user.email=t@example.com")
-    made = upstream.git(*author, "commit-tree", "-m", "x", "-p", "main", bomb)
-    upstream.git("update-ref", "refs/heads/main", made)
+    created = upstream.git(*author, "commit-tree", "-m", "x", "-p", "main", bomb)
+    upstream.git("update-ref", "refs/heads/main", created)
     assert running.refresh().serving(edition(1)) == EVERY
-    assert ListingProblem("the commit has more than 200,000 directories", made) in running.events
+    assert ListingProblem("the commit has more than 200,000 directories", created) in running.events
 
 
 def test_follows_force_push(tmp_path: Path) -> None:
@@ -272,7 +277,7 @@ def test_follows_force_push(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     first = upstream.commit(editions[0])
     upstream.commit(editions[1])
-    running = local(upstream, tmp_path / "kept").refresh()
+    running = local(upstream, tmp_path / "cache").refresh()
     assert running.serving(*editions) == dict.fromkeys(PAIRS, 1)
     upstream.git("update-ref", "refs/heads/main", first)
     assert running.refresh().serving(*editions) == dict.fromkeys(PAIRS, 0)

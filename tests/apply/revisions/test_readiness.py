@@ -18,24 +18,24 @@ from kagent_apply.revisions.index import (
 from kagent_apply.revisions.status import NotServed
 from kagent_apply.revisions.verified import RevisionCache
 from tests.apply.revisions.memory import MemoryRepository
-from tests.apply.revisions.world import PAIRS, Clock, Served, Substrate, agent, edition, revision
+from tests.apply.revisions.world import PAIRS, Clock, IndexHarness, Substrate, agent, edition, revision
 
 EVERY = dict.fromkeys(PAIRS, 0)
-UNAVAILABLE = DriverUnavailableError("nobody answers", "try again")
+UNAVAILABLE = DriverUnavailableError("connection refused", "try again")
 DENIED = DriverDeniedError("it has no role", "give it one")
 REJECTED = DriverRejectedError("the template differs", "render again")
 WAIT_SECONDS = 60.0
 
 
-def waiting_for(answer: bool | Exception, tmp_path: Path) -> tuple[Served, MemoryRepository, str]:
+def waiting_for(answer: bool | Exception, tmp_path: Path) -> tuple[IndexHarness, MemoryRepository, str]:
     """Serve edition 1, then commit edition 2 with `answer` as one pair's prepare result."""
     upstream = MemoryRepository()
     upstream.commit(edition(1))
-    running = Served(upstream, tmp_path / "kept").refresh()
+    running = IndexHarness(upstream, tmp_path / "cache").refresh()
     upstream.commit(edition(2))
     newest = revision("researcher", edition(2))
     running.substrate.answers[newest] = answer
-    running.substrate.asked.clear()
+    running.substrate.calls.clear()
     return running.refresh(), upstream, newest
 
 
@@ -43,19 +43,19 @@ STALLED = {"coordinator": 1, "researcher": 0, "reviewer": 1}
 
 
 @pytest.mark.parametrize(
-    ("answer", "said"),
+    ("answer", "expected_text"),
     [
         (False, "not ready yet"),
-        (UNAVAILABLE, "unavailable: nobody answers"),
+        (UNAVAILABLE, "unavailable: connection refused"),
         (DENIED, "denied access: it has no role"),
         (REJECTED, "rejected the revision: the template differs"),
         (RuntimeError("a token that is secret"), "unexpected `RuntimeError`"),
     ],
 )
-def test_unready_revision_is_not_served(answer: bool | Exception, said: str, tmp_path: Path) -> None:
+def test_unready_revision_is_not_served(answer: bool | Exception, expected_text: str, tmp_path: Path) -> None:
     running, _, newest = waiting_for(answer, tmp_path)
     assert running.serving(edition(1), edition(2)) == STALLED
-    assert running.problem("researcher").endswith(said)
+    assert running.problem("researcher").endswith(expected_text)
     (status,) = [status for status in running.index.pairs() if status.agent == agent("researcher")]
     assert (status.committed, status.serving) == (newest, revision("researcher", edition(1)))
     assert running.restart().serving(edition(1), edition(2)) == STALLED
@@ -71,7 +71,7 @@ def test_unready_revision_is_not_served(answer: bool | Exception, said: str, tmp
 def test_hint_distinguishes_waiting_from_fixing(answer: bool | Exception, hint: str, tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
-    running = Served(upstream, tmp_path / "kept")
+    running = IndexHarness(upstream, tmp_path / "cache")
     running.substrate.answers[revision("researcher", edition(1))] = answer
     found = running.refresh().index.serving(agent("researcher"))
     assert isinstance(found, NotServed)
@@ -81,7 +81,7 @@ def test_hint_distinguishes_waiting_from_fixing(answer: bool | Exception, hint: 
 def test_status_is_unknown_before_first_prepare(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
-    running = Served(upstream, tmp_path / "kept")
+    running = IndexHarness(upstream, tmp_path / "cache")
     running.index._read_ref()
     found = running.index.serving(agent("researcher"))
     assert isinstance(found, NotServed)
@@ -93,10 +93,10 @@ def test_status_is_unknown_before_first_prepare(tmp_path: Path) -> None:
 def test_retries_with_exponential_backoff(answer: bool | Exception, tmp_path: Path) -> None:
     running, _, newest = waiting_for(answer, tmp_path)
     for tries in range(10):
-        asked = running.substrate.asked.count(newest)
-        assert asked == tries + 1
+        calls = running.substrate.calls.count(newest)
+        assert calls == tries + 1
         running.clock.now += min(2**tries, MAX_RETRY_SECONDS) * 0.9
-        assert running.refresh().substrate.asked.count(newest) == asked
+        assert running.refresh().substrate.calls.count(newest) == calls
         running.clock.now += min(2**tries, MAX_RETRY_SECONDS) * 0.2
         running.refresh()
     running.substrate.answers.clear()
@@ -117,22 +117,22 @@ def test_rejected_revision_is_retried_on_next_commit(tmp_path: Path) -> None:
 @pytest.mark.parametrize("answer", [False, REJECTED])
 def test_retry_prepares_only_unready_revisions(answer: bool | Exception, tmp_path: Path) -> None:
     running, _, newest = waiting_for(answer, tmp_path)
-    running.substrate.asked.clear()
-    assert running.refresh().substrate.asked == []
+    running.substrate.calls.clear()
+    assert running.refresh().substrate.calls == []
     running.substrate.answers[newest] = True
     running.index.retry()
     assert running.refresh().serving(edition(1), edition(2)) == dict.fromkeys(PAIRS, 1)
-    assert len(running.substrate.asked) == 1
+    assert len(running.substrate.calls) == 1
 
 
 def test_ready_revision_is_not_prepared_again(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
-    running = Served(upstream, tmp_path / "kept").refresh()
+    running = IndexHarness(upstream, tmp_path / "cache").refresh()
     upstream.commit({**edition(1), "README": b"again"})
     running.clock.now += 1000
     running.refresh()
-    assert sorted(running.substrate.asked) == sorted(revision(name, edition(1)) for name in PAIRS)
+    assert sorted(running.substrate.calls) == sorted(revision(name, edition(1)) for name in PAIRS)
 
 
 def test_wrong_target_is_reported_as_pair_problem(tmp_path: Path) -> None:
@@ -144,7 +144,7 @@ def test_wrong_target_is_reported_as_pair_problem(tmp_path: Path) -> None:
 
     upstream = MemoryRepository()
     upstream.commit(edition(1))
-    running = Served(upstream, tmp_path / "kept", SingleTarget()).refresh()
+    running = IndexHarness(upstream, tmp_path / "cache", SingleTarget()).refresh()
     assert running.serving(edition(1)) == dict.fromkeys(PAIRS)
     assert "takes no `ate.dev/v1alpha1`" in running.problem("researcher")
     upstream.commit(edition(1, "substrate-v0.4"))
@@ -159,17 +159,17 @@ def test_all_pairs_back_off_during_outage() -> None:
     substrate, clock = Substrate(default=UNAVAILABLE), Clock()
     readiness = ReadinessTracker(substrate, clock, 1.0)
     wanted = {fake_revision(number).agent: fake_revision(number) for number in range(100)}
-    asked = []
+    calls = []
     for _ in range(3):
         list(readiness.prepare_due(wanted, "c"))
         list(readiness.prepare_due(wanted, "c"))
-        asked.append(len(substrate.asked))
+        calls.append(len(substrate.calls))
         due = readiness.next_due()
         assert due is not None
         assert due > clock.now
         clock.now = due
-    assert asked == [PREPARE_WORKERS, 2 * PREPARE_WORKERS, 3 * PREPARE_WORKERS]
-    assert len(set(substrate.asked)) == 3 * PREPARE_WORKERS  # Failed pairs move to the back of the queue.
+    assert calls == [PREPARE_WORKERS, 2 * PREPARE_WORKERS, 3 * PREPARE_WORKERS]
+    assert len(set(substrate.calls)) == 3 * PREPARE_WORKERS  # Failed pairs move to the back of the queue.
     substrate.default = True
     clock.now += MAX_RETRY_SECONDS
     assert len(list(readiness.prepare_due(wanted, "c"))) == len(wanted)
@@ -183,11 +183,11 @@ def test_isolated_failures_do_not_block_other_pairs() -> None:
 
 
 def test_queries_do_not_block_and_refresh_can_be_requested(tmp_path: Path) -> None:
-    asked, go_on = threading.Event(), threading.Event()
+    calls, go_on = threading.Event(), threading.Event()
 
     class Slow(Substrate):
         def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
-            asked.set()
+            calls.set()
             return go_on.wait(WAIT_SECONDS)
 
     served = {name: threading.Event() for name in ("first", "second")}
@@ -205,7 +205,7 @@ def test_queries_do_not_block_and_refresh_can_be_requested(tmp_path: Path) -> No
     loader = threading.Thread(target=index.run, args=(3600.0,))
     loader.start()
     try:
-        assert asked.wait(WAIT_SECONDS)
+        assert calls.wait(WAIT_SECONDS)
         assert isinstance(index.serving(agent("reviewer")), NotServed)
         go_on.set()
         assert served["first"].wait(WAIT_SECONDS)
@@ -222,7 +222,7 @@ def test_queries_do_not_block_and_refresh_can_be_requested(tmp_path: Path) -> No
 def test_loader_survives_unexpected_exception(tmp_path: Path) -> None:
     upstream = MemoryRepository()
     upstream.commit(edition(1))
-    running = Served(upstream, tmp_path / "kept").refresh()
+    running = IndexHarness(upstream, tmp_path / "cache").refresh()
     whole = dict(upstream.objects)
     upstream.commit(edition(2))
     newest = dict(upstream.objects)

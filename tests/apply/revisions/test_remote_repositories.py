@@ -10,7 +10,7 @@ import pytest
 
 from kagent_render.git.remote import RemoteRepository
 from kagent_render.net import FetchContext, SizeLimits, Timeouts
-from tests.apply.revisions.world import PAIRS, Served, Upstream, edition, lock_of
+from tests.apply.revisions.world import PAIRS, IndexHarness, Upstream, edition, lock_of
 from tests.artifacts.git.backend import git_backend
 from tests.artifacts.git.conftest import no_settings
 from tests.artifacts.git.test_access import answering, helper
@@ -29,8 +29,10 @@ def upstream_in(tmp_path: Path, object_format: str = "sha1") -> Upstream:
     return Upstream.make(tmp_path / "served" / "r", object_format)
 
 
-def remote(url: str, place: Path, ref: str = "main", context: FetchContext | None = None) -> Served:
-    return Served(RemoteRepository(f"{url}/r", ref, context or FetchContext(timeouts=TIMEOUTS)), place)
+def remote(url: str, location: Path, ref: str = "main", context: FetchContext | None = None) -> IndexHarness:
+    return IndexHarness(
+        RemoteRepository(f"{url}/r", ref, context or FetchContext(timeouts=TIMEOUTS)), location
+    )
 
 
 @contextmanager
@@ -64,7 +66,7 @@ def test_follows_commits(kind: str, tmp_path: Path) -> None:
     editions = [edition(number) for number in (1, 2, 3)]
     first = upstream.commit(editions[0])
     with served_by(upstream, version_2=version_2) as server:
-        running = remote(server.url, tmp_path / "kept").refresh()
+        running = remote(server.url, tmp_path / "cache").refresh()
         assert (running.index.problem(), running.serving(*editions)) == ("", dict.fromkeys(PAIRS, 0))
         upstream.commit({"README": b"other"})
         upstream.commit({**editions[1], lock_of("researcher"): b"broken"})
@@ -87,7 +89,7 @@ def test_unchanged_ref_fetches_no_objects(tmp_path: Path) -> None:
     upstream.git("config", "uploadpack.allowFilter", "true")
     upstream.commit(edition(1))
     with served_by(upstream) as server:
-        running = remote(server.url, tmp_path / "kept").refresh()
+        running = remote(server.url, tmp_path / "cache").refresh()
         before = len(sizes(server))
         running.refresh()
         assert len(sizes(server)) == before + 1  # Only the ref listing.
@@ -98,11 +100,11 @@ def test_fetches_only_changed_objects(tmp_path: Path) -> None:
     upstream.git("config", "uploadpack.allowFilter", "true")
     upstream.commit(edition(1))
     with served_by(upstream) as server:
-        running = remote(server.url, tmp_path / "kept").refresh()
+        running = remote(server.url, tmp_path / "cache").refresh()
         assert running.serving(edition(1)) == dict.fromkeys(PAIRS, 0)
         changed = {path: data for path, data in edition(2).items() if "incident-reviewer/" in path}
-        kept = {path: data for path, data in edition(1).items() if "incident-reviewer/" not in path}
-        upstream.commit({**kept, **changed})
+        retained = {path: data for path, data in edition(1).items() if "incident-reviewer/" not in path}
+        upstream.commit({**retained, **changed})
         assert running.refresh().serving(edition(1), edition(2))["reviewer"] == 1
         trees, files = (request.body for request in server.requests[-2:])
         assert trees.count(b"have ") == trees.count(b"want ") == 1
@@ -117,7 +119,7 @@ def test_resolves_ref(ref: str, version_2: bool, tmp_path: Path) -> None:
     upstream.git("-c", "user.name=t", "-c", "user.email=t@example.com", "tag", "-am", "x", "v1", "main")
     upstream.git("tag", "light", "main")
     with served_by(upstream, version_2=version_2) as server:
-        running = remote(server.url, tmp_path / "kept", ref).refresh()
+        running = remote(server.url, tmp_path / "cache", ref).refresh()
         assert (running.index.problem(), running.index.commit) == ("", newest)
         assert running.serving(edition(1)) == dict.fromkeys(PAIRS, 0)
 
@@ -126,19 +128,19 @@ def test_recovers_after_server_outage(tmp_path: Path) -> None:
     upstream = upstream_in(tmp_path)
     upstream.commit(edition(1))
     with served_by(upstream) as server:
-        running = remote(server.url, tmp_path / "kept").refresh()
+        running = remote(server.url, tmp_path / "cache").refresh()
         honest = server.answer
         upstream.commit(edition(2))
         server.answer = lambda request: request.reply(b"down", 503)
         assert running.refresh().serving(edition(1)) == dict.fromkeys(PAIRS, 0)
         assert "the server answered 503" in running.index.problem()
-        restarted = remote(server.url, tmp_path / "kept").refresh()
+        restarted = remote(server.url, tmp_path / "cache").refresh()
         assert restarted.serving(edition(1)) == dict.fromkeys(PAIRS, 0)
         server.answer = honest
         for served in (running, restarted):
             assert served.refresh().serving(edition(1), edition(2)) == dict.fromkeys(PAIRS, 1)
             assert served.index.problem() == ""
-    restarted = remote(server.url, tmp_path / "kept").refresh()
+    restarted = remote(server.url, tmp_path / "cache").refresh()
     assert restarted.serving(edition(1), edition(2)) == dict.fromkeys(PAIRS, 1)
     assert "the connection failed" in restarted.index.problem()
 
@@ -173,10 +175,10 @@ def test_keeps_serving_when_server_misbehaves(case: str, tmp_path: Path) -> None
     upstream.commit(edition(1))
     with served_by(upstream) as server:
         context = FetchContext(timeouts=QUICK if case == "silence" else TIMEOUTS)
-        first = remote(server.url, tmp_path / "kept").refresh()
+        first = remote(server.url, tmp_path / "cache").refresh()
         upstream.commit(edition(2))
         server.answer = HOSTILE.get(case) or cut_off(server.answer)
-        for running in (first, remote(server.url, tmp_path / "kept", context=context)):
+        for running in (first, remote(server.url, tmp_path / "cache", context=context)):
             assert running.refresh().serving(edition(1)) == dict.fromkeys(PAIRS, 0)
             assert running.index.problem().startswith("`main` of `http://127.0.0.1:")
             assert running.index.problem().isprintable()
@@ -186,7 +188,7 @@ def test_reports_deleted_ref(tmp_path: Path) -> None:
     upstream = upstream_in(tmp_path)
     upstream.commit(edition(1))
     with served_by(upstream) as server:
-        running = remote(server.url, tmp_path / "kept").refresh()
+        running = remote(server.url, tmp_path / "cache").refresh()
         upstream.git("update-ref", "-d", "refs/heads/main")
         assert running.refresh().serving(edition(1)) == dict.fromkeys(PAIRS, 0)
         assert running.index.problem() == f"`main` of `{server.url}/r` does not exist"
@@ -196,7 +198,7 @@ def test_uses_git_credential_helper_without_leaking_secrets(tmp_path: Path) -> N
     upstream = upstream_in(tmp_path)
     upstream.commit(edition(1))
     with served_by(upstream, login=LOGIN) as server:
-        running = remote(server.url, tmp_path / "kept").refresh()
+        running = remote(server.url, tmp_path / "cache").refresh()
         assert "asks for credentials" in running.index.problem()
         helper(tmp_path, answering("reader:wrong-secret"))
         assert "refused the credentials" in running.refresh().index.problem()
@@ -211,7 +213,7 @@ def test_rejects_oversized_repository(tmp_path: Path) -> None:
     upstream.commit({**edition(1), "large": bytes(range(256)) * 40_000, "noise": str(hash("x")).encode()})
     context = FetchContext(SizeLimits(content=1 << 20, archive=1 << 20), TIMEOUTS)
     with served_by(upstream) as server:
-        running = remote(server.url, tmp_path / "kept", context=context).refresh()
+        running = remote(server.url, tmp_path / "cache", context=context).refresh()
         assert "larger than 1 MiB" in running.index.problem()
         upstream.git("config", "uploadpack.allowFilter", "true")
         assert running.refresh().serving(edition(1)) == dict.fromkeys(PAIRS, 0)

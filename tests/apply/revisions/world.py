@@ -43,8 +43,8 @@ def lock_of(name: str) -> str:
 @functools.cache
 def edition(number: int, example: str = "incident") -> Mapping[str, bytes]:
     """Render an example with `number` in its prompts, so that each edition has distinct revisions."""
-    with tempfile.TemporaryDirectory() as place:
-        root = Path(place) / "agents"
+    with tempfile.TemporaryDirectory() as location:
+        root = Path(location) / "agents"
         files = tree(REPOSITORY / "examples" / example)
         for path, data in files.items():
             if not path.startswith("rendered/"):
@@ -79,10 +79,12 @@ class Upstream:
     directory: Path
 
     @classmethod
-    def make(cls, place: Path, object_format: str = "sha1") -> Upstream:
-        place.mkdir(parents=True)
-        git(place, "init", "--quiet", "--bare", f"--object-format={object_format}", "--initial-branch=main")
-        return cls(place)
+    def make(cls, location: Path, object_format: str = "sha1") -> Upstream:
+        location.mkdir(parents=True)
+        git(
+            location, "init", "--quiet", "--bare", f"--object-format={object_format}", "--initial-branch=main"
+        )
+        return cls(location)
 
     def git(self, *arguments: str, stdin: bytes = b"") -> str:
         return git(self.directory, *arguments, stdin=stdin).decode().strip()
@@ -95,9 +97,9 @@ class Upstream:
         head = b"commit refs/import\ncommitter T <t@example.com> 1700000000 +0000\ndata 1\nx\n"
         entries = b"".join(_entry(path, content) for path, content in files.items())
         self.git("fast-import", "--quiet", "--force", stdin=head + before + b"deleteall\n" + entries)
-        made = self.git("rev-parse", "refs/import")
-        self.git("update-ref", f"refs/heads/{branch}", made)
-        return made
+        created = self.git("rev-parse", "refs/import")
+        self.git("update-ref", f"refs/heads/{branch}", created)
+        return created
 
     def tip(self, branch: str = "main") -> str:
         return self.git("for-each-ref", "--format=%(objectname)", f"refs/heads/{branch}")
@@ -120,10 +122,10 @@ class Substrate:
 
     answers: dict[str, bool | Exception] = field(default_factory=dict)
     default: bool | Exception = True
-    asked: list[str] = field(default_factory=list)
+    calls: list[str] = field(default_factory=list)
 
     def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
-        self.asked.append(revision.revision)
+        self.calls.append(revision.revision)
         answer = self.answers.get(revision.revision, self.default)
         if isinstance(answer, Exception):
             raise answer
@@ -141,19 +143,19 @@ class Clock:
 
 
 @dataclass
-class Served:
+class IndexHarness:
     """A revision index that records its events and counts its polls. `restart` reuses the cache."""
 
     repository: Repository
-    kept: Path
+    cache: Path
     substrate: Substrate = field(default_factory=Substrate)
     clock: Clock = field(default_factory=Clock)
     events: list[RevisionEvent] = field(default_factory=list)
     reads: int = 0
 
     def __post_init__(self) -> None:
-        kept = RevisionCache(self.kept)
-        self.index = RevisionIndex(self.repository, self.substrate, kept, self._note, clock=self.clock)
+        cache = RevisionCache(self.cache)
+        self.index = RevisionIndex(self.repository, self.substrate, cache, self._note, clock=self.clock)
 
     def _note(self, event: RevisionEvent) -> None:
         if isinstance(event, RefRead):
@@ -161,12 +163,12 @@ class Served:
         else:
             self.events.append(event)
 
-    def refresh(self) -> Served:
+    def refresh(self) -> IndexHarness:
         self.index.refresh()
         return self
 
-    def restart(self, repository: Repository | None = None) -> Served:
-        return Served(repository or self.repository, self.kept)
+    def restart(self, repository: Repository | None = None) -> IndexHarness:
+        return IndexHarness(repository or self.repository, self.cache)
 
     def serving(self, *editions: Mapping[str, bytes]) -> dict[str, int | None]:
         """Return the index in `editions` that each pair serves, or None if it is not served."""
@@ -184,8 +186,8 @@ class Served:
         return statuses[agent(name)].problem if agent(name) in statuses else "not listed"
 
 
-def local(upstream: Upstream, place: Path, ref: str = "main") -> Served:
-    return Served(LocalRepository(upstream.directory, ref), place)
+def local(upstream: Upstream, location: Path, ref: str = "main") -> IndexHarness:
+    return IndexHarness(LocalRepository(upstream.directory, ref), location)
 
 
 Edit = Callable[[dict[str, bytes | Node]], None]

@@ -16,11 +16,11 @@ def _message(*texts: str, task_id: str = "", context_id: str = "") -> a2a_pb2.Me
 
 
 @pytest.mark.parametrize(
-    ("texts", "said"), [((), ""), (("a",), "a"), (("a", "é\n"), "a\né\n"), (("", ""), "\n")], ids=str
+    ("texts", "expected_text"), [((), ""), (("a",), "a"), (("a", "é\n"), "a\né\n"), (("", ""), "\n")], ids=str
 )
-def test_task_echoes_message_text(texts: tuple[str, ...], said: str) -> None:
+def test_task_echoes_message_text(texts: tuple[str, ...], expected_text: str) -> None:
     task = echo_task(_message(*texts))
-    assert [part.text for artifact in task.artifacts for part in artifact.parts] == [said]
+    assert [part.text for artifact in task.artifacts for part in artifact.parts] == [expected_text]
     assert task.status.state == a2a_pb2.TASK_STATE_COMPLETED
     assert (task.history[0].task_id, task.history[0].context_id) == (task.id, task.context_id)
 
@@ -34,8 +34,8 @@ def test_task_reuses_or_generates_ids() -> None:
 
 def test_events_reconstruct_task() -> None:
     task = echo_task(_message("a"))
-    begun, artifact, ended = task_events(task)
-    rebuilt = begun.task
+    started, artifact, ended = task_events(task)
+    rebuilt = started.task
     assert rebuilt.status.state == a2a_pb2.TASK_STATE_WORKING
     rebuilt.artifacts.append(artifact.artifact_update.artifact)
     rebuilt.status.CopyFrom(ended.status_update.status)

@@ -39,7 +39,7 @@ def store(url: str) -> Iterator[Store]:
 
 
 @pytest.fixture
-def another(url: str, store: Store) -> Iterator[Callable[[], Store]]:
+def open_peer(url: str, store: Store) -> Iterator[Callable[[], Store]]:
     """Return a factory for more stores on the same database. With SQLite it reuses the first store."""
     opened: list[Store] = []
 

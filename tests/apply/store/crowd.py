@@ -9,7 +9,7 @@ from sqlalchemy import Connection, insert
 
 from kagent_apply.model.instance import State
 from kagent_apply.store.schema import INSTANCE, LISTING, immutable_values, listing_keys, mutable_values
-from tests.apply.store.values import instance, revision, stand
+from tests.apply.store.values import instance, revision, with_state
 
 RARE = 60
 """Number of instances with the rare label, regardless of the total."""
@@ -32,7 +32,7 @@ def fill(connection: Connection, count: int) -> None:
         found = str(UUID(int=number << 64 | 1))
         creator = "ann" if number % 3 else "bob"
         new = instance(revision(labels=labels(number, count)), creator=creator, instance_id=found)
-        new = stand(new, State.READY)
+        new = with_state(new, State.READY)
         values = {**immutable_values(new), **mutable_values(new), "revision_key": None}
         rows.append({**values, "version": 0, "holder": None, "held_until": 0.0})
         entries += [{"key": key, "instance": found} for key in listing_keys(new)]

@@ -59,16 +59,16 @@ def driver(database: SQLiteDatabase) -> sqlite3.Connection:
 
 def run_as_batch(database: SQLiteDatabase, works: list[Work[int]]) -> list[Future[int]]:
     """Queue writes behind a blocking one so that they form a single batch."""
-    begun, may_end = threading.Event(), threading.Event()
+    started, may_end = threading.Event(), threading.Event()
 
-    def hold(connection: Connection) -> int:
-        begun.set()
+    def block(connection: Connection) -> int:
+        started.set()
         assert may_end.wait(60)
         return 0
 
     with ThreadPoolExecutor(len(works) + 1) as pool:
-        first = pool.submit(database.write, hold)
-        assert begun.wait(60)
+        first = pool.submit(database.write, block)
+        assert started.wait(60)
         others = [pool.submit(database.write, work) for work in works]
         while database.commits.waiting < len(works):
             threading.Event().wait(0.001)
@@ -126,7 +126,7 @@ def test_recovers_from_full_disk(database: SQLiteDatabase) -> None:
     limit(pages + 1)
     results = run_as_batch(database, [insert(1), fill, insert(2)])
     assert isinstance(results[2].exception(), StoreError)
-    outcomes = {number: results[place].exception() for number, place in ((1, 1), (2, 3))}
+    outcomes = {number: results[index].exception() for number, index in ((1, 1), (2, 3))}
     limit(1_000_000)
     assert stored(database) == [number for number, error in outcomes.items() if error is None]
     assert database.write(insert(3)) == 3

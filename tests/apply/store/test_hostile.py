@@ -10,7 +10,7 @@ import pytest
 from kagent_apply.model.instance import InstanceName
 from kagent_apply.model.requests import Page, ShareName
 from kagent_apply.store.interface import LeaseRequest, Store, StoreError
-from tests.apply.store.values import FIRST_PAGE, HOLD, delete, instance, name, revision, share
+from tests.apply.store.values import FIRST_PAGE, LEASE, delete, instance, name, revision, share
 
 STORABLE = {
     "quotes": """'; DROP TABLE instance; --"\\""",
@@ -37,10 +37,10 @@ def test_hostile_text_round_trips(store: Store, text: str) -> None:
     assert store.find_by_request(text, "payments", text or "r") == found
     assert store.instances("payments", text, {text: text, "team": text}, FIRST_PAGE) == [found]
     assert store.instances("payments", text + " ", {}, FIRST_PAGE) == []
-    kept = share(found, b"1", creator=text)
-    assert store.add_share(kept)
-    assert store.share(b"1") == kept
-    assert store.revoke_share(ShareName("payments", kept.id), text)
+    saved_share = share(found, b"1", creator=text)
+    assert store.add_share(saved_share)
+    assert store.share(b"1") == saved_share
+    assert store.revoke_share(ShareName("payments", saved_share.id), text)
     assert store.release(text) == 1
     assert delete(store, found) is not None
     assert store.instances("payments", text, {}, FIRST_PAGE) == []
@@ -51,16 +51,16 @@ def test_hostile_text_round_trips(store: Store, text: str) -> None:
 def test_both_databases_reject_unstorable_text(store: Store, field: str, text: str) -> None:
     new = instance(creator=text) if field == "creator" else instance(request_id=text)
     with pytest.raises(StoreError, match="null character"):
-        store.reserve(new, revision(), HOLD)
+        store.reserve(new, revision(), LEASE)
     assert store.instance(name(new)) is None
-    assert store.reserve(instance(), revision(), HOLD)
+    assert store.reserve(instance(), revision(), LEASE)
 
 
 @pytest.mark.parametrize("text", UNSTORABLE.values(), ids=list(UNSTORABLE))
 def test_json_labels_accept_unstorable_text(store: Store, text: str) -> None:
     prepared = revision(labels={"team": text})
     new = instance(prepared)
-    assert store.reserve(new, prepared, HOLD)
+    assert store.reserve(new, prepared, LEASE)
     assert [one.id for one in store.instances("payments", None, {"team": text}, FIRST_PAGE)] == [new.id]
     assert store.revision(new.agent, new.revision) == prepared
 
@@ -75,9 +75,11 @@ QUERIES: list[Callable[[Store, str], object]] = [
 
 
 @pytest.mark.parametrize("text", UNSTORABLE.values(), ids=list(UNSTORABLE))
-@pytest.mark.parametrize("ask", QUERIES)
-def test_queries_reject_unstorable_text(store: Store, ask: Callable[[Store, str], object], text: str) -> None:
-    with pytest.raises(StoreError) as refused:
-        ask(store, text)
-    assert text not in str(refused.value)
+@pytest.mark.parametrize("run_query", QUERIES)
+def test_queries_reject_unstorable_text(
+    store: Store, run_query: Callable[[Store, str], object], text: str
+) -> None:
+    with pytest.raises(StoreError) as raised:
+        run_query(store, text)
+    assert text not in str(raised.value)
     store.ping()

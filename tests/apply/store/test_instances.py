@@ -28,31 +28,31 @@ from tests.apply.store.values import (
     AGENT,
     FIRST,
     FIRST_PAGE,
-    HOLD,
+    LEASE,
     NOON,
     SECOND,
     delete,
+    insert_creating,
+    insert_ready,
     instance,
     name,
     new_id,
-    ready,
-    reserved,
     revision,
     share,
-    stand,
+    with_state,
 )
 
 
 def test_reserve_stores_instance_with_lease(store: Store) -> None:
     new = instance()
-    assert store.reserve(new, revision(), HOLD)
+    assert store.reserve(new, revision(), LEASE)
     assert store.instance(name(new)) == replace(new, lease=Lease("here"))
     assert store.find_by_request("ann", "payments", new.request_id) == store.instance(name(new))
 
 
 def test_data_survives_reopening(url: str) -> None:
     store = open_store(url)
-    found = ready(store)
+    found = insert_ready(store)
     store.close()
     store = open_store(url)
     assert store.instance(name(found)) == found
@@ -60,10 +60,10 @@ def test_data_survives_reopening(url: str) -> None:
     store.close()
 
 
-@pytest.mark.parametrize("asked", [InstanceName("other", ""), InstanceName("payments", ABSENT)])
-def test_lookup_requires_matching_namespace_and_id(store: Store, asked: InstanceName) -> None:
-    found = reserved(store)
-    assert store.instance(replace(asked, id=asked.id or found.id)) is None
+@pytest.mark.parametrize("query", [InstanceName("other", ""), InstanceName("payments", ABSENT)])
+def test_lookup_requires_matching_namespace_and_id(store: Store, query: InstanceName) -> None:
+    found = insert_creating(store)
+    assert store.instance(replace(query, id=query.id or found.id)) is None
 
 
 @pytest.mark.parametrize(
@@ -79,26 +79,26 @@ def test_lookup_requires_matching_namespace_and_id(store: Store, asked: Instance
 def test_request_id_is_unique_per_creator_and_namespace(
     store: Store, creator: str, namespace: str, request_id: str, taken: bool
 ) -> None:
-    assert store.reserve(instance(request_id="once"), revision(), HOLD)
+    assert store.reserve(instance(request_id="once"), revision(), LEASE)
     there = revision(agent=replace(AGENT, namespace=namespace))
     new = instance(there, creator=creator, request_id=request_id)
     assert (store.find_by_request(creator, namespace, request_id) is not None) == taken
-    assert store.reserve(new, there, HOLD) != taken
+    assert store.reserve(new, there, LEASE) != taken
     assert (store.instance(name(new)) is None) == taken
 
 
 def test_request_id_stays_used_after_deletion(store: Store) -> None:
-    found = ready(store)
+    found = insert_ready(store)
     delete(store, found)
-    assert not store.reserve(instance(request_id=found.request_id), revision(), HOLD)
+    assert not store.reserve(instance(request_id=found.request_id), revision(), LEASE)
     tombstone = store.find_by_request("ann", "payments", found.request_id)
     assert tombstone is not None
     assert tombstone.status.state is State.DELETED
 
 
 def test_duplicate_request_id_stores_nothing(store: Store) -> None:
-    found = reserved(store)
-    assert not store.reserve(instance(revision(SECOND), request_id=found.request_id), revision(SECOND), HOLD)
+    found = insert_creating(store)
+    assert not store.reserve(instance(revision(SECOND), request_id=found.request_id), revision(SECOND), LEASE)
     assert store.revision(AGENT, SECOND) is None
     assert [one.id for one in store.instances("payments", None, {}, FIRST_PAGE)] == [found.id]
 
@@ -116,30 +116,30 @@ STATUSES = [
 ]
 
 
-@pytest.mark.parametrize("standing", STATUSES, ids=lambda found: found.state.name)
-def test_replace_stores_all_mutable_fields(store: Store, standing: LifecycleStatus) -> None:
-    before = reserved(store)
+@pytest.mark.parametrize("status", STATUSES, ids=lambda found: found.state.name)
+def test_replace_stores_all_mutable_fields(store: Store, status: LifecycleStatus) -> None:
+    before = insert_creating(store)
     members = (
         replace(before.members[0], uid="u-1", progress=MemberProgress.FENCED),
         Member("find/logs", "an actor", "a template", progress=MemberProgress.DELETED),
     )
     later = NOON + timedelta(microseconds=1)
-    after = replace(before, status=standing, members=members, updated_at=later)
+    after = replace(before, status=status, members=members, updated_at=later)
     stored = store.replace(before, after, LeaseRequest("there", 60.0))
     assert stored == replace(after, version=before.version + 1, lease=Lease("there"))
     assert store.instance(name(before)) == stored
 
 
 def test_replace_with_stale_version_changes_nothing(store: Store) -> None:
-    before = reserved(store)
-    after = store.replace(before, stand(before, State.READY), None)
-    assert store.replace(before, stand(before, State.FAILED), HOLD) is None
+    before = insert_creating(store)
+    after = store.replace(before, with_state(before, State.READY), None)
+    assert store.replace(before, with_state(before, State.FAILED), LEASE) is None
     assert store.instance(name(before)) == after
 
 
 def test_replace_does_not_insert(store: Store) -> None:
     new = instance()
-    assert store.replace(new, stand(new, State.READY), None) is None
+    assert store.replace(new, with_state(new, State.READY), None) is None
     assert store.instance(name(new)) is None
 
 
@@ -158,14 +158,14 @@ IMMUTABLE_CHANGES = [
 def test_replace_rejects_change_to_immutable_field(
     store: Store, change: Callable[[Instance], Instance]
 ) -> None:
-    before = reserved(store)
+    before = insert_creating(store)
     with pytest.raises(ValueError, match="immutable"):
         store.replace(before, change(before), None)
     assert store.instance(name(before)) == before
 
 
-def test_one_concurrent_replace_wins(store: Store, another: Callable[[], Store]) -> None:
-    before, stores = reserved(store), [store, another()]
+def test_one_concurrent_replace_wins(store: Store, open_peer: Callable[[], Store]) -> None:
+    before, stores = insert_creating(store), [store, open_peer()]
 
     def attempt(number: int) -> bool:
         after = replace(before, status=replace(before.status, claim=number))
@@ -175,11 +175,11 @@ def test_one_concurrent_replace_wins(store: Store, another: Callable[[], Store])
         assert sum(pool.map(attempt, range(100))) == 1
 
 
-def test_one_concurrent_reserve_wins(store: Store, another: Callable[[], Store]) -> None:
-    stores = [store, another()]
+def test_one_concurrent_reserve_wins(store: Store, open_peer: Callable[[], Store]) -> None:
+    stores = [store, open_peer()]
     new = [instance(request_id="once") for _ in range(60)]
     with ThreadPoolExecutor(16) as pool:
-        won = list(pool.map(lambda n: stores[n % 2].reserve(new[n], revision(), HOLD), range(60)))
+        won = list(pool.map(lambda n: stores[n % 2].reserve(new[n], revision(), LEASE), range(60)))
     assert won.count(True) == 1
     found = store.find_by_request("ann", "payments", "once")
     assert found is not None
@@ -189,7 +189,7 @@ def test_one_concurrent_reserve_wins(store: Store, another: Callable[[], Store])
 def test_timestamps_are_returned_in_utc(store: Store) -> None:
     tokyo = datetime(2026, 1, 1, 3, 4, 5, 678901, tzinfo=timezone(timedelta(hours=9)))
     new = instance(at=tokyo)
-    store.reserve(new, revision(), HOLD)
+    store.reserve(new, revision(), LEASE)
     found = store.instance(name(new))
     assert found is not None
     assert found.created_at == tokyo
@@ -198,28 +198,28 @@ def test_timestamps_are_returned_in_utc(store: Store) -> None:
 
 def test_rejects_naive_timestamp(store: Store) -> None:
     with pytest.raises((ValueError, StoreError)):
-        store.reserve(instance(at=datetime(2026, 1, 1)), revision(), HOLD)
+        store.reserve(instance(at=datetime(2026, 1, 1)), revision(), LEASE)
     assert not store.instances("payments", None, {}, FIRST_PAGE)
 
 
 def test_deleted_instance_cannot_be_restored(store: Store) -> None:
-    tombstone = delete(store, ready(store))
+    tombstone = delete(store, insert_ready(store))
     assert tombstone is not None
     with pytest.raises(ValueError, match="deleted instance"):
-        store.replace(tombstone, stand(tombstone, State.READY), None)
+        store.replace(tombstone, with_state(tombstone, State.READY), None)
     assert store.instance(name(tombstone)) == tombstone
 
 
 def test_deletion_removes_shares(store: Store) -> None:
-    found, other = ready(store), ready(store)
-    kept = share(other, b"2")
+    found, other = insert_ready(store), insert_ready(store)
+    saved_share = share(other, b"2")
     assert store.add_share(share(found, b"1"))
-    assert store.add_share(kept)
+    assert store.add_share(saved_share)
     delete(store, found)
     assert not store.shares(name(found), FIRST_PAGE)
     assert store.share(b"1") is None
     assert not store.add_share(share(found, b"3"))
-    assert store.shares(name(other), FIRST_PAGE) == [kept]
+    assert store.shares(name(other), FIRST_PAGE) == [saved_share]
 
 
 def test_ping_succeeds(store: Store) -> None:
@@ -228,9 +228,9 @@ def test_ping_succeeds(store: Store) -> None:
 
 def test_counts_instances_by_state(store: SqlStore) -> None:
     assert store.counts() == {}
-    ready(store)
-    gone = ready(store, creator="bea")
-    reserved(store)
+    insert_ready(store)
+    gone = insert_ready(store, creator="bea")
+    insert_creating(store)
     assert store.counts() == {State.READY: 2, State.CREATING: 1}
     assert delete(store, gone)
     assert store.counts() == {State.READY: 1, State.CREATING: 1}

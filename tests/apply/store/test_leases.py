@@ -13,7 +13,15 @@ import pytest
 from kagent_apply.model.instance import Instance, Lease, Operation, State
 from kagent_apply.store.interface import LeaseRequest, Store
 from kagent_apply.store.sql import open_store
-from tests.apply.store.values import HOLD, instance, name, ready, reserved, revision, stand
+from tests.apply.store.values import (
+    LEASE,
+    insert_creating,
+    insert_ready,
+    instance,
+    name,
+    revision,
+    with_state,
+)
 
 EXPIRED_LEASE = LeaseRequest("here", 0.0)
 
@@ -27,17 +35,17 @@ def test_lease_expires_by_database_clock(store: Store) -> None:
     assert store.list_orphaned(10) == [name(new)]
 
 
-@pytest.mark.parametrize(("hold", "lapsed"), [(HOLD, False), (EXPIRED_LEASE, True)])
-def test_replace_returns_same_lease_as_read(store: Store, hold: LeaseRequest, lapsed: bool) -> None:
-    before = reserved(store)
-    stored = store.replace(before, before, hold)
+@pytest.mark.parametrize(("lease_request", "expired"), [(LEASE, False), (EXPIRED_LEASE, True)])
+def test_replace_returns_same_lease_as_read(store: Store, lease_request: LeaseRequest, expired: bool) -> None:
+    before = insert_creating(store)
+    stored = store.replace(before, before, lease_request)
     assert stored is not None
-    assert stored.lease == Lease("here", lapsed)
+    assert stored.lease == Lease("here", expired)
     assert store.instance(name(before)) == stored
 
 
 def test_replace_without_lease_request_releases_lease(store: Store) -> None:
-    before = reserved(store)
+    before = insert_creating(store)
     stored = store.replace(before, before, None)
     assert stored is not None
     assert stored.lease is None
@@ -45,7 +53,7 @@ def test_replace_without_lease_request_releases_lease(store: Store) -> None:
 
 
 def test_idle_instance_is_not_orphaned(store: Store) -> None:
-    ready(store)
+    insert_ready(store)
     assert store.list_orphaned(10) == []
 
 
@@ -67,7 +75,7 @@ def _reserve_expired(store: Store) -> Instance:
 
 def test_renewal_increments_version(store: Store) -> None:
     found = _reserve_expired(store)
-    renewed = store.renew(found, HOLD)
+    renewed = store.renew(found, LEASE)
     assert renewed == replace(found, version=found.version + 1, lease=Lease("here"))
     assert store.instance(name(found)) == renewed
     assert store.list_orphaned(10) == []
@@ -75,47 +83,47 @@ def test_renewal_increments_version(store: Store) -> None:
 
 def test_renewal_prevents_takeover_based_on_stale_read(store: Store) -> None:
     seen = _reserve_expired(store)
-    renewed = store.renew(seen, HOLD)
+    renewed = store.renew(seen, LEASE)
     assert store.replace(seen, seen, LeaseRequest("there", 60.0)) is None
     assert store.renew(seen, LeaseRequest("there", 60.0)) is None
     assert store.instance(name(seen)) == renewed
 
 
-def test_one_concurrent_renewal_or_takeover_wins(store: Store, another: Callable[[], Store]) -> None:
-    stores = [store, another()]
+def test_one_concurrent_renewal_or_takeover_wins(store: Store, open_peer: Callable[[], Store]) -> None:
+    stores = [store, open_peer()]
     with ThreadPoolExecutor(8) as pool:
         for _ in range(10):
             seen = _reserve_expired(store)
-            asked = [
-                partial(stores[place % 2].renew, seen, HOLD)
-                if place % 4 < 2
-                else partial(stores[place % 2].replace, seen, seen, LeaseRequest(f"there-{place}", 60.0))
-                for place in range(8)
+            query = [
+                partial(stores[index % 2].renew, seen, LEASE)
+                if index % 4 < 2
+                else partial(stores[index % 2].replace, seen, seen, LeaseRequest(f"there-{index}", 60.0))
+                for index in range(8)
             ]
-            given = [done.result() for done in [pool.submit(one) for one in asked]]
-            assert [one for one in given if one is not None] == [store.instance(name(seen))]
+            results = [done.result() for done in [pool.submit(one) for one in query]]
+            assert [one for one in results if one is not None] == [store.instance(name(seen))]
 
 
 def test_stale_version_cannot_be_renewed(store: Store) -> None:
-    before = reserved(store)
-    after = store.replace(before, stand(before, State.READY, Operation.SUSPEND), None)
-    assert not store.renew(before, HOLD)
+    before = insert_creating(store)
+    after = store.replace(before, with_state(before, State.READY, Operation.SUSPEND), None)
+    assert not store.renew(before, LEASE)
     assert store.instance(name(before)) == after
 
 
 @pytest.mark.parametrize(
     ("first", "second", "renewed"),
     [
-        (HOLD, LeaseRequest("there", 60.0), False),
+        (LEASE, LeaseRequest("there", 60.0), False),
         (EXPIRED_LEASE, LeaseRequest("there", 60.0), True),
         (None, LeaseRequest("there", 60.0), True),
-        (HOLD, HOLD, True),
+        (LEASE, LEASE, True),
     ],
 )
 def test_valid_lease_cannot_be_taken_over(
     store: Store, first: LeaseRequest | None, second: LeaseRequest, renewed: bool
 ) -> None:
-    before = reserved(store)
+    before = insert_creating(store)
     stored = store.replace(before, before, first)
     assert stored is not None
     assert (store.renew(stored, second) is not None) == renewed
@@ -125,21 +133,21 @@ def test_valid_lease_cannot_be_taken_over(
 
 
 def test_release_affects_only_given_holder(store: Store) -> None:
-    mine, theirs = [instance(), instance()], instance()
-    for one in mine:
-        store.reserve(one, revision(), HOLD)
+    own, theirs = [instance(), instance()], instance()
+    for one in own:
+        store.reserve(one, revision(), LEASE)
     store.reserve(theirs, revision(), LeaseRequest("there", 60.0))
     assert store.release("here") == 2
     assert store.release("here") == 0
-    assert set(store.list_orphaned(10)) == {name(one) for one in mine}
-    found = store.instance(name(mine[0]))
-    assert found == mine[0]
+    assert set(store.list_orphaned(10)) == {name(one) for one in own}
+    found = store.instance(name(own[0]))
+    assert found == own[0]
 
 
 def test_reopening_sqlite_releases_all_leases(tmp_path: Path) -> None:
     url = f"sqlite:///{tmp_path / 'store.db'}"
     store = open_store(url)
-    found = reserved(store)
+    found = insert_creating(store)
     store.close()
     store = open_store(url)
     assert store.list_orphaned(10) == [name(found)]

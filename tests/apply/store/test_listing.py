@@ -10,7 +10,7 @@ import pytest
 from kagent_apply.model.instance import Instance
 from kagent_apply.model.requests import Page
 from kagent_apply.store.interface import Store
-from tests.apply.store.values import ABSENT, FIRST_PAGE, delete, ready, revision
+from tests.apply.store.values import ABSENT, FIRST_PAGE, delete, insert_ready, revision
 
 SETS: list[dict[str, str]] = [
     {},
@@ -27,10 +27,10 @@ SETS: list[dict[str, str]] = [
 def stored(store: Store) -> list[Instance]:
     """Store instances for each creator and label set, plus a deleted one. Return the live ones by ID."""
     found = [
-        ready(store, revision(labels=labels), creator)
+        insert_ready(store, revision(labels=labels), creator)
         for labels, creator in itertools.product(SETS, ("ann", "bob"))
     ]
-    deleted = ready(store, revision(labels=SETS[3]))
+    deleted = insert_ready(store, revision(labels=SETS[3]))
     delete(store, deleted)
     return sorted(found, key=lambda one: one.id)
 

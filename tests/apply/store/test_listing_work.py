@@ -55,8 +55,8 @@ def steps(database: SQLiteDatabase, count: int) -> list[int]:
 @pytest.mark.process
 def test_sqlite_page_cost_is_constant(tmp_path: Path) -> None:
     few, many = open_sqlite(tmp_path / "few.db"), open_sqlite(tmp_path / "many.db")
-    for asked, less, more in zip(QUERIES, steps(few, 3000), steps(many, 9000), strict=True):
-        assert more < 1.3 * less + 200, asked
+    for query, less, more in zip(QUERIES, steps(few, 3000), steps(many, 9000), strict=True):
+        assert more < 1.3 * less + 200, query
     few.close()
     many.close()
 

@@ -17,7 +17,7 @@ from sqlalchemy.types import TypeEngine
 from kagent_apply.store.interface import StoreOpenError
 from kagent_apply.store.schema import METADATA
 from kagent_apply.store.sql import open_store
-from tests.apply.store.values import name, reserved
+from tests.apply.store.values import insert_creating, name
 from tests.postgresql import PostgreSQL
 
 
@@ -54,7 +54,7 @@ def kind(column: TypeEngine[Any], connection: Connection) -> str:
 
 def test_newer_schema_is_rejected_and_unchanged(url: str) -> None:
     store = open_store(url)
-    found = reserved(store)
+    found = insert_creating(store)
     store.close()
     with connected(url) as connection:
         connection.execute(text("UPDATE alembic_version SET version_num = '9999'"))
@@ -80,7 +80,7 @@ def test_concurrent_startups_migrate_once(postgresql_server: PostgreSQL) -> None
     url = postgresql_server.fresh_database()
     with ThreadPoolExecutor(6) as pool:
         stores = list(pool.map(lambda _: open_store(url), range(6)))
-    found = reserved(stores[0])
+    found = insert_creating(stores[0])
     assert all(store.instance(name(found)) for store in stores)
     for store in stores:
         store.close()

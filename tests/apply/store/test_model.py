@@ -62,51 +62,57 @@ class StoreMachine(RuleBasedStateMachine):
         request=st.sampled_from("abcdef"),
         digest=st.sampled_from([FIRST, SECOND]),
         labels=LABELS,
-        hold=LEASES,
+        lease_request=LEASES,
     )
     def reserve(
-        self, creator: str, request: str, digest: str, labels: dict[str, str], hold: LeaseRequest
+        self, creator: str, request: str, digest: str, labels: dict[str, str], lease_request: LeaseRequest
     ) -> None:
         prepared = revision(digest, labels=labels)
         new = instance(prepared, creator=creator, request_id=request)
         used = any((one.creator, one.request_id) == (creator, request) for one in self.instances.values())
-        assert self.store.reserve(new, prepared, hold) != used
+        assert self.store.reserve(new, prepared, lease_request) != used
         if not used:
-            self.instances[new.id] = replace(new, lease=Lease(hold.holder, hold.seconds < 0))
+            self.instances[new.id] = replace(
+                new, lease=Lease(lease_request.holder, lease_request.seconds < 0)
+            )
         found = self.store.find_by_request(creator, "payments", request)
         assert found is not None
         assert found == self.instances[found.id]
 
     @precondition(lambda self: self.instances)
-    @rule(data=st.data(), standing=STATUSES, hold=st.none() | LEASES, stale=st.booleans())
+    @rule(data=st.data(), status=STATUSES, lease_request=st.none() | LEASES, stale=st.booleans())
     def put(
-        self, data: st.DataObject, standing: LifecycleStatus, hold: LeaseRequest | None, stale: bool
+        self, data: st.DataObject, status: LifecycleStatus, lease_request: LeaseRequest | None, stale: bool
     ) -> None:
         choices = self.earlier if stale and self.earlier else list(self.instances.values())
         before = data.draw(st.sampled_from(choices))
         if before.status.state is State.DELETED:
-            standing = replace(standing, state=State.DELETED)
-        after = replace(before, status=standing)
-        stored = self.store.replace(before, after, hold)
+            status = replace(status, state=State.DELETED)
+        after = replace(before, status=status)
+        stored = self.store.replace(before, after, lease_request)
         now = self.instances[before.id]
         if now.version != before.version:
             assert stored is None
             return
-        lease = Lease(hold.holder, hold.seconds < 0) if hold else None
+        lease = Lease(lease_request.holder, lease_request.seconds < 0) if lease_request else None
         assert stored == replace(after, version=before.version + 1, lease=lease)
         self.earlier.append(now)
         self.instances[before.id] = stored
-        if standing.state is State.DELETED:
-            self.shares = {key: kept for key, kept in self.shares.items() if kept.instance != before.id}
+        if status.state is State.DELETED:
+            self.shares = {
+                key: saved_share
+                for key, saved_share in self.shares.items()
+                if saved_share.instance != before.id
+            }
 
     @precondition(lambda self: self.instances)
-    @rule(data=st.data(), hold=LEASES)
-    def renew(self, data: st.DataObject, hold: LeaseRequest) -> None:
+    @rule(data=st.data(), lease_request=LEASES)
+    def renew(self, data: st.DataObject, lease_request: LeaseRequest) -> None:
         found = self.some(data)
-        free = found.lease is None or found.lease.expired or found.lease.holder == hold.holder
-        lease = Lease(hold.holder, hold.seconds < 0)
+        free = found.lease is None or found.lease.expired or found.lease.holder == lease_request.holder
+        lease = Lease(lease_request.holder, lease_request.seconds < 0)
         renewed = replace(found, version=found.version + 1, lease=lease) if free else None
-        assert self.store.renew(found, hold) == renewed
+        assert self.store.renew(found, lease_request) == renewed
         if renewed is not None:
             self.earlier.append(found)
             self.instances[found.id] = renewed
@@ -135,11 +141,11 @@ class StoreMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.shares)
     @rule(data=st.data(), creator=CREATORS)
     def revoke(self, data: st.DataObject, creator: str) -> None:
-        kept = data.draw(st.sampled_from(list(self.shares.values())))
-        mine = kept.creator == creator
-        assert self.store.revoke_share(ShareName("payments", kept.id), creator) == mine
-        if mine:
-            del self.shares[kept.digest]
+        saved_share = data.draw(st.sampled_from(list(self.shares.values())))
+        own = saved_share.creator == creator
+        assert self.store.revoke_share(ShareName("payments", saved_share.id), creator) == own
+        if own:
+            del self.shares[saved_share.digest]
 
     @rule(creator=st.none() | CREATORS, labels=LABELS, limit=st.integers(1, 3), data=st.data())
     def list_page(self, creator: str | None, labels: dict[str, str], limit: int, data: st.DataObject) -> None:
@@ -155,10 +161,11 @@ class StoreMachine(RuleBasedStateMachine):
     def compare(self) -> None:
         for one in self.instances.values():
             assert self.store.instance(name(one)) == one
-            mine = sorted(
-                (kept for kept in self.shares.values() if kept.instance == one.id), key=lambda s: s.id
+            own = sorted(
+                (saved_share for saved_share in self.shares.values() if saved_share.instance == one.id),
+                key=lambda s: s.id,
             )
-            assert self.store.shares(name(one), Page(100, "")) == mine
+            assert self.store.shares(name(one), Page(100, "")) == own
         needed = {one.revision for one in self.live_instances()}
         assert {d for d in (FIRST, SECOND) if self.store.revision(AGENT, d)} == needed
         names = {member.actor_template for digest in needed for member in revision(digest).members}

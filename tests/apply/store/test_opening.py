@@ -12,7 +12,7 @@ import pytest
 
 from kagent_apply.store.interface import StoreOpenError
 from kagent_apply.store.sql import open_store
-from tests.apply.store.values import name, reserved
+from tests.apply.store.values import insert_creating, name
 from tests.postgresql import PASSWORD, PostgreSQL
 
 SECRET = "s3cr3t"
@@ -43,12 +43,12 @@ def test_invalid_url_is_rejected_without_being_quoted(
     url: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    with pytest.raises(StoreOpenError) as refused:
+    with pytest.raises(StoreOpenError) as raised:
         open_store(url)
-    told = f"{refused.value.message} {refused.value.hint} {refused.value!r}"
-    assert SECRET not in told
-    assert not refused.value.message.endswith(".")
-    assert refused.value.__cause__ is None
+    message = f"{raised.value.message} {raised.value.hint} {raised.value!r}"
+    assert SECRET not in message
+    assert not raised.value.message.endswith(".")
+    assert raised.value.__cause__ is None
     assert not list(tmp_path.iterdir())
 
 
@@ -60,7 +60,7 @@ def test_new_files_are_private(tmp_path: Path) -> None:
     before = os.umask(0)
     try:
         store = open_store(f"sqlite:///{tmp_path}/new/folder/store.db")
-        reserved(store)
+        insert_creating(store)
         files = sorted((tmp_path / "new" / "folder").iterdir())
         assert [path.name for path in files] == ["store.db", "store.db-shm", "store.db-wal", "store.db.lock"]
         assert {mode(path) for path in files} == {0o600}
@@ -78,7 +78,7 @@ def test_path_is_relative_to_working_directory(tmp_path: Path, monkeypatch: pyte
 
 def test_commit_is_visible_to_other_connections_in_wal_mode(tmp_path: Path) -> None:
     store = open_store(f"sqlite:///{tmp_path}/store.db")
-    found = reserved(store)
+    found = insert_creating(store)
     with sqlite3.connect(tmp_path / "store.db") as other:
         assert other.execute("PRAGMA journal_mode").fetchone() == ("wal",)
         assert other.execute("SELECT id FROM instance").fetchall() == [(found.id,)]
@@ -92,7 +92,7 @@ def test_rejects_file_that_is_already_open(tmp_path: Path, path: str) -> None:
     (tmp_path / "link.db").symlink_to("store.db")
     with pytest.raises(StoreOpenError, match="in use"):
         open_store(f"sqlite:///{tmp_path}/{path}")
-    found = reserved(store)
+    found = insert_creating(store)
     store.close()
     store = open_store(f"sqlite:///{tmp_path}/{path}")
     assert store.instance(name(found)) is not None
@@ -113,7 +113,7 @@ def text(path: Path) -> None:
 
 def damaged(path: Path) -> None:
     store = open_store(f"sqlite:///{path}")
-    reserved(store)
+    insert_creating(store)
     store.close()
     data = bytearray(path.read_bytes())
     data[100 : len(data) // 2] = b"\xff" * (len(data) // 2 - 100)
@@ -127,9 +127,9 @@ def test_non_database_file_is_rejected_and_unchanged(tmp_path: Path, make: objec
     make(path)
     before = path.read_bytes() if path.is_file() else b""
     for _ in range(2):
-        with pytest.raises(StoreOpenError) as refused:
+        with pytest.raises(StoreOpenError) as raised:
             open_store(f"sqlite:///{path}")
-        assert SECRET not in str(refused.value)
+        assert SECRET not in str(raised.value)
     assert (path.read_bytes() if path.is_file() else b"") == before
 
 
@@ -143,9 +143,9 @@ def test_reports_unreachable_server() -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         port = taken.getsockname()[1]
-        with pytest.raises(StoreOpenError, match="unreachable") as refused:
+        with pytest.raises(StoreOpenError, match="unreachable") as raised:
             open_store(f"postgresql://ann:{SECRET}@127.0.0.1:{port}/kagent")
-    assert SECRET not in f"{refused.value} {refused.value.hint}"
+    assert SECRET not in f"{raised.value} {raised.value.hint}"
 
 
 @pytest.mark.server
@@ -160,7 +160,7 @@ def test_repr_hides_password(postgresql_server: PostgreSQL) -> None:
 @pytest.mark.server
 def test_reports_rejected_login(postgresql_server: PostgreSQL) -> None:
     for url in (postgresql_server.url(password=SECRET), postgresql_server.url("no_such_database")):
-        with pytest.raises(StoreOpenError, match="login") as refused:
+        with pytest.raises(StoreOpenError, match="login") as raised:
             open_store(url)
-        assert SECRET not in f"{refused.value} {refused.value.hint}"
-        assert refused.value.__cause__ is None
+        assert SECRET not in f"{raised.value} {raised.value.hint}"
+        assert raised.value.__cause__ is None

@@ -17,7 +17,16 @@ from kagent_apply.model.instance import Instance, State
 from kagent_apply.store.interface import Store, StoreError
 from kagent_apply.store.sql import open_store
 from tests import postgresql
-from tests.apply.store.values import HOLD, instance, name, ready, reserved, revision, share, stand
+from tests.apply.store.values import (
+    LEASE,
+    insert_creating,
+    insert_ready,
+    instance,
+    name,
+    revision,
+    share,
+    with_state,
+)
 from tests.postgresql import PostgreSQL
 
 pytestmark = pytest.mark.server
@@ -72,15 +81,15 @@ def test_lost_commit_response_is_reported_as_unconfirmed(
         losing_replies(own, armed) as port,
         closing(open_store(url.replace(f":{own}/", f":{port}/"))) as store,
     ):
-        found, new = ready(store), instance()
+        found, new = insert_ready(store), instance()
         armed.set()
         with pytest.raises(StoreError, match="did not confirm"):
-            store.reserve(new, revision(), HOLD)
+            store.reserve(new, revision(), LEASE)
         with pytest.raises(StoreError, match="did not confirm"):
             store.add_share(share(found, b"1"))
         armed.clear()
         assert store.instance(name(new)) is not None
-        assert not store.reserve(new, revision(), HOLD)
+        assert not store.reserve(new, revision(), LEASE)
         assert store.share(b"1") is not None
 
 
@@ -94,7 +103,7 @@ def test_reconnects_after_connections_are_terminated(postgresql_server: PostgreS
         f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = '{database}'"
     )
     assert ended
-    found = ready(store)
+    found = insert_ready(store)
     assert store.instance(name(found)) == found
     store.close()
 
@@ -106,14 +115,14 @@ class Client:
         self.store = store
         self.stop = stop
         self.acknowledged: list[Instance] = []
-        self.refused = 0
+        self.raised = 0
 
     def work(self) -> None:
         while not self.stop.is_set():
             try:
-                self.acknowledged.append(ready(self.store))
+                self.acknowledged.append(insert_ready(self.store))
             except StoreError:
-                self.refused += 1
+                self.raised += 1
                 self.stop.wait(0.01)
 
 
@@ -133,7 +142,7 @@ def test_a_server_that_is_killed_under_load_has_kept_what_it_acknowledged() -> N
             working = [pool.submit(client.work) for client in clients]
             until(lambda: all(len(client.acknowledged) >= 10 for client in clients))
             server.kill()
-            until(lambda: all(client.refused for client in clients))
+            until(lambda: all(client.raised for client in clients))
             server.start()
             before = [len(client.acknowledged) for client in clients]
             until(lambda: all(len(one.acknowledged) > n for one, n in zip(clients, before, strict=True)))
@@ -154,26 +163,26 @@ def test_calls_to_frozen_server_time_out(monkeypatch: pytest.MonkeyPatch) -> Non
         closing(open_store(server.fresh_database() + "?connect_timeout=2")) as store,
         ThreadPoolExecutor(24) as pool,
     ):
-        found = ready(store)
+        found = insert_ready(store)
         list(pool.map(lambda _: store.ping(), range(64)))  # Fill the connection pool.
         calls: list[Callable[[], object]] = [
             store.ping,
             lambda: store.instance(name(found)),
-            lambda: store.replace(found, stand(found, State.READY), None),
-            lambda: store.reserve(instance(), revision(), HOLD),
+            lambda: store.replace(found, with_state(found, State.READY), None),
+            lambda: store.reserve(instance(), revision(), LEASE),
         ]
         server.freeze()
         began = time.monotonic()
         try:
-            given = [done.exception() for done in [pool.submit(calls[n % 4]) for n in range(24)]]
+            results = [done.exception() for done in [pool.submit(calls[n % 4]) for n in range(24)]]
         finally:
             server.thaw()
-        assert {type(error) for error in given} == {StoreError}
+        assert {type(error) for error in results} == {StoreError}
         assert time.monotonic() - began < 3 * (1 + 2 + 10)  # Response, connect and pool timeouts.
         until(lambda: _is_reachable(store))
         now = store.instance(name(found))
         assert now is not None
-        assert store.replace(now, stand(now, State.SUSPENDED), None) is not None
+        assert store.replace(now, with_state(now, State.SUSPENDED), None) is not None
 
 
 def _is_reachable(store: Store) -> bool:
@@ -187,12 +196,12 @@ def _is_reachable(store: Store) -> bool:
 def test_url_can_override_lock_timeout(postgresql_server: PostgreSQL) -> None:
     url = postgresql_server.fresh_database()
     store = open_store(url + "?application_name=bounded&options=-c%20lock_timeout%3D50ms")
-    found = reserved(store)
+    found = insert_creating(store)
     with psycopg.connect(url) as other:
         other.execute("SELECT 1 FROM instance FOR UPDATE")
         with pytest.raises(StoreError):
-            store.replace(found, stand(found, State.READY), None)
+            store.replace(found, with_state(found, State.READY), None)
         rows = other.execute("SELECT 1 FROM pg_stat_activity WHERE application_name = 'bounded'").fetchall()
         assert rows
-    assert store.replace(found, stand(found, State.READY), None) is not None
+    assert store.replace(found, with_state(found, State.READY), None) is not None
     store.close()

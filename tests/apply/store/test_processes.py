@@ -20,10 +20,10 @@ pytestmark = pytest.mark.process
 PROGRAM = """
 import sys
 from kagent_apply.store.sql import open_store
-from tests.apply.store.values import reserved
+from tests.apply.store.values import insert_creating
 store = open_store(sys.argv[1])
 while True:
-    print(reserved(store).id, flush=True)
+    print(insert_creating(store).id, flush=True)
 """
 
 

@@ -13,23 +13,23 @@ from tests.apply.store.values import (
     AGENT,
     FIRST,
     FIRST_PAGE,
-    HOLD,
+    LEASE,
     SECOND,
     delete,
+    insert_creating,
+    insert_ready,
     instance,
     name,
-    ready,
-    reserved,
     revision,
     share,
-    stand,
+    with_state,
 )
 
 ELSEWHERE = replace(AGENT, namespace="billing")
 
 
 def test_revision_round_trips(store: Store) -> None:
-    reserved(store)
+    insert_creating(store)
     assert store.revision(AGENT, FIRST) == revision()
     assert store.revision(AGENT, SECOND) is None
     assert store.revision(ELSEWHERE, FIRST) is None
@@ -39,13 +39,13 @@ def test_missing_and_empty_egress_stay_distinct(store: Store) -> None:
     prepared = revision()
     root, leaf = prepared.members
     prepared = replace(prepared, members=(replace(root, egress=()), replace(leaf, egress=None)))
-    ready(store, prepared)
+    insert_ready(store, prepared)
     assert store.revision(AGENT, FIRST) == prepared
 
 
 def test_revision_keeps_labels_of_first_instance(store: Store) -> None:
-    reserved(store, revision(labels={"team": "a"}))
-    later = reserved(store, revision(labels={"team": "b"}))
+    insert_creating(store, revision(labels={"team": "a"}))
+    later = insert_creating(store, revision(labels={"team": "b"}))
     found = store.revision(AGENT, FIRST)
     assert found is not None
     assert found.labels == {"team": "a"}
@@ -53,7 +53,7 @@ def test_revision_keeps_labels_of_first_instance(store: Store) -> None:
 
 
 def test_revision_is_deleted_with_last_instance(store: Store) -> None:
-    first, second, other = ready(store), ready(store), ready(store, revision(SECOND))
+    first, second, other = insert_ready(store), insert_ready(store), insert_ready(store, revision(SECOND))
     delete(store, first)
     assert store.revision(AGENT, FIRST) == revision()
     delete(store, second)
@@ -66,8 +66,8 @@ def test_revision_is_deleted_with_last_instance(store: Store) -> None:
 
 
 def test_stale_deletion_removes_nothing(store: Store) -> None:
-    found = ready(store)
-    store.replace(found, stand(found, State.SUSPENDED), None)
+    found = insert_ready(store)
+    store.replace(found, with_state(found, State.SUSPENDED), None)
     assert delete(store, found) is None
     assert store.revision(AGENT, FIRST) == revision()
     assert store.instances("payments", None, {}, FIRST_PAGE)
@@ -75,9 +75,9 @@ def test_stale_deletion_removes_nothing(store: Store) -> None:
 
 def test_actor_templates_exclude_deleted_instances(store: Store) -> None:
     assert store.actor_templates() == {}
-    found = ready(store, revision(agent=ELSEWHERE))
+    found = insert_ready(store, revision(agent=ELSEWHERE))
     for prepared in (revision(), revision(), revision(SECOND)):
-        ready(store, prepared)
+        insert_ready(store, prepared)
     here = ["triage-1111", "triage-2222", "triage-find-logs-1111", "triage-find-logs-2222"]
     there = ["triage-1111", "triage-find-logs-1111"]
     assert store.actor_templates() == {"billing": there, "payments": here}
@@ -86,19 +86,19 @@ def test_actor_templates_exclude_deleted_instances(store: Store) -> None:
 
 
 def test_concurrent_deletion_never_removes_revision_in_use(
-    store: Store, another: Callable[[], Store]
+    store: Store, open_peer: Callable[[], Store]
 ) -> None:
-    stores = [store, another()]
+    stores = [store, open_peer()]
     wrong: list[str] = []
 
     def live(number: int) -> None:
-        mine = stores[number % 2]
+        own = stores[number % 2]
         for _ in range(15):
             new = instance(creator=str(number))
-            mine.reserve(new, revision(), HOLD)
-            if mine.revision(AGENT, FIRST) != revision():
+            own.reserve(new, revision(), LEASE)
+            if own.revision(AGENT, FIRST) != revision():
                 wrong.append(new.id)
-            delete(mine, new)
+            delete(own, new)
 
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(live, range(8)))
@@ -107,19 +107,19 @@ def test_concurrent_deletion_never_removes_revision_in_use(
     assert store.actor_templates() == {}
 
 
-def test_concurrent_deletion_leaves_no_share_behind(store: Store, another: Callable[[], Store]) -> None:
-    other = another()
+def test_concurrent_deletion_leaves_no_share_behind(store: Store, open_peer: Callable[[], Store]) -> None:
+    other = open_peer()
     for number in range(20):
-        found, start = ready(store), threading.Barrier(2)
-        kept = share(found, bytes([number]))
+        found, start = insert_ready(store), threading.Barrier(2)
+        saved_share = share(found, bytes([number]))
 
         def add() -> bool:
             start.wait()  # noqa: B023
-            return other.add_share(kept)  # noqa: B023
+            return other.add_share(saved_share)  # noqa: B023
 
         with ThreadPoolExecutor(1) as pool:
             added = pool.submit(add)
             start.wait()
             delete(store, found)
             added.result()
-        assert store.share(kept.digest) is None
+        assert store.share(saved_share.digest) is None

@@ -9,25 +9,25 @@ import pytest
 from kagent_apply.model.instance import InstanceName
 from kagent_apply.model.requests import Page, ShareName
 from kagent_apply.store.interface import Store, StoreError
-from tests.apply.store.values import FIRST_PAGE, instance, name, new_id, ready, share
+from tests.apply.store.values import FIRST_PAGE, insert_ready, instance, name, new_id, share
 
 
 def test_finds_share_by_digest(store: Store) -> None:
-    kept = share(ready(store), b"\0" * 32)
-    assert store.add_share(kept)
-    assert store.share(b"\0" * 32) == kept
+    saved_share = share(insert_ready(store), b"\0" * 32)
+    assert store.add_share(saved_share)
+    assert store.share(b"\0" * 32) == saved_share
     assert store.share(b"\0" * 31) is None
 
 
 def test_cannot_share_unknown_instance(store: Store) -> None:
-    found = ready(store)
+    found = insert_ready(store)
     assert not store.add_share(share(instance(), b"1"))
     assert not store.add_share(replace(share(found, b"1"), namespace="other"))
     assert store.share(b"1") is None
 
 
 def test_rejects_duplicate_digest(store: Store) -> None:
-    found = ready(store)
+    found = insert_ready(store)
     assert store.add_share(share(found, b"1"))
     with pytest.raises(StoreError, match="rejected"):
         store.add_share(share(found, b"1"))
@@ -35,7 +35,7 @@ def test_rejects_duplicate_digest(store: Store) -> None:
 
 
 def test_share_pages_are_ordered_and_include_one_extra_item(store: Store) -> None:
-    found = ready(store)
+    found = insert_ready(store)
     for number in range(5):
         store.add_share(share(found, bytes([number])))
     every = list(store.shares(name(found), FIRST_PAGE))
@@ -58,9 +58,9 @@ def test_share_pages_are_ordered_and_include_one_extra_item(store: Store) -> Non
 def test_only_creator_can_revoke_share(
     store: Store, namespace: str, own_id: bool, creator: str, revoked: bool
 ) -> None:
-    kept = share(ready(store), b"1")
-    store.add_share(kept)
-    asked = ShareName(namespace, kept.id if own_id else new_id())
-    assert store.revoke_share(asked, creator) == revoked
+    saved_share = share(insert_ready(store), b"1")
+    store.add_share(saved_share)
+    query = ShareName(namespace, saved_share.id if own_id else new_id())
+    assert store.revoke_share(query, creator) == revoked
     assert (store.share(b"1") is None) == revoked
-    assert not (revoked and store.revoke_share(asked, creator))
+    assert not (revoked and store.revoke_share(query, creator))

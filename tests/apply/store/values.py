@@ -29,7 +29,7 @@ EGRESS = ({"https": {"hostnames": ["models.example.com"], "ports": {"numbers": [
 FIRST = "sha256:" + "1" * 64
 SECOND = "sha256:" + "2" * 64
 NOON = datetime(2026, 9, 1, 12, tzinfo=UTC)
-HOLD = LeaseRequest("here", 60.0)
+LEASE = LeaseRequest("here", 60.0)
 FIRST_PAGE = Page(50, "")
 ABSENT = "c2b0c1f2-7f4e-4d8e-8d0a-5a1f8f3c9b7e"
 """An unused ID. It is fixed so that test IDs match across pytest workers."""
@@ -76,36 +76,36 @@ def instance(
     )
 
 
-def name(of: Instance) -> InstanceName:
-    return InstanceName(of.agent.namespace, of.id)
+def name(source: Instance) -> InstanceName:
+    return InstanceName(source.agent.namespace, source.id)
 
 
-def share(of: Instance, digest: bytes, creator: str = "ann") -> Share:
-    namespace, read_only = of.agent.namespace, Permission.READ_ONLY
-    return Share(new_id(), namespace, of.id, creator, read_only, NOON + timedelta(microseconds=1), digest)
+def share(source: Instance, digest: bytes, creator: str = "ann") -> Share:
+    namespace, read_only = source.agent.namespace, Permission.READ_ONLY
+    return Share(new_id(), namespace, source.id, creator, read_only, NOON + timedelta(microseconds=1), digest)
 
 
-def reserved(store: Store, prepared: PreparedRevision | None = None, creator: str = "ann") -> Instance:
+def insert_creating(store: Store, prepared: PreparedRevision | None = None, creator: str = "ann") -> Instance:
     """Store a CREATING instance and return it."""
     prepared = prepared or revision()
     new = instance(prepared, creator=creator)
-    assert store.reserve(new, prepared, HOLD)
+    assert store.reserve(new, prepared, LEASE)
     found = store.instance(name(new))
     assert found is not None
     return found
 
 
-def stand(of: Instance, state: State, operation: Operation | None = None) -> Instance:
-    return replace(of, status=LifecycleStatus(state, operation, claim=of.status.claim))
+def with_state(source: Instance, state: State, operation: Operation | None = None) -> Instance:
+    return replace(source, status=LifecycleStatus(state, operation, claim=source.status.claim))
 
 
-def ready(store: Store, prepared: PreparedRevision | None = None, creator: str = "ann") -> Instance:
+def insert_ready(store: Store, prepared: PreparedRevision | None = None, creator: str = "ann") -> Instance:
     """Store a READY instance and return it."""
-    before = reserved(store, prepared, creator)
-    after = store.replace(before, stand(before, State.READY), None)
+    before = insert_creating(store, prepared, creator)
+    after = store.replace(before, with_state(before, State.READY), None)
     assert after is not None
     return after
 
 
 def delete(store: Store, found: Instance) -> Instance | None:
-    return store.replace(found, stand(found, State.DELETED), None)
+    return store.replace(found, with_state(found, State.DELETED), None)

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from kagent_apply.substrate.transport import StatusError
-from kagent_render.target.messages import ateapi_june_pb2 as june
+from kagent_render.target.messages import ateapi_june_pb2 as v1alpha1
 from tests.apply.substrate.fake_control import FakeControl
 
 Key = tuple[str, str]
-RUNNING, SUSPENDED = june.Actor.STATUS_RUNNING, june.Actor.STATUS_SUSPENDED
+RUNNING, SUSPENDED = v1alpha1.Actor.STATUS_RUNNING, v1alpha1.Actor.STATUS_SUSPENDED
 
 
 class JuneControl(FakeControl):
@@ -16,59 +16,59 @@ class JuneControl(FakeControl):
     def __init__(self) -> None:
         super().__init__()
         self.atespaces: set[str] = set()
-        self.actors: dict[Key, june.Actor] = {}
+        self.actors: dict[Key, v1alpha1.Actor] = {}
         for method, handler in (
             ("CreateAtespace", self._create_atespace),
             ("GetAtespace", self._get_atespace),
             ("CreateActor", self._create_actor),
-            ("GetActor", lambda request: june.GetActorResponse(actor=self._kept(request.actor_ref))),
+            ("GetActor", lambda request: v1alpha1.GetActorResponse(actor=self._kept(request.actor_ref))),
             ("ResumeActor", self._resume),
             ("SuspendActor", self._suspend),
             ("DeleteActor", self._delete_actor),
         ):
-            self.handlers[method] = (getattr(june, f"{method}Request"), handler)
+            self.handlers[method] = (getattr(v1alpha1, f"{method}Request"), handler)
 
-    def _kept(self, ref: june.ActorRef) -> june.Actor:
+    def _kept(self, ref: v1alpha1.ActorRef) -> v1alpha1.Actor:
         if (found := self.actors.get((ref.atespace, ref.name))) is None:
             raise StatusError("NOT_FOUND", "actor not found")
         return found
 
-    def _create_atespace(self, request: june.CreateAtespaceRequest) -> june.CreateAtespaceResponse:
+    def _create_atespace(self, request: v1alpha1.CreateAtespaceRequest) -> v1alpha1.CreateAtespaceResponse:
         if request.name in self.atespaces:
             raise StatusError("ALREADY_EXISTS", "atespace already exists")
         self.atespaces.add(request.name)
-        return june.CreateAtespaceResponse(atespace=june.Atespace(name=request.name))
+        return v1alpha1.CreateAtespaceResponse(atespace=v1alpha1.Atespace(name=request.name))
 
-    def _get_atespace(self, request: june.GetAtespaceRequest) -> june.GetAtespaceResponse:
+    def _get_atespace(self, request: v1alpha1.GetAtespaceRequest) -> v1alpha1.GetAtespaceResponse:
         if request.name not in self.atespaces:
             raise StatusError("NOT_FOUND", "atespace not found")
-        return june.GetAtespaceResponse(atespace=june.Atespace(name=request.name))
+        return v1alpha1.GetAtespaceResponse(atespace=v1alpha1.Atespace(name=request.name))
 
-    def _create_actor(self, request: june.CreateActorRequest) -> june.CreateActorResponse:
+    def _create_actor(self, request: v1alpha1.CreateActorRequest) -> v1alpha1.CreateActorResponse:
         key = (request.actor_ref.atespace, request.actor_ref.name)
         if key in self.actors:
             raise StatusError("ALREADY_EXISTS", "actor already exists")
-        self.actors[key] = june.Actor(
+        self.actors[key] = v1alpha1.Actor(
             actor_id=key[1],
             atespace=key[0],
             actor_template_namespace=request.actor_template_namespace,
             actor_template_name=request.actor_template_name,
             status=SUSPENDED,
         )
-        return june.CreateActorResponse(actor=self.actors[key])
+        return v1alpha1.CreateActorResponse(actor=self.actors[key])
 
-    def _resume(self, request: june.ResumeActorRequest) -> june.ResumeActorResponse:
+    def _resume(self, request: v1alpha1.ResumeActorRequest) -> v1alpha1.ResumeActorResponse:
         actor = self._kept(request.actor_ref)
         actor.status = RUNNING
-        return june.ResumeActorResponse(actor=actor)
+        return v1alpha1.ResumeActorResponse(actor=actor)
 
-    def _suspend(self, request: june.SuspendActorRequest) -> june.SuspendActorResponse:
+    def _suspend(self, request: v1alpha1.SuspendActorRequest) -> v1alpha1.SuspendActorResponse:
         actor = self._kept(request.actor_ref)
         actor.status = SUSPENDED
-        return june.SuspendActorResponse(actor=actor)
+        return v1alpha1.SuspendActorResponse(actor=actor)
 
-    def _delete_actor(self, request: june.DeleteActorRequest) -> june.DeleteActorResponse:
+    def _delete_actor(self, request: v1alpha1.DeleteActorRequest) -> v1alpha1.DeleteActorResponse:
         if self._kept(request.actor_ref).status != SUSPENDED:
             raise StatusError("FAILED_PRECONDITION", "actor is not suspended")
         del self.actors[request.actor_ref.atespace, request.actor_ref.name]
-        return june.DeleteActorResponse()
+        return v1alpha1.DeleteActorResponse()

@@ -54,26 +54,26 @@ def revision(*members: PreparedMember, target: str = "ateapi/v0.4") -> PreparedR
 def elsewhere() -> PreparedRevision:
     """Build a revision in an atespace that does not exist yet."""
     place = {"atespace": "elsewhere", "name": TEMPLATE}
-    there = revision(member({**DOCUMENT, "metadata": place}))
-    return replace(there, agent=AgentName("elsewhere", "python", "triage"))
+    goal_state = revision(member({**DOCUMENT, "metadata": place}))
+    return replace(goal_state, agent=AgentName("elsewhere", "python", "triage"))
 
 
 @dataclass
-class Driven:
+class DriverHarness:
     """A driver with its fake server and clock."""
 
-    compute: ActorDriver
+    driver: ActorDriver
     control: Any
     clock: FakeClock
     transport: FakeTransport
 
-    def made(self, state: int | None = None) -> Actor:
+    def create_actor(self, state: int | None = None) -> Actor:
         """Create an actor, optionally set its state, and clear the recorded calls."""
-        self.compute.prepare(revision(target=self.target), 10)
-        actor = self.compute.create(NAME, member(), 10)
+        self.driver.prepare(revision(target=self.target), 10)
+        actor = self.driver.create(NAME, member(), 10)
         if state is not None:
             self.put(state)
-            seen = self.compute.actor(NAME, 10)
+            seen = self.driver.actor(NAME, 10)
             assert seen is not None
             actor = seen
         self.control.calls.clear()
@@ -81,7 +81,7 @@ class Driven:
 
     @property
     def target(self) -> str:
-        return "ateapi/v0.4" if isinstance(self.compute, V04Driver) else "ate.dev/v1alpha1"
+        return "ateapi/v0.4" if isinstance(self.driver, V04Driver) else "ate.dev/v1alpha1"
 
     def put(self, state: int) -> None:
         """Set the actor's state on the server."""
@@ -92,26 +92,26 @@ class Driven:
             actor.status = state
 
 
-def drive(control: FakeControl, *, asked: bool = True) -> Driven:
+def make_harness(control: FakeControl, *, probed: bool = True) -> DriverHarness:
     """Create the matching driver for a fake server, by default with the version check already done."""
     clock = FakeClock()
     transport = FakeTransport(control, clock)
     is_v04 = isinstance(control, NewestControl)
-    compute = V04Driver(transport, clock) if is_v04 else V1Alpha1Driver(transport, clock)
-    if asked:
-        compute.ping(1)
+    driver = V04Driver(transport, clock) if is_v04 else V1Alpha1Driver(transport, clock)
+    if probed:
+        driver.ping(1)
         control.calls.clear()
-    return Driven(compute, control, clock, transport)
+    return DriverHarness(driver, control, clock, transport)
 
 
 @pytest.fixture
-def newest() -> Driven:
-    return drive(NewestControl())
+def v04() -> DriverHarness:
+    return make_harness(NewestControl())
 
 
-@pytest.fixture(params=[NewestControl, JuneControl], ids=["newest", "june"])
-def either(request: pytest.FixtureRequest) -> Driven:
-    return drive(request.param())
+@pytest.fixture(params=[NewestControl, JuneControl], ids=["v04", "v1alpha1"])
+def each_api(request: pytest.FixtureRequest) -> DriverHarness:
+    return make_harness(request.param())
 
 
 def state_number(state: ActorState) -> int:

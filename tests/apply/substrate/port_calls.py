@@ -12,20 +12,20 @@ TIMEOUT = 10.0
 GET = "GetActor"
 
 METHODS: dict[str, tuple[str, Callable[[ActorDriver, Actor], Any]]] = {
-    "prepare": ("CreateAtespace", lambda compute, _: compute.prepare(elsewhere(), TIMEOUT)),
-    "prepare, reading": ("GetActorTemplate", lambda compute, _: compute.prepare(revision(), TIMEOUT)),
-    "actor": (GET, lambda compute, _: compute.actor(NAME, TIMEOUT)),
-    "create": ("CreateActor", lambda compute, _: compute.create(ActorName("team", "b"), member(), TIMEOUT)),
+    "prepare": ("CreateAtespace", lambda driver, _: driver.prepare(elsewhere(), TIMEOUT)),
+    "prepare, reading": ("GetActorTemplate", lambda driver, _: driver.prepare(revision(), TIMEOUT)),
+    "actor": (GET, lambda driver, _: driver.actor(NAME, TIMEOUT)),
+    "create": ("CreateActor", lambda driver, _: driver.create(ActorName("team", "b"), member(), TIMEOUT)),
     "restrict": (
         "CreateActorEgressPolicy",
-        lambda compute, actor: compute.restrict(actor, member(), TIMEOUT),
+        lambda driver, actor: driver.restrict(actor, member(), TIMEOUT),
     ),
-    "resume": ("ResumeActor", lambda compute, actor: compute.resume(actor, TIMEOUT)),
-    "suspend, reading": (GET, lambda compute, actor: compute.suspend(actor, TIMEOUT)),
-    "delete": ("DeleteActor", lambda compute, actor: compute.delete(actor, TIMEOUT)),
+    "resume": ("ResumeActor", lambda driver, actor: driver.resume(actor, TIMEOUT)),
+    "suspend, reading": (GET, lambda driver, actor: driver.suspend(actor, TIMEOUT)),
+    "delete": ("DeleteActor", lambda driver, actor: driver.delete(actor, TIMEOUT)),
     "delete_template": (
         "DeleteActorTemplate",
-        lambda compute, _: compute.delete_template("team", TEMPLATE, TIMEOUT),
+        lambda driver, _: driver.delete_template("team", TEMPLATE, TIMEOUT),
     ),
-    "ping": ("GetActorTemplate", lambda compute, _: compute.ping(TIMEOUT)),
+    "ping": ("GetActorTemplate", lambda driver, _: driver.ping(TIMEOUT)),
 }

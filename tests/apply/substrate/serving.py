@@ -137,8 +137,8 @@ def _forward(one: socket.socket, other: socket.socket) -> None:
 
 @contextlib.contextmanager
 def wire(target: int) -> Iterator[Wire]:
-    made = Wire(target)
+    created = Wire(target)
     try:
-        yield made
+        yield created
     finally:
-        made.close()
+        created.close()

@@ -13,16 +13,16 @@ from tests.apply.substrate.parts import (
     DOCUMENT,
     NAME,
     TEMPLATE,
-    Driven,
-    drive,
-    either,
+    DriverHarness,
+    each_api,
+    make_harness,
     member,
-    newest,
     revision,
     state_number,
+    v04,
 )
 
-__all__ = ["either", "newest"]
+__all__ = ["each_api", "v04"]
 
 LOST = Fault("UNAVAILABLE", "connection reset", late=True)
 """The call takes effect, but its response is lost."""
@@ -32,54 +32,54 @@ DOWN = Fault("UNAVAILABLE", "connection refused")
 
 def test_first_call_checks_api_version() -> None:
     control = NewestControl()
-    driven = drive(control, asked=False)
-    driven.compute.actor(NAME, 1)
+    harness = make_harness(control, probed=False)
+    harness.driver.actor(NAME, 1)
     assert control.take_calls() == ["GetActorTemplate", "GetActor"]
-    driven.compute.actor(NAME, 1)
+    harness.driver.actor(NAME, 1)
     assert control.take_calls() == ["GetActor"]
 
 
 def test_v1alpha1_version_check_uses_two_probes() -> None:
     control = JuneControl()
-    drive(control, asked=False).compute.actor(NAME, 1)
+    make_harness(control, probed=False).driver.actor(NAME, 1)
     assert control.take_calls() == ["GetActorTemplate", "GetAtespace", "GetActor"]
 
 
-def test_prepare_creates_atespace_then_templates(newest: Driven) -> None:
+def test_prepare_creates_atespace_then_templates(v04: DriverHarness) -> None:
     second = member({**DOCUMENT, "metadata": {"atespace": "team", "name": "second"}}, actor_template="second")
     both = revision(member(), second)
-    newest.control.golden = False
-    assert not newest.compute.prepare(both, 1)
+    v04.control.golden = False
+    assert not v04.driver.prepare(both, 1)
     one = ["GetActorTemplate", "CreateActorTemplate"]
-    assert newest.control.take_calls() == ["CreateAtespace", *one, *one]
-    newest.control.golden = True
-    assert newest.compute.prepare(both, 1)
-    assert newest.control.take_calls() == ["GetActorTemplate", "GetActorTemplate"]
+    assert v04.control.take_calls() == ["CreateAtespace", *one, *one]
+    v04.control.golden = True
+    assert v04.driver.prepare(both, 1)
+    assert v04.control.take_calls() == ["GetActorTemplate", "GetActorTemplate"]
 
 
-def test_prepare_recreates_atespace_when_template_is_missing(newest: Driven) -> None:
-    newest.compute.prepare(revision(), 1)
-    newest.control.templates.clear()
-    newest.control.take_calls()
-    newest.compute.prepare(revision(), 1)
-    assert newest.control.take_calls() == ["GetActorTemplate", "CreateAtespace", "CreateActorTemplate"]
+def test_prepare_recreates_atespace_when_template_is_missing(v04: DriverHarness) -> None:
+    v04.driver.prepare(revision(), 1)
+    v04.control.templates.clear()
+    v04.control.take_calls()
+    v04.driver.prepare(revision(), 1)
+    assert v04.control.take_calls() == ["GetActorTemplate", "CreateAtespace", "CreateActorTemplate"]
 
 
-def test_prepare_recreates_atespace_after_error(newest: Driven) -> None:
-    newest.compute.prepare(revision(), 1)
-    newest.control.fail("GetActorTemplate", Fault("FAILED_PRECONDITION", "no atespace"))
+def test_prepare_recreates_atespace_after_error(v04: DriverHarness) -> None:
+    v04.driver.prepare(revision(), 1)
+    v04.control.fail("GetActorTemplate", Fault("FAILED_PRECONDITION", "no atespace"))
     with pytest.raises(DriverRejectedError):
-        newest.compute.prepare(revision(), 1)
-    newest.control.take_calls()
-    newest.compute.prepare(revision(), 1)
-    assert newest.control.take_calls() == ["CreateAtespace", "GetActorTemplate"]
+        v04.driver.prepare(revision(), 1)
+    v04.control.take_calls()
+    v04.driver.prepare(revision(), 1)
+    assert v04.control.take_calls() == ["CreateAtespace", "GetActorTemplate"]
 
 
 def test_v1alpha1_prepare_creates_only_atespace() -> None:
-    june = drive(JuneControl())
+    v1alpha1 = make_harness(JuneControl())
     for _ in range(2):
-        assert june.compute.prepare(revision(target="ate.dev/v1alpha1"), 1)
-        assert june.control.take_calls() == ["CreateAtespace"]
+        assert v1alpha1.driver.prepare(revision(target="ate.dev/v1alpha1"), 1)
+        assert v1alpha1.control.take_calls() == ["CreateAtespace"]
 
 
 @pytest.mark.parametrize(
@@ -93,22 +93,24 @@ def test_v1alpha1_prepare_creates_only_atespace() -> None:
         ([Fault("INTERNAL", late=True)], ["CreateActor", "GetActor"]),
     ],
 )
-def test_create_reads_back_before_retrying(either: Driven, faults: list[Fault], calls: list[str]) -> None:
-    either.compute.prepare(revision(target=either.target), 1)
-    either.control.calls.clear()
-    either.control.fail("CreateActor", *faults)
-    actor = either.compute.create(NAME, member(), 10)
-    assert either.control.take_calls() == calls
+def test_create_reads_back_before_retrying(
+    each_api: DriverHarness, faults: list[Fault], calls: list[str]
+) -> None:
+    each_api.driver.prepare(revision(target=each_api.target), 1)
+    each_api.control.calls.clear()
+    each_api.control.fail("CreateActor", *faults)
+    actor = each_api.driver.create(NAME, member(), 10)
+    assert each_api.control.take_calls() == calls
     assert (actor.name, actor.actor_template, actor.state) == (NAME, TEMPLATE, ActorState.SUSPENDED)
-    assert len(either.control.actors) == 1
+    assert len(each_api.control.actors) == 1
 
 
-def test_create_returns_existing_actor_with_any_template(newest: Driven) -> None:
-    made = newest.made()
-    newest.control.actors[NAME.atespace, NAME.name].actor_template.name = "another"
-    found = newest.compute.create(NAME, member(), 1)
-    assert (found.uid, found.actor_template) == (made.uid, "another")
-    assert newest.control.take_calls() == ["CreateActor", "GetActor"]
+def test_create_returns_existing_actor_with_any_template(v04: DriverHarness) -> None:
+    created = v04.create_actor()
+    v04.control.actors[NAME.atespace, NAME.name].actor_template.name = "another"
+    found = v04.driver.create(NAME, member(), 1)
+    assert (found.uid, found.actor_template) == (created.uid, "another")
+    assert v04.control.take_calls() == ["CreateActor", "GetActor"]
 
 
 GET, RESUME, SUSPEND = "GetActor", "ResumeActor", "SuspendActor"
@@ -132,24 +134,24 @@ MOVES: list[tuple[str, ActorState, list[str]]] = [
 
 @pytest.mark.parametrize("state", list(ActorState))
 @pytest.mark.parametrize("method", ["resume", "suspend"])
-def test_transition_succeeds_from_stale_state(newest: Driven, method: str, state: ActorState) -> None:
-    seen = newest.made(state_number(state))
-    there = ActorState.RUNNING if method == "resume" else ActorState.SUSPENDED
+def test_transition_succeeds_from_stale_state(v04: DriverHarness, method: str, state: ActorState) -> None:
+    seen = v04.create_actor(state_number(state))
+    goal_state = ActorState.RUNNING if method == "resume" else ActorState.SUSPENDED
     for now in (ActorState.RUNNING, ActorState.SUSPENDED, ActorState.PAUSED, ActorState.CRASHED):
-        newest.put(state_number(now))
-        moved = getattr(newest.compute, method)(seen, 10)
-        assert moved.state is (now if now is ActorState.CRASHED else there)
+        v04.put(state_number(now))
+        moved = getattr(v04.driver, method)(seen, 10)
+        assert moved.state is (now if now is ActorState.CRASHED else goal_state)
 
 
 @pytest.mark.parametrize(("method", "state", "calls"), MOVES)
 def test_calls_depend_on_actor_state(
-    newest: Driven, method: str, state: ActorState, calls: list[str]
+    v04: DriverHarness, method: str, state: ActorState, calls: list[str]
 ) -> None:
-    actor = newest.made(state_number(state))
-    moved = getattr(newest.compute, method)(actor, 10)
-    assert newest.control.take_calls() == calls
-    there = ActorState.RUNNING if method == "resume" else ActorState.SUSPENDED
-    assert moved.state is (state if state is ActorState.CRASHED else there)
+    actor = v04.create_actor(state_number(state))
+    moved = getattr(v04.driver, method)(actor, 10)
+    assert v04.control.take_calls() == calls
+    goal_state = ActorState.RUNNING if method == "resume" else ActorState.SUSPENDED
+    assert moved.state is (state if state is ActorState.CRASHED else goal_state)
     assert moved.uid == actor.uid
 
 
@@ -163,29 +165,29 @@ def test_calls_depend_on_actor_state(
     ],
 )
 def test_persistent_rejection_is_raised(
-    newest: Driven, method: str, state: ActorState, calls: list[str]
+    v04: DriverHarness, method: str, state: ActorState, calls: list[str]
 ) -> None:
-    actor = newest.made(state_number(state))
+    actor = v04.create_actor(state_number(state))
     for name in (RESUME, SUSPEND):
-        newest.control.fail(name, REFUSED, forever=True)
+        v04.control.fail(name, REFUSED, forever=True)
     with pytest.raises(DriverRejectedError, match="prerequisite not met"):
-        getattr(newest.compute, method)(actor, 10)
-    assert newest.control.take_calls() == calls
+        getattr(v04.driver, method)(actor, 10)
+    assert v04.control.take_calls() == calls
 
 
-def test_rejection_is_ignored_if_state_has_changed(newest: Driven) -> None:
-    actor = newest.made(state_number(ActorState.RUNNING))
+def test_rejection_is_ignored_if_state_has_changed(v04: DriverHarness) -> None:
+    actor = v04.create_actor(state_number(ActorState.RUNNING))
     passed = map(state_number, [ActorState.SUSPENDING, ActorState.SUSPENDED])
-    newest.control.next_state = states_in_turn(passed)
-    newest.control.fail(SUSPEND, REFUSED, forever=True)
-    assert newest.compute.suspend(actor, 10).state is ActorState.SUSPENDED
+    v04.control.next_state = states_in_turn(passed)
+    v04.control.fail(SUSPEND, REFUSED, forever=True)
+    assert v04.driver.suspend(actor, 10).state is ActorState.SUSPENDED
 
 
 @pytest.mark.parametrize("state", [ActorState.CRASHED, ActorState.DELETING])
-def test_deletes_crashed_or_deleting_actor(newest: Driven, state: ActorState) -> None:
-    actor = newest.made(state_number(state))
-    newest.compute.delete(actor, 10)
-    assert newest.control.take_calls() == [GET, "DeleteActor"]
+def test_deletes_crashed_or_deleting_actor(v04: DriverHarness, state: ActorState) -> None:
+    actor = v04.create_actor(state_number(state))
+    v04.driver.delete(actor, 10)
+    assert v04.control.take_calls() == [GET, "DeleteActor"]
 
 
 @pytest.mark.parametrize(
@@ -198,11 +200,13 @@ def test_deletes_crashed_or_deleting_actor(newest: Driven, state: ActorState) ->
         (Fault("RESOURCE_EXHAUSTED"), [RESUME, GET, RESUME]),
     ],
 )
-def test_resume_reads_back_after_ambiguous_error(either: Driven, fault: Fault, calls: list[str]) -> None:
-    actor = either.made()
-    either.control.fail("ResumeActor", fault)
-    assert either.compute.resume(actor, 10).state is ActorState.RUNNING
-    assert either.control.take_calls() == calls
+def test_resume_reads_back_after_ambiguous_error(
+    each_api: DriverHarness, fault: Fault, calls: list[str]
+) -> None:
+    actor = each_api.create_actor()
+    each_api.control.fail("ResumeActor", fault)
+    assert each_api.driver.resume(actor, 10).state is ActorState.RUNNING
+    assert each_api.control.take_calls() == calls
 
 
 @pytest.mark.parametrize(
@@ -214,14 +218,16 @@ def test_resume_reads_back_after_ambiguous_error(either: Driven, fault: Fault, c
         ([Fault("NOT_FOUND", late=True)], [GET, "DeleteActor"]),
     ],
 )
-def test_delete_reads_before_each_attempt(either: Driven, faults: list[Fault], calls: list[str]) -> None:
-    actor = either.made()
-    either.control.fail("DeleteActor", *faults)
-    either.compute.delete(actor, 10)
-    assert either.control.take_calls() == calls
-    assert not either.control.actors
-    either.compute.delete(actor, 10)
-    assert either.control.take_calls() == [GET]
+def test_delete_reads_before_each_attempt(
+    each_api: DriverHarness, faults: list[Fault], calls: list[str]
+) -> None:
+    actor = each_api.create_actor()
+    each_api.control.fail("DeleteActor", *faults)
+    each_api.driver.delete(actor, 10)
+    assert each_api.control.take_calls() == calls
+    assert not each_api.control.actors
+    each_api.driver.delete(actor, 10)
+    assert each_api.control.take_calls() == [GET]
 
 
 CREATE_POLICY, GET_POLICY, UPDATE_POLICY = (
@@ -238,39 +244,39 @@ CREATE_POLICY, GET_POLICY, UPDATE_POLICY = (
     ],
 )
 def test_restrict_verifies_actor_before_and_after(
-    newest: Driven, faults: list[Fault], calls: list[str]
+    v04: DriverHarness, faults: list[Fault], calls: list[str]
 ) -> None:
-    actor = newest.made()
-    newest.control.fail(CREATE_POLICY, *faults)
-    newest.compute.restrict(actor, member(), 10)
-    assert newest.control.take_calls() == calls
-    newest.compute.restrict(actor, member(), 10)
-    assert newest.control.take_calls() == [GET, CREATE_POLICY, GET_POLICY, GET]
+    actor = v04.create_actor()
+    v04.control.fail(CREATE_POLICY, *faults)
+    v04.driver.restrict(actor, member(), 10)
+    assert v04.control.take_calls() == calls
+    v04.driver.restrict(actor, member(), 10)
+    assert v04.control.take_calls() == [GET, CREATE_POLICY, GET_POLICY, GET]
 
 
-def test_restrict_replaces_different_policy(newest: Driven) -> None:
-    actor = newest.made()
-    newest.compute.restrict(actor, member(egress=()), 10)
-    newest.control.calls.clear()
-    newest.control.fail(UPDATE_POLICY, Fault("ABORTED", "version conflict"), LOST)
-    newest.compute.restrict(actor, member(), 10)
+def test_restrict_replaces_different_policy(v04: DriverHarness) -> None:
+    actor = v04.create_actor()
+    v04.driver.restrict(actor, member(egress=()), 10)
+    v04.control.calls.clear()
+    v04.control.fail(UPDATE_POLICY, Fault("ABORTED", "version conflict"), LOST)
+    v04.driver.restrict(actor, member(), 10)
     again = [UPDATE_POLICY, GET_POLICY]
-    assert newest.control.take_calls() == [GET, CREATE_POLICY, GET_POLICY, *again, *again, GET]
-    assert len(newest.control.policies[NAME.atespace, NAME.name].rules) == 2
+    assert v04.control.take_calls() == [GET, CREATE_POLICY, GET_POLICY, *again, *again, GET]
+    assert len(v04.control.policies[NAME.atespace, NAME.name].rules) == 2
 
 
-def test_restrict_without_egress_sends_nothing(newest: Driven) -> None:
-    actor = newest.made()
-    newest.compute.restrict(actor, member(egress=None), 1)
-    assert not newest.control.take_calls()
+def test_restrict_without_egress_sends_nothing(v04: DriverHarness) -> None:
+    actor = v04.create_actor()
+    v04.driver.restrict(actor, member(egress=None), 1)
+    assert not v04.control.take_calls()
 
 
 def test_v1alpha1_sends_no_policy_or_template_calls() -> None:
-    june = drive(JuneControl())
-    actor = june.made()
-    june.compute.restrict(actor, member(), 1)
-    june.compute.delete_template("team", TEMPLATE, 1)
-    assert not june.control.take_calls()
+    v1alpha1 = make_harness(JuneControl())
+    actor = v1alpha1.create_actor()
+    v1alpha1.driver.restrict(actor, member(), 1)
+    v1alpha1.driver.delete_template("team", TEMPLATE, 1)
+    assert not v1alpha1.control.take_calls()
 
 
 @pytest.mark.parametrize(
@@ -282,24 +288,24 @@ def test_v1alpha1_sends_no_policy_or_template_calls() -> None:
     ],
 )
 def test_delete_template_reads_before_each_attempt(
-    newest: Driven, faults: list[Fault], calls: list[str]
+    v04: DriverHarness, faults: list[Fault], calls: list[str]
 ) -> None:
-    newest.compute.prepare(revision(), 1)
-    newest.control.calls.clear()
-    newest.control.fail("DeleteActorTemplate", *faults)
-    newest.compute.delete_template("team", TEMPLATE, 10)
-    assert newest.control.take_calls() == calls
-    assert not newest.control.templates
+    v04.driver.prepare(revision(), 1)
+    v04.control.calls.clear()
+    v04.control.fail("DeleteActorTemplate", *faults)
+    v04.driver.delete_template("team", TEMPLATE, 10)
+    assert v04.control.take_calls() == calls
+    assert not v04.control.templates
 
 
-def test_ping_is_not_cached(either: Driven) -> None:
-    either.compute.ping(1)
-    asked = either.control.take_calls()
-    either.compute.ping(1)
-    assert either.control.take_calls() == asked != []
+def test_ping_is_not_cached(each_api: DriverHarness) -> None:
+    each_api.driver.ping(1)
+    probed = each_api.control.take_calls()
+    each_api.driver.ping(1)
+    assert each_api.control.take_calls() == probed != []
 
 
-def test_close_only_closes_transport(either: Driven) -> None:
-    either.compute.close()
-    assert either.transport.closed
-    assert not either.control.take_calls()
+def test_close_only_closes_transport(each_api: DriverHarness) -> None:
+    each_api.driver.close()
+    assert each_api.transport.closed
+    assert not each_api.control.take_calls()

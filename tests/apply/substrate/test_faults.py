@@ -18,10 +18,19 @@ from kagent_apply.model.errors import (
 from kagent_apply.substrate.driver import ActorState
 from tests.apply.substrate.fake_control import HANG, Fault
 from tests.apply.substrate.newest_control import NewestControl
-from tests.apply.substrate.parts import KEY, NAME, Driven, drive, either, newest, revision, state_number
+from tests.apply.substrate.parts import (
+    KEY,
+    NAME,
+    DriverHarness,
+    each_api,
+    make_harness,
+    revision,
+    state_number,
+    v04,
+)
 from tests.apply.substrate.port_calls import GET, METHODS, TIMEOUT
 
-__all__ = ["either", "newest"]
+__all__ = ["each_api", "v04"]
 
 TRANSIENT_CODES = (
     "UNAVAILABLE",
@@ -43,172 +52,176 @@ READ_BACK_METHODS = {"create": "GetActor", "restrict": "GetActorEgressPolicy"}
 
 
 @pytest.mark.parametrize("code", TRANSIENT_CODES)
-@pytest.mark.parametrize("port", METHODS)
-def test_transient_status_raises_unavailable_within_timeout(newest: Driven, port: str, code: str) -> None:
-    method, ask = METHODS[port]
-    actor = newest.made()
-    newest.control.fail(method, Fault(code, "no answer"), forever=True)
-    begin = newest.clock.now()
+@pytest.mark.parametrize("action", METHODS)
+def test_transient_status_raises_unavailable_within_timeout(
+    v04: DriverHarness, action: str, code: str
+) -> None:
+    method, invoke = METHODS[action]
+    actor = v04.create_actor()
+    v04.control.fail(method, Fault(code, "no answer"), forever=True)
+    begin = v04.clock.now()
     with pytest.raises(DriverUnavailableError) as caught:
-        ask(newest.compute, actor)
-    assert newest.clock.now() - begin <= TIMEOUT
+        invoke(v04.driver, actor)
+    assert v04.clock.now() - begin <= TIMEOUT
     assert f"`{method}`" in caught.value.message
     assert f"`{code}`: no answer" in caught.value.message
-    assert len(newest.control.take_calls()) < 100
+    assert len(v04.control.take_calls()) < 100
 
 
-@pytest.mark.parametrize("port", ["create", "restrict"])
-def test_unconfirmed_already_exists_is_retryable(newest: Driven, port: str) -> None:
+@pytest.mark.parametrize("action", ["create", "restrict"])
+def test_unconfirmed_already_exists_is_retryable(v04: DriverHarness, action: str) -> None:
     """This can follow a lost response. Treating it as a rejection would fail the instance."""
-    method, ask = METHODS[port]
-    actor = newest.made()
-    newest.control.fail(method, Fault("ALREADY_EXISTS", "there is one"), forever=True)
-    newest.control.fail(READ_BACK_METHODS[port], Fault("NOT_FOUND", "there is none"), forever=True)
+    method, invoke = METHODS[action]
+    actor = v04.create_actor()
+    v04.control.fail(method, Fault("ALREADY_EXISTS", "there is one"), forever=True)
+    v04.control.fail(READ_BACK_METHODS[action], Fault("NOT_FOUND", "there is none"), forever=True)
     with pytest.raises(DriverUnavailableError):
-        ask(newest.compute, actor)
+        invoke(v04.driver, actor)
 
 
 @pytest.mark.parametrize(
-    ("port", "code"),
+    ("action", "code"),
     [
-        (port, code)
-        for port in METHODS
+        (action, code)
+        for action in METHODS
         for code in PERMANENT_CODES
         # `ping` accepts some of these statuses, and `prepare` may use an atespace that it cannot create.
-        if port != "ping" and (port, code) != ("prepare", "PERMISSION_DENIED")
+        if action != "ping" and (action, code) != ("prepare", "PERMISSION_DENIED")
     ],
 )
-def test_permanent_status_is_raised_immediately(newest: Driven, port: str, code: str) -> None:
-    method, ask = METHODS[port]
-    actor = newest.made()
-    newest.control.fail(method, Fault(code, "no"), forever=True)
+def test_permanent_status_is_raised_immediately(v04: DriverHarness, action: str, code: str) -> None:
+    method, invoke = METHODS[action]
+    actor = v04.create_actor()
+    v04.control.fail(method, Fault(code, "no"), forever=True)
     with pytest.raises(PERMANENT_CODES[code], match=f"`{method}`.*`{code}`: no"):
-        ask(newest.compute, actor)
-    assert newest.clock.now() == 0
-    assert newest.control.take_calls().count(method) == 1
+        invoke(v04.driver, actor)
+    assert v04.clock.now() == 0
+    assert v04.control.take_calls().count(method) == 1
 
 
-@pytest.mark.parametrize("port", METHODS)
-def test_hanging_server_respects_timeout(newest: Driven, port: str) -> None:
-    method, ask = METHODS[port]
-    actor = newest.made()
-    newest.control.fail(method, HANG, forever=True)
+@pytest.mark.parametrize("action", METHODS)
+def test_hanging_server_respects_timeout(v04: DriverHarness, action: str) -> None:
+    method, invoke = METHODS[action]
+    actor = v04.create_actor()
+    v04.control.fail(method, HANG, forever=True)
     with pytest.raises(DriverUnavailableError):
-        ask(newest.compute, actor)
-    assert newest.clock.now() <= TIMEOUT * 1.01
+        invoke(v04.driver, actor)
+    assert v04.clock.now() <= TIMEOUT * 1.01
 
 
-@pytest.mark.parametrize("port", ["create", "restrict", "resume", "delete", "delete_template"])
-def test_reports_failed_precondition(newest: Driven, port: str) -> None:
-    method, ask = METHODS[port]
-    actor = newest.made()
-    newest.control.fail(method, Fault("FAILED_PRECONDITION", "SandboxConfig is missing."), forever=True)
+@pytest.mark.parametrize("action", ["create", "restrict", "resume", "delete", "delete_template"])
+def test_reports_failed_precondition(v04: DriverHarness, action: str) -> None:
+    method, invoke = METHODS[action]
+    actor = v04.create_actor()
+    v04.control.fail(method, Fault("FAILED_PRECONDITION", "SandboxConfig is missing."), forever=True)
     with pytest.raises(DriverError) as caught:
-        ask(newest.compute, actor)
-    refused = port != "delete"  # For a deletion, this status means that the actor is not suspended.
-    assert isinstance(caught.value, DriverRejectedError if refused else DriverUnavailableError)
-    assert caught.value.message.endswith("SandboxConfig is missing") is refused
+        invoke(v04.driver, actor)
+    raised = action != "delete"  # For a deletion, this status means that the actor is not suspended.
+    assert isinstance(caught.value, DriverRejectedError if raised else DriverUnavailableError)
+    assert caught.value.message.endswith("SandboxConfig is missing") is raised
     assert caught.value.hint
 
 
-def test_running_actor_is_not_deleted(either: Driven) -> None:
-    actor = either.made(state_number(ActorState.RUNNING))
+def test_running_actor_is_not_deleted(each_api: DriverHarness) -> None:
+    actor = each_api.create_actor(state_number(ActorState.RUNNING))
     with pytest.raises(DriverUnavailableError, match="is `running`") as caught:
-        either.compute.delete(actor, TIMEOUT)
+        each_api.driver.delete(actor, TIMEOUT)
     assert "suspend" in caught.value.hint
-    assert either.control.actors
+    assert each_api.control.actors
 
 
 @pytest.mark.parametrize("state", [ActorState.RUNNING, ActorState.RESUMING])
-def test_forced_deletion_requires_v04(either: Driven, state: ActorState) -> None:
-    actor = either.made(state_number(state))
-    if isinstance(either.control, NewestControl):
-        either.compute.delete(actor, TIMEOUT, any_state=True)
-        assert not either.control.actors
+def test_forced_deletion_requires_v04(each_api: DriverHarness, state: ActorState) -> None:
+    actor = each_api.create_actor(state_number(state))
+    if isinstance(each_api.control, NewestControl):
+        each_api.driver.delete(actor, TIMEOUT, any_state=True)
+        assert not each_api.control.actors
     else:
         with pytest.raises(DriverUnavailableError, match="cannot delete"):
-            either.compute.delete(actor, TIMEOUT, any_state=True)
+            each_api.driver.delete(actor, TIMEOUT, any_state=True)
 
 
-@pytest.mark.parametrize("port", ["restrict", "resume", "suspend, reading"])
+@pytest.mark.parametrize("action", ["restrict", "resume", "suspend, reading"])
 @pytest.mark.parametrize("become", ["none", "another", "deleting"])
-def test_missing_replaced_or_deleting_actor_is_gone(newest: Driven, port: str, become: str) -> None:
-    actor = newest.made()
+def test_missing_replaced_or_deleting_actor_is_gone(v04: DriverHarness, action: str, become: str) -> None:
+    actor = v04.create_actor()
     if become == "none":
-        newest.control.actors.clear()
+        v04.control.actors.clear()
     elif become == "another":
-        newest.control.actors[KEY].metadata.uid = "uid-of-another"
+        v04.control.actors[KEY].metadata.uid = "uid-of-another"
     else:
-        newest.put(state_number(ActorState.DELETING))
+        v04.put(state_number(ActorState.DELETING))
     with pytest.raises(ActorGoneError, match="the Actor `team/ai-1`"):
-        METHODS[port][1](newest.compute, actor)
-    assert newest.control.take_calls() == (["ResumeActor", GET] if port == "resume" else [GET])
-    assert not newest.control.policies
+        METHODS[action][1](v04.driver, actor)
+    assert v04.control.take_calls() == (["ResumeActor", GET] if action == "resume" else [GET])
+    assert not v04.control.policies
 
 
-def test_actor_with_different_uid_is_not_deleted(newest: Driven) -> None:
-    actor = newest.made()
-    newest.control.actors[KEY].metadata.uid = "uid-of-another"
-    newest.compute.delete(actor, TIMEOUT)
-    assert newest.control.actors
+def test_actor_with_different_uid_is_not_deleted(v04: DriverHarness) -> None:
+    actor = v04.create_actor()
+    v04.control.actors[KEY].metadata.uid = "uid-of-another"
+    v04.driver.delete(actor, TIMEOUT)
+    assert v04.control.actors
 
 
-def test_actor_replaced_during_deletion_is_kept(newest: Driven) -> None:
-    actor = newest.made()
+def test_actor_replaced_during_deletion_is_kept(v04: DriverHarness) -> None:
+    actor = v04.create_actor()
 
     def another(_: Any) -> Any:
-        newest.control.actors[KEY].metadata.uid = "uid-of-another"
+        v04.control.actors[KEY].metadata.uid = "uid-of-another"
         return remove(_)
 
-    message, remove = newest.control.handlers["DeleteActor"]
-    newest.control.handlers["DeleteActor"] = (message, another)
-    newest.compute.delete(actor, TIMEOUT)
-    assert newest.control.take_calls() == [GET, "DeleteActor", GET]
-    assert newest.control.actors
+    message, remove = v04.control.handlers["DeleteActor"]
+    v04.control.handlers["DeleteActor"] = (message, another)
+    v04.driver.delete(actor, TIMEOUT)
+    assert v04.control.take_calls() == [GET, "DeleteActor", GET]
+    assert v04.control.actors
 
 
-def test_deletion_without_uid_pins_first_actor_read(newest: Driven) -> None:
-    actor = newest.made()
-    message, remove = newest.control.handlers["DeleteActor"]
+def test_deletion_without_uid_pins_first_actor_read(v04: DriverHarness) -> None:
+    actor = v04.create_actor()
+    message, remove = v04.control.handlers["DeleteActor"]
 
     def another(request: Any) -> Any:
-        newest.control.actors[KEY].metadata.uid = "uid-of-another"
+        v04.control.actors[KEY].metadata.uid = "uid-of-another"
         return remove(request)
 
-    newest.control.handlers["DeleteActor"] = (message, another)
-    newest.compute.delete(replace(actor, uid=""), TIMEOUT)
-    assert newest.control.actors
+    v04.control.handlers["DeleteActor"] = (message, another)
+    v04.driver.delete(replace(actor, uid=""), TIMEOUT)
+    assert v04.control.actors
 
 
 @pytest.mark.parametrize(
-    ("port", "method"), [("resume", "ResumeActor"), ("restrict", "CreateActorEgressPolicy")]
+    ("action", "method"), [("resume", "ResumeActor"), ("restrict", "CreateActorEgressPolicy")]
 )
-def test_actor_replaced_during_call_is_gone(newest: Driven, port: str, method: str) -> None:
-    actor = newest.made()
-    message, handler = newest.control.handlers[method]
+def test_actor_replaced_during_call_is_gone(v04: DriverHarness, action: str, method: str) -> None:
+    actor = v04.create_actor()
+    message, handler = v04.control.handlers[method]
 
     def another(request: Any) -> Any:
-        newest.control.actors[KEY].metadata.uid = "uid-of-another"
+        v04.control.actors[KEY].metadata.uid = "uid-of-another"
         return handler(request)
 
-    newest.control.handlers[method] = (message, another)
+    v04.control.handlers[method] = (message, another)
     with pytest.raises(ActorGoneError):
-        METHODS[port][1](newest.compute, actor)
+        METHODS[action][1](v04.driver, actor)
 
 
-@pytest.mark.parametrize("port", ["resume", "suspend"])
-def test_actor_deleted_during_call_is_gone(newest: Driven, port: str) -> None:
-    actor = newest.made(state_number(ActorState.RUNNING if port == "suspend" else ActorState.SUSPENDED))
-    method = "ResumeActor" if port == "resume" else "SuspendActor"
-    message, _ = newest.control.handlers[method]
+@pytest.mark.parametrize("action", ["resume", "suspend"])
+def test_actor_deleted_during_call_is_gone(v04: DriverHarness, action: str) -> None:
+    actor = v04.create_actor(
+        state_number(ActorState.RUNNING if action == "suspend" else ActorState.SUSPENDED)
+    )
+    method = "ResumeActor" if action == "resume" else "SuspendActor"
+    message, _ = v04.control.handlers[method]
 
     def vanish(_: Any) -> Any:
-        newest.control.actors.clear()
-        return newest.control.handlers[GET][1](message())
+        v04.control.actors.clear()
+        return v04.control.handlers[GET][1](message())
 
-    newest.control.handlers[method] = (message, vanish)
+    v04.control.handlers[method] = (message, vanish)
     with pytest.raises(ActorGoneError):
-        getattr(newest.compute, port)(actor, TIMEOUT)
+        getattr(v04.driver, action)(actor, TIMEOUT)
 
 
 WRONG_REPLIES: dict[str, Callable[[Any], None]] = {
@@ -225,32 +238,32 @@ WRONG_REPLIES: dict[str, Callable[[Any], None]] = {
 
 
 @pytest.mark.parametrize("wrong", WRONG_REPLIES)
-def test_rejects_invalid_response(newest: Driven, wrong: str) -> None:
-    newest.made()
-    newest.control.changed[GET] = WRONG_REPLIES[wrong]
-    with pytest.raises(DriverDeniedError, match=r"is no message of Substrate v0\.4\.0"):
-        newest.compute.actor(NAME, TIMEOUT)
+def test_rejects_invalid_response(v04: DriverHarness, wrong: str) -> None:
+    v04.create_actor()
+    v04.control.changed[GET] = WRONG_REPLIES[wrong]
+    with pytest.raises(DriverDeniedError, match=r"is not valid for Substrate v0\.4\.0"):
+        v04.driver.actor(NAME, TIMEOUT)
 
 
-def test_unknown_state_is_retryable(newest: Driven) -> None:
-    newest.made()
-    newest.put(10)
+def test_unknown_state_is_retryable(v04: DriverHarness) -> None:
+    v04.create_actor()
+    v04.put(10)
     with pytest.raises(DriverUnavailableError, match="unknown state 10"):
-        newest.compute.actor(NAME, TIMEOUT)
+        v04.driver.actor(NAME, TIMEOUT)
 
 
-def test_both_versions_parse_crashed_state(either: Driven) -> None:
-    actor = either.made(7)
-    assert either.compute.suspend(actor, TIMEOUT).state is ActorState.CRASHED
+def test_both_versions_parse_crashed_state(each_api: DriverHarness) -> None:
+    actor = each_api.create_actor(7)
+    assert each_api.driver.suspend(actor, TIMEOUT).state is ActorState.CRASHED
 
 
-def test_uses_existing_atespace_without_create_permission(either: Driven) -> None:
+def test_uses_existing_atespace_without_create_permission(each_api: DriverHarness) -> None:
     denied = Fault("PERMISSION_DENIED", "no role")
-    either.control.fail("CreateAtespace", denied, forever=True)
+    each_api.control.fail("CreateAtespace", denied, forever=True)
     with pytest.raises(DriverDeniedError, match="`CreateAtespace` for the atespace `team`"):
-        either.compute.prepare(revision(target=either.target), TIMEOUT)
-    either.control.fail("CreateAtespace")
-    either.made()
-    either.control.fail("CreateAtespace", denied)
-    another = drive(either.control)
-    assert another.compute.prepare(revision(target=either.target), TIMEOUT)
+        each_api.driver.prepare(revision(target=each_api.target), TIMEOUT)
+    each_api.control.fail("CreateAtespace")
+    each_api.create_actor()
+    each_api.control.fail("CreateAtespace", denied)
+    another = make_harness(each_api.control)
+    assert another.driver.prepare(revision(target=each_api.target), TIMEOUT)

@@ -13,36 +13,36 @@ from kagent_render.source.config import TARGETS
 from tests.apply.substrate.fake_control import FakeClock, FakeControl, FakeTransport, Fault
 from tests.apply.substrate.june_control import JuneControl
 from tests.apply.substrate.newest_control import NewestControl
-from tests.apply.substrate.parts import NAME, drive, member, revision
+from tests.apply.substrate.parts import NAME, make_harness, member, revision
 
-DRIVERS = {"newest": V04Driver, "june": V1Alpha1Driver}
+DRIVERS = {"v04": V04Driver, "v1alpha1": V1Alpha1Driver}
 WRONG: list[tuple[str, type[FakeControl]]] = [
-    ("newest", JuneControl),
-    ("newest", FakeControl),
-    ("june", NewestControl),
-    ("june", FakeControl),
+    ("v04", JuneControl),
+    ("v04", FakeControl),
+    ("v1alpha1", NewestControl),
+    ("v1alpha1", FakeControl),
 ]
 
 
 def _make_driver(version: str, control: FakeControl) -> ActorDriver:
     clock = FakeClock()
-    compute: ActorDriver = DRIVERS[version](FakeTransport(control, clock), clock)
-    return compute
+    driver: ActorDriver = DRIVERS[version](FakeTransport(control, clock), clock)
+    return driver
 
 
 @pytest.mark.parametrize(("version", "server"), WRONG)
 def test_wrong_version_is_rejected_before_any_mutation(version: str, server: type[FakeControl]) -> None:
     control = server()
-    compute = _make_driver(version, control)
-    target = "ateapi/v0.4" if version == "newest" else "ate.dev/v1alpha1"
-    for ask in (
-        lambda: compute.ping(1),
-        lambda: compute.prepare(revision(target=target), 1),
-        lambda: compute.create(NAME, member(), 1),
-        lambda: compute.actor(NAME, 1),
+    driver = _make_driver(version, control)
+    target = "ateapi/v0.4" if version == "v04" else "ate.dev/v1alpha1"
+    for invoke in (
+        lambda: driver.ping(1),
+        lambda: driver.prepare(revision(target=target), 1),
+        lambda: driver.create(NAME, member(), 1),
+        lambda: driver.actor(NAME, 1),
     ):
-        with pytest.raises(DriverDeniedError, match="is not of the generation of Substrate") as caught:
-            ask()
+        with pytest.raises(DriverDeniedError, match="does not implement") as caught:
+            invoke()
         assert "render" in caught.value.hint
     assert set(control.calls) <= {"GetActorTemplate", "GetAtespace"}
 
@@ -52,42 +52,42 @@ def test_wrong_version_is_rejected_before_any_mutation(version: str, server: typ
 def test_error_status_shows_that_probe_is_implemented(server: type[FakeControl], code: str) -> None:
     control = server()
     control.fail("GetAtespace" if server is JuneControl else "GetActorTemplate", Fault(code))
-    drive(control, asked=False).compute.ping(1)
+    make_harness(control, probed=False).driver.ping(1)
 
 
 def test_probe_is_retried_until_server_responds() -> None:
     control = NewestControl()
-    driven = drive(control, asked=False)
+    harness = make_harness(control, probed=False)
     control.fail("GetActorTemplate", Fault("UNAVAILABLE"), forever=True)
     with pytest.raises(DriverUnavailableError):
-        driven.compute.actor(NAME, 1)
+        harness.driver.actor(NAME, 1)
     assert set(control.take_calls()) == {"GetActorTemplate"}
     control.fail("GetActorTemplate", Fault("UNAVAILABLE"))
-    assert driven.compute.actor(NAME, 1) is None
+    assert harness.driver.actor(NAME, 1) is None
     assert control.take_calls() == ["GetActorTemplate", "GetActorTemplate", "GetActor"]
 
 
 def test_ping_detects_replaced_server() -> None:
-    driven = drive(NewestControl())
-    driven.transport.control = JuneControl()
+    harness = make_harness(NewestControl())
+    harness.transport.control = JuneControl()
     with pytest.raises(DriverDeniedError):
-        driven.compute.ping(1)
-    with pytest.raises(DriverDeniedError, match="is not of the generation"):
-        driven.compute.actor(NAME, 1)
+        harness.driver.ping(1)
+    with pytest.raises(DriverDeniedError, match="does not implement"):
+        harness.driver.actor(NAME, 1)
 
 
 def test_response_of_other_version_is_rejected() -> None:
     """Simulate a server that is replaced after the version check has passed."""
-    driven, june = drive(NewestControl()), drive(JuneControl())
-    june.made()
-    driven.transport.control = june.control
-    with pytest.raises(DriverDeniedError, match="is no message of Substrate"):
-        driven.compute.actor(NAME, 1)
-    newest = drive(NewestControl())
-    newest.made()
-    june.transport.control = newest.control
-    with pytest.raises(DriverDeniedError, match="is no message of Substrate `ate"):
-        june.compute.actor(NAME, 1)
+    harness, v1alpha1 = make_harness(NewestControl()), make_harness(JuneControl())
+    v1alpha1.create_actor()
+    harness.transport.control = v1alpha1.control
+    with pytest.raises(DriverDeniedError, match="is not valid for Substrate"):
+        harness.driver.actor(NAME, 1)
+    v04 = make_harness(NewestControl())
+    v04.create_actor()
+    v1alpha1.transport.control = v04.control
+    with pytest.raises(DriverDeniedError, match="is not valid for Substrate `ate"):
+        v1alpha1.driver.actor(NAME, 1)
 
 
 @pytest.mark.parametrize("target", TARGETS)
@@ -96,17 +96,17 @@ def test_every_target_has_driver(target: str) -> None:
     open_driver(target, FakeTransport(control, FakeClock())).ping(1)
 
 
-@pytest.mark.parametrize(("version", "target"), [("newest", "ate.dev/v1alpha1"), ("june", "ateapi/v0.4")])
+@pytest.mark.parametrize(("version", "target"), [("v04", "ate.dev/v1alpha1"), ("v1alpha1", "ateapi/v0.4")])
 def test_revision_for_other_target_is_rejected_before_any_call(version: str, target: str) -> None:
-    control = NewestControl() if version == "newest" else JuneControl()
+    control = NewestControl() if version == "v04" else JuneControl()
     with pytest.raises(DriverRejectedError, match=f"a revision for `{target}` cannot run on Substrate"):
         _make_driver(version, control).prepare(revision(target=target), 1)
     assert not control.calls
 
 
 def test_v1alpha1_identifies_actors_by_name_only() -> None:
-    june = drive(JuneControl())
-    actor = june.made()
+    v1alpha1 = make_harness(JuneControl())
+    actor = v1alpha1.create_actor()
     assert (actor.uid, actor.template_namespace) == ("", "team")
-    june.control.actors["team", "ai-1"].actor_template_name = "y"
-    assert june.compute.suspend(actor, 1).actor_template == "y"
+    v1alpha1.control.actors["team", "ai-1"].actor_template_name = "y"
+    assert v1alpha1.driver.suspend(actor, 1).actor_template == "y"

@@ -16,7 +16,7 @@ from kagent_apply.substrate.v0_4 import rule_set
 from tests.apply.substrate.fake_control import HANG, FakeControl, Fault
 from tests.apply.substrate.june_control import JuneControl
 from tests.apply.substrate.newest_control import NewestControl
-from tests.apply.substrate.parts import KEY, NAME, RULES, Driven, drive, member, revision
+from tests.apply.substrate.parts import KEY, NAME, RULES, DriverHarness, make_harness, member, revision
 
 Result = TypeVar("Gave")
 
@@ -51,13 +51,13 @@ SCRIPTS = some.fixed_dictionaries(
         )
     },
 )
-SERVERS = pytest.mark.parametrize("server", [NewestControl, JuneControl], ids=["newest", "june"])
+SERVERS = pytest.mark.parametrize("server", [NewestControl, JuneControl], ids=["v04", "v1alpha1"])
 
 
-def _retry(ask: Callable[[], Result]) -> Result:
+def _retry(invoke: Callable[[], Result]) -> Result:
     for _ in range(60):
         try:
-            return ask()
+            return invoke()
         except DriverUnavailableError:
             pass
     raise AssertionError("it never worked")
@@ -67,25 +67,25 @@ def _retry(ask: Callable[[], Result]) -> Result:
 @pytest.mark.parametrize("move", ["suspend", "delete"])
 def test_no_mutation_after_deadline_passes_during_read(server: type[FakeControl], move: str) -> None:
     """The caller's lease may have expired while it was paused."""
-    driven = drive(server())
-    actor = _create(driven)
+    harness = make_harness(server())
+    actor = _create(harness)
     if move == "suspend":
-        driven.compute.resume(actor, 2)
-    driven.control.take_calls()
-    driven.control.changed["GetActor"] = lambda _: driven.clock.wait(60)
+        harness.driver.resume(actor, 2)
+    harness.control.take_calls()
+    harness.control.changed["GetActor"] = lambda _: harness.clock.wait(60)
     with pytest.raises(DriverUnavailableError):
-        getattr(driven.compute, move)(actor, 2)
-    assert set(driven.control.take_calls()) == {"GetActor"}
+        getattr(harness.driver, move)(actor, 2)
+    assert set(harness.control.take_calls()) == {"GetActor"}
 
 
 @SERVERS
 def test_no_mutation_with_expired_deadline(server: type[FakeControl]) -> None:
-    driven = drive(server())
-    actor = _create(driven)
-    driven.control.take_calls()
+    harness = make_harness(server())
+    actor = _create(harness)
+    harness.control.take_calls()
     with pytest.raises(DriverUnavailableError):
-        driven.compute.resume(actor, 0)
-    assert "ResumeActor" not in driven.control.take_calls()
+        harness.driver.resume(actor, 0)
+    assert "ResumeActor" not in harness.control.take_calls()
 
 
 @SERVERS
@@ -94,39 +94,43 @@ def test_no_mutation_with_expired_deadline(server: type[FakeControl]) -> None:
 def test_lifecycle_converges_despite_faults(
     server: type[FakeControl], script: dict[str, list[Fault | None]]
 ) -> None:
-    driven = drive(server())
+    harness = make_harness(server())
     for method, faults in script.items():
-        driven.control.fail(method, *faults)
-    actor = _retry(lambda: _create(driven))
-    assert list(driven.control.actors) == [KEY]
-    for ask, state in ((driven.compute.resume, 2), (driven.compute.suspend, 4), (driven.compute.resume, 2)):
-        moved = _retry(lambda ask=ask: ask(actor, 2))  # type: ignore[misc]
+        harness.control.fail(method, *faults)
+    actor = _retry(lambda: _create(harness))
+    assert list(harness.control.actors) == [KEY]
+    for invoke, state in (
+        (harness.driver.resume, 2),
+        (harness.driver.suspend, 4),
+        (harness.driver.resume, 2),
+    ):
+        moved = _retry(lambda invoke=invoke: invoke(actor, 2))  # type: ignore[misc]
         assert moved.uid == actor.uid
         assert moved.state is list(ActorState)[state - 1]
-    if isinstance(driven.control, NewestControl):
-        rules = driven.control.policies[KEY].rules
+    if isinstance(harness.control, NewestControl):
+        rules = harness.control.policies[KEY].rules
         assert len(rule_set(rules)) == len(rules) == len(RULES)
-    _retry(lambda: driven.compute.delete(driven.compute.suspend(actor, 2), 2))
-    assert not driven.control.actors
-    _retry(lambda: driven.compute.delete_template("team", member().actor_template, 2))
-    assert not getattr(driven.control, "templates", {})
+    _retry(lambda: harness.driver.delete(harness.driver.suspend(actor, 2), 2))
+    assert not harness.control.actors
+    _retry(lambda: harness.driver.delete_template("team", member().actor_template, 2))
+    assert not getattr(harness.control, "templates", {})
 
 
-def _create(driven: Driven) -> Actor:
-    driven.compute.prepare(revision(target=driven.target), 2)
-    actor = driven.compute.create(NAME, member(), 2)
-    driven.compute.restrict(actor, member(), 2)
+def _create(harness: DriverHarness) -> Actor:
+    harness.driver.prepare(revision(target=harness.target), 2)
+    actor = harness.driver.create(NAME, member(), 2)
+    harness.driver.restrict(actor, member(), 2)
     return actor
 
 
 @SERVERS
 def test_concurrent_creates_make_one_actor(server: type[FakeControl]) -> None:
-    driven = drive(server())
-    driven.compute.prepare(revision(target=driven.target), 10)
+    harness = make_harness(server())
+    harness.driver.prepare(revision(target=harness.target), 10)
 
     def create(_: int) -> Any:
-        return driven.compute.create(NAME, member(), 10)
+        return harness.driver.create(NAME, member(), 10)
 
     with ThreadPoolExecutor(8) as threads:
-        made = set(threads.map(create, range(32)))
-    assert len(made) == len(driven.control.actors) == 1
+        created = set(threads.map(create, range(32)))
+    assert len(created) == len(harness.control.actors) == 1

@@ -24,7 +24,7 @@ from tests.apply.substrate.serving import Served, serve, wire
 
 pytestmark = pytest.mark.server
 
-BOTH = pytest.mark.parametrize("server", [NewestControl, JuneControl], ids=["newest", "june"])
+BOTH = pytest.mark.parametrize("server", [NewestControl, JuneControl], ids=["v04", "v1alpha1"])
 TIMEOUT = 10.0
 """A generous timeout for calls that should succeed quickly."""
 
@@ -32,18 +32,18 @@ TIMEOUT = 10.0
 @contextlib.contextmanager
 def _driver(control: FakeControl, port: int) -> Iterator[ActorDriver]:
     transport = GrpcTransport(f"127.0.0.1:{port}")
-    compute: ActorDriver
-    compute = V1Alpha1Driver(transport) if isinstance(control, JuneControl) else V04Driver(transport)
+    driver: ActorDriver
+    driver = V1Alpha1Driver(transport) if isinstance(control, JuneControl) else V04Driver(transport)
     try:
-        yield compute
+        yield driver
     finally:
-        compute.close()
+        driver.close()
 
 
 @contextlib.contextmanager
 def _served(control: FakeControl) -> Iterator[tuple[Served, ActorDriver]]:
-    with serve(control) as (served, port), _driver(control, port) as compute:
-        yield served, compute
+    with serve(control) as (served, port), _driver(control, port) as driver:
+        yield served, driver
 
 
 def _target(control: FakeControl) -> str:
@@ -53,18 +53,18 @@ def _target(control: FakeControl) -> str:
 @BOTH
 def test_full_lifecycle(server: type[FakeControl]) -> None:
     control = server()
-    with _served(control) as (_, compute):
-        compute.prepare(revision(target=_target(control)), TIMEOUT)
-        assert compute.prepare(revision(target=_target(control)), TIMEOUT)
-        assert compute.actor(NAME, TIMEOUT) is None
-        actor = compute.create(NAME, member(), TIMEOUT)
-        compute.restrict(actor, member(), TIMEOUT)
-        assert compute.resume(actor, TIMEOUT).state is ActorState.RUNNING
-        suspended = compute.suspend(actor, TIMEOUT)
-        assert suspended == compute.actor(NAME, TIMEOUT)
-        compute.delete(suspended, TIMEOUT)
-        compute.delete_template("team", member().actor_template, TIMEOUT)
-        assert compute.actor(NAME, TIMEOUT) is None
+    with _served(control) as (_, driver):
+        driver.prepare(revision(target=_target(control)), TIMEOUT)
+        assert driver.prepare(revision(target=_target(control)), TIMEOUT)
+        assert driver.actor(NAME, TIMEOUT) is None
+        actor = driver.create(NAME, member(), TIMEOUT)
+        driver.restrict(actor, member(), TIMEOUT)
+        assert driver.resume(actor, TIMEOUT).state is ActorState.RUNNING
+        suspended = driver.suspend(actor, TIMEOUT)
+        assert suspended == driver.actor(NAME, TIMEOUT)
+        driver.delete(suspended, TIMEOUT)
+        driver.delete_template("team", member().actor_template, TIMEOUT)
+        assert driver.actor(NAME, TIMEOUT) is None
 
 
 @pytest.mark.parametrize(
@@ -74,10 +74,10 @@ def test_full_lifecycle(server: type[FakeControl]) -> None:
 def test_rejects_wrong_api_version(server: type[FakeControl], driver_class: type) -> None:
     control = server()
     with serve(control) as (_, port):
-        compute: ActorDriver = driver_class(GrpcTransport(f"127.0.0.1:{port}"))
-        with pytest.raises(DriverDeniedError, match="is not of the generation"):
-            compute.create(NAME, member(), TIMEOUT)
-        compute.close()
+        driver: ActorDriver = driver_class(GrpcTransport(f"127.0.0.1:{port}"))
+        with pytest.raises(DriverDeniedError, match="does not implement"):
+            driver.create(NAME, member(), TIMEOUT)
+        driver.close()
     assert "CreateActor" not in control.calls
 
 
@@ -102,44 +102,44 @@ def test_rejects_wrong_api_version(server: type[FakeControl], driver_class: type
 )
 def test_classifies_each_status(code: str, error: type[Exception]) -> None:
     control = NewestControl()
-    with _served(control) as (_, compute):
-        compute.ping(TIMEOUT)
+    with _served(control) as (_, driver):
+        driver.ping(TIMEOUT)
         control.fail("GetActor", Fault(code, "of\nseveral `lines`"), forever=True)
-        with pytest.raises(error, match=f"ended with `{code}`: of several 'lines'"):
-            compute.actor(NAME, 0.3)
+        with pytest.raises(error, match=f"failed with `{code}`: of several 'lines'"):
+            driver.actor(NAME, 0.3)
 
 
 @BOTH
 def test_hanging_call_times_out(server: type[FakeControl]) -> None:
     control = server()
-    with _served(control) as (_, compute):
-        compute.prepare(revision(target=_target(control)), TIMEOUT)
-        actor = compute.create(NAME, member(), TIMEOUT)
+    with _served(control) as (_, driver):
+        driver.prepare(revision(target=_target(control)), TIMEOUT)
+        actor = driver.create(NAME, member(), TIMEOUT)
         control.fail("ResumeActor", HANG, forever=True)
         begin = time.monotonic()
         with pytest.raises(DriverUnavailableError):
-            compute.resume(actor, 0.5)
+            driver.resume(actor, 0.5)
         assert time.monotonic() - begin < 1.5
 
 
 def test_silent_socket_times_out() -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
-        compute = V04Driver(GrpcTransport(f"127.0.0.1:{silent.getsockname()[1]}"))
+        driver = V04Driver(GrpcTransport(f"127.0.0.1:{silent.getsockname()[1]}"))
         begin = time.monotonic()
         with pytest.raises(DriverUnavailableError, match=r"`DEADLINE_EXCEEDED`|`UNAVAILABLE`"):
-            compute.ping(0.5)
+            driver.ping(0.5)
         assert time.monotonic() - begin < 1.5
-        compute.close()
+        driver.close()
 
 
 def test_connects_to_server_that_starts_later() -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
-    with _driver(NewestControl(), port) as compute:
+    with _driver(NewestControl(), port) as driver:
         with pytest.raises(DriverUnavailableError, match="`UNAVAILABLE`"):
-            compute.ping(0.3)
+            driver.ping(0.3)
         with serve(NewestControl(), port=port):
-            compute.ping(TIMEOUT)
+            driver.ping(TIMEOUT)
 
 
 @BOTH
@@ -148,28 +148,28 @@ def test_disconnect_during_create_makes_one_actor(
     server: type[NewestControl | JuneControl], late: bool
 ) -> None:
     control = server()
-    with serve(control) as (served, port), wire(port) as line, _driver(control, line.port) as compute:
-        compute.prepare(revision(target=_target(control)), TIMEOUT)
+    with serve(control) as (served, port), wire(port) as line, _driver(control, line.port) as driver:
+        driver.prepare(revision(target=_target(control)), TIMEOUT)
         control.fail("CreateActor", Fault("HANG", late=late))
-        made: list[object] = []
-        thread = threading.Thread(target=lambda: made.append(compute.create(NAME, member(), TIMEOUT)))
+        created: list[object] = []
+        thread = threading.Thread(target=lambda: created.append(driver.create(NAME, member(), TIMEOUT)))
         thread.start()
         assert served.hanging.acquire(timeout=TIMEOUT)
         line.cut()
         thread.join(TIMEOUT)
-        assert len(made) == 1
+        assert len(created) == 1
         assert list(control.actors) == [KEY]
         assert line.opened == 2
 
 
 def test_reconnects_during_resume() -> None:
     control = NewestControl()
-    with serve(control) as (served, port), wire(port) as line, _driver(control, line.port) as compute:
-        compute.prepare(revision(), TIMEOUT)
-        actor = compute.create(NAME, member(), TIMEOUT)
+    with serve(control) as (served, port), wire(port) as line, _driver(control, line.port) as driver:
+        driver.prepare(revision(), TIMEOUT)
+        actor = driver.create(NAME, member(), TIMEOUT)
         control.fail("ResumeActor", HANG)
         moved: list[Actor] = []
-        thread = threading.Thread(target=lambda: moved.append(compute.resume(actor, TIMEOUT)))
+        thread = threading.Thread(target=lambda: moved.append(driver.resume(actor, TIMEOUT)))
         thread.start()
         assert served.hanging.acquire(timeout=TIMEOUT)
         line.cut()
@@ -183,14 +183,14 @@ def test_reconnects_during_resume() -> None:
     ids=["oversized", "no message", "invalid length"],
 )
 def test_malformed_response_is_retryable(reply: bytes) -> None:
-    with _served(NewestControl()) as (served, compute):
-        compute.prepare(revision(), TIMEOUT)
-        compute.create(NAME, member(), TIMEOUT)
+    with _served(NewestControl()) as (served, driver):
+        driver.prepare(revision(), TIMEOUT)
+        driver.create(NAME, member(), TIMEOUT)
         served.raw["GetActor"] = reply
         with pytest.raises(DriverUnavailableError):
-            compute.actor(NAME, TIMEOUT)
+            driver.actor(NAME, TIMEOUT)
         served.raw.clear()
-        assert compute.actor(NAME, TIMEOUT)
+        assert driver.actor(NAME, TIMEOUT)
 
 
 def test_oversized_request_is_not_sent() -> None:
@@ -210,15 +210,15 @@ def test_ignores_proxy_variables(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setenv(name, "http://127.0.0.1:1")
     for name in ("no_grpc_proxy", "no_proxy", "NO_PROXY"):
         monkeypatch.delenv(name, raising=False)
-    with _served(NewestControl()) as (_, compute):
-        compute.ping(TIMEOUT)
+    with _served(NewestControl()) as (_, driver):
+        driver.ping(TIMEOUT)
 
 
 def test_threads_share_one_connection() -> None:
     control = NewestControl()
-    with serve(control) as (_, port), wire(port) as line, _driver(control, line.port) as compute:
-        compute.prepare(revision(), TIMEOUT)
-        threads = [threading.Thread(target=compute.create, args=(NAME, member(), TIMEOUT)) for _ in range(8)]
+    with serve(control) as (_, port), wire(port) as line, _driver(control, line.port) as driver:
+        driver.prepare(revision(), TIMEOUT)
+        threads = [threading.Thread(target=driver.create, args=(NAME, member(), TIMEOUT)) for _ in range(8)]
         for thread in threads:
             thread.start()
         for thread in threads:

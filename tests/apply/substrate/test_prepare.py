@@ -13,68 +13,68 @@ from kagent_apply.substrate.templates import committed_template, first_differenc
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.target.messages import ateapi_pb2 as api
 from tests.apply.substrate.fake_control import Fault
-from tests.apply.substrate.parts import DOCUMENT, EXAMPLE, TEMPLATE, Driven, member, newest, revision
+from tests.apply.substrate.parts import DOCUMENT, EXAMPLE, TEMPLATE, DriverHarness, member, revision, v04
 from tests.target.wire import inner, number, text
 
-__all__ = ["newest"]
+__all__ = ["v04"]
 
 KEY = ("team", TEMPLATE)
 
 
 @pytest.mark.parametrize("fault", ["UNAVAILABLE", "DEADLINE_EXCEEDED", "INTERNAL", "ALREADY_EXISTS"])
 @pytest.mark.parametrize("late", [False, True])
-def test_lost_response_does_not_duplicate_template(newest: Driven, fault: str, late: bool) -> None:
-    newest.control.fail("CreateActorTemplate", Fault(fault, late=late))
-    newest.compute.prepare(revision(), 10)
-    assert newest.compute.prepare(revision(), 10)
-    created = newest.control.take_calls().count("CreateActorTemplate")
-    assert (created, len(newest.control.templates)) == (1 if late else 2, 1)
+def test_lost_response_does_not_duplicate_template(v04: DriverHarness, fault: str, late: bool) -> None:
+    v04.control.fail("CreateActorTemplate", Fault(fault, late=late))
+    v04.driver.prepare(revision(), 10)
+    assert v04.driver.prepare(revision(), 10)
+    created = v04.control.take_calls().count("CreateActorTemplate")
+    assert (created, len(v04.control.templates)) == (1 if late else 2, 1)
 
 
-def test_created_template_matches_manifest(newest: Driven) -> None:
-    newest.compute.prepare(revision(), 1)
-    made = newest.control.templates[KEY]
-    assert first_difference(committed_template(revision(), member()), made) is None
-    assert made.containers[0].env[0].value == "a private greeting"
+def test_created_template_matches_manifest(v04: DriverHarness) -> None:
+    v04.driver.prepare(revision(), 1)
+    created = v04.control.templates[KEY]
+    assert first_difference(committed_template(revision(), member()), created) is None
+    assert created.containers[0].env[0].value == "a private greeting"
 
 
-def test_prepares_example_templates(newest: Driven) -> None:
+def test_prepares_example_templates(v04: DriverHarness) -> None:
     for path in sorted((EXAMPLE / "actortemplates").iterdir()):
         content = path.read_bytes()
         one = member(actor_template=path.stem)
         one = type(one)("", path.stem, "", content)
         agent = revision(one)
         agent = type(agent)(type(agent.agent)("agent-team", "h", "t"), "", agent.target, {}, (one,))
-        assert not newest.compute.prepare(agent, 1)
-        assert newest.compute.prepare(agent, 1)
-    assert newest.control.take_calls().count("CreateActorTemplate") == len(newest.control.templates) == 2
+        assert not v04.driver.prepare(agent, 1)
+        assert v04.driver.prepare(agent, 1)
+    assert v04.control.take_calls().count("CreateActorTemplate") == len(v04.control.templates) == 2
 
 
-def test_not_ready_without_golden_snapshot(newest: Driven) -> None:
-    newest.control.golden = False
-    assert not newest.compute.prepare(revision(), 1)
-    assert not newest.compute.prepare(revision(), 1)
-    newest.control.golden = True
-    assert newest.compute.prepare(revision(), 1)
+def test_not_ready_without_golden_snapshot(v04: DriverHarness) -> None:
+    v04.control.golden = False
+    assert not v04.driver.prepare(revision(), 1)
+    assert not v04.driver.prepare(revision(), 1)
+    v04.control.golden = True
+    assert v04.driver.prepare(revision(), 1)
 
 
-def test_snapshot_error_redacts_env_values(newest: Driven) -> None:
-    newest.compute.prepare(revision(), 1)
-    golden = newest.control.templates[KEY].status.golden_snapshot_status
+def test_snapshot_error_redacts_env_values(v04: DriverHarness) -> None:
+    v04.driver.prepare(revision(), 1)
+    golden = v04.control.templates[KEY].status.golden_snapshot_status
     golden.error_message = 'exec failed:\n env "a private greeting"\x1b[31m'
     with pytest.raises(DriverRejectedError) as caught:
-        newest.compute.prepare(revision(), 1)
+        v04.driver.prepare(revision(), 1)
     assert (
         caught.value.message
         == f'the ActorTemplate `team/{TEMPLATE}` cannot be used: exec failed: env "…" [31m'
     )
 
 
-def test_rejection_redacts_env_values(newest: Driven) -> None:
-    told = 'containers[0].env[0].value: Invalid value: "a private greeting": too private'
-    newest.control.fail("CreateActorTemplate", Fault("INVALID_ARGUMENT", told))
+def test_rejection_redacts_env_values(v04: DriverHarness) -> None:
+    message = 'containers[0].env[0].value: Invalid value: "a private greeting": too private'
+    v04.control.fail("CreateActorTemplate", Fault("INVALID_ARGUMENT", message))
     with pytest.raises(DriverRejectedError, match='Invalid value: "…": too private'):
-        newest.compute.prepare(revision(), 1)
+        v04.driver.prepare(revision(), 1)
 
 
 def _set(path: str, value: Any) -> Callable[[Any], None]:
@@ -125,31 +125,31 @@ DIFFERENCES: list[tuple[str, Callable[[Any], None]]] = [
 
 @pytest.mark.parametrize(("field", "change"), DIFFERENCES, ids=[field for field, _ in DIFFERENCES])
 def test_drifted_template_is_rejected_and_unchanged(
-    newest: Driven, field: str, change: Callable[[Any], None]
+    v04: DriverHarness, field: str, change: Callable[[Any], None]
 ) -> None:
-    newest.control.golden = False
-    newest.compute.prepare(revision(), 1)
-    live = newest.control.templates[KEY]
+    v04.control.golden = False
+    v04.driver.prepare(revision(), 1)
+    live = v04.control.templates[KEY]
     change(live)
     before = live.SerializeToString(deterministic=True)
-    newest.control.calls.clear()
+    v04.control.calls.clear()
     with pytest.raises(DriverRejectedError) as caught:
-        newest.compute.prepare(revision(), 1)
-    told = f"at `{field}`"
-    assert caught.value.message.endswith(told)
+        v04.driver.prepare(revision(), 1)
+    message = f"at `{field}`"
+    assert caught.value.message.endswith(message)
     assert "secret" not in caught.value.message + caught.value.hint
-    assert newest.control.take_calls() == ["GetActorTemplate"]
+    assert v04.control.take_calls() == ["GetActorTemplate"]
     assert live.SerializeToString(deterministic=True) == before
 
 
-def test_detects_drift_after_cached_match(newest: Driven) -> None:
+def test_detects_drift_after_cached_match(v04: DriverHarness) -> None:
     committed = revision()
     for _ in range(3):
-        newest.compute.prepare(committed, 1)
-    newest.control.templates[KEY].containers[0].image = "registry.example.com/other"
+        v04.driver.prepare(committed, 1)
+    v04.control.templates[KEY].containers[0].image = "registry.example.com/other"
     for _ in range(2):
         with pytest.raises(DriverRejectedError, match=r"containers\[0\]\.image"):
-            newest.compute.prepare(committed, 1)
+            v04.driver.prepare(committed, 1)
 
 
 FILLED_IN: list[Callable[[Any], None]] = [
@@ -184,17 +184,17 @@ def test_default_probe_path_is_not_drift(path: str) -> None:
     assert first_difference(committed, live) == "containers[0].wakeupProbe.httpGet.path"
 
 
-def test_detects_field_dropped_on_create(newest: Driven) -> None:
-    newest.control.changed["CreateActorTemplate"] = lambda made: made.ClearField("sandbox_config")
+def test_detects_field_dropped_on_create(v04: DriverHarness) -> None:
+    v04.control.changed["CreateActorTemplate"] = lambda created: created.ClearField("sandbox_config")
     with pytest.raises(DriverRejectedError, match="at `sandboxConfig`"):
-        newest.compute.prepare(revision(), 1)
+        v04.driver.prepare(revision(), 1)
 
 
 @pytest.mark.parametrize("wrong", [_set("metadata.name", "other"), _set("metadata.uid", "")])
-def test_rejects_response_with_wrong_identity(newest: Driven, wrong: Callable[[Any], None]) -> None:
-    newest.control.changed["CreateActorTemplate"] = wrong
-    with pytest.raises(DriverDeniedError, match="is no message of Substrate"):
-        newest.compute.prepare(revision(), 1)
+def test_rejects_response_with_wrong_identity(v04: DriverHarness, wrong: Callable[[Any], None]) -> None:
+    v04.control.changed["CreateActorTemplate"] = wrong
+    with pytest.raises(DriverDeniedError, match="is not valid for Substrate"):
+        v04.driver.prepare(revision(), 1)
 
 
 def _manifest(content: bytes) -> Any:
@@ -226,20 +226,20 @@ UNUSABLE: dict[str, tuple[Mapping[str, Any] | bytes, str]] = {
 
 
 @pytest.mark.parametrize("wrong", UNUSABLE)
-def test_invalid_manifest_is_rejected_before_any_call(newest: Driven, wrong: str) -> None:
-    content, told = UNUSABLE[wrong]
+def test_invalid_manifest_is_rejected_before_any_call(v04: DriverHarness, wrong: str) -> None:
+    content, message = UNUSABLE[wrong]
     manifest = content if isinstance(content, bytes) else dump_yaml(content).encode()
     with pytest.raises(DriverRejectedError) as caught:
-        newest.compute.prepare(revision(_manifest(manifest)), 1)
-    assert caught.value.message.startswith(f"the committed ActorTemplate `{TEMPLATE}` is invalid: {told}")
-    assert not newest.control.calls
+        v04.driver.prepare(revision(_manifest(manifest)), 1)
+    assert caught.value.message.startswith(f"the committed ActorTemplate `{TEMPLATE}` is invalid: {message}")
+    assert not v04.control.calls
 
 
-def test_rejects_field_removed_in_v0_4(newest: Driven) -> None:
+def test_rejects_field_removed_in_v0_4(v04: DriverHarness) -> None:
     snapshots = {"onPause": "SNAPSHOT_CONTENT_SCOPE_FULL", "storageLocation": "s3://snapshots/team"}
     early = member({**DOCUMENT, "snapshotConfig": snapshots})
     with pytest.raises(DriverRejectedError, match=r"`snapshotConfig\.onPause`"):
-        newest.compute.prepare(revision(early), 1)
+        v04.driver.prepare(revision(early), 1)
 
 
 def test_server_managed_fields_are_not_sent() -> None:
@@ -249,34 +249,34 @@ def test_server_managed_fields_are_not_sent() -> None:
     assert sent == committed_template(revision(), member())
 
 
-def test_template_replaced_during_deletion_is_kept(newest: Driven) -> None:
-    newest.compute.prepare(revision(), 1)
-    message, delete = newest.control.handlers["DeleteActorTemplate"]
+def test_template_replaced_during_deletion_is_kept(v04: DriverHarness) -> None:
+    v04.driver.prepare(revision(), 1)
+    message, delete = v04.control.handlers["DeleteActorTemplate"]
 
     def another(request: Any) -> Any:
-        newest.control.templates[KEY].metadata.uid = "uid-of-another"
+        v04.control.templates[KEY].metadata.uid = "uid-of-another"
         return delete(request)
 
-    newest.control.handlers["DeleteActorTemplate"] = (message, another)
-    newest.compute.delete_template("team", TEMPLATE, 10)
-    assert newest.control.templates
+    v04.control.handlers["DeleteActorTemplate"] = (message, another)
+    v04.driver.delete_template("team", TEMPLATE, 10)
+    assert v04.control.templates
 
 
-def test_template_without_uid_is_not_deleted(newest: Driven) -> None:
-    newest.compute.prepare(revision(), 1)
-    newest.control.changed["GetActorTemplate"] = _set("metadata.uid", "")
-    with pytest.raises(DriverDeniedError, match="is no message of Substrate"):
-        newest.compute.delete_template("team", TEMPLATE, 1)
-    assert newest.control.templates
+def test_template_without_uid_is_not_deleted(v04: DriverHarness) -> None:
+    v04.driver.prepare(revision(), 1)
+    v04.control.changed["GetActorTemplate"] = _set("metadata.uid", "")
+    with pytest.raises(DriverDeniedError, match="is not valid for Substrate"):
+        v04.driver.delete_template("team", TEMPLATE, 1)
+    assert v04.control.templates
 
 
-def test_deleting_missing_template_succeeds(newest: Driven) -> None:
-    newest.compute.delete_template("team", TEMPLATE, 1)
-    assert newest.control.take_calls() == ["GetActorTemplate"]
+def test_deleting_missing_template_succeeds(v04: DriverHarness) -> None:
+    v04.driver.delete_template("team", TEMPLATE, 1)
+    assert v04.control.take_calls() == ["GetActorTemplate"]
 
 
-def test_failure_on_later_template_keeps_earlier_one(newest: Driven) -> None:
-    newest.control.fail("GetActorTemplate", None, Fault("INTERNAL", "no"))
+def test_failure_on_later_template_keeps_earlier_one(v04: DriverHarness) -> None:
+    v04.control.fail("GetActorTemplate", None, Fault("INTERNAL", "no"))
     with pytest.raises(DriverUnavailableError, match="`GetActorTemplate` for the ActorTemplate `team/"):
-        newest.compute.prepare(revision(member(), member()), 1)
-    assert newest.compute.prepare(revision(), 1)
+        v04.driver.prepare(revision(member(), member()), 1)
+    assert v04.driver.prepare(revision(), 1)

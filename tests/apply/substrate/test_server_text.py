@@ -70,7 +70,7 @@ def test_error_includes_method_status_and_hint() -> None:
     assert isinstance(error, DriverRejectedError)
     assert (
         error.message
-        == "`CreateActor` for the Actor `team/ai-1` ended with `FAILED_PRECONDITION`: no template"
+        == "`CreateActor` for the Actor `team/ai-1` failed with `FAILED_PRECONDITION`: no template"
     )
     assert str(error) == error.message
     assert error.hint
@@ -80,7 +80,7 @@ def test_error_includes_method_status_and_hint() -> None:
 def test_malformed_status_becomes_unknown(code: str) -> None:
     error = to_driver_error("GetActor", "it", StatusError(code))
     assert isinstance(error, DriverUnavailableError)
-    assert error.message == "`GetActor` for it ended with `UNKNOWN`"
+    assert error.message == "`GetActor` for it failed with `UNKNOWN`"
 
 
 def test_hints_have_no_trailing_period() -> None:

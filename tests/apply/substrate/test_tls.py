@@ -60,16 +60,16 @@ class Authority:
 
 @pytest.fixture
 def authority(tmp_path: Path) -> Authority:
-    made = Authority(trustme.CA(), tmp_path)
-    made.write_client("first.clients.example")
-    return made
+    created = Authority(trustme.CA(), tmp_path)
+    created.write_client("first.clients.example")
+    return created
 
 
 def test_mutual_tls(authority: Authority) -> None:
     with serve(NewestControl(), authority.server("localhost")) as (served, port):
-        compute = V04Driver(GrpcTransport(f"dns:///localhost:{port}", authority.tls()))
-        compute.ping(TIMEOUT)
-        compute.close()
+        driver = V04Driver(GrpcTransport(f"dns:///localhost:{port}", authority.tls()))
+        driver.ping(TIMEOUT)
+        driver.close()
     assert served.peers == ["first.clients.example"]
 
 
@@ -77,9 +77,9 @@ def test_certificate_and_key_can_share_file(authority: Authority) -> None:
     both = authority.directory / "both.pem"
     authority.ca.issue_cert("bundle.clients.example").private_key_and_cert_chain_pem.write_to_path(str(both))
     with serve(NewestControl(), authority.server("localhost")) as (served, port):
-        compute = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls(certificate=both, key=None)))
-        compute.ping(TIMEOUT)
-        compute.close()
+        driver = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls(certificate=both, key=None)))
+        driver.ping(TIMEOUT)
+        driver.close()
     assert served.peers == ["bundle.clients.example"]
 
 
@@ -90,8 +90,8 @@ def test_different_server_name_requires_override(authority: Authority) -> None:
             wrong.ping(0.5)
         right = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls(server_name="api.ate-system.svc")))
         right.ping(TIMEOUT)
-        for compute in (wrong, right):
-            compute.close()
+        for driver in (wrong, right):
+            driver.close()
 
 
 @pytest.mark.parametrize("wrong", ["another authority", "no certificate", "another client", "clear text"])
@@ -111,43 +111,43 @@ def test_wrong_certificates_fail_to_connect(authority: Authority, wrong: str) ->
         tls = None
     control = NewestControl()
     with serve(control, authority.server("localhost")) as (_, port):
-        compute = V04Driver(GrpcTransport(f"localhost:{port}", tls))
+        driver = V04Driver(GrpcTransport(f"localhost:{port}", tls))
         with pytest.raises(DriverUnavailableError, match=r"`UNAVAILABLE`|`DEADLINE_EXCEEDED`") as caught:
-            compute.ping(0.5)
+            driver.ping(0.5)
         assert "certificates" in caught.value.hint
-        compute.close()
+        driver.close()
     assert not control.calls
 
 
 def test_rotated_certificate_is_used_on_next_call(authority: Authority) -> None:
     with serve(NewestControl(), authority.server("localhost")) as (served, port):
-        compute = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
-        compute.ping(TIMEOUT)
-        compute.ping(TIMEOUT)
+        driver = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
+        driver.ping(TIMEOUT)
+        driver.ping(TIMEOUT)
         authority.write_client("second.clients.example")
-        compute.ping(TIMEOUT)
-        compute.close()
+        driver.ping(TIMEOUT)
+        driver.close()
     assert served.peers == [*["first.clients.example"] * 2, "second.clients.example"]
 
 
 def test_in_flight_call_survives_rotation(authority: Authority) -> None:
     control = NewestControl()
     with serve(control, authority.server("localhost")) as (served, port), wire(port) as line:
-        compute = V04Driver(GrpcTransport(f"localhost:{line.port}", authority.tls()))
-        compute.ping(TIMEOUT)
+        driver = V04Driver(GrpcTransport(f"localhost:{line.port}", authority.tls()))
+        driver.ping(TIMEOUT)
         control.fail("GetActor", HANG)
         done: list[object] = []
-        thread = threading.Thread(target=lambda: done.append(compute.actor(NAME, TIMEOUT)))
+        thread = threading.Thread(target=lambda: done.append(driver.actor(NAME, TIMEOUT)))
         thread.start()
         assert served.hanging.acquire(timeout=TIMEOUT)
         authority.write_client("second.clients.example")
-        compute.ping(TIMEOUT)
+        driver.ping(TIMEOUT)
         assert line.wait_for_open(2, TIMEOUT)
         control.fail("GetActor")
         served.release.set()
         thread.join(TIMEOUT)
         assert line.wait_for_open(1, TIMEOUT), "the old connection was not closed"
-        compute.close()
+        driver.close()
         assert line.wait_for_open(0, TIMEOUT)
     assert len(done) == 1
     assert served.peers[-2:] == ["first.clients.example", "second.clients.example"]
@@ -156,32 +156,32 @@ def test_in_flight_call_survives_rotation(authority: Authority) -> None:
 @pytest.mark.parametrize("damage", ["gone", "no PEM"])
 def test_invalid_files_keep_current_connection(authority: Authority, damage: str) -> None:
     with serve(NewestControl(), authority.server("localhost")) as (served, port):
-        compute = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
-        compute.ping(TIMEOUT)
+        driver = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
+        driver.ping(TIMEOUT)
         key = authority.directory / "client-key.pem"
         if damage == "gone":
             key.unlink()
         else:
             key.write_text("half a k")
-        compute.ping(TIMEOUT)
+        driver.ping(TIMEOUT)
         authority.write_client("second.clients.example")
-        compute.ping(TIMEOUT)
-        compute.close()
+        driver.ping(TIMEOUT)
+        driver.close()
     assert served.peers == [*["first.clients.example"] * 2, "second.clients.example"]
 
 
 def test_recovers_when_key_is_rotated_after_certificate(authority: Authority) -> None:
     """The two files do not match during rotation, so connections fail briefly."""
     with serve(NewestControl(), authority.server("localhost")) as (served, port):
-        compute = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
-        compute.ping(TIMEOUT)
+        driver = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
+        driver.ping(TIMEOUT)
         key = (authority.directory / "client-key.pem").read_bytes()
         authority.write_client("second.clients.example")
         newer = (authority.directory / "client-key.pem").read_bytes()
         (authority.directory / "client-key.pem").write_bytes(key)
         with pytest.raises(DriverUnavailableError):
-            compute.ping(0.3)
+            driver.ping(0.3)
         (authority.directory / "client-key.pem").write_bytes(newer)
-        compute.ping(TIMEOUT)
-        compute.close()
+        driver.ping(TIMEOUT)
+        driver.close()
     assert served.peers[-1] == "second.clients.example"

@@ -1,0 +1,35 @@
+"""Check the lifecycle and local backend pages against the code."""
+
+import re
+
+import pytest
+import yaml
+
+from kagent_apply.local.commands import parse_commands
+from kagent_apply.operations.lease import OperationLimits
+from kagent_apply.substrate.actors import FINAL_STATES, Goal, next_call
+from kagent_apply.substrate.driver import ActorState
+from tests.docs.markdown import code_blocks, read_page
+
+PAGE = "docs/design/instance-lifecycle.md"
+
+
+@pytest.mark.parametrize("state", sorted(set(ActorState) - {ActorState.DELETING}))
+def test_transition_table_matches_driver(state: ActorState) -> None:
+    (cells,) = re.findall(rf"^\|[^|\n]*`{state.name}`[^|\n]*\|(.*)\|(.*)\|$", read_page(PAGE), re.MULTILINE)
+    for goal, cell in zip(Goal, cells, strict=True):
+        call = None if state in FINAL_STATES[goal] else next_call(goal, state, rejected=False)
+        assert re.findall(r"`(\w+Actor)`", cell) == ([call.value] if call else [])
+
+
+def test_timeouts_match_defaults() -> None:
+    limits, page = OperationLimits(), read_page(PAGE)
+    assert f"{limits.lease_seconds:.0f}-second lease" in page
+    assert f"{limits.rpc_timeout:.0f}-second timeout" in page
+    assert f"up to {limits.max_backoff:.0f} seconds" in page
+    assert (limits.step_timeout, limits.max_recovering) == (120, 8)  # The page spells these out.
+
+
+def test_commands_example_is_valid() -> None:
+    (block,) = code_blocks(read_page("docs/guides/local-backend.md"), "yaml")
+    assert len(parse_commands(yaml.safe_load(block.text)).entries) == 2
