@@ -17,10 +17,10 @@ from tests.apply.cli.test_substrates import certificates, lives, serves
 from tests.apply.controller.api_server import RestartableApiServer
 from tests.apply.controller.objects import NAMESPACE
 from tests.apply.e2e.agents import without
-from tests.apply.revisions.world import Upstream, directory
+from tests.apply.revisions.harness import Upstream, directory
 from tests.apply.substrate.fake_control import FakeControl
-from tests.apply.substrate.june_control import JuneControl
-from tests.apply.substrate.newest_control import NewestControl
+from tests.apply.substrate.fake_v0_4 import V04Control
+from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.substrate.serving import serve
 from tests.artifacts.git.backend import git_backend
 from tests.cluster.definitions import ours, upstream
@@ -116,7 +116,7 @@ def _ends(server: Running, elsewhere: Elsewhere) -> None:
 def test_an_instance_lives_where_templates_are_objects_of_the_cluster(tmp_path: Path) -> None:
     files = tree(JUNE)
     _login(tmp_path / "run")
-    with _elsewhere(tmp_path, JuneControl(), "ate.dev/v1alpha1") as elsewhere:
+    with _elsewhere(tmp_path, V1Alpha1Control(), "ate.dev/v1alpha1") as elsewhere:
         elsewhere.repository.commit(files)
         reviewer = _templates(files, "reviewer")
         for templates in (_templates(files, "coordinator"), reviewer):
@@ -135,7 +135,7 @@ def test_an_instance_lives_where_templates_are_objects_of_the_cluster(tmp_path: 
 def test_an_instance_lives_where_templates_are_substrate_s_own(tmp_path: Path) -> None:
     files = tree(NEWEST)
     _login(tmp_path / "run")
-    control = NewestControl()
+    control = V04Control()
     with _elsewhere(tmp_path, control, "ateapi/v0.4") as elsewhere:
         elsewhere.repository.commit(files)
         with running(tmp_path / "run", *elsewhere.settings) as server:

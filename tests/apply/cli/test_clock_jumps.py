@@ -19,7 +19,7 @@ from tests.apply.cli.real_server import AGENT, NEWEST, PATIENCE, Running, commit
 from tests.apply.cli.test_substrates import serves
 from tests.apply.e2e.client import Client
 from tests.apply.substrate.fake_control import HANG
-from tests.apply.substrate.newest_control import NewestControl
+from tests.apply.substrate.fake_v0_4 import V04Control
 from tests.apply.substrate.serving import Served, serve
 from tests.support import skip_or_fail
 
@@ -34,7 +34,7 @@ class Scene:
     """A server whose time of day is what a file says, and its Substrate."""
 
     server: Running
-    control: NewestControl
+    control: V04Control
     served: Served
     clock: Path
 
@@ -65,7 +65,7 @@ def scene(tmp_path_factory: pytest.TempPathFactory, shifting: Path) -> Iterator[
     place = tmp_path_factory.mktemp("jumps")
     clock = place / "clock"
     clock.write_bytes(bytes(8))
-    repository, control = commit(place / "repository", NEWEST), NewestControl()
+    repository, control = commit(place / "repository", NEWEST), V04Control()
     env = {"LD_PRELOAD": str(shifting), "SHIFTED_CLOCK": str(clock)}
     with serve(control) as (served, port):
         flags = ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")

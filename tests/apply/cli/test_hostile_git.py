@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from tests.apply.cli.real_server import AGENT, NEWEST, PATIENCE, Running, running, wait_for
-from tests.apply.revisions.world import Upstream, lock_of
+from tests.apply.revisions.harness import Upstream, lock_of
 from tests.artifacts.git.backend import git_backend
 from tests.artifacts.git.packs import (
     BLOB,

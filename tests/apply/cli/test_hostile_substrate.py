@@ -21,7 +21,7 @@ import trustme
 from kagent_render.target.messages import ateapi_pb2 as api
 from tests.apply.cli.real_server import AGENT, NEWEST, Running, commit, running, wait_for
 from tests.apply.cli.test_substrates import serves
-from tests.apply.substrate.newest_control import NewestControl
+from tests.apply.substrate.fake_v0_4 import V04Control
 from tests.apply.substrate.serving import Served, serve
 
 pytestmark = pytest.mark.process
@@ -96,7 +96,7 @@ class Scene:
     """A service before a Substrate that can turn."""
 
     server: Running
-    control: NewestControl
+    control: V04Control
     served: Served
     switch: Switch
 
@@ -126,7 +126,7 @@ class Scene:
 
 @contextmanager
 def _scene(directory: Path, credentials: Any, *flags: str) -> Iterator[Scene]:
-    control = NewestControl()
+    control = V04Control()
     repository = commit(directory / "repository", NEWEST)
     with serve(control, credentials) as (served, port), contextlib.closing(Switch(port)) as switch:
         args = ("--repo", str(repository), "--substrate", f"dns:///localhost:{switch.port}", *flags)
@@ -348,7 +348,7 @@ def _authority(directory: Path) -> tuple[trustme.CA, tuple[str, ...]]:
 
 def test_nobody_is_talked_to_who_does_not_show_the_right_certificate(tmp_path: Path) -> None:
     ca, flags = _authority(tmp_path)
-    impostor = NewestControl()
+    impostor = V04Control()
     with (
         _scene(tmp_path, _credentials(ca, "localhost"), "--drain", "1", *flags) as scene,
         serve(impostor, _credentials(ca, "other.example")) as (_, port),

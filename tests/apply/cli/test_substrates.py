@@ -19,8 +19,8 @@ from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import AGENT, JUNE, NEWEST, PATIENCE, Running, commit, running, wait_for
 from tests.apply.control_server import serve_control
 from tests.apply.substrate.fake_control import HANG, FakeControl
-from tests.apply.substrate.june_control import JuneControl
-from tests.apply.substrate.newest_control import NewestControl
+from tests.apply.substrate.fake_v0_4 import V04Control
+from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.substrate.serving import Served, serve
 
 pytestmark = pytest.mark.process
@@ -78,7 +78,7 @@ def _substrate(name: str, directory: Path) -> Iterator[tuple[str, ...]]:
             server.stop(None).wait()
             control.close()
         return
-    fake: FakeControl = JuneControl() if "june" in name else NewestControl()
+    fake: FakeControl = V1Alpha1Control() if "june" in name else V04Control()
     if "TLS" not in name:
         with serve(fake) as (_, port):
             yield ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
@@ -148,7 +148,7 @@ def test_a_substrate_runs_what_is_rendered_for_its_generation(tmp_path: Path, na
 
 def test_a_server_of_another_generation_is_told_in_every_pair(tmp_path: Path) -> None:
     repository = commit(tmp_path / "repository", NEWEST)
-    control = JuneControl()
+    control = V1Alpha1Control()
     with serve(control) as (_, port):
         flags = ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
         with running(tmp_path / "run", "--repo", str(repository), *flags) as server:
@@ -160,7 +160,7 @@ def test_a_server_of_another_generation_is_told_in_every_pair(tmp_path: Path) ->
 
 def test_a_creation_that_is_under_way_at_the_end_goes_on_at_the_next_start(tmp_path: Path) -> None:
     repository = commit(tmp_path / "repository", NEWEST)
-    control = NewestControl()
+    control = V04Control()
     with serve(control) as (served, port):
         flags = ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
         args = ("--repo", str(repository), "--state", str(tmp_path / "state"), "--drain", "1", *flags)
@@ -175,7 +175,7 @@ def test_a_creation_that_is_under_way_at_the_end_goes_on_at_the_next_start(tmp_p
     assert control.calls.count("CreateActor") == len(control.actors)
 
 
-def _ends_within_a_creation(server: Running, control: NewestControl, served: Served) -> None:
+def _ends_within_a_creation(server: Running, control: V04Control, served: Served) -> None:
     control.fail("ResumeActor", HANG, forever=True)
     args = ("create", *AGENT, "--server", server.address, "--timeout", "20")
     asking = threading.Thread(target=call, args=args)

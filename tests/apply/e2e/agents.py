@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from tests.apply.revisions.world import HARNESS, NAMESPACE, Upstream, directory, edition, revision
+from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream, directory, edition, revision
 
 __all__ = ["BOUNDARIES", "HARNESS", "NAMESPACE", "agent", "edition", "revision", "upstream", "without"]
 

@@ -11,7 +11,8 @@ import grpc
 
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
 from tests.apply.e2e.actors import Seen
-from tests.apply.e2e.agents import NAMESPACE, agent
+from tests.apply.e2e.agents import agent
+from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.server.serving import Client as Calls
 from tests.apply.server.serving import Reply
 

@@ -13,10 +13,9 @@ from pathlib import Path
 import pytest
 
 from tests.apply.e2e import actors, agents
-from tests.apply.e2e.agents import edition, revision
 from tests.apply.e2e.client import Client, answers, until
 from tests.apply.e2e.processes import control, serving
-from tests.apply.revisions.world import Upstream
+from tests.apply.revisions.harness import Upstream, edition, revision
 
 WAYS = [
     ("sqlite", "embedded", "substrate-v0.4"),

@@ -21,10 +21,10 @@ from kagent_apply.revisions.status import PairStatus
 from kagent_apply.store.sql import open_store
 from kagent_apply.substrate.transport import GrpcTransport, ReplyT
 from kagent_apply.substrate.v0_4 import V04Driver
-from tests.apply.substrate import parts
+from tests.apply.substrate import harness
 
 CREATOR = "alice"
-CREATION = CreateRequest(parts.revision().agent, "first")
+CREATION = CreateRequest(harness.revision().agent, "first")
 """What all replicas are asked for."""
 
 LIMITS = OperationLimits(lease_seconds=1.5, rpc_timeout=1.0, recovery_interval=0.1, max_backoff=0.2)
@@ -52,7 +52,7 @@ class OneRevision:
     """Serves one revision, whatever is asked for."""
 
     def serving(self, _: AgentName) -> PreparedRevision:
-        return parts.revision()
+        return harness.revision()
 
     def pairs(self, _: str | None = None) -> list[PairStatus]:
         return []

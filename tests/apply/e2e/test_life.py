@@ -10,9 +10,10 @@ from typing import Any
 
 import pytest
 
-from tests.apply.e2e.agents import BOUNDARIES, NAMESPACE, agent, edition, revision
+from tests.apply.e2e.agents import BOUNDARIES, agent
 from tests.apply.e2e.client import Client, given, named, names, of, state
 from tests.apply.e2e.conftest import Whole
+from tests.apply.revisions.harness import NAMESPACE, edition, revision
 from tests.apply.server.serving import Reply
 
 pytestmark = pytest.mark.server

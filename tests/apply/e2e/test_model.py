@@ -21,7 +21,7 @@ from tests.apply.e2e.agents import BOUNDARIES
 from tests.apply.e2e.client import ACTORS, Client, named, names, state, until
 from tests.apply.e2e.composition import composed
 from tests.apply.e2e.conftest import token, tokens_file
-from tests.apply.revisions.world import NAMESPACE, Upstream, edition, revision
+from tests.apply.revisions.harness import NAMESPACE, Upstream, edition, revision
 
 pytestmark = pytest.mark.server
 

@@ -8,11 +8,11 @@ import pytest
 
 from tests import postgresql
 from tests.apply.e2e import actors, agents
-from tests.apply.e2e.agents import edition
 from tests.apply.e2e.client import Client
 from tests.apply.e2e.conftest import Whole, token, tokens_file
 from tests.apply.e2e.crowd import crowd
 from tests.apply.e2e.processes import serving
+from tests.apply.revisions.harness import edition
 
 pytestmark = pytest.mark.server
 

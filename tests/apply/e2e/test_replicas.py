@@ -10,10 +10,10 @@ from functools import partial
 import pytest
 
 from tests.apply.e2e import actors, agents
-from tests.apply.e2e.agents import edition
 from tests.apply.e2e.client import Client, answers, given, of, state
 from tests.apply.e2e.conftest import Whole, token, tokens_file
 from tests.apply.e2e.processes import Process, control, serving
+from tests.apply.revisions.harness import edition
 from tests.postgresql import PostgreSQL
 
 pytestmark = pytest.mark.server

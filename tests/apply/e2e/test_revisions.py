@@ -6,9 +6,10 @@ from collections.abc import Iterator, Mapping
 
 import pytest
 
-from tests.apply.e2e.agents import BOUNDARIES, NAMESPACE, edition, revision, without
+from tests.apply.e2e.agents import BOUNDARIES, without
 from tests.apply.e2e.client import Client, of, state, until
 from tests.apply.e2e.conftest import Whole
+from tests.apply.revisions.harness import NAMESPACE, edition, revision
 from tests.artifacts.git.repositories import Node
 
 pytestmark = pytest.mark.server

@@ -23,7 +23,7 @@ from tests.apply.e2e.composition import composed
 from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.e2e.crowd import crowd
 from tests.apply.e2e.faulty import Fault, FaultyControl, once, storm
-from tests.apply.revisions.world import NAMESPACE
+from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.server.serving import Reply
 
 pytestmark = pytest.mark.server

@@ -1,18 +1,35 @@
-"""Test mapping images to local commands."""
+"""Test the command, arguments and environment of local processes."""
 
 from __future__ import annotations
 
+import json
+from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
 
-from kagent_apply.local.commands import InvalidCommandsError, list_images, parse_commands
-from tests.apply.local.calls import IMAGE
+from kagent_apply.local.commands import (
+    Command,
+    InvalidCommandsError,
+    Ports,
+    Workspace,
+    build_arguments,
+    build_environment,
+    find_unsafe_variables,
+    list_images,
+    parse_commands,
+)
+from kagent_render.target.ateapi_validation import read_template
+from kagent_render.target.messages import ateapi_pb2
+from tests.apply.local.calls import IMAGE, template
 from tests.support import REPOSITORY
 
 _DIGEST = IMAGE.rpartition("@")[2]
 _OTHER = IMAGE.replace("0" * 64, "1" * 64)
+
+_WORKSPACE = Workspace(Path("/actors/u/data"), Path("/actors/u/scratch"), Ports(4001, 4002))
+_RUN = Command(("run",))
 
 
 @pytest.mark.parametrize(
@@ -74,3 +91,102 @@ def test_lists_images_for_both_targets(example: str) -> None:
 @pytest.mark.parametrize("manifest", [{}, {"spec": None}, {"spec": {}}, {"containers": []}])
 def test_manifest_without_containers_has_no_images(manifest: dict[str, Any]) -> None:
     assert list(list_images(manifest)) == []
+
+
+def test_environment_uses_local_ports() -> None:
+    path = next(
+        (REPOSITORY / "examples/substrate-v0.4/rendered").rglob("incident-coordinator-python-runtime-1*")
+    )
+    sent = read_template(yaml.safe_load(path.read_text()))
+    assert isinstance(sent, ateapi_pb2.ActorTemplate)
+    got = build_environment(
+        sent, _RUN, _WORKSPACE, {"PATH": "/bin", "LANG": "C", "SECRET": "s", "HOME": "/root"}
+    )
+    wanted = {entry.name: entry.value for entry in sent.containers[0].env}
+    missing_bundle = {name for name, value in wanted.items() if value.startswith("/run/kagent/egress")}
+    assert len(missing_bundle) == 6
+    assert set(got) == (set(wanted) - missing_bundle) | {
+        "PATH", "LANG", "HOME", "TMPDIR", "KAGENT_READYZ_PORT"
+    }  # fmt: skip
+    changed = {name for name in set(got) & set(wanted) if got[name] != wanted[name]}
+    assert changed == {"PORT", "KAGENT_PORT", "KAGENT_A2A_GRPC_ADDRESS", "KAGENT_AGENT_CARD_JSON"}
+    assert (got["PORT"], got["KAGENT_A2A_GRPC_ADDRESS"]) == ("4001", "127.0.0.1:4001")
+    card, before = json.loads(got["KAGENT_AGENT_CARD_JSON"]), json.loads(wanted["KAGENT_AGENT_CARD_JSON"])
+    assert card["supportedInterfaces"][0].pop("url") == "http://127.0.0.1:4001"
+    assert before["supportedInterfaces"][0].pop("url") == "http://127.0.0.1:80"
+    assert card == before
+    assert (got["HOME"], got["OPENAI_API_KEY"]) == ("/actors/u/data", "kagent-credential-injected")
+
+
+@pytest.mark.parametrize(
+    ("name", "value"),
+    [("PATH", "/bin"), ("LANG", "C"), ("HOME", "/actors/u/data"), ("TMPDIR", "/actors/u/scratch")],
+)
+def test_template_cannot_override_paths_or_locale(name: str, value: str) -> None:
+    got = build_environment(template(**{name: "/evil"}), _RUN, _WORKSPACE, {"PATH": "/bin", "LANG": "C"})
+    assert got[name] == value
+
+
+@pytest.mark.parametrize("card", ["", "{", "[]", "null", "1", '{"supportedInterfaces":1}', "[" * 100_000])
+def test_malformed_card_is_unchanged(card: str) -> None:
+    got = build_environment(template(KAGENT_AGENT_CARD_JSON=card), _RUN, _WORKSPACE, {})
+    assert got["KAGENT_AGENT_CARD_JSON"] == card
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        "LD_PRELOAD", "LD_AUDIT", "LD_LIBRARY_PATH", "DYLD_INSERT_LIBRARIES", "BASH_ENV", "ENV",
+        "BASH_FUNC_ls%%", "PYTHONPATH", "PYTHONSTARTUP", "PYTHONHOME", "PYTHONBREAKPOINT", "NODE_OPTIONS",
+        "PERL5OPT", "PERL5LIB", "RUBYOPT", "JAVA_TOOL_OPTIONS", "_JAVA_OPTIONS", "JDK_JAVA_OPTIONS",
+        "GIT_SSH_COMMAND", "GIT_CONFIG_COUNT", "GCONV_PATH", "PROMPT_COMMAND", "PS4", "ld_preload",
+        "OPENSSL_CONF", "UV_INDEX_URL", "UV_PYTHON", "PIP_INDEX_URL", "npm_config_registry",
+        "NPM_CONFIG_SCRIPT_SHELL", "BUN_CONFIG_REGISTRY", "DENO_DIR", "CARGO_HOME", "GOPROXY",
+        "BUNDLE_GEMFILE",
+        "RUSTC_WRAPPER", "VIRTUAL_ENV", "DOTNET_STARTUP_HOOKS", "CORECLR_PROFILER_PATH", "COR_PROFILER",
+        "ERL_FLAGS", "ZDOTDIR", "LESSOPEN", "LOCPATH", "GLIBC_TUNABLES", "GIO_EXTRA_MODULES", "GTK_MODULES",
+        "XDG_CONFIG_HOME", "XDG_DATA_DIRS", "CODEX_HOME", "CLAUDE_CONFIG_DIR", "AWS_CONFIG_FILE",
+        "KUBECONFIG",
+        "DOCKER_CONFIG", "CLOUDSDK_CONFIG",
+    ],
+)  # fmt: skip
+def test_detects_unsafe_variable_unless_overridden(name: str) -> None:
+    assert find_unsafe_variables(template(**{name: "x"}), _RUN) == (name,)
+    assert find_unsafe_variables(template(**{name: "x"}), Command(("run",), {name: "mine"})) == ()
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        "KAGENT_NAME", "OPENAI_API_KEY", "PYTHONUNBUFFERED", "GIT_SSL_CAINFO", "GIT_AUTHOR_NAME",
+        "ENVIRONMENT", "MODEL", "LDAP_URL", "PORT", "GITHUB_TOKEN", "JAVA_HOME",
+        "AWS_CA_BUNDLE", "AWS_REGION", "SSL_CERT_FILE", "NODE_EXTRA_CA_CERTS", "REQUESTS_CA_BUNDLE",
+        "PIPELINE",
+        "UVICORN_PORT", "COREDNS", "PATH",
+    ],
+)  # fmt: skip
+def test_allows_ordinary_variable(name: str) -> None:
+    assert find_unsafe_variables(template(**{name: "x"}), _RUN) == ()
+
+
+@pytest.mark.parametrize(
+    ("argument", "expanded"),
+    [
+        ("$(PORT)", "4001"),
+        ("--port=$(PORT)/$(PORT)", "--port=4001/4001"),
+        ("$(OTHER)", "$(OTHER)"),
+        ("$$(PORT)", "$(PORT)"),
+        ("$PORT ${PORT}", "$PORT ${PORT}"),
+        ("$(PORT", "$(PORT"),
+    ],
+)
+def test_expands_variable_references(argument: str, expanded: str) -> None:
+    created = template(PORT="80")
+    created.containers[0].args.append(argument)
+    got = build_arguments(created.containers[0], Command(("run", argument)), {"PORT": "4001"})
+    assert got == ["run", expanded, expanded]
+
+
+def test_command_env_overrides_template() -> None:
+    got = build_environment(template(A="theirs"), Command(("run",), {"A": "mine"}), _WORKSPACE, {})
+    assert got["A"] == "mine"

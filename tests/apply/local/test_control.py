@@ -1,4 +1,4 @@
-"""Test the local backend's RPCs and error statuses."""
+"""Test the local backend's RPCs and error statuses, both in-process and over gRPC."""
 
 from __future__ import annotations
 
@@ -6,12 +6,14 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+import grpc
 import pytest
 import yaml
 
 from kagent_apply.local.driver import open_echo
 from kagent_render.target.ateapi_validation import read_template
-from kagent_render.target.messages import ateapi_pb2
+from kagent_render.target.messages import ateapi_pb2, call_path
+from tests.apply.control_server import serve_control
 from tests.apply.local.calls import IMAGE, TEAM, Client, code_of, ref, template
 from tests.support import REPOSITORY
 
@@ -22,27 +24,6 @@ _SERVED = {
     *(f"{verb}ActorEgressPolicy" for verb in ("Create", "Get", "Update", "Delete")),
 }
 _METHODS = ateapi_pb2.DESCRIPTOR.services_by_name["Control"].methods
-
-
-def _rule(host: str) -> ateapi_pb2.EgressRule:
-    return ateapi_pb2.EgressRule(https=ateapi_pb2.HTTPSRule(hostnames=[host]))
-
-
-def _policy(**metadata: Any) -> ateapi_pb2.EgressPolicy:
-    return ateapi_pb2.EgressPolicy(
-        metadata=ateapi_pb2.ResourceMetadata(**metadata), rules=[_rule("api.example.com")]
-    )
-
-
-@pytest.mark.parametrize("method", [method.name for method in _METHODS if method.name not in _SERVED])
-def test_unused_rpcs_are_unimplemented(echo: Client, method: str) -> None:
-    request = getattr(ateapi_pb2, f"{method}Request")()
-    assert code_of(lambda: echo.call(method, request)) == "UNIMPLEMENTED"
-
-
-def test_unknown_method_is_unimplemented(echo: Client) -> None:
-    get = ateapi_pb2.GetActorRequest()
-    assert code_of(lambda: echo.control.call("__init__", get, ateapi_pb2.Actor, 1)) == "UNIMPLEMENTED"
 
 
 _INVALID_CALLS: list[tuple[str, Callable[[Client], object], str]] = [
@@ -137,6 +118,27 @@ _INVALID_CALLS: list[tuple[str, Callable[[Client], object], str]] = [
         "INVALID_ARGUMENT",
     ),
 ]
+
+
+def _rule(host: str) -> ateapi_pb2.EgressRule:
+    return ateapi_pb2.EgressRule(https=ateapi_pb2.HTTPSRule(hostnames=[host]))
+
+
+def _policy(**metadata: Any) -> ateapi_pb2.EgressPolicy:
+    return ateapi_pb2.EgressPolicy(
+        metadata=ateapi_pb2.ResourceMetadata(**metadata), rules=[_rule("api.example.com")]
+    )
+
+
+@pytest.mark.parametrize("method", [method.name for method in _METHODS if method.name not in _SERVED])
+def test_unused_rpcs_are_unimplemented(echo: Client, method: str) -> None:
+    request = getattr(ateapi_pb2, f"{method}Request")()
+    assert code_of(lambda: echo.call(method, request)) == "UNIMPLEMENTED"
+
+
+def test_unknown_method_is_unimplemented(echo: Client) -> None:
+    get = ateapi_pb2.GetActorRequest()
+    assert code_of(lambda: echo.control.call("__init__", get, ateapi_pb2.Actor, 1)) == "UNIMPLEMENTED"
 
 
 @pytest.mark.parametrize(
@@ -353,3 +355,38 @@ def test_deleted_actors_leak_no_resources(echo: Client, tmp_path: Path) -> None:
     assert list((tmp_path / "control" / "actors").iterdir()) == []
     assert (tmp_path / "control" / "control.sqlite").stat().st_size == size
     assert not echo.control._lifecycle.locks._locks
+
+
+def test_listens_only_on_loopback(echo: Client) -> None:
+    assert code_of(lambda: serve_control(echo.control, "0.0.0.0:0")) == "INVALID_ARGUMENT"
+
+
+@pytest.mark.server
+def test_serves_calls_and_errors_over_grpc(tmp_path: Path) -> None:
+    client = Client(open_echo(tmp_path)).begin()
+    created = client.create("a")
+    server, port = serve_control(client.control, "127.0.0.1:0")
+    assert code_of(lambda: serve_control(client.control, f"127.0.0.1:{port}")) == "UNAVAILABLE"
+    with grpc.insecure_channel(f"127.0.0.1:{port}") as channel:
+        get = channel.unary_unary(
+            call_path("GetActor"),
+            request_serializer=ateapi_pb2.GetActorRequest.SerializeToString,
+            response_deserializer=ateapi_pb2.Actor.FromString,
+        )
+        assert get(ateapi_pb2.GetActorRequest(actor=ref("a")), timeout=10) == created
+        with pytest.raises(grpc.RpcError) as missing:
+            get(ateapi_pb2.GetActorRequest(actor=ref("gone")), timeout=10)
+        assert missing.value.code() == grpc.StatusCode.NOT_FOUND
+        assert missing.value.details() == f"actor `{TEAM}/gone` not found"
+        resume = channel.unary_unary(
+            call_path("ResumeActor"),
+            request_serializer=ateapi_pb2.ResumeActorRequest.SerializeToString,
+            response_deserializer=ateapi_pb2.ResumeActorResponse.FromString,
+        )
+        assert resume(ateapi_pb2.ResumeActorRequest(actor=ref("a"))).resumed  # This call has no deadline.
+        for method in ateapi_pb2.DESCRIPTOR.services_by_name["Control"].methods:
+            with pytest.raises(grpc.RpcError) as raised:
+                channel.unary_unary(call_path(method.name))(b"\xff", timeout=10)
+            assert raised.value.code() == grpc.StatusCode.INTERNAL  # The request cannot be decoded.
+    server.stop(None).wait()
+    client.control.close()

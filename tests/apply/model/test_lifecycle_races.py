@@ -131,8 +131,8 @@ class LifecycleMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.workers)
     @rule(data=st.data())
     def try_issue(self, data: st.DataObject) -> None:
-        current_status, mine, work, _ = self._worker(data)
-        stored = issue(current_status, mine)
+        current_status, claim_status, work, _ = self._worker(data)
+        stored = issue(current_status, claim_status)
         assert isinstance(stored, LifecycleStatus) == (work is self.open)
         if isinstance(stored, LifecycleStatus):
             self.stored, work.touched, work.marked = stored, True, True
@@ -140,10 +140,10 @@ class LifecycleMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.workers)
     @rule(data=st.data())
     def try_abandon(self, data: st.DataObject) -> None:
-        current_status, mine, work, claimed = self._worker(data)
-        if not claimed:
+        current_status, claim_status, work, is_owner = self._worker(data)
+        if not is_owner:
             return
-        self.stored = abandon(current_status, mine)
+        self.stored = abandon(current_status, claim_status)
         if work is self.open and not work.touched and work.before != "none":
             self.open = None
         else:
@@ -152,13 +152,13 @@ class LifecycleMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.workers)
     @rule(data=st.data())
     def end(self, data: st.DataObject) -> None:
-        _, mine, work, _ = self._worker(data)
-        self._finish(mine, work)
+        _, claim_status, work, _ = self._worker(data)
+        self._finish(claim_status, work)
 
-    def _finish(self, mine: LifecycleStatus, work: ModelOperation) -> None:
+    def _finish(self, claim_status: LifecycleStatus, work: ModelOperation) -> None:
         current_status = self.stored
         assert current_status is not None
-        stored = finish(current_status, mine)
+        stored = finish(current_status, claim_status)
         if work is self.open:
             assert isinstance(stored, LifecycleStatus)
             self.stored, self.open, self.model_state = stored, None, END_MODEL_STATES[work.operation]
@@ -170,22 +170,22 @@ class LifecycleMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.workers)
     @rule(data=st.data())
     def try_fail(self, data: st.DataObject) -> None:
-        current_status, mine, work, _ = self._worker(data)
+        current_status, claim_status, work, _ = self._worker(data)
         reason = data.draw(st.sampled_from(sorted(FAILURE_REASONS[work.operation])))
-        stored = fail(current_status, mine, Failure(FailureReason(reason), "as it is"))
+        stored = fail(current_status, claim_status, Failure(FailureReason(reason), "as it is"))
         assert isinstance(stored, LifecycleStatus) == (work is self.open)
         if isinstance(stored, LifecycleStatus):
             self.stored, self.open, self.model_state = stored, None, "failed"
 
     @invariant()
     def stale_workers_have_no_effect(self) -> None:
-        for mine, work, _ in self.workers:
+        for claim_status, work, _ in self.workers:
             current_status = self.stored
             assert current_status is not None
-            abandoned, finished = abandon(current_status, mine), finish(current_status, mine)
+            abandoned, finished = abandon(current_status, claim_status), finish(current_status, claim_status)
             if work is not self.open:
                 assert abandoned is current_status
-                assert isinstance(issue(current_status, mine), Rejected)
+                assert isinstance(issue(current_status, claim_status), Rejected)
                 assert (
                     finished is current_status
                     if current_status.state is END_STATES[work.operation]

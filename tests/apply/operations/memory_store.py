@@ -18,7 +18,7 @@ from kagent_apply.model.instance import (
 from kagent_apply.model.requests import Page, ShareName
 from kagent_apply.operations.steps import instance_name
 from kagent_apply.store.interface import LeaseRequest
-from tests.apply.operations.seconds import ManualClock
+from tests.apply.operations.clocks import ManualClock
 
 Hook = Callable[[str, str], None]
 """A hook that receives `before` or `after` and the name of the call."""

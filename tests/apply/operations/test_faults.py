@@ -15,8 +15,8 @@ from kagent_apply.operations.errors import OperationError
 from kagent_apply.operations.events import OperationEvent, Phase, PhaseResult
 from kagent_apply.operations.service import Operations
 from kagent_apply.substrate.driver import ActorDriver, ActorState
-from tests.apply.operations.memory_compute import Fault
-from tests.apply.operations.scene import ENDS, Scenario, run_inline
+from tests.apply.operations.memory_driver import Fault
+from tests.apply.operations.scenario import ENDS, Scenario, run_inline
 
 ACTOR_FAULTS = {
     Fault.CRASHED: FailureReason.ACTOR_CRASHED,

@@ -8,9 +8,8 @@ import pytest
 
 from kagent_apply.model.instance import Operation, State
 from kagent_apply.operations.errors import OperationError
-from tests.apply.operations.killing import Kill, Killed, arm, disarm
-from tests.apply.operations.memory_compute import Fault
-from tests.apply.operations.scene import ENDS, Scenario
+from tests.apply.operations.memory_driver import Fault
+from tests.apply.operations.scenario import ENDS, Kill, Killed, Scenario, arm, disarm
 
 NEVER = 10_000
 

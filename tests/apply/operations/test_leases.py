@@ -14,9 +14,9 @@ from kagent_apply.operations.events import OperationEvent, Phase, PhaseResult
 from kagent_apply.operations.lease import OperationLimits
 from kagent_apply.operations.service import Operations
 from kagent_apply.store.interface import StoreError
-from tests.apply.operations.memory_compute import Fault
+from tests.apply.operations.memory_driver import Fault
 from tests.apply.operations.memory_store import no_hook
-from tests.apply.operations.scene import CREATION, ENDS, Scenario
+from tests.apply.operations.scenario import CREATION, ENDS, Scenario
 
 
 @dataclass

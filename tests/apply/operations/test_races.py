@@ -10,10 +10,9 @@ import pytest
 from kagent_apply.model.errors import StatusCode
 from kagent_apply.model.instance import Instance, Operation, State
 from kagent_apply.operations.errors import OperationError
-from tests.apply.operations.killing import Kill, Killed, arm, disarm
+from tests.apply.operations.clocks import Scheduler
 from tests.apply.operations.memory_store import no_hook
-from tests.apply.operations.scene import ENDS, Scenario
-from tests.apply.operations.turns import Scheduler
+from tests.apply.operations.scenario import ENDS, Kill, Killed, Scenario, arm, disarm
 
 CREATE, SUSPEND, RESUME, DELETE = Operation
 PAIRS = [

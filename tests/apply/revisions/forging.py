@@ -15,7 +15,7 @@ from kagent_render.lock.model import Lock
 from kagent_render.target import ate_v1alpha1
 from kagent_render.target.ateapi_v0_4 import _heading, _resource
 from kagent_render.target.base import identity_hash
-from tests.apply.revisions.world import HARNESS, NAMESPACE, Edit, directory, lock_of, read
+from tests.apply.revisions.harness import HARNESS, NAMESPACE, Edit, directory, lock_of, read
 
 
 def sealed(name: str, change: Callable[[Lock], Lock]) -> Edit:

@@ -9,16 +9,11 @@ import pytest
 
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
 from kagent_apply.model.instance import AgentName, PreparedRevision
-from kagent_apply.revisions.index import (
-    MAX_RETRY_SECONDS,
-    PREPARE_WORKERS,
-    ReadinessTracker,
-    RevisionIndex,
-)
+from kagent_apply.revisions.index import MAX_RETRY_SECONDS, PREPARE_WORKERS, ReadinessTracker, RevisionIndex
 from kagent_apply.revisions.status import NotServed
 from kagent_apply.revisions.verified import RevisionCache
+from tests.apply.revisions.harness import PAIRS, Clock, IndexHarness, Substrate, agent, edition, revision
 from tests.apply.revisions.memory import MemoryRepository
-from tests.apply.revisions.world import PAIRS, Clock, IndexHarness, Substrate, agent, edition, revision
 
 EVERY = dict.fromkeys(PAIRS, 0)
 UNAVAILABLE = DriverUnavailableError("connection refused", "try again")

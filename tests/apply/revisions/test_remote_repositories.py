@@ -10,7 +10,7 @@ import pytest
 
 from kagent_render.git.remote import RemoteRepository
 from kagent_render.net import FetchContext, SizeLimits, Timeouts
-from tests.apply.revisions.world import PAIRS, IndexHarness, Upstream, edition, lock_of
+from tests.apply.revisions.harness import PAIRS, IndexHarness, Upstream, edition, lock_of
 from tests.artifacts.git.backend import git_backend
 from tests.artifacts.git.conftest import no_settings
 from tests.artifacts.git.test_access import answering, helper

@@ -10,7 +10,7 @@ import pytest
 from kagent_apply.model.instance import InstanceName
 from kagent_apply.model.requests import Page, ShareName
 from kagent_apply.store.interface import LeaseRequest, Store, StoreError
-from tests.apply.store.values import FIRST_PAGE, LEASE, delete, instance, name, revision, share
+from tests.apply.store.builders import FIRST_PAGE, LEASE, delete, instance, name, revision, share
 
 STORABLE = {
     "quotes": """'; DROP TABLE instance; --"\\""",

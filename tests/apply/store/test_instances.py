@@ -23,7 +23,7 @@ from kagent_apply.model.instance import (
 )
 from kagent_apply.store.interface import LeaseRequest, Store, StoreError
 from kagent_apply.store.sql import SqlStore, open_store
-from tests.apply.store.values import (
+from tests.apply.store.builders import (
     ABSENT,
     AGENT,
     FIRST,

@@ -13,7 +13,7 @@ import pytest
 from kagent_apply.model.instance import Instance, Lease, Operation, State
 from kagent_apply.store.interface import LeaseRequest, Store
 from kagent_apply.store.sql import open_store
-from tests.apply.store.values import (
+from tests.apply.store.builders import (
     LEASE,
     insert_creating,
     insert_ready,

@@ -10,7 +10,7 @@ import pytest
 from kagent_apply.model.instance import Instance
 from kagent_apply.model.requests import Page
 from kagent_apply.store.interface import Store
-from tests.apply.store.values import ABSENT, FIRST_PAGE, delete, insert_ready, revision
+from tests.apply.store.builders import ABSENT, FIRST_PAGE, delete, insert_ready, revision
 
 SETS: list[dict[str, str]] = [
     {},

@@ -17,7 +17,7 @@ from sqlalchemy.types import TypeEngine
 from kagent_apply.store.interface import StoreOpenError
 from kagent_apply.store.schema import METADATA
 from kagent_apply.store.sql import open_store
-from tests.apply.store.values import insert_creating, name
+from tests.apply.store.builders import insert_creating, name
 from tests.postgresql import PostgreSQL
 
 

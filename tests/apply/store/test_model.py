@@ -18,7 +18,7 @@ from kagent_apply.model.instance import Instance, Lease, LifecycleStatus, Operat
 from kagent_apply.model.requests import Page, ShareName
 from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.sql import open_store
-from tests.apply.store.values import AGENT, FIRST, SECOND, instance, name, revision, share
+from tests.apply.store.builders import AGENT, FIRST, SECOND, instance, name, revision, share
 from tests.postgresql import PostgreSQL
 
 CREATORS = st.sampled_from(["ann", "bob"])

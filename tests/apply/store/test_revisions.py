@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from kagent_apply.model.instance import State
 from kagent_apply.store.interface import Store
-from tests.apply.store.values import (
+from tests.apply.store.builders import (
     AGENT,
     FIRST,
     FIRST_PAGE,

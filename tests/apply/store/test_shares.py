@@ -9,7 +9,7 @@ import pytest
 from kagent_apply.model.instance import InstanceName
 from kagent_apply.model.requests import Page, ShareName
 from kagent_apply.store.interface import Store, StoreError
-from tests.apply.store.values import FIRST_PAGE, insert_ready, instance, name, new_id, share
+from tests.apply.store.builders import FIRST_PAGE, insert_ready, instance, name, new_id, share
 
 
 def test_finds_share_by_digest(store: Store) -> None:

@@ -9,8 +9,7 @@ import pytest
 from kagent_apply.model.errors import ActorGoneError, DriverUnavailableError
 from kagent_apply.substrate.driver import ActorState
 from tests.apply.substrate.fake_control import HANG, Fault, states_in_turn
-from tests.apply.substrate.parts import DriverHarness, each_api, member, state_number, v04
-from tests.apply.substrate.port_calls import GET, TIMEOUT
+from tests.apply.substrate.harness import GET, TIMEOUT, DriverHarness, each_api, member, state_number, v04
 
 __all__ = ["each_api", "v04"]
 

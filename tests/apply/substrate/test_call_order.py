@@ -7,9 +7,9 @@ import pytest
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.substrate.driver import ActorState
 from tests.apply.substrate.fake_control import Fault, states_in_turn
-from tests.apply.substrate.june_control import JuneControl
-from tests.apply.substrate.newest_control import NewestControl
-from tests.apply.substrate.parts import (
+from tests.apply.substrate.fake_v0_4 import V04Control
+from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
+from tests.apply.substrate.harness import (
     DOCUMENT,
     NAME,
     TEMPLATE,
@@ -31,7 +31,7 @@ DOWN = Fault("UNAVAILABLE", "connection refused")
 
 
 def test_first_call_checks_api_version() -> None:
-    control = NewestControl()
+    control = V04Control()
     harness = make_harness(control, probed=False)
     harness.driver.actor(NAME, 1)
     assert control.take_calls() == ["GetActorTemplate", "GetActor"]
@@ -40,7 +40,7 @@ def test_first_call_checks_api_version() -> None:
 
 
 def test_v1alpha1_version_check_uses_two_probes() -> None:
-    control = JuneControl()
+    control = V1Alpha1Control()
     make_harness(control, probed=False).driver.actor(NAME, 1)
     assert control.take_calls() == ["GetActorTemplate", "GetAtespace", "GetActor"]
 
@@ -76,7 +76,7 @@ def test_prepare_recreates_atespace_after_error(v04: DriverHarness) -> None:
 
 
 def test_v1alpha1_prepare_creates_only_atespace() -> None:
-    v1alpha1 = make_harness(JuneControl())
+    v1alpha1 = make_harness(V1Alpha1Control())
     for _ in range(2):
         assert v1alpha1.driver.prepare(revision(target="ate.dev/v1alpha1"), 1)
         assert v1alpha1.control.take_calls() == ["CreateAtespace"]
@@ -272,7 +272,7 @@ def test_restrict_without_egress_sends_nothing(v04: DriverHarness) -> None:
 
 
 def test_v1alpha1_sends_no_policy_or_template_calls() -> None:
-    v1alpha1 = make_harness(JuneControl())
+    v1alpha1 = make_harness(V1Alpha1Control())
     actor = v1alpha1.create_actor()
     v1alpha1.driver.restrict(actor, member(), 1)
     v1alpha1.driver.delete_template("team", TEMPLATE, 1)

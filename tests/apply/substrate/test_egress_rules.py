@@ -12,7 +12,7 @@ from hypothesis import strategies as some
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.substrate.v0_4 import rule_set
 from kagent_render.target.messages import ateapi_pb2 as api
-from tests.apply.substrate.parts import KEY, RULES, DriverHarness, member, v04
+from tests.apply.substrate.harness import KEY, RULES, DriverHarness, member, v04
 from tests.target.wire import number
 
 __all__ = ["v04"]

@@ -17,10 +17,13 @@ from kagent_apply.model.errors import (
 )
 from kagent_apply.substrate.driver import ActorState
 from tests.apply.substrate.fake_control import HANG, Fault
-from tests.apply.substrate.newest_control import NewestControl
-from tests.apply.substrate.parts import (
+from tests.apply.substrate.fake_v0_4 import V04Control
+from tests.apply.substrate.harness import (
+    GET,
     KEY,
+    METHODS,
     NAME,
+    TIMEOUT,
     DriverHarness,
     each_api,
     make_harness,
@@ -28,7 +31,6 @@ from tests.apply.substrate.parts import (
     state_number,
     v04,
 )
-from tests.apply.substrate.port_calls import GET, METHODS, TIMEOUT
 
 __all__ = ["each_api", "v04"]
 
@@ -133,7 +135,7 @@ def test_running_actor_is_not_deleted(each_api: DriverHarness) -> None:
 @pytest.mark.parametrize("state", [ActorState.RUNNING, ActorState.RESUMING])
 def test_forced_deletion_requires_v04(each_api: DriverHarness, state: ActorState) -> None:
     actor = each_api.create_actor(state_number(state))
-    if isinstance(each_api.control, NewestControl):
+    if isinstance(each_api.control, V04Control):
         each_api.driver.delete(actor, TIMEOUT, any_state=True)
         assert not each_api.control.actors
     else:

@@ -15,8 +15,8 @@ from kagent_apply.model.errors import DriverUnavailableError
 from kagent_apply.substrate.transport import ClientTLS, GrpcTransport
 from kagent_apply.substrate.v0_4 import V04Driver
 from tests.apply.substrate.fake_control import HANG
-from tests.apply.substrate.newest_control import NewestControl
-from tests.apply.substrate.parts import NAME
+from tests.apply.substrate.fake_v0_4 import V04Control
+from tests.apply.substrate.harness import NAME
 from tests.apply.substrate.serving import serve, wire
 
 pytestmark = pytest.mark.server
@@ -66,7 +66,7 @@ def authority(tmp_path: Path) -> Authority:
 
 
 def test_mutual_tls(authority: Authority) -> None:
-    with serve(NewestControl(), authority.server("localhost")) as (served, port):
+    with serve(V04Control(), authority.server("localhost")) as (served, port):
         driver = V04Driver(GrpcTransport(f"dns:///localhost:{port}", authority.tls()))
         driver.ping(TIMEOUT)
         driver.close()
@@ -76,7 +76,7 @@ def test_mutual_tls(authority: Authority) -> None:
 def test_certificate_and_key_can_share_file(authority: Authority) -> None:
     both = authority.directory / "both.pem"
     authority.ca.issue_cert("bundle.clients.example").private_key_and_cert_chain_pem.write_to_path(str(both))
-    with serve(NewestControl(), authority.server("localhost")) as (served, port):
+    with serve(V04Control(), authority.server("localhost")) as (served, port):
         driver = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls(certificate=both, key=None)))
         driver.ping(TIMEOUT)
         driver.close()
@@ -84,7 +84,7 @@ def test_certificate_and_key_can_share_file(authority: Authority) -> None:
 
 
 def test_different_server_name_requires_override(authority: Authority) -> None:
-    with serve(NewestControl(), authority.server("api.ate-system.svc")) as (_, port):
+    with serve(V04Control(), authority.server("api.ate-system.svc")) as (_, port):
         wrong = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
         with pytest.raises(DriverUnavailableError):
             wrong.ping(0.5)
@@ -109,7 +109,7 @@ def test_wrong_certificates_fail_to_connect(authority: Authority, wrong: str) ->
         tls = authority.tls(**files)
     else:
         tls = None
-    control = NewestControl()
+    control = V04Control()
     with serve(control, authority.server("localhost")) as (_, port):
         driver = V04Driver(GrpcTransport(f"localhost:{port}", tls))
         with pytest.raises(DriverUnavailableError, match=r"`UNAVAILABLE`|`DEADLINE_EXCEEDED`") as caught:
@@ -120,7 +120,7 @@ def test_wrong_certificates_fail_to_connect(authority: Authority, wrong: str) ->
 
 
 def test_rotated_certificate_is_used_on_next_call(authority: Authority) -> None:
-    with serve(NewestControl(), authority.server("localhost")) as (served, port):
+    with serve(V04Control(), authority.server("localhost")) as (served, port):
         driver = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
         driver.ping(TIMEOUT)
         driver.ping(TIMEOUT)
@@ -131,7 +131,7 @@ def test_rotated_certificate_is_used_on_next_call(authority: Authority) -> None:
 
 
 def test_in_flight_call_survives_rotation(authority: Authority) -> None:
-    control = NewestControl()
+    control = V04Control()
     with serve(control, authority.server("localhost")) as (served, port), wire(port) as line:
         driver = V04Driver(GrpcTransport(f"localhost:{line.port}", authority.tls()))
         driver.ping(TIMEOUT)
@@ -155,7 +155,7 @@ def test_in_flight_call_survives_rotation(authority: Authority) -> None:
 
 @pytest.mark.parametrize("damage", ["gone", "no PEM"])
 def test_invalid_files_keep_current_connection(authority: Authority, damage: str) -> None:
-    with serve(NewestControl(), authority.server("localhost")) as (served, port):
+    with serve(V04Control(), authority.server("localhost")) as (served, port):
         driver = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
         driver.ping(TIMEOUT)
         key = authority.directory / "client-key.pem"
@@ -172,7 +172,7 @@ def test_invalid_files_keep_current_connection(authority: Authority, damage: str
 
 def test_recovers_when_key_is_rotated_after_certificate(authority: Authority) -> None:
     """The two files do not match during rotation, so connections fail briefly."""
-    with serve(NewestControl(), authority.server("localhost")) as (served, port):
+    with serve(V04Control(), authority.server("localhost")) as (served, port):
         driver = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
         driver.ping(TIMEOUT)
         key = (authority.directory / "client-key.pem").read_bytes()

@@ -10,7 +10,7 @@ Key = tuple[str, str]
 RUNNING, SUSPENDED = v1alpha1.Actor.STATUS_RUNNING, v1alpha1.Actor.STATUS_SUSPENDED
 
 
-class JuneControl(FakeControl):
+class V1Alpha1Control(FakeControl):
     """Stores actors and atespaces. This API has no templates, policies or UIDs."""
 
     def __init__(self) -> None:

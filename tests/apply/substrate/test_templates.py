@@ -1,4 +1,4 @@
-"""Test creating ActorTemplates and detecting drift."""
+"""Test creating, listing and deleting ActorTemplates, and detecting drift."""
 
 from __future__ import annotations
 
@@ -10,15 +10,42 @@ import pytest
 
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
 from kagent_apply.substrate.templates import committed_template, first_difference
+from kagent_apply.substrate.v0_4 import V04Driver
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.target.messages import ateapi_pb2 as api
 from tests.apply.substrate.fake_control import Fault
-from tests.apply.substrate.parts import DOCUMENT, EXAMPLE, TEMPLATE, DriverHarness, member, revision, v04
+from tests.apply.substrate.harness import DOCUMENT, EXAMPLE, TEMPLATE, DriverHarness, member, revision, v04
 from tests.target.wire import inner, number, text
 
 __all__ = ["v04"]
 
 KEY = ("team", TEMPLATE)
+
+
+UNUSABLE: dict[str, tuple[Mapping[str, Any] | bytes, str]] = {
+    "no YAML": (b"a: [", "it is not valid YAML"),
+    "empty": (b"", "expected exactly one"),
+    "two documents": (
+        (dump_yaml(DOCUMENT) + "---\n" + dump_yaml(DOCUMENT)).encode(),
+        "expected exactly one",
+    ),
+    "a list": (b"- a\n", "expected exactly one"),
+    "of a custom resource": (
+        {"apiVersion": "ate.dev/v1alpha1", "spec": {"pauseImage": "a"}},
+        "`spec`:",
+    ),
+    "unknown field": ({**DOCUMENT, "hostNetwork": True}, "`hostNetwork`:"),
+    "of another name": (
+        {**DOCUMENT, "metadata": {"atespace": "team", "name": "other"}},
+        "its name or atespace",
+    ),
+    "of another atespace": (
+        {**DOCUMENT, "metadata": {"atespace": "other", "name": TEMPLATE}},
+        "its name or atespace",
+    ),
+}
+
+__all__ = ["v04"]
 
 
 @pytest.mark.parametrize("fault", ["UNAVAILABLE", "DEADLINE_EXCEEDED", "INTERNAL", "ALREADY_EXISTS"])
@@ -201,30 +228,6 @@ def _manifest(content: bytes) -> Any:
     return type(member())("", TEMPLATE, "", content)
 
 
-UNUSABLE: dict[str, tuple[Mapping[str, Any] | bytes, str]] = {
-    "no YAML": (b"a: [", "it is not valid YAML"),
-    "empty": (b"", "expected exactly one"),
-    "two documents": (
-        (dump_yaml(DOCUMENT) + "---\n" + dump_yaml(DOCUMENT)).encode(),
-        "expected exactly one",
-    ),
-    "a list": (b"- a\n", "expected exactly one"),
-    "of a custom resource": (
-        {"apiVersion": "ate.dev/v1alpha1", "spec": {"pauseImage": "a"}},
-        "`spec`:",
-    ),
-    "unknown field": ({**DOCUMENT, "hostNetwork": True}, "`hostNetwork`:"),
-    "of another name": (
-        {**DOCUMENT, "metadata": {"atespace": "team", "name": "other"}},
-        "its name or atespace",
-    ),
-    "of another atespace": (
-        {**DOCUMENT, "metadata": {"atespace": "other", "name": TEMPLATE}},
-        "its name or atespace",
-    ),
-}
-
-
 @pytest.mark.parametrize("wrong", UNUSABLE)
 def test_invalid_manifest_is_rejected_before_any_call(v04: DriverHarness, wrong: str) -> None:
     content, message = UNUSABLE[wrong]
@@ -280,3 +283,76 @@ def test_failure_on_later_template_keeps_earlier_one(v04: DriverHarness) -> None
     with pytest.raises(DriverUnavailableError, match="`GetActorTemplate` for the ActorTemplate `team/"):
         v04.driver.prepare(revision(member(), member()), 1)
     assert v04.driver.prepare(revision(), 1)
+
+
+def _names(harness: DriverHarness, timeout: float = 10) -> list[str]:
+    assert isinstance(harness.driver, V04Driver)
+    return list(harness.driver.templates("team", timeout))
+
+
+def _add_templates(harness: DriverHarness, *names: str, atespace: str = "team") -> None:
+    for name in names:
+        metadata = api.ResourceMetadata(atespace=atespace, name=name, uid=f"uid-{name}")
+        harness.control.templates[atespace, name] = api.ActorTemplate(metadata=metadata)
+
+
+@pytest.mark.parametrize("count", [0, 1, 2, 3, 5])
+def test_reads_all_pages_of_one_atespace(v04: DriverHarness, count: int) -> None:
+    names = [f"t-{number}" for number in range(count)]
+    _add_templates(v04, *names)
+    _add_templates(v04, "foreign", atespace="other")
+    assert _names(v04) == names
+
+
+def test_retries_failed_page(v04: DriverHarness) -> None:
+    _add_templates(v04, "a", "b", "c")
+    v04.control.fail("ListActorTemplates", None, Fault("UNAVAILABLE"), None)
+    assert _names(v04) == ["a", "b", "c"]
+
+
+def test_missing_atespace_has_no_templates(v04: DriverHarness) -> None:
+    v04.control.fail("ListActorTemplates", Fault("NOT_FOUND"))
+    assert _names(v04) == []
+
+
+def test_does_not_return_partial_list(v04: DriverHarness) -> None:
+    _add_templates(v04, "a", "b", "c")
+    v04.control.fail("ListActorTemplates", None, *[Fault("UNAVAILABLE")] * 100)
+    with pytest.raises(DriverUnavailableError):
+        _names(v04, 1)
+
+
+def _endless(reply: Any) -> None:
+    reply.next_page_token = "1"
+
+
+def _wrong_atespace(reply: Any) -> None:
+    reply.actor_templates[0].metadata.atespace = "other"
+
+
+def _invalid_name(reply: Any) -> None:
+    reply.actor_templates[0].metadata.name = "a\nb"
+
+
+def _oversized_page(reply: Any) -> None:
+    template = reply.actor_templates[0]
+    reply.next_page_token = "0"
+    reply.actor_templates.extend([template] * 1_000)
+
+
+@pytest.mark.parametrize("change", [_endless, _wrong_atespace, _invalid_name])
+def test_rejects_invalid_or_endless_pages(v04: DriverHarness, change: Callable[[Any], None]) -> None:
+    _add_templates(v04, "a")
+    v04.control.changed["ListActorTemplates"] = change
+    with pytest.raises(DriverDeniedError):
+        _names(v04)
+
+
+def test_number_of_templates_is_limited(v04: DriverHarness, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kagent_apply.substrate.templates._MAX_TEMPLATES", 10_000)
+    _add_templates(v04, "a")
+    v04.control.changed["ListActorTemplates"] = _oversized_page
+    v04.control.take_calls()
+    with pytest.raises(DriverDeniedError):
+        _names(v04)
+    assert v04.control.take_calls().count("ListActorTemplates") == 10

@@ -12,7 +12,7 @@ import pytest
 
 from kagent_apply.store.interface import StoreOpenError
 from kagent_apply.store.sql import open_store
-from tests.apply.store.values import insert_creating, name
+from tests.apply.store.builders import insert_creating, name
 from tests.postgresql import PASSWORD, PostgreSQL
 
 SECRET = "s3cr3t"

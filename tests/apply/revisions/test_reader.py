@@ -17,8 +17,7 @@ from kagent_apply.revisions import reader
 from kagent_apply.revisions.status import NotServed
 from kagent_render.lock.model import Lock, LockedTemplate
 from tests.apply.revisions.forging import forged, sealed
-from tests.apply.revisions.memory import MemoryRepository
-from tests.apply.revisions.world import (
+from tests.apply.revisions.harness import (
     HARNESS,
     NAMESPACE,
     OUTPUT,
@@ -32,6 +31,7 @@ from tests.apply.revisions.world import (
     lock_of,
     read,
 )
+from tests.apply.revisions.memory import MemoryRepository
 from tests.artifacts.git.repositories import Node, link, submodule
 
 ALL = frozenset(PAIRS)

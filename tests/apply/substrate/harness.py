@@ -1,8 +1,8 @@
-"""A sample revision and fixtures that connect drivers to fake servers."""
+"""Sample revisions and driver calls, and fixtures that connect drivers to fake servers."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -14,8 +14,8 @@ from kagent_apply.substrate.v0_4 import V04Driver
 from kagent_apply.substrate.v1alpha1 import V1Alpha1Driver
 from kagent_render.formats.yaml_writer import dump_yaml
 from tests.apply.substrate.fake_control import FakeClock, FakeControl, FakeTransport
-from tests.apply.substrate.june_control import JuneControl
-from tests.apply.substrate.newest_control import NewestControl
+from tests.apply.substrate.fake_v0_4 import V04Control
+from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.support import REPOSITORY
 
 NAME = ActorName("team", "ai-1")
@@ -25,6 +25,12 @@ RULES: tuple[Mapping[str, Any], ...] = (
     {"https": {"hostnames": ["api.example.com"]}},
     {"http": {"hostnames": ["tools.team"], "ports": {"numbers": [8083]}}},
 )
+
+
+EXAMPLE = REPOSITORY / "examples/substrate-v0.4/rendered/agent-team/python-runtime/incident-coordinator"
+
+TIMEOUT = 10.0
+GET = "GetActor"
 DOCUMENT: Mapping[str, Any] = {
     "metadata": {"atespace": "team", "name": TEMPLATE},
     "workerSelector": {"matchLabels": {"kagent.dev/worker-pool": "shared"}},
@@ -86,7 +92,7 @@ class DriverHarness:
     def put(self, state: int) -> None:
         """Set the actor's state on the server."""
         actor = self.control.actors[KEY]
-        if isinstance(self.control, NewestControl):
+        if isinstance(self.control, V04Control):
             actor.status.state = state
         else:
             actor.status = state
@@ -96,7 +102,7 @@ def make_harness(control: FakeControl, *, probed: bool = True) -> DriverHarness:
     """Create the matching driver for a fake server, by default with the version check already done."""
     clock = FakeClock()
     transport = FakeTransport(control, clock)
-    is_v04 = isinstance(control, NewestControl)
+    is_v04 = isinstance(control, V04Control)
     driver = V04Driver(transport, clock) if is_v04 else V1Alpha1Driver(transport, clock)
     if probed:
         driver.ping(1)
@@ -106,10 +112,10 @@ def make_harness(control: FakeControl, *, probed: bool = True) -> DriverHarness:
 
 @pytest.fixture
 def v04() -> DriverHarness:
-    return make_harness(NewestControl())
+    return make_harness(V04Control())
 
 
-@pytest.fixture(params=[NewestControl, JuneControl], ids=["v04", "v1alpha1"])
+@pytest.fixture(params=[V04Control, V1Alpha1Control], ids=["v04", "v1alpha1"])
 def each_api(request: pytest.FixtureRequest) -> DriverHarness:
     return make_harness(request.param())
 
@@ -118,4 +124,21 @@ def state_number(state: ActorState) -> int:
     return list(ActorState).index(state) + 1
 
 
-EXAMPLE = REPOSITORY / "examples/substrate-v0.4/rendered/agent-team/python-runtime/incident-coordinator"
+METHODS: dict[str, tuple[str, Callable[[ActorDriver, Actor], Any]]] = {
+    "prepare": ("CreateAtespace", lambda driver, _: driver.prepare(elsewhere(), TIMEOUT)),
+    "prepare, reading": ("GetActorTemplate", lambda driver, _: driver.prepare(revision(), TIMEOUT)),
+    "actor": (GET, lambda driver, _: driver.actor(NAME, TIMEOUT)),
+    "create": ("CreateActor", lambda driver, _: driver.create(ActorName("team", "b"), member(), TIMEOUT)),
+    "restrict": (
+        "CreateActorEgressPolicy",
+        lambda driver, actor: driver.restrict(actor, member(), TIMEOUT),
+    ),
+    "resume": ("ResumeActor", lambda driver, actor: driver.resume(actor, TIMEOUT)),
+    "suspend, reading": (GET, lambda driver, actor: driver.suspend(actor, TIMEOUT)),
+    "delete": ("DeleteActor", lambda driver, actor: driver.delete(actor, TIMEOUT)),
+    "delete_template": (
+        "DeleteActorTemplate",
+        lambda driver, _: driver.delete_template("team", TEMPLATE, TIMEOUT),
+    ),
+    "ping": ("GetActorTemplate", lambda driver, _: driver.ping(TIMEOUT)),
+}

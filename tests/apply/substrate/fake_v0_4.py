@@ -23,7 +23,7 @@ SUSPENDING, RESUMING, CRASHED = (
 )
 
 
-class NewestControl(FakeControl):
+class V04Control(FakeControl):
     """`ends` sets the state after a suspend or resume. `next_state` advances the state on each read."""
 
     def __init__(self) -> None:

@@ -1,12 +1,16 @@
-"""Test request parsing and validation."""
+"""Test request validation and the parsing of IDs and page tokens."""
 
 from __future__ import annotations
 
+import base64
 from collections.abc import Callable
 from functools import partial
 from typing import Any
+from uuid import UUID
 
 import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.model import requests
@@ -22,6 +26,8 @@ from kagent_apply.model.requests import (
     ListSharesRequest,
     Page,
     ShareName,
+    canonical_uuid,
+    decode_page_token,
     encode_page_token,
 )
 from tests.apply.api.calls import ID
@@ -31,59 +37,8 @@ CREATION = {"namespace": "payments", "harness": "python", "agent_template": "tri
 INSTANCE = {"namespace": "payments", "agent_instance_id": ID}
 CHECKPOINT = {"namespace": "payments", "checkpoint_id": ID}
 PAGE = {"limit": 0, "token": ""}
-LIST = {"namespace": "payments", "match_labels": {}, "all_creators": False, **PAGE}
 
 Read = Callable[..., Any]
-CALLS: dict[str, tuple[Read, dict[str, Any], object]] = {
-    "CreateAgentInstance": (
-        requests.parse_create,
-        CREATION,
-        CreateRequest(AgentName("payments", "python", "triage"), "once"),
-    ),
-    "GetAgentInstance": (requests.parse_instance_name, INSTANCE, InstanceName("payments", ID)),
-    "ListAgentInstances": (
-        requests.parse_list_instances,
-        LIST,
-        ListInstancesRequest("payments", {}, all_creators=False, page=Page(50, "")),
-    ),
-    "CreateAgentInstanceShare": (
-        requests.parse_create_share,
-        {**INSTANCE, "permission": 1},
-        CreateShareRequest(InstanceName("payments", ID), Permission.READ_ONLY),
-    ),
-    "ListAgentInstanceShares": (
-        requests.parse_list_shares,
-        {**INSTANCE, **PAGE},
-        ListSharesRequest(InstanceName("payments", ID), Page(50, "")),
-    ),
-    "RevokeAgentInstanceShare": (
-        requests.parse_share_name,
-        {"namespace": "payments", "share_id": ID},
-        ShareName("payments", ID),
-    ),
-    "CreateCheckpoint": (
-        requests.parse_create_checkpoint,
-        {**INSTANCE, "request_id": "once"},
-        CreateCheckpointRequest(InstanceName("payments", ID), "once"),
-    ),
-    "GetCheckpoint": (requests.parse_checkpoint_name, CHECKPOINT, CheckpointName("payments", ID)),
-    "ListCheckpoints": (
-        requests.parse_list_checkpoints,
-        {**INSTANCE, **PAGE},
-        ListCheckpointsRequest(InstanceName("payments", ID), Page(50, "")),
-    ),
-    "ForkAgentInstance": (
-        requests.parse_fork,
-        {**CHECKPOINT, "request_id": "once"},
-        ForkRequest(CheckpointName("payments", ID), "once"),
-    ),
-}
-
-
-@pytest.mark.parametrize("call", CALLS)
-def test_parses_valid_request(call: str) -> None:
-    read, fields, expected = CALLS[call]
-    assert read(**fields) == expected
 
 
 INVALID_FIELDS: list[tuple[str, dict[str, Any], str]] = [
@@ -145,6 +100,60 @@ _SHORT = {
 }
 
 
+UUID_FORMATS = [ID, ID.upper(), f"urn:uuid:{ID}", f"URN:UUID:{ID}", f"{{{ID}}}", ID.replace("-", "")]
+LIST = {"namespace": "payments", "match_labels": {}, "all_creators": False, **PAGE}
+CALLS: dict[str, tuple[Read, dict[str, Any], object]] = {
+    "CreateAgentInstance": (
+        requests.parse_create,
+        CREATION,
+        CreateRequest(AgentName("payments", "python", "triage"), "once"),
+    ),
+    "GetAgentInstance": (requests.parse_instance_name, INSTANCE, InstanceName("payments", ID)),
+    "ListAgentInstances": (
+        requests.parse_list_instances,
+        LIST,
+        ListInstancesRequest("payments", {}, all_creators=False, page=Page(50, "")),
+    ),
+    "CreateAgentInstanceShare": (
+        requests.parse_create_share,
+        {**INSTANCE, "permission": 1},
+        CreateShareRequest(InstanceName("payments", ID), Permission.READ_ONLY),
+    ),
+    "ListAgentInstanceShares": (
+        requests.parse_list_shares,
+        {**INSTANCE, **PAGE},
+        ListSharesRequest(InstanceName("payments", ID), Page(50, "")),
+    ),
+    "RevokeAgentInstanceShare": (
+        requests.parse_share_name,
+        {"namespace": "payments", "share_id": ID},
+        ShareName("payments", ID),
+    ),
+    "CreateCheckpoint": (
+        requests.parse_create_checkpoint,
+        {**INSTANCE, "request_id": "once"},
+        CreateCheckpointRequest(InstanceName("payments", ID), "once"),
+    ),
+    "GetCheckpoint": (requests.parse_checkpoint_name, CHECKPOINT, CheckpointName("payments", ID)),
+    "ListCheckpoints": (
+        requests.parse_list_checkpoints,
+        {**INSTANCE, **PAGE},
+        ListCheckpointsRequest(InstanceName("payments", ID), Page(50, "")),
+    ),
+    "ForkAgentInstance": (
+        requests.parse_fork,
+        {**CHECKPOINT, "request_id": "once"},
+        ForkRequest(CheckpointName("payments", ID), "once"),
+    ),
+}
+
+
+@pytest.mark.parametrize("call", CALLS)
+def test_parses_valid_request(call: str) -> None:
+    read, fields, expected = CALLS[call]
+    assert read(**fields) == expected
+
+
 @pytest.mark.parametrize(("call", "wrong", "field"), INVALID_FIELDS)
 def test_invalid_field_is_reported(call: str, wrong: dict[str, Any], field: str) -> None:
     read, fields, _ = CALLS[_SHORT[call]]
@@ -180,9 +189,6 @@ def test_violations_do_not_quote_input() -> None:
     assert "hunter2" not in message
 
 
-UUID_FORMATS = [ID, ID.upper(), f"urn:uuid:{ID}", f"URN:UUID:{ID}", f"{{{ID}}}", ID.replace("-", "")]
-
-
 @pytest.mark.parametrize("spelling", UUID_FORMATS)
 def test_ids_are_normalized(spelling: str) -> None:
     assert requests.parse_instance_name("payments", spelling) == InstanceName("payments", ID)
@@ -208,3 +214,23 @@ def test_request_id_is_preserved(request_id: str) -> None:
     read = requests.parse_create("payments", "python.v2", "t" * 253, request_id)
     assert isinstance(read, CreateRequest)
     assert read.request_id == request_id
+
+
+@given(st.uuids())
+def test_uuid_and_page_token_round_trip(known: UUID) -> None:
+    assert {canonical_uuid(text) for text in (str(known), known.urn, known.hex.upper())} == {str(known)}
+    assert decode_page_token(encode_page_token(str(known))) == str(known)
+
+
+@settings(max_examples=30)
+@given(st.text() | st.text("0123456789abcdefABCDEF-{}urn:id", min_size=30, max_size=48))
+def test_accepted_text_normalizes_to_canonical_uuid(text: str) -> None:
+    canonical = canonical_uuid(text)
+    assert canonical_uuid(canonical) == canonical
+    assert not canonical or canonical == str(UUID(text))
+
+
+@given(st.text() | st.binary().map(lambda data: base64.urlsafe_b64encode(data).rstrip(b"=").decode()))
+def test_arbitrary_token_decodes_to_uuid_or_empty_string(text: str) -> None:
+    current = decode_page_token(text)
+    assert not current or canonical_uuid(current) == current

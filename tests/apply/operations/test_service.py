@@ -1,17 +1,35 @@
-"""Test the calls and writes of each operation when nothing fails."""
+"""Test the calls, writes and results of each operation, and the generation of instance IDs."""
 
 from __future__ import annotations
+
+import uuid
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
+from typing import cast
 
 import pytest
 
 from kagent_apply.model.errors import DriverRejectedError, StatusCode
-from kagent_apply.model.instance import AgentName, InstanceName, MemberProgress, Operation, State
+from kagent_apply.model.instance import (
+    AgentName,
+    Failure,
+    FailureReason,
+    InstanceName,
+    LifecycleStatus,
+    MemberProgress,
+    Operation,
+    State,
+)
 from kagent_apply.model.requests import CreateRequest
-from kagent_apply.operations.errors import OperationError
+from kagent_apply.operations.errors import OperationError, abandoned_error
 from kagent_apply.operations.events import OperationEvent, Phase, PhaseResult
+from kagent_apply.operations.executor import Run
+from kagent_apply.operations.lease import HeldLease
+from kagent_apply.operations.service import _await_operation, _result_or_raise, _start_waiter, new_instance_id
 from kagent_apply.revisions.status import NotServed
-from tests.apply.operations.memory_compute import MemoryDriver
-from tests.apply.operations.scene import CREATION, CREATOR, ENDS, TIMEOUT, Scenario, revision
+from tests.apply.operations.memory_driver import MemoryDriver
+from tests.apply.operations.scenario import CREATION, CREATOR, ENDS, TIMEOUT, Scenario, revision
 
 CALLS = {
     Operation.CREATE: "prepare; create -2 -1 .; restrict -2 -1 .; resume -2 -1 .",
@@ -27,6 +45,11 @@ WRITES = {
     Operation.RESUME: "SUSPENDED RESUME suspended, SUSPENDED RESUME suspended, READY running",
     Operation.DELETE: "READY DELETE running, DELETING DELETE fenced, DELETED deleted",
 }
+
+CRASHED = Failure(FailureReason.ACTOR_CRASHED, "the Actor of the root has crashed")
+SUSPENDING = LifecycleStatus(State.READY, Operation.SUSPEND, 2)
+
+NOW = datetime(2026, 11, 30, 12, tzinfo=UTC)
 
 
 def _calls(scenario: Scenario) -> str:
@@ -186,3 +209,76 @@ def test_event_handler_error_is_ignored() -> None:
         raise KeyError(event)
 
     assert scenario.request(scenario.process(on_event=broken), Operation.CREATE).status.state is State.READY
+
+
+OUTCOMES = [
+    (SUSPENDING, LifecycleStatus(State.SUSPENDED, claim=2), ""),
+    (SUSPENDING, LifecycleStatus(State.SUSPENDED, Operation.RESUME, 3), ""),
+    (SUSPENDING, LifecycleStatus(State.READY, claim=2), "UNAVAILABLE OPERATION_ABANDONED"),
+    (SUSPENDING, LifecycleStatus(State.FAILED, claim=2, failure=CRASHED), "FAILED_PRECONDITION ActorCrashed"),
+    (SUSPENDING, LifecycleStatus(State.READY, claim=3), "ABORTED OPERATION_SUPERSEDED"),
+    (SUSPENDING, LifecycleStatus(State.FAILED, claim=3, failure=CRASHED), "ABORTED OPERATION_SUPERSEDED"),
+    (
+        SUSPENDING,
+        LifecycleStatus(State.DELETING, Operation.DELETE, 3, issued=True),
+        "ABORTED OPERATION_SUPERSEDED",
+    ),
+    (
+        LifecycleStatus(State.CREATING, Operation.CREATE, 1),
+        LifecycleStatus(State.READY, Operation.SUSPEND, 2),
+        "",
+    ),
+    (LifecycleStatus(State.DELETING, Operation.DELETE, 3), LifecycleStatus(State.DELETED, claim=3), ""),
+]
+
+
+@pytest.mark.parametrize(("claimed", "now", "reported"), OUTCOMES)
+def test_result_depends_on_final_status(
+    claimed: LifecycleStatus, now: LifecycleStatus, reported: str
+) -> None:
+    scenario = Scenario()
+    scenario.advance_to(Operation.SUSPEND)
+    found = replace(scenario.instance(), status=now)
+    if not reported:
+        assert _result_or_raise(found, claimed) is found
+        return
+    with pytest.raises(OperationError) as caught:
+        _result_or_raise(found, claimed)
+    assert f"{caught.value.status} {caught.value.reason}" == reported
+
+
+def test_error_of_later_operation_is_not_returned() -> None:
+    """The later operation starts between reading the store and looking up the local run."""
+    scenario = Scenario()
+    scenario.advance_to(Operation.SUSPEND)
+    executor = scenario.process()._executor
+    later = cast("Run", executor.runs.begin(scenario.instance_name()))
+    later.lease = cast(
+        "HeldLease", SimpleNamespace(claimed=LifecycleStatus(State.READY, Operation.DELETE, 3))
+    )
+    later.error = abandoned_error()
+    later.done.set()
+    read = replace(scenario.instance(), status=SUSPENDING)
+    with pytest.raises(OperationError) as caught:
+        _await_operation(executor, read, SUSPENDING, _start_waiter(executor.clock, 10))
+    assert caught.value.status == "ABORTED"
+
+
+def test_id_is_uuid7_with_timestamp() -> None:
+    created = uuid.UUID(new_instance_id(NOW))
+    assert (created.version, created.variant) == (7, uuid.RFC_4122)
+    assert created.int >> 80 == int(NOW.timestamp() * 1000)
+
+
+def test_ids_are_time_ordered_and_unique() -> None:
+    ids = [new_instance_id(NOW + timedelta(milliseconds=number)) for number in range(100)]
+    assert ids == sorted(ids)
+    assert len({new_instance_id(NOW) for _ in range(1000)}) == 1000
+
+
+def test_all_random_bits_vary() -> None:
+    seen = [uuid.UUID(new_instance_id(NOW)).int for _ in range(500)]
+    ever, always = 0, -1
+    for number in seen:
+        ever, always = ever | number, always & number
+    assert (ever ^ always) & ((1 << 80) - 1) == ((1 << 76) - 1) & ~(0b11 << 62)

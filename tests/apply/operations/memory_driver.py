@@ -24,8 +24,8 @@ from kagent_apply.model.instance import (
     State,
 )
 from kagent_apply.substrate.driver import Actor, ActorName, ActorState
+from tests.apply.operations.clocks import ManualClock
 from tests.apply.operations.memory_store import Hook, MemoryStore, no_hook
-from tests.apply.operations.seconds import ManualClock
 
 T = TypeVar("T")
 

@@ -7,18 +7,30 @@ import sqlite3
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, cast
+from uuid import UUID
 
 import psycopg
 import pytest
-from sqlalchemy import Connection
+from sqlalchemy import Connection, insert
 
+from kagent_apply.model.instance import State
 from kagent_apply.model.requests import Page
 from kagent_apply.store.postgresql import open_postgresql, parse_url
 from kagent_apply.store.queries import list_instances, page_statement, page_values, sort_short_lists_first
-from kagent_apply.store.schema import matching_keys
+from kagent_apply.store.schema import (
+    INSTANCE,
+    LISTING,
+    immutable_values,
+    listing_keys,
+    matching_keys,
+    mutable_values,
+)
 from kagent_apply.store.sqlite import SQLiteDatabase, open_sqlite
-from tests.apply.store.crowd import fill, middle
+from tests.apply.store.builders import instance, revision, with_state
 from tests.postgresql import PostgreSQL
+
+RARE = 60
+"""Number of instances with the rare label, regardless of the total."""
 
 LABELS: list[dict[str, str]] = [
     {},
@@ -29,8 +41,40 @@ LABELS: list[dict[str, str]] = [
     {"team": "nobody"},
     {"team": "payments", "tier": "none"},
 ]
-QUERIES = list(itertools.product((None, "ann"), LABELS, (True, False)))
 LIMIT = 50
+
+
+def labels(number: int, count: int) -> Mapping[str, str]:
+    """Give every instance a team, every second one a tier, and a few the rare label."""
+    found = {"team": "payments"}
+    if number % 2:
+        found["tier"] = "gold"
+    if number % (count // RARE) == 0:
+        found["name"] = "rare"
+    return found
+
+
+def fill(connection: Connection, count: int) -> None:
+    """Insert `count` READY instances with ascending IDs and two creators."""
+    rows, entries = [], []
+    for number in range(count):
+        found = str(UUID(int=number << 64 | 1))
+        creator = "ann" if number % 3 else "bob"
+        new = instance(revision(labels=labels(number, count)), creator=creator, instance_id=found)
+        new = with_state(new, State.READY)
+        values = {**immutable_values(new), **mutable_values(new), "revision_key": None}
+        rows.append({**values, "version": 0, "holder": None, "held_until": 0.0})
+        entries += [{"key": key, "instance": found} for key in listing_keys(new)]
+    connection.execute(insert(INSTANCE), rows)
+    connection.execute(insert(LISTING), entries)
+
+
+def middle(count: int) -> str:
+    """Return the median instance ID."""
+    return str(UUID(int=(count // 2) << 64 | 1))
+
+
+QUERIES = list(itertools.product((None, "ann"), LABELS, (True, False)))
 
 
 def steps(database: SQLiteDatabase, count: int) -> list[int]:

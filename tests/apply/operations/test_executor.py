@@ -14,9 +14,9 @@ from kagent_apply.model.instance import Operation, State
 from kagent_apply.model.requests import CreateRequest
 from kagent_apply.operations.errors import OperationError
 from kagent_apply.operations.lease import Clock, OperationLimits, system_clock
-from tests.apply.operations.memory_compute import Fault
-from tests.apply.operations.scene import AGENT, CREATION, CREATOR, Scenario
-from tests.apply.operations.seconds import ManualClock
+from tests.apply.operations.clocks import ManualClock
+from tests.apply.operations.memory_driver import Fault
+from tests.apply.operations.scenario import AGENT, CREATION, CREATOR, Scenario
 
 WAIT_SECONDS = 20.0
 """A generous timeout for a busy machine."""

@@ -21,10 +21,10 @@ from kagent_apply.revisions.status import (
     RevisionPromoted,
 )
 from kagent_apply.revisions.verified import VerifiedRevision
-from kagent_render import InvalidRevisionError
 from kagent_render.git.objects import MAX_HISTORY_DEPTH
+from kagent_render.pipeline.revision import InvalidRevisionError
+from tests.apply.revisions.harness import OUTPUT, PAIRS, IndexHarness, agent, edition, lock_of, revision
 from tests.apply.revisions.memory import MemoryRepository
-from tests.apply.revisions.world import OUTPUT, PAIRS, IndexHarness, agent, edition, lock_of, revision
 
 EVERY = dict.fromkeys(PAIRS, 0)
 NONE = dict.fromkeys(PAIRS)

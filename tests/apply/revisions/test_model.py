@@ -9,8 +9,8 @@ from pathlib import Path
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from tests.apply.revisions.harness import HARNESS, OUTPUT, PAIRS, IndexHarness, directory, edition, lock_of
 from tests.apply.revisions.memory import MemoryRepository
-from tests.apply.revisions.world import HARNESS, OUTPUT, PAIRS, IndexHarness, directory, edition, lock_of
 
 EDITIONS = 3
 GOOD = range(EDITIONS)

@@ -24,8 +24,8 @@ from kagent_apply.operations.lease import OperationLimits
 from kagent_apply.operations.service import _result_or_raise
 from kagent_apply.revisions.status import NotServed
 from kagent_apply.store.interface import StoreError
-from tests.apply.operations.memory_compute import Fault
-from tests.apply.operations.scene import CREATION, CREATOR, TIMEOUT, Scenario
+from tests.apply.operations.memory_driver import Fault
+from tests.apply.operations.scenario import CREATION, CREATOR, TIMEOUT, Scenario
 
 Arrange = Callable[[], object]
 """Runs a scenario that raises OperationError."""

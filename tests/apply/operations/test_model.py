@@ -9,9 +9,8 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 from kagent_apply.model.errors import StatusCode
 from kagent_apply.model.instance import FailureReason, Operation, State
 from kagent_apply.operations.errors import OperationError
-from tests.apply.operations.killing import Kill, Killed, arm, disarm
-from tests.apply.operations.memory_compute import Fault
-from tests.apply.operations.scene import ACTORS, ENDS, Scenario
+from tests.apply.operations.memory_driver import Fault
+from tests.apply.operations.scenario import ACTORS, ENDS, Kill, Killed, Scenario, arm, disarm
 
 BEGINS = {
     (None, Operation.CREATE),

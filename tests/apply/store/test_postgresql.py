@@ -17,7 +17,7 @@ from kagent_apply.model.instance import Instance, State
 from kagent_apply.store.interface import Store, StoreError
 from kagent_apply.store.sql import open_store
 from tests import postgresql
-from tests.apply.store.values import (
+from tests.apply.store.builders import (
     LEASE,
     insert_creating,
     insert_ready,

@@ -1,15 +1,32 @@
-"""Test share token generation and lookup digests."""
+"""Test share tokens, and that the model's enums match the protobuf API."""
 
 from __future__ import annotations
 
 import hashlib
 import secrets
+from enum import IntEnum
+from typing import Any
 
 import pytest
 
-from kagent_apply.model.instance import new_share_token, share_digest
+from kagent_apply.api.v1alpha1 import agent_instances_pb2
+from kagent_apply.model.instance import Operation, Permission, State, new_share_token, share_digest
+
+ENUMS: dict[str, type[IntEnum]] = {
+    "AgentInstanceState": State,
+    "AgentInstanceOperation": Operation,
+    "AgentInstanceSharePermission": Permission,
+}
 
 SEVENS = "BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc"
+
+
+@pytest.mark.parametrize("name", ENUMS)
+def test_enum_values_match_protobuf(name: str) -> None:
+    values: Any = agent_instances_pb2.DESCRIPTOR.enum_types_by_name[name].values[1:]
+    inside = {member.name: member.value for member in ENUMS[name]}
+    prefix = values[0].name.removesuffix(next(iter(inside)))
+    assert {value.name.removeprefix(prefix): value.number for value in values} == inside
 
 
 def test_digest_hashes_encoded_token() -> None:

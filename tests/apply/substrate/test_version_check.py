@@ -11,15 +11,15 @@ from kagent_apply.substrate.v0_4 import V04Driver
 from kagent_apply.substrate.v1alpha1 import V1Alpha1Driver
 from kagent_render.source.config import TARGETS
 from tests.apply.substrate.fake_control import FakeClock, FakeControl, FakeTransport, Fault
-from tests.apply.substrate.june_control import JuneControl
-from tests.apply.substrate.newest_control import NewestControl
-from tests.apply.substrate.parts import NAME, make_harness, member, revision
+from tests.apply.substrate.fake_v0_4 import V04Control
+from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
+from tests.apply.substrate.harness import NAME, make_harness, member, revision
 
 DRIVERS = {"v04": V04Driver, "v1alpha1": V1Alpha1Driver}
 WRONG: list[tuple[str, type[FakeControl]]] = [
-    ("v04", JuneControl),
+    ("v04", V1Alpha1Control),
     ("v04", FakeControl),
-    ("v1alpha1", NewestControl),
+    ("v1alpha1", V04Control),
     ("v1alpha1", FakeControl),
 ]
 
@@ -47,16 +47,16 @@ def test_wrong_version_is_rejected_before_any_mutation(version: str, server: typ
     assert set(control.calls) <= {"GetActorTemplate", "GetAtespace"}
 
 
-@pytest.mark.parametrize("server", [NewestControl, JuneControl])
+@pytest.mark.parametrize("server", [V04Control, V1Alpha1Control])
 @pytest.mark.parametrize("code", ["PERMISSION_DENIED", "INVALID_ARGUMENT", "NOT_FOUND"])
 def test_error_status_shows_that_probe_is_implemented(server: type[FakeControl], code: str) -> None:
     control = server()
-    control.fail("GetAtespace" if server is JuneControl else "GetActorTemplate", Fault(code))
+    control.fail("GetAtespace" if server is V1Alpha1Control else "GetActorTemplate", Fault(code))
     make_harness(control, probed=False).driver.ping(1)
 
 
 def test_probe_is_retried_until_server_responds() -> None:
-    control = NewestControl()
+    control = V04Control()
     harness = make_harness(control, probed=False)
     control.fail("GetActorTemplate", Fault("UNAVAILABLE"), forever=True)
     with pytest.raises(DriverUnavailableError):
@@ -68,8 +68,8 @@ def test_probe_is_retried_until_server_responds() -> None:
 
 
 def test_ping_detects_replaced_server() -> None:
-    harness = make_harness(NewestControl())
-    harness.transport.control = JuneControl()
+    harness = make_harness(V04Control())
+    harness.transport.control = V1Alpha1Control()
     with pytest.raises(DriverDeniedError):
         harness.driver.ping(1)
     with pytest.raises(DriverDeniedError, match="does not implement"):
@@ -78,12 +78,12 @@ def test_ping_detects_replaced_server() -> None:
 
 def test_response_of_other_version_is_rejected() -> None:
     """Simulate a server that is replaced after the version check has passed."""
-    harness, v1alpha1 = make_harness(NewestControl()), make_harness(JuneControl())
+    harness, v1alpha1 = make_harness(V04Control()), make_harness(V1Alpha1Control())
     v1alpha1.create_actor()
     harness.transport.control = v1alpha1.control
     with pytest.raises(DriverDeniedError, match="is not valid for Substrate"):
         harness.driver.actor(NAME, 1)
-    v04 = make_harness(NewestControl())
+    v04 = make_harness(V04Control())
     v04.create_actor()
     v1alpha1.transport.control = v04.control
     with pytest.raises(DriverDeniedError, match="is not valid for Substrate `ate"):
@@ -92,20 +92,20 @@ def test_response_of_other_version_is_rejected() -> None:
 
 @pytest.mark.parametrize("target", TARGETS)
 def test_every_target_has_driver(target: str) -> None:
-    control = JuneControl() if target == "ate.dev/v1alpha1" else NewestControl()
+    control = V1Alpha1Control() if target == "ate.dev/v1alpha1" else V04Control()
     open_driver(target, FakeTransport(control, FakeClock())).ping(1)
 
 
 @pytest.mark.parametrize(("version", "target"), [("v04", "ate.dev/v1alpha1"), ("v1alpha1", "ateapi/v0.4")])
 def test_revision_for_other_target_is_rejected_before_any_call(version: str, target: str) -> None:
-    control = NewestControl() if version == "v04" else JuneControl()
+    control = V04Control() if version == "v04" else V1Alpha1Control()
     with pytest.raises(DriverRejectedError, match=f"a revision for `{target}` cannot run on Substrate"):
         _make_driver(version, control).prepare(revision(target=target), 1)
     assert not control.calls
 
 
 def test_v1alpha1_identifies_actors_by_name_only() -> None:
-    v1alpha1 = make_harness(JuneControl())
+    v1alpha1 = make_harness(V1Alpha1Control())
     actor = v1alpha1.create_actor()
     assert (actor.uid, actor.template_namespace) == ("", "team")
     v1alpha1.control.actors["team", "ai-1"].actor_template_name = "y"

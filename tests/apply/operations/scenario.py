@@ -1,4 +1,4 @@
-"""An in-memory environment for testing operations on a single instance."""
+"""An in-memory environment for running operations on one instance and simulating killed replicas."""
 
 from __future__ import annotations
 
@@ -21,17 +21,39 @@ from kagent_apply.operations.service import Operations
 from kagent_apply.operations.steps import instance_name
 from kagent_apply.revisions.status import NotServed, PairStatus
 from kagent_apply.substrate.driver import ActorName, ActorState
-from tests.apply.operations.memory_compute import MemoryDriver
-from tests.apply.operations.memory_store import MemoryStore
-from tests.apply.operations.seconds import ManualClock
+from tests.apply.operations.clocks import ManualClock
+from tests.apply.operations.memory_driver import MemoryDriver
+from tests.apply.operations.memory_store import MemoryStore, no_hook
 
 AGENT = AgentName("payments", "python", "triage")
-CREATION = CreateRequest(AGENT, "first")
 PATHS = ("", "billing", "billing/ledger", "search")
 """Member paths for trees of up to four members."""
 
 CREATOR = "alice"
 TIMEOUT = 300.0
+
+
+BEFORE: dict[Operation, list[Operation]] = {
+    Operation.CREATE: [],
+    Operation.SUSPEND: [Operation.CREATE],
+    Operation.RESUME: [Operation.CREATE, Operation.SUSPEND],
+    Operation.DELETE: [Operation.CREATE],
+}
+ENDS = {
+    Operation.CREATE: State.READY,
+    Operation.SUSPEND: State.SUSPENDED,
+    Operation.RESUME: State.READY,
+    Operation.DELETE: State.DELETED,
+}
+ACTORS = {
+    State.READY: ActorState.RUNNING,
+    State.SUSPENDED: ActorState.SUSPENDED,
+    State.DELETED: None,
+}
+
+_STEPS = {"reserve", "replace", "renew", "prepare", "create", "restrict", "resume", "suspend", "delete"}
+"""Calls with side effects. A kill at any other call is equivalent to a kill between two of these."""
+CREATION = CreateRequest(AGENT, "first")
 
 
 def revision(members: int) -> PreparedRevision:
@@ -134,20 +156,31 @@ def run_inline(work: Callable[[], None]) -> None:
     work()
 
 
-BEFORE: dict[Operation, list[Operation]] = {
-    Operation.CREATE: [],
-    Operation.SUSPEND: [Operation.CREATE],
-    Operation.RESUME: [Operation.CREATE, Operation.SUSPEND],
-    Operation.DELETE: [Operation.CREATE],
-}
-ENDS = {
-    Operation.CREATE: State.READY,
-    Operation.SUSPEND: State.SUSPENDED,
-    Operation.RESUME: State.READY,
-    Operation.DELETE: State.DELETED,
-}
-ACTORS = {
-    State.READY: ActorState.RUNNING,
-    State.SUSPENDED: ActorState.SUSPENDED,
-    State.DELETED: None,
-}
+class Killed(BaseException):
+    """The simulated process was killed."""
+
+
+@dataclass
+class Kill:
+    """Raises `Killed` at step `at`. The moments before and after a call count as separate steps."""
+
+    at: int
+    steps: int = 0
+    dead: bool = False
+
+    def hook(self, moment: str, call: str) -> None:
+        assert not self.dead, f"a killed process calls `{call}`"
+        if call not in _STEPS and not (moment == "before" and call == "actor"):
+            return
+        self.steps += 1
+        if self.steps > self.at:
+            self.dead = True
+            raise Killed
+
+
+def arm(scenario: Scenario, kill: Kill) -> None:
+    scenario.store.hook = scenario.driver.hook = kill.hook
+
+
+def disarm(scenario: Scenario) -> None:
+    scenario.store.hook = scenario.driver.hook = no_hook

@@ -1,15 +1,36 @@
-"""A deterministic scheduler that runs one thread at a time."""
+"""A manually advanced clock, and a deterministic scheduler that runs one thread at a time."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
 from threading import Event, Semaphore, Thread, current_thread
 
 from kagent_apply.operations.lease import Clock
-from tests.apply.operations.seconds import ManualClock
+
+_BEGINNING = datetime(2026, 1, 1, tzinfo=UTC)
 
 _TICK = 0.05
+
+
+@dataclass
+class ManualClock:
+    now: float = 0.0
+
+    def wait(self, event: Event, seconds: float) -> bool:
+        """Advance the clock by the full timeout unless the event is already set."""
+        if not event.is_set():
+            self.now += seconds
+        return event.is_set()
+
+    def clock(self) -> Clock:
+        return Clock(
+            utc=lambda: _BEGINNING + timedelta(seconds=self.now),
+            monotonic=lambda: self.now,
+            wait=self.wait,
+            jitter=lambda: 0.5,
+        )
 
 
 @dataclass(eq=False)
