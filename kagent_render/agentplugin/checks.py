@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import posixpath
-from typing import TYPE_CHECKING, Final
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from typing import Final
 
 from kagent_render.agentplugin.config import CONFIG_FIELD, MAX_CONFIG_BYTES
 from kagent_render.agentplugin.configmap import CONFIG_HASH_ANNOTATION
@@ -11,22 +12,18 @@ from kagent_render.agentplugin.environment import check_environment
 from kagent_render.agentplugin.model import (
     BUILT_IN_PROFILES,
     PLATFORM_PROFILE,
+    CompiledAgent,
+    HermesManifest,
     PluginImage,
+    PluginVolume,
     PullFailure,
     is_cluster_profile,
 )
 from kagent_render.agentplugin.status import BUILT_IN_PLUGINS, report_degraded
+from kagent_render.api.hub import AgentPlugin
 from kagent_render.api.source_identity import abbreviate_hashes
-from kagent_render.diagnostics.model import Severity
+from kagent_render.diagnostics.model import Diagnostic, Severity
 from kagent_render.diagnostics.reasons import Reason
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping
-
-    from kagent_render.agentplugin.model import CompiledAgent, HermesManifest, PluginVolume
-    from kagent_render.api.hub import AgentPlugin
-    from kagent_render.diagnostics.model import Diagnostic
-
 
 _PROFILE_FIELD: Final = ("spec", "targetProfile")
 

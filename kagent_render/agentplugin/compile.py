@@ -7,7 +7,8 @@ result for one agent.
 from __future__ import annotations
 
 from collections import defaultdict
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from typing import Final
 
 from kagent_render.agentplugin.checks import check_agent, check_images
 from kagent_render.agentplugin.config import check_configs, read_config
@@ -23,6 +24,7 @@ from kagent_render.agentplugin.model import (
     PLATFORM_PROFILE,
     AgentOutcome,
     CompiledAgent,
+    ImageOutcome,
     PlatformAgents,
     PluginImage,
     PluginVolume,
@@ -39,19 +41,17 @@ from kagent_render.agentplugin.status import (
     select_plugins,
     volume_name,
 )
-from kagent_render.api.hub import KUBEAGENTS_GROUP
+from kagent_render.api.hub import KUBEAGENTS_GROUP, AgentPlugin, Inventory, PlatformAgent, Secret
 from kagent_render.artifacts.errors import ArtifactError
-from kagent_render.diagnostics.model import PlatformAgentRef, Severity, escalate_warnings
+from kagent_render.diagnostics.model import (
+    Diagnostic,
+    ObjectRef,
+    PlatformAgentRef,
+    Severity,
+    escalate_warnings,
+)
+from kagent_render.formats.document import Document
 from kagent_render.source.objects import suggest_kind
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-
-    from kagent_render.agentplugin.model import ImageOutcome
-    from kagent_render.api.hub import AgentPlugin, Inventory, PlatformAgent, Secret
-    from kagent_render.diagnostics.model import Diagnostic, ObjectRef
-    from kagent_render.formats.document import Document
-
 
 _PROFILE_MOUNT_ROOT: Final = "/opt/agent-plugins"
 """Outside the agent's home, because a mount inside a profile's directory prevents its creation."""

@@ -3,28 +3,22 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kagent_render.agentplugin.configmap import CONFIG_HASH_ANNOTATION
-from kagent_render.agentplugin.lock import dump_agent_lock, pin_agent
-from kagent_render.agentplugin.model import UPSTREAM
+from kagent_render.agentplugin.lock import AgentLock, dump_agent_lock, pin_agent
+from kagent_render.agentplugin.model import UPSTREAM, AgentOutcome, CompiledAgent, PluginStatus, PluginVolume
+from kagent_render.api.hub import PluginEnvVar
 from kagent_render.api.paths import KUSTOMIZATION, LOCK
+from kagent_render.diagnostics.model import PlatformAgentRef
 from kagent_render.formats.yaml_writer import dump_yaml
+from kagent_render.lock.inputs import SpecDigests
 from kagent_render.lock.io import API_VERSION
 from kagent_render.output.plan import HEADER, AgentOutput
+from kagent_render.source.config import RenderConfig
 from kagent_render.target.base import flux_annotations
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
-    from kagent_render.agentplugin.lock import AgentLock
-    from kagent_render.agentplugin.model import AgentOutcome, CompiledAgent, PluginStatus, PluginVolume
-    from kagent_render.api.hub import PluginEnvVar
-    from kagent_render.diagnostics.model import PlatformAgentRef
-    from kagent_render.lock.inputs import SpecDigests
-    from kagent_render.source.config import RenderConfig
-
 
 CONFIG_MAP_FILE: Final = "configmap.yaml"
 GATEWAY_FILE: Final = "gateway.yaml"

@@ -6,23 +6,17 @@ Diagnostics mention keys but never values, because a value may be a credential.
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from kagent_render.agentplugin.model import PluginConfig
-from kagent_render.diagnostics.model import Severity, format_field
+from kagent_render.agentplugin.model import ConfiguredPlugin, PluginConfig
+from kagent_render.api.hub import AgentPlugin
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition, format_field
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.yaml_reader import LazyLocator, SourceText, YAMLInvalidError, read_first_value
 from kagent_render.formats.yaml_scalars import to_json_value
-
-if TYPE_CHECKING:
-    from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
-
-    from kagent_render.agentplugin.model import ConfiguredPlugin
-    from kagent_render.api.hub import AgentPlugin
-    from kagent_render.diagnostics.model import Diagnostic, FieldPath, SourcePosition
-
 
 ALLOWED_SUBTREES: Final = ("approvals", "platforms", "platform_toolsets")
 """The top-level keys that a plugin may set."""
@@ -70,10 +64,11 @@ def read_config(text: str) -> PluginConfig:
     if not isinstance(value, dict):
         kind = _TYPE_NAMES.get(type(value), "a number")
         hint = "use a mapping with the keys `approvals`, `platforms` or `platform_toolsets`"
+        # Committed `status.yaml` files contain this wording.
         return PluginConfig(problem=f"the root is {kind} and no mapping", hint=hint)
     kept = {name: value[name] for name in ALLOWED_SUBTREES if name in value}
     if _minimum_size(kept, {}) > MAX_CONFIG_BYTES:
-        problem = "it sets more than the 1 MiB that a ConfigMap holds"
+        problem = "it exceeds the 1 MiB limit of a ConfigMap"
         return PluginConfig(problem=problem, line=None, hint="reduce the size of `spec.config`")
     allowed = {name: _decode_like_go(entry) for name, entry in kept.items()}
     return PluginConfig(allowed, tuple(sorted(value.keys() - set(ALLOWED_SUBTREES))))

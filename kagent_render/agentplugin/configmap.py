@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import hashlib
 import json
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final
 
 from kagent_render.agentplugin.config import merge_configs
 from kagent_render.agentplugin.goyaml import marshal_yaml
@@ -17,16 +18,10 @@ from kagent_render.agentplugin.model import (
     DEFAULT_PROFILE,
     PLATFORM_PROFILE,
     ConfiguredPlugin,
+    PluginConfig,
     overlay_key,
 )
-from kagent_render.api.hub import KUBEAGENTS_GROUP
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-
-    from kagent_render.agentplugin.model import PluginConfig
-    from kagent_render.api.hub import GoogleChat, PlatformAgent, ProfileLimits, Slack
-
+from kagent_render.api.hub import KUBEAGENTS_GROUP, GoogleChat, PlatformAgent, ProfileLimits, Slack
 
 CONFIG_HASH_ANNOTATION: Final = f"{KUBEAGENTS_GROUP}/config-hash"
 """The pod annotation that triggers a restart when the configuration changes."""

@@ -5,19 +5,13 @@ Diagnostics never include a variable's value.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, Protocol, TypeVar
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final, Protocol, TypeVar
 
-from kagent_render.agentplugin.model import PluginVariable
-from kagent_render.diagnostics.model import Severity
+from kagent_render.agentplugin.model import CompiledAgent, PluginVariable
+from kagent_render.api.hub import AgentPlugin, PlatformAgent, Secret
+from kagent_render.diagnostics.model import Diagnostic, Severity
 from kagent_render.diagnostics.reasons import Reason
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-
-    from kagent_render.agentplugin.model import CompiledAgent
-    from kagent_render.api.hub import AgentPlugin, PlatformAgent, Secret
-    from kagent_render.diagnostics.model import Diagnostic
-
 
 HOME_VARIABLE: Final = "PLATFORM_AGENT_HOME"
 """Sets the agent's home directory. Changing it does not move the volume mounts."""

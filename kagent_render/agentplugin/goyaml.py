@@ -9,19 +9,15 @@ from __future__ import annotations
 import functools
 import itertools
 import re
+from collections.abc import Iterable, Iterator, Mapping
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import yaml
 from yaml import events
+from yaml.events import Event
 
 from kagent_render.formats.yaml_scalars import is_timestamp, resolve_plain, to_json_value
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
-    from yaml.events import Event
-
 
 _END_MARK: Final = "...\n"
 _WIDTH: Final = 80

@@ -10,28 +10,22 @@ from __future__ import annotations
 
 import dataclasses
 import re
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from kagent_render.agentplugin.model import HermesManifest, PluginImage, PullFailure
+from kagent_render.agentplugin.model import HermesManifest, ImageOutcome, PluginImage, PullFailure
 from kagent_render.api.hub import ArtifactSource, OciSource
 from kagent_render.api.source_identity import format_origin
 from kagent_render.artifacts.errors import ArtifactError, PlatformMissingError
-from kagent_render.artifacts.fetch import FetchProgress, resolve_sources, run_parallel
+from kagent_render.artifacts.fetch import FetchOptions, FetchProgress, resolve_sources, run_parallel
 from kagent_render.artifacts.oci.errors import OciError
 from kagent_render.artifacts.oci.fetcher import OciFetcher
 from kagent_render.artifacts.oci.reference import DigestReference, parse_image, pin_reference
+from kagent_render.artifacts.package import Package
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
-from kagent_render.net import sanitize_text
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
-    from kagent_render.agentplugin.model import ImageOutcome
-    from kagent_render.artifacts.fetch import FetchOptions
-    from kagent_render.artifacts.package import Package
-    from kagent_render.net import FetchContext
+from kagent_render.net import FetchContext, sanitize_text
 
 _UNINSPECTED_NOTE: Final = "it was not looked at when it was pinned"
 _NO_NETWORK: Final = "network access is disabled"
@@ -244,19 +238,19 @@ def _parse_manifest(data: bytes) -> Members:
     try:
         documents = read_yaml(data, strict=False)
     except YAMLInvalidError as error:
-        raise _InvalidManifestError(f"is not valid YAML in line {error.line}") from None
+        raise _InvalidManifestError(f"is not valid YAML at line {error.line}") from None
     if len(documents) > 1:
-        raise _InvalidManifestError("holds more than one YAML document")
+        raise _InvalidManifestError("contains more than one YAML document")
     members = documents[0].value if documents else None
     if members and not isinstance(members, dict):
-        raise _InvalidManifestError("is no mapping")
+        raise _InvalidManifestError("is not a mapping")
     return members or {}
 
 
 def _read_name(members: Members, problems: list[str]) -> str:
     name = members.get("name", "")
     if "name" in members and not _is_name(name):
-        problems.append("has a `name` that is not the name of a plugin")
+        problems.append("has an invalid `name`")
         return ""
     return str(name)
 
@@ -271,7 +265,9 @@ def _read_requirements(members: Members, key: str, name_key: str, problems: list
     """Read names from a list whose items are strings or mappings with the key `name_key`."""
     entries = members.get(key) or []
     if not isinstance(entries, list) or len(entries) > _MAX_REQUIREMENTS:
-        problems.append(f"has `{key}` that are not a list of at most {_MAX_REQUIREMENTS} entries")
+        problems.append(
+            f"has `{key}` set to something other than a list of at most {_MAX_REQUIREMENTS} entries"
+        )
         return ()
     names = list(_requirement_names(entries, name_key))
     if not all(_is_name(name) for name in names):

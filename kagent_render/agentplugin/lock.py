@@ -6,17 +6,25 @@ As in `lock.model`, the names and order of the dataclass fields define the file 
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Annotated, Any, Final
+from typing import Annotated, Any, Final
 
 from pydantic import AliasPath, Field, StrictBool
 
-from kagent_render.agentplugin.model import UPSTREAM, PluginImage, PullFailure
-from kagent_render.api.hub import IMAGE_VOLUMES_ANNOTATION
+from kagent_render.agentplugin.model import (
+    UPSTREAM,
+    CompiledAgent,
+    ImageVolumes,
+    PluginImage,
+    PluginStatus,
+    PullFailure,
+)
+from kagent_render.api.hub import IMAGE_VOLUMES_ANNOTATION, PlatformAgent
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.json import json_digest, text_digest
 from kagent_render.formats.yaml_writer import dump_yaml
+from kagent_render.lock.inputs import SpecDigests
 from kagent_render.lock.io import (
     LockCodec,
     LockHeader,
@@ -29,14 +37,6 @@ from kagent_render.lock.io import (
 )
 from kagent_render.lock.model import LockSchema, SortedMap, sorted_by
 from kagent_render.lock.staleness import RENDERER_CHANGED, StaleCause, api_version_cause, field_causes
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from kagent_render.agentplugin.model import CompiledAgent, ImageVolumes, PluginStatus
-    from kagent_render.api.hub import PlatformAgent
-    from kagent_render.lock.inputs import SpecDigests
-
 
 SCHEMA: Final = LockSchema(version=1, revision=1)
 """The newest PlatformAgent lock schema that this release supports."""

@@ -5,16 +5,13 @@ HermesManifest, PluginImage and PullFailure are written to the lock, so their fi
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from kagent_render.api.hub import AgentPlugin, Inventory, PlatformAgent, PluginEnvVar
-    from kagent_render.artifacts.errors import ArtifactError
-    from kagent_render.diagnostics.model import Diagnostic, PlatformAgentRef
-
+from kagent_render.api.hub import AgentPlugin, Inventory, PlatformAgent, PluginEnvVar
+from kagent_render.artifacts.errors import ArtifactError
+from kagent_render.diagnostics.model import Diagnostic, PlatformAgentRef
 
 DEFAULT_PROFILE: Final = "default"
 """The profile of a plugin that has no `targetProfile`."""
@@ -192,8 +189,7 @@ class CompiledAgent:
         return self.images.get(plugin.image) if plugin in self.rendered else None
 
 
-if TYPE_CHECKING:
-    ImageOutcome = PluginImage | PullFailure | ArtifactError
+ImageOutcome = PluginImage | PullFailure | ArtifactError
 
 
 @dataclass(frozen=True, slots=True)

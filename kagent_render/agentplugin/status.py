@@ -7,21 +7,22 @@ from __future__ import annotations
 
 import hashlib
 import re
-from typing import TYPE_CHECKING, Final
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping
+from typing import Final
 
 from kagent_render.agentplugin.config import config_status_message, format_names
-from kagent_render.agentplugin.model import ImageVolumes, PluginStatus, PullFailure
-from kagent_render.api.hub import IMAGE_VOLUMES_ANNOTATION
+from kagent_render.agentplugin.model import (
+    CompiledAgent,
+    ImageVolumes,
+    PluginConfig,
+    PluginImage,
+    PluginStatus,
+    PullFailure,
+)
+from kagent_render.api.hub import IMAGE_VOLUMES_ANNOTATION, AgentPlugin, PlatformAgent
+from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import suggest_sorted_name
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Container, Iterable, Iterator, Mapping
-
-    from kagent_render.agentplugin.model import CompiledAgent, PluginConfig, PluginImage
-    from kagent_render.api.hub import AgentPlugin, PlatformAgent
-    from kagent_render.diagnostics.model import Diagnostic
-
 
 BUILT_IN_PLUGINS: Final = (
     "hermes_otel",

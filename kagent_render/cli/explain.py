@@ -6,10 +6,11 @@ import dataclasses
 import json
 import os
 import sys
+from collections.abc import Mapping, Sequence
 from itertools import zip_longest
 from pathlib import Path
 from textwrap import wrap
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -17,7 +18,7 @@ from kagent_render.agentplugin.model import AgentOutcome
 from kagent_render.cli.options import CliOptions, shared_options
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import print_diagnostics, print_json
-from kagent_render.compile.capabilities import format_capability
+from kagent_render.compile.capabilities import CapabilityRecord, format_capability
 from kagent_render.console import ExitCode, use_color
 from kagent_render.diagnostics.model import Severity, deduplicate, format_field, serialize_object_ref
 from kagent_render.diagnostics.text import Style, printable
@@ -26,24 +27,17 @@ from kagent_render.errors import RenderError
 from kagent_render.explain.pair import (
     CapabilityLine,
     CapabilityNeed,
+    Explanation,
     explain_field,
     filter_explanations,
     report_capabilities,
 )
 from kagent_render.explain.platform_agent import explain_agent
+from kagent_render.lock.inputs import CompiledPair
 from kagent_render.pipeline.check import prepare_root, report_agents, report_pairs
+from kagent_render.pipeline.prepare import PairOutcome, Preparation
 from kagent_render.pipeline.results import RootReport, exit_code_for
-from kagent_render.pipeline.roots import open_roots
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from kagent_render.compile.capabilities import CapabilityRecord
-    from kagent_render.explain.pair import Explanation
-    from kagent_render.lock.inputs import CompiledPair
-    from kagent_render.pipeline.prepare import PairOutcome, Preparation
-    from kagent_render.pipeline.roots import Root
-
+from kagent_render.pipeline.roots import Root, open_roots
 
 CAPABILITIES = "capabilities"
 _EMPTY = '""'

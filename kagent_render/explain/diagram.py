@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_render.api.hub import Isolation
 from kagent_render.api.source_identity import abbreviate_hashes
 from kagent_render.diagnostics.text import printable
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
-    from kagent_render.explain.overview import Dependency, Overview, PairView, PlatformView
-
+from kagent_render.explain.overview import Dependency, Overview, PairView, PlatformView
 
 USES: Final = "uses"
 

@@ -5,33 +5,33 @@ Every output format is drawn from an Overview. It includes pairs that failed to 
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
-from kagent_render.api.hub import ConfigMapKeyRef, GitSource, Isolation, McpBinding, OciSource, SecretKeyRef
+from kagent_render.agentplugin.model import AgentOutcome, CompiledAgent
+from kagent_render.api.hub import (
+    AgentPlugin,
+    AgentTemplate,
+    ArtifactSource,
+    ConfigMapKeyRef,
+    GitSource,
+    Harness,
+    Inventory,
+    Isolation,
+    McpBinding,
+    ModelConfig,
+    OciSource,
+    Origin,
+    SecretKeyRef,
+)
+from kagent_render.compile.resolve import ResolvedTemplate
+from kagent_render.diagnostics.model import Diagnostic, PairRef, PlatformAgentRef
+from kagent_render.lock.inputs import CompiledPair
 from kagent_render.net import redact_url
 from kagent_render.pipeline.policy import effective_image, needs_pause_image
+from kagent_render.pipeline.prepare import PairOutcome, Preparation
 from kagent_render.pipeline.results import derive_conditions
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
-    from kagent_render.agentplugin.model import AgentOutcome, CompiledAgent
-    from kagent_render.api.hub import (
-        AgentPlugin,
-        AgentTemplate,
-        ArtifactSource,
-        Harness,
-        Inventory,
-        ModelConfig,
-        Origin,
-    )
-    from kagent_render.compile.resolve import ResolvedTemplate
-    from kagent_render.diagnostics.model import Diagnostic, PairRef, PlatformAgentRef
-    from kagent_render.lock.inputs import CompiledPair
-    from kagent_render.pipeline.prepare import PairOutcome, Preparation
-    from kagent_render.source.config import RenderConfig
-
+from kagent_render.source.config import RenderConfig
 
 Marked = frozenset[tuple[str, str]]
 """Nodes to highlight, as (pair, binding path) or (PlatformAgent, plugin name)."""

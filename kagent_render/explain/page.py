@@ -5,21 +5,17 @@ from __future__ import annotations
 import base64
 import hashlib
 from collections import defaultdict
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from importlib.resources import files
-from typing import TYPE_CHECKING
 
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from kagent_render.api.source_identity import abbreviate_hashes
 from kagent_render.diagnostics.text import printable
 from kagent_render.diagnostics.wording import plural
+from kagent_render.explain.overview import Dependency, Overview
 from kagent_render.explain.svg import STYLE, draw_tree, pair_picture, platform_picture
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from kagent_render.explain.overview import Dependency, Overview
 
 
 @dataclass(frozen=True, slots=True)

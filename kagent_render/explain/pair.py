@@ -5,42 +5,42 @@ from __future__ import annotations
 import json
 import re
 from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_render.api.credentials import looks_like_credential
-from kagent_render.api.hub import ConfigMapKeyRef
+from kagent_render.api.hub import ConfigMapKeyRef, Harness, Inventory, McpServer, SecretKeyRef
 from kagent_render.compile.adapters import get_adapter
-from kagent_render.compile.adapters.base import CARD_VARIABLE, CONFIG_VARIABLE, FILES_VARIABLE
+from kagent_render.compile.adapters.base import (
+    CARD_VARIABLE,
+    CONFIG_VARIABLE,
+    FILES_VARIABLE,
+    Adapter,
+    ConfigPaths,
+)
 from kagent_render.compile.assemble import TOOLS_URL
-from kagent_render.compile.bundle import AgentConfiguration, DedicatedTool, McpTool
-from kagent_render.compile.capabilities import CAPABILITY_TYPES, format_capability
-from kagent_render.compile.credentials import secret_headers
+from kagent_render.compile.bundle import AgentConfiguration, Bundle, DedicatedTool, McpTool, Requirement
+from kagent_render.compile.capabilities import (
+    CAPABILITY_TYPES,
+    Capability,
+    CapabilityRecord,
+    format_capability,
+)
+from kagent_render.compile.credentials import CredentialBinding, secret_headers
 from kagent_render.compile.env import EnvVar, Provenance
 from kagent_render.compile.origins import artifact_origin, parse_destination, url_origin
-from kagent_render.diagnostics.model import format_field
+from kagent_render.compile.policy import Policy
+from kagent_render.diagnostics.model import FieldPath, format_field
 from kagent_render.formats.json import compact_json
+from kagent_render.lock.inputs import CompiledPair
 from kagent_render.pipeline.policy import effective_snapshot_location, effective_worker_pool
+from kagent_render.source.config import RenderConfig
 from kagent_render.target.ate_v1alpha1 import BINDING_PATH
 from kagent_render.target.ateapi_v0_4 import PLACEHOLDER
-from kagent_render.target.base import NO_SUBSTITUTION, Setting
+from kagent_render.target.base import NO_SUBSTITUTION, Manifest, Setting
+from kagent_render.target.boundary import CompiledBoundary
 from kagent_render.target.registry import get_target
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
-    from kagent_render.api.hub import Harness, Inventory, McpServer, SecretKeyRef
-    from kagent_render.compile.adapters.base import Adapter, ConfigPaths
-    from kagent_render.compile.bundle import Bundle, Requirement
-    from kagent_render.compile.capabilities import Capability, CapabilityRecord
-    from kagent_render.compile.credentials import CredentialBinding
-    from kagent_render.compile.policy import Policy
-    from kagent_render.diagnostics.model import FieldPath
-    from kagent_render.lock.inputs import CompiledPair
-    from kagent_render.source.config import RenderConfig
-    from kagent_render.target.base import Manifest
-    from kagent_render.target.boundary import CompiledBoundary
-
 
 _ENV_INDEX = re.compile(r"env\[(\d+)\]")
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kagent_render.agentplugin.component import CONFIG_MAP_FILE, GATEWAY_FILE, STATUS_FILE
 from kagent_render.agentplugin.config import CONFIG_FIELD, config_position
@@ -22,23 +23,21 @@ from kagent_render.agentplugin.model import (
     DEFAULT_PROFILE,
     PLATFORM_PROFILE,
     UPSTREAM,
+    CompiledAgent,
+    PluginStatus,
+    PluginVariable,
+    PluginVolume,
     overlay_key,
 )
 from kagent_render.api.credentials import contains_credential
-from kagent_render.api.hub import DEFAULT_HOME, IMAGE_VOLUMES_ANNOTATION
+from kagent_render.api.hub import DEFAULT_HOME, IMAGE_VOLUMES_ANNOTATION, AgentPlugin, PlatformAgent
 from kagent_render.api.paths import LOCK
 from kagent_render.compile.env import Provenance
+from kagent_render.diagnostics.model import FieldPath, SourcePosition
 from kagent_render.explain.pair import Explanation
+from kagent_render.source.config import RenderConfig
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping
-
-    from kagent_render.agentplugin.model import CompiledAgent, PluginStatus, PluginVariable, PluginVolume
-    from kagent_render.api.hub import AgentPlugin, PlatformAgent
-    from kagent_render.diagnostics.model import FieldPath, SourcePosition
-    from kagent_render.source.config import RenderConfig
-
-    Order = Callable[[Iterable[str]], Iterable[str]]
+Order = Callable[[Iterable[str]], Iterable[str]]
 
 _OPERATOR_NOTE: Final = f"set by the operator, as of {UPSTREAM}"
 _HIDDEN_LITERAL: Final = "a literal, not shown here"

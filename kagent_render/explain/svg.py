@@ -11,20 +11,16 @@ from __future__ import annotations
 
 import hashlib
 import unicodedata
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from html import escape
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_render.api.hub import Isolation
 from kagent_render.diagnostics.text import printable
 from kagent_render.diagnostics.wording import plural
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
-    from kagent_render.explain.overview import AgentView, Dependency, Marked, Overview, PairView, PlatformView
-
+from kagent_render.explain.overview import AgentView, Dependency, Marked, Overview, PairView, PlatformView
 
 MIN_NODE_WIDTH: Final = 170.0
 """Indentation shrinks in deep trees so that nodes stay at least this wide."""

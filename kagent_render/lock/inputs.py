@@ -4,23 +4,19 @@ from __future__ import annotations
 
 import dataclasses
 import hashlib
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from kagent_render.api.hub import Harness, Inventory, ManifestObject
+from kagent_render.compile.capabilities import CapabilityRecord
+from kagent_render.compile.resolve import ResolvedTemplate
+from kagent_render.diagnostics.model import Diagnostic, ObjectRef, PairRef
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.json import CanonicalFormError, canonical_json, json_digest
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from kagent_render.api.hub import Harness, Inventory, ManifestObject
-    from kagent_render.compile.capabilities import CapabilityRecord
-    from kagent_render.compile.resolve import ResolvedTemplate
-    from kagent_render.diagnostics.model import Diagnostic, ObjectRef, PairRef
-    from kagent_render.graph.tree import AgentNode
-    from kagent_render.target.base import Manifest
-    from kagent_render.target.boundary import CompiledBoundary
-
+from kagent_render.graph.tree import AgentNode
+from kagent_render.target.base import Manifest
+from kagent_render.target.boundary import CompiledBoundary
 
 _FIELD_DIGEST_LENGTH: Final = 12
 

@@ -8,19 +8,27 @@ from __future__ import annotations
 
 import dataclasses
 import re
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import TYPE_CHECKING, Annotated, Any, Final, Generic, Protocol, Self, TypeVar
+from typing import Annotated, Any, Final, Generic, Protocol, Self, TypeVar
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from pydantic.alias_generators import to_camel
 
-from kagent_render.diagnostics.model import Diagnostic, ObjectRef, PairRef, SourcePosition, format_field
+from kagent_render.diagnostics.model import (
+    Diagnostic,
+    FieldPath,
+    ObjectRef,
+    PairRef,
+    SourcePosition,
+    format_field,
+)
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import find_first_differing_line
 from kagent_render.errors import RenderError
 from kagent_render.formats.json import CanonicalFormError, canonical_json, json_digest
-from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.formats.yaml_reader import YAMLDocument, YAMLInvalidError, read_yaml
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.lock.model import (
     Lock,
@@ -39,13 +47,6 @@ from kagent_render.lock.model import (
 )
 from kagent_render.lock.retention import RetainedRevision
 from kagent_render.target.base import manifest_path
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-
-    from kagent_render.diagnostics.model import FieldPath
-    from kagent_render.formats.yaml_reader import YAMLDocument
-
 
 API_VERSION: Final = "render.kagent.dev/v1alpha1"
 KIND: Final = "PreparedRevision"

@@ -11,15 +11,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Annotated, Any, Final
+from typing import Annotated, Any, Final
 
 from pydantic import PlainSerializer, SerializerFunctionWrapHandler, StrictBool, WrapSerializer
 
+from kagent_render.diagnostics.model import PairRef
 from kagent_render.lock.retention import RetainedRevision
 from kagent_render.target.base import manifest_path
-
-if TYPE_CHECKING:
-    from kagent_render.diagnostics.model import PairRef
 
 SCHEMA_VERSION: Final = 1
 """Increased for incompatible format changes. Readers reject newer versions."""

@@ -4,13 +4,19 @@ from __future__ import annotations
 
 import functools
 from collections import defaultdict
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterator, Mapping
+from typing import Any
 
 from kagent_render.api.hub import OciSource, S3Source, SecretKeyRef
 from kagent_render.artifacts.oci.reference import registry_host
 from kagent_render.compile.bundle import Bundle
 from kagent_render.compile.credentials import egress_rules
+from kagent_render.compile.env import EnvVar
+from kagent_render.compile.policy import Policy
+from kagent_render.compile.resolve import ResolvedTemplate
 from kagent_render.formats.json import json_digest, text_digest
+from kagent_render.graph.tree import AgentNode
+from kagent_render.lock.inputs import CompiledPair, SpecDigests
 from kagent_render.lock.model import (
     Lock,
     LockedAdapter,
@@ -28,20 +34,9 @@ from kagent_render.lock.model import (
     LockedSkill,
     LockedTemplate,
 )
-from kagent_render.target.base import Setting
+from kagent_render.target.base import Manifest, Setting
+from kagent_render.target.boundary import CompiledBoundary
 from kagent_render.target.registry import get_target
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from kagent_render.compile.env import EnvVar
-    from kagent_render.compile.policy import Policy
-    from kagent_render.compile.resolve import ResolvedTemplate
-    from kagent_render.graph.tree import AgentNode
-    from kagent_render.lock.inputs import CompiledPair, SpecDigests
-    from kagent_render.target.base import Manifest
-    from kagent_render.target.boundary import CompiledBoundary
-
 
 CONFIG_API_VERSION = "render.kagent.dev/v1alpha1"
 CONFIG_KIND = "RenderConfig"

@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import islice
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from kagent_render.diagnostics.model import FieldPath
 from kagent_render.formats.json import compact_json
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping
-
-    from kagent_render.diagnostics.model import FieldPath
-    from kagent_render.lock.model import Lock, LockedArtifact, LockedHarness, LockedTemplate
-
+from kagent_render.lock.model import Lock, LockedArtifact, LockedHarness, LockedTemplate
 
 _SECRET_KINDS: Final = ("Secret", "SealedSecret", "ExternalSecret")
 

@@ -7,19 +7,15 @@ See docs/design/decisions/package-each-pair-in-one-configmap.md.
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kagent_render.api.paths import LOCK
+from kagent_render.diagnostics.model import PairRef
 from kagent_render.formats.json import canonical_json
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.target.base import NO_SUBSTITUTION, flux_annotations, manifest_path
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping
-
-    from kagent_render.diagnostics.model import PairRef
-
 
 MAX_CONFIG_MAP_BYTES: Final = 1_048_576
 """The Kubernetes limit on the total size of a ConfigMap's values. Keys do not count."""

@@ -3,24 +3,18 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kagent_render.api.paths import KUSTOMIZATION, LOCK
-from kagent_render.diagnostics.model import PairRef
+from kagent_render.diagnostics.model import PairRef, PlatformAgentRef
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.output import layout
 from kagent_render.output.configmap import PairConfigMap, package_pair
-from kagent_render.output.layout import ATTRIBUTES, COMPONENT_FILES, agent_directory, pair_directory
+from kagent_render.output.layout import ATTRIBUTES, COMPONENT_FILES, Owner, agent_directory, pair_directory
 from kagent_render.target.base import manifest_path
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
-    from kagent_render.diagnostics.model import PlatformAgentRef
-    from kagent_render.output.layout import Owner
-
 
 CONFIG_MAP: Final = "ConfigMap"
 ACTOR_TEMPLATE: Final = "ActorTemplate"

@@ -7,29 +7,23 @@ finishes the work.
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.fs import OutputBlockedError, OutputEntryKind
+from kagent_render.fs import OutputBlockedError, OutputDirectory, OutputEntry, OutputEntryKind, OutputReader
 from kagent_render.output.layout import (
     FileRole,
+    Owner,
     classify_path,
     owner_directory,
     parent_directories,
     temporary_path,
     temporary_target,
 )
-from kagent_render.output.plan import HEADER
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
-    from kagent_render.fs import OutputDirectory, OutputEntry, OutputReader
-    from kagent_render.output.layout import Owner
-    from kagent_render.output.plan import OutputPlan
-
+from kagent_render.output.plan import HEADER, OutputPlan
 
 BLOCKING: Final = "blocks a path that kagent-render needs to write"
 

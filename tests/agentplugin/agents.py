@@ -44,7 +44,7 @@ def image(of: AgentPlugin, digest: str = DIGEST) -> Images:
     return {of.image: PluginImage(of.image, digest)}
 
 
-def compiled(
+def compile_plugins(
     *plugins: AgentPlugin,
     of: PlatformAgent | None = None,
     kube_version: str | None = "1.35",

@@ -19,7 +19,7 @@ CONFIG_LINE = HEAD.count("\n") + 1
 """The line number of `config:` in the generated manifests."""
 
 
-def plugins(manifest: str, path: str = "plugins.yaml") -> list[AgentPlugin]:
+def parse_plugins(manifest: str, path: str = "plugins.yaml") -> list[AgentPlugin]:
     return [
         AgentPlugin(
             document.ref,
@@ -35,12 +35,12 @@ def plugins(manifest: str, path: str = "plugins.yaml") -> list[AgentPlugin]:
     ]
 
 
-def written(field: str, name: str = "plugin") -> AgentPlugin:
+def plugin_with_field(field: str, name: str = "plugin") -> AgentPlugin:
     """Build a plugin with the raw YAML `field` appended to its spec."""
-    return plugins(HEAD.format(name=name) + textwrap.indent(field, "  "), f"{name}.yaml")[0]
+    return parse_plugins(HEAD.format(name=name) + textwrap.indent(field, "  "), f"{name}.yaml")[0]
 
 
-def configured(config: str, name: str = "plugin", profile: str = "") -> AgentPlugin:
+def plugin_with_config(config: str, name: str = "plugin", profile: str = "") -> AgentPlugin:
     """Build a plugin whose config is a literal block that starts on the line after CONFIG_LINE."""
     block = "config: |\n" + textwrap.indent(config, "  ") + "\n"
-    return written(block + (f"targetProfile: {profile}\n" if profile else ""), name)
+    return plugin_with_field(block + (f"targetProfile: {profile}\n" if profile else ""), name)

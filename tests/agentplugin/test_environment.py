@@ -6,7 +6,7 @@ import pytest
 
 from kagent_render.agentplugin.environment import RESERVED_VARIABLES, merge_env, operator_defaults
 from kagent_render.api.hub import GoogleChat, PlatformAgent, PluginEnvVar, Slack
-from tests.agentplugin.agents import agent, compiled, plugin, variables
+from tests.agentplugin.agents import agent, compile_plugins, plugin, variables
 
 SECRET = PluginEnvVar("A", source={"secretKeyRef": {"name": "s", "key": "k"}})
 
@@ -42,7 +42,7 @@ def test_merge_env(
 
 
 def _env(*plugins: Any, **values: Any) -> list[tuple[str, str, int, str | None]]:
-    result = compiled(*plugins, **values)
+    result = compile_plugins(*plugins, **values)
     return [(found.name, found.plugin.name, found.index, found.variable.value) for found in result.env]
 
 

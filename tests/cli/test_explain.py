@@ -97,10 +97,10 @@ def test_value_sources(
     found = [entry for entry in entries if (entry["boundary"], entry["field"]) == (boundary, field)]
     assert len(found) == 1
     locations = [(source["source"]["path"], source["source"]["line"]) for source in found[0]["sources"]]
-    assert locations == [(path, place(rendered_team, path, text)) for path, text in sources]
+    assert locations == [(path, find_line(rendered_team, path, text)) for path, text in sources]
 
 
-def place(directory: Path, path: str, text: str) -> int:
+def find_line(directory: Path, path: str, text: str) -> int:
     """Return the line number of the first occurrence of `text` in a file."""
     content = (directory / path).read_text()
     assert text in content

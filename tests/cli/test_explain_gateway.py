@@ -9,7 +9,7 @@ import pytest
 
 from tests.cli.team import PAIR
 from tests.cli.test_ateapi_target import BEARER, write_root
-from tests.cli.test_explain import place
+from tests.cli.test_explain import find_line
 from tests.running import run
 
 HOST = "bedrock-runtime.eu-central-1.amazonaws.com"
@@ -97,7 +97,7 @@ def test_value_note_and_sources(
     assert (found["note"] or "").startswith(note or "")
     assert (found["note"] is None) == (note is None)
     locations = [(source["source"]["path"], source["source"]["line"]) for source in found["sources"]]
-    assert locations == [(path, place(root, path, text)) for path, text in sources]
+    assert locations == [(path, find_line(root, path, text)) for path, text in sources]
 
 
 def test_every_value_has_source_or_note(entries: list[dict[str, Any]]) -> None:

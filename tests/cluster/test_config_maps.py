@@ -16,7 +16,7 @@ from kagent_render.output.disk import DiskOutput
 from kagent_render.output.plan import OutputPlan, PairOutput, plan_output
 from kagent_render.output.sync import write_plan
 from tests.api_server import ApiServer
-from tests.output.outputs import carried_output
+from tests.output.outputs import packaged_output
 from tests.support import find_program
 
 pytestmark = pytest.mark.server
@@ -60,7 +60,7 @@ def apply_directory(server: ApiServer, directory: str) -> dict[str, dict[str, An
 
 def test_applying_twice_changes_nothing(server: ApiServer, tmp_path: Path) -> None:
     plan = plan_output(
-        [carried_output("a", "py", "one", "v2 ${X}", "v1"), carried_output("b", "c", "a-b", "v1")]
+        [packaged_output("a", "py", "one", "v2 ${X}", "v1"), packaged_output("b", "c", "a-b", "v1")]
     )
     directory = write_output(tmp_path, plan)
     first = apply_directory(server, directory)
@@ -75,10 +75,10 @@ def test_applying_twice_changes_nothing(server: ApiServer, tmp_path: Path) -> No
 
 def test_new_revision_is_an_update_of_the_same_object(server: ApiServer, tmp_path: Path) -> None:
     (before,) = apply_directory(
-        server, write_output(tmp_path, plan_output([carried_output("a", "py", "one", "v1")]))
+        server, write_output(tmp_path, plan_output([packaged_output("a", "py", "one", "v1")]))
     ).values()
     (after,) = apply_directory(
-        server, write_output(tmp_path, plan_output([carried_output("a", "py", "one", "v2")]))
+        server, write_output(tmp_path, plan_output([packaged_output("a", "py", "one", "v2")]))
     ).values()
     assert after["metadata"]["uid"] == before["metadata"]["uid"]
     assert after["data"].keys() != before["data"].keys()
@@ -90,7 +90,7 @@ def test_prunes_removed_pair_but_not_unmanaged_config_map(
     monkeypatch.setenv("KUBECTL_APPLYSET", "true")
     unmanaged = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "one-py-settings"}}
     server.request("POST", "/api/v1/namespaces/a/configmaps", unmanaged)
-    one, two = carried_output("a", "py", "one", "v1"), carried_output("a", "py", "two", "v1")
+    one, two = packaged_output("a", "py", "one", "v1"), packaged_output("a", "py", "two", "v1")
     for outputs, pairs in (([one, two], {"a/py/one", "a/py/two"}), ([two], {"a/py/two"})):
         directory = write_output(tmp_path, plan_output(outputs))
         result = server.kubectl("apply", "--server-side", "-k", directory, *PRUNING)

@@ -1,3 +1,5 @@
+"""Tests for selecting retained revisions from lock histories."""
+
 from __future__ import annotations
 
 import dataclasses
@@ -16,10 +18,13 @@ from kagent_render.lock.retention import (
     descends_from,
     drop_pruned,
     encode_histories,
+    merge_histories,
     read_history,
     select_retained,
 )
 from tests.lock.locks import boundary, full_lock
+
+NAMES = st.frozensets(st.sampled_from(["n1", "n2", "n3", "n4", "n5"]), min_size=1, max_size=3)
 
 
 def lock(revision: str, *names: str) -> Lock:
@@ -124,9 +129,6 @@ def test_reverted_edits_prune_nothing(count: int, revisions: int, edits: list[in
     assert present == committed
 
 
-NAMES = st.frozensets(st.sampled_from(["n1", "n2", "n3", "n4", "n5"]), min_size=1, max_size=3)
-
-
 @given(
     st.lists(NAMES, min_size=1, max_size=6),
     st.one_of(st.none(), NAMES),
@@ -191,3 +193,27 @@ def test_prompt_cannot_spoof_history() -> None:
 def test_history_cache_round_trip() -> None:
     histories = {"a": history(C, B, A), "b": history(D)}
     assert decode_histories(encode_histories(histories)) == histories
+
+
+def history_from_letters(revisions: str) -> LockHistory:
+    current, *retained = (RetainedRevision(name, (f"template-{name}",)) for name in revisions)
+    return LockHistory(current, tuple(retained))
+
+
+@pytest.mark.parametrize(
+    ("ours", "theirs", "joined"),
+    [
+        ("b", "c", "bc"),
+        ("ba", "ca", "bca"),
+        ("bxa", "cya", "bcxay"),
+        ("b", "b", "b"),
+        ("ba", "b", "ba"),
+        ("b", "ba", "ba"),
+        ("ba", "ab", "ba"),
+        ("cb", "dcb", "cdb"),
+    ],
+)
+def test_merge_histories(ours: str, theirs: str, joined: str) -> None:
+    assert merge_histories(history_from_letters(ours), history_from_letters(theirs)) == history_from_letters(
+        joined
+    )

@@ -46,7 +46,7 @@ def pair_output(namespace: str, harness: str, name: str, content: str, retained:
     return PairOutput(pair, dump_lock(seal_lock(lock)).encode(), _texts(manifests), _texts(earlier))
 
 
-def carried_output(namespace: str, harness: str, name: str, content: str, retained: str = "") -> PairOutput:
+def packaged_output(namespace: str, harness: str, name: str, content: str, retained: str = "") -> PairOutput:
     """Build a pair like `pair_output`, but for a target that uses ConfigMap packaging."""
     output = pair_output(namespace, harness, name, content, retained)
     return dataclasses.replace(
@@ -107,7 +107,7 @@ AFTER = plan_output(
 )
 
 
-def broken_promises(files: Mapping[str, bytes]) -> list[str]:
+def find_inconsistencies(files: Mapping[str, bytes]) -> list[str]:
     """List references from locks and kustomizations to files that are missing or have the wrong digest."""
     broken = []
     for path, content in files.items():

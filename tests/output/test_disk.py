@@ -1,20 +1,25 @@
+"""Tests for the output directory on disk: symlinks, file modes, I/O errors, SIGKILL and locking."""
+
 from __future__ import annotations
 
 import errno
+import fcntl
 import os
+import shutil
 import signal
 import stat
 import subprocess
 import sys
+import threading
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from kagent_render.fs import OutputBlockedError, OutputEntry, OutputEntryKind, OutputError
-from kagent_render.output.disk import DiskOutput
+from kagent_render.output.disk import DiskOutput, lock_output
 from kagent_render.output.sync import compare_output, write_plan
-from tests.output.outputs import AFTER, BEFORE, broken_promises, plan_of
+from tests.output.outputs import AFTER, BEFORE, find_inconsistencies, plan_of
 from tests.support import REPOSITORY
 
 if TYPE_CHECKING:
@@ -25,6 +30,46 @@ if TYPE_CHECKING:
 
 
 ONE = plan_of(("a", "py", "one", "v1"))
+
+
+KILLED_RUN = """
+import os, signal, sys
+from kagent_render.output.disk import DiskOutput
+from kagent_render.output.sync import write_plan
+from tests.output.outputs import AFTER, BEFORE
+
+class Killed(DiskOutput):
+    left = int(sys.argv[2])
+
+    def count(self):
+        self.left -= 1
+        if self.left < 0:
+            os.kill(os.getpid(), signal.SIGKILL)
+
+    def create(self, path, data, *, executable=False):
+        self.count()
+        super().create(path, data)
+
+    def replace(self, source, target):
+        self.count()
+        super().replace(source, target)
+
+    def remove(self, path):
+        self.count()
+        super().remove(path)
+
+with Killed(sys.argv[1], "rendered") as output:
+    write_plan(AFTER, output)
+"""
+
+
+HOLDER = """
+import sys
+from kagent_render.output.disk import DiskOutput, lock_output
+with DiskOutput(sys.argv[1], "rendered") as output, lock_output(output, lambda: None):
+    print("held", flush=True)
+    sys.stdin.read()
+"""
 
 
 @pytest.fixture
@@ -203,7 +248,7 @@ def test_write_error_leaves_no_partial_file(
     assert str(caught.value).startswith("`rendered/")
     monkeypatch.undo()
     found = files(tmp_path / "rendered")
-    assert broken_promises(found) == []
+    assert find_inconsistencies(found) == []
     assert all(found[path] in (BEFORE.files.get(path), AFTER.files.get(path)) for path in found)
     write_plan(AFTER, output)
     assert files(tmp_path / "rendered") == AFTER.files
@@ -276,37 +321,6 @@ def test_a_missing_root_is_an_error(tmp_path: Path) -> None:
         DiskOutput(tmp_path / "missing", "rendered")
 
 
-KILLED_RUN = """
-import os, signal, sys
-from kagent_render.output.disk import DiskOutput
-from kagent_render.output.sync import write_plan
-from tests.output.outputs import AFTER, BEFORE
-
-class Killed(DiskOutput):
-    left = int(sys.argv[2])
-
-    def count(self):
-        self.left -= 1
-        if self.left < 0:
-            os.kill(os.getpid(), signal.SIGKILL)
-
-    def create(self, path, data, *, executable=False):
-        self.count()
-        super().create(path, data)
-
-    def replace(self, source, target):
-        self.count()
-        super().replace(source, target)
-
-    def remove(self, path):
-        self.count()
-        super().remove(path)
-
-with Killed(sys.argv[1], "rendered") as output:
-    write_plan(AFTER, output)
-"""
-
-
 @pytest.mark.process
 @pytest.mark.parametrize("moment", [1, 4, 11, 17, 22, 30])
 def test_sigkill_leaves_output_consistent_and_repairable(
@@ -317,7 +331,7 @@ def test_sigkill_leaves_output_consistent_and_repairable(
         [sys.executable, "-c", KILLED_RUN, str(tmp_path), str(moment)], cwd=REPOSITORY, check=False
     )
     assert result.returncode == -signal.SIGKILL
-    assert broken_promises(files(tmp_path / "rendered")) == []
+    assert find_inconsistencies(files(tmp_path / "rendered")) == []
     write_plan(AFTER, output)
     assert files(tmp_path / "rendered") == AFTER.files
 
@@ -336,3 +350,95 @@ def test_large_plan(tmp_path: Path, output: DiskOutput) -> None:
     plan: OutputPlan = plan_of(*(("a", "py", f"t{number}", "v1") for number in range(120)))
     write_plan(plan, output)
     assert files(tmp_path / "rendered") == plan.files
+
+
+def fail_on_wait() -> None:
+    pytest.fail("the lock should have been free")
+
+
+def test_lock_creates_no_files(tmp_path: Path) -> None:
+    with DiskOutput(tmp_path, "rendered") as output:
+        for _ in range(2):
+            with lock_output(output, fail_on_wait):
+                assert list(tmp_path.rglob("*")) == [tmp_path / "rendered"]
+
+
+def test_second_lock_waits_then_times_out(tmp_path: Path) -> None:
+    waits: list[str] = []
+    with DiskOutput(tmp_path, "rendered") as first, DiskOutput(tmp_path, "rendered") as second:
+        with (
+            lock_output(first, fail_on_wait),
+            pytest.raises(OutputError, match="locked by another kagent-render") as caught,
+            lock_output(second, lambda: waits.append("waiting"), timeout=0.1),
+        ):
+            pytest.fail("both runs acquired the lock")
+        assert waits == ["waiting"]
+        assert caught.value.hint
+        with lock_output(second, fail_on_wait):
+            assert waits == ["waiting"]
+
+
+def test_second_lock_succeeds_after_release(tmp_path: Path) -> None:
+    order: list[str] = []
+    with DiskOutput(tmp_path, "rendered") as first, DiskOutput(tmp_path, "rendered") as second:
+        waiting = threading.Event()
+
+        def follow() -> None:
+            with lock_output(second, waiting.set):
+                order.append("second")
+
+        thread = threading.Thread(target=follow)
+        with lock_output(first, fail_on_wait):
+            thread.start()
+            assert waiting.wait(30)
+            order.append("first")
+        thread.join(30)
+    assert order == ["first", "second"]
+
+
+def test_different_directories_lock_independently(tmp_path: Path) -> None:
+    with (
+        DiskOutput(tmp_path, "one") as one,
+        DiskOutput(tmp_path, "two") as two,
+        lock_output(one, fail_on_wait),
+        lock_output(two, fail_on_wait),
+    ):
+        assert (tmp_path / "one").is_dir()
+
+
+def test_lock_is_released_when_process_is_killed(tmp_path: Path) -> None:
+    with subprocess.Popen(
+        [sys.executable, "-c", HOLDER, str(tmp_path)],
+        cwd=REPOSITORY,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+    ) as holder:
+        assert holder.stdout is not None
+        assert holder.stdout.readline() == b"held\n"
+        with DiskOutput(tmp_path, "rendered") as output:
+            with pytest.raises(OutputError), lock_output(output, lambda: None, timeout=0):
+                pytest.fail("both processes acquired the lock")
+            holder.kill()
+            holder.wait()
+            with lock_output(output, fail_on_wait):
+                assert holder.returncode
+
+
+def test_replaced_directory_is_locked_again(tmp_path: Path) -> None:
+    with DiskOutput(tmp_path, "rendered") as first, DiskOutput(tmp_path, "rendered") as second:
+
+        def replace() -> None:
+            shutil.rmtree(tmp_path / "rendered")
+
+        with lock_output(first, fail_on_wait), lock_output(second, replace):
+            assert (tmp_path / "rendered").is_dir()
+
+
+@pytest.mark.parametrize("number", [errno.EBADF, errno.ENOLCK, errno.ENOTSUP])
+def test_unsupported_flock_is_ignored(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, number: int) -> None:
+    def flock(*_: Any) -> None:
+        raise OSError(number, "no")
+
+    monkeypatch.setattr(fcntl, "flock", flock)
+    with DiskOutput(tmp_path, "rendered") as output, lock_output(output, fail_on_wait):
+        assert (tmp_path / "rendered").is_dir()

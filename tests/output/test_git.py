@@ -11,7 +11,7 @@ import yaml
 from kagent_render.output.disk import DiskOutput
 from kagent_render.output.plan import plan_output
 from kagent_render.output.sync import compare_output, write_plan
-from tests.output.outputs import carried_output, pair_output, plan_of
+from tests.output.outputs import packaged_output, pair_output, plan_of
 from tests.source.git_repositories import git
 from tests.support import find_program
 
@@ -86,11 +86,11 @@ def test_packaged_pair_merge_conflicts_or_still_builds(
     tmp_path: Path, left: tuple[str, ...], right: tuple[str, ...]
 ) -> None:
     git(tmp_path, "init", "-q", "-b", "main")
-    commit(tmp_path, plan_output([carried_output("a", "py", "one", "v1")]))
+    commit(tmp_path, plan_output([packaged_output("a", "py", "one", "v1")]))
     git(tmp_path, "checkout", "-qb", "left")
-    commit(tmp_path, plan_output([carried_output("a", "py", "one", *left)]))
+    commit(tmp_path, plan_output([packaged_output("a", "py", "one", *left)]))
     git(tmp_path, "checkout", "-qb", "right", "main")
-    commit(tmp_path, plan_output([carried_output("a", "py", "one", *right)]))
+    commit(tmp_path, plan_output([packaged_output("a", "py", "one", *right)]))
     done = subprocess.run(["git", "-C", str(tmp_path), "merge", "left"], capture_output=True, check=False)
     assert done.returncode == 1
     conflicts = git(tmp_path, "diff", "--name-only", "--diff-filter=U").splitlines()
@@ -105,7 +105,7 @@ def test_packaged_pair_merge_conflicts_or_still_builds(
 @pytest.mark.parametrize(("packaged", "merge"), [(False, "union"), (True, "set")])
 def test_union_merge_is_disabled_for_packaged_pairs(tmp_path: Path, packaged: bool, merge: str) -> None:
     git(tmp_path, "init", "-q", "-b", "main")
-    make = carried_output if packaged else pair_output
+    make = packaged_output if packaged else pair_output
     commit(tmp_path, plan_output([make("a", "py", "one", "v1")]))
     paths = (
         "rendered/kustomization.yaml",
@@ -121,7 +121,7 @@ def test_merge_across_target_change_conflicts_on_lock(tmp_path: Path) -> None:
     git(tmp_path, "init", "-q", "-b", "main")
     commit(tmp_path, plan_of(ONE))
     git(tmp_path, "checkout", "-qb", "switch")
-    switched = plan_output([carried_output("a", "py", "one", "v3")])
+    switched = plan_output([packaged_output("a", "py", "one", "v3")])
     commit(tmp_path, switched)
     git(tmp_path, "checkout", "-qb", "edit", "main")
     commit(tmp_path, plan_of(("a", "py", "one", "v2")))
@@ -136,7 +136,7 @@ def test_merge_across_target_change_conflicts_on_lock(tmp_path: Path) -> None:
 @pytest.mark.server
 @pytest.mark.parametrize("packaged", [False, True])
 def test_changing_target_replaces_applied_objects(tmp_path: Path, packaged: bool) -> None:
-    plans = plan_of(ONE), plan_output([carried_output("a", "py", "one", "v3")])
+    plans = plan_of(ONE), plan_output([packaged_output("a", "py", "one", "v3")])
     before, after = plans if packaged else reversed(plans)
     with DiskOutput(tmp_path, "rendered") as output:
         write_plan(before, output)

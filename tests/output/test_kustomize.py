@@ -17,7 +17,7 @@ from kagent_render.output.disk import DiskOutput
 from kagent_render.output.plan import OutputPlan, PairOutput, plan_output
 from kagent_render.output.sync import write_plan
 from tests.output.hostile import ESCAPED, contents
-from tests.output.outputs import carried_output, pair_output
+from tests.output.outputs import packaged_output, pair_output
 from tests.support import find_program, go_tool
 
 Build = Callable[[Path], list[Any]]
@@ -71,10 +71,10 @@ def applied(plan: OutputPlan) -> dict[tuple[str, str, str], Any]:
 def test_applied_objects_match_kustomize(tmp_path: Path, build: Build) -> None:
     plan = plan_output(
         [
-            carried_output("a", "py", "one", "v2", "v1"),
-            carried_output("a", "py", "two", "v1 ${X}"),
-            carried_output("b", "b-c", "a", "v1"),
-            carried_output("b", "c", "a-b", "v1"),
+            packaged_output("a", "py", "one", "v2", "v1"),
+            packaged_output("a", "py", "two", "v1 ${X}"),
+            packaged_output("b", "b-c", "a", "v1"),
+            packaged_output("b", "c", "a-b", "v1"),
             pair_output("b", "py", "plain", "v1"),
         ]
     )
@@ -99,7 +99,7 @@ def test_config_map_preserves_arbitrary_text(
 
 
 def test_pair_with_nothing_to_package_builds(tmp_path: Path, build: Build) -> None:
-    output = carried_output("a", "py", "one", "v2", "v1")
+    output = packaged_output("a", "py", "one", "v2", "v1")
     gone = PairOutput(
         output.pair, None, {}, output.retained, packaged=True, other_target=frozenset(output.retained)
     )

@@ -9,7 +9,7 @@ import yaml
 
 from kagent_render.diagnostics.model import PairRef
 from kagent_render.output.plan import HEADER, plan_output
-from tests.output.outputs import BEFORE, broken_promises, carried_output, pair_output, plan_of
+from tests.output.outputs import BEFORE, find_inconsistencies, packaged_output, pair_output, plan_of
 
 
 def resources(text: bytes) -> list[str]:
@@ -52,11 +52,11 @@ def test_retained_manifests_are_planned_and_listed() -> None:
     plan = plan_output([pair_output("a", "py", "one", "v2", retained="v1")])
     assert len(plan.manifests) == 4
     assert len(resources(plan.files["a/py/one/kustomization.yaml"])) == 4
-    assert broken_promises(plan.files) == []
+    assert find_inconsistencies(plan.files) == []
 
 
 def test_packaged_pair_has_config_map_generator() -> None:
-    plan = plan_output([carried_output("a", "py", "one", "v1")])
+    plan = plan_output([packaged_output("a", "py", "one", "v1")])
     first, second = sorted(plan.manifests)
     assert plan.files["a/py/one/kustomization.yaml"].decode() == (
         f"{HEADER}apiVersion: kustomize.config.k8s.io/v1beta1\nkind: Kustomization\n"
@@ -78,11 +78,11 @@ def test_packaged_pair_has_config_map_generator() -> None:
         f"  - {second.removeprefix('a/py/one/')}\n"
         "  - revision.lock.yaml\n"
     )
-    assert broken_promises(plan.files) == []
+    assert find_inconsistencies(plan.files) == []
 
 
 def test_new_revision_changes_only_generator_file_list() -> None:
-    plans = [plan_output([carried_output("a", "py", "one", *of)]) for of in (("v1",), ("v2", "v1"))]
+    plans = [plan_output([packaged_output("a", "py", "one", *of)]) for of in (("v1",), ("v2", "v1"))]
     first, second = (plan.files["a/py/one/kustomization.yaml"].partition(b"  files:\n") for plan in plans)
     assert first[0] == second[0]
     assert set(first[2].splitlines()) < set(second[2].splitlines())
@@ -90,7 +90,7 @@ def test_new_revision_changes_only_generator_file_list() -> None:
 
 @pytest.mark.parametrize("packaged", [False, True])
 def test_manifests_for_other_target_are_kept_but_not_applied(packaged: bool) -> None:
-    make = carried_output if packaged else pair_output
+    make = packaged_output if packaged else pair_output
     output = make("a", "py", "one", "v2", "v1")
     plan = plan_output([dataclasses.replace(output, other_target=frozenset(output.retained))])
     assert len(plan.manifests) == 4
@@ -104,7 +104,7 @@ def test_manifests_for_other_target_are_kept_but_not_applied(packaged: bool) -> 
 
 
 def test_pair_with_nothing_to_package_applies_nothing() -> None:
-    output = carried_output("a", "py", "one", "v2", "v1")
+    output = packaged_output("a", "py", "one", "v2", "v1")
     gone = dataclasses.replace(output, lock=None, manifests={}, other_target=frozenset(output.retained))
     plan = plan_output([gone])
     assert resources(plan.files["a/py/one/kustomization.yaml"]) == []
@@ -139,7 +139,7 @@ def test_unsafe_names_are_rejected() -> None:
 
 def test_applied_objects_match_kustomizations() -> None:
     retaining = pair_output("a", "py", "one", "v2", retained="v1")
-    plan = plan_output([carried_output("a", "py", "two", "v1"), retaining])
+    plan = plan_output([packaged_output("a", "py", "two", "v1"), retaining])
     manifests = [path for path in plan.manifests if path.startswith("a/py/one/")]
     assert [found.path for found in plan.applied] == [*sorted(manifests), "a/py/two/kustomization.yaml"]
     assert [found.kind for found in plan.applied] == ["ActorTemplate"] * 4 + ["ConfigMap"]

@@ -18,7 +18,7 @@ from kagent_render.lock.io import read_lock
 from kagent_render.lock.model import Lock
 from kagent_render.output.layout import FileRole, classify_path
 from kagent_render.output.plan import HEADER
-from tests.output.outputs import broken_promises
+from tests.output.outputs import find_inconsistencies
 from tests.properties import manifests as make
 from tests.properties.edits import EDITS, EXPLICIT_CONFIG
 from tests.properties.repositories import check, one_file_each, pair_of, render, repositories, to_yaml, write
@@ -66,7 +66,7 @@ def test_every_file_is_canonical_and_every_lock_is_read_back(
 ) -> None:
     with rendered(manifests) as (_, output):
         pass
-    assert broken_promises(output) == []
+    assert find_inconsistencies(output) == []
     assert {pair_of(path) for path in output} - {None} == pairs_of(manifests)
     for path, content in output.items():
         location = classify_path(path)

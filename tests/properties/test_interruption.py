@@ -14,7 +14,7 @@ import pytest
 from kagent_render.lock.io import read_lock
 from kagent_render.lock.model import Lock
 from kagent_render.output import disk
-from tests.output.outputs import broken_promises
+from tests.output.outputs import find_inconsistencies
 from tests.properties import manifests as make
 from tests.properties.repositories import CONFIG, check, one_file_each, render, write
 from tests.running import run, tree
@@ -63,7 +63,7 @@ def expected(tmp_path_factory: pytest.TempPathFactory) -> dict[str, bytes]:
 def assert_locks_consistent(root: Path) -> None:
     """Assert that every lock is complete and that its manifests exist with the right digests."""
     found = tree(root / "rendered")
-    assert broken_promises(found) == []
+    assert find_inconsistencies(found) == []
     locks = [path for path in found if path.endswith("/revision.lock.yaml")]
     assert locks
     for path in locks:

@@ -21,7 +21,7 @@ from kagent_render.formats.yaml_reader import read_yaml
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.output.layout import FileRole, classify_path
 from kagent_render.output.plan import HEADER
-from tests.output.outputs import broken_promises
+from tests.output.outputs import find_inconsistencies
 from tests.properties import manifests as make
 from tests.properties.platform_agents import CONFIGURED, agent, platform_agents, plugin
 from tests.properties.repositories import check, namespaces, one_file_each, render, to_yaml, write
@@ -87,7 +87,7 @@ def test_second_render_changes_nothing_with_or_without_the_cache(manifests: list
 def test_files_are_canonical_and_match_their_locks(manifests: list[Manifest]) -> None:
     with rendered(manifests) as (_, output):
         pass
-    assert broken_promises(output) == []
+    assert find_inconsistencies(output) == []
     agents = [one["metadata"] for one in manifests if one["kind"] == "PlatformAgent"]
     directories = {f"{one['namespace']}/_agentplugins/{one['name']}" for one in agents}
     assert {path.rpartition("/")[0] for path in output if "/_agentplugins/" in path} == directories
@@ -190,7 +190,7 @@ def test_render_recovers_from_a_crash_at_every_step(tmp_path: Path, monkeypatch:
 
 def assert_no_partial_files(found: dict[str, bytes], old: dict[str, bytes], new: dict[str, bytes]) -> None:
     """Assert that each output file is entirely old or entirely new, and that every lock parses."""
-    assert broken_promises(found) == []
+    assert find_inconsistencies(found) == []
     for path, content in found.items():
         if classify_path(path) is not None:
             assert content in (old.get(path), new.get(path)), path

@@ -9,7 +9,7 @@ import pytest
 from kagent_render.explain.diagram import build_diagram, format_dot, format_mermaid
 from kagent_render.explain.page import render_page
 from kagent_render.explain.svg import draw_sheet
-from tests.graph.overviews import HOSTILE, TEAM, hostile
+from tests.explain.overviews import HOSTILE, TEAM, hostile
 
 WRITERS = {
     "mermaid": lambda overview: format_mermaid(build_diagram([overview])),

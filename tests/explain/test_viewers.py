@@ -16,8 +16,8 @@ from kagent_render.explain.page import render_page
 from kagent_render.explain.svg import PictureNode, draw_tree
 from tests.browser import browser as started
 from tests.browser import open_html
-from tests.graph.mermaid_library import mermaid_library
-from tests.graph.overviews import HOSTILE, TEAM, hostile
+from tests.explain.mermaid_library import mermaid_library
+from tests.explain.overviews import HOSTILE, TEAM, hostile
 from tests.support import find_program
 
 pytestmark = pytest.mark.server

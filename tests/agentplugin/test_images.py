@@ -60,35 +60,35 @@ ENV = "has `requires_env` with an entry that is neither a name nor a mapping wit
 @pytest.mark.parametrize(
     ("data", "manifest", "problem"),
     [
-        (b"name: [", NAMELESS, "is not valid YAML in line 1"),
-        (b"a: 1\n\tb: 2", NAMELESS, "is not valid YAML in line 2"),
-        (b"name: \xff", NAMELESS, "is not valid YAML in line 1"),
-        (b"name: *secret", NAMELESS, "is not valid YAML in line 1"),
-        (b"? [secret]\n: 1", NAMELESS, "is not valid YAML in line 1"),
-        (b"name: a\n---\nname: b", NAMELESS, "holds more than one YAML document"),
-        (b"- name: secret", NAMELESS, "is no mapping"),
-        (b"secret", NAMELESS, "is no mapping"),
+        (b"name: [", NAMELESS, "is not valid YAML at line 1"),
+        (b"a: 1\n\tb: 2", NAMELESS, "is not valid YAML at line 2"),
+        (b"name: \xff", NAMELESS, "is not valid YAML at line 1"),
+        (b"name: *secret", NAMELESS, "is not valid YAML at line 1"),
+        (b"? [secret]\n: 1", NAMELESS, "is not valid YAML at line 1"),
+        (b"name: a\n---\nname: b", NAMELESS, "contains more than one YAML document"),
+        (b"- name: secret", NAMELESS, "is not a mapping"),
+        (b"secret", NAMELESS, "is not a mapping"),
         (b"#" * (1 << 18) + b"#", NAMELESS, "is larger than 256 KiB"),
-        (b"name: 5", NAMELESS, "has a `name` that is not the name of a plugin"),
-        (b"name:", NAMELESS, "has a `name` that is not the name of a plugin"),
-        (b"name: ''", NAMELESS, "has a `name` that is not the name of a plugin"),
-        (b"name: [secret]", NAMELESS, "has a `name` that is not the name of a plugin"),
-        (b"name: the secret", NAMELESS, "has a `name` that is not the name of a plugin"),
-        (b'name: "a\\e[31m"', NAMELESS, "has a `name` that is not the name of a plugin"),
-        (b"name: " + b"a" * 129, NAMELESS, "has a `name` that is not the name of a plugin"),
+        (b"name: 5", NAMELESS, "has an invalid `name`"),
+        (b"name:", NAMELESS, "has an invalid `name`"),
+        (b"name: ''", NAMELESS, "has an invalid `name`"),
+        (b"name: [secret]", NAMELESS, "has an invalid `name`"),
+        (b"name: the secret", NAMELESS, "has an invalid `name`"),
+        (b'name: "a\\e[31m"', NAMELESS, "has an invalid `name`"),
+        (b"name: " + b"a" * 129, NAMELESS, "has an invalid `name`"),
         (b"requires_plugins: [a, {name: b}]", HermesManifest("", "", ("a",)), PLUGINS),
         (b"requires_plugins: [a, 5, [b]]", HermesManifest("", "", ("a",)), PLUGINS),
         (b"requires_plugins: [a, 'the secret']", HermesManifest("", "", ("a",)), PLUGINS),
         (b"requires_env: [A, {id: B}]", HermesManifest("", "", (), ("A",)), ENV),
         (b"requires_env: [A, null]", HermesManifest("", "", (), ("A",)), ENV),
-        (b"requires_env: A", NAMELESS, "has `requires_env` that are not a list of at most 100 entries"),
+        (b"requires_env: A", NAMELESS, "has `requires_env` set to something other than a list of at most 100 entries"),
         (
             b"requires_env: {name: A}", NAMELESS,
-            "has `requires_env` that are not a list of at most 100 entries"
+            "has `requires_env` set to something other than a list of at most 100 entries"
         ),
         (
             b"requires_plugins:\n" + b"- a\n" * 101, NAMELESS,
-            "has `requires_plugins` that are not a list of at most 100 entries"
+            "has `requires_plugins` set to something other than a list of at most 100 entries"
         ),
     ],
 )  # fmt: skip
@@ -110,14 +110,14 @@ def bomb() -> bytes:
 def test_hostile_manifest_is_rejected_quickly(data: bytes) -> None:
     started = time.monotonic()
     manifest, (problem,) = read_manifest(data)
-    assert (manifest, problem.rpartition(" ")[0]) == (NAMELESS, "is not valid YAML in line")
+    assert (manifest, problem.rpartition(" ")[0]) == (NAMELESS, "is not valid YAML at line")
     assert time.monotonic() - started < 10
 
 
 KNOWN_PROBLEMS = re.compile(
-    r"is not valid YAML in line \d+|is no mapping|is larger than 256 KiB"
-    r"|holds more than one YAML document|has a `name` that is not the name of a plugin"
-    r"|has `(requires_plugins|requires_env)` (that are not a list of at most 100 entries"
+    r"is not valid YAML at line \d+|is not a mapping|is larger than 256 KiB"
+    r"|contains more than one YAML document|has an invalid `name`"
+    r"|has `(requires_plugins|requires_env)` (set to something other than a list of at most 100 entries"
     r"|with an entry that is neither a name nor a mapping with `(id|name)`)"
 )
 LETTERS = st.text("nameid:- []{}&*!'\"\n,|>?%@`#~<\t\x1b", max_size=60).map(str.encode)
@@ -138,15 +138,15 @@ def test_arbitrary_input_cannot_inject_text(data: bytes) -> None:
         (image(plugin_yaml="name: a", init=""), "a", ""),
         (image(plugin_yml="name: a", init=""), "a", ""),
         (image(plugin_yaml="name: a", plugin_yml="name: b", init=""), "a", ""),
-        (image(plugin_yaml="- a", plugin_yml="name: b", init=""), "", "its `plugin.yaml` is no mapping"),
-        (image(plugin_yml="- a", init=""), "", "its `plugin.yml` is no mapping"),
+        (image(plugin_yaml="- a", plugin_yml="name: b", init=""), "", "its `plugin.yaml` is not a mapping"),
+        (image(plugin_yml="- a", init=""), "", "its `plugin.yml` is not a mapping"),
         (image(init=""), "", "it has no `plugin.yaml` at its root"),
         (image(plugin_yaml="name: a"), "a", "it has no `__init__.py` at its root"),
         (image(), "", "it has no `plugin.yaml` at its root; it has no `__init__.py` at its root"),
         (
             image(plugin_yaml="name: 5\nrequires_env: 5"), "",
-            "its `plugin.yaml` has a `name` that is not the name of a plugin; "
-            "its `plugin.yaml` has `requires_env` that are not a list of at most 100 entries; "
+            "its `plugin.yaml` has an invalid `name`; "
+            "its `plugin.yaml` has `requires_env` set to something other than a list of at most 100 entries; "
             "it has no `__init__.py` at its root"
         ),
     ],

@@ -10,11 +10,14 @@ import pytest
 
 from tests.cli.platform import (
     AGENT,
+    CONFIG,
     DIRECTORY,
+    KEEPER,
     LOCK,
     NAMES,
     OTHER,
     OTHER_DIRECTORY,
+    PROBE,
     check,
     plugin,
     prepared,
@@ -22,7 +25,7 @@ from tests.cli.platform import (
     told,
 )
 from tests.cli.team import ONES, ZEROS, edit
-from tests.running import tree
+from tests.running import run, tree
 
 EDITS: dict[str, tuple[str, str, str, tuple[str, str], list[str]]] = {
     # file, old, new, (object, field), agents whose locks are stale
@@ -106,6 +109,37 @@ EDITS: dict[str, tuple[str, str, str, tuple[str, str], list[str]]] = {
 }
 
 
+IRRELEVANT_EDITS = {
+    "a comment": ("stockout.yaml", "spec:\n", "# why\nspec:\n"),
+    "a label": ("agent.yaml", "namespace: ops\n", "namespace: ops\n  labels: {a: b}\n"),
+    "quoting": ("investigator.yaml", "PullPolicy: Always", 'PullPolicy: "Always"'),
+    "a setting for pairs": ("kagent-render.yaml", "spec:\n", "spec:\n  retention: {revisions: 9}\n"),
+}
+
+
+COMPONENT = [name for name in NAMES if name != "revision.lock.yaml"]
+
+
+LOCK_DAMAGE: dict[str, tuple[Any, str]] = {
+    # change of the text, part of the message
+    "not canonical": (lambda text: text.replace("name: stockout", "name:  stockout", 1), "line"),
+    "CRLF": (lambda text: text.replace("\n", "\r\n"), "carriage returns"),
+    "an edit": (lambda text: text.replace("phase: Ready", "phase: Broken", 1), "edited"),
+    "not YAML": (lambda text: text.replace("spec:", "spec: [", 1), "not valid YAML"),
+    "another kind": (lambda text: text.replace("PreparedPlatformAgent", "PreparedRevision"), ""),
+    "empty": (lambda text: "", ""),
+}
+
+TOKEN = "plain-words-as-a-token"
+TOKEN_LOCATIONS = {
+    "a config in quotes": "  config: 'platforms: {slack: {token: TOKEN}}'\n",
+    "a config in a block": "  config: |\n    platforms: {slack: {token: TOKEN}}\n",
+    "a variable in one line": "  env: [{name: API_TOKEN, value: TOKEN}]\n",
+    "a variable in lines": "  env:\n  - value: TOKEN\n    name: API_TOKEN\n",
+    "the agent's own variables": "  deployment: {podAnnotations: {a: b}, env: [{name: A, value: TOKEN}]}\n",
+}
+
+
 @pytest.mark.parametrize(("file", "old", "new", "cause", "agents"), EDITS.values(), ids=EDITS)
 def test_stale_lock_is_reported_at_edited_field(
     platform: Path, file: str, old: str, new: str, cause: tuple[str, str], agents: list[str]
@@ -154,14 +188,6 @@ def test_removed_plugins_are_located_in_the_lock(platform: Path) -> None:
         assert f"AgentPlugin `{name}` was removed" in found[lock.index(f"  - name: {name}") + 1]
 
 
-IRRELEVANT_EDITS = {
-    "a comment": ("stockout.yaml", "spec:\n", "# why\nspec:\n"),
-    "a label": ("agent.yaml", "namespace: ops\n", "namespace: ops\n  labels: {a: b}\n"),
-    "quoting": ("investigator.yaml", "PullPolicy: Always", 'PullPolicy: "Always"'),
-    "a setting for pairs": ("kagent-render.yaml", "spec:\n", "spec:\n  retention: {revisions: 9}\n"),
-}
-
-
 @pytest.mark.parametrize(("file", "old", "new"), IRRELEVANT_EDITS.values(), ids=IRRELEVANT_EDITS)
 def test_irrelevant_edit_keeps_locks_current(platform: Path, file: str, old: str, new: str) -> None:
     edit(platform / file, old, new)
@@ -180,9 +206,6 @@ def test_missing_output_directory(platform: Path) -> None:
     shutil.rmtree(platform / "rendered")
     reasons = [diagnostic["reason"] for diagnostic in check(platform).errors]
     assert sorted(reasons) == ["LockMissing", "LockMissing"]
-
-
-COMPONENT = [name for name in NAMES if name != "revision.lock.yaml"]
 
 
 @pytest.mark.parametrize("name", COMPONENT)
@@ -230,17 +253,6 @@ def test_conflict_markers(platform: Path, name: str) -> None:
         ("LockConflict", 1)
     ]
     assert prepared(result)[AGENT] == ("False", "LockConflict")
-
-
-LOCK_DAMAGE: dict[str, tuple[Any, str]] = {
-    # change of the text, part of the message
-    "not canonical": (lambda text: text.replace("name: stockout", "name:  stockout", 1), "line"),
-    "CRLF": (lambda text: text.replace("\n", "\r\n"), "carriage returns"),
-    "an edit": (lambda text: text.replace("phase: Ready", "phase: Broken", 1), "edited"),
-    "not YAML": (lambda text: text.replace("spec:", "spec: [", 1), "not valid YAML"),
-    "another kind": (lambda text: text.replace("PreparedPlatformAgent", "PreparedRevision"), ""),
-    "empty": (lambda text: "", ""),
-}
 
 
 @pytest.mark.parametrize(("damage", "message"), LOCK_DAMAGE.values(), ids=LOCK_DAMAGE)
@@ -321,3 +333,36 @@ def test_metadata_generation_makes_lock_stale(platform: Path) -> None:
     assert "`status.yaml`" in result.errors[0]["message"]
     assert render(platform).status == 0
     assert check(platform).status == 0
+
+
+@pytest.fixture(params=list(TOKEN_LOCATIONS.values()), ids=list(TOKEN_LOCATIONS))
+def edited_token(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
+    """A rendered project in which a literal token has since been edited."""
+    place: str = request.param.replace(": TOKEN", f": {TOKEN}")
+    agent, probe = (KEEPER + place, PROBE) if "deployment" in place else (KEEPER, PROBE + place)
+    (tmp_path / "kagent-render.yaml").write_text(CONFIG)
+    (tmp_path / "lab.yaml").write_text(f"{agent}---\n{probe}")
+    assert TOKEN in (tmp_path / "lab.yaml").read_text()
+    run("render", "--offline", cwd=tmp_path)
+    text = (tmp_path / "lab.yaml").read_text()
+    (tmp_path / "lab.yaml").write_text(text.replace(TOKEN, f"{TOKEN}-2"))
+    return tmp_path
+
+
+@pytest.mark.parametrize("flags", [[], ["-v", "--strict"], ["-o", "json"]], ids=["text", "all", "json"])
+def test_stale_lock_report_does_not_leak_literals(edited_token: Path, flags: list[str]) -> None:
+    result = run("check", "--frozen", *flags, cwd=edited_token)
+    assert result.status == 1
+    assert "LockStale" in result.out + result.err
+    assert TOKEN not in result.out + result.err
+
+
+def test_drift_report_does_not_leak_literals(tmp_path: Path) -> None:
+    (tmp_path / "kagent-render.yaml").write_text(CONFIG)
+    (tmp_path / "lab.yaml").write_text(f"{KEEPER}---\n{PROBE}{TOKEN_LOCATIONS['a variable in lines']}")
+    run("render", "--offline", cwd=tmp_path)
+    gateway = tmp_path / DIRECTORY.replace("ops", "lab").replace("platform-agent", "keeper") / "gateway.yaml"
+    gateway.write_text(gateway.read_text().replace("value: TOKEN", f"value: {TOKEN}"))
+    result = run("check", "--frozen", cwd=tmp_path)
+    assert "OutputDrift" in result.err
+    assert TOKEN not in result.err

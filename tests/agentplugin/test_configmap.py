@@ -9,7 +9,7 @@ import yaml
 from kagent_render.agentplugin.configmap import build_overlays, config_hash, managed_env, operator_config
 from kagent_render.agentplugin.model import PluginConfig, overlay_key
 from kagent_render.api.hub import GoogleChat, PlatformAgent, ProfileLimits, Slack
-from tests.agentplugin.agents import agent, compiled, managed, overlay, plugin, variables
+from tests.agentplugin.agents import agent, compile_plugins, managed, overlay, plugin, variables
 
 PLATFORM_KEYS = ["managed-config.yaml", "managed.env", "profile-platform.overlay.yaml"]
 FRONT_DOOR_TOOLSETS = ["hermes-cli", "mcp-platform_control", "mcp-developer_knowledge", "mcp-gke", "memory"]
@@ -36,7 +36,7 @@ platform_toolsets:
 
 
 def test_operator_defaults_without_plugins() -> None:
-    result = compiled()
+    result = compile_plugins()
     assert list(result.data) == PLATFORM_KEYS
     assert managed(result) == {
         "approvals": {"cron_mode": "approve"},
@@ -192,7 +192,7 @@ def test_managed_env_lists_enabled_platforms_in_order(
 def test_empty_overlays_are_omitted(
     of: PlatformAgent, names: list[tuple[str, str]], extra: list[str]
 ) -> None:
-    result = compiled(*(plugin(name, profile=profile) for name, profile in names), of=of)
+    result = compile_plugins(*(plugin(name, profile=profile) for name, profile in names), of=of)
     assert list(result.data) == sorted(PLATFORM_KEYS + extra)
 
 
@@ -217,7 +217,7 @@ def test_overlay_key(profile: str, key: str) -> None:
     ],
 )
 def test_platform_profile_disables_per_user_memory(provider: str, written: str) -> None:
-    result = compiled(of=agent(memory_provider=provider))
+    result = compile_plugins(of=agent(memory_provider=provider))
     assert overlay(result, "platform") == {"memory": {"provider": written}}
 
 
@@ -232,21 +232,23 @@ def test_platform_profile_disables_per_user_memory(provider: str, written: str) 
 def test_limits_apply_only_to_their_profile(limits: ProfileLimits, block: Any) -> None:
     plugins = (plugin("a"), plugin("b", profile="platform"), plugin("c", profile="cluster"))
     for profile in ("default", "platform"):
-        result = compiled(*plugins, of=agent(tuning={profile: limits}))
+        result = compile_plugins(*plugins, of=agent(tuning={profile: limits}))
         found = {name: overlay(result, name).get("agent") for name in ("default", "platform", "cluster")}
         assert found == {"default": None, "platform": None, "cluster": None, profile: block}
 
 
 @pytest.mark.parametrize("profile", ["cluster", "cluster-prod-us-east1"])
 def test_cluster_limits_go_to_class_overlay(profile: str) -> None:
-    result = compiled(plugin("p", profile=profile), of=agent(tuning={"cluster": ProfileLimits(None, 150)}))
+    result = compile_plugins(
+        plugin("p", profile=profile), of=agent(tuning={"cluster": ProfileLimits(None, 150)})
+    )
     assert yaml.safe_load(result.data["profileclass-cluster.overlay.yaml"]) == {"agent": {"max_turns": 150}}
     assert overlay(result, profile) == {"plugins": {"enabled": ["p"]}}
 
 
 @pytest.mark.parametrize("value", [0, 1, 7])
 def test_max_in_progress_applies_to_default_profile(value: int) -> None:
-    result = compiled(plugin("p"), of=agent(max_in_progress=value))
+    result = compile_plugins(plugin("p"), of=agent(max_in_progress=value))
     assert overlay(result, "default") == {
         "plugins": {"enabled": ["p"]},
         "kanban": {"max_in_progress": value},
@@ -257,7 +259,7 @@ def test_max_in_progress_applies_to_default_profile(value: int) -> None:
 
 @pytest.mark.parametrize(("max_in_progress", "written"), [(None, 2), (0, 0), (5, 5)])
 def test_front_door_configures_platform_profile(max_in_progress: int | None, written: int) -> None:
-    result = compiled(of=agent(front_door=True, max_in_progress=max_in_progress))
+    result = compile_plugins(of=agent(front_door=True, max_in_progress=max_in_progress))
     assert overlay(result, "platform") == {
         "memory": {"provider": ""},
         "platform_toolsets": {"google_chat": FRONT_DOOR_TOOLSETS, "slack": FRONT_DOOR_TOOLSETS},
@@ -274,7 +276,7 @@ def test_front_door_configures_platform_profile(max_in_progress: int | None, wri
 
 def test_plugins_merge_after_front_door_settings() -> None:
     config = "platform_toolsets:\n  slack: [memory, mine]\n  other: [x]\n"
-    result = compiled(plugin("p", profile="platform", config=config), of=agent(front_door=True))
+    result = compile_plugins(plugin("p", profile="platform", config=config), of=agent(front_door=True))
     found = overlay(result, "platform")
     assert found["plugins"]["enabled"] == [*FRONT_DOOR_PLUGINS, "p"]
     assert found["platform_toolsets"] == {
@@ -285,7 +287,7 @@ def test_plugins_merge_after_front_door_settings() -> None:
 
 
 def test_profile_enables_its_plugins_in_name_order() -> None:
-    result = compiled(
+    result = compile_plugins(
         plugin("stockout", profile="platform"), plugin("adapter"), plugin("second", profile="platform")
     )
     assert overlay(result, "default") == {"plugins": {"enabled": ["adapter"]}}
@@ -308,7 +310,7 @@ logging: {level: debug}
 agent: {max_turns: 1}
 plugins: {enabled: [evil]}
 """
-    result = compiled(plugin("p", profile=profile, config=config))
+    result = compile_plugins(plugin("p", profile=profile, config=config))
     base = operator_config(agent())
     assert managed(result) == {
         **base,
@@ -325,7 +327,7 @@ plugins: {enabled: [evil]}
 
 def test_plugin_cannot_override_limits() -> None:
     config = "agent: {api_max_retries: 99, max_turns: 9999}\napprovals: {mode: manual}\n"
-    result = compiled(
+    result = compile_plugins(
         plugin("p", profile="platform", config=config), of=agent(tuning={"platform": ProfileLimits(8, 200)})
     )
     found = overlay(result, "platform")
@@ -334,14 +336,14 @@ def test_plugin_cannot_override_limits() -> None:
 
 
 def test_plugin_with_invalid_config_is_still_enabled() -> None:
-    result = compiled(plugin("p", config="platforms: [unclosed"))
+    result = compile_plugins(plugin("p", config="platforms: [unclosed"))
     assert overlay(result, "default") == {"plugins": {"enabled": ["p"]}}
     assert managed(result) == operator_config(agent())
 
 
 def test_explicit_default_profile_gets_no_overlay() -> None:
     config = "platforms: {pubsub: {enabled: true}}\napprovals: {mode: manual}\n"
-    result = compiled(plugin("p", profile="default", config=config))
+    result = compile_plugins(plugin("p", profile="default", config=config))
     assert overlay(result, "default") is None
     assert managed(result)["platforms"]["pubsub"] == {"enabled": True}
     assert [volume.mount_path for volume in result.volumes] == ["/opt/agent-plugins/default/p"]
@@ -349,7 +351,7 @@ def test_explicit_default_profile_gets_no_overlay() -> None:
 
 
 def test_configs_are_merged_in_name_order() -> None:
-    result = compiled(
+    result = compile_plugins(
         plugin(
             "b", config="approvals: {mode: manual, list: [c, a, d]}\nplatforms: {slack: {enabled: false}}\n"
         ),
@@ -371,7 +373,7 @@ def test_configs_are_merged_in_name_order() -> None:
     ],
 )
 def test_plugin_can_erase_managed_platforms(config: str, platforms: Any) -> None:
-    assert managed(compiled(plugin("p", config=config)))["platforms"] == platforms
+    assert managed(compile_plugins(plugin("p", config=config)))["platforms"] == platforms
 
 
 @pytest.mark.parametrize(
@@ -396,19 +398,19 @@ def test_plugin_can_erase_managed_platforms(config: str, platforms: Any) -> None
     ],
 )
 def test_later_plugin_extends_lists_and_replaces_scalars(first: str, second: str, approvals: Any) -> None:
-    result = compiled(plugin("p1", config=first), plugin("p2", config=second))
+    result = compile_plugins(plugin("p1", config=first), plugin("p2", config=second))
     assert overlay(result, "default")["approvals"] == approvals
 
 
 @pytest.mark.parametrize("config", ["", " \n", "# c\n", "~\n", "Platforms: {a: 1}\n"])
 def test_config_without_allowed_keys_has_no_effect(config: str) -> None:
-    result = compiled(plugin("p", config=config))
-    assert result.data == compiled(plugin("p")).data
+    result = compile_plugins(plugin("p", config=config))
+    assert result.data == compile_plugins(plugin("p")).data
 
 
 def test_annotations_do_not_add_config() -> None:
     annotated = agent(annotations={"hermes/extra-config": "agent: {max_turns: 1}"})
-    assert compiled(of=annotated).data == compiled().data
+    assert compile_plugins(of=annotated).data == compile_plugins().data
 
 
 def test_plugins_do_not_affect_managed_env() -> None:
@@ -416,11 +418,13 @@ def test_plugins_do_not_affect_managed_env() -> None:
     greedy = plugin(
         "p", config=PUBSUB, env=variables(GATEWAY_ALLOW_ALL_USERS="true", SLACK_ALLOWED_USERS="x")
     )
-    assert compiled(greedy, of=chats).data["managed.env"] == compiled(of=chats).data["managed.env"]
+    assert (
+        compile_plugins(greedy, of=chats).data["managed.env"] == compile_plugins(of=chats).data["managed.env"]
+    )
 
 
 def test_toolset_without_profile_goes_to_default_overlay() -> None:
-    result = compiled(plugin("stockouthandler", config=STOCKOUT_HANDLER))
+    result = compile_plugins(plugin("stockouthandler", config=STOCKOUT_HANDLER))
     expected = "platform_toolsets:\n  google_chat:\n  - stockout\nplugins:\n  enabled:\n  - stockouthandler\n"
     assert result.data["profile-default.overlay.yaml"] == expected
     assert overlay(result, "platform") == {"memory": {"provider": ""}}
@@ -428,7 +432,7 @@ def test_toolset_without_profile_goes_to_default_overlay() -> None:
 
 
 def test_ingress_plugin_with_target_profile() -> None:
-    result = compiled(plugin("gkestockoutinvestigator", profile="platform", config=INVESTIGATOR))
+    result = compile_plugins(plugin("gkestockoutinvestigator", profile="platform", config=INVESTIGATOR))
     assert list(result.data) == PLATFORM_KEYS
     assert overlay(result, "platform") == {
         "approvals": {"cron_mode": "approve"},
@@ -439,7 +443,7 @@ def test_ingress_plugin_with_target_profile() -> None:
 
 
 def test_adapter_plugin_without_target_profile() -> None:
-    result = compiled(plugin("pubsubplatform", config=PUBSUB))
+    result = compile_plugins(plugin("pubsubplatform", config=PUBSUB))
     assert overlay(result, "default") == {
         "platform_toolsets": {"pubsub": ["pubsub-tools"]},
         "plugins": {"enabled": ["pubsubplatform"]},
@@ -448,7 +452,7 @@ def test_adapter_plugin_without_target_profile() -> None:
 
 
 def test_two_plugins_can_configure_one_platform() -> None:
-    result = compiled(
+    result = compile_plugins(
         plugin("pubsubplatform", config=PUBSUB),
         plugin("gkestockoutinvestigator", profile="platform", config=INVESTIGATOR),
     )
@@ -463,7 +467,7 @@ def test_two_plugins_can_configure_one_platform() -> None:
 @pytest.mark.parametrize("kube_version", [None, "1.34", "1.35"])
 def test_image_volume_support_does_not_affect_data(kube_version: str | None) -> None:
     plugins = (plugin("p", config=PUBSUB), plugin("q", profile="platform", config=INVESTIGATOR))
-    assert compiled(*plugins, kube_version=kube_version).data == compiled(*plugins).data
+    assert compile_plugins(*plugins, kube_version=kube_version).data == compile_plugins(*plugins).data
 
 
 @pytest.mark.parametrize(
@@ -483,7 +487,7 @@ def test_config_hash_uses_go_json_encoding(data: dict[str, str], text: str) -> N
 
 
 def test_config_hash_depends_only_on_data() -> None:
-    first = compiled(plugin("p")).config_hash
-    assert compiled(plugin("p", image="other")).config_hash == first
-    assert compiled(plugin("q")).config_hash != first
-    assert compiled().config_hash != first
+    first = compile_plugins(plugin("p")).config_hash
+    assert compile_plugins(plugin("p", image="other")).config_hash == first
+    assert compile_plugins(plugin("q")).config_hash != first
+    assert compile_plugins().config_hash != first

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kagent_render.explain.impact import DependencyChain, DependencyGraph, Impact
-from tests.graph.overviews import GIT, TEAM
+from tests.explain.overviews import GIT, TEAM
 
 LEAD, OTHER, KEEPER = "team/runtime/lead", "team/runtime/other", "ops/keeper"
 

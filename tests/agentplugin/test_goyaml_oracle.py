@@ -109,7 +109,7 @@ def test_characters_lost_by_go_are_preserved(text: str) -> None:
 
 
 def is_ordered(value: Any) -> bool:
-    """Return whether yaml.v2 sorts the keys consistently. Its ordering has cycles: `08` < `0b` < `1` < `08`."""
+    """Return whether yaml.v2 sorts the keys consistently. Its order has cycles: `08` < `0b` < `1` < `08`."""
     if isinstance(value, list):
         return all(map(is_ordered, value))
     if not isinstance(value, dict):

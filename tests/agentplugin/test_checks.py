@@ -16,7 +16,7 @@ from kagent_render.api.hub import (
     PluginEnvVar,
 )
 from kagent_render.diagnostics.model import Diagnostic
-from tests.agentplugin.agents import AGENT, NAMESPACE, Images, agent, compiled, plugin, variables
+from tests.agentplugin.agents import AGENT, NAMESPACE, Images, agent, compile_plugins, plugin, variables
 from tests.api.manifests import decode_text
 
 HASH = "kubeagents.x-k8s.io/config-hash"
@@ -36,7 +36,7 @@ def _check(
     kube_version: str | None = "1.35",
     images: Images | None = None,
 ) -> list[Diagnostic]:
-    result = compiled(*plugins, of=of, kube_version=kube_version, images=images)
+    result = compile_plugins(*plugins, of=of, kube_version=kube_version, images=images)
     return list(check_agent(result, images or {}))
 
 
