@@ -81,7 +81,10 @@ ENV = "has `requires_env` with an entry that is neither a name nor a mapping wit
         (b"requires_plugins: [a, 'the secret']", HermesManifest("", "", ("a",)), PLUGINS),
         (b"requires_env: [A, {id: B}]", HermesManifest("", "", (), ("A",)), ENV),
         (b"requires_env: [A, null]", HermesManifest("", "", (), ("A",)), ENV),
-        (b"requires_env: A", NAMELESS, "has `requires_env` set to something other than a list of at most 100 entries"),
+        (
+            b"requires_env: A", NAMELESS,
+            "has `requires_env` set to something other than a list of at most 100 entries"
+        ),
         (
             b"requires_env: {name: A}", NAMELESS,
             "has `requires_env` set to something other than a list of at most 100 entries"

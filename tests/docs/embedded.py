@@ -1,4 +1,4 @@
-"""Files of the repository that a page shows whole; run as a module, it writes them to the pages."""
+"""Find example files that the docs quote in full. Run this module to update the quoted copies."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from collections.abc import Iterator
 from tests.docs.markdown import Block, code_blocks, read_page
 from tests.support import REPOSITORY
 
-PAGES = ("docs/lock.md", "docs/agentplugins.md", "docs/argocd.md", "docs/flux.md")
+PAGES = sorted(path.relative_to(REPOSITORY).as_posix() for path in (REPOSITORY / "docs").rglob("*.md"))
 _EXAMPLES = "examples/"
 
 
 def embedded() -> Iterator[tuple[str, Block]]:
-    """Each page with a block that names a file of the repository's examples."""
+    """Yield (page, block) for each code block that names a file under `examples/`."""
     for name in PAGES:
         yield from (
             (name, block) for block in code_blocks(read_page(name)) if block.path.startswith(_EXAMPLES)
@@ -20,7 +20,7 @@ def embedded() -> Iterator[tuple[str, Block]]:
 
 
 def record() -> None:
-    """Write each file as it is to the page that shows it."""
+    """Replace each quoted copy with the file's current contents."""
     for name, block in embedded():
         fence = f"```{block.language} {block.path}\n"
         text = read_page(name).replace(f"{fence}{block.text}```\n", f"{fence}{read_page(block.path)}```\n")

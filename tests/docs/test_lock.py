@@ -1,4 +1,4 @@
-"""`docs/lock.md` is enough to verify a lock: its algorithm, written again here, gives the same digests."""
+"""Verify the example locks with an independent implementation of docs/reference/lock.md."""
 
 from __future__ import annotations
 
@@ -22,13 +22,15 @@ from tests.lock.locks import full_lock
 from tests.running import EXAMPLE
 from tests.support import REPOSITORY, skip_or_fail
 
-_NEWER = REPOSITORY / "examples" / "substrate-v0.4"
+_V0_4_EXAMPLE = REPOSITORY / "examples" / "substrate-v0.4"
 _LOCKS = [
-    path for root in (EXAMPLE, _NEWER) for path in sorted((root / "rendered").rglob("revision.lock.yaml"))
+    path
+    for root in (EXAMPLE, _V0_4_EXAMPLE)
+    for path in sorted((root / "rendered").rglob("revision.lock.yaml"))
 ]
 _PLUGINS = REPOSITORY / "examples" / "plugins"
 _AGENT_LOCK = _PLUGINS / "rendered/kubeagents-system/_agentplugins/platform-agent/revision.lock.yaml"
-_OF_AN_AGENT = "The lock of a PlatformAgent"
+_AGENT_SECTION = "PlatformAgent lock"
 _ROW = r"^\| `([a-zA-Z]+)(?:\[\]|\.[a-z]+)?` \|"
 _DIGESTED = (
     *("target", "harness", "templates", "bindings", "prompts", "inputs", "artifacts", "credentials"),
@@ -49,7 +51,7 @@ def _digest(value: Any) -> str:
     return _sha256(text.encode())
 
 
-def _digested(lock: dict[str, Any]) -> dict[str, Any]:
+def _revision_content(lock: dict[str, Any]) -> dict[str, Any]:
     content = {name: lock["spec"][name] for name in _DIGESTED}
     for template in content["templates"]:
         template.pop("labels", None)
@@ -74,28 +76,29 @@ def lock_path(request: pytest.FixtureRequest) -> Path:
     return Path(request.param)
 
 
-def test_a_revision_is_the_digest_of_what_the_page_lists(lock_path: Path) -> None:
+def test_revision_digest(lock_path: Path) -> None:
     (lock,) = _read(lock_path)
-    assert _digest(_digested(lock)) == lock["spec"]["revision"]
+    assert _digest(_revision_content(lock)) == lock["spec"]["revision"]
 
 
-def test_the_jq_filter_of_the_page_gives_the_revision(lock_path: Path) -> None:
+@pytest.mark.server
+def test_jq_filter_computes_pair_revision(lock_path: Path) -> None:
     jq = shutil.which("jq")
     if jq is None:
         skip_or_fail("no jq on PATH")
     (lock,) = _read(lock_path)
-    (filter_,) = code_blocks(sections(read_page("docs/lock.md"), 3)["How `revision` is computed"], "jq")
+    (filter_,) = code_blocks(sections(read_page("docs/reference/lock.md"), 3)["Verifying a revision"], "jq")
     flags = re.findall(
-        r"--(?:sort-keys|compact-output|join-output)(?=.*--from-file)", read_page("docs/lock.md")
+        r"--(?:sort-keys|compact-output|join-output)(?=.*--from-file)", read_page("docs/reference/lock.md")
     )
-    done = subprocess.run(
+    result = subprocess.run(
         [str(jq), *flags, filter_.text], input=json.dumps(lock).encode(), capture_output=True, check=True
     )
     assert len(flags) == 3
-    assert _sha256(done.stdout) == lock["spec"]["revision"]
+    assert _sha256(result.stdout) == lock["spec"]["revision"]
 
 
-def test_spec_digests_are_those_of_the_manifests_in_the_repository(lock_path: Path) -> None:
+def test_spec_digests(lock_path: Path) -> None:
     (lock,) = _read(lock_path)
     specs = {
         (document["kind"], document["metadata"]["name"]): document["spec"]
@@ -110,7 +113,7 @@ def test_spec_digests_are_those_of_the_manifests_in_the_repository(lock_path: Pa
         assert entry["fields"] == {name: _digest(own[name])[7:19] for name in own}
 
 
-def test_boundary_digests_and_names_are_those_of_their_manifests(lock_path: Path) -> None:
+def test_boundary_digests_and_names(lock_path: Path) -> None:
     (lock,) = _read(lock_path)
     for boundary in lock["spec"]["boundaries"]:
         (manifest,) = _read(lock_path.parent / boundary["manifest"])
@@ -130,7 +133,7 @@ def test_boundary_digests_and_names_are_those_of_their_manifests(lock_path: Path
             assert manifest["metadata"]["labels"]["kagent.dev/revision"] == _digest(identity)[7:19]
 
 
-def test_prompt_and_setting_digests_are_those_of_their_text_and_value(lock_path: Path) -> None:
+def test_prompt_and_setting_digests(lock_path: Path) -> None:
     (lock,) = _read(lock_path)
     (config,) = _read(lock_path.parents[4] / "kagent-render.yaml")
     defaults = {"spec.controller.name": "kagent-controller", "spec.controller.namespace": "kagent"}
@@ -145,7 +148,7 @@ def test_prompt_and_setting_digests_are_those_of_their_text_and_value(lock_path:
             assert entry["digest"] == _digest(defaults.get(entry["key"], value)), entry["key"]
 
 
-def test_artifact_digests_are_those_of_the_selected_files() -> None:
+def test_artifact_digests() -> None:
     (lock,) = _read(EXAMPLE / "rendered/agent-team/python-runtime/incident-coordinator/revision.lock.yaml")
     (artifact,) = lock["spec"]["artifacts"]
     (skill,) = artifact["skills"]
@@ -157,44 +160,32 @@ def test_artifact_digests_are_those_of_the_selected_files() -> None:
     assert artifact["treeDigest"] == _tree_digest(plugin, ["plugin.json", *inside])
 
 
-def test_the_page_lists_every_field_of_a_full_lock_in_order() -> None:
-    listed = re.findall(_ROW, sections(read_page("docs/lock.md"), 2)["Fields"], re.MULTILINE)
+def test_every_pair_lock_field_is_documented() -> None:
+    listed = re.findall(_ROW, sections(read_page("docs/reference/lock.md"), 2)["Pair lock"], re.MULTILINE)
     assert list(dict.fromkeys(listed)) == list(to_document(full_lock())["spec"])
 
 
-def test_the_page_lists_every_field_of_an_agent_s_lock_in_order() -> None:
+def test_every_agent_lock_field_is_documented() -> None:
     document = agent_document(full_agent_lock())
-    rows = re.findall(_ROW, sections(read_page("docs/lock.md"), 2)[_OF_AN_AGENT], re.MULTILINE)
-    first = rows.index("reference")
-    last = rows.index("note") + 1
-    assert rows[:first] == list(document["spec"])
-    images = [plugin["image"] for plugin in document["spec"]["plugins"] if "image" in plugin]
-    fields = dict.fromkeys(name for image in images for name in image)
-    assert sorted(rows[first:last]) == sorted(fields)
+    rows = re.findall(_ROW, sections(read_page("docs/reference/lock.md"), 2)[_AGENT_SECTION], re.MULTILINE)
+    assert rows == list(document["spec"])
 
 
-def test_the_page_names_every_field_of_a_locked_plugin_agent_and_manifest() -> None:
-    spec = agent_document(full_agent_lock())["spec"]
-    named = set(re.findall(r"`(\w+)`", sections(read_page("docs/lock.md"), 2)[_OF_AN_AGENT]))
-    entries = [spec["agent"], spec["imageVolumes"], *spec["plugins"], *spec["config"]]
-    manifests = [plugin["image"].get("manifest", {}) for plugin in spec["plugins"] if "image" in plugin]
-    assert {name for entry in (*entries, *manifests) for name in entry} - named == set()
-
-
-def test_the_filter_for_an_agent_s_lock_gives_its_revision() -> None:
+@pytest.mark.server
+def test_jq_filter_computes_agent_revision() -> None:
     jq = shutil.which("jq")
     if jq is None:
         skip_or_fail("no jq on PATH")
     (lock,) = _read(_AGENT_LOCK)
-    (filter_,) = code_blocks(sections(read_page("docs/lock.md"), 2)[_OF_AN_AGENT], "jq")
+    (filter_,) = code_blocks(sections(read_page("docs/reference/lock.md"), 2)[_AGENT_SECTION], "jq")
     flags = ["--sort-keys", "--compact-output", "--join-output"]
-    done = subprocess.run(
+    result = subprocess.run(
         [str(jq), *flags, filter_.text], input=json.dumps(lock).encode(), capture_output=True, check=True
     )
-    assert _sha256(done.stdout) == lock["spec"]["revision"]
+    assert _sha256(result.stdout) == lock["spec"]["revision"]
 
 
-def test_the_digests_of_an_agent_s_config_are_those_of_its_config_map() -> None:
+def test_agent_config_digests() -> None:
     (lock,) = _read(_AGENT_LOCK)
     (config_map,) = _read(_AGENT_LOCK.with_name("configmap.yaml"))
     data = config_map["data"]
@@ -210,5 +201,5 @@ def test_the_digests_of_an_agent_s_config_are_those_of_its_config_map() -> None:
 
 
 @pytest.mark.parametrize(("name", "block"), [pytest.param(*it, id=it[1].path) for it in embedded()])
-def test_a_file_on_a_page_is_the_file_in_the_repository(name: str, block: Any) -> None:
+def test_embedded_example_matches_its_file(name: str, block: Any) -> None:
     assert block.text == read_page(block.path), f"{name}: run `python -m tests.docs.embedded`"

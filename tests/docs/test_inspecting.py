@@ -1,0 +1,28 @@
+"""Run the examples in docs/guides/inspecting.md."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from shutil import copytree
+
+from kagent_render.cli.graph import FORMATS
+from tests.docs.console import console_commands, matches_output, run_command
+from tests.docs.markdown import read_page
+from tests.running import EXAMPLE
+
+_PAGE = read_page("docs/guides/inspecting.md")
+
+
+def test_console_examples(tmp_path: Path) -> None:
+    copytree(EXAMPLE, tmp_path / "examples" / "incident")
+    steps = list(console_commands(_PAGE, "graph"))
+    assert steps
+    for command, expected in steps:
+        status, actual = run_command(command, tmp_path)
+        assert status == 0
+        assert matches_output(expected, actual), actual
+
+
+def test_every_format_is_documented() -> None:
+    assert tuple(re.findall(r"^\| `(\w+)` \|", _PAGE, re.MULTILINE)) == FORMATS
