@@ -1,14 +1,17 @@
-"""The page about instances says what the code says."""
+"""Check the tables in the instance API reference against the code."""
 
 from __future__ import annotations
 
 import re
 
+import grpc
+
+from kagent_apply.model.errors import Reason, StatusCode
 from kagent_apply.model.instance import Operation
 from kagent_apply.model.lifecycle import FAILURE_REASONS, START_STATES
 from tests.docs.markdown import read_page
 
-PAGE = "docs/instance-api.md"
+PAGE = "docs/reference/instance-api.md"
 
 
 def _row(first: str) -> list[str]:
@@ -16,13 +19,18 @@ def _row(first: str) -> list[str]:
     return str(line).split(" | ")
 
 
-def test_the_page_says_from_where_each_operation_begins() -> None:
+def test_operation_table() -> None:
     for operation, states in START_STATES.items():
         assert _row(operation.name)[0].split(", ") == [state.name for state in sorted(states)]
 
 
-def test_the_page_says_what_each_operation_fails_for() -> None:
+def test_failure_table() -> None:
     for reason in frozenset().union(*FAILURE_REASONS.values()):
         failing = [operation.name for operation in Operation if reason in FAILURE_REASONS[operation]]
-        told = _row(f"`{reason}`")[1]
-        assert told == ("every operation" if len(failing) == len(Operation) else ", ".join(failing))
+        assert _row(f"`{reason}`")[1] == ", ".join(failing)
+
+
+def test_error_table() -> None:
+    rows = re.findall(r"^\| `([A-Z_]+)` \| (.+?) \|", read_page(PAGE), re.MULTILINE)
+    assert set(StatusCode) <= {status for status, _ in rows} <= {code.name for code in grpc.StatusCode}
+    assert {reason for _, cell in rows for reason in re.findall(r"`([A-Z_]+)`", cell)} == set(Reason)

@@ -1,4 +1,4 @@
-"""A request and a reply for each call of kagent's services: the messages, the bytes, and what they say."""
+"""Hand-encoded request and response bytes for each RPC of kagent's services."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 from tests.target.wire import entry, inner, number, text
 
 Side = tuple[str, bytes, dict[str, Any]]
-"""A message, its bytes, and what they say."""
+"""A message's type name, its bytes and its expected JSON form."""
 
 ID = "1f0e4e12-93a7-4d5e-8a52-0c6c4f3f9b11"
 IDENTITY = text(1, "payments") + text(2, ID)
@@ -35,13 +35,13 @@ SHARE = (
     },
 )
 PAGE = inner(3, number(1, 20), text(2, "next"))
-PAGE_SAYS = {"page": {"limit": 20, "page_token": "next"}}
-MORE = inner(2, text(1, "next"))
-MORE_SAYS = {"page": {"next_page_token": "next"}}
+PAGE_JSON = {"page": {"limit": 20, "page_token": "next"}}
+NEXT_PAGE = inner(2, text(1, "next"))
+NEXT_PAGE_JSON = {"page": {"next_page_token": "next"}}
 
 
-def _instance(*fields: bytes, **says: Any) -> tuple[bytes, dict[str, Any]]:
-    return inner(1, text(1, ID), *fields), {"agent_instance": {"id": ID, **says}}
+def _instance(*fields: bytes, **expected: Any) -> tuple[bytes, dict[str, Any]]:
+    return inner(1, text(1, ID), *fields), {"agent_instance": {"id": ID, **expected}}
 
 
 def _state(state: str) -> str:
@@ -76,7 +76,7 @@ FAILED = _instance(
     state=_state("FAILED"),
     failure={"reason": "ActorMissing", "message": "it is gone"},
 )
-MADE = (
+CHECKPOINT_RESPONSE = (
     inner(
         1,
         *(text(1, ID), text(2, "payments"), text(3, "i"), text(4, "task")),
@@ -126,12 +126,12 @@ INSTANCES: dict[str, tuple[Side, Side]] = {
             + entry(2, "team", "a")
             + number(3, 1)
             + inner(4, number(1, 20), text(2, "next")),
-            {"namespace": "payments", "match_labels": {"team": "a"}, "all_creators": True, **PAGE_SAYS},
+            {"namespace": "payments", "match_labels": {"team": "a"}, "all_creators": True, **PAGE_JSON},
         ),
         (
             "ListAgentInstancesResponse",
-            inner(1, text(1, "a")) + inner(1, text(1, "b")) + MORE,
-            {"agent_instances": [{"id": "a"}, {"id": "b"}], **MORE_SAYS},
+            inner(1, text(1, "a")) + inner(1, text(1, "b")) + NEXT_PAGE,
+            {"agent_instances": [{"id": "a"}, {"id": "b"}], **NEXT_PAGE_JSON},
         ),
     ),
     "SuspendAgentInstance": (
@@ -163,11 +163,11 @@ INSTANCES: dict[str, tuple[Side, Side]] = {
         ("CreateAgentInstanceShareResponse", SHARE[0] + text(2, "once"), {**SHARE[1], "token": "once"}),
     ),
     "ListAgentInstanceShares": (
-        ("ListAgentInstanceSharesRequest", IDENTITY + PAGE, {**INSTANCE, **PAGE_SAYS}),
+        ("ListAgentInstanceSharesRequest", IDENTITY + PAGE, {**INSTANCE, **PAGE_JSON}),
         (
             "ListAgentInstanceSharesResponse",
-            SHARE[0] + MORE,
-            {"shares": [SHARE[1]["share"]], **MORE_SAYS},
+            SHARE[0] + NEXT_PAGE,
+            {"shares": [SHARE[1]["share"]], **NEXT_PAGE_JSON},
         ),
     ),
     "RevokeAgentInstanceShare": (
@@ -179,15 +179,19 @@ INSTANCES: dict[str, tuple[Side, Side]] = {
 CHECKPOINTS: dict[str, tuple[Side, Side]] = {
     "CreateCheckpoint": (
         ("CreateCheckpointRequest", IDENTITY + text(3, "once"), {**INSTANCE, "request_id": "once"}),
-        ("CreateCheckpointResponse", *MADE),
+        ("CreateCheckpointResponse", *CHECKPOINT_RESPONSE),
     ),
     "GetCheckpoint": (
         ("GetCheckpointRequest", IDENTITY, CHECKPOINT),
-        ("GetCheckpointResponse", *MADE),
+        ("GetCheckpointResponse", *CHECKPOINT_RESPONSE),
     ),
     "ListCheckpoints": (
-        ("ListCheckpointsRequest", IDENTITY + PAGE, {**INSTANCE, **PAGE_SAYS}),
-        ("ListCheckpointsResponse", MADE[0] + MORE, {"checkpoints": [MADE[1]["checkpoint"]], **MORE_SAYS}),
+        ("ListCheckpointsRequest", IDENTITY + PAGE, {**INSTANCE, **PAGE_JSON}),
+        (
+            "ListCheckpointsResponse",
+            CHECKPOINT_RESPONSE[0] + NEXT_PAGE,
+            {"checkpoints": [CHECKPOINT_RESPONSE[1]["checkpoint"]], **NEXT_PAGE_JSON},
+        ),
     ),
     "DeleteCheckpoint": (
         ("DeleteCheckpointRequest", IDENTITY, CHECKPOINT),

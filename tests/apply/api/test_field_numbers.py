@@ -1,4 +1,4 @@
-"""Each field and enum value has the number that facts 8.1 give it."""
+"""Test that field and enum numbers match kagent's API of August 2026."""
 
 from __future__ import annotations
 
@@ -76,18 +76,18 @@ FOUND = {
 
 
 @pytest.mark.parametrize(("file", "message", "fields"), FIELDS)
-def test_a_message_has_these_numbers_and_no_others(file: Any, message: str, fields: str) -> None:
+def test_field_numbers(file: Any, message: str, fields: str) -> None:
     descriptor = file.message_types_by_name[message]
     assert " ".join(f"{field.name}={field.number}" for field in descriptor.fields) == fields
 
 
 @pytest.mark.parametrize(("module", "table"), TABLES, ids=["common", "instances", "checkpoints"])
-def test_every_message_is_in_the_table(module: Any, table: dict[str, str]) -> None:
+def test_table_covers_every_message(module: Any, table: dict[str, str]) -> None:
     assert set(module.DESCRIPTOR.message_types_by_name) == set(table)
 
 
 @pytest.mark.parametrize("enum", sorted(FOUND))
-def test_the_values_of_an_enum_count_from_zero(enum: str) -> None:
+def test_enum_numbers(enum: str) -> None:
     prefix = "".join(f"_{letter}" if letter.isupper() else letter.upper() for letter in enum)[1:]
     expected = [(f"{prefix}_{name}", number) for number, name in enumerate(ENUMS[enum].split())]
     assert [(value.name, value.number) for value in FOUND[enum].values] == expected
@@ -101,7 +101,7 @@ RESERVED = {
 
 
 @pytest.mark.parametrize("message", RESERVED)
-def test_what_later_versions_added_is_reserved(message: str) -> None:
+def test_later_fields_are_reserved(message: str) -> None:
     proto = DescriptorProto()
     agent_instances_pb2.DESCRIPTOR.message_types_by_name[message].CopyToProto(proto)
     assert sorted(proto.reserved_name) == RESERVED[message]

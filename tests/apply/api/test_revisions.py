@@ -1,4 +1,4 @@
-"""The messages of RevisionService, by their numbers: clients that exist go on understanding them."""
+"""Pin the wire format of RevisionService, so that existing clients keep working."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ FIELDS = {
 
 
 @pytest.mark.parametrize("message", FIELDS)
-def test_a_message_has_these_numbers_and_no_others(message: str) -> None:
+def test_field_numbers(message: str) -> None:
     found = revisions_pb2.DESCRIPTOR.message_types_by_name[message].fields
     assert " ".join(f"{field.name}={field.number}" for field in found) == FIELDS[message]
 
 
-def test_the_service_has_these_calls() -> None:
+def test_service_methods() -> None:
     assert set(revisions_pb2.DESCRIPTOR.message_types_by_name) == set(FIELDS)
     service = revisions_pb2.DESCRIPTOR.services_by_name["RevisionService"]
     assert service.full_name == "kagent.gitops.v1alpha1.RevisionService"

@@ -1,4 +1,4 @@
-"""Bytes of one request and one reply per call, written by hand, mean what kagent means by them."""
+"""Compare the generated messages with hand-encoded bytes."""
 
 from __future__ import annotations
 
@@ -25,15 +25,15 @@ SIDES = [
 
 
 @pytest.mark.parametrize(("file", "side"), SIDES)
-def test_a_message_is_read_and_written_as_kagent_does(file: Any, side: Side) -> None:
-    name, data, says = side
+def test_message_round_trip(file: Any, side: Side) -> None:
+    name, data, expected = side
     message = GetMessageClass(file.message_types_by_name[name]).FromString(data)
-    assert MessageToDict(message, preserving_proto_field_name=True) == says
+    assert MessageToDict(message, preserving_proto_field_name=True) == expected
     assert message.SerializeToString(deterministic=True) == data
 
 
 @pytest.mark.parametrize("service", SERVICES)
-def test_a_service_has_these_calls_and_no_others(service: str) -> None:
+def test_service_methods(service: str) -> None:
     file, calls = SERVICES[service]
     descriptor = file.services_by_name[service]
     assert descriptor.full_name == f"kagent.api.v1alpha1.{service}"
@@ -42,7 +42,7 @@ def test_a_service_has_these_calls_and_no_others(service: str) -> None:
     assert not any(call.client_streaming or call.server_streaming for call in descriptor.methods)
 
 
-def test_what_later_clients_send_is_kept_and_seen() -> None:
+def test_unknown_fields_are_preserved() -> None:
     sent = text(1, "payments") + text(5, "triage")
     request = agent_instances_pb2.ListAgentInstancesRequest.FromString(sent)
     assert request.SerializeToString() == sent

@@ -1,4 +1,4 @@
-"""Files of an operator, and a clock that stands until it is told."""
+"""Helpers for tests of reloadable configuration files."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _LATER = itertools.count(1)
 
 @dataclass
 class Hand:
-    """A clock that a test moves."""
+    """A clock that tests advance by changing `now`."""
 
     now: float = 1000.0
 
@@ -22,7 +22,7 @@ class Hand:
 
 @dataclass
 class Heard:
-    """What an operator was told."""
+    """A warning callback that records its messages."""
 
     lines: list[str] = field(default_factory=list)
 
@@ -31,7 +31,7 @@ class Heard:
 
 
 def put(path: Path, text: str, mode: int = 0o600) -> Path:
-    """Put a file in the place of what is there, so that it never looks the same as before."""
+    """Replace a file atomically and give it a unique modification time."""
     partial = path.with_suffix(f".{next(_LATER)}")
     partial.write_text(text)
     partial.chmod(mode)

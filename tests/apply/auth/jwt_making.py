@@ -1,4 +1,4 @@
-"""Keys, key sets and tokens of an issuer, good ones and bad ones."""
+"""Build signing keys, key sets and JWTs for tests."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _CURVES: dict[str, Callable[[], ec.EllipticCurve]] = {
 
 
 def private_key(algorithm: str, number: int = 0, bits: int = 2048) -> Any:
-    """A private key for an algorithm; `number` tells several apart."""
+    """Return a cached private key. Each `number` gives a different key."""
     return _private_key(algorithm, number, bits)
 
 
@@ -40,43 +40,43 @@ def _private_key(algorithm: str, number: int, bits: int) -> Any:
 
 
 def jwk(
-    algorithm: str, kid: str | None = "k1", number: int = 0, bits: int = 2048, **given: Any
+    algorithm: str, kid: str | None = "k1", number: int = 0, bits: int = 2048, **overrides: Any
 ) -> dict[str, Any]:
-    """The public key as a member of a key set, with `given` in it."""
+    """Return a public JWK, with any extra fields."""
     maker = get_default_algorithms()[algorithm]
     member = dict(maker.to_jwk(private_key(algorithm, number, bits).public_key(), as_dict=True))
     member.pop("key_ops", None)
     named = {} if kid is None else {"kid": kid}
-    return {**member, **named, **given}
+    return {**member, **named, **overrides}
 
 
 def private_jwk(algorithm: str, kid: str) -> dict[str, Any]:
-    """The private key, which nobody should publish."""
+    """Return a JWK that includes the private key."""
     maker = get_default_algorithms()[algorithm]
     member = dict(maker.to_jwk(private_key(algorithm), as_dict=True))
     return {**member, "kid": kid, "key_ops": ["verify"]}
 
 
 def key_set(*members: Any) -> bytes:
-    """A JSON Web Key Set."""
+    """Encode a JSON Web Key Set."""
     return json.dumps({"keys": list(members)}).encode()
 
 
-def claims(**given: Any) -> dict[str, Any]:
-    """Good claims, but for what is `given`; those that are None are left out."""
-    values = {"iss": ISSUER, "aud": AUDIENCE, "sub": "alice", "exp": NOW + 600, "iat": NOW, **given}
+def claims(**overrides: Any) -> dict[str, Any]:
+    """Return claims that are valid at `NOW`. Override a claim with None to omit it."""
+    values = {"iss": ISSUER, "aud": AUDIENCE, "sub": "alice", "exp": NOW + 600, "iat": NOW, **overrides}
     return {name: value for name, value in values.items() if value is not None}
 
 
-def current(issuer: str, **given: Any) -> dict[str, Any]:
-    """Good claims of an issuer by the real clock."""
-    return claims(**{"iss": issuer, "exp": time.time() + 600, "iat": time.time(), **given})
+def current(issuer: str, **overrides: Any) -> dict[str, Any]:
+    """Return claims that are valid at the real current time."""
+    return claims(**{"iss": issuer, "exp": time.time() + 600, "iat": time.time(), **overrides})
 
 
 def signed(
     content: dict[str, Any], algorithm: str = "RS256", kid: str | None = "k1", number: int = 0, **header: Any
 ) -> str:
-    """A token; `header` is added to its header."""
+    """Sign a token, with any extra header fields."""
     named = {} if kid is None else {"kid": kid}
     return jwt.encode(
         content, private_key(algorithm, number), algorithm=algorithm, headers={**named, **header}
@@ -84,12 +84,12 @@ def signed(
 
 
 def public_pem(algorithm: str = "RS256") -> bytes:
-    """The public key as anybody has it."""
+    """Return the public key in PEM format."""
     public: rsa.RSAPublicKey = private_key(algorithm).public_key()
     return public.public_bytes(serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo)
 
 
 def assembled(header: dict[str, Any], content: Any, signature: bytes = b"") -> str:
-    """A token out of any parts."""
+    """Encode a token from arbitrary parts without signing it."""
     parts = (json.dumps(header).encode(), json.dumps(content).encode(), signature)
     return ".".join(base64.urlsafe_b64encode(part).rstrip(b"=").decode() for part in parts)

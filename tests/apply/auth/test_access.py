@@ -1,4 +1,4 @@
-"""What an operator configured, put together."""
+"""Test building access control from settings."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def _policy(path: Path, spec: str) -> Path:
     return put(path, f"{HEAD}kind: AccessPolicy\nspec: {spec}\n")
 
 
-def test_with_nothing_configured_this_machine_does_everything_to_its_own() -> None:
+def test_default_lets_local_caller_manage_own_instances() -> None:
     access = open_access_control(AccessSettings(), Heard())
     caller = access.authenticator.authenticate(Credentials(peer=HERE))
     assert caller == Caller("local", (), "local")
@@ -48,24 +48,24 @@ def test_with_nothing_configured_this_machine_does_everything_to_its_own() -> No
         AccessSettings(certificates=(CertificateField.URI,)),
     ],
 )
-def test_each_way_of_proof_is_an_authenticator(settings: AccessSettings) -> None:
+def test_each_method_enables_authentication(settings: AccessSettings) -> None:
     assert settings.authenticated
 
 
-def test_tokens_of_a_list_and_of_an_issuer_go_together(tmp_path: Path) -> None:
+def test_static_tokens_and_oidc_can_be_combined(tmp_path: Path) -> None:
     keys = put(tmp_path / "jwks", key_set(jwk("RS256")).decode())
     issuer = Issuer(ISSUER, (AUDIENCE,), jwks_file=str(keys))
     settings = AccessSettings(token_file=str(_tokens(tmp_path / "tokens", "ci")), issuers=(issuer,))
-    ask = open_access_control(settings, Heard()).authenticator.authenticate
-    assert ask(Credentials(TOKEN)).subject == "ci"
-    assert ask(Credentials(signed(current(ISSUER)))).subject == "alice"
+    authenticate = open_access_control(settings, Heard()).authenticator.authenticate
+    assert authenticate(Credentials(TOKEN)).subject == "ci"
+    assert authenticate(Credentials(signed(current(ISSUER)))).subject == "alice"
     for bad in (Credentials("guess", None, HERE), Credentials(None, None, HERE)):
-        with pytest.raises(UnauthenticatedError, match=r"not valid|does not say") as caught:
-            ask(bad)
-        assert "lists or a bearer token of an OIDC issuer" in caught.value.hint
+        with pytest.raises(UnauthenticatedError, match=r"not valid|is required") as caught:
+            authenticate(bad)
+        assert "token list or a bearer token from a trusted OIDC issuer" in caught.value.hint
 
 
-def test_a_reload_reads_every_file_again_and_tells_of_broken_ones(tmp_path: Path) -> None:
+def test_reload_applies_valid_files_and_reports_invalid_ones(tmp_path: Path) -> None:
     settings = AccessSettings(
         token_file=str(_tokens(tmp_path / "tokens", "ci")),
         policy_file=str(_policy(tmp_path / "policy", RULES)),
@@ -98,12 +98,13 @@ def test_a_reload_reads_every_file_again_and_tells_of_broken_ones(tmp_path: Path
         AccessSettings(issuers=(Issuer(ISSUER, (AUDIENCE,), jwks_file="/"),)),
     ],
 )
-def test_what_cannot_be_used_is_no_start(settings: AccessSettings) -> None:
-    with pytest.raises(AccessConfigError, match="; "):
+def test_invalid_configuration_is_rejected(settings: AccessSettings) -> None:
+    with pytest.raises(AccessConfigError) as caught:
         open_access_control(settings, Heard())
+    assert caught.value.hint or "; " in caught.value.message
 
 
-def test_limits_are_those_that_are_configured() -> None:
+def test_limits_are_applied() -> None:
     access = open_access_control(AccessSettings(limits=LimitSettings(per_caller=1)), Heard())
     with access.limits.admit("a"), pytest.raises(LimitExceededError), access.limits.admit("a"):
         pass

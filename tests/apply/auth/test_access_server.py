@@ -1,4 +1,4 @@
-"""Callers of a real gRPC server: certificates, tokens and this machine."""
+"""Test authentication over real gRPC and TLS connections."""
 
 from __future__ import annotations
 
@@ -24,7 +24,6 @@ from kagent_apply.auth.authn import CertificateField, read_credentials
 from kagent_apply.auth.model import UnauthenticatedError
 from tests.apply.auth.files import Heard, put
 
-pytestmark = pytest.mark.server
 
 BOTH = (CertificateField.URI, CertificateField.COMMON_NAME)
 TOKEN = "0123456789abcdef0123456789abcdef"
@@ -51,7 +50,7 @@ def authority() -> trustme.CA:
 
 
 def _identity(authority: trustme.CA, common_name: str | None, *uris: str, years: int = 1) -> Identity:
-    """A certificate as an authority of SPIFFE gives it, which trustme does not."""
+    """Issue a SPIFFE-style certificate. trustme cannot add URI SANs."""
     ca = x509.load_pem_x509_certificate(authority.cert_pem.bytes())
     signer = serialization.load_pem_private_key(authority.private_key_pem.bytes(), None)
     assert isinstance(signer, ec.EllipticCurvePrivateKey)
@@ -81,15 +80,15 @@ def _identity(authority: trustme.CA, common_name: str | None, *uris: str, years:
 
 
 class WhoAmI(grpc.GenericRpcHandler):  # type: ignore[misc]
-    """Answers every call with its caller, or says why there is none."""
+    """Responds to every RPC with the caller's identity or an authentication error."""
 
     def __init__(self, access: AccessControl) -> None:
         self._access = access
 
     def service(self, handler_call_details: grpc.HandlerCallDetails) -> grpc.RpcMethodHandler | None:
-        return grpc.unary_unary_rpc_method_handler(self._answer)
+        return grpc.unary_unary_rpc_method_handler(self._handle)
 
-    def _answer(self, request: bytes, context: grpc.ServicerContext) -> bytes:
+    def _handle(self, request: bytes, context: grpc.ServicerContext) -> bytes:
         try:
             credentials = read_credentials(
                 context.invocation_metadata(), context.auth_context(), context.peer()
@@ -100,19 +99,21 @@ class WhoAmI(grpc.GenericRpcHandler):  # type: ignore[misc]
         return f"{caller.method} {caller.subject}".encode()
 
 
-Ask = Callable[..., str]
-"""What a server says of a caller with an identity and a token, each of which may be None."""
+Identify = Callable[..., str]
+"""Calls the server with an optional certificate and token, and returns the result as text."""
 
 
 @contextlib.contextmanager
-def _serving(access: AccessControl, authority: trustme.CA | None) -> Iterator[Ask]:
+def _serving(access: AccessControl, authority: trustme.CA | None) -> Iterator[Identify]:
     server = grpc.server(ThreadPoolExecutor(2))
     server.add_generic_rpc_handlers((WhoAmI(access),))
     if authority:
         own = authority.issue_cert("localhost")
         pair = (own.private_key_pem.bytes(), own.cert_chain_pems[0].bytes())
-        asked = grpc.ssl_server_credentials([pair], authority.cert_pem.bytes(), require_client_auth=True)
-        port = server.add_secure_port("127.0.0.1:0", asked)
+        credentials = grpc.ssl_server_credentials(
+            [pair], authority.cert_pem.bytes(), require_client_auth=True
+        )
+        port = server.add_secure_port("127.0.0.1:0", credentials)
     else:
         port = server.add_insecure_port("127.0.0.1:0")
 
@@ -141,7 +142,7 @@ def _channel(target: str, authority: trustme.CA | None, identity: Identity | Non
 
 
 @pytest.fixture
-def ask(authority: trustme.CA, tmp_path: Path) -> Iterator[Ask]:
+def identify(authority: trustme.CA, tmp_path: Path) -> Iterator[Identify]:
     tokens = put(tmp_path / "tokens", TOKENS)
     settings = AccessSettings(token_file=str(tokens), certificates=BOTH)
     with _serving(open_access_control(settings, Heard()), authority) as ask:
@@ -154,37 +155,41 @@ def ask(authority: trustme.CA, tmp_path: Path) -> Iterator[Ask]:
         (("alice",), None, "certificate alice"),
         (("alice", "spiffe://corp/ns/a/sa/b"), None, "certificate spiffe://corp/ns/a/sa/b"),
         ((None, "spiffe://corp/alice"), None, "certificate spiffe://corp/alice"),
-        (("alice", "spiffe://a", "spiffe://b"), None, "UNAUTHENTICATED: the client certificate names nobody"),
-        (("spiffe://corp/alice",), None, "UNAUTHENTICATED: the client certificate names nobody"),
-        (("alice\nadmin",), None, "UNAUTHENTICATED: the client certificate names nobody"),
+        (
+            ("alice", "spiffe://a", "spiffe://b"),
+            None,
+            "UNAUTHENTICATED: the client certificate has no usable identity",
+        ),
+        (("spiffe://corp/alice",), None, "UNAUTHENTICATED: the client certificate has no usable identity"),
+        (("alice\nadmin",), None, "UNAUTHENTICATED: the client certificate has no usable identity"),
         (("alicé",), None, "certificate alicé"),
-        ((None,), None, "UNAUTHENTICATED: the client certificate names nobody"),
+        ((None,), None, "UNAUTHENTICATED: the client certificate has no usable identity"),
         (("alice",), TOKEN, "tokens ci"),
         (("alice",), "guess", "UNAUTHENTICATED: the bearer token is not valid"),
     ],
 )
-def test_a_verified_certificate_or_a_listed_token_names_the_caller(
-    ask: Ask, authority: trustme.CA, names: tuple[str | None, ...], token: str | None, told: str
+def test_certificate_or_token_identifies_caller(
+    identify: Identify, authority: trustme.CA, names: tuple[str | None, ...], token: str | None, told: str
 ) -> None:
     common_name, *uris = names
-    assert ask(_identity(authority, common_name, *(uri for uri in uris if uri)), token) == told
+    assert identify(_identity(authority, common_name, *(uri for uri in uris if uri)), token) == told
 
 
-def test_no_certificate_a_strange_one_and_an_expired_one_reach_nobody(
-    ask: Ask, authority: trustme.CA
+def test_missing_untrusted_or_expired_certificate_fails_handshake(
+    identify: Identify, authority: trustme.CA
 ) -> None:
     for identity in (None, _identity(trustme.CA(), "alice"), _identity(authority, "alice", years=-1)):
-        assert ask(identity, TOKEN).startswith("UNAVAILABLE")
+        assert identify(identity, TOKEN).startswith("UNAVAILABLE")
 
 
-def test_a_caller_of_this_machine_is_local_where_nobody_is_asked() -> None:
+def test_loopback_caller_is_local_by_default() -> None:
     with _serving(open_access_control(AccessSettings(), Heard()), None) as ask:
         assert ask() == ask(None, TOKEN) == "local local"
 
 
-def test_tokens_make_callers_of_this_machine_prove_who_they_are(tmp_path: Path) -> None:
+def test_token_list_disables_loopback_access(tmp_path: Path) -> None:
     settings = AccessSettings(token_file=str(put(tmp_path / "tokens", TOKENS)))
     with _serving(open_access_control(settings, Heard()), None) as ask:
         assert ask(None, TOKEN) == "tokens ci"
-        assert ask() == "UNAUTHENTICATED: the call does not say who makes it"
+        assert ask() == "UNAUTHENTICATED: authentication is required"
         assert ask(None, TOKEN[:-1]) == "UNAUTHENTICATED: the bearer token is not valid"

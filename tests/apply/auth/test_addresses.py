@@ -24,5 +24,5 @@ from kagent_apply.auth.authn import is_local_peer
         ("", False),
     ],
 )
-def test_a_caller_of_this_machine_is_known_by_its_address(peer: str, local: bool) -> None:
+def test_is_local_peer(peer: str, local: bool) -> None:
     assert is_local_peer(peer) is local

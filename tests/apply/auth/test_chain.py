@@ -19,13 +19,13 @@ from kagent_apply.auth.authn import (
 )
 from kagent_apply.auth.model import Caller, Credentials, PeerCertificate, UnauthenticatedError
 
-HERE = "ipv4:127.0.0.1:5000"
-ELSEWHERE = "ipv4:192.0.2.1:5000"
+LOCAL_PEER = "ipv4:127.0.0.1:5000"
+REMOTE_PEER = "ipv4:192.0.2.1:5000"
 
 
 @dataclass(frozen=True)
-class Known:
-    """Takes one token, and rejects another."""
+class FakeTokenAuth:
+    """A fake method that accepts one token and reports another as expired."""
 
     token: str
     rejected: str = ""
@@ -39,8 +39,8 @@ class Known:
         return Caller(f"of {self.token}", (), self.name) if credentials.bearer == self.token else None
 
 
-FIRST, SECOND = Known("first", rejected="old"), Known("second")
-BY_CERTIFICATE, BY_PLACE = CertificateAuth(), LoopbackAuth()
+FIRST, SECOND = FakeTokenAuth("first", rejected="old"), FakeTokenAuth("second")
+BY_CERTIFICATE, BY_LOOPBACK = CertificateAuth(), LoopbackAuth()
 ALICE = PeerCertificate("alice")
 
 
@@ -53,12 +53,12 @@ ALICE = PeerCertificate("alice")
         ((BY_CERTIFICATE, FIRST), Credentials("first", ALICE), "of first"),
         ((FIRST, BY_CERTIFICATE), Credentials(None, ALICE), "alice"),
         ((BY_CERTIFICATE,), Credentials("any", ALICE), "alice"),
-        ((BY_PLACE,), Credentials("any", None, HERE), "local"),
-        ((BY_PLACE,), Credentials(None, None, HERE), "local"),
-        ((FIRST, BY_PLACE), Credentials(None, None, HERE), "local"),
+        ((BY_LOOPBACK,), Credentials("any", None, LOCAL_PEER), "local"),
+        ((BY_LOOPBACK,), Credentials(None, None, LOCAL_PEER), "local"),
+        ((FIRST, BY_LOOPBACK), Credentials(None, None, LOCAL_PEER), "local"),
     ],
 )
-def test_the_first_that_knows_the_credentials_names_the_caller(
+def test_first_matching_method_identifies_caller(
     methods: tuple[AuthMethod, ...], credentials: Credentials, subject: str
 ) -> None:
     assert AuthenticatorChain(methods).authenticate(credentials).subject == subject
@@ -71,16 +71,20 @@ def test_the_first_that_knows_the_credentials_names_the_caller(
         ((FIRST, SECOND), Credentials("guess"), "the bearer token is not valid"),
         ((FIRST, BY_CERTIFICATE), Credentials("guess", ALICE), "the bearer token is not valid"),
         ((BY_CERTIFICATE, FIRST), Credentials("guess", ALICE), "the bearer token is not valid"),
-        ((FIRST, BY_PLACE), Credentials("guess", None, HERE), "the bearer token is not valid"),
-        ((FIRST,), Credentials(None, ALICE, HERE), "the call does not say who makes it"),
-        ((BY_CERTIFICATE,), Credentials("first", None, HERE), "the call does not say who makes it"),
-        ((BY_PLACE,), Credentials(None, None, ELSEWHERE), "the call does not say who makes it"),
-        ((BY_PLACE,), Credentials(None, None, ""), "the call does not say who makes it"),
-        ((), Credentials("first", ALICE, HERE), "the call does not say who makes it"),
-        ((BY_CERTIFICATE,), Credentials(None, PeerCertificate()), "the client certificate names nobody"),
+        ((FIRST, BY_LOOPBACK), Credentials("guess", None, LOCAL_PEER), "the bearer token is not valid"),
+        ((FIRST,), Credentials(None, ALICE, LOCAL_PEER), "authentication is required"),
+        ((BY_CERTIFICATE,), Credentials("first", None, LOCAL_PEER), "authentication is required"),
+        ((BY_LOOPBACK,), Credentials(None, None, REMOTE_PEER), "authentication is required"),
+        ((BY_LOOPBACK,), Credentials(None, None, ""), "authentication is required"),
+        ((), Credentials("first", ALICE, LOCAL_PEER), "authentication is required"),
+        (
+            (BY_CERTIFICATE,),
+            Credentials(None, PeerCertificate()),
+            "the client certificate has no usable identity",
+        ),
     ],
 )
-def test_nobody_else_is_named(
+def test_invalid_credentials_do_not_fall_back(
     methods: tuple[AuthMethod, ...], credentials: Credentials, message: str
 ) -> None:
     with pytest.raises(UnauthenticatedError) as caught:
@@ -89,14 +93,14 @@ def test_nobody_else_is_named(
     assert "guess" not in caught.value.message + caught.value.hint
 
 
-def test_the_kinds_that_are_taken_are_told_once_each() -> None:
+def test_hint_lists_each_accepted_credential_once() -> None:
     with pytest.raises(UnauthenticatedError) as caught:
         AuthenticatorChain((FIRST, SECOND, BY_CERTIFICATE)).authenticate(Credentials())
     assert caught.value.hint == "send a token that is known or a client certificate"
 
 
-def test_no_text_of_credentials_shows_the_token() -> None:
-    assert "s3cret" not in repr(Credentials("s3cret", ALICE, HERE))
+def test_credentials_repr_hides_token() -> None:
+    assert "s3cret" not in repr(Credentials("s3cret", ALICE, LOCAL_PEER))
     assert LOCAL_CALLER.subject == "local"
 
 
@@ -115,7 +119,7 @@ def test_no_text_of_credentials_shows_the_token() -> None:
         (PeerCertificate("a" * 257), ("common-name",), None),
     ],
 )
-def test_a_certificate_names_one_or_nobody(
+def test_certificate_identity(
     certificate: PeerCertificate, sources: tuple[str, ...], subject: str | None
 ) -> None:
     method = CertificateAuth(tuple(CertificateField(source) for source in sources))
@@ -124,7 +128,7 @@ def test_a_certificate_names_one_or_nobody(
     assert found is not None
 
 
-def test_a_prefix_tells_certificates_from_other_callers() -> None:
+def test_certificate_subject_prefix() -> None:
     found = CertificateAuth(prefix="tls:").identify(Credentials(None, ALICE))
     assert found == Caller("tls:alice", (), "certificate")
 
@@ -138,9 +142,9 @@ def test_a_prefix_tells_certificates_from_other_callers() -> None:
         ("Bearer a:b/c=", "a:b/c="),
     ],
 )
-def test_a_bearer_token_is_read(value: str, token: str) -> None:
+def test_parses_bearer_header(value: str, token: str) -> None:
     metadata = [("user-agent", "grpc"), ("authorization", value)]
-    assert read_credentials(metadata, {}, HERE) == Credentials(token, None, HERE)
+    assert read_credentials(metadata, {}, LOCAL_PEER) == Credentials(token, None, LOCAL_PEER)
 
 
 @pytest.mark.parametrize(
@@ -156,15 +160,15 @@ def test_a_bearer_token_is_read(value: str, token: str) -> None:
         ["Bearer a"] * 2,
     ],
 )
-def test_what_is_no_bearer_token_is_refused_rather_than_passed_over(values: list[str | bytes]) -> None:
+def test_rejects_malformed_authorization_header(values: list[str | bytes]) -> None:
     with pytest.raises(UnauthenticatedError, match="authorization"):
-        read_credentials([("authorization", value) for value in values], {}, HERE)
+        read_credentials([("authorization", value) for value in values], {}, LOCAL_PEER)
 
 
-def test_a_certificate_counts_only_where_tls_gave_one() -> None:
+def test_ignores_names_without_verified_certificate() -> None:
     named = {"x509_common_name": [b"alice"], "peer_uri": [b"spiffe://corp/alice"]}
-    assert read_credentials([], named, HERE).certificate is None
+    assert read_credentials([], named, LOCAL_PEER).certificate is None
     verified = {**named, "x509_pem_cert": [b"-----BEGIN CERTIFICATE-----"]}
-    assert read_credentials([], verified, HERE).certificate == PeerCertificate(
+    assert read_credentials([], verified, LOCAL_PEER).certificate == PeerCertificate(
         "alice", ("spiffe://corp/alice",)
     )

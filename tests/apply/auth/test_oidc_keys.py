@@ -1,4 +1,4 @@
-"""Key sets, the issuers that they are of, and how often they are fetched."""
+"""Test key set parsing, issuer validation and the key cache."""
 
 from __future__ import annotations
 
@@ -48,11 +48,11 @@ GOOD = Issuer(ISSUER, (AUDIENCE,))
         (lambda: [jwk("RS256", "a"), jwk("RS256", "b", n=7), jwk("RS256", kid=None), 7, None, {}], ["a", ""]),
     ],
 )
-def test_only_public_keys_that_verify_are_kept(members: Callable[[], list[Any]], ids: list[str]) -> None:
+def test_keeps_only_public_verification_keys(members: Callable[[], list[Any]], ids: list[str]) -> None:
     assert [key.id for key in parse_key_set(key_set(*members()))] == ids
 
 
-def test_a_key_is_for_the_algorithms_of_its_kind() -> None:
+def test_algorithms_follow_key_type() -> None:
     keys = parse_key_set(key_set(jwk("RS256", "a"), jwk("RS256", "b", alg="RS512"), jwk("ES384", "c")))
     assert [sorted(key.algorithms) for key in keys] == [["RS256", "RS384", "RS512"], ["RS512"], ["ES384"]]
 
@@ -70,7 +70,7 @@ def test_a_key_is_for_the_algorithms_of_its_kind() -> None:
         b'{"keys": [' + b"7," * 100 + b"7]}",
     ],
 )
-def test_what_is_no_key_set_is_refused(data: bytes) -> None:
+def test_rejects_invalid_key_set(data: bytes) -> None:
     with pytest.raises(KeySetError):
         parse_key_set(data)
 
@@ -101,7 +101,7 @@ def test_what_is_no_key_set_is_refused(data: bytes) -> None:
         ("", False),
     ],
 )
-def test_keys_come_over_tls_or_from_this_machine(url: str, good: bool) -> None:
+def test_key_url_must_be_https_or_loopback(url: str, good: bool) -> None:
     assert (check_key_url(url) == "") is good
 
 
@@ -131,99 +131,97 @@ def test_keys_come_over_tls_or_from_this_machine(url: str, good: bool) -> None:
         ([replace(GOOD, prefix="a:"), replace(GOOD, url="https://b.example", prefix="b:")], []),
     ],
 )
-def test_an_issuer_is_configured_so_that_it_cannot_be_taken_for_another(
-    issuers: list[Issuer], fields: list[str]
-) -> None:
+def test_issuer_validation(issuers: list[Issuer], fields: list[str]) -> None:
     assert [fault.field for fault in validate_issuers(issuers)] == fields
 
 
-class Server:
-    """What publishes keys: `answer` says which, or raises; each time is counted, and may be held."""
+class FakeFetcher:
+    """A fake key fetcher that counts calls. It fails if `down` is set, and blocks while `free` is clear."""
 
     def __init__(self, *ids: str) -> None:
         self.ids: tuple[str, ...] = ids
         self.down = False
-        self.asked = 0
+        self.calls = 0
         self.free = threading.Event()
         self.free.set()
-        self.begun = threading.Semaphore(0)
+        self.started = threading.Semaphore(0)
 
     def __call__(self) -> tuple[VerificationKey, ...]:
-        self.asked += 1
-        self.begun.release()
+        self.calls += 1
+        self.started.release()
         assert self.free.wait(30)
         if self.down:
             raise KeyFetchError("it is down")
         return tuple(VerificationKey(name, frozenset({"RS256"}), None) for name in self.ids)
 
 
-BOUNDS = KeyCacheOptions(refresh_after=600, cooldown=10, max_age=3600, wait_timeout=20, max_waiters=2)
+OPTIONS = KeyCacheOptions(refresh_after=600, cooldown=10, max_age=3600, wait_timeout=20, max_waiters=2)
 
 
 def _ids(cache: KeyCache, key_id: str) -> list[str]:
     return [key.id for key in cache.find_keys(key_id)]
 
 
-def _settled(condition: Callable[[], bool]) -> None:
+def _wait_until(condition: Callable[[], bool]) -> None:
     limit = time.monotonic() + 20
     while not condition():
-        assert time.monotonic() < limit, "it never came to that"
+        assert time.monotonic() < limit, "timed out"
         time.sleep(0.005)
 
 
-def test_keys_are_fetched_when_the_first_is_needed_and_then_kept() -> None:
-    server, hand = Server("a", "b"), Hand()
-    cache = KeyCache(server, Heard(), hand, BOUNDS)
+def test_keys_are_fetched_on_demand_and_cached() -> None:
+    server, hand = FakeFetcher("a", "b"), Hand()
+    cache = KeyCache(server, Heard(), hand, OPTIONS)
     assert _ids(cache, "a") == ["a"]
     hand.now += 599
     assert _ids(cache, "b") == ["b"]
-    assert server.asked == 1
+    assert server.calls == 1
 
 
-def test_an_unknown_key_is_asked_for_but_no_more_often_than_every_ten_seconds() -> None:
-    server, hand = Server("a"), Hand()
-    cache = KeyCache(server, Heard(), hand, BOUNDS)
+def test_unknown_key_refresh_has_cooldown() -> None:
+    server, hand = FakeFetcher("a"), Hand()
+    cache = KeyCache(server, Heard(), hand, OPTIONS)
     assert _ids(cache, "a") == ["a"]
     server.ids = ("b",)
     assert [_ids(cache, f"guess {number}") for number in range(100)] == [[]] * 100
-    assert server.asked == 1
+    assert server.calls == 1
     hand.now += 10
     assert _ids(cache, "b") == ["b"]
     assert _ids(cache, "a") == []
-    assert server.asked == 2
+    assert server.calls == 2
 
 
-def test_old_keys_are_fetched_again_without_anyone_waiting() -> None:
-    server, hand = Server("a"), Hand()
-    cache = KeyCache(server, Heard(), hand, BOUNDS)
+def test_old_keys_refresh_in_background() -> None:
+    server, hand = FakeFetcher("a"), Hand()
+    cache = KeyCache(server, Heard(), hand, OPTIONS)
     assert _ids(cache, "a") == ["a"]
     server.free.clear()
     server.ids = ("a", "b")
     hand.now += 600
     assert _ids(cache, "a") == ["a"]
     server.free.set()
-    _settled(lambda: _ids(cache, "b") == ["b"])
-    assert server.asked == 2
+    _wait_until(lambda: _ids(cache, "b") == ["b"])
+    assert server.calls == 2
 
 
-def test_after_a_long_rest_a_revoked_key_is_not_believed() -> None:
-    server, hand = Server("a"), Hand()
-    cache = KeyCache(server, Heard(), hand, BOUNDS)
+def test_revoked_key_is_rejected_after_long_idle_period() -> None:
+    server, hand = FakeFetcher("a"), Hand()
+    cache = KeyCache(server, Heard(), hand, OPTIONS)
     assert _ids(cache, "a") == ["a"]
     server.ids = ("b",)
     hand.now += 1200
     assert _ids(cache, "a") == []
 
 
-def test_known_keys_go_on_working_while_the_issuer_is_down_for_as_long_as_is_said() -> None:
-    server, hand, heard = Server("a"), Hand(), Heard()
-    cache = KeyCache(server, heard, hand, BOUNDS)
+def test_cached_keys_survive_outage_until_max_age() -> None:
+    server, hand, heard = FakeFetcher("a"), Hand(), Heard()
+    cache = KeyCache(server, heard, hand, OPTIONS)
     assert _ids(cache, "a") == ["a"]
     server.down = True
     for _ in range(5):
         hand.now += 600
         assert _ids(cache, "a") == ["a"]
-        _settled(lambda: cache.problem != "")
+        _wait_until(lambda: cache.problem != "")
     with pytest.raises(AuthenticationUnavailableError):
         cache.find_keys("unknown")
     assert len(heard.lines) == 1
@@ -236,23 +234,23 @@ def test_known_keys_go_on_working_while_the_issuer_is_down_for_as_long_as_is_sai
     assert cache.problem == ""
 
 
-def test_an_issuer_that_was_never_reached_is_asked_again() -> None:
-    server, hand = Server("a"), Hand()
+def test_failed_first_fetch_is_retried() -> None:
+    server, hand = FakeFetcher("a"), Hand()
     server.down = True
-    cache = KeyCache(server, Heard(), hand, BOUNDS)
+    cache = KeyCache(server, Heard(), hand, OPTIONS)
     for _ in range(3):
         with pytest.raises(AuthenticationUnavailableError):
             cache.find_keys("a")
-    assert server.asked == 1
+    assert server.calls == 1
     server.down = False
     hand.now += 10
     assert _ids(cache, "a") == ["a"]
 
 
-def test_one_fetch_serves_all_who_wait_and_only_a_few_may() -> None:
-    server = Server("a")
+def test_waiters_share_one_fetch_and_are_limited() -> None:
+    server = FakeFetcher("a")
     server.free.clear()
-    cache = KeyCache(server, Heard(), Hand(), BOUNDS)
+    cache = KeyCache(server, Heard(), Hand(), OPTIONS)
 
     def ask(number: int) -> str:
         try:
@@ -261,52 +259,52 @@ def test_one_fetch_serves_all_who_wait_and_only_a_few_may() -> None:
             return "later"
 
     with ThreadPoolExecutor(6) as pool:
-        asking = [pool.submit(ask, number) for number in range(6)]
-        _settled(lambda: sum(answer.done() for answer in asking) == 4)
+        futures = [pool.submit(ask, number) for number in range(6)]
+        _wait_until(lambda: sum(future.done() for future in futures) == 4)
         server.free.set()
-        assert sorted(answer.result() for answer in asking) == ["a", "a", *["later"] * 4]
-    assert server.asked == 1
+        assert sorted(future.result() for future in futures) == ["a", "a", *["later"] * 4]
+    assert server.calls == 1
 
 
-def test_whoever_knows_its_key_never_waits_for_a_slow_issuer() -> None:
-    server, hand = Server("a"), Hand()
-    cache = KeyCache(server, Heard(), hand, BOUNDS)
+def test_cached_key_does_not_wait_for_fetch() -> None:
+    server, hand = FakeFetcher("a"), Hand()
+    cache = KeyCache(server, Heard(), hand, OPTIONS)
     assert _ids(cache, "a") == ["a"]
-    assert server.begun.acquire(timeout=20)
+    assert server.started.acquire(timeout=20)
     server.free.clear()
     hand.now += 10
     with ThreadPoolExecutor(1) as pool:
         waiting = pool.submit(_ids, cache, "b")
-        assert server.begun.acquire(timeout=20)
+        assert server.started.acquire(timeout=20)
         assert _ids(cache, "a") == ["a"]
         assert not waiting.done()
         server.free.set()
         assert waiting.result() == []
 
 
-def test_a_call_waits_no_longer_than_its_patience() -> None:
-    server = Server("a")
+def test_wait_for_fetch_times_out() -> None:
+    server = FakeFetcher("a")
     server.free.clear()
-    cache = KeyCache(server, Heard(), Hand(), replace(BOUNDS, wait_timeout=0.01))
+    cache = KeyCache(server, Heard(), Hand(), replace(OPTIONS, wait_timeout=0.01))
     with pytest.raises(AuthenticationUnavailableError):
         cache.find_keys("a")
     server.free.set()
 
 
-def test_a_fault_of_the_program_while_fetching_is_told_and_tried_again() -> None:
+def test_unexpected_fetch_error_is_logged_by_type() -> None:
     def broken() -> tuple[VerificationKey, ...]:
         raise ZeroDivisionError("with something secret")
 
     heard, hand = Heard(), Hand()
-    cache = KeyCache(broken, heard, hand, BOUNDS)
+    cache = KeyCache(broken, heard, hand, OPTIONS)
     with pytest.raises(AuthenticationUnavailableError):
         cache.find_keys("a")
-    _settled(lambda: bool(heard.lines))
+    _wait_until(lambda: bool(heard.lines))
     assert "ZeroDivisionError" in heard.lines[0]
     assert "secret" not in heard.lines[0]
 
 
-def test_keys_in_a_file_need_no_server_and_are_read_again(tmp_path: Path) -> None:
+def test_jwks_file_is_reloaded(tmp_path: Path) -> None:
     hand, path = Hand(), put(tmp_path / "jwks", key_set(jwk("RS256")).decode(), 0o644)
     method, source = open_issuer(replace(GOOD, jwks_file=str(path)), Heard(), hand)
     assert method.identify(Credentials(signed(current(ISSUER)))) == Caller("alice", (), "oidc")

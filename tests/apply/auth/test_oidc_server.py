@@ -1,4 +1,4 @@
-"""Issuers as real servers on loopback: good ones, slow ones, and ones that mean no good."""
+"""Test fetching keys over HTTP from working, slow and hostile issuers."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from kagent_apply.auth.authn import INVALID_TOKEN
 from kagent_apply.auth.files import InvalidFileError
 from kagent_apply.auth.jwks import HttpLimits, KeyCache, KeyCacheOptions, KeyFetchError, fetch_document
 from kagent_apply.auth.model import AuthenticationUnavailableError, Caller, Credentials
-from kagent_apply.auth.oidc import Issuer, KeyFetcher, OidcAuth, open_issuer, trust_of
+from kagent_apply.auth.oidc import Issuer, KeyFetcher, OidcAuth, open_issuer
+from kagent_render.net import create_tls_context
 from tests.apply.auth.files import Hand, Heard
 from tests.apply.auth.jwt_making import AUDIENCE, current, jwk, key_set, signed
 from tests.servers import Answer, Request, ScriptedServer, drip, serving, stall
 
-pytestmark = pytest.mark.server
 
 ALICE = Caller("alice", (), "oidc")
 SMALL = HttpLimits(connect=10, total=30, size=4096)
@@ -71,10 +71,10 @@ def _method(issuer: Issuer, clock: Hand | None = None) -> tuple[OidcAuth, KeyCac
 
 
 def _fetch(issuer: Issuer, bounds: HttpLimits = SMALL) -> list[str]:
-    return [key.id for key in KeyFetcher(issuer, trust_of(issuer.ca_file), bounds).fetch()]
+    return [key.id for key in KeyFetcher(issuer, create_tls_context(issuer.ca_file), bounds).fetch()]
 
 
-def test_a_token_is_believed_by_the_keys_that_its_issuer_publishes(
+def test_verifies_token_with_discovered_keys(
     secure: ScriptedServer, authority: trustme.CA, tmp_path: Path
 ) -> None:
     authority.cert_pem.write_to_path(str(tmp_path / "ca.pem"))
@@ -85,33 +85,33 @@ def test_a_token_is_believed_by_the_keys_that_its_issuer_publishes(
     assert not any(request.headers["Authorization"] for request in secure.requests)
 
 
-def test_a_server_that_nobody_vouches_for_is_not_believed(secure: ScriptedServer) -> None:
-    with pytest.raises(KeyFetchError, match="certificate of the issuer's server cannot be verified"):
+def test_rejects_untrusted_certificate(secure: ScriptedServer) -> None:
+    with pytest.raises(KeyFetchError, match="cannot verify"):
         _fetch(Issuer(secure.url, (AUDIENCE,)))
 
 
-def test_a_certificate_of_another_host_is_not_believed(authority: trustme.CA, tmp_path: Path) -> None:
+def test_rejects_certificate_for_other_host(authority: trustme.CA, tmp_path: Path) -> None:
     authority.cert_pem.write_to_path(str(tmp_path / "ca.pem"))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     authority.issue_cert("issuer.example").configure_cert(context)
-    with serving(Publisher(), context) as server, pytest.raises(KeyFetchError, match="cannot be verified"):
+    with serving(Publisher(), context) as server, pytest.raises(KeyFetchError, match="cannot verify"):
         _fetch(Issuer(server.url, (AUDIENCE,), ca_file=str(tmp_path / "ca.pem")))
 
 
-def test_an_authority_that_cannot_be_read_is_no_start(tmp_path: Path) -> None:
+def test_rejects_unreadable_ca_bundle(tmp_path: Path) -> None:
     (tmp_path / "ca.pem").write_text("no certificate")
     for name in ("ca.pem", "none.pem"):
-        with pytest.raises(InvalidFileError, match="no certificate that can be read"):
+        with pytest.raises(InvalidFileError, match="cannot read a certificate"):
             _method(Issuer("https://issuer.example", (AUDIENCE,), ca_file=str(tmp_path / name)))
 
 
-def test_keys_at_an_address_need_no_discovery() -> None:
+def test_jwks_url_skips_discovery() -> None:
     with serving(Publisher()) as server:
         assert _fetch(Issuer("https://issuer.example", (AUDIENCE,), jwks_url=f"{server.url}/jwks")) == ["k1"]
         assert [request.path for request in server.requests] == ["/jwks"]
 
 
-def test_a_new_key_is_found_and_an_old_one_given_up() -> None:
+def test_key_rotation() -> None:
     publisher, hand = Publisher(), Hand()
     with serving(publisher) as server:
         method, _ = _method(Issuer(server.url, (AUDIENCE,)), hand)
@@ -122,7 +122,7 @@ def test_a_new_key_is_found_and_an_old_one_given_up() -> None:
         assert method.identify(Credentials(signed(current(server.url)))) == INVALID_TOKEN
 
 
-def test_many_unknown_keys_are_one_question() -> None:
+def test_many_unknown_keys_cause_one_fetch() -> None:
     with serving(Publisher()) as server:
         method, _ = _method(Issuer(server.url, (AUDIENCE,), jwks_url=f"{server.url}/jwks"), Hand())
         for number in range(50):
@@ -131,7 +131,7 @@ def test_many_unknown_keys_are_one_question() -> None:
         assert len(server.requests) == 1
 
 
-def test_known_keys_work_on_after_the_issuer_has_gone() -> None:
+def test_cached_keys_work_during_outage() -> None:
     hand = Hand()
     with serving(Publisher()) as server:
         method, cache = _method(Issuer(server.url, (AUDIENCE,)), hand)
@@ -143,7 +143,7 @@ def test_known_keys_work_on_after_the_issuer_has_gone() -> None:
     assert cache.problem
 
 
-def test_an_issuer_that_is_down_at_the_start_is_asked_later() -> None:
+def test_issuer_down_at_startup_is_unavailable() -> None:
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     hand, url = Hand(), f"http://127.0.0.1:{port}"
@@ -168,15 +168,15 @@ def _redirect(request: Request) -> None:
             drip(b"HTTP/1.1 200 OK\r\nContent-Length: 99999999999\r\n\r\n", b"x" * 1000, 0, 1000),
             "larger than",
         ),
-        (lambda request: request.reply(b"{", length=100), "did not answer|ended too soon"),
+        (lambda request: request.reply(b"{", length=100), "failed|truncated"),
         (lambda request: request.reply(b"<html>"), "the key set is not JSON"),
-        (lambda request: request.reply(b"{}"), "no list of at most 100"),
-        (drip(b"nonsense\r\n\r\n", b"", 0, 1), "did not answer as it should"),
-        (drip(b"HTTP/1.1 200 OK\r\n" + b"A: b\r\n" * 200, b"\r\n", 0, 1), "did not answer as it should"),
+        (lambda request: request.reply(b"{}"), "at most 100"),
+        (drip(b"nonsense\r\n\r\n", b"", 0, 1), "failed"),
+        (drip(b"HTTP/1.1 200 OK\r\n" + b"A: b\r\n" * 200, b"\r\n", 0, 1), "failed"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_a_server_that_means_no_good_is_not_believed(answer: Answer, told: str) -> None:
+def test_rejects_invalid_response(answer: Answer, told: str) -> None:
     with serving(answer) as server:
         with pytest.raises(KeyFetchError, match=told):
             _fetch(Issuer("https://issuer.example", (AUDIENCE,), jwks_url=f"{server.url}/jwks"))
@@ -186,16 +186,16 @@ def test_a_server_that_means_no_good_is_not_believed(answer: Answer, told: str) 
 @pytest.mark.parametrize(
     ("answer", "told"),
     [
-        (stall(20), "not in time"),
-        (drip(b"HTTP/1.1 200 OK\r\n", b"A: b\r\n", 0.1, 200), "not in time"),
+        (stall(20), "timed out"),
+        (drip(b"HTTP/1.1 200 OK\r\n", b"A: b\r\n", 0.1, 200), "timed out"),
         (
             drip(b"HTTP/1.1 200 OK\r\nContent-Length: 3000\r\n\r\n", b" ", 0.1, 200),
-            "not in time|ended too soon",
+            "timed out|truncated",
         ),
-        (drip(b'HTTP/1.1 200 OK\r\n\r\n{"keys": []}', b" ", 0.1, 200), "not in time"),
+        (drip(b'HTTP/1.1 200 OK\r\n\r\n{"keys": []}', b" ", 0.1, 200), "timed out"),
     ],
 )
-def test_a_server_that_never_ends_is_cut_off(answer: Answer, told: str) -> None:
+def test_slow_response_times_out(answer: Answer, told: str) -> None:
     with serving(answer) as server:
         begun = time.monotonic()
         with pytest.raises(KeyFetchError, match=told):
@@ -207,34 +207,32 @@ def test_a_server_that_never_ends_is_cut_off(answer: Answer, told: str) -> None:
             assert not timer.is_alive()
 
 
-def test_a_handshake_that_never_ends_is_cut_off() -> None:
+def test_stalled_handshake_times_out() -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         begun = time.monotonic()
-        with pytest.raises(KeyFetchError, match="not in time"):
-            fetch_document(f"https://127.0.0.1:{silent.getsockname()[1]}/", trust_of(""), TIGHT)
+        with pytest.raises(KeyFetchError, match="timed out"):
+            fetch_document(f"https://127.0.0.1:{silent.getsockname()[1]}/", create_tls_context(""), TIGHT)
         assert time.monotonic() - begun < 3 * TIGHT.total
 
 
 @pytest.mark.parametrize(
     ("discovery", "told"),
     [
-        ({"issuer": "https://evil.example"}, "another issuer's"),
-        ({"issuer": None}, "another issuer's"),
-        ({"jwks_uri": "http://169.254.169.254/latest"}, "no address that keys may come from"),
-        ({"jwks_uri": "file:///etc/passwd"}, "no address that keys may come from"),
-        ({"jwks_uri": None}, "no address that keys may come from"),
-        ({"jwks_uri": ["https://a"]}, "no address that keys may come from"),
+        ({"issuer": "https://evil.example"}, "different issuer"),
+        ({"issuer": None}, "different issuer"),
+        ({"jwks_uri": "http://169.254.169.254/latest"}, "jwks_uri"),
+        ({"jwks_uri": "file:///etc/passwd"}, "jwks_uri"),
+        ({"jwks_uri": None}, "jwks_uri"),
+        ({"jwks_uri": ["https://a"]}, "jwks_uri"),
         ({"padding": "x" * 5000}, "larger than 4 KiB"),
     ],
 )
-def test_a_discovery_document_names_its_issuer_and_a_safe_address(
-    discovery: dict[str, Any], told: str
-) -> None:
+def test_rejects_invalid_discovery_document(discovery: dict[str, Any], told: str) -> None:
     with serving(Publisher(discovery=discovery)) as server, pytest.raises(KeyFetchError, match=told):
         _fetch(Issuer(server.url, (AUDIENCE,)))
 
 
-def test_an_issuer_elsewhere_cannot_have_this_machine_asked(
+def test_https_issuer_cannot_point_to_local_http(
     secure: ScriptedServer, authority: trustme.CA, tmp_path: Path
 ) -> None:
     authority.cert_pem.write_to_path(str(tmp_path / "ca.pem"))
@@ -242,14 +240,14 @@ def test_an_issuer_elsewhere_cannot_have_this_machine_asked(
         publisher = secure.answer
         assert isinstance(publisher, Publisher)
         publisher.discovery["jwks_uri"] = f"{inner.url}/jwks"
-        with pytest.raises(KeyFetchError, match="no address that keys may come from"):
+        with pytest.raises(KeyFetchError, match="jwks_uri"):
             _fetch(Issuer(secure.url, (AUDIENCE,), ca_file=str(tmp_path / "ca.pem")))
         assert inner.requests == []
 
 
-def test_a_slow_issuer_does_not_keep_calls_for_longer_than_said() -> None:
+def test_slow_issuer_does_not_exceed_wait_timeout() -> None:
     with serving(stall(20)) as server:
-        published = KeyFetcher(Issuer(server.url, (AUDIENCE,)), trust_of(""), TIGHT)
+        published = KeyFetcher(Issuer(server.url, (AUDIENCE,)), create_tls_context(""), TIGHT)
         cache = KeyCache(published.fetch, Heard(), time.monotonic, KeyCacheOptions(wait_timeout=1))
         begun = time.monotonic()
         with pytest.raises(AuthenticationUnavailableError):
@@ -257,7 +255,7 @@ def test_a_slow_issuer_does_not_keep_calls_for_longer_than_said() -> None:
         assert time.monotonic() - begun < 3 * 1
 
 
-def test_proxies_of_the_environment_see_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ignores_proxy_variables(monkeypatch: pytest.MonkeyPatch) -> None:
     with serving(Publisher()) as proxy, serving(Publisher()) as server:
         for name in ("http_proxy", "HTTP_PROXY", "all_proxy"):
             monkeypatch.setenv(name, proxy.url)

@@ -1,4 +1,4 @@
-"""Tokens of an issuer: which are believed, and what is told of the others."""
+"""Test JWT signature and claim validation, including known attacks."""
 
 from __future__ import annotations
 
@@ -29,12 +29,12 @@ from tests.apply.auth.jwt_making import (
 )
 
 ALICE = Caller("alice", (), "oidc")
-TAKING = Issuer(ISSUER, (AUDIENCE, "other"))
+TRUSTED = Issuer(ISSUER, (AUDIENCE, "other"))
 
 
 @dataclass(frozen=True)
-class HeldKeys:
-    """Keys that are there."""
+class StaticKeys:
+    """A fixed set of keys."""
 
     keys: tuple[VerificationKey, ...]
 
@@ -43,26 +43,26 @@ class HeldKeys:
 
 
 class NoKeys:
-    """Keys that nobody may ask for."""
+    """A key source that fails the test if it is used."""
 
     def find_keys(self, key_id: str) -> Sequence[VerificationKey]:
         raise AssertionError("keys were asked for")
 
 
-def _judged(token: str | None, issuer: Issuer = TAKING, *members: Any) -> Caller | Rejected | None:
-    keys = HeldKeys(parse_key_set(key_set(*(members or (jwk("RS256"), jwk("ES256", "e"))))))
+def _identify(token: str | None, issuer: Issuer = TRUSTED, *members: Any) -> Caller | Rejected | None:
+    keys = StaticKeys(parse_key_set(key_set(*(members or (jwk("RS256"), jwk("ES256", "e"))))))
     return OidcAuth(issuer, keys, lambda: NOW).identify(Credentials(token))
 
 
 @pytest.mark.parametrize("algorithm", ["RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "EdDSA"])
-def test_every_algorithm_with_a_public_key_is_taken(algorithm: str) -> None:
-    assert _judged(signed(claims(), algorithm), TAKING, jwk(algorithm)) == ALICE
+def test_supported_algorithms(algorithm: str) -> None:
+    assert _identify(signed(claims(), algorithm), TRUSTED, jwk(algorithm)) == ALICE
     forged = signed(claims(), algorithm, number=1)
-    assert _judged(forged, TAKING, jwk(algorithm)) == INVALID_TOKEN
+    assert _identify(forged, TRUSTED, jwk(algorithm)) == INVALID_TOKEN
 
 
 @pytest.mark.parametrize(
-    ("given", "judged"),
+    ("given", "expected"),
     [
         ({}, ALICE),
         ({"aud": ["x", "other"]}, ALICE),
@@ -96,13 +96,11 @@ def test_every_algorithm_with_a_public_key_is_taken(algorithm: str) -> None:
         ({"iss": [ISSUER]}, None),
     ],
 )
-def test_claims_decide_once_the_signature_is_good(
-    given: dict[str, Any], judged: Caller | Rejected | None
-) -> None:
+def test_claim_validation(given: dict[str, Any], expected: Caller | Rejected | None) -> None:
     content = claims(**given)
     payload = json.dumps(content).encode()
     token = _signed_bytes(payload)
-    assert _judged(token) == judged
+    assert _identify(token) == expected
 
 
 def _signed_bytes(payload: bytes, **header: Any) -> str:
@@ -111,8 +109,8 @@ def _signed_bytes(payload: bytes, **header: Any) -> str:
     return PyJWS().encode(payload, private_key("RS256"), algorithm="RS256", headers={"kid": "k1", **header})
 
 
-def test_a_bad_signature_hides_that_a_token_has_expired() -> None:
-    assert _judged(signed(claims(exp=NOW - 99), number=1)) == INVALID_TOKEN
+def test_signature_is_checked_before_expiry() -> None:
+    assert _identify(signed(claims(exp=NOW - 99), number=1)) == INVALID_TOKEN
 
 
 @pytest.mark.parametrize(
@@ -139,10 +137,10 @@ def test_a_bad_signature_hides_that_a_token_has_expired() -> None:
         ({"groups_claim": "g"}, {"g": ["a"] * 1001}, None),
     ],
 )
-def test_configured_claims_name_the_caller(
+def test_subject_and_group_claims(
     settings: dict[str, Any], given: dict[str, Any], caller: Caller | None
 ) -> None:
-    assert _judged(signed(claims(**given)), replace(TAKING, **settings)) == (caller or INVALID_TOKEN)
+    assert _identify(signed(claims(**given)), replace(TRUSTED, **settings)) == (caller or INVALID_TOKEN)
 
 
 def _hs256_with_the_public_key() -> str:
@@ -183,38 +181,38 @@ def _with_another_body() -> str:
         lambda: signed(claims(), number=1, jku="https://evil.example/jwks", x5u="https://evil.example"),
     ],
 )
-def test_a_token_without_a_good_signature_is_not_valid(token: Callable[[], str]) -> None:
-    assert _judged(token()) == INVALID_TOKEN
+def test_rejects_forged_token(token: Callable[[], str]) -> None:
+    assert _identify(token()) == INVALID_TOKEN
 
 
 @pytest.mark.parametrize("algorithm", ["none", "HS256", "HS512", "PS256", "ES256K", "RS1", "dir", "RS256 "])
-def test_no_key_is_looked_for_with_an_algorithm_that_is_not_taken(algorithm: str) -> None:
-    method = OidcAuth(TAKING, NoKeys(), lambda: NOW)
+def test_unsupported_algorithm_skips_key_lookup(algorithm: str) -> None:
+    method = OidcAuth(TRUSTED, NoKeys(), lambda: NOW)
     assert (
         method.identify(Credentials(assembled({"alg": algorithm, "kid": "x"}, claims(), b"x")))
         == INVALID_TOKEN
     )
 
 
-def test_only_configured_algorithms_are_taken() -> None:
-    issuer = replace(TAKING, algorithms=("ES256",))
-    assert _judged(signed(claims()), issuer) == INVALID_TOKEN
-    assert _judged(signed(claims(), "ES256", kid="e"), issuer) == ALICE
+def test_accepts_only_configured_algorithms() -> None:
+    issuer = replace(TRUSTED, algorithms=("ES256",))
+    assert _identify(signed(claims()), issuer) == INVALID_TOKEN
+    assert _identify(signed(claims(), "ES256", kid="e"), issuer) == ALICE
 
 
-def test_a_token_that_names_no_key_is_taken_where_there_is_but_one() -> None:
-    assert _judged(signed(claims(), kid=None), TAKING, jwk("RS256", None)) == ALICE
-    assert _judged(signed(claims(), kid=None), TAKING, jwk("RS256", None), jwk("ES256")) == INVALID_TOKEN
+def test_token_without_key_id_needs_single_key() -> None:
+    assert _identify(signed(claims(), kid=None), TRUSTED, jwk("RS256", None)) == ALICE
+    assert _identify(signed(claims(), kid=None), TRUSTED, jwk("RS256", None), jwk("ES256")) == INVALID_TOKEN
 
 
-def test_a_key_is_used_with_its_own_algorithm_alone() -> None:
-    assert _judged(signed(claims(), "RS256"), TAKING, jwk("RS256", alg="RS512")) == INVALID_TOKEN
-    assert _judged(signed(claims(), "RS256"), TAKING, jwk("RS256", alg="RS256")) == ALICE
+def test_key_alg_restricts_algorithm() -> None:
+    assert _identify(signed(claims(), "RS256"), TRUSTED, jwk("RS256", alg="RS512")) == INVALID_TOKEN
+    assert _identify(signed(claims(), "RS256"), TRUSTED, jwk("RS256", alg="RS256")) == ALICE
 
 
-def test_of_two_keys_with_one_id_either_may_sign() -> None:
+def test_tries_all_keys_with_same_id() -> None:
     both = (jwk("RS256", number=1), jwk("RS256"))
-    assert _judged(signed(claims()), TAKING, *both) == ALICE
+    assert _identify(signed(claims()), TRUSTED, *both) == ALICE
 
 
 HEADER = {"alg": "RS256", "kid": "k1"}
@@ -249,15 +247,15 @@ HEADER = {"alg": "RS256", "kid": "k1"}
         lambda: _signed_bytes(b"\xff"),
     ],
 )
-def test_what_is_no_plain_token_is_left_to_others(token: str | Callable[[], str] | None) -> None:
-    assert _judged(token() if callable(token) else token) is None
+def test_malformed_token_is_left_to_next_method(token: str | Callable[[], str] | None) -> None:
+    assert _identify(token() if callable(token) else token) is None
 
 
 @pytest.mark.parametrize("kind", ["JWT", "at+jwt", "AT+JWT", "application/at+jwt"])
-def test_id_tokens_and_access_tokens_are_taken(kind: str) -> None:
-    assert _judged(signed(claims(), typ=kind)) == ALICE
+def test_accepts_id_and_access_token_types(kind: str) -> None:
+    assert _identify(signed(claims(), typ=kind)) == ALICE
 
 
-def test_no_text_of_what_is_told_holds_the_token() -> None:
+def test_rejection_does_not_contain_token() -> None:
     token = signed(claims(exp=NOW - 99))
-    assert token not in repr(_judged(token))
+    assert token not in repr(_identify(token))

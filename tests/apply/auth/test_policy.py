@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.auth.files import InvalidFileError, WatchedFile
 from kagent_apply.auth.model import Caller, Verb
@@ -56,71 +57,53 @@ EVE = Caller("eve", ("srex",))
         (Caller("x", ("*",)), "get", "payments", False),
     ],
 )
-def test_a_caller_may_do_what_a_rule_says(caller: Caller, verb: str, namespace: str, allowed: bool) -> None:
+def test_rule_matching(caller: Caller, verb: str, namespace: str, allowed: bool) -> None:
     assert (
         parse_policy("policy", (HEAD + RULES).encode()).allows(caller, Verb(verb), namespace, "x") is allowed
     )
 
 
 @pytest.mark.parametrize("verb", list(Verb))
-def test_without_a_file_everybody_does_everything_but_to_what_others_created(verb: Verb) -> None:
+def test_default_policy_denies_only_all_creators(verb: Verb) -> None:
     assert default_policy().allows(Caller("anybody"), verb, "anywhere") is (verb is not Verb.ALL_CREATORS)
 
 
 @pytest.mark.parametrize(
-    ("rules", "line", "message", "hint"),
+    ("rule", "line"),
     [
-        (
-            "  - {subjects: [a], namespaces: [b], verbs: [get], verb: [list]}\n",
-            5,
-            "the field is unknown",
-            "write `verbs`",
-        ),
-        (
-            "  - subjects: [a]\n    namespace: [b]\n    verbs: [get]\n",
-            6,
-            "the field is unknown",
-            "write `namespaces`",
-        ),
-        ("  - {namespaces: [b], verbs: [get]}\n", 5, "the rule is for nobody", "name `subjects`"),
-        ("  - {subjects: [a], verbs: [get]}\n", 5, "`namespaces` must be a list of from 1", "write"),
-        ("  - {subjects: [a], namespaces: [b]}\n", 5, "`verbs` must be a list of from 1", "write"),
-        ("  - {subjects: [a], namespaces: [b], verbs: [suspend]}\n", 5, "each of `verbs` must be", "correct"),
-        (
-            "  - {subjects: [a], namespaces: [pay-*], verbs: [get]}\n",
-            5,
-            "each of `namespaces` must be",
-            "correct",
-        ),
-        ("  - {subjects: a, namespaces: [b], verbs: [get]}\n", 5, "`subjects` must be a list", "write"),
-        ("  - {subjects: [7], namespaces: [b], verbs: [get]}\n", 5, "each of `subjects` must be", "correct"),
-        ("  - sre\n", 5, "this must be a mapping", "write"),
-        ("    a: b\n", 4, "`rules` must be a list", "begin each item"),
+        ("- {subjects: [a], namespaces: [b], verbs: [get], verb: [list]}", 5),
+        ("- subjects: [a]\n    namespace: [b]\n    verbs: [get]", 6),
+        ("- {namespaces: [b], verbs: [get]}", 5),
+        ("- {subjects: [a], verbs: [get]}", 5),
+        ("- {subjects: [a], namespaces: [b]}", 5),
+        ("- {subjects: [a], namespaces: [], verbs: [get]}", 5),
+        ("- {subjects: [a], namespaces: [b], verbs: [suspend]}", 5),
+        ("- {subjects: [a], namespaces: [pay-*], verbs: [get]}", 5),
+        ("- {subjects: a, namespaces: [b], verbs: [get]}", 5),
+        ("- {subjects: [7], namespaces: [b], verbs: [get], 7: x}", 5),
+        ("- sre", 5),
+        ("  a: b", 4),
     ],
 )
-def test_a_broken_policy_is_told_by_line(rules: str, line: int, message: str, hint: str) -> None:
+def test_invalid_policy_reports_line(rule: str, line: int, snapshot: SnapshotAssertion) -> None:
     with pytest.raises(InvalidFileError) as caught:
-        parse_policy("policy.yaml", (HEAD + rules).encode())
-    assert any(
-        (fault.path, fault.line) == ("policy.yaml", line)
-        and fault.message.startswith(message)
-        and fault.hint.startswith(hint)
-        for fault in caught.value.problems
-    )
+        parse_policy("policy.yaml", f"{HEAD}  {rule}\n".encode())
+    assert caught.value.problems[-1].line == line
+    assert str(caught.value) == snapshot
 
 
-def test_all_that_is_wrong_is_told_at_once() -> None:
+def test_reports_all_errors_at_once() -> None:
     with pytest.raises(InvalidFileError) as caught:
         parse_policy("policy.yaml", b"apiVersion: v1\nkind: Policy\nspec:\n  rule: []\n")
     assert [fault.line for fault in caught.value.problems] == [1, 2, 3, 4]
 
 
-def test_a_policy_without_rules_allows_nothing() -> None:
+def test_empty_policy_denies_everything() -> None:
     policy = parse_policy("policy", f"{HEAD.rstrip()} []\n".encode())
     assert not any(policy.allows(BOB, verb, "payments") for verb in Verb)
 
 
-def test_a_new_policy_counts_and_a_broken_one_does_not(tmp_path: Path) -> None:
+def test_invalid_reload_keeps_previous_policy(tmp_path: Path) -> None:
     hand, heard = Hand(), Heard()
     path = put(tmp_path / "policy", HEAD + RULES, 0o644)
     policy = PolicyFile(WatchedFile(str(path), parse_policy, heard, hand, private=False))
@@ -147,7 +130,7 @@ CALLER = st.builds(Caller, NAMES, st.lists(NAMES, max_size=2).map(tuple))
     verb=st.sampled_from(list(Verb)),
     namespace=NAMES,
 )
-def test_another_rule_never_takes_away(
+def test_rules_are_additive_and_unordered(
     rules: list[PolicyRule], more: PolicyRule, caller: Caller, verb: Verb, namespace: str
 ) -> None:
     before = Policy(tuple(rules)).allows(caller, verb, namespace)
@@ -158,9 +141,7 @@ def test_another_rule_never_takes_away(
 
 @settings(max_examples=60)
 @given(rules=st.lists(RULE, max_size=4), caller=CALLER, verb=st.sampled_from(list(Verb)), namespace=NAMES)
-def test_what_no_rule_names_is_denied(
-    rules: list[PolicyRule], caller: Caller, verb: Verb, namespace: str
-) -> None:
+def test_unlisted_verb_is_denied(rules: list[PolicyRule], caller: Caller, verb: Verb, namespace: str) -> None:
     policy = Policy(
         tuple(PolicyRule(rule.subjects, rule.groups, rule.namespaces, rule.verbs - {verb}) for rule in rules)
     )
@@ -168,5 +149,5 @@ def test_what_no_rule_names_is_denied(
     assert not Policy(()).allows(caller, verb, namespace)
 
 
-def test_a_star_among_verbs_is_every_verb_but_all_creators() -> None:
+def test_wildcard_excludes_all_creators() -> None:
     assert WILDCARD_VERBS | {Verb.ALL_CREATORS} == set(Verb)

@@ -18,6 +18,6 @@ from kagent_apply.model.instance import Permission
         (SharedAction.CANCEL, False),
     ],
 )
-def test_reading_never_writes_and_writing_reads_as_well(action: SharedAction, read_only: bool) -> None:
+def test_share_permissions(action: SharedAction, read_only: bool) -> None:
     assert share_permits(Permission.READ_ONLY, action) is read_only
     assert share_permits(Permission.READ_WRITE, action)

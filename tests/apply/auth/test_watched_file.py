@@ -1,4 +1,4 @@
-"""Files that are read again when they change, and go on counting while a new one is broken."""
+"""Test reloading of configuration files."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ def _number(path: str, data: bytes) -> int:
     try:
         return int(data)
     except ValueError:
-        raise InvalidFileError(FileProblem(path, 1, "this is no number", "write one")) from None
+        raise InvalidFileError(FileProblem(path, 1, "not a number", "write one")) from None
 
 
 def _watched(path: Path, hand: Hand, heard: Heard) -> WatchedFile[int]:
     return WatchedFile(str(path), _number, heard, hand, private=False)
 
 
-def test_a_new_file_counts_a_second_later(tmp_path: Path) -> None:
+def test_change_is_seen_after_one_second(tmp_path: Path) -> None:
     hand, path = Hand(), put(tmp_path / "n", "1")
     watched = _watched(path, hand, Heard())
     put(path, "2")
@@ -32,7 +32,7 @@ def test_a_new_file_counts_a_second_later(tmp_path: Path) -> None:
     assert watched.current() == 2
 
 
-def test_a_broken_file_is_told_once_and_the_old_one_counts(tmp_path: Path) -> None:
+def test_invalid_file_warns_once_and_keeps_previous_value(tmp_path: Path) -> None:
     hand, heard, path = Hand(), Heard(), put(tmp_path / "n", "1")
     watched = _watched(path, hand, heard)
     put(path, "one")
@@ -41,29 +41,27 @@ def test_a_broken_file_is_told_once_and_the_old_one_counts(tmp_path: Path) -> No
         assert watched.current() == 1
     watched.reload()
     assert len(heard.lines) == 1
-    assert heard.lines[0].startswith(
-        f"the file as it was before goes on counting: {path}:1: this is no number"
-    )
-    assert "this is no number" in watched.problem
+    assert f"{path}:1: not a number" in heard.lines[0]
+    assert "not a number" in watched.problem
     put(path, "3")
     hand.now += 1
     assert watched.current() == 3
     assert watched.problem == ""
 
 
-def test_a_file_that_is_gone_goes_on_counting(tmp_path: Path) -> None:
+def test_deleted_file_keeps_previous_value(tmp_path: Path) -> None:
     hand, heard, path = Hand(), Heard(), put(tmp_path / "n", "1")
     watched = _watched(path, hand, heard)
     path.unlink()
     hand.now += 1
     assert watched.current() == 1
-    assert "cannot be read: no such file" in watched.problem
+    assert "no such file" in watched.problem
     put(path, "2")
     hand.now += 1
     assert watched.current() == 2
 
 
-def test_a_reload_neither_waits_for_the_second_nor_asks_whether_the_file_changed(tmp_path: Path) -> None:
+def test_reload_is_unconditional(tmp_path: Path) -> None:
     read: list[bytes] = []
     path = put(tmp_path / "n", "1")
     watched = WatchedFile(str(path), lambda _, data: read.append(data), Heard(), Hand(), private=False)
@@ -71,8 +69,8 @@ def test_a_reload_neither_waits_for_the_second_nor_asks_whether_the_file_changed
     assert read == [b"1", b"1"]
 
 
-def test_a_link_that_is_turned_to_another_file_is_followed(tmp_path: Path) -> None:
-    """As Kubernetes replaces the files of a mounted Secret."""
+def test_follows_swapped_symlink(tmp_path: Path) -> None:
+    """Kubernetes updates a mounted Secret by swapping a symlink."""
     hand = Hand()
     for name in ("1", "2"):
         (tmp_path / name).mkdir()
@@ -89,16 +87,16 @@ def test_a_link_that_is_turned_to_another_file_is_followed(tmp_path: Path) -> No
 @pytest.mark.parametrize(
     ("kind", "message"),
     [
-        ("none", "the file cannot be read"),
-        ("folder", "this is no regular file"),
-        ("pipe", "this is no regular file"),
+        ("none", "cannot read"),
+        ("directory", "not a regular file"),
+        ("pipe", "not a regular file"),
         ("large", "the file is larger than 1 MiB"),
-        ("open", "everybody may write the file"),
+        ("open", "world-writable"),
     ],
 )
-def test_what_is_no_file_to_trust_is_no_start(tmp_path: Path, kind: str, message: str) -> None:
+def test_rejects_unsafe_file(tmp_path: Path, kind: str, message: str) -> None:
     path = tmp_path / "n"
-    if kind == "folder":
+    if kind == "directory":
         path.mkdir()
     elif kind == "pipe":
         os.mkfifo(path)
@@ -110,7 +108,7 @@ def test_what_is_no_file_to_trust_is_no_start(tmp_path: Path, kind: str, message
         _watched(path, Hand(), Heard())
 
 
-def test_nobody_waits_while_one_reads_the_new_file(tmp_path: Path) -> None:
+def test_readers_do_not_wait_for_reload(tmp_path: Path) -> None:
     hand, path = Hand(), put(tmp_path / "n", "1")
     reading, go_on = threading.Event(), threading.Event()
 

@@ -1,4 +1,4 @@
-"""The program as a user calls it, in this process."""
+"""Run the command line in the test process."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from tests.running import Run
 
 
 def call(*args: str, env: dict[str, str] | None = None) -> Run:
-    """Call the program; a bug in it fails the test with its traceback."""
+    """Run a command. An unexpected exception fails the test with its traceback."""
     result = CliRunner().invoke(program, args, env=env, prog_name="kagent-apply")
     if result.exception is not None and not isinstance(result.exception, SystemExit):
         raise result.exception

@@ -1,4 +1,4 @@
-"""A server for the commands, its parts as at first for each test."""
+"""A server over fake dependencies, shared by the command tests of a module."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ from tests.apply.server.serving import serving
 
 @pytest.fixture(scope="module")
 def shared() -> Iterator[tuple[World, str]]:
-    """A server that lives as long as the module's tests, and its address."""
     world = World()
     with serving(world) as (server, _):
         yield world, f"127.0.0.1:{server.port}"
@@ -20,7 +19,7 @@ def shared() -> Iterator[tuple[World, str]]:
 
 @pytest.fixture
 def world(shared: tuple[World, str], monkeypatch: pytest.MonkeyPatch) -> World:
-    """What stands behind the server that every command asks."""
+    """Point commands at the shared server, and return its reset fakes."""
     monkeypatch.setenv("KAGENT_APPLY_SERVER", shared[1])
     shared[0].reset()
     return shared[0]

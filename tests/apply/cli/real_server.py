@@ -1,4 +1,4 @@
-"""The whole service as a process of its own, and what it says."""
+"""Run `kagent-apply serve` as a subprocess and inspect its log."""
 
 from __future__ import annotations
 
@@ -22,20 +22,18 @@ from tests.running import Run
 from tests.support import REPOSITORY
 
 NEWEST = REPOSITORY / "examples" / "substrate-v0.4"
-"""An agent that is rendered for the newest generation of Substrate."""
 
 JUNE = REPOSITORY / "examples" / "incident"
-"""The same for that of June 2026."""
 
 HERE = ("--listen", "127.0.0.1:0", "--log-format", "json")
 AGENT = ("-n", "agent-team", "--harness", "python-runtime", "--template", "incident-coordinator")
 PATIENCE = 90.0
-"""Seconds within which anything happens on a busy machine."""
+"""A timeout in seconds that is generous enough for a busy machine."""
 
 
 @dataclass(frozen=True)
 class Running:
-    """A server's process; what it says goes to a file, so that nothing has to read along."""
+    """A server process that logs to a file."""
 
     process: subprocess.Popen[bytes]
     log: Path
@@ -45,47 +43,47 @@ class Running:
         return self.log.read_text()
 
     def until(self, pattern: str, times: int = 1) -> str:
-        """Wait until it has said something so many times; the text of the last match's first group."""
+        """Wait until the log matches `pattern` the given number of times, and return that match."""
         found: list[str] = []
 
-        def said() -> bool:
+        def matched() -> bool:
             found[:] = [match.group(1) for match in re.finditer(f"({pattern})", self.said)]
             assert len(found) >= times or self.process.poll() is None, self.said
             return len(found) >= times
 
-        wait_for(said)
+        wait_for(matched)
         return found[times - 1]
 
     @property
     def address(self) -> str:
-        """Where it takes calls, once it does."""
+        """The server's address. Blocks until the server is ready."""
         return self.until(r"ready on [0-9.]+:[0-9]+").split()[-1]
 
     def call(self, *args: str) -> Run:
-        """One of the client's commands."""
+        """Run a client command against this server."""
         return call(*args, "--server", self.address)
 
     def reply(self, *args: str) -> Any:
-        """What a command that has to succeed prints as JSON."""
+        """Run a command that must succeed, and return its JSON output."""
         done = self.call(*args, "-o", "json")
         assert done.status == 0, done.err
         return json.loads(done.out)
 
     def pairs(self) -> dict[str, dict[str, str]]:
-        """What `revisions` says, by the names of templates."""
+        """Return the output of `revisions`, keyed by AgentTemplate name."""
         return {pair["agentTemplate"]: pair for pair in self.reply("revisions").get("pairs", [])}
 
     def end(self, number: int) -> int:
-        """Send a signal that ends it; its exit status."""
+        """Send a signal and return the exit code."""
         self.process.send_signal(number)
         return self.process.wait(PATIENCE)
 
 
 def wait_for(condition: Callable[[], bool]) -> None:
-    """Wait until something is so."""
+    """Poll until `condition` is true."""
     until = time.monotonic() + PATIENCE
     while not condition():
-        assert time.monotonic() < until, "it never happens"
+        assert time.monotonic() < until, "timed out"
         time.sleep(0.02)
 
 
@@ -96,7 +94,7 @@ def running(
     env: Mapping[str, str] | None = None,
     wrapper: tuple[str, ...] = (),
 ) -> Iterator[Running]:
-    """`kagent-apply serve`, with its state in `folder/state` unless it is told."""
+    """Run a server. Its state defaults to `directory/state`."""
     directory.mkdir(parents=True, exist_ok=True)
     log = directory / "stderr.log"
     state = () if "--state" in args else ("--state", str(directory / "state"))
@@ -113,14 +111,14 @@ def running(
 
 
 def refused(*args: str) -> str:
-    """What the program says, in this process, of settings that it does not start with."""
+    """Run `serve` with unusable settings and return the error output."""
     done = call("serve", *HERE, *args)
     assert done.status == 2, done.err
     return done.err[done.err.index("error: ") :]
 
 
 def commit(directory: Path, example: Path | None = None) -> Path:
-    """A repository with an example, or with what is in the folder now, committed to `main`."""
+    """Commit a directory to `main`, after copying `example` into it if one is given."""
     if example is not None:
         shutil.copytree(example, directory, dirs_exist_ok=True)
     who = ("-c", "user.name=t", "-c", "user.email=t@example.com")
@@ -134,7 +132,7 @@ def commit(directory: Path, example: Path | None = None) -> Path:
 
 
 def answer(address: str, path: str) -> tuple[int, str]:
-    """What the server of probes answers."""
+    """Return the status and body of an HTTP probe."""
     try:
         with urllib.request.urlopen(f"http://{address}{path}", timeout=PATIENCE) as reply:
             return reply.status, reply.read().decode()

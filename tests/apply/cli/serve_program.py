@@ -1,6 +1,6 @@
-"""`kagent-apply serve` over the small twins of its parts; operations wait until a file is there.
+"""Run the command line with fake components. Usage: `serve_program RELEASE_FILE EVENT_FILE serve ...`.
 
-The arguments are that file, one to which each refresh adds a line, and those of the program.
+Operations block until the release file exists. Requests, reloads and shutdown are written to the event file.
 """
 
 from __future__ import annotations
@@ -11,20 +11,20 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
-import kagent_apply.server.components
 from kagent_apply.cli.main import main
 from kagent_apply.server.components import Components
 from kagent_apply.settings.model import Settings
 from tests.apply.server.parts import World, done
 
 
-def begin(go: Path, refreshed: Path) -> None:
-    """Put the twins in the place of the parts, and run the program."""
+def run(go: Path, refreshed: Path) -> None:
+    """Install the fakes and run the program."""
     world = World()
 
     def act(*asked: Any) -> Any:
-        refreshed.write_text("asked\n")
+        refreshed.write_text("requested\n")
         while not go.exists():
             time.sleep(0.01)
         return done(*asked)
@@ -39,11 +39,11 @@ def begin(go: Path, refreshed: Path) -> None:
         refreshed.write_text("closed\n")
 
     world.operations.act = act
-    kagent_apply.server.components.open_components = assemble
-    main()
+    with patch("kagent_apply.server.app.open_components", assemble):
+        main()
 
 
 if __name__ == "__main__":
-    places = [Path(argument) for argument in sys.argv[1:3]]
+    paths = [Path(argument) for argument in sys.argv[1:3]]
     del sys.argv[1:3]
-    begin(places[0], places[1])
+    run(paths[0], paths[1])

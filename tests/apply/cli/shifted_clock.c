@@ -1,4 +1,4 @@
-/* Shifts the time of day of a program by as many seconds as the first eight bytes of a file say. */
+/* An LD_PRELOAD library that offsets the wall clock. The file named by SHIFTED_CLOCK holds the seconds as an int64. */
 
 #include <fcntl.h>
 #include <stdint.h>

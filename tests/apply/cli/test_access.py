@@ -15,15 +15,15 @@ from tests.apply.auth.jwt_making import AUDIENCE, ISSUER, current, jwk, key_set,
 
 
 @pytest.fixture
-def gate(tmp_path: Path) -> AccessControl:
-    """A server that has its issuer's keys in a file, so that it asks no network for them."""
+def access(tmp_path: Path) -> AccessControl:
+    """Configure OIDC with a JWKS file, so that no network is needed."""
     (tmp_path / "keys.json").write_bytes(key_set(jwk("RS256")))
     flags = {"oidc_issuer": ISSUER, "oidc_audiences": AUDIENCE, "oidc_jwks": str(tmp_path / "keys.json")}
     return open_access(load_settings(flags, {}, None)[0], pytest.fail)
 
 
-def test_a_token_is_judged_by_the_keys_of_the_file(gate: AccessControl) -> None:
-    caller = gate.authenticator.authenticate(Credentials(signed(current(ISSUER))))
+def test_oidc_settings_enable_authentication(access: AccessControl) -> None:
+    caller = access.authenticator.authenticate(Credentials(signed(current(ISSUER))))
     assert (caller.subject, caller.method) == ("alice", "oidc")
 
 
@@ -34,7 +34,7 @@ def test_a_token_is_judged_by_the_keys_of_the_file(gate: AccessControl) -> None:
         (signed(current(ISSUER), number=1), "the bearer token is not valid"),
     ],
 )
-def test_a_token_that_is_not_good_is_told_as_what_it_is(gate: AccessControl, token: str, told: str) -> None:
+def test_oidc_rejects_expired_or_forged_token(access: AccessControl, token: str, told: str) -> None:
     with pytest.raises(UnauthenticatedError) as caught:
-        gate.authenticator.authenticate(Credentials(token))
+        access.authenticator.authenticate(Credentials(token))
     assert caught.value.message == told

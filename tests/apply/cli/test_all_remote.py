@@ -1,4 +1,4 @@
-"""One server that has nothing beside it: repository, Substrate and cluster are each behind a socket."""
+"""Test a server whose Git repository, Substrate and Kubernetes API are all remote."""
 
 from __future__ import annotations
 
@@ -33,8 +33,8 @@ LOGIN = "reader:a-password-of-the-user"
 
 
 @dataclass(frozen=True)
-class Elsewhere:
-    """The three that a server stands on, and its settings."""
+class Remotes:
+    """The remote services, and the flags that connect to them."""
 
     repository: Upstream
     control: FakeControl
@@ -44,11 +44,11 @@ class Elsewhere:
 
 
 @contextmanager
-def _elsewhere(place: Path, control: FakeControl, target: str) -> Iterator[Elsewhere]:
-    repository = Upstream.make(place / "served" / "agents")
-    credentials, files = certificates(place)
+def _start_remotes(root: Path, control: FakeControl, target: str) -> Iterator[Remotes]:
+    repository = Upstream.make(root / "served" / "agents")
+    credentials, files = certificates(root)
     with (
-        serving(git_backend(place / "served", login=LOGIN)) as git,
+        serving(git_backend(root / "served", login=LOGIN)) as git,
         serve(control, credentials) as (substrate, port),
         LastingServer() as cluster,
     ):
@@ -61,11 +61,11 @@ def _elsewhere(place: Path, control: FakeControl, target: str) -> Iterator[Elsew
             *("--cluster", "--kubeconfig", str(cluster.kubeconfig), "--cluster-grace", "1"),
             *("--cluster-lease", f"{NAMESPACE}/kagent-apply"),
         )
-        yield Elsewhere(repository, control, cluster, settings, substrate.peers)
+        yield Remotes(repository, control, cluster, settings, substrate.peers)
 
 
 def _login(home: Path) -> None:
-    """Have Git know the user's password, as a server does that runs as this user."""
+    """Configure a Git credential helper in the server's home directory."""
     home.mkdir()
     user, _, password = LOGIN.partition(":")
     helper = f"!printf 'username={user}\\npassword={password}\\n'"
@@ -73,76 +73,76 @@ def _login(home: Path) -> None:
 
 
 def _templates(files: dict[str, bytes], name: str) -> dict[str, Any]:
-    """The ActorTemplates of an agent by name."""
+    """Return an agent's ActorTemplates by name."""
     paths = [path for path in files if path.startswith(f"{directory(name)}/actortemplates/")]
     found = [yaml.load(files[path], yaml.CSafeLoader) for path in paths]
     return {template["metadata"]["name"]: template for template in found}
 
 
-def _told(elsewhere: Elsewhere, value: dict[str, Any]) -> list[str]:
-    """The conditions of an AgentTemplate's one pair."""
-    pairs = elsewhere.cluster.get("agenttemplates", value).get("status", {}).get("harnesses", [])
+def _conditions(remotes: Remotes, value: dict[str, Any]) -> list[str]:
+    """Return the statuses of an AgentTemplate's conditions."""
+    pairs = remotes.cluster.get("agenttemplates", value).get("status", {}).get("harnesses", [])
     return [condition["status"] for pair in pairs for condition in pair["conditions"]]
 
 
-def _lives_through_it_all(server: Running, elsewhere: Elsewhere, files: dict[str, bytes]) -> None:
-    """An instance from beginning to end, the status of its agent, and the end of another agent."""
+def _run_scenario(server: Running, remotes: Remotes, files: dict[str, bytes]) -> None:
+    """Run an instance's lifecycle, check its agent's status, and remove another agent."""
     agent = yaml.safe_load(files["agents/incident-coordinator.yaml"])
-    elsewhere.cluster.post("agenttemplates", agent)
+    remotes.cluster.post("agenttemplates", agent)
     wait_for(lambda: serves(server))
     lives(server)
-    wait_for(lambda: _told(elsewhere, agent) == ["True"] * 4)
+    wait_for(lambda: _conditions(remotes, agent) == ["True"] * 4)
     kept = server.reply("create", *AGENT, "--request-id", "kept")["agentInstance"]
-    elsewhere.repository.commit(without(files, "reviewer"))
+    remotes.repository.commit(without(files, "reviewer"))
     server.process.send_signal(signal.SIGHUP)
     wait_for(lambda: "incident-reviewer" not in server.pairs())
     assert server.reply("get", "-n", NAMESPACE, kept["id"])["agentInstance"]["state"].endswith("READY")
 
 
-def _ends(server: Running, elsewhere: Elsewhere) -> None:
-    """It has given its Lease up, and said nothing that is secret; everybody knew by whom they were called."""
+def _stop(server: Running, remotes: Remotes) -> None:
+    """Stop the server. Check that it released its Lease, used mutual TLS and logged no secret."""
     assert server.end(signal.SIGTERM) == 0
     lease = {
         "apiVersion": "coordination.k8s.io/v1",
         "metadata": {"namespace": NAMESPACE, "name": "kagent-apply"},
     }
-    assert not elsewhere.cluster.get("leases", lease)["spec"].get("holderIdentity")
-    assert set(elsewhere.peers) == {"apply.example"}
+    assert not remotes.cluster.get("leases", lease)["spec"].get("holderIdentity")
+    assert set(remotes.peers) == {"apply.example"}
     assert LOGIN.partition(":")[2] not in server.said
     assert "Traceback" not in server.said
-    assert "cannot be read" not in server.said
+    assert "cannot read" not in server.said
 
 
-def test_an_instance_lives_where_templates_are_objects_of_the_cluster(tmp_path: Path) -> None:
+def test_templates_as_kubernetes_objects(tmp_path: Path) -> None:
     files = tree(JUNE)
     _login(tmp_path / "run")
-    with _elsewhere(tmp_path, JuneControl(), "ate.dev/v1alpha1") as elsewhere:
-        elsewhere.repository.commit(files)
+    with _start_remotes(tmp_path, JuneControl(), "ate.dev/v1alpha1") as remotes:
+        remotes.repository.commit(files)
         reviewer = _templates(files, "reviewer")
         for templates in (_templates(files, "coordinator"), reviewer):
             for template in templates.values():
-                elsewhere.cluster.post("actortemplates", template)
-                elsewhere.cluster.apply_status("actortemplates", template, {"phase": "Ready"}, "substrate")
-        with running(tmp_path / "run", *elsewhere.settings) as server:
-            _lives_through_it_all(server, elsewhere, files)
-            exists = elsewhere.cluster.exists
+                remotes.cluster.post("actortemplates", template)
+                remotes.cluster.apply_status("actortemplates", template, {"phase": "Ready"}, "substrate")
+        with running(tmp_path / "run", *remotes.settings) as server:
+            _run_scenario(server, remotes, files)
+            exists = remotes.cluster.exists
             wait_for(lambda: not any(exists("actortemplates", found) for found in reviewer.values()))
             coordinator = _templates(files, "coordinator").values()
             assert all(exists("actortemplates", found) for found in coordinator)
-            _ends(server, elsewhere)
+            _stop(server, remotes)
 
 
-def test_an_instance_lives_where_templates_are_substrate_s_own(tmp_path: Path) -> None:
+def test_templates_stored_in_substrate(tmp_path: Path) -> None:
     files = tree(NEWEST)
     _login(tmp_path / "run")
     control = NewestControl()
-    with _elsewhere(tmp_path, control, "ateapi/v0.4") as elsewhere:
-        elsewhere.repository.commit(files)
-        with running(tmp_path / "run", *elsewhere.settings) as server:
-            _lives_through_it_all(server, elsewhere, files)
+    with _start_remotes(tmp_path, control, "ateapi/v0.4") as remotes:
+        remotes.repository.commit(files)
+        with running(tmp_path / "run", *remotes.settings) as server:
+            _run_scenario(server, remotes, files)
             wait_for(
                 lambda: not _templates(files, "reviewer").keys() & {name for _, name in control.templates}
             )
             assert _templates(files, "coordinator").keys() <= {name for _, name in control.templates}
-            assert len(control.actors) == 2  # of the instance that was kept
-            _ends(server, elsewhere)
+            assert len(control.actors) == 2  # These belong to the remaining instance.
+            _stop(server, remotes)

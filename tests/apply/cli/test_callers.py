@@ -1,4 +1,4 @@
-"""The whole service with callers who prove who they are: what each sees, and what is written of them."""
+"""Test isolation between callers, secret handling and reloading in a real server process."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ spec:
 
 @dataclass(frozen=True)
 class Files:
-    """What an operator writes, and the token files of callers."""
+    """Writes the token list, the policy and the clients' token files."""
 
     directory: Path
 
@@ -56,41 +56,41 @@ class Files:
         return str(self.write(f"token-{name}", TOKENS[name]))
 
 
-def ask(server: Running, files: Files, name: str, *args: str) -> Run:
-    """A command as one of the callers."""
+def call_as(server: Running, files: Files, name: str, *args: str) -> Run:
+    """Run a command as the named caller."""
     return server.call(*args, "-o", "json", "--token-file", files.token(name))
 
 
 def reply(server: Running, files: Files, name: str, *args: str) -> Any:
-    done = ask(server, files, name, *args)
+    done = call_as(server, files, name, *args)
     assert done.status == 0, done.err
     return json.loads(done.out)
 
 
-def told(done: Run) -> str:
+def error_of(done: Run) -> str:
     assert done.status == 1, done.out
     return done.err
 
 
-def everything_in(directory: Path, *expected: str) -> bytes:
-    """All files of a folder, among which some have to be."""
+def read_all(directory: Path, *expected: str) -> bytes:
+    """Concatenate all files in a directory, which must include the `expected` names."""
     found = [path for path in directory.rglob("*") if path.is_file()]
     assert {*expected} <= {path.name for path in found}
     return b"".join(path.read_bytes() for path in found)
 
 
 def process_list(server: Running) -> bytes:
-    """What other users of the machine can see of a process."""
+    """Return the process's command line and environment."""
     place = Path("/proc") / str(server.process.pid)
     return (place / "cmdline").read_bytes() + (place / "environ").read_bytes()
 
 
 def spans_of(collector: Collector) -> bytes:
-    """Everything that a collector was sent."""
+    """Return all data that the collector received."""
     return b"".join(span.SerializeToString() for span in collector.spans) + repr(collector.resources).encode()
 
 
-def test_others_find_nothing_and_no_token_is_written_anywhere(tmp_path: Path) -> None:
+def test_callers_are_isolated_and_tokens_never_leak(tmp_path: Path) -> None:
     files, repository, probes = Files(tmp_path), commit(tmp_path / "repository", NEWEST), free_address()
     run = tmp_path / "run"
     args = (
@@ -107,15 +107,15 @@ def test_others_find_nothing_and_no_token_is_written_anywhere(tmp_path: Path) ->
             errors = _denied(server, files, named, shared["share"]["id"])
             share = shared["token"]
             presented = server.call("get", *named, "--token-file", str(files.write("token-share", share)))
-            errors += told(presented)
+            errors += error_of(presented)
             assert "UNAUTHENTICATED" in presented.err
             assert reply(server, files, "ann", "get", *named)["agentInstance"]["creator"] == "ann"
             wait_for(lambda: any("Delete" in span.name for span in collector.spans))
             seen = process_list(server) + answer(probes, "/metrics")[1].encode()
-            seen += answer(probes, "/readyz")[1].encode() + everything_in(run, *WRITTEN) + errors.encode()
+            seen += answer(probes, "/readyz")[1].encode() + read_all(run, *WRITTEN) + errors.encode()
             assert server.end(signal.SIGTERM) == 0
-        seen += spans_of(collector) + everything_in(run, *WRITTEN[:3])
-    assert b"CreateAgentInstanceShare" in seen, "what is looked through has what happened"
+        seen += spans_of(collector) + read_all(run, *WRITTEN[:3])
+    assert b"CreateAgentInstanceShare" in seen, "the searched data must cover the requests"
     for secret in (*TOKENS.values(), share):
         assert secret.encode() not in seen
     audit = [json.loads(line) for line in (run / "audit.log").read_text().splitlines()]
@@ -127,9 +127,9 @@ def test_others_find_nothing_and_no_token_is_written_anywhere(tmp_path: Path) ->
 
 
 def _denied(server: Running, files: Files, named: tuple[str, ...], share: str) -> str:
-    """What each call says to another user who is allowed everything with own instances."""
+    """Check that another caller cannot find the instance, and return the error output."""
     found = [
-        told(ask(server, files, "bob", *command))
+        error_of(call_as(server, files, "bob", *command))
         for command in (
             ("get", *named),
             ("suspend", *named),
@@ -140,12 +140,12 @@ def _denied(server: Running, files: Files, named: tuple[str, ...], share: str) -
             ("share", "revoke", "-n", "agent-team", share),
         )
     ]
-    assert all("NOT_FOUND" in text or "there is no such" in text for text in found), found
+    assert all("NOT_FOUND" in text for text in found), found
     assert "agentInstances" not in reply(server, files, "bob", "list", "-n", "agent-team")
     return "".join(found)
 
 
-def test_sighup_reads_everything_again_and_what_is_broken_changes_nothing(tmp_path: Path) -> None:
+def test_sighup_reloads_valid_files_and_ignores_broken_ones(tmp_path: Path) -> None:
     files, repository = Files(tmp_path), commit(tmp_path / "repository", NEWEST)
     args = (
         "--repo",
@@ -158,32 +158,32 @@ def test_sighup_reads_everything_again_and_what_is_broken_changes_nothing(tmp_pa
     )
     with running(tmp_path / "run", *args, "--tokens", str(files.token_list("ann"))) as server:
         listing = ("list", "-n", "agent-team")
-        assert ask(server, files, "ann", *listing).status == 0
-        assert "UNAUTHENTICATED" in told(ask(server, files, "bob", *listing))
+        assert call_as(server, files, "ann", *listing).status == 0
+        assert "UNAUTHENTICATED" in error_of(call_as(server, files, "bob", *listing))
         files.token_list("ann", "bob")
         _hang_up(server, 1)
-        wait_for(lambda: ask(server, files, "bob", *listing).status == 0)
+        wait_for(lambda: call_as(server, files, "bob", *listing).status == 0)
         files.write("tokens", "spec: [")
         files.policy("bob")
         _hang_up(server, 2)
         server.until("tokens:[0-9]+: ")
-        wait_for(lambda: "PERMISSION_DENIED" in ask(server, files, "ann", *listing).err)
-        assert ask(server, files, "bob", *listing).status == 0, "the tokens before go on"
+        wait_for(lambda: "PERMISSION_DENIED" in call_as(server, files, "ann", *listing).err)
+        assert call_as(server, files, "bob", *listing).status == 0, "the previous tokens still apply"
         files.write("policy", "x")
         (repository / "rendered" / "kustomization.yaml").unlink()
         commit(repository)
         _hang_up(server, 3)
         server.until("policy:[0-9]+: ")
-        assert ask(server, files, "bob", *listing).status == 0, "the policy before goes on"
-        server.until("another commit was read", times=2)
+        assert call_as(server, files, "bob", *listing).status == 0, "the previous policy still applies"
+        server.until("loaded commit", times=2)
         (repository / ".git").rename(repository / "away")
         _hang_up(server, 4)
-        server.until("the ref cannot be read")
-        assert ask(server, files, "bob", *listing).status == 0
+        server.until("cannot read the Git ref")
+        assert call_as(server, files, "bob", *listing).status == 0
         assert server.end(signal.SIGTERM) == 0
     assert not any(secret in server.said for secret in TOKENS.values())
 
 
 def _hang_up(server: Running, times: int) -> None:
     server.process.send_signal(signal.SIGHUP)
-    server.until("SIGHUP: reading everything again", times=times)
+    server.until("SIGHUP: reloading", times=times)

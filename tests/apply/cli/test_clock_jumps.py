@@ -1,4 +1,4 @@
-"""The time of day goes forth and back by hours, and a server goes on: leases, tokens, pages and times."""
+"""Test that the server tolerates wall clock jumps of several hours in either direction."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from tests.apply.substrate.newest_control import NewestControl
 from tests.apply.substrate.serving import Served, serve
 from tests.support import skip_or_fail
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.process, pytest.mark.server]
 
 HOUR = 3600
 HERE = ("-n", "agent-team")
@@ -31,7 +31,7 @@ HERE = ("-n", "agent-team")
 
 @dataclass(frozen=True)
 class Scene:
-    """A server whose time of day is what a file says, and its Substrate."""
+    """A server with an adjustable wall clock, and its fake Substrate."""
 
     server: Running
     control: NewestControl
@@ -39,7 +39,7 @@ class Scene:
     clock: Path
 
     def jump(self, hours: int) -> None:
-        """Have it be so many hours later than it is."""
+        """Set the server's clock offset."""
         with self.clock.open("r+b") as file:
             file.write((hours * HOUR).to_bytes(8, "little", signed=True))
 
@@ -48,8 +48,8 @@ class Scene:
 
 
 @pytest.fixture(scope="module")
-def shifting(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A library that shifts the time of day."""
+def clock_library(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Compile the library that offsets the clock."""
     compiler = shutil.which("cc")
     if compiler is None:
         skip_or_fail("no C compiler on PATH")
@@ -60,13 +60,12 @@ def shifting(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture(scope="module")
-def scene(tmp_path_factory: pytest.TempPathFactory, shifting: Path) -> Iterator[Scene]:
-    """One server for all tests here."""
+def scene(tmp_path_factory: pytest.TempPathFactory, clock_library: Path) -> Iterator[Scene]:
     place = tmp_path_factory.mktemp("jumps")
     clock = place / "clock"
     clock.write_bytes(bytes(8))
     repository, control = commit(place / "repository", NEWEST), NewestControl()
-    env = {"LD_PRELOAD": str(shifting), "SHIFTED_CLOCK": str(clock)}
+    env = {"LD_PRELOAD": str(clock_library), "SHIFTED_CLOCK": str(clock)}
     with serve(control) as (served, port):
         flags = ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
         with running(place / "run", "--repo", str(repository), *flags, env=env) as server:
@@ -77,7 +76,7 @@ def scene(tmp_path_factory: pytest.TempPathFactory, shifting: Path) -> Iterator[
 
 
 @pytest.fixture(autouse=True)
-def _as_it_is(scene: Scene) -> Iterator[None]:
+def _reset_clock(scene: Scene) -> Iterator[None]:
     scene.jump(0)
     yield
     scene.jump(0)
@@ -88,7 +87,7 @@ def _times(made: Any) -> tuple[datetime, datetime]:
     return created, updated
 
 
-def test_a_change_is_never_before_what_it_changes(scene: Scene) -> None:
+def test_timestamps_never_decrease(scene: Scene) -> None:
     made = scene.reply("create", *AGENT[2:], "--request-id", "times")["agentInstance"]
     seen = [_times(made)]
     for hours, command in ((-5, "suspend"), (5, "resume"), (-5, "suspend"), (0, "resume"), (3, "delete")):
@@ -101,7 +100,7 @@ def test_a_change_is_never_before_what_it_changes(scene: Scene) -> None:
     assert (updated[2] - updated[0]).total_seconds() >= 5 * HOUR
 
 
-def test_every_instance_is_on_one_page_whenever_it_was_made(scene: Scene) -> None:
+def test_pagination_is_unaffected(scene: Scene) -> None:
     made = []
     for number, hours in enumerate((0, 7, -7, 2, -2)):
         scene.jump(hours)
@@ -122,8 +121,8 @@ def test_every_instance_is_on_one_page_whenever_it_was_made(scene: Scene) -> Non
 
 
 @pytest.mark.parametrize("hours", [6, -6])
-def test_an_operation_that_is_held_goes_on_and_is_done_once(scene: Scene, hours: int) -> None:
-    """Its lease seems to be over, or to last for hours."""
+def test_operation_in_progress_runs_once(scene: Scene, hours: int) -> None:
+    """The jump makes the lease appear either expired or valid for hours."""
     scene.served.release.clear()
     scene.control.fail("ResumeActor", HANG)
     args = ("create", *AGENT, "--request-id", f"held{hours}", "--server", scene.server.address, "-o", "json")

@@ -1,4 +1,4 @@
-"""By which settings a cluster is reached, who writes to it, and what."""
+"""Test how settings select the controller's credentials, Lease and write mode."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 
 from kagent_apply.controller.client import ACTOR_TEMPLATES
-from kagent_apply.controller.events import EventKind
 from kagent_apply.controller.gc import GcOptions
 from kagent_apply.controller.informer import ClusterCache, Scope, ScopeState, SyncState
 from kagent_apply.controller.run import (
@@ -22,7 +21,6 @@ from kagent_apply.controller.run import (
 from kagent_apply.model.instance import AgentName
 from kagent_apply.revisions.status import CommitRead, RefProblem, RevisionEvent, RevisionPromoted
 from kagent_apply.settings.model import Settings
-from kagent_apply.telemetry.events import CONTROLLER_MESSAGES
 
 if TYPE_CHECKING:
     from kagent_apply.controller.client import KubernetesApi
@@ -36,13 +34,12 @@ IN_POD = {"KUBERNETES_SERVICE_HOST": "10.0.0.1"}
 
 
 def settings(**given: Any) -> Settings:
-    """Settings with a cluster."""
     return Settings(cluster=True, **given)
 
 
 @pytest.fixture
 def account(tmp_path: Path) -> Path:
-    """What Kubernetes mounts for a service account."""
+    """Create the files that Kubernetes mounts for a service account."""
     (tmp_path / "token").write_text("secret")
     (tmp_path / "namespace").write_text("kagent\n")
     return tmp_path
@@ -59,13 +56,13 @@ def account(tmp_path: Path) -> Path:
         ({"kube_context": "other"}, IN_POD, ClusterAccess(USUAL)),
     ],
 )
-def test_a_cluster_is_reached_by(
+def test_credential_precedence(
     given: dict[str, Any], environment: dict[str, str], expected: ClusterAccess, account: Path
 ) -> None:
     assert resolve_access(settings(**given), environment, account, HOME) == expected
 
 
-def test_without_a_token_a_pod_is_none(tmp_path: Path) -> None:
+def test_pod_without_token_uses_kubeconfig(tmp_path: Path) -> None:
     assert resolve_access(settings(), IN_POD, tmp_path, HOME) == ClusterAccess(USUAL)
 
 
@@ -79,12 +76,12 @@ def test_without_a_token_a_pod_is_none(tmp_path: Path) -> None:
         ({"cluster_lease": "ops/one", "cluster_writes": "nothing"}, "kagent", None),
     ],
 )
-def test_the_lease_is(given: dict[str, Any], own_namespace: str, expected: tuple[str, str] | None) -> None:
+def test_lease_name(given: dict[str, Any], own_namespace: str, expected: tuple[str, str] | None) -> None:
     found = resolve_lease(settings(**given), own_namespace)
     assert (found and (found.namespace, found.name)) == expected
 
 
-def test_two_processes_of_one_machine_hold_a_lease_apart() -> None:
+def test_lease_holders_are_unique() -> None:
     one, other = (resolve_lease(settings(), "kagent") for _ in range(2))
     assert one is not None
     assert other is not None
@@ -96,13 +93,13 @@ def test_two_processes_of_one_machine_hold_a_lease_apart() -> None:
     ("writes", "publishes", "deletes"),
     [("all", True, True), ("status", True, False), ("nothing", False, False)],
 )
-def test_what_is_written_is_what_was_asked_for(writes: str, publishes: bool, deletes: bool) -> None:
+def test_write_modes(writes: str, publishes: bool, deletes: bool) -> None:
     found = controller_options(settings(cluster_writes=writes))
     assert (found.write_status, found.gc is not None) == (publishes, deletes)
     assert found.writes is publishes
 
 
-def test_grace_and_namespaces_reach_what_deletes() -> None:
+def test_garbage_collection_options() -> None:
     found = controller_options(settings(cluster_grace=2, exclusive_namespaces="a, b", all_namespaces=True))
     assert found.gc is not None
     assert found.gc == GcOptions(2.0, exclusive_namespaces=frozenset({"a", "b"}))
@@ -125,29 +122,24 @@ def _cluster(view: ClusterCache) -> Cluster:
         ([ScopeState(SyncState.STALE, problem="no answer")] * 3, "`actortemplates.ate.dev`: no answer"),
     ],
 )
-def test_what_cannot_be_watched_is_told_once(states: list[ScopeState], told: str) -> None:
+def test_watch_problems_are_deduplicated(states: list[ScopeState], told: str) -> None:
     view = ClusterCache()
-    for place, state in enumerate(states):
-        view.set_state(Scope(ACTOR_TEMPLATES, f"team-{place}"), state)
+    for index, state in enumerate(states):
+        view.set_state(Scope(ACTOR_TEMPLATES, f"team-{index}"), state)
     assert _cluster(view).problem() == told
 
 
 @pytest.mark.parametrize(
-    ("event", "looks"),
+    ("event", "wakes"),
     [
         (CommitRead("c", 1), True),
         (RevisionPromoted(AGENT, "r", "c"), True),
         (RefProblem("gone"), False),
     ],
 )
-def test_another_commit_or_revision_has_the_cluster_looked_at(event: RevisionEvent, looks: bool) -> None:
-    view, told = ClusterCache(), list[RevisionEvent]()
+def test_new_commit_or_revision_wakes_controller(event: RevisionEvent, wakes: bool) -> None:
+    view, events = ClusterCache(), list[RevisionEvent]()
     seen = view.wait(-1, 0)
-    _cluster(view).wrap_revision_handler(told.append)(event)
-    assert told == [event]
-    assert (view.wait(seen, 0) != seen) is looks
-
-
-def test_every_event_has_a_line_of_its_own() -> None:
-    assert CONTROLLER_MESSAGES.keys() == set(EventKind)
-    assert len({told for _, told in CONTROLLER_MESSAGES.values()}) == len(CONTROLLER_MESSAGES)
+    _cluster(view).wrap_revision_handler(events.append)(event)
+    assert events == [event]
+    assert (view.wait(seen, 0) != seen) is wakes

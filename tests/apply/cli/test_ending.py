@@ -1,4 +1,4 @@
-"""A server that is told to end does so, whatever it waits for; what it was at is whole for the next start."""
+"""Test that the server stops promptly even if a dependency hangs, and can restart afterwards."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.postgresql import PostgreSQL
 
 pytestmark = pytest.mark.process
 
-EARLY = "ended before any call was taken"
+EARLY = "stopped during startup"
 
 
 @pytest.fixture(scope="module")
@@ -28,23 +28,23 @@ def repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 class BlackHole:
-    """Takes connections, and never says anything."""
+    """A server that accepts connections and never responds."""
 
     def __init__(self, listener: socket.socket) -> None:
         self._listener = listener
-        self._taken: list[socket.socket] = []
+        self._connections: list[socket.socket] = []
         self.address = f"127.0.0.1:{listener.getsockname()[1]}"
 
-    def until_asked(self) -> None:
-        """Wait until somebody connects, and says something."""
-        taken, _ = self._listener.accept()
-        self._taken.append(taken)
-        taken.settimeout(PATIENCE)
-        assert taken.recv(1)
+    def wait_for_request(self) -> None:
+        """Wait until a client connects and sends data."""
+        connection, _ = self._listener.accept()
+        self._connections.append(connection)
+        connection.settimeout(PATIENCE)
+        assert connection.recv(1)
 
     def close(self) -> None:
-        for taken in self._taken:
-            taken.close()
+        for connection in self._connections:
+            connection.close()
 
 
 @contextmanager
@@ -57,7 +57,7 @@ def black_hole() -> Iterator[BlackHole]:
 
 
 def kubeconfig(directory: Path, address: str, **user: object) -> Path:
-    """A file that names an API server."""
+    """Write a kubeconfig for an API server at `address`."""
     path = directory / "kubeconfig"
     content = {
         "apiVersion": "v1",
@@ -76,8 +76,8 @@ def in_cluster(directory: Path, address: str) -> tuple[str, ...]:
     return ("--cluster", "--kubeconfig", str(file), "--cluster-lease", "agent-team/kagent-apply")
 
 
-def ended_early(server: Running, number: int) -> None:
-    """It ends in the midst of its start, once it is told to."""
+def stop_during_startup(server: Running, number: int) -> None:
+    """Send a signal, and check that the server exits cleanly before it is ready."""
     assert server.end(number) == 0, server.said
     assert "ready on" not in server.said
     name = signal.Signals(number).name
@@ -86,19 +86,19 @@ def ended_early(server: Running, number: int) -> None:
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_a_database_that_never_answers_holds_up_no_end(tmp_path: Path, repository: Path, number: int) -> None:
+def test_stops_while_database_hangs(tmp_path: Path, repository: Path, number: int) -> None:
     with black_hole() as hole:
         store = f"postgresql://kagent@{hole.address}/kagent?connect_timeout=600"
         args = ("--repo", str(repository), "--echo", "--store", store)
         with running(tmp_path, *args) as server:
-            hole.until_asked()
-            server.process.send_signal(signal.SIGHUP)  # which ends nothing
-            ended_early(server, number)
+            hole.wait_for_request()
+            server.process.send_signal(signal.SIGHUP)  # SIGHUP must not stop the server.
+            stop_during_startup(server, number)
 
 
 @contextmanager
 def _migrations_held(path: Path) -> Iterator[None]:
-    """Somebody writes to the file, and does not come to an end."""
+    """Hold a write lock on a SQLite database."""
     path.parent.mkdir(parents=True)
     other = sqlite3.connect(path, isolation_level=None)
     other.execute("PRAGMA journal_mode = WAL")
@@ -107,18 +107,18 @@ def _migrations_held(path: Path) -> Iterator[None]:
     other.close()
 
 
-def test_a_migration_that_waits_is_left_and_made_by_the_next_start(tmp_path: Path, repository: Path) -> None:
+def test_stops_during_blocked_sqlite_migration(tmp_path: Path, repository: Path) -> None:
     file = tmp_path / "state" / "store.sqlite"
     args = ("--repo", str(repository), "--echo", "--state", str(tmp_path / "state"))
     with _migrations_held(file), running(tmp_path / "first", *args) as server:
         wait_for(file.with_name("store.sqlite.lock").exists)
-        ended_early(server, signal.SIGTERM)
+        stop_during_startup(server, signal.SIGTERM)
     with running(tmp_path / "second", *args) as server:
         assert server.reply("create", *AGENT)["agentInstance"]["state"].endswith("READY")
 
 
 @pytest.mark.server
-def test_a_migration_that_others_hold_up_is_left_and_made_by_the_next_start(
+def test_stops_during_blocked_postgresql_migration(
     tmp_path: Path, repository: Path, postgresql_server: PostgreSQL
 ) -> None:
     import psycopg
@@ -129,14 +129,12 @@ def test_a_migration_that_others_hold_up_is_left_and_made_by_the_next_start(
     with psycopg.connect(url) as other, running(tmp_path / "first", *args) as server:
         other.execute("SELECT pg_advisory_lock(%s)", [0x6B61_6765_6E74])
         wait_for(lambda: postgresql_server.execute(waiting) != [(0,)])
-        ended_early(server, signal.SIGTERM)
+        stop_during_startup(server, signal.SIGTERM)
     with running(tmp_path / "second", *args) as server:
         assert server.reply("create", *AGENT)["agentInstance"]["state"].endswith("READY")
 
 
-def test_a_program_that_gives_no_token_of_the_cluster_holds_up_no_end(
-    tmp_path: Path, repository: Path
-) -> None:
+def test_stops_while_credential_plugin_hangs(tmp_path: Path, repository: Path) -> None:
     begun = tmp_path / "begun"
     plugin = {
         "apiVersion": "client.authentication.k8s.io/v1",
@@ -148,7 +146,7 @@ def test_a_program_that_gives_no_token_of_the_cluster_holds_up_no_end(
     args = ("--repo", str(repository), "--echo", "--cluster", "--kubeconfig", str(file))
     with running(tmp_path / "run", *args) as server:
         wait_for(begun.exists)
-        ended_early(server, signal.SIGTERM)
+        stop_during_startup(server, signal.SIGTERM)
 
 
 def _git(hole: BlackHole, _directory: Path) -> tuple[str, ...]:
@@ -164,17 +162,17 @@ def _substrate(hole: BlackHole, directory: Path) -> tuple[str, ...]:
 
 
 @pytest.mark.parametrize("silent", [_git, _cluster, _substrate])
-def test_who_never_answers_has_no_more_than_the_drain(
+def test_hanging_dependency_does_not_delay_shutdown(
     tmp_path: Path, repository: Path, silent: Callable[[BlackHole, Path], tuple[str, ...]]
 ) -> None:
-    """The drain has a second, and what comes after it another."""
+    """Shutdown should take about two seconds: one to drain and one to clean up."""
     with black_hole() as hole:
         args = ("--repo", str(repository), "--echo", "--drain", "1", *silent(hole, tmp_path))
         with running(tmp_path / "run", *args) as server:
             assert server.address
-            hole.until_asked()
+            hole.wait_for_request()
             began = time.monotonic()
             assert server.end(signal.SIGTERM) == 0
             assert time.monotonic() - began < 3 * 2
-            assert "ended: every call had its reply" in server.said
+            assert "all requests finished" in server.said
             assert "Traceback" not in server.said

@@ -1,4 +1,4 @@
-"""A Substrate that turns against the service: nobody is told what is not so, and no Actor is made twice."""
+"""Test that a hostile Substrate cannot cause false results, duplicate actors or memory exhaustion."""
 
 from __future__ import annotations
 
@@ -27,15 +27,15 @@ from tests.apply.substrate.serving import Served, serve
 pytestmark = pytest.mark.process
 
 MIB = 1 << 20
-MOST = 350 * MIB
-"""What the process may have in memory at any time; it has 100 MiB of its own."""
+MAX_MEMORY = 350 * MIB
+"""The memory limit. The server's baseline is about 100 MiB."""
 
 Speak = Callable[[socket.socket], None]
-"""What a server does with a connection in place of Substrate."""
+"""Handles a connection in place of Substrate."""
 
 
 class Switch:
-    """Connections to Substrate, or to whoever stands in its place."""
+    """A TCP proxy for Substrate that can hand connections to a hostile handler instead."""
 
     def __init__(self, target: int) -> None:
         self._honest = self.to(target)
@@ -43,12 +43,12 @@ class Switch:
         self._open: list[socket.socket] = []
         self._listener = socket.create_server(("127.0.0.1", 0))
         self.port: int = self._listener.getsockname()[1]
-        self.taken = 0
+        self.accepted = 0
         threading.Thread(target=self._accept, daemon=True).start()
 
-    def turn(self, speak: Speak | None) -> None:
-        """Cut every connection, and let the next ones have another at their end."""
-        self._speak, self.taken = speak or self._honest, 0
+    def route(self, speak: Speak | None) -> None:
+        """Close all connections and use `speak` for new ones. None restores Substrate."""
+        self._speak, self.accepted = speak or self._honest, 0
         ended, self._open = self._open, []
         for end in ended:
             with contextlib.suppress(OSError):
@@ -56,25 +56,25 @@ class Switch:
 
     def close(self) -> None:
         self._listener.close()
-        self.turn(None)
+        self.route(None)
 
     def _accept(self) -> None:
         with contextlib.suppress(OSError):
             while True:
                 near, _ = self._listener.accept()
-                self.taken += 1
+                self.accepted += 1
                 self._open.append(near)
                 threading.Thread(target=self._serve, args=(near,), daemon=True).start()
 
     def to(self, port: int) -> Speak:
-        """Hand everything on to a port."""
+        """Return a handler that forwards to a port."""
 
         def speak(near: socket.socket) -> None:
             with socket.create_connection(("127.0.0.1", port)) as far:
                 self._open.append(far)
-                back = threading.Thread(target=_hand_on, args=(far, near), daemon=True)
+                back = threading.Thread(target=_forward, args=(far, near), daemon=True)
                 back.start()
-                _hand_on(near, far)
+                _forward(near, far)
                 back.join()
 
         return speak
@@ -84,7 +84,7 @@ class Switch:
             self._speak(near)
 
 
-def _hand_on(one: socket.socket, other: socket.socket) -> None:
+def _forward(one: socket.socket, other: socket.socket) -> None:
     with contextlib.suppress(OSError):
         while content := one.recv(65536):
             other.sendall(content)
@@ -93,7 +93,7 @@ def _hand_on(one: socket.socket, other: socket.socket) -> None:
 
 @dataclass
 class Scene:
-    """A service before a Substrate that can turn."""
+    """A server connected to a fake Substrate through the proxy."""
 
     server: Running
     control: NewestControl
@@ -101,27 +101,27 @@ class Scene:
     switch: Switch
 
     def create(self, request: str, seconds: float = 90) -> Any:
-        """What one attempt gives: the instance, or what was said of why there is none."""
+        """Run `create`, and return the instance or the error output."""
         done = self.server.call(
             "create", *AGENT, "--request-id", request, "--timeout", str(seconds), "-o", "json"
         )
         return done.err if done.status else json.loads(done.out)["agentInstance"]
 
-    def most(self) -> int:
-        """The most memory that the process ever had, in bytes."""
+    def peak_memory(self) -> int:
+        """Return the server's peak memory use in bytes."""
         status = Path(f"/proc/{self.server.process.pid}/status").read_text()
         match = re.search(r"VmHWM:\s+(\d+) kB", status)
         assert match is not None
         return int(match[1]) << 10
 
     def heal(self) -> None:
-        """Substrate is as it should be."""
+        """Remove all injected faults."""
         self.control.changed.clear()
         self.control.faults.clear()
         self.control.ends.update(ResumeActor=api.ACTOR_STATE_RUNNING, SuspendActor=api.ACTOR_STATE_SUSPENDED)
         self.served.raw.clear()
         self.served.packed = False
-        self.switch.turn(None)
+        self.switch.route(None)
 
 
 @contextmanager
@@ -138,21 +138,20 @@ def _scene(directory: Path, credentials: Any, *flags: str) -> Iterator[Scene]:
 
 @pytest.fixture(scope="module")
 def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
-    """One service for all tests here, in clear text."""
-    with _scene(tmp_path_factory.mktemp("hostile"), None, "--substrate-plaintext") as made:
-        wait_for(lambda: serves(made.server))
-        yield made
+    with _scene(tmp_path_factory.mktemp("hostile"), None, "--substrate-plaintext") as result:
+        wait_for(lambda: serves(result.server))
+        yield result
 
 
 def frame(kind: int, flags: int, stream: int, content: bytes = b"") -> bytes:
-    """A frame of HTTP/2 (RFC 9113 §4.1)."""
+    """Encode an HTTP/2 frame (RFC 9113, section 4.1)."""
     return len(content).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + content
 
 
 HEADERS, SETTINGS, PING, GOAWAY, CONTINUATION = 1, 4, 6, 7, 9
 SETTLED = frame(SETTINGS, 0, 0) + frame(SETTINGS, 1, 0)
 FIELD = b"\x00\x04name\x64" + b"x" * 100
-"""A header that is not kept (RFC 7541 §6.2.2)."""
+"""A literal header field without indexing (RFC 7541, section 6.2.2)."""
 
 
 def goes_away(near: socket.socket) -> None:
@@ -165,22 +164,22 @@ def silence(near: socket.socket) -> None:
         pass
 
 
-def headers_without_end(near: socket.socket) -> None:
+def header_flood(near: socket.socket) -> None:
     near.recv(65536)
     near.sendall(SETTLED + frame(HEADERS, 0, 1, b"\x88" + FIELD * 100))
     while True:
         near.sendall(frame(CONTINUATION, 0, 1, FIELD * 100))
 
 
-def pings_without_end(near: socket.socket) -> None:
-    """And what they are answered with is not read."""
+def ping_flood(near: socket.socket) -> None:
+    """Send pings without reading the acknowledgements."""
     near.recv(65536)
     near.sendall(SETTLED)
     while True:
         near.sendall(frame(PING, 0, 0, bytes(8)) * 1000)
 
 
-def settings_without_end(near: socket.socket) -> None:
+def settings_flood(near: socket.socket) -> None:
     near.recv(65536)
     while True:
         near.sendall(frame(SETTINGS, 0, 0) * 1000)
@@ -192,57 +191,57 @@ def noise(near: socket.socket) -> None:
         near.sendall(b"HTTP/1.1 200 OK\r\n\r\n" * 1000)
 
 
-SPEAKERS = [
+ATTACKS = [
     goes_away,
     silence,
-    headers_without_end,
-    pings_without_end,
-    settings_without_end,
+    header_flood,
+    ping_flood,
+    settings_flood,
     noise,
 ]
 
 
-@pytest.mark.parametrize("speak", SPEAKERS)
-def test_who_does_not_speak_as_a_server_is_no_answer(scene: Scene, speak: Speak) -> None:
-    scene.switch.turn(speak)
+@pytest.mark.parametrize("speak", ATTACKS)
+def test_survives_protocol_abuse(scene: Scene, speak: Speak) -> None:
+    scene.switch.route(speak)
     assert isinstance(scene.create(speak.__name__, 3), str)
-    assert scene.switch.taken < 100
-    assert scene.most() < MOST
+    assert scene.switch.accepted < 100
+    assert scene.peak_memory() < MAX_MEMORY
     scene.heal()
-    lives(scene, speak.__name__)
+    assert_creates(scene, speak.__name__)
 
 
-def lives(scene: Scene, request: str) -> None:
-    """An instance is carried on to be ready with its two Actors, and nothing of it stays at its end."""
-    made = scene.create(request)
-    assert made["state"].endswith("READY"), made
-    assert _actors(scene, made) == {f"ai-{made['id']}", f"ai-{made['id']}-1"}
-    ends(scene, made)
+def assert_creates(scene: Scene, request: str) -> None:
+    """Check that a create request yields exactly two actors, then delete the instance."""
+    result = scene.create(request)
+    assert result["state"].endswith("READY"), result
+    assert _actors(scene, result) == {f"ai-{result['id']}", f"ai-{result['id']}-1"}
+    assert_deletes(scene, result)
 
 
-def ends(scene: Scene, made: Any) -> None:
-    """An instance can be deleted, and nothing stays of it."""
-    deleted = scene.server.reply("delete", "-n", "agent-team", made["id"])
+def assert_deletes(scene: Scene, result: Any) -> None:
+    """Delete an instance and check that no actors remain."""
+    deleted = scene.server.reply("delete", "-n", "agent-team", result["id"])
     assert deleted["agentInstance"]["state"].endswith("DELETED")
-    assert _actors(scene, made) == set()
+    assert _actors(scene, result) == set()
 
 
-def _actors(scene: Scene, made: Any) -> set[str]:
-    return {name for _, name in scene.control.actors if made["id"] in name}
+def _actors(scene: Scene, result: Any) -> set[str]:
+    return {name for _, name in scene.control.actors if result["id"] in name}
 
 
 def _raw(method: str, size: int, *, packed: bool = False) -> Callable[[Scene], None]:
-    def turn(scene: Scene) -> None:
+    def route(scene: Scene) -> None:
         scene.served.raw[method], scene.served.packed = bytes(size), packed
 
-    return turn
+    return route
 
 
 def _changed(method: str, change: Callable[[Any], None]) -> Callable[[Scene], None]:
-    def turn(scene: Scene) -> None:
+    def route(scene: Scene) -> None:
         scene.control.changed[method] = change
 
-    return turn
+    return route
 
 
 def _name(reply: Any) -> None:
@@ -269,62 +268,62 @@ def _state(reply: Any) -> None:
     (reply.actor if hasattr(reply, "actor") else reply).status.state = 99
 
 
-AGAIN: dict[str, Callable[[Scene], None]] = {
+BAD_READS: dict[str, Callable[[Scene], None]] = {
     "a reply of 100 MiB": _raw("GetActorTemplate", 100 * MIB),
     "a reply that expands": _raw("GetActorTemplate", 256 * MIB, packed=True),
     "an unknown state": _changed("GetActor", _state),
     "the name of another template": _changed("GetActorTemplate", _name),
 }
-"""After which the same is asked for again."""
+"""Invalid responses to reads, which the server must retry."""
 
 
-@pytest.mark.parametrize("case", AGAIN)
-def test_what_says_nothing_is_asked_for_again(scene: Scene, case: str) -> None:
-    AGAIN[case](scene)
+@pytest.mark.parametrize("case", BAD_READS)
+def test_invalid_read_is_retried(scene: Scene, case: str) -> None:
+    BAD_READS[case](scene)
     assert isinstance(scene.create(case, 3), str)
-    assert scene.most() < MOST
+    assert scene.peak_memory() < MAX_MEMORY
     scene.heal()
-    lives(scene, case)
+    assert_creates(scene, case)
 
 
-LOOKED_AT: dict[str, Callable[[Scene], None]] = {
+BAD_MUTATIONS: dict[str, Callable[[Scene], None]] = {
     "a reply of 100 MiB": _raw("CreateActor", 100 * MIB),
     "a reply that expands": _raw("ResumeActor", 256 * MIB, packed=True),
     "an unknown state of a new Actor": _changed("CreateActor", _state),
-    "an unknown state of one that runs": _changed("ResumeActor", _state),
-    "the UID of another that runs": _changed("ResumeActor", _another_uid),
+    "unknown state after resume": _changed("ResumeActor", _state),
+    "wrong UID after resume": _changed("ResumeActor", _another_uid),
     "the name of another Actor": _changed("CreateActor", _name),
     "no UID": _changed("CreateActor", _no_uid),
-    "a UID that is none": _changed("CreateActor", _odd_uid),
+    "invalid UID": _changed("CreateActor", _odd_uid),
 }
-"""After which a look tells what is so."""
+"""Invalid responses to mutations, after which the server must read the state back."""
 
 
-@pytest.mark.parametrize("case", LOOKED_AT)
-def test_what_a_change_replies_is_looked_after(scene: Scene, case: str) -> None:
-    LOOKED_AT[case](scene)
-    lives(scene, f"looked-at {case}")
-    assert scene.most() < MOST
+@pytest.mark.parametrize("case", BAD_MUTATIONS)
+def test_invalid_mutation_response_is_read_back(scene: Scene, case: str) -> None:
+    BAD_MUTATIONS[case](scene)
+    assert_creates(scene, f"looked-at {case}")
+    assert scene.peak_memory() < MAX_MEMORY
     scene.heal()
 
 
-NEVER: dict[str, Callable[[Scene], None]] = {
+MISMATCHES: dict[str, Callable[[Scene], None]] = {
     "an Actor of another template": _changed("CreateActor", _template),
 }
-"""After which nothing that the server says of the instance is believed."""
+"""Responses that must fail the instance."""
 
 
-@pytest.mark.parametrize("case", NEVER)
-def test_what_is_of_another_is_never_taken_for_the_own(scene: Scene, case: str) -> None:
-    NEVER[case](scene)
+@pytest.mark.parametrize("case", MISMATCHES)
+def test_mismatched_actor_fails_instance(scene: Scene, case: str) -> None:
+    MISMATCHES[case](scene)
     refused = scene.create(case)
     assert isinstance(refused, str)
     assert all(line.isprintable() for line in refused.splitlines())
-    (made,) = scene.server.reply("list", "-n", "agent-team")["agentInstances"]
-    assert made["state"].endswith("FAILED")
+    (result,) = scene.server.reply("list", "-n", "agent-team")["agentInstances"]
+    assert result["state"].endswith("FAILED")
     scene.heal()
-    assert "is `FAILED`" in scene.create(case)  # and stays so
-    ends(scene, made)
+    assert "`FAILED`" in scene.create(case)  # The failure is permanent.
+    assert_deletes(scene, result)
 
 
 def _credentials(ca: trustme.CA, name: str) -> grpc.ServerCredentials:
@@ -334,7 +333,7 @@ def _credentials(ca: trustme.CA, name: str) -> grpc.ServerCredentials:
 
 
 def _authority(directory: Path) -> tuple[trustme.CA, tuple[str, ...]]:
-    """An authority, and the flags of a service that it has given a certificate."""
+    """Create a CA, and the flags for a client certificate that it issued."""
     ca = trustme.CA()
     ours = ca.issue_cert("apply.example")
     ca.cert_pem.write_to_path(str(directory / "ca.pem"))
@@ -346,7 +345,7 @@ def _authority(directory: Path) -> tuple[trustme.CA, tuple[str, ...]]:
     )
 
 
-def test_nobody_is_talked_to_who_does_not_show_the_right_certificate(tmp_path: Path) -> None:
+def test_impostor_receives_no_requests(tmp_path: Path) -> None:
     ca, flags = _authority(tmp_path)
     impostor = NewestControl()
     with (
@@ -355,11 +354,11 @@ def test_nobody_is_talked_to_who_does_not_show_the_right_certificate(tmp_path: P
     ):
         wait_for(lambda: serves(scene.server))
         for at, speak in enumerate((silence, noise, scene.switch.to(port))):
-            scene.switch.turn(speak)
+            scene.switch.route(speak)
             assert isinstance(scene.create(f"r{at}", 3), str)
             scene.heal()
-            lives(scene, f"r{at}")
+            assert_creates(scene, f"r{at}")
         assert not impostor.calls
-        scene.switch.turn(silence)
+        scene.switch.route(silence)
         assert isinstance(scene.create("last", 3), str)
         assert scene.server.end(signal.SIGTERM) == 0

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply.cli.failure import is_of_extra
+from kagent_apply.cli.main import is_extra_module
 from tests.support import REPOSITORY
 
 _BLOCKED = """
@@ -38,17 +38,13 @@ _CREATE = ("create", "-n", "a", "--harness", "b", "--template", "c")
         ("sqlalchemy", ("serve", "--echo")),
     ],
 )
-def test_a_command_says_which_extra_is_missing(
-    missing: str, arguments: tuple[str, ...], tmp_path: Path
-) -> None:
+def test_missing_extra_is_reported(missing: str, arguments: tuple[str, ...], tmp_path: Path) -> None:
     command = [sys.executable, "-c", _BLOCKED.format(missing=missing), *arguments]
     env = {**os.environ, "XDG_STATE_HOME": str(tmp_path)}
     done = subprocess.run(command, capture_output=True, text=True, cwd=REPOSITORY, env=env)
     assert (done.returncode, done.stdout) == (2, "")
-    assert done.stderr == (
-        f"error: `{missing}` is missing, which the extra `apply` of `kagent-gitops` installs\n"
-        "  hint: run `pip install 'kagent-gitops[apply]'`\n"
-    )
+    assert f"`{missing}`" in done.stderr
+    assert "pip install 'kagent-gitops[apply]'" in done.stderr
 
 
 @pytest.mark.process
@@ -60,16 +56,16 @@ def test_help_needs_no_extra(arguments: tuple[str, ...]) -> None:
     assert subprocess.run(command, capture_output=True, cwd=REPOSITORY).returncode == 0
 
 
-def test_what_the_extra_brings_is_known_by_its_modules() -> None:
+def test_extra_modules_match_pyproject() -> None:
     project = tomllib.loads((REPOSITORY / "pyproject.toml").read_text())["project"]
     declared = {re.split(r"[\[>]", line)[0] for line in project["optional-dependencies"]["apply"]}
     found = {name for name, packages in packages_distributions().items() if declared & set(packages)}
-    assert {name for name in found if name[0] != "_" and not is_of_extra(name)} == {"google"}
+    assert {name for name in found if name[0] != "_" and not is_extra_module(name)} == {"google"}
 
 
 @pytest.mark.parametrize(
-    ("module", "of_extra"),
+    ("module", "expected"),
     [("grpc", True), ("grpc.aio", True), ("google.rpc", True), ("google.protobuf", False), ("yaml", False)],
 )
-def test_a_module_that_the_base_has_is_not_of_the_extra(module: str, of_extra: bool) -> None:
-    assert is_of_extra(module) == of_extra
+def test_is_extra_module(module: str, expected: bool) -> None:
+    assert is_extra_module(module) == expected

@@ -13,8 +13,8 @@ from kagent_apply.store.interface import StoreError
 
 
 @dataclass
-class Part:
-    """A store or a Compute that answers, or raises what it was given."""
+class Pingable:
+    """A store or driver whose `ping` raises `error`, if set."""
 
     error: Exception | None = None
 
@@ -23,18 +23,18 @@ class Part:
             raise self.error
 
 
-class Well:
-    """An index and operations with which nothing is wrong."""
+class Healthy:
+    """Stands in for both a healthy index and healthy operations."""
 
     draining = False
-    is_known = True
+    is_loaded = True
 
     def problem(self) -> str:
         return ""
 
 
-ENDED = "`GetActorTemplate` ended with `UNAVAILABLE`"
-PLACE = f"{ENDED}: 10.0.0.1:443 does not answer"
+SUMMARY = "`GetActorTemplate` ended with `UNAVAILABLE`"
+DETAILED = f"{SUMMARY}: 10.0.0.1:443 does not answer"
 
 
 @pytest.mark.parametrize(
@@ -42,19 +42,19 @@ PLACE = f"{ENDED}: 10.0.0.1:443 does not answer"
     [
         (None, None, {}, {}),
         (StoreError("the store does not answer"), None, {"store": "the store does not answer"}, {}),
-        (None, DriverUnavailableError(PLACE, ""), {}, {"substrate": ENDED}),
+        (None, DriverUnavailableError(DETAILED, ""), {}, {"substrate": SUMMARY}),
         (
             None,
-            DriverDeniedError(PLACE, ""),
+            DriverDeniedError(DETAILED, ""),
             {},
-            {"substrate": ENDED},
+            {"substrate": SUMMARY},
         ),
     ],
 )
-def test_what_is_wrong_is_told_in_a_sentence(
+def test_readiness_omits_substrate_error_text(
     store: Exception | None, substrate: Exception | None, missing: Any, problems: Any
 ) -> None:
-    well: Any = Well()
-    parts: tuple[Any, Any] = (Part(store), Part(substrate))
-    found = readiness_checks(*parts, well, well).run()
+    healthy: Any = Healthy()
+    parts: tuple[Any, Any] = (Pingable(store), Pingable(substrate))
+    found = readiness_checks(*parts, healthy, healthy).run()
     assert (found.missing, found.problems) == (missing, problems)

@@ -36,12 +36,12 @@ def screen(width: int | None) -> Screen:
         (1, "C\ncc"),
     ],
 )
-def test_columns_are_left_out_one_after_the_other(width: int | None, shown: str) -> None:
+def test_optional_columns_are_dropped_in_order(width: int | None, shown: str) -> None:
     row = [Cell("aa"), Cell("bb"), Cell("cc")]
     assert format_table(["A", "B", "C"], [row], screen(width), ("B", "A")) == shown
 
 
-def made(**given: str) -> agent_instances_pb2.AgentInstance:
+def make_instance(**labels: str) -> agent_instances_pb2.AgentInstance:
     found = agent_instances_pb2.AgentInstance(
         id="8fd6040c-1661-4022-abf1-1b0fab85ff08",
         namespace="agent-team",
@@ -49,7 +49,7 @@ def made(**given: str) -> agent_instances_pb2.AgentInstance:
         agent_template={"name": "incident-coordinator"},
         state=agent_instances_pb2.AGENT_INSTANCE_STATE_SUSPENDED,
         prepared_revision=f"sha256:{'0' * 64}",
-        labels=given,
+        labels=labels,
     )
     then = Timestamp()
     then.FromDatetime(NOW - timedelta(minutes=3))
@@ -57,44 +57,44 @@ def made(**given: str) -> agent_instances_pb2.AgentInstance:
     return found
 
 
-def test_a_list_fits_80_columns() -> None:
-    shown = format_instances([made()], NOW, screen(80), creators=False)
-    assert shown.splitlines()[1].split() == [made().id, "incident-coordinator", "SUSPENDED", "3m"]
+def test_instance_table_fits_80_columns() -> None:
+    shown = format_instances([make_instance()], NOW, screen(80), creators=False)
+    assert shown.splitlines()[1].split() == [make_instance().id, "incident-coordinator", "SUSPENDED", "3m"]
     assert max(map(len, shown.splitlines())) <= 80
 
 
-def test_an_instance_has_a_line_for_each_label() -> None:
-    lines = format_instance(made(b="2", a="1"), NOW, screen(80)).splitlines()
+def test_one_line_per_label() -> None:
+    lines = format_instance(make_instance(b="2", a="1"), NOW, screen(80)).splitlines()
     assert [line for line in lines if "=" in line] == ["labels    a=1", "          b=2"]
 
 
-def test_what_is_wider_than_the_screen_is_below_its_name_in_one_piece() -> None:
-    found = made()
+def test_long_word_moves_below_its_name() -> None:
+    found = make_instance()
     lines = format_instance(found, NOW, screen(80)).splitlines()
-    place = lines.index("revision")
-    assert lines[place + 1] == f"  {found.prepared_revision}"
+    index = lines.index("revision")
+    assert lines[index + 1] == f"  {found.prepared_revision}"
     assert f"revision  {found.prepared_revision}" in format_instance(found, NOW, screen(81)).splitlines()
 
 
-def test_a_sentence_goes_on_below_itself_between_its_words() -> None:
-    found = made()
+def test_long_text_wraps_with_indent() -> None:
+    found = make_instance()
     found.failure.reason, found.failure.message = "ActorRefused", "one word after another " * 5
     lines = format_instance(found, NOW, screen(80)).splitlines()
-    place = next(number for number, line in enumerate(lines) if line.startswith("failure"))
-    told = [lines[place].removeprefix("failure   "), *(line[10:] for line in lines[place + 1 : place + 2])]
-    assert " ".join(told) == f"ActorRefused: {'one word after another ' * 5}".strip()
-    assert lines[place + 1].startswith("          ")
+    index = next(number for number, line in enumerate(lines) if line.startswith("failure"))
+    wrapped = [lines[index].removeprefix("failure   "), *(line[10:] for line in lines[index + 1 : index + 2])]
+    assert " ".join(wrapped) == f"ActorRefused: {'one word after another ' * 5}".strip()
+    assert lines[index + 1].startswith("          ")
     assert max(map(len, lines)) <= 80
 
 
 @pytest.mark.parametrize("width", [None, 500])
-def test_in_a_pipe_or_a_wide_terminal_each_field_has_one_line(width: int | None) -> None:
-    found = made()
+def test_no_wrapping_in_pipe_or_wide_terminal(width: int | None) -> None:
+    found = make_instance()
     found.failure.reason, found.failure.message = "ActorRefused", "one word after another " * 15
     assert len(format_instance(found, NOW, screen(width)).splitlines()) == 7
 
 
-def test_problems_are_below_the_table_on_a_screen() -> None:
+def test_problems_follow_table_on_terminal() -> None:
     good = revisions_pb2.Pair(**AGENT, serving="a" * 12, committed="a" * 12, commit="c" * 40)
     bad = revisions_pb2.Pair(**{**AGENT, "agent_template": "x"}, committed="b" * 12, problem="p " * 60 + "p")
     shown = format_pairs([good, bad], screen(80)).splitlines()

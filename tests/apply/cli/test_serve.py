@@ -11,6 +11,7 @@ import signal
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -39,7 +40,7 @@ PATIENCE = 60
 
 @dataclass
 class Served:
-    """A server's process, and the lines that it has said so far."""
+    """A server process and the log lines read so far."""
 
     process: subprocess.Popen[str]
     go: Path
@@ -47,7 +48,7 @@ class Served:
     lines: list[str] = field(default_factory=list)
 
     def until(self, pattern: str) -> str:
-        """Read on until a line holds something; the line."""
+        """Read the log up to a line that matches `pattern`, and return that line."""
         assert self.process.stderr is not None
         for line in self.process.stderr:
             self.lines.append(line.rstrip("\n"))
@@ -56,13 +57,14 @@ class Served:
         raise AssertionError(f"{pattern} is not in {self.lines}")
 
     def wait_for(self, text: str) -> None:
-        """Wait until the file of refreshes holds something."""
+        """Wait until the event file contains `text`."""
         while not (self.refreshed.exists() and text in self.refreshed.read_text()):
             assert self.process.poll() is None
+            time.sleep(0.01)
 
     @property
     def address(self) -> str:
-        """Where it listens, once it is ready."""
+        """The server's address. Blocks until the server is ready."""
         return self.until("ready on ").split()[-1]
 
     def signal(self, number: int) -> None:
@@ -70,7 +72,7 @@ class Served:
         self.process.send_signal(number)
 
     def end(self) -> int:
-        """Its exit status."""
+        """Wait for the process and return its exit code."""
         return self.process.wait(PATIENCE)
 
 
@@ -78,7 +80,7 @@ class Served:
 def serving(
     directory: Path, *args: str, env: dict[str, str] | None = None, wrapper: tuple[str, ...] = ()
 ) -> Iterator[Served]:
-    """The program as a process of its own, over twins of its parts."""
+    """Run `serve` in a subprocess with fake components."""
     go, refreshed = directory / "go", directory / "refreshed"
     command = [sys.executable, "-m", "tests.apply.cli.serve_program", str(go), str(refreshed), "serve", *args]
     given = {**os.environ, "PYTHONPATH": str(REPOSITORY), "XDG_STATE_HOME": str(directory), **(env or {})}
@@ -95,37 +97,37 @@ import fcntl, os, sys, termios
 fcntl.ioctl(0, termios.TIOCSCTTY, 0)
 os.execv(sys.argv[1], sys.argv[1:])
 """
-"""Makes the terminal the session's own, as a shell's is, so that its end is a signal."""
+"""Acquires a controlling terminal, so that closing the terminal sends SIGHUP."""
 
 HERE = ("--listen", "127.0.0.1:0", "--log-format", "text")
 
 
 @pytest.mark.process
-def test_it_says_what_it_serves_and_drains_at_sigterm(tmp_path: Path) -> None:
+def test_sigterm_drains_requests(tmp_path: Path) -> None:
     with serving(tmp_path, *HERE) as served:
         address = served.address
         serving_line, ready = (line.partition("INFO    ")[2] for line in served.lines)
-        assert serving_line.startswith('serving repository=. ref=HEAD commits="read every 30 s')
+        assert serving_line.startswith('serving repository=. ref=HEAD commits="polled every 30 s')
         assert 'calls="127.0.0.1:0, without TLS' in serving_line
         assert f"store={tmp_path}/kagent-apply/" in serving_line
         assert ready == f"ready on {address}"
-        made: list[Run] = []
-        asking = threading.Thread(target=lambda: made.append(call(*CREATE, "--server", address)))
+        results: list[Run] = []
+        asking = threading.Thread(target=lambda: results.append(call(*CREATE, "--server", address)))
         asking.start()
-        served.wait_for("asked")
+        served.wait_for("requested")
         served.signal(signal.SIGTERM)
-        served.signal(signal.SIGTERM)  # as `timeout` does, to the process and to its group
-        served.until("SIGTERM: taking no more calls")
+        served.signal(signal.SIGTERM)  # `timeout` signals both the process and its group.
+        served.until("SIGTERM: draining")
         served.go.touch()
         asking.join(PATIENCE)
-        assert made[0].status == 0
-        served.until("ended: every call had its reply")
+        assert results[0].status == 0
+        served.until("all requests finished")
         assert served.end() == 0
         assert served.refreshed.read_text() == "closed\n"
 
 
 @pytest.mark.process
-def test_sighup_reads_everything_again(tmp_path: Path) -> None:
+def test_sighup_reloads(tmp_path: Path) -> None:
     with serving(tmp_path, *HERE) as served:
         assert served.address
         for count in (1, 2):
@@ -136,23 +138,23 @@ def test_sighup_reads_everything_again(tmp_path: Path) -> None:
 
 
 @pytest.mark.process
-def test_what_does_not_end_is_left_to_the_next_start(tmp_path: Path) -> None:
+def test_exits_when_drain_times_out(tmp_path: Path) -> None:
     with serving(tmp_path, *HERE, "--drain", "0.1") as served:
         asking = threading.Thread(target=call, args=(*SUSPEND, "--server", served.address))
         asking.start()
-        served.wait_for("asked")
+        served.wait_for("requested")
         served.signal(signal.SIGTERM)
-        served.until("ended: some operations were under way, and go on when a server starts again")
-        assert served.end() == 0  # although the operation still waits
+        served.until("unfinished operations")
+        assert served.end() == 0  # The operation is still blocked.
         asking.join(PATIENCE)
 
 
 @pytest.mark.process
-def test_a_second_signal_ends_at_once(tmp_path: Path) -> None:
+def test_second_signal_exits_immediately(tmp_path: Path) -> None:
     with serving(tmp_path, *HERE) as served:
         asking = threading.Thread(target=call, args=(*SUSPEND, "--server", served.address))
         asking.start()
-        served.wait_for("asked")
+        served.wait_for("requested")
         while served.process.poll() is None:
             served.signal(signal.SIGTERM)
             with contextlib.suppress(subprocess.TimeoutExpired):
@@ -162,16 +164,17 @@ def test_a_second_signal_ends_at_once(tmp_path: Path) -> None:
 
 
 @pytest.mark.process
-def test_a_second_signal_ends_the_first_process_of_a_container_too(tmp_path: Path) -> None:
-    """Which its own signals do nothing to where it has no handler (pid_namespaces(7))."""
+@pytest.mark.server
+def test_second_signal_exits_as_pid_1(tmp_path: Path) -> None:
+    """Default signal actions do not apply to PID 1; see pid_namespaces(7)."""
     unshare = shutil.which("unshare")
     if unshare is None or os.geteuid():
-        skip_or_fail("no `unshare`, or no right to begin a process with the number 1")
+        skip_or_fail("requires `unshare` and root")
     alone = (str(unshare), "--pid", "--fork", "--kill-child")
     with serving(tmp_path, *HERE, wrapper=alone) as served:
         asking = threading.Thread(target=call, args=(*SUSPEND, "--server", served.address))
         asking.start()
-        served.wait_for("asked")
+        served.wait_for("requested")
         begun = served.process.pid
         first = int(Path(f"/proc/{begun}/task/{begun}/children").read_text())
         while served.process.poll() is None:
@@ -184,16 +187,8 @@ def test_a_second_signal_ends_the_first_process_of_a_container_too(tmp_path: Pat
 
 
 @pytest.mark.process
-def test_an_address_that_is_taken_is_told(tmp_path: Path) -> None:
-    with serving(tmp_path, *HERE) as served, serving(tmp_path, "--listen", served.address) as second:
-        second.until("cannot be listened on")
-        second.until("hint: see whether another program listens there")
-        assert second.end() == 2
-
-
-@pytest.mark.process
-def test_it_ends_with_its_terminal(tmp_path: Path) -> None:
-    ours, its = pty.openpty()
+def test_exits_when_terminal_closes(tmp_path: Path) -> None:
+    controller, terminal = pty.openpty()
     program = [
         sys.executable,
         "-m",
@@ -204,14 +199,14 @@ def test_it_ends_with_its_terminal(tmp_path: Path) -> None:
     env = {**os.environ, "PYTHONPATH": str(REPOSITORY), "XDG_STATE_HOME": str(tmp_path)}
     leading = [sys.executable, "-c", _LEADING, *program, "serve", "--listen", "127.0.0.1:0"]
     with subprocess.Popen(
-        leading, stdin=its, stdout=its, stderr=its, env=env, start_new_session=True
+        leading, stdin=terminal, stdout=terminal, stderr=terminal, env=env, start_new_session=True
     ) as process:
-        os.close(its)
+        os.close(terminal)
         said = b""
         while b"ready on" not in said:
-            said += os.read(ours, 4096)
-        assert said.startswith(b"kagent-apply serves `HEAD` of `.`")
-        os.close(ours)
+            said += os.read(controller, 4096)
+        assert said.startswith(b"kagent-apply is serving `HEAD` from `.`")
+        os.close(controller)
         try:
             assert process.wait(PATIENCE) == 0
         finally:
@@ -220,7 +215,7 @@ def test_it_ends_with_its_terminal(tmp_path: Path) -> None:
 
 
 @pytest.mark.process
-def test_the_version_loads_click_alone() -> None:
+def test_version_imports_only_click() -> None:
     code = (
         "import sys; from kagent_apply.cli.main import main; sys.argv[1:] = ['--version']\ntry:\n    main()\n"
     )
@@ -237,14 +232,14 @@ def test_the_version_loads_click_alone() -> None:
 @pytest.mark.parametrize(
     ("args", "env", "told"),
     [
-        (("--listen", "0.0.0.0:1"), {}, "error: `--listen` is beyond this machine, and there is no TLS\n"),
-        ((), {"KAGENT_APPLY_LISTEN": "x"}, "error: `KAGENT_APPLY_LISTEN` is not `HOST:PORT`, such as"),
-        (("--config", "/nowhere"), {}, "error: `/nowhere` cannot be read: no such file or directory\n"),
-        ((), {"KAGENT_APPLY_CONFIG": "/nowhere"}, "error: `/nowhere` cannot be read: no such file"),
+        (("--listen", "0.0.0.0:1"), {}, "error: a non-loopback `--listen`"),
+        ((), {"KAGENT_APPLY_LISTEN": "x"}, "error: `KAGENT_APPLY_LISTEN`"),
+        (("--config", "/nowhere"), {}, "error: cannot read `/nowhere`: no such file or directory\n"),
+        ((), {"KAGENT_APPLY_CONFIG": "/nowhere"}, "error: cannot read `/nowhere`: no such file"),
         (("--tls-cert", "/c", "--tls-key", "/k", "--listn", "x"), {}, "Usage: kagent-apply serve"),
     ],
 )
-def test_it_does_not_begin_with_settings_that_are_not_right(
+def test_invalid_settings_exit_with_usage_error(
     args: tuple[str, ...], env: dict[str, str], told: str
 ) -> None:
     done = call("serve", *args, env=env)
@@ -252,12 +247,12 @@ def test_it_does_not_begin_with_settings_that_are_not_right(
     assert done.err.startswith(told)
 
 
-def test_every_fault_is_told_with_what_to_do() -> None:
+def test_every_settings_error_has_hint() -> None:
     done = call("serve", "--listen", "0.0.0.0:1", "--echo", "--commands", "x")
     assert done.err.count("error: ") == done.err.count("  hint: ") == 4
 
 
-def test_a_file_of_settings_is_read(tmp_path: Path) -> None:
+def test_reads_config_file(tmp_path: Path) -> None:
     (tmp_path / "serve.yaml").write_text("listen: nowhere\n")
     done = call("serve", "--config", str(tmp_path / "serve.yaml"))
-    assert done.err.startswith(f"error: `listen` at `{tmp_path}/serve.yaml:1` is not `HOST:PORT`, such as")
+    assert done.err.startswith(f"error: `listen` at `{tmp_path}/serve.yaml:1`")

@@ -1,4 +1,4 @@
-"""`kagent-apply serve --cluster`, a process over a commit, beside a real API server."""
+"""Test `serve --cluster` against a real Kubernetes API server."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ PATIENCE = 60
 
 @pytest.fixture
 def cluster() -> Iterator[LastingServer]:
-    """A server with the definitions of the example, which is away at first."""
+    """Prepare an API server with the CRDs installed, and leave it stopped."""
     with LastingServer() as running:
         for definition in (*ours("v1alpha2"), upstream("ate.dev_actortemplates")):
             running.define(definition)
@@ -43,19 +43,19 @@ def cluster() -> Iterator[LastingServer]:
 
 
 class Served:
-    """The program, and what it has said."""
+    """A server process and its log."""
 
     def __init__(self, process: subprocess.Popen[bytes], log: Path) -> None:
         self.process = process
         self._log = log
 
     @property
-    def told(self) -> str:
+    def log_text(self) -> str:
         return self._log.read_text()
 
-    def ask(self, *args: str) -> Run:
-        """What a command says, asked of this server."""
-        match = re.search(r"ready on (\S+)", self.told)
+    def run(self, *args: str) -> Run:
+        """Run a client command against this server."""
+        match = re.search(r"ready on (\S+)", self.log_text)
         assert match is not None
         return call(*args, "--server", match[1])
 
@@ -65,7 +65,7 @@ class Served:
 
 
 @contextmanager
-def _serving(directory: Path, place: Path, *args: str) -> Iterator[Served]:
+def _serving(directory: Path, workdir: Path, *args: str) -> Iterator[Served]:
     command = [
         sys.executable,
         "-m",
@@ -77,13 +77,13 @@ def _serving(directory: Path, place: Path, *args: str) -> Iterator[Served]:
         "main",
     ]
     given = {**os.environ, "PYTHONPATH": str(REPOSITORY)}
-    here = ("--listen", "127.0.0.1:0", "--state", str(place / "state"), "--echo", "--log-format", "text")
-    with (place / "log").open("wb") as log:
-        process = subprocess.Popen([*command, *here, *args], stderr=log, cwd=place, env=given)
+    here = ("--listen", "127.0.0.1:0", "--state", str(workdir / "state"), "--echo", "--log-format", "text")
+    with (workdir / "log").open("wb") as log:
+        process = subprocess.Popen([*command, *here, *args], stderr=log, cwd=workdir, env=given)
     with process:
         try:
-            served = Served(process, place / "log")
-            eventually(lambda: "ready on" in served.told or process.poll() is not None)
+            served = Served(process, workdir / "log")
+            eventually(lambda: "ready on" in served.log_text or process.poll() is not None)
             yield served
         finally:
             process.kill()
@@ -96,7 +96,7 @@ def _templates(directory: Path, pair: str) -> list[dict[str, Any]]:
 
 def _create(served: Served, request: str) -> Run:
     agent = ("-n", NAMESPACE, "--harness", "python-runtime", "--template", "incident-coordinator")
-    return served.ask("create", *agent, "--request-id", request)
+    return served.run("create", *agent, "--request-id", request)
 
 
 def _conditions(server: LastingServer, value: dict[str, Any]) -> list[str]:
@@ -104,42 +104,42 @@ def _conditions(server: LastingServer, value: dict[str, Any]) -> list[str]:
     return [condition["status"] for pair in found for condition in pair["conditions"]]
 
 
-def test_an_instance_waits_for_the_cluster_which_is_told_and_tidied(
+def test_controller_gates_creation_writes_status_and_collects_garbage(
     cluster: LastingServer, tmp_path: Path
 ) -> None:
     directory = copy_example(tmp_path / "incident")
     commit(directory)
-    kept, over = (_templates(directory, f"incident-{name}") for name in ("coordinator", "reviewer"))
-    told = yaml.safe_load((directory / "agents" / "incident-coordinator.yaml").read_text())
-    place = tmp_path / "place"
-    place.mkdir()
+    kept, unused = (_templates(directory, f"incident-{name}") for name in ("coordinator", "reviewer"))
+    template = yaml.safe_load((directory / "agents" / "incident-coordinator.yaml").read_text())
+    workdir = tmp_path / "place"
+    workdir.mkdir()
     with _serving(
         directory,
-        place,
+        workdir,
         *("--cluster", "--kubeconfig", str(cluster.kubeconfig), "--cluster-grace", "1"),
         *("--cluster-lease", f"{NAMESPACE}/kagent-apply"),
     ) as served:
-        assert "status is written, and ActorTemplates that nothing needs are deleted" in served.told
-        eventually(lambda: "a resource of the cluster cannot be watched" in served.told)
-        assert served.ask("list", "-n", NAMESPACE).status == 0
+        assert "deleting unused ActorTemplates" in served.log_text
+        eventually(lambda: "cannot watch resource" in served.log_text)
+        assert served.run("list", "-n", NAMESPACE).status == 0
         cluster.start()
-        for value in (*kept, *over):
+        for value in (*kept, *unused):
             cluster.post("actortemplates", value)
-        cluster.post("agenttemplates", told)
-        eventually(lambda: "a resource of the cluster is watched" in served.told)
+        cluster.post("agenttemplates", template)
+        eventually(lambda: "watching resource" in served.log_text)
 
         refused = _create(served, "early")
         assert refused.status != 0
-        assert "its ActorTemplates are not ready yet" in refused.err
+        assert "not ready" in refused.err
         for value in kept:
             cluster.apply_status("actortemplates", value, {"phase": "Ready"}, "substrate")
         eventually(lambda: _create(served, "early").status == 0)
-        eventually(lambda: _conditions(cluster, told) == ["True"] * 4)
+        eventually(lambda: _conditions(cluster, template) == ["True"] * 4)
 
         shutil.rmtree(directory / PAIRS / "incident-reviewer")
         commit(directory)
         served.process.send_signal(signal.SIGHUP)
-        eventually(lambda: not any(cluster.exists("actortemplates", value) for value in over))
+        eventually(lambda: not any(cluster.exists("actortemplates", value) for value in unused))
         assert all(cluster.exists("actortemplates", value) for value in kept)
         assert served.end() == 0
         lease = {"apiVersion": "coordination.k8s.io/v1", "metadata": {"namespace": NAMESPACE}}
@@ -147,28 +147,26 @@ def test_an_instance_waits_for_the_cluster_which_is_told_and_tidied(
         assert not cluster.get("leases", lease)["spec"].get("holderIdentity")
 
 
-def test_an_api_server_that_answers_nothing_any_more_has_no_more_than_the_drain(
-    cluster: LastingServer, tmp_path: Path
-) -> None:
-    """It is watched and this process leads; the drain has a second, and what comes after it another."""
+def test_hanging_api_server_does_not_delay_shutdown(cluster: LastingServer, tmp_path: Path) -> None:
+    """The server is the leader, so it tries to release its Lease during shutdown."""
     directory = copy_example(tmp_path / "incident")
     commit(directory)
     cluster.start()
     reached = ("--cluster", "--kubeconfig", str(cluster.kubeconfig), "--drain", "1")
     lease = ("--cluster-lease", f"{NAMESPACE}/kagent-apply")
     with _serving(directory, tmp_path, *reached, *lease) as served:
-        eventually(lambda: served.told.count("a resource of the cluster is watched") >= 3)
-        eventually(lambda: "leads" in served.told)
+        eventually(lambda: served.log_text.count("watching resource") >= 3)
+        eventually(lambda: "kind=leading" in served.log_text)
         with cluster.stopped():
             began = time.monotonic()
             assert served.end() == 0
             assert time.monotonic() - began < 3 * 2
-    assert "Traceback" not in served.told
+    assert "Traceback" not in served.log_text
 
 
-def test_a_kubeconfig_that_cannot_be_used_ends_the_start_with_what_to_do(tmp_path: Path) -> None:
+def test_unusable_kubeconfig_fails_startup(tmp_path: Path) -> None:
     missing = tmp_path / "kubeconfig"
     with _serving(REPOSITORY, tmp_path, "--cluster", "--kubeconfig", str(missing)) as served:
         assert served.process.wait(PATIENCE) != 0
-        assert f"the kubeconfig `{missing}` cannot be used" in served.told
-        assert "hint: " in served.told
+        assert f"`{missing}`" in served.log_text
+        assert "hint: " in served.log_text

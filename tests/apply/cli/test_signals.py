@@ -1,4 +1,4 @@
-"""No signal that a server gets is missed, whichever of its threads the system gives it to."""
+"""Test that signals reach the main thread, whichever thread receives them."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ import threading
 
 import pytest
 
-from kagent_apply.server.app import capture_signals
+from kagent_apply.server.signals import capture_signals
 
 
 @pytest.mark.parametrize("number", [signal.SIGHUP, signal.SIGTERM, signal.SIGINT])
-def test_a_signal_in_another_thread_ends_the_wait_of_this_one(number: signal.Signals) -> None:
+def test_signal_to_other_thread_wakes_main_thread(number: signal.Signals) -> None:
     with capture_signals() as received:
         received.mark_serving()
         other = threading.Timer(0.1, lambda: signal.pthread_kill(threading.get_ident(), number))
@@ -20,7 +20,7 @@ def test_a_signal_in_another_thread_ends_the_wait_of_this_one(number: signal.Sig
         other.join()
 
 
-def test_signals_come_in_their_order_and_others_are_not_told_of() -> None:
+def test_signals_are_ordered_and_filtered() -> None:
     before = signal.signal(signal.SIGUSR1, lambda *_: None)
     try:
         with capture_signals() as received:
@@ -32,11 +32,11 @@ def test_signals_come_in_their_order_and_others_are_not_told_of() -> None:
         signal.signal(signal.SIGUSR1, before)
 
 
-def test_handlers_and_descriptors_are_as_before_afterwards() -> None:
+def test_handlers_are_restored() -> None:
     before = [signal.getsignal(number) for number in (signal.SIGHUP, signal.SIGTERM, signal.SIGINT)]
-    told = signal.set_wakeup_fd(-1)
-    signal.set_wakeup_fd(told)
+    wakeup = signal.set_wakeup_fd(-1)
+    signal.set_wakeup_fd(wakeup)
     with capture_signals():
         pass
     assert [signal.getsignal(number) for number in (signal.SIGHUP, signal.SIGTERM, signal.SIGINT)] == before
-    assert signal.set_wakeup_fd(told) == told
+    assert signal.set_wakeup_fd(wakeup) == wakeup

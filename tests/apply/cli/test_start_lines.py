@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.cli.serve import print_banner, summarize_settings
 from kagent_apply.settings.loader import load_settings
@@ -15,7 +16,7 @@ TLS = {"tls_cert": "/c", "tls_key": "/k", "tokens": "/t", "listen": "0.0.0.0:808
 STATE = Path("/state")
 
 
-def told(**flags: Any) -> dict[str, str]:
+def summarize(**flags: Any) -> dict[str, str]:
     settings, _ = load_settings(flags, {}, None)
     return dict(summarize_settings(settings, STATE))
 
@@ -23,40 +24,29 @@ def told(**flags: Any) -> dict[str, str]:
 @pytest.mark.parametrize(
     ("flags", "name", "text"),
     [
-        ({}, "calls", "127.0.0.1:8084, without TLS: this machine alone"),
-        ({}, "callers", "everybody is `local`"),
         ({}, "store", "/state/store.sqlite"),
-        ({"poll": "2.5"}, "commits", "read every 2.5 s, and at SIGHUP"),
-        ({}, "actors", "none: neither `--commands` nor `--echo` is given"),
-        ({"commands": "c.yaml"}, "actors", "processes of this machine, by `c.yaml`"),
-        ({"echo": True}, "actors", "echoes in this process"),
-        ({"substrate": "dns:///s:1", **TLS}, "actors", "dns:///s:1"),
-        ({"substrate": "dns:///s:1", **TLS}, "calls", "0.0.0.0:8084, with TLS"),
-        ({"substrate": "dns:///s:1", **TLS}, "callers", "known by what they show"),
         ({"store": "postgresql://ann:hunter2@db/kagent"}, "store", "PostgreSQL"),
         ({"repo": "https://ann:hunter2@git.example.com/a"}, "repository", "https://git.example.com/a"),
         ({"ref": "a\x1b[2Jb"}, "ref", "a�[2Jb"),
     ],
 )
-def test_what_is_told_shows_no_credential_and_moves_no_cursor(
-    flags: dict[str, Any], name: str, text: str
+def test_banner_is_sanitized(flags: dict[str, Any], name: str, text: str) -> None:
+    assert summarize(**flags)[name] == text
+
+
+@pytest.mark.parametrize(
+    "flags",
+    [{"poll": "2.5"}, {"echo": True}, {"commands": "c.yaml"}, {"substrate": "dns:///s:1", **TLS}],
+    ids=["default", "echo", "commands", "remote"],
+)
+def test_terminal_banner(
+    flags: dict[str, Any], capsys: pytest.CaptureFixture[str], snapshot: SnapshotAssertion
 ) -> None:
-    assert told(**flags)[name] == text
+    print_banner(load_settings(flags, {}, None)[0], STATE, interactive=True)
+    assert capsys.readouterr().err == snapshot
 
 
-def test_people_get_lines_that_fit_a_narrow_terminal(capsys: pytest.CaptureFixture[str]) -> None:
-    print_banner(load_settings({"echo": True}, {}, None)[0], STATE, interactive=True)
-    assert capsys.readouterr().err.splitlines() == [
-        "kagent-apply serves `HEAD` of `.`",
-        "  commits  read every 30 s, and at SIGHUP",
-        "  calls    127.0.0.1:8084, without TLS: this machine alone",
-        "  callers  everybody is `local`",
-        "  actors   echoes in this process",
-        "  store    /state/store.sqlite",
-    ]
-
-
-def test_programs_get_one_line_of_the_log(
+def test_non_interactive_banner_is_one_log_line(
     caplog: pytest.LogCaptureFixture, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with caplog.at_level(logging.INFO, "kagent_apply"):

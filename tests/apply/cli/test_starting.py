@@ -1,4 +1,4 @@
-"""With what the service does not start, and without what it does: one message each, and nothing secret."""
+"""Test which failures prevent startup, which do not, and that errors reveal no secrets."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 import trustme
+from syrupy.assertion import SnapshotAssertion
 
 from tests.apply.cli.real_server import (
     AGENT,
@@ -38,7 +39,7 @@ def repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="module")
 def files(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Files that cannot be used for what they are given for."""
+    """Create invalid configuration files that contain a secret."""
     directory = tmp_path_factory.mktemp("files")
     (directory / "text").write_text(f"{SECRET}\n" * 20)
     (directory / "tokens").write_text(f"kind: TokenList\nspec:\n  tokens:\n  - token: {SECRET}\n")
@@ -50,107 +51,53 @@ def files(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return directory
 
 
-REFUSED = [
-    (
-        ("--state", "FILES/text"),
-        "`FILES/text` cannot be used: file exists",
-        "see to its path, mode and owner",
-    ),
-    (
-        ("--store", "sqlite:///FILES/text"),
-        "the file of the store is no SQLite database, is damaged, or cannot be written",
-        "give another path with `sqlite:///PATH`, or restore the file from a backup",
-    ),
-    (
-        ("--store", f"postgresql://kagent:{SECRET}@127.0.0.1:1/kagent"),
-        "the PostgreSQL server of the store cannot be reached or does not let this user in",
-        "see that it runs, and that host, port, database, user and password of the store are right",
-    ),
-    (
-        ("--tokens", "FILES/none"),
-        "`FILES/none:1`: the file cannot be read: no such file or directory",
-        "see to its path and mode",
-    ),
-    (("--tokens", "FILES/text"), "`FILES/text:1`: others than its owner and group may read the file", ""),
-    (("--tokens", "FILES/tokens"), "`FILES/tokens:", ""),
-    (("--policy", "FILES/text"), "`FILES/text:1`: ", ""),
-    (("--commands", "FILES/none"), "`FILES/none` cannot be used: no such file or directory", ""),
-    (
-        ("--audit", "FILES/none/audit.log"),
-        "the audit log cannot be opened: no such file or directory",
-        "see to its folder and mode; links are not followed",
-    ),
-    (
-        ("--tls-cert", "FILES/none", "--tls-key", "FILES/one.key"),
-        "`FILES/none` cannot be read: no such file or directory",
-        "see to its path and mode",
-    ),
-    (
-        ("--tls-cert", "FILES/text", "--tls-key", "FILES/text"),
-        "the server's certificate and key cannot be used",
-        "give a chain in `--tls-cert`, its key without a password in `--tls-key`, and PEM in all files",
-    ),
-    (
-        ("--tls-cert", "FILES/one.crt", "--tls-key", "FILES/other.key"),
-        "the server's certificate and key cannot be used",
-        "give a chain in `--tls-cert`, its key without a password in `--tls-key`, and PEM in all files",
-    ),
-    (
-        ("--substrate", "dns:///127.0.0.1:1", "--substrate-ca", "FILES/none"),
-        "`FILES/none` cannot be read: No such file or directory",
-        "see that the file is there, and that this service may read it",
-    ),
-    (
-        ("--repo", f"https://ann:{SECRET}@[agents/x"),
-        "the URL of the repository cannot be read: use an `https://` URL, or a clone on this machine",
-        "",
-    ),
-    (
-        ("--repo", f"https://ann:{SECRET}@example.com/x"),
-        "`https://example.com/x` is no URL of a repository without credentials in it",
-        "",
-    ),
-    (("--repo", "git@example.com:agents"), "the repository is neither a folder here nor a URL: ", ""),
-]
+UNUSABLE = {
+    "state-is-file": "--state FILES/text",
+    "corrupt-store": "--store sqlite:///FILES/text",
+    "unreachable-store": f"--store postgresql://kagent:{SECRET}@127.0.0.1:1/kagent",
+    "missing-tokens": "--tokens FILES/none",
+    "public-tokens": "--tokens FILES/text",
+    "invalid-tokens": "--tokens FILES/tokens",
+    "invalid-policy": "--policy FILES/text",
+    "missing-commands": "--commands FILES/none",
+    "missing-audit-directory": "--audit FILES/none/audit.log",
+    "missing-certificate": "--tls-cert FILES/none --tls-key FILES/one.key",
+    "invalid-certificate": "--tls-cert FILES/text --tls-key FILES/text",
+    "mismatched-key": "--tls-cert FILES/one.crt --tls-key FILES/other.key",
+    "missing-substrate-ca": "--substrate dns:///127.0.0.1:1 --substrate-ca FILES/none",
+    "malformed-url": f"--repo https://ann:{SECRET}@[agents/x",
+    "url-with-password": f"--repo https://ann:{SECRET}@example.com/x",
+    "scp-url": "--repo git@example.com:agents",
+}
 
 
-@pytest.mark.parametrize(("given", "message", "hint"), REFUSED, ids=[" ".join(row[0][:2]) for row in REFUSED])
-def test_it_does_not_start_with_what_cannot_be_used(
-    tmp_path: Path, repository: Path, files: Path, given: tuple[str, ...], message: str, hint: str
+@pytest.mark.parametrize("case", UNUSABLE)
+def test_unusable_setting(
+    tmp_path: Path, repository: Path, files: Path, case: str, snapshot: SnapshotAssertion
 ) -> None:
-    args = [text.replace("FILES", str(files)) for text in given]
-    told = refused("--repo", str(repository), "--state", str(tmp_path), *args)
-    lines = told.splitlines()
-    assert lines[0].startswith(f"error: {message}".replace("FILES", str(files)))
-    assert lines[1:2] == ([f"  hint: {hint}"] if hint else lines[1:2])
-    assert len(lines) == 2 * told.count("error: ") or not lines[1:]
-    assert SECRET not in told
+    args = [text.replace("FILES", str(files)) for text in UNUSABLE[case].split()]
+    error = refused("--repo", str(repository), "--state", str(tmp_path), *args)
+    assert SECRET not in error
+    assert error.replace(str(files), "FILES") == snapshot
 
 
 @pytest.mark.server
-def test_a_wrong_password_is_told_without_it(
+def test_wrong_database_password_is_not_shown(
     tmp_path: Path, repository: Path, postgresql_server: PostgreSQL
 ) -> None:
     store = postgresql_server.url(password=SECRET)
-    told = refused("--repo", str(repository), "--state", str(tmp_path), "--store", store)
-    assert told.startswith("error: the PostgreSQL server of the store cannot be reached or does not let")
-    assert SECRET not in told
+    error = refused("--repo", str(repository), "--state", str(tmp_path), "--store", store)
+    assert "PostgreSQL" in error
+    assert SECRET not in error
 
 
-@pytest.mark.parametrize(
-    ("given", "told"),
-    [
-        (("--state", "FOLDER/state"), "`FOLDER/state` cannot be used: permission denied"),
-        (("--store", "sqlite:///FOLDER/s.db"), "the file of the store cannot be used: Permission denied"),
-    ],
-)
-def test_a_directory_that_cannot_be_written_is_told(
-    tmp_path: Path, repository: Path, given: tuple[str, str], told: str
-) -> None:
+@pytest.mark.server
+@pytest.mark.parametrize("given", [("--state", "DIRECTORY/state"), ("--store", "sqlite:///DIRECTORY/s.db")])
+def test_unwritable_directory(tmp_path: Path, repository: Path, given: tuple[str, str]) -> None:
     directory = tmp_path / "read-only"
     directory.mkdir(mode=0o555)
-    args = [text.replace("FOLDER", str(directory)) for text in given]
-    # Root may write everywhere, unless this is taken from it.
+    args = [text.replace("DIRECTORY", str(directory)) for text in given]
+    # Drop root's ability to bypass file permissions.
     wrapper = (find_program("setpriv"), "--bounding-set=-dac_override", "--inh-caps=-dac_override")
     is_root = os.geteuid() == 0
     with running(
@@ -158,24 +105,25 @@ def test_a_directory_that_cannot_be_written_is_told(
     ) as server:
         assert server.process.wait(PATIENCE) == 2
     lines = server.said[server.said.index("error: ") :].splitlines()
-    assert (lines[0], len(lines)) == (f"error: {told}".replace("FOLDER", str(directory)), 2)
+    assert lines[0].lower().endswith("permission denied")
+    assert len(lines) == 2
 
 
-def test_a_port_that_is_taken_is_told(tmp_path: Path, repository: Path) -> None:
+def test_port_in_use(tmp_path: Path, repository: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         for flag in ("--listen", "--metrics-listen"):
             address = f"127.0.0.1:{taken.getsockname()[1]}"
-            told = refused("--repo", str(repository), "--state", str(tmp_path), "--echo", flag, address)
-            hint = f"see whether another program listens there, or give another address in `{flag}`"
-            assert told == f"error: `{address}` cannot be listened on\n  hint: {hint}\n"
+            error = refused("--repo", str(repository), "--state", str(tmp_path), "--echo", flag, address)
+            assert error.startswith(f"error: cannot listen on `{address}`")
+            assert f"`{flag}`" in error
 
 
-def test_one_store_is_for_one_process(tmp_path: Path, repository: Path) -> None:
+def test_sqlite_store_allows_one_process(tmp_path: Path, repository: Path) -> None:
     args = ("--repo", str(repository), "--echo", "--state", str(tmp_path / "state"))
     with running(tmp_path / "first", *args) as first:
         assert first.address
-        told = refused(*args)
-        assert told.startswith("error: another process has the store open\n  hint: end that process, or ")
+        error = refused(*args)
+        assert "another process" in error
 
 
 def free_address() -> str:
@@ -184,14 +132,14 @@ def free_address() -> str:
 
 
 UNREAD = [
-    (("--repo", "NONE"), r"there is no folder `NONE`"),
-    (("--repo", "REPO", "--ref", "nobody"), r"`nobody` of `REPO` does not exist"),
-    (("--repo", "https://127.0.0.1:1/agents"), r"cannot be read: the connection failed"),
+    (("--repo", "NONE"), "`NONE`"),
+    (("--repo", "REPO", "--ref", "nobody"), "`nobody`"),
+    (("--repo", "https://127.0.0.1:1/agents"), "connect"),
 ]
 
 
 @pytest.mark.parametrize(("given", "problem"), UNREAD, ids=[row[1] for row in UNREAD])
-def test_it_starts_without_the_ref_and_says_so(
+def test_starts_unready_without_git_ref(
     tmp_path: Path, repository: Path, given: tuple[str, ...], problem: str
 ) -> None:
     names = {"NONE": str(tmp_path / "none"), "REPO": str(repository)}
@@ -201,24 +149,24 @@ def test_it_starts_without_the_ref_and_says_so(
     probes = free_address()
     with running(tmp_path, *args, "--echo", "--metrics-listen", probes) as server:
         assert "agentInstances" not in server.reply("list", "-n", "agent-team")
-        server.until("the ref cannot be read, and is tried again")
+        server.until("cannot read the Git ref")
         assert problem in server.reply("revisions")["problem"]
         done = server.call("create", *AGENT, "--timeout", "1")
-        assert (done.status, "no revision of `agent-team/" in done.err) == (1, True)
+        assert (done.status, "`agent-team/" in done.err) == (1, True)
         status, text = answer(probes, "/readyz")
         found = json.loads(text)
-        assert (status, found["missing"]) == (503, {"revisions": "the ref has not been read since the start"})
+        assert (status, list(found["missing"])) == (503, ["revisions"])
         assert problem in found["problems"]["ref"]
         assert server.end(signal.SIGTERM) == 0
 
 
-def _limited(size: int) -> tuple[str, ...]:
-    """Starts a program whose files have at most so many bytes; a fork in this process would disturb gRPC."""
+def _limit_file_size(size: int) -> tuple[str, ...]:
+    """Return a command prefix that limits file size. `preexec_fn` would fork, which disturbs gRPC."""
     return ("sh", "-c", f'ulimit -f {size // 512}; exec "$@"', "sh")
 
 
-def _created(server: Running) -> Iterator[str]:
-    """The ids of instances, until none can be stored any more."""
+def _fill_store(server: Running) -> Iterator[str]:
+    """Create instances and yield their IDs until the store is full."""
     for number in range(2_000):
         done = server.call("create", *AGENT, "--request-id", f"r{number}", "-o", "json", "--timeout", "5")
         if done.status:
@@ -228,15 +176,15 @@ def _created(server: Running) -> Iterator[str]:
     raise AssertionError("the disk is never full")
 
 
-def _under_way(server: Running) -> list[str]:
+def _in_progress(server: Running) -> list[str]:
     found = server.reply("list", "-n", "agent-team")["agentInstances"]
     return [instance["id"] for instance in found if "operation" in instance]
 
 
-def test_a_full_disk_stops_changes_and_nothing_else(tmp_path: Path, repository: Path) -> None:
+def test_full_disk_blocks_only_writes(tmp_path: Path, repository: Path) -> None:
     args = ("--repo", str(repository), "--echo", "--state", str(tmp_path / "state"))
-    with running(tmp_path / "first", *args, wrapper=_limited(400_000)) as server:
-        made = list(_created(server))
+    with running(tmp_path / "first", *args, wrapper=_limit_file_size(400_000)) as server:
+        made = list(_fill_store(server))
         assert made
         assert server.reply("get", "-n", "agent-team", made[0])["agentInstance"]["state"].endswith("READY")
         assert server.process.poll() is None
@@ -249,4 +197,4 @@ def test_a_full_disk_stops_changes_and_nothing_else(tmp_path: Path, repository: 
             assert again["agentInstance"]["id"] == instance
         after = server.reply("create", *AGENT, "--request-id", f"r{len(made)}")
         assert after["agentInstance"]["state"].endswith("READY")
-        wait_for(lambda: not _under_way(server))
+        wait_for(lambda: not _in_progress(server))

@@ -1,4 +1,4 @@
-"""The whole service before a Substrate of another process: each generation, in clear text and with TLS."""
+"""Test the server against a separate fake Substrate of each API version, with and without TLS."""
 
 from __future__ import annotations
 
@@ -29,47 +29,26 @@ ROOT = "incident-coordinator"
 
 
 @dataclass(frozen=True)
-class Generation:
-    """A Substrate, and the examples that are rendered for it and for the other."""
+class Version:
+    """An API version, an example that targets it, and one that does not."""
 
     target: str
     right: Path
     wrong: Path
-    told: str
 
 
-GENERATIONS = {
-    "newest, embedded": Generation(
-        "ateapi/v0.4",
-        NEWEST,
-        JUNE,
-        "the revision is for `ate.dev/v1alpha1`, and Substrate is of `ateapi/v0.4`",
-    ),
-    "newest, TLS": Generation(
-        "ateapi/v0.4",
-        NEWEST,
-        JUNE,
-        "the revision is for `ate.dev/v1alpha1`, and Substrate is of `ateapi/v0.4`",
-    ),
-    "june": Generation(
-        "ate.dev/v1alpha1",
-        JUNE,
-        NEWEST,
-        "the revision is for `ateapi/v0.4`, and Substrate is of `ate.dev/v1alpha1`",
-    ),
-    "june, TLS": Generation(
-        "ate.dev/v1alpha1",
-        JUNE,
-        NEWEST,
-        "the revision is for `ateapi/v0.4`, and Substrate is of `ate.dev/v1alpha1`",
-    ),
+VERSIONS = {
+    "v0.4-local": Version("ateapi/v0.4", NEWEST, JUNE),
+    "v0.4-TLS": Version("ateapi/v0.4", NEWEST, JUNE),
+    "v1alpha1": Version("ate.dev/v1alpha1", JUNE, NEWEST),
+    "v1alpha1-TLS": Version("ate.dev/v1alpha1", JUNE, NEWEST),
 }
 
 
 @contextmanager
 def _substrate(name: str, directory: Path) -> Iterator[tuple[str, ...]]:
-    """A Substrate that is served, and the settings that reach it."""
-    if name == "newest, embedded":
+    """Start a Substrate and yield the flags that connect to it."""
+    if name == "v0.4-local":
         control = open_echo(directory / "control")
         server, port = serve_control(control, "127.0.0.1:0")
         try:
@@ -78,7 +57,7 @@ def _substrate(name: str, directory: Path) -> Iterator[tuple[str, ...]]:
             server.stop(None).wait()
             control.close()
         return
-    fake: FakeControl = JuneControl() if "june" in name else NewestControl()
+    fake: FakeControl = JuneControl() if "v1alpha1" in name else NewestControl()
     if "TLS" not in name:
         with serve(fake) as (_, port):
             yield ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
@@ -90,15 +69,15 @@ def _substrate(name: str, directory: Path) -> Iterator[tuple[str, ...]]:
 
 
 def certificates(directory: Path) -> tuple[grpc.ServerCredentials, tuple[str, ...]]:
-    """Credentials of a server that asks for a certificate, and the flags of a client that has one."""
+    """Return server credentials and client flags for mutual TLS."""
     ca = trustme.CA()
-    ours, theirs = ca.issue_cert("localhost"), ca.issue_cert("apply.example")
+    server, client = ca.issue_cert("localhost"), ca.issue_cert("apply.example")
     paths = [str(directory / name) for name in ("ca.pem", "client.pem", "client-key.pem")]
     for pem, path in zip(
-        (ca.cert_pem, theirs.cert_chain_pems[0], theirs.private_key_pem), paths, strict=True
+        (ca.cert_pem, client.cert_chain_pems[0], client.private_key_pem), paths, strict=True
     ):
         pem.write_to_path(path)
-    pair = (ours.private_key_pem.bytes(), ours.cert_chain_pems[0].bytes())
+    pair = (server.private_key_pem.bytes(), server.cert_chain_pems[0].bytes())
     credentials = grpc.ssl_server_credentials([pair], ca.cert_pem.bytes(), require_client_auth=True)
     flags = ("--substrate-ca", "--substrate-cert", "--substrate-key")
     return credentials, tuple(text for both in zip(flags, paths, strict=True) for text in both)
@@ -113,7 +92,7 @@ def _state(server: Running, *args: str) -> str:
 
 
 def lives(server: Running) -> None:
-    """One instance, from its beginning to its end."""
+    """Create, suspend, resume and delete an instance."""
     made = server.reply("create", *AGENT)["agentInstance"]
     assert made["state"].endswith("READY")
     named = ("-n", "agent-team", made["id"])
@@ -122,43 +101,43 @@ def lives(server: Running) -> None:
     assert "agentInstances" not in server.reply("list", "-n", "agent-team")
 
 
-@pytest.mark.parametrize("name", GENERATIONS)
-def test_a_substrate_runs_what_is_rendered_for_its_generation(tmp_path: Path, name: str) -> None:
-    """At first all is rendered for the other, until a commit puts that right, and SIGHUP has it read."""
-    generation, repository = GENERATIONS[name], commit(tmp_path / "repository", GENERATIONS[name].wrong)
+@pytest.mark.parametrize("name", VERSIONS)
+def test_serves_only_matching_target(tmp_path: Path, name: str) -> None:
+    """The repository starts with the wrong target, and a later commit corrects it."""
+    version, repository = VERSIONS[name], commit(tmp_path / "repository", VERSIONS[name].wrong)
     with _substrate(name, tmp_path) as flags:
-        args = ("--repo", str(repository), "--target", generation.target, "--poll", "3600", *flags)
+        args = ("--repo", str(repository), "--target", version.target, "--poll", "3600", *flags)
         with running(tmp_path / "run", *args) as server:
-            server.until("some pairs do not serve what is committed")
+            server.until("some pairs are not up to date")
             pairs = server.pairs()
-            assert {pair["problem"] for pair in pairs.values()} == {
-                f"Substrate refuses it: {generation.told}"
-            }
+            (problem,) = {pair["problem"] for pair in pairs.values()}
+            mismatch = f"the server uses `{version.target}`"
+            assert mismatch in problem
             assert not [pair for pair in pairs.values() if pair.get("serving")]
             done = server.call("create", *AGENT)
-            assert (done.status, generation.told in done.err) == (1, True)
+            assert (done.status, mismatch in done.err) == (1, True)
             for kept in ("agents", "rendered"):
                 shutil.rmtree(repository / kept)
-            commit(repository, generation.right)
+            commit(repository, version.right)
             server.process.send_signal(signal.SIGHUP)
             wait_for(lambda: serves(server))
             lives(server)
             assert server.end(signal.SIGTERM) == 0
 
 
-def test_a_server_of_another_generation_is_told_in_every_pair(tmp_path: Path) -> None:
+def test_detects_wrong_api_version(tmp_path: Path) -> None:
     repository = commit(tmp_path / "repository", NEWEST)
     control = JuneControl()
     with serve(control) as (_, port):
         flags = ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
         with running(tmp_path / "run", "--repo", str(repository), *flags) as server:
-            server.until("the server is not of the generation")
+            server.until("not up to date.*ateapi/v0.4")
             assert not [pair for pair in server.pairs().values() if pair.get("serving")]
             assert server.call("create", *AGENT).status == 1
     assert not control.atespaces
 
 
-def test_a_creation_that_is_under_way_at_the_end_goes_on_at_the_next_start(tmp_path: Path) -> None:
+def test_interrupted_creation_resumes_after_restart(tmp_path: Path) -> None:
     repository = commit(tmp_path / "repository", NEWEST)
     control = NewestControl()
     with serve(control) as (served, port):
@@ -166,18 +145,18 @@ def test_a_creation_that_is_under_way_at_the_end_goes_on_at_the_next_start(tmp_p
         args = ("--repo", str(repository), "--state", str(tmp_path / "state"), "--drain", "1", *flags)
         with running(tmp_path / "first", *args) as server:
             wait_for(lambda: serves(server))
-            _ends_within_a_creation(server, control, served)
-            assert "ended: some operations were under way" in server.said
+            _stop_during_creation(server, control, served)
+            assert "unfinished operations" in server.said
         served.release.set()
         with running(tmp_path / "second", *args) as server:
-            server.until("an operation that others began is carried on")
+            server.until("resuming an interrupted operation")
             wait_for(lambda: "READY" in str(server.reply("list", "-n", "agent-team")))
     assert control.calls.count("CreateActor") == len(control.actors)
 
 
-def _ends_within_a_creation(server: Running, control: NewestControl, served: Served) -> None:
+def _stop_during_creation(server: Running, control: NewestControl, served: Served) -> None:
     control.fail("ResumeActor", HANG, forever=True)
-    args = ("create", *AGENT, "--server", server.address, "--timeout", "20")
+    args = ("create", *AGENT, "--server", server.address, "--timeout", "8")
     asking = threading.Thread(target=call, args=args)
     asking.start()
     assert served.hanging.acquire(timeout=PATIENCE)

@@ -8,7 +8,7 @@ import pytest
 
 from kagent_apply.cli.output import format_age, format_time
 
-NOW = datetime(2026, 9, 1, 12, tzinfo=UTC)
+NOW = datetime(2026, 11, 30, 12, tzinfo=UTC)
 
 
 @pytest.mark.parametrize(
@@ -24,9 +24,9 @@ NOW = datetime(2026, 9, 1, 12, tzinfo=UTC)
         (864_000, "10d"),
     ],
 )
-def test_an_age_is_in_its_largest_unit(seconds: int, expected: str) -> None:
+def test_format_age(seconds: int, expected: str) -> None:
     assert format_age(NOW - timedelta(seconds=seconds), NOW) == expected
 
 
-def test_a_moment_is_in_utc_with_its_age() -> None:
-    assert format_time(NOW - timedelta(hours=2), NOW) == "2026-09-01 10:00:00 UTC, 2h ago"
+def test_format_time() -> None:
+    assert format_time(NOW - timedelta(hours=2), NOW) == "2026-11-30 10:00:00 UTC, 2h ago"

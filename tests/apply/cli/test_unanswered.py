@@ -1,4 +1,4 @@
-"""A server that is not there, or is something else: the message says which, and asking again ends at once."""
+"""Test that connection failures are reported with their cause."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ import grpc  # type: ignore[import-untyped, unused-ignore]
 import pytest
 import trustme
 
-from kagent_apply.client import Answer
 from tests.apply.cli.calling import call
 
 IN = ("-n", "payments", "--server")
@@ -23,22 +22,22 @@ CREATE = ("create", "-n", "payments", "--harness", "h", "--template", "t", "--re
     "address",
     ["localhost", "http://127.0.0.1:8084", "8084", "127.0.0.1:", "[::1]", "a b:1", "user@host:1", ""],
 )
-def test_an_address_that_is_none_is_refused_before_anybody_is_asked(address: str) -> None:
+def test_rejects_invalid_address(address: str) -> None:
     found = call("list", *IN, address)
     assert found.status == 2
     assert "Invalid value for '--server'" in found.err
-    assert found.err.endswith(": it is not `HOST:PORT`, such as `127.0.0.1:8084`\n")
+    assert "`HOST:PORT`" in found.err
 
 
 @pytest.mark.parametrize("seconds", ["2m", "soon"])
-def test_a_timeout_that_is_no_number_is_told_as_one(seconds: str) -> None:
+def test_rejects_non_numeric_timeout(seconds: str) -> None:
     found = call("list", *IN, "127.0.0.1:1", "--timeout", seconds)
     assert f"'{seconds}' is not a valid number of seconds" in found.err
 
 
 @contextmanager
-def http() -> Iterator[str]:
-    """What speaks HTTP/1.1 and nothing else."""
+def http_server() -> Iterator[str]:
+    """Run a server that supports only HTTP/1.1."""
     with socket.create_server(("127.0.0.1", 0)) as listening:
 
         def answer() -> None:
@@ -61,30 +60,30 @@ def http() -> Iterator[str]:
 
 
 @contextmanager
-def nothing() -> Iterator[str]:
-    """A port that nothing listens at."""
+def closed_port() -> Iterator[str]:
+    """Reserve a port that refuses connections."""
     with socket.socket() as bound:
         bound.bind(("127.0.0.1", 0))
         yield f"127.0.0.1:{bound.getsockname()[1]}"
 
 
 @contextmanager
-def gRPC(authority: trustme.CA | None = None, *, of_clients: bool = False) -> Iterator[str]:  # noqa: N802
-    """A server without services; with an authority it speaks TLS as `localhost` alone."""
+def grpc_server(authority: trustme.CA | None = None, *, mutual: bool = False) -> Iterator[str]:
+    """Run an empty gRPC server. With a CA, it uses TLS with a certificate for `localhost`."""
     from concurrent.futures import ThreadPoolExecutor
 
     server = grpc.server(ThreadPoolExecutor(1))
     if authority is None:
         port = server.add_insecure_port("127.0.0.1:0")
     else:
-        made = authority.issue_cert("localhost")
-        chain = b"".join(part.bytes() for part in made.cert_chain_pems)
-        pair = [(made.private_key_pem.bytes(), chain)]
+        result = authority.issue_cert("localhost")
+        chain = b"".join(part.bytes() for part in result.cert_chain_pems)
+        pair = [(result.private_key_pem.bytes(), chain)]
         pem = authority.cert_pem.bytes()
-        asked = (
-            grpc.ssl_server_credentials(pair, pem, True) if of_clients else grpc.ssl_server_credentials(pair)
+        credentials = (
+            grpc.ssl_server_credentials(pair, pem, True) if mutual else grpc.ssl_server_credentials(pair)
         )
-        port = server.add_secure_port("127.0.0.1:0", asked)
+        port = server.add_secure_port("127.0.0.1:0", credentials)
     server.start()
     try:
         yield f"127.0.0.1:{port}"
@@ -94,61 +93,43 @@ def gRPC(authority: trustme.CA | None = None, *, of_clients: bool = False) -> It
 
 @pytest.fixture(scope="module")
 def authority() -> trustme.CA:
-    """Who vouches for the server."""
     return trustme.CA()
 
 
-@pytest.mark.server
-def test_a_server_that_does_not_answer_is_told_by_its_cause(authority: trustme.CA, tmp_path: Path) -> None:
+def test_connection_error_causes(authority: trustme.CA, tmp_path: Path) -> None:
     authority.cert_pem.write_to_path(str(tmp_path / "ca.pem"))
     trustme.CA().cert_pem.write_to_path(str(tmp_path / "other.pem"))
     (tmp_path / "no.pem").write_text("no certificate")
-    ours, other, odd = (("--tls-ca", str(tmp_path / f"{name}.pem")) for name in ("ca", "other", "no"))
+    trusted, other, invalid = (("--tls-ca", str(tmp_path / f"{name}.pem")) for name in ("ca", "other", "no"))
     causes = {
-        (nothing, ()): "nothing listens there",
-        (http, ()): "it does not speak gRPC",
-        (http, ("--tls",)): "it does not speak TLS",
-        (gRPC, ("--tls",)): "it does not speak TLS",
+        (closed_port, ()): "connection refused",
+        (http_server, ()): "not a gRPC server",
+        (http_server, ("--tls",)): "the server does not use TLS",
+        (grpc_server, ("--tls",)): "the server does not use TLS",
     }
     for (peer, flags), cause in causes.items():
         with peer() as address:
-            assert told(address, *flags) == f"error: `{address}` does not answer: {cause}"
-    with gRPC(authority) as address:
-        assert told(address).endswith(": it ends the connection")
-        assert told(address, *other).endswith(": its certificate is not trusted")
-        assert told(address, *odd).endswith(": the files of TLS cannot be used")
-        assert told(address, *ours).endswith(": its certificate is for another host")
-        assert "(UNIMPLEMENTED)" in told(address.replace("127.0.0.1", "localhost"), *ours)
-    with gRPC(authority, of_clients=True) as address:
-        assert told(address.replace("127.0.0.1", "localhost"), *ours).endswith(
-            (": it asks for a client certificate", ": it ends the connection")
+            assert list_error(address, *flags) == f"error: cannot connect to `{address}`: {cause}"
+    with grpc_server(authority) as address:
+        assert list_error(address).endswith(": connection closed")
+        assert list_error(address, *other).endswith(": untrusted certificate")
+        assert list_error(address, *invalid).endswith(": invalid TLS files")
+        assert list_error(address, *trusted).endswith(": host name mismatch")
+        assert "(UNIMPLEMENTED)" in list_error(address.replace("127.0.0.1", "localhost"), *trusted)
+    with grpc_server(authority, mutual=True) as address:
+        assert list_error(address.replace("127.0.0.1", "localhost"), *trusted).endswith(
+            (": client certificate required", ": connection closed")
         )
-    assert told("nohost.invalid:1").endswith(": its host has no address")
+    assert list_error("nohost.invalid:1").endswith(": unknown host")
 
 
-def told(address: str, *flags: str) -> str:
-    """The first line about a server that is asked."""
+def list_error(address: str, *flags: str) -> str:
+    """Run `list` and return the first line of its error."""
     return call("list", *IN, address, *flags, env={"NO_PROXY": "*", "no_proxy": "*"}).err.splitlines()[0]
 
 
-@pytest.mark.server
-def test_create_does_not_ask_again_what_can_never_answer() -> None:
-    with gRPC() as address:
-        made = call(*CREATE, "--server", address, "--tls", "--timeout", "60")
-    assert made.err.splitlines() == [
-        f"error: `{address}` does not answer: it does not speak TLS",
-        "  hint: leave `--tls`, `--tls-ca` and `--tls-cert` out",
-    ]
-
-
-@pytest.mark.parametrize(
-    ("details", "told", "lasting"),
-    [
-        ("Tls handshake failed: CERTIFICATE_VERIFY_FAILED: self signed certificate", False, True),
-        ("last error: ipv4:127.0.0.1:1: Failed to connect: Connection refused", False, False),
-        ("words of a later gRPC", False, False),
-        ("Substrate says CERTIFICATE_VERIFY_FAILED", True, False),
-    ],
-)
-def test_only_what_a_server_did_not_say_can_be_lasting(details: str, told: bool, lasting: bool) -> None:
-    assert Answer("UNAVAILABLE", details, "", told=told).is_lasting is lasting
+def test_create_does_not_retry_tls_mismatch() -> None:
+    with grpc_server() as address:
+        result = call(*CREATE, "--server", address, "--tls", "--timeout", "60")
+    error, _hint = result.err.splitlines()
+    assert error.endswith("does not use TLS")

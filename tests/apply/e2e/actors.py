@@ -1,4 +1,4 @@
-"""The Actors that there are: what Substrate itself says, not what the service thinks."""
+"""Read actors directly from Substrate, independently of the server under test."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from kagent_apply.local.resources import Actors
 from kagent_render.target.messages import ateapi_pb2, call_path
 
 Page = Callable[[ateapi_pb2.ListActorsRequest], ateapi_pb2.ListActorsResponse]
-"""Asks for a page of Actors."""
+"""Fetches one page of actors."""
 
 
 @dataclass(frozen=True)
@@ -27,12 +27,12 @@ class Seen:
 
 
 def seen(page: Page) -> Mapping[str, Seen]:
-    """All Actors by their names; there cannot be two of one name."""
+    """Return all actors by name."""
     return {actor.metadata.name: Seen(actor.metadata.uid, _state(actor)) for actor in _all(page)}
 
 
 def kept_in(directory: Path) -> Page:
-    """The Actors of a Control by its file, also while another process has it open."""
+    """Read actors from the local backend's database, even while a server has it open."""
 
     def page(request: ateapi_pb2.ListActorsRequest) -> ateapi_pb2.ListActorsResponse:
         with closing(ResourceDatabase(directory / "control.sqlite")) as records:
@@ -42,10 +42,10 @@ def kept_in(directory: Path) -> Page:
 
 
 def served_at(address: str) -> Page:
-    """The Actors of a Control that listens."""
+    """Read actors over gRPC."""
 
     def page(request: ateapi_pb2.ListActorsRequest) -> ateapi_pb2.ListActorsResponse:
-        reply: ateapi_pb2.ListActorsResponse = ask(
+        reply: ateapi_pb2.ListActorsResponse = call_control(
             address, "ListActors", request, ateapi_pb2.ListActorsResponse
         )
         return reply
@@ -53,8 +53,8 @@ def served_at(address: str) -> Page:
     return page
 
 
-def ask(address: str, method: str, request: Any, reply: Any) -> Any:
-    """One call of a Control that listens."""
+def call_control(address: str, method: str, request: Any, reply: Any) -> Any:
+    """Make one call to Substrate's Control service."""
     with grpc.insecure_channel(address) as channel:
         call = channel.unary_unary(
             call_path(method),

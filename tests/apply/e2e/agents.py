@@ -1,4 +1,4 @@
-"""The agents of the examples as a repository commits them, and how that changes."""
+"""Git repositories that contain the example agents."""
 
 from __future__ import annotations
 
@@ -11,23 +11,23 @@ from tests.apply.revisions.world import HARNESS, NAMESPACE, Upstream, directory,
 __all__ = ["BOUNDARIES", "HARNESS", "NAMESPACE", "agent", "edition", "revision", "upstream", "without"]
 
 BOUNDARIES = {"coordinator": 2, "researcher": 1, "reviewer": 1}
-"""How many Actors an instance of each agent has."""
+"""The number of actors in an instance of each agent."""
 
 
 def agent(name: str) -> dict[str, Any]:
-    """The fields of a request that name an agent."""
+    """Return the request fields that identify an agent."""
     return {"namespace": NAMESPACE, "harness": HARNESS, "agent_template": f"incident-{name}"}
 
 
 def upstream(place: Path, example: str = "substrate-v0.4", number: int = 1) -> Upstream:
-    """A repository with an edition of an example."""
+    """Create a repository with one version of an example."""
     made = Upstream.make(place)
     made.commit(edition(number, example))
     return made
 
 
 def without(files: Mapping[str, bytes], name: str) -> dict[str, bytes]:
-    """Some files after an agent was removed, and the rest rendered again."""
+    """Return the rendered files with one agent removed."""
     left = {path: data for path, data in files.items() if not path.startswith(directory(name) + "/")}
     listing = f"rendered/{NAMESPACE}/kustomization.yaml"
     return {**left, listing: left[listing].replace(f"- {HARNESS}/incident-{name}\n".encode(), b"")}

@@ -1,4 +1,4 @@
-"""A client that outlives servers, and what it expects of an instance."""
+"""A test client that reconnects quickly after server restarts."""
 
 from __future__ import annotations
 
@@ -16,13 +16,10 @@ from tests.apply.server.serving import Client as Calls
 from tests.apply.server.serving import Reply
 
 PATIENCE = 60.0
-"""Seconds within which anything happens on a busy machine."""
+"""A timeout in seconds that is generous enough for a busy machine."""
 
 AGAIN = {"UNAVAILABLE", "DEADLINE_EXCEEDED", "INTERNAL", "CANCELLED"}
-"""What says that the same call may be made again.
-
-INTERNAL where the store did not answer, CANCELLED where the call came in while gRPC ended.
-"""
+"""Statuses worth retrying. INTERNAL occurs in store outages, and CANCELLED during shutdown."""
 
 _OPTIONS = [
     ("grpc.initial_reconnect_backoff_ms", 20),
@@ -33,16 +30,16 @@ _OPTIONS = [
 
 
 def until(condition: Callable[[], object], seconds: float = PATIENCE) -> None:
-    """Wait for what other processes do."""
+    """Poll until `condition` is true."""
     end = time.monotonic() + seconds
     while not condition():
-        assert time.monotonic() < end, "it never happens"
+        assert time.monotonic() < end, "timed out"
         time.sleep(0.01)
 
 
 @dataclass
 class Client:
-    """A caller with a token, or nobody."""
+    """A client with an optional bearer token."""
 
     address: str
     token: str | None = None
@@ -52,17 +49,17 @@ class Client:
         self.move(self.address)
 
     def move(self, address: str) -> None:
-        """Ask another server from now on."""
+        """Connect to another server."""
         self.address = address
         self._channel = grpc.insecure_channel(address, _OPTIONS)
         self._calls = Calls(self._channel)
 
     def close(self) -> None:
-        """Let go of the connection."""
+        """Close the connection."""
         self._channel.close()
 
     def call(self, name: str, timeout: float = PATIENCE, **fields: Any) -> Reply:
-        """One call."""
+        """Call a method by name."""
         return self._calls.call(name, token=self.token, timeout=timeout, **fields)
 
     def create(self, name: str, request_id: str, timeout: float = PATIENCE) -> Reply:
@@ -74,23 +71,23 @@ class Client:
         return self.call(f"{verb}AgentInstance", timeout, **named(number))
 
     def made(self, name: str, request_id: str) -> api.AgentInstance:
-        """An instance that is created."""
+        """Create an instance, asserting success."""
         return given(self.create(name, request_id))
 
     def done(self, verb: str, number: str) -> api.AgentInstance:
-        """An instance after something that has to succeed."""
+        """Apply a verb to an instance, asserting success."""
         return given(self.about(verb, number))
 
     def listed(self, limit: int = 100, **fields: Any) -> list[api.AgentInstance]:
-        """All of the caller's instances, page by page."""
+        """Return all the caller's instances, using pages of `limit` items."""
         return list(self._pages(limit, fields))
 
     def settled(self) -> Mapping[str, api.AgentInstance]:
-        """The caller's instances by id, once nothing is under way any more."""
-        until(lambda: not any(found.operation for found in self._listed_at_last()))
+        """Wait until no operation is in progress, and return the caller's instances by ID."""
+        until(lambda: not any(found.operation for found in self._list_with_retry()))
         return {found.id: found for found in self.listed()}
 
-    def _listed_at_last(self) -> list[api.AgentInstance]:
+    def _list_with_retry(self) -> list[api.AgentInstance]:
         for reply in answers(lambda: self.call("ListAgentInstances", namespace=NAMESPACE)):
             assert reply.code == "OK", reply
         return self.listed()
@@ -108,19 +105,19 @@ class Client:
 
 
 def named(number: str) -> dict[str, Any]:
-    """The fields of a request that name an instance."""
+    """Return the request fields that identify an instance."""
     return {"namespace": NAMESPACE, "agent_instance_id": number}
 
 
 def given(reply: Reply) -> api.AgentInstance:
-    """The instance of a reply, which has to have one."""
+    """Assert that an RPC succeeded and return its instance."""
     assert reply.code == "OK", reply
     found: api.AgentInstance = reply.message.agent_instance
     return found
 
 
 def answers(ask: Callable[[], Reply]) -> Iterator[Reply]:
-    """The one answer that a call ends with, asked for again while that may help."""
+    """Retry a call while its error is transient, and yield the final reply."""
     end = time.monotonic() + PATIENCE
     while (reply := ask()).code in AGAIN:
         assert time.monotonic() < end, reply
@@ -129,7 +126,7 @@ def answers(ask: Callable[[], Reply]) -> Iterator[Reply]:
 
 
 def state(found: api.AgentInstance) -> str:
-    """The state of an instance in one word, with the operation that is under way, if any."""
+    """Return an instance's state, followed by its current operation if it has one."""
     named = api.AgentInstanceState.Name(found.state).removeprefix("AGENT_INSTANCE_STATE_")
     if not found.operation:
         return named
@@ -137,14 +134,14 @@ def state(found: api.AgentInstance) -> str:
 
 
 ACTORS = {"READY": "RUNNING", "SUSPENDED": "SUSPENDED"}
-"""What the Actors of an instance do in a state of its life."""
+"""The expected actor state for each instance state."""
 
 
 def names(number: str, members: int) -> list[str]:
-    """The names of an instance's Actors."""
+    """Return the expected names of an instance's actors."""
     return [f"ai-{number}" + (f"-{place}" if place else "") for place in range(members)]
 
 
 def of(number: str, seen: Mapping[str, Seen]) -> list[Seen]:
-    """The Actors of an instance that there are, root first."""
+    """Return an instance's existing actors, root first."""
     return [seen[name] for name in sorted(seen) if name.startswith(f"ai-{number}")]

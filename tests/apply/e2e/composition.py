@@ -1,4 +1,4 @@
-"""The service as `kagent-apply serve` puts it together, with something of a test's around its outer parts."""
+"""Run the real server components in process, with hooks for fault injection."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from kagent_apply.local.driver import open_control
 from kagent_apply.operations.lease import OperationLimits
 from kagent_apply.operations.service import Operations
 from kagent_apply.server import components
-from kagent_apply.server.components import open_served
+from kagent_apply.server.components import open_actor_driver
 from kagent_apply.server.listener import build_server
 from kagent_apply.settings.model import Settings
 from kagent_apply.store.sql import open_store
@@ -29,11 +29,10 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 QUICK = OperationLimits(lease_seconds=0.8, rpc_timeout=0.55, recovery_interval=0.2, max_backoff=0.4)
-"""So short that what a killed process held is taken over soon, whichever store holds it."""
+"""Short timeouts, so that a killed server's leases expire quickly."""
 
 
-def as_it_is(part: T) -> T:
-    """Nothing around a part."""
+def _identity(part: T) -> T:
     return part
 
 
@@ -42,18 +41,18 @@ def composed(
     settings: Settings,
     directory: Path,
     *,
-    store: Callable[[Store], Store] = as_it_is,
-    transport: Callable[[Transport], Transport] = as_it_is,
-    control: Callable[[LocalControl], LocalControl] = as_it_is,
+    store: Callable[[Store], Store] = _identity,
+    transport: Callable[[Transport], Transport] = _identity,
+    control: Callable[[LocalControl], LocalControl] = _identity,
 ) -> Iterator[tuple[Server, Components]]:
-    """A server that takes calls."""
+    """Start a server whose store, transport and local backend are wrapped by the given functions."""
 
-    def served(given: Settings, place: Path, measured: Callable[[Transport], Transport], headers: Any) -> Any:
-        return open_served(given, place, lambda own: transport(measured(own)), headers)
+    def open_driver(settings: Settings, path: Path, instrument: Callable[[Transport], Transport]) -> Any:
+        return open_actor_driver(settings, path, lambda inner: transport(instrument(inner)))
 
     with (
         patch.object(components, "open_store", lambda url: store(open_store(url))),
-        patch.object(components, "open_served", served),
+        patch.object(components, "open_actor_driver", open_driver),
         patch.object(components, "Operations", partial(Operations, limits=QUICK)),
         patch.object(components, "open_control", lambda given, place: control(open_control(given, place))),
         components.open_components(settings, directory) as assembled,

@@ -1,4 +1,4 @@
-"""Servers over every store and every way to Substrate, that all tests of a session share."""
+"""Session-wide servers for each combination of store and Substrate connection."""
 
 from __future__ import annotations
 
@@ -25,18 +25,18 @@ WAYS = [
     ("postgresql", "socket", "substrate-v0.4"),
     ("sqlite", "embedded", "incident"),
 ]
-"""Store, way to Substrate, and example; that of June runs embedded alone."""
+"""The store, Substrate connection and example. The v1alpha1 example needs the local backend."""
 
 _CALLERS = 100
 
 
 def token(number: int) -> str:
-    """What a caller shows."""
+    """Return the bearer token of a numbered caller."""
     return f"{number:032}-only-for-tests"
 
 
 def tokens_file(place: Path, callers: int = _CALLERS) -> Path:
-    """A file with the tokens of many callers."""
+    """Write a TokenList for the numbered callers."""
     listed = [
         {"subject": f"caller-{number}", "sha256": hashlib.sha256(token(number).encode()).hexdigest()}
         for number in range(callers)
@@ -49,7 +49,7 @@ def tokens_file(place: Path, callers: int = _CALLERS) -> Path:
 
 @dataclass
 class Whole:
-    """A server of a way: its address, its repository, and what Substrate itself says."""
+    """A running server with its repository and direct access to its actors."""
 
     way: tuple[str, str, str]
     address: str
@@ -58,36 +58,40 @@ class Whole:
     _callers: Iterator[int] = field(default_factory=itertools.count)
 
     def caller(self) -> Client:
-        """A caller who has nothing yet."""
+        """Return a client for a new caller."""
         return Client(self.address, token(next(self._callers)))
 
     def actors(self) -> dict[str, actors.Seen]:
-        """Every Actor that there is."""
+        """Return all actors in Substrate."""
         return dict(actors.seen(self.page))
 
     @property
     def example(self) -> str:
-        """Which example the repository has."""
+        """The name of the committed example."""
         return self.way[2]
 
     def serves(self, caller: Client) -> dict[str, str]:
-        """Which revision serves, by the agents' short names."""
+        """Return the serving revision of each agent."""
         (reply,) = answers(lambda: caller.call("ListRevisions"))
         assert reply.code == "OK", reply
         pairs = reply.message.pairs
         return {pair.agent_template.removeprefix("incident-"): pair.serving for pair in pairs}
 
     def until_serving(self, files: Mapping[str, bytes], *removed: str) -> None:
-        """Wait until all agents of an edition serve, but for those that were removed."""
+        """Wait until the server serves the revisions in `files`, except for the removed agents."""
         wanted = {name: revision(name, files) for name in agents.BOUNDARIES if name not in removed}
         caller = Client(self.address, token(_CALLERS - 1))
         until(lambda: self.serves(caller) == wanted)
         caller.close()
 
 
-@pytest.fixture(scope="session", params=WAYS, ids="-".join)
+@pytest.fixture(
+    scope="session",
+    params=[pytest.param(way, marks=[pytest.mark.server] if "postgresql" in way else []) for way in WAYS],
+    ids="-".join,
+)
 def whole(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Whole]:
-    """One server for each way."""
+    """Run one server for each configuration."""
     store, substrate, example = way = request.param
     place = tmp_path_factory.mktemp("whole")
     state = place / "state"

@@ -1,4 +1,4 @@
-"""`python -m tests.apply.e2e.control_program FOLDER`: a Control at a free port, until it is killed."""
+"""Serve the local backend over gRPC until killed. Usage: `control_program DIRECTORY`."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.apply.control_server import serve_control
 
 
 def main(directory: Path) -> None:
-    """Serve, and say where."""
+    """Start serving and print the address."""
     _, port = serve_control(open_echo(directory), "127.0.0.1:0")
     print(f"ready on 127.0.0.1:{port}", flush=True)
     threading.Event().wait()

@@ -1,4 +1,4 @@
-"""Clients that go on whatever happens to the servers, and that notice every answer which is not so."""
+"""A random concurrent workload that retries through outages and verifies every response."""
 
 from __future__ import annotations
 
@@ -16,17 +16,17 @@ from tests.apply.e2e.client import ACTORS, AGAIN, Client, names, of, state, unti
 from tests.apply.server.serving import Reply
 
 ENDS = {"Suspend": "SUSPENDED", "Resume": "READY", "Delete": "DELETED"}
-MAY = {"READY": ("Suspend", "Suspend", "Delete"), "SUSPENDED": ("Resume", "Resume", "Delete")}
-ENDED_BEFORE = {"Suspend": "ABORTED", "Resume": "ABORTED", "Delete": "NOT_FOUND"}
-"""What is said of an operation that an earlier call ended, whose reply was lost."""
+NEXT_VERBS = {"READY": ("Suspend", "Suspend", "Delete"), "SUSPENDED": ("Resume", "Resume", "Delete")}
+ALREADY_DONE = {"Suspend": "ABORTED", "Resume": "ABORTED", "Delete": "NOT_FOUND"}
+"""The status of a retry whose first attempt succeeded but lost its response."""
 
-MOST = 4
-"""Instances of a member of the crowd at once."""
+MAX_INSTANCES = 4
+"""The maximum number of live instances per worker."""
 
 
 @dataclass
-class Own:
-    """An instance as it was acknowledged last."""
+class Expected:
+    """The last acknowledged state of an instance."""
 
     name: str
     stands: str
@@ -34,22 +34,22 @@ class Own:
 
 
 @dataclass
-class Member:
-    """One client with instances of its own; `done` counts what ended, `unclear` what was asked again."""
+class Worker:
+    """A client that owns some instances, and counts its finished operations and retries."""
 
     client: Client
     dice: random.Random
     stop: threading.Event
-    own: dict[str, Own] = field(default_factory=dict)
+    own: dict[str, Expected] = field(default_factory=dict)
     created: int = 0
     done: int = 0
     unclear: int = 0
 
     def work(self) -> None:
-        """Do one thing after the other until it is enough."""
+        """Run random operations until stopped."""
         while not self.stop.is_set():
             living = [number for number, own in self.own.items() if own.stands != "DELETED"]
-            if (len(living) < MOST and self.dice.random() < 0.5) or not living:
+            if (len(living) < MAX_INSTANCES and self.dice.random() < 0.5) or not living:
                 self._create()
             else:
                 self._change(self.dice.choice(living))
@@ -58,26 +58,26 @@ class Member:
     def _create(self) -> None:
         self.created += 1
         name, request = self.dice.choice(list(BOUNDARIES)), f"r{self.created}"
-        reply, _ = self._asked(partial(self.client.create, name, request))
+        reply, _ = self._retry(partial(self.client.create, name, request))
         assert reply.code == "OK", reply
         made = reply.message.agent_instance
         assert state(made) == "READY"
         assert made.id not in self.own
-        self.own[made.id] = Own(name, "READY", made.prepared_revision)
+        self.own[made.id] = Expected(name, "READY", made.prepared_revision)
 
     def _change(self, number: str) -> None:
         own = self.own[number]
-        verb = self.dice.choice(MAY[own.stands])
-        reply, again = self._asked(partial(self.client.about, verb, number))
+        verb = self.dice.choice(NEXT_VERBS[own.stands])
+        reply, again = self._retry(partial(self.client.about, verb, number))
         if reply.code == "OK":
             assert state(reply.message.agent_instance) == ENDS[verb]
         else:
             assert again, reply
-            assert reply.code == ENDED_BEFORE[verb], reply
+            assert reply.code == ALREADY_DONE[verb], reply
         own.stands = ENDS[verb]
 
-    def _asked(self, ask: Callable[[], Reply]) -> tuple[Reply, bool]:
-        """The answer to a call that is made again as long as that may help, and whether it was."""
+    def _retry(self, ask: Callable[[], Reply]) -> tuple[Reply, bool]:
+        """Retry transient errors. Return the final reply and whether there was a retry."""
         again = False
         while (reply := ask()).code in AGAIN:
             again = True
@@ -86,7 +86,7 @@ class Member:
         return reply, again
 
     def is_right(self, seen: dict[str, Seen]) -> None:
-        """Everything that was acknowledged is so, and nothing else is there."""
+        """Assert that instances and actors match exactly what the server acknowledged."""
         left = {number: own for number, own in self.own.items() if own.stands != "DELETED"}
         now = self.client.settled()
         assert {number: state(found) for number, found in now.items()} == {
@@ -104,20 +104,20 @@ class Member:
 
 @dataclass
 class Crowd:
-    """Some members at work."""
+    """A group of running workers."""
 
-    members: list[Member]
+    members: list[Worker]
     working: list[Future[None]]
-    enough: threading.Event
+    stopping: threading.Event
 
     def stop(self) -> None:
-        """Let each end what they do; raises what the first of them met."""
-        self.enough.set()
+        """Let the workers finish their operations, and re-raise any failure."""
+        self.stopping.set()
         for one in self.working:
             one.result()
 
-    def until_each(self, has: Callable[[Member], int], more: int) -> None:
-        """Wait until each member has so many more of something than now."""
+    def until_each(self, has: Callable[[Worker], int], more: int) -> None:
+        """Wait until a counter has increased by `more` for every worker."""
         before = [has(member) for member in self.members]
         until(
             lambda: (
@@ -127,11 +127,11 @@ class Crowd:
         )
 
     def failed(self) -> bool:
-        """Whether somebody was told what is not so."""
+        """Return whether any worker has failed an assertion."""
         return any(one.done() and one.exception() for one in self.working)
 
     def is_right(self, seen: Callable[[], dict[str, Seen]]) -> None:
-        """What `Member.is_right` says of all, and that no Actor is anybody else's."""
+        """Verify every worker's instances, and that no other actors exist."""
         for member in self.members:
             member.client.settled()
         found = seen()
@@ -148,9 +148,9 @@ class Crowd:
 
 @contextmanager
 def crowd(clients: list[Client], seed: int) -> Iterator[Crowd]:
-    """Clients at work, which have all ended theirs afterwards; raises what the first of them met."""
+    """Run one worker per client for the duration of the block."""
     stop = threading.Event()
-    members = [Member(client, random.Random(f"{seed}-{place}"), stop) for place, client in enumerate(clients)]
+    members = [Worker(client, random.Random(f"{seed}-{place}"), stop) for place, client in enumerate(clients)]
     with ThreadPoolExecutor(len(members)) as pool:
         made = Crowd(members, [pool.submit(member.work) for member in members], stop)
         try:

@@ -1,4 +1,4 @@
-"""Steps that may be the last of a process: what is stored, and what is asked of Substrate."""
+"""Kill the server at a chosen store write or Substrate call."""
 
 from __future__ import annotations
 
@@ -19,56 +19,56 @@ if TYPE_CHECKING:
 
 
 _STORED = ("reserve", "replace")
-"""Calls of the store that an operation leaves something behind with; leases are renewed at any time."""
+"""The store methods that count as steps. Lease renewals are excluded because their timing varies."""
 
 
 @dataclass
 class Fatal:
-    """Kills this process by the number in a file: 0 is before the next step, 1 after it, and so on."""
+    """Kills this process once it has completed the number of steps written in the `armed` file."""
 
     armed: Path
-    met: int = 0
+    completed: int = 0
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     @contextmanager
     def step(self) -> Iterator[None]:
-        """A step, which is over however it ends."""
-        self._meet(0)
+        """Count the block as one step, even if it raises."""
+        self._advance(0)
         try:
             yield
         finally:
-            self._meet(1)
+            self._advance(1)
 
-    def _meet(self, steps: int) -> None:
+    def _advance(self, steps: int) -> None:
         with self._lock:
             try:
                 at = int(self.armed.read_text())
             except FileNotFoundError:
                 return
-            self.met += steps
-            if self.met >= at:
+            self.completed += steps
+            if self.completed >= at:
                 os.kill(os.getpid(), signal.SIGKILL)
 
 
 @dataclass
 class FatalTransport:
-    """A transport whose calls are steps."""
+    """A transport that counts each call as a step."""
 
     fatal: Fatal
     transport: Transport
 
     def call(self, method: str, request: Message, reply_type: type[ReplyT], timeout: float) -> ReplyT:
-        """As the transport does."""
+        """Forward a call."""
         with self.fatal.step():
             return self.transport.call(method, request, reply_type, timeout)
 
     def close(self) -> None:
-        """Let go of connections."""
+        """Close the wrapped transport."""
         self.transport.close()
 
 
 def fatal_store(fatal: Fatal, store: Store) -> Store:
-    """A store whose changes of instances are steps."""
+    """Wrap a store so that each instance write counts as a step."""
 
     def stepping(method: Callable[..., Any]) -> Callable[..., Any]:
         def call(*arguments: Any) -> Any:

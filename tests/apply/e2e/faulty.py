@@ -1,4 +1,4 @@
-"""A Control that answers slowly, with errors, or not at all, by plan; what it did is done all the same."""
+"""Inject delays, errors and lost responses into Substrate calls."""
 
 from __future__ import annotations
 
@@ -18,19 +18,19 @@ if TYPE_CHECKING:
 
 
 class Fault(StrEnum):
-    """What becomes of a call."""
+    """A way in which a call can go wrong."""
 
     SLOW = "slow"
     ERROR = "error"
-    """It is refused, and had no effect."""
+    """The call fails without taking effect."""
     LOST = "lost"
-    """It had its effect, and an error is replied."""
+    """The call takes effect but returns an error."""
     SILENT = "silent"
-    """It had its effect, and nothing is replied until the client waits no longer."""
+    """The call takes effect but times out."""
 
 
 Plan = Callable[[str, int], Fault | None]
-"""What becomes of a call, by its method and how often that was called before."""
+"""Chooses a fault from the method name and the number of earlier calls to it."""
 
 _TRY_AGAIN: tuple[Any, ...] = (
     "UNAVAILABLE",
@@ -44,7 +44,7 @@ _TRY_AGAIN: tuple[Any, ...] = (
 
 @dataclass
 class FaultyControl:
-    """A Control as `serve_control` takes one."""
+    """Wraps the local backend and injects faults according to `plan`."""
 
     control: LocalControl
     plan: Plan = lambda _method, _count: None
@@ -53,12 +53,12 @@ class FaultyControl:
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def begin(self, plan: Plan) -> None:
-        """Follow another plan from now on, and count anew."""
+        """Switch to a new plan and reset the call counts."""
         with self._lock:
             self.plan, self._counts = plan, Counter()
 
     def call(self, method: str, request: Any, reply_type: Any, timeout: float) -> Any:
-        """As the Control does, unless the plan says otherwise."""
+        """Forward a call, applying the planned fault."""
         fault = self._fault(method)
         if fault is Fault.ERROR:
             raise self._error(method)
@@ -82,16 +82,16 @@ class FaultyControl:
             return fault
 
     def _error(self, method: str) -> ControlError:
-        return ControlError(_TRY_AGAIN[self._counts[method] % len(_TRY_AGAIN)], "the test says so")
+        return ControlError(_TRY_AGAIN[self._counts[method] % len(_TRY_AGAIN)], "injected fault")
 
 
 def once(method: str, fault: Fault) -> Plan:
-    """The first call of a method."""
+    """Inject a fault into the first call of a method."""
     return lambda called, count: fault if (called, count) == (method, 0) else None
 
 
 def storm(seed: int, share: float) -> Plan:
-    """A share of all calls, at random; may be called by one thread at a time."""
+    """Inject random faults into a fraction of all calls. The plan is not thread-safe."""
     dice = random.Random(seed)
     faults = list(Fault)
 

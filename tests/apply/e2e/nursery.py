@@ -1,4 +1,4 @@
-"""Servers that are killed and started again over the same state, each in a fraction of a second."""
+"""Kill and restart servers quickly, by forking them from a process that has already imported everything."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ from tests.support import REPOSITORY
 
 @dataclass
 class Nursery:
-    """The program that forks servers; orders may come from several threads."""
+    """A thread-safe handle on the fork server."""
 
     running: subprocess.Popen[str]
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def order(self, **order: Any) -> dict[str, Any]:
-        """What the program replies to an order."""
+        """Send a command and return the response."""
         assert self.running.stdin is not None
         assert self.running.stdout is not None
         with self._lock:
@@ -38,24 +38,24 @@ class Nursery:
         return reply
 
     def start(self, **order: Any) -> dict[str, Any]:
-        """A child that is ready."""
+        """Fork a child and wait until it is ready."""
         reply = self.order(start=order)
-        assert "port" in reply, (Path(order["folder"]) / "log").read_text()[-3000:]
+        assert "port" in reply, (Path(order["directory"]) / "log").read_text()[-3000:]
         return reply
 
     def kill(self, pid: int) -> None:
-        """Kill a child at once."""
+        """Kill a child with SIGKILL and reap it."""
         os.kill(pid, signal.SIGKILL)
-        self.buried(pid)
+        self.reap(pid)
 
-    def buried(self, pid: int) -> None:
+    def reap(self, pid: int) -> None:
         """Wait for a child that was killed."""
         assert self.order(wait=pid)["status"] == -signal.SIGKILL
 
 
 @contextmanager
 def nursery() -> Iterator[Nursery]:
-    """The program while the test runs."""
+    """Run the fork server for the duration of the block."""
     command = [sys.executable, "-m", "tests.apply.e2e.nursery_program"]
     env = {**os.environ, "PYTHONPATH": str(REPOSITORY), "PYDANTIC_DISABLE_PLUGINS": "__all__"}
     pipe = subprocess.PIPE
@@ -68,7 +68,7 @@ def nursery() -> Iterator[Nursery]:
 
 @dataclass
 class Doomed:
-    """One server, the state that outlives it, and the Substrate that it asks; both listen where they did."""
+    """A server and its Substrate, which keep their state and addresses across restarts."""
 
     nursery: Nursery
     directory: Path
@@ -80,52 +80,52 @@ class Doomed:
     control_pid: int = 0
 
     def start(self) -> None:
-        """Start what does not run, and wait until every agent serves."""
+        """Start the server, and Substrate too if it is needed and not running."""
         if self.socket and not self.control_pid:
             self.start_control()
         listen = self.address or "127.0.0.1:0"
-        told = self.nursery.start(
+        child = self.nursery.start(
             directory=str(self.directory), settings={**self.settings, "listen": listen, **self._substrate()}
         )
-        self.pid, self.address = told["pid"], f"127.0.0.1:{told['port']}"
+        self.pid, self.address = child["pid"], f"127.0.0.1:{child['port']}"
         if not self.socket:
-            self.control = f"127.0.0.1:{told['control']}"
+            self.control = f"127.0.0.1:{child['control']}"
 
     def start_control(self) -> None:
         """Start Substrate, at the same address if there was one before."""
         address = self.control or "127.0.0.1:0"
-        told = self.nursery.start(directory=str(self.directory), address=address)
-        self.control_pid, self.control = told["pid"], f"127.0.0.1:{told['port']}"
+        child = self.nursery.start(directory=str(self.directory), address=address)
+        self.control_pid, self.control = child["pid"], f"127.0.0.1:{child['port']}"
 
     def until_serving(self, client: Client) -> None:
-        """Wait until all agents serve, so that nothing but calls takes steps."""
+        """Wait until all agents are served, so that only requests cause further steps."""
         until(lambda: self._problems(client) == [""] * len(BOUNDARIES))
 
     def arm(self, at: int) -> None:
-        """Have the server killed at a step from now on."""
+        """Make the server kill itself after `at` more steps."""
         partial = self.directory / "arming"
         partial.write_text(str(at))
         partial.replace(self.directory / "armed")
 
     def disarm(self) -> None:
-        """Have no step be the last."""
+        """Cancel the scheduled kill."""
         (self.directory / "armed").unlink()
 
     def died(self) -> None:
-        """Wait for the server's end by its own hand, and disarm what comes after it."""
-        self.nursery.buried(self.pid)
+        """Wait until the server has killed itself, then disarm its successor."""
+        self.nursery.reap(self.pid)
         self.disarm()
 
     def kill(self) -> None:
-        """End the server at once."""
+        """Kill the server."""
         self.nursery.kill(self.pid)
 
     def kill_control(self) -> None:
-        """End Substrate at once."""
+        """Kill Substrate."""
         self.nursery.kill(self.control_pid)
 
     def actors(self) -> dict[str, actors.Seen]:
-        """Every Actor that there is."""
+        """Return all actors in Substrate."""
         return dict(actors.seen(actors.served_at(self.control)))
 
     def _substrate(self) -> dict[str, Any]:

@@ -1,7 +1,7 @@
-"""A warm parent of servers: it imports everything once, and forks a server whenever one is asked for.
+"""A fork server: it imports everything once, then forks a child for each start command.
 
-Orders are lines of JSON on stdin, and so are the replies on stdout: `{"start": ORDER}` gives the child's pid
-and what it says when it is ready, `{"wait": PID}` how it ended. Nothing of gRPC runs before a fork.
+Commands and responses are JSON lines on stdin and stdout. `{"start": OPTIONS}` returns the child's PID and
+ports, and `{"wait": PID}` returns its exit status. The parent never uses gRPC, which is not fork-safe.
 """
 
 from __future__ import annotations
@@ -30,26 +30,26 @@ _WARM = ("alembic.command", "dulwich.repo", "grpc", "psycopg", "sqlalchemy.diale
 
 @dataclass(frozen=True)
 class Child:
-    """What a forked process has: its folder, and where it says that it is ready, and whose child it is."""
+    """A child's directory, the pipe on which it reports readiness, and its parent's PID."""
 
     directory: Path
-    say: int
+    writer: int
     parent: int
 
-    def ready(self, **told: Any) -> None:
-        """Say so, and live on until somebody kills this process, or its parent is gone."""
-        os.write(self.say, json.dumps(told).encode() + b"\n")
+    def ready(self, **ports: Any) -> None:
+        """Report readiness, then block until killed or orphaned."""
+        os.write(self.writer, json.dumps(ports).encode() + b"\n")
         while os.getppid() == self.parent:
             time.sleep(0.5)
         os._exit(1)
 
 
 def serve(child: Child, settings: dict[str, Any]) -> None:
-    """The parts as `assemble` puts them together, each step of which may be the last."""
+    """Run a server that can be killed at any step."""
     fatal, controls = Fatal(child.directory / "armed"), list[tuple[Any, int]]()
 
     def listening(control: LocalControl) -> LocalControl:
-        controls.append(serve_control(control, "127.0.0.1:0"))  # which stops when nobody holds it
+        controls.append(serve_control(control, "127.0.0.1:0"))  # Keep a reference, or it would stop.
         return control
 
     with composed(
@@ -63,24 +63,24 @@ def serve(child: Child, settings: dict[str, Any]) -> None:
 
 
 def control(child: Child, address: str) -> None:
-    """A Control."""
+    """Run the local backend as a separate Substrate."""
     server, port = serve_control(open_echo(child.directory / "control"), address)
     child.ready(port=port)
     server.stop(None)
 
 
 def fork(order: dict[str, Any]) -> dict[str, Any]:
-    """A child that does what it is told, once it is ready; without a port where it died before."""
-    listen, say = os.pipe()
-    directory = Path(order["folder"])
+    """Fork a child and wait for it to be ready. The result has no port if it died first."""
+    reader, writer = os.pipe()
+    directory = Path(order["directory"])
     parent = os.getpid()
     pid = os.fork()
     if pid == 0:
-        os.close(listen)
+        os.close(reader)
         log = os.open(directory / "log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
         os.dup2(log, 1)
         os.dup2(log, 2)
-        child = Child(directory, say, parent)
+        child = Child(directory, writer, parent)
         try:
             if "settings" in order:
                 serve(child, order["settings"])
@@ -90,14 +90,14 @@ def fork(order: dict[str, Any]) -> dict[str, Any]:
             sys.excepthook(*sys.exc_info())
         finally:
             os._exit(1)
-    os.close(say)
-    with os.fdopen(listen) as told:
-        line = told.readline()
+    os.close(writer)
+    with os.fdopen(reader) as stream:
+        line = stream.readline()
     return {"pid": pid, **(json.loads(line) if line else {})}
 
 
 def warm() -> None:
-    """Load what is loaded when it is first used, so that no child has to."""
+    """Trigger lazy imports, so that children inherit the modules."""
     for name in _WARM:
         import_module(name)
     with tempfile.TemporaryDirectory() as place:
@@ -105,7 +105,7 @@ def warm() -> None:
 
 
 def main() -> None:
-    """Take orders until there are no more."""
+    """Process commands until stdin closes."""
     warm()
     for line in sys.stdin:
         order = json.loads(line)

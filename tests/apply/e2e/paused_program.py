@@ -1,6 +1,6 @@
-"""`python -m tests.apply.e2e.paused_program STORE CONTROL CALLS`: creates, and stops after so many calls.
+"""Create an instance, and freeze with SIGSTOP after a number of Substrate calls.
 
-It stops as a machine that is frozen does, and goes on when it is told to.
+Usage: `paused_program STORE_URL SUBSTRATE_ADDRESS CALLS`.
 """
 
 from __future__ import annotations
@@ -25,31 +25,31 @@ from tests.apply.substrate import parts
 
 CREATOR = "alice"
 CREATION = CreateRequest(parts.revision().agent, "first")
-"""What all replicas are asked for."""
+"""The request that every replica receives."""
 
 LIMITS = OperationLimits(lease_seconds=1.5, rpc_timeout=1.0, recovery_interval=0.1, max_backoff=0.2)
-"""So short that a test can wait for a lease to lapse."""
+"""Short timeouts, so that a test can wait for a lease to expire."""
 
 
-class Told:
-    """A transport that tells of each call once it has its reply."""
+class ObservedTransport:
+    """A transport that invokes a callback after each call."""
 
-    def __init__(self, address: str, tell: Callable[[str], None]) -> None:
+    def __init__(self, address: str, on_call: Callable[[str], None]) -> None:
         self._transport = GrpcTransport(address)
-        self._tell = tell
+        self._on_call = on_call
 
     def call(self, method: str, request: Message, reply_type: type[ReplyT], timeout: float) -> ReplyT:
         try:
             return self._transport.call(method, request, reply_type, timeout)
         finally:
-            self._tell(method)
+            self._on_call(method)
 
     def close(self) -> None:
         self._transport.close()
 
 
 class OneRevision:
-    """Serves one revision, whatever is asked for."""
+    """Serves the same revision for every agent."""
 
     def serving(self, _: AgentName) -> PreparedRevision:
         return parts.revision()
@@ -61,24 +61,24 @@ class OneRevision:
         return ""
 
 
-def replica(store: str, address: str, tell: Callable[[str], None]) -> Operations:
-    """One of several on a store and a Control."""
-    compute = V04Driver(Told(address, tell))
-    return Operations(open_store(store), OneRevision(), lambda _: compute, limits=LIMITS)
+def replica(store: str, address: str, on_call: Callable[[str], None]) -> Operations:
+    """Create a replica that uses the shared store and Substrate."""
+    driver = V04Driver(ObservedTransport(address, on_call))
+    return Operations(open_store(store), OneRevision(), lambda _: driver, limits=LIMITS)
 
 
 def main(store: str, address: str, calls: int) -> None:
-    """Print each call, then what became of the instance."""
+    """Print each call, and then the result."""
     counted = iter(range(1, 1000))
 
-    def tell(method: str) -> None:
+    def on_call(method: str) -> None:
         print(method, flush=True)
         if next(counted) == calls:
             print("stopped", flush=True)
-            # To this very thread: of a signal to the process another could be told first, and this one go on.
+            # Signal this thread. A signal sent to the process could let this thread run a little further.
             signal.pthread_kill(threading.get_ident(), signal.SIGSTOP)
 
-    operations = replica(store, address, tell)
+    operations = replica(store, address, on_call)
     operations.start()
     try:
         made = operations.create(CREATOR, CREATION, 60.0)

@@ -1,4 +1,4 @@
-"""Real processes: `kagent-apply serve`, and Substrate's Control beside it."""
+"""Run the server and the local backend as subprocesses."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ PATIENCE = 60.0
 
 @dataclass
 class Process:
-    """A process, and where it listens."""
+    """A subprocess, its address and its output."""
 
     running: subprocess.Popen[str]
     address: str = ""
     lines: list[str] = field(default_factory=list)
 
     def until_ready(self) -> Process:
-        """Read what it says until it says where it listens; go on reading, so that its pipe never fills."""
+        """Wait for the address in the output, then keep draining the pipe in the background."""
         stream = self.running.stderr or self.running.stdout
         assert stream is not None
         for line in stream:
@@ -35,22 +35,22 @@ class Process:
                 self.address = line.split()[-1]
                 threading.Thread(target=lambda: self.lines.extend(stream), daemon=True).start()
                 return self
-        raise AssertionError(f"it ended: {self.lines}")
+        raise AssertionError(f"the process exited: {self.lines}")
 
     def end(self) -> None:
-        """Have it end as it should."""
+        """Stop the process with SIGTERM and assert a clean exit."""
         self.running.send_signal(signal.SIGTERM)
         assert self.running.wait(PATIENCE) == 0, self.lines
 
     def kill(self) -> None:
-        """End it at once."""
+        """Kill the process."""
         self.running.kill()
         self.running.wait(PATIENCE)
 
 
 @contextmanager
 def serving(state: Path, *args: str) -> Iterator[Process]:
-    """`kagent-apply serve` at a free port."""
+    """Run `kagent-apply serve` on a free port."""
     command = [sys.executable, "-m", "kagent_apply.cli.main", "serve", "--listen", "127.0.0.1:0"]
     command += ["--state", str(state), "--log-format", "text", *args]
     with _started(command, stderr=subprocess.PIPE) as process:
@@ -59,7 +59,7 @@ def serving(state: Path, *args: str) -> Iterator[Process]:
 
 @contextmanager
 def control(directory: Path) -> Iterator[Process]:
-    """A Control in a process of its own."""
+    """Run the local backend as a separate Substrate."""
     command = [sys.executable, "-m", "tests.apply.e2e.control_program", str(directory)]
     with _started(command, stdout=subprocess.PIPE) as process:
         yield process

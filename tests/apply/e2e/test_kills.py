@@ -1,4 +1,4 @@
-"""A server that is killed at any step has lost nothing, made nothing twice and told nobody a lie."""
+"""Test that killing the server at any step loses no acknowledged change and duplicates no actor."""
 
 from __future__ import annotations
 
@@ -27,32 +27,38 @@ BEFORE: Mapping[str, tuple[str, ...]] = {
     "Resume": ("Create", "Suspend"),
     "Delete": ("Create",),
 }
-"""What leads to where an operation begins."""
+"""The operations that prepare an instance for the one under test."""
 
 ENDS = {"Create": "READY", "Suspend": "SUSPENDED", "Resume": "READY", "Delete": "DELETED"}
-AT_ONCE = {"Suspend": "ABORTED", "Resume": "ABORTED", "Delete": "NOT_FOUND"}
-"""What is said of an operation that ended before it was asked for again."""
+ALREADY_DONE = {"Suspend": "ABORTED", "Resume": "ABORTED", "Delete": "NOT_FOUND"}
+"""The status of a retry if the operation had already finished."""
 
-FEWEST = 6
-"""Kills of each operation: at three steps of the store's, a look and a change, and once after all of them."""
+MIN_KILLS = 6
+"""The minimum number of kill points: three store writes, a read, a mutation, and the end."""
 
 
 @pytest.fixture(scope="module")
 def forking() -> Iterator[Nursery]:
-    """What forks the servers of all tests."""
     with nursery() as running:
         yield running
 
 
-@pytest.fixture(params=["sqlite-embedded", "sqlite-socket", "postgresql-embedded", "postgresql-socket"])
+@pytest.fixture(
+    params=[
+        "sqlite-embedded",
+        "sqlite-socket",
+        pytest.param("postgresql-embedded", marks=pytest.mark.server),
+        pytest.param("postgresql-socket", marks=pytest.mark.server),
+    ]
+)
 def way(request: pytest.FixtureRequest) -> str:
-    """The store, and the way to Substrate."""
+    """Select the store and the Substrate connection."""
     return str(request.param)
 
 
 @pytest.fixture
-def doomed(way: str, request: pytest.FixtureRequest, forking: Nursery, tmp_path: Path) -> Iterator[Any]:
-    """Gives servers, each over a state of its own."""
+def start_server(way: str, request: pytest.FixtureRequest, forking: Nursery, tmp_path: Path) -> Iterator[Any]:
+    """Yield a factory for servers with separate state."""
     store, _, substrate = way.partition("-")
     upstream = agents.upstream(tmp_path / "repository", "substrate-v0.4")
     tokens = tokens_file(tmp_path / "tokens.yaml")
@@ -75,8 +81,8 @@ def doomed(way: str, request: pytest.FixtureRequest, forking: Nursery, tmp_path:
             one.kill_control()
 
 
-class Lane:
-    """One server, and one operation that it is killed in at one step after the other."""
+class KillSweep:
+    """Repeats one operation, killing the server at a later step each time."""
 
     def __init__(self, server: Doomed, operation: str, name: str, stride: int) -> None:
         self.server, self.operation, self.name, self.stride = server, operation, name, stride
@@ -85,38 +91,38 @@ class Lane:
         self.kills = 0
 
     def run(self) -> int:
-        """Kill at every step until the operation has no more; how often that was."""
+        """Run until the operation finishes before the kill point, and return the number of kills."""
         self.server.until_serving(self.client)
         while self._is_killed():
             self._restart()
-            self._carried_on()
-            self._whole()
+            self._retry()
+            self._verify()
             self.kills += 1
         self.server.disarm()
-        self._whole()
+        self._verify()
         self.client.close()
         return self.kills
 
     def _is_killed(self) -> bool:
-        """Have a new instance go where the operation begins, and ask for it."""
+        """Run the operation on a new instance, and return whether the server died."""
         self.request, self.number = f"r{self.kills}", ""
         for before in BEFORE[self.operation]:
-            self._keep(self._ask(before), ENDS[before])
-        self.born = of(self.number, self.server.actors()) if self.number else []
+            self._record(self._send(before), ENDS[before])
+        self.original_actors = of(self.number, self.server.actors()) if self.number else []
         self.server.arm(self.kills * self.stride)
-        reply = self._ask(self.operation)
+        reply = self._send(self.operation)
         if reply.code == "OK":
-            self._keep(reply, ENDS[self.operation])
+            self._record(reply, ENDS[self.operation])
             return False
         assert reply.code == "UNAVAILABLE", reply
         return True
 
-    def _ask(self, operation: str) -> Reply:
+    def _send(self, operation: str) -> Reply:
         if operation == "Create":
             return self.client.create(self.name, self.request)
         return self.client.about(operation, self.number)
 
-    def _keep(self, reply: Reply, ends: str) -> None:
+    def _record(self, reply: Reply, ends: str) -> None:
         assert reply.code == "OK", reply
         self.number = reply.message.agent_instance.id
         assert state(reply.message.agent_instance) == ends
@@ -127,17 +133,17 @@ class Lane:
         self.server.start()
         self.server.until_serving(self.client)
 
-    def _carried_on(self) -> None:
-        """Every second time the server carries on by itself, before anybody asks; then the client does."""
+    def _retry(self) -> None:
+        """Retry the operation. Every second time, first let the server recover by itself."""
         if self.kills % 2:
-            self._recovered()
-        for reply in answers(lambda: self._ask(self.operation)):
-            if self.operation in AT_ONCE and reply.code == AT_ONCE[self.operation]:
+            self._verify_recovery()
+        for reply in answers(lambda: self._send(self.operation)):
+            if self.operation in ALREADY_DONE and reply.code == ALREADY_DONE[self.operation]:
                 self.expected[self.number] = ENDS[self.operation]
             else:
-                self._keep(reply, ENDS[self.operation])
+                self._record(reply, ENDS[self.operation])
 
-    def _recovered(self) -> None:
+    def _verify_recovery(self) -> None:
         now = self.client.settled()
         stands = state(now[self.number]) if self.number in now else "DELETED"
         if self.number:
@@ -147,55 +153,57 @@ class Lane:
             assert len(new) <= 1
             assert {state(now[number]) for number in new} <= {"READY"}
 
-    def _whole(self) -> None:
-        """All instances are as was acknowledged, nothing is under way, and each has its Actors, once."""
-        told = f"killed at {self.kills} of {self.operation}"
+    def _verify(self) -> None:
+        """Assert that instances and actors match exactly what the server acknowledged."""
+        context = f"killed at {self.kills} of {self.operation}"
         left = {number: stands for number, stands in self.expected.items() if stands != "DELETED"}
-        assert {number: state(found) for number, found in self.client.settled().items()} == left, told
+        assert {number: state(found) for number, found in self.client.settled().items()} == left, context
         seen = self.server.actors()
         members = BOUNDARIES[self.name]
         wanted = {name: ACTORS[stands] for number, stands in left.items() for name in names(number, members)}
-        assert {name: actor.state for name, actor in seen.items()} == wanted, told
+        assert {name: actor.state for name, actor in seen.items()} == wanted, context
         now = of(self.number, seen)
-        assert not self.born or not now or [one.uid for one in now] == [one.uid for one in self.born], told
+        assert (
+            not self.original_actors
+            or not now
+            or [one.uid for one in now] == [one.uid for one in self.original_actors]
+        ), context
 
 
 @pytest.mark.parametrize("name", ["reviewer", "coordinator"])
-def test_an_operation_that_is_killed_at_any_step_is_carried_on(name: str, way: str, doomed: Any) -> None:
-    stride = 2 if way.startswith("postgresql") else 1  # where each kill waits until the lease has lapsed
-    lanes = [Lane(doomed(operation), operation, name, stride) for operation in BEFORE]
-    with ThreadPoolExecutor(len(lanes)) as pool:
-        kills = list(pool.map(Lane.run, lanes))
-    assert all(count >= FEWEST // stride for count in kills)
+def test_operation_survives_kill_at_every_step(name: str, way: str, start_server: Any) -> None:
+    stride = 2 if way.startswith("postgresql") else 1  # Each kill waits for a lease to expire.
+    sweeps = [KillSweep(start_server(operation), operation, name, stride) for operation in BEFORE]
+    with ThreadPoolExecutor(len(sweeps)) as pool:
+        kills = list(pool.map(KillSweep.run, sweeps))
+    assert all(count >= MIN_KILLS // stride for count in kills)
 
 
 CLIENTS = 8
 ROUNDS = 8
 
 
-def _strike(server: Doomed, dice: random.Random) -> None:
-    """Kill the server, Substrate, or both, at any moment, and start them again."""
-    time.sleep(dice.uniform(0.0, 0.3))  # the point where it is killed, not a wait for anything
-    whom = dice.choice(("server", "server", "server", "both", "substrate")) if server.socket else "server"
-    if whom != "substrate":
+def _kill_randomly(server: Doomed, dice: random.Random) -> None:
+    """Kill and restart the server, Substrate or both after a random delay."""
+    time.sleep(dice.uniform(0.0, 0.3))
+    victim = dice.choice(("server", "server", "server", "both", "substrate")) if server.socket else "server"
+    if victim != "substrate":
         server.kill()
-    if whom != "server":
+    if victim != "server":
         server.kill_control()
         server.start_control()
-    if whom != "substrate":
+    if victim != "substrate":
         server.start()
 
 
-def test_eight_clients_of_a_server_that_is_killed_at_any_moment_are_told_what_is_so(
-    doomed: Any, way: str
-) -> None:
+def test_concurrent_clients_survive_random_kills(start_server: Any, way: str) -> None:
     dice = random.Random(way)
-    server: Doomed = doomed("crowd")
+    server: Doomed = start_server("crowd")
     clients = [Client(server.address, token(place)) for place in range(CLIENTS)]
     server.until_serving(clients[0])
     with crowd(clients, seed=len(way)) as working:
         for _ in range(ROUNDS):
-            _strike(server, dice)
+            _kill_randomly(server, dice)
             working.until_each(lambda member: member.done, 1)
             assert not working.failed()
     working.is_right(server.actors)

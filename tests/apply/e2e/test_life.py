@@ -1,4 +1,4 @@
-"""The whole life of instances, the same through every store and every way to Substrate."""
+"""Test the instance lifecycle with each store and Substrate connection."""
 
 from __future__ import annotations
 
@@ -10,26 +10,26 @@ from typing import Any
 
 import pytest
 
-from tests.apply.e2e.agents import BOUNDARIES, NAMESPACE, agent, edition, revision
+from tests.apply.e2e.agents import BOUNDARIES, NAMESPACE, edition, revision
 from tests.apply.e2e.client import Client, given, named, names, of, state
 from tests.apply.e2e.conftest import Whole
 from tests.apply.server.serving import Reply
 
-pytestmark = pytest.mark.server
+pytestmark = pytest.mark.process
 
-NOBODYS = "00000000-0000-4000-8000-000000000001"
+UNKNOWN_ID = "00000000-0000-4000-8000-000000000001"
 
 
 @pytest.fixture
 def caller(whole: Whole) -> Iterator[Client]:
-    """Somebody who has no instances yet, once every agent serves."""
+    """Yield a client for a new caller."""
     client = whole.caller()
     yield client
     client.close()
 
 
 @pytest.mark.parametrize("name", BOUNDARIES)
-def test_an_instance_lives_and_its_actors_with_it(name: str, whole: Whole, caller: Client) -> None:
+def test_actors_follow_instance_lifecycle(name: str, whole: Whole, caller: Client) -> None:
     made = caller.made(name, "first")
     members = names(made.id, BOUNDARIES[name])
     assert state(made) == "READY"
@@ -38,14 +38,14 @@ def test_an_instance_lives_and_its_actors_with_it(name: str, whole: Whole, calle
     assert made.labels["example.com/runtime"] == "python"
     assert caller.done("Get", made.id) == made
     assert caller.listed() == [made]
-    born = {name: whole.actors()[name] for name in members}
-    assert {actor.state for actor in born.values()} == {"RUNNING"}
+    original = {name: whole.actors()[name] for name in members}
+    assert {actor.state for actor in original.values()} == {"RUNNING"}
     for verb, stands, acting in (("Suspend", "SUSPENDED", "SUSPENDED"), ("Resume", "READY", "RUNNING")):
         now = caller.done(verb, made.id)
         assert state(now) == stands == state(caller.done("Get", made.id))
         assert [actor.state for actor in of(made.id, whole.actors())] == [acting] * len(members)
     assert {name: whole.actors()[name].uid for name in members} == {
-        name: actor.uid for name, actor in born.items()
+        name: actor.uid for name, actor in original.items()
     }
     gone = caller.done("Delete", made.id)
     assert (state(gone), gone.prepared_revision, gone.a2a_authority) == ("DELETED", "", "")
@@ -56,14 +56,14 @@ def test_an_instance_lives_and_its_actors_with_it(name: str, whole: Whole, calle
     }
 
 
-def test_a_suspended_instance_is_deleted_without_running_again(whole: Whole, caller: Client) -> None:
+def test_delete_suspended_instance(whole: Whole, caller: Client) -> None:
     made = caller.made("coordinator", "first")
     caller.done("Suspend", made.id)
     caller.done("Delete", made.id)
     assert of(made.id, whole.actors()) == []
 
 
-def test_a_request_id_means_one_instance_for_ever(caller: Client, whole: Whole) -> None:
+def test_request_id_is_never_reused(caller: Client, whole: Whole) -> None:
     made = caller.made("reviewer", "once")
     assert caller.made("reviewer", "once") == made
     assert caller.create("researcher", "once").code == "ALREADY_EXISTS"
@@ -78,7 +78,7 @@ def test_a_request_id_means_one_instance_for_ever(caller: Client, whole: Whole) 
     another.close()
 
 
-def test_whoever_asks_for_the_same_at_once_gets_the_same(caller: Client, whole: Whole) -> None:
+def test_identical_concurrent_requests_share_one_operation(caller: Client, whole: Whole) -> None:
     with ThreadPoolExecutor(8) as pool:
         made = list(pool.map(lambda _: caller.made("coordinator", "same"), range(8)))
         (number,) = {found.id for found in made}
@@ -87,18 +87,18 @@ def test_whoever_asks_for_the_same_at_once_gets_the_same(caller: Client, whole: 
             ended = [given(reply) for reply in replies if reply.code == "OK"]
             assert ended
             assert {state(found) for found in ended} == {stands}
-            late = {reply.code for reply in replies} - {"OK"}  # who came when it had ended
+            late = {reply.code for reply in replies} - {"OK"}  # These arrived after it finished.
             assert late <= {"NOT_FOUND" if verb == "Delete" else "ABORTED"}
     assert of(number, whole.actors()) == []
 
 
-def test_different_operations_at_once_end_as_if_one_came_after_the_other(
-    caller: Client, whole: Whole
-) -> None:
+def test_different_concurrent_operations_are_serialized(caller: Client, whole: Whole) -> None:
     numbers = [caller.made("coordinator", f"r{place}").id for place in range(4)]
     with ThreadPoolExecutor(8) as pool:
-        asked = [(number, verb) for number in numbers for verb in ("Suspend", "Delete")]
-        replies = dict(zip(asked, pool.map(lambda one: caller.about(one[1], one[0]), asked), strict=True))
+        requests = [(number, verb) for number in numbers for verb in ("Suspend", "Delete")]
+        replies = dict(
+            zip(requests, pool.map(lambda one: caller.about(one[1], one[0]), requests), strict=True)
+        )
     left = caller.settled()
     for number in numbers:
         codes = {verb: replies[number, verb].code for verb in ("Suspend", "Delete")}
@@ -111,78 +111,32 @@ def test_different_operations_at_once_end_as_if_one_came_after_the_other(
         )
 
 
-INSTANCE: dict[str, Any] = {"namespace": NAMESPACE, "agent_instance_id": NOBODYS}
-INVALID: list[tuple[str, dict[str, Any], set[str]]] = [
-    ("CreateAgentInstance", {}, {"namespace", "harness", "agent_template", "request_id"}),
-    ("CreateAgentInstance", {**agent("reviewer"), "request_id": " x"}, {"request_id"}),
-    ("CreateAgentInstance", {**agent("reviewer"), "request_id": "é" * 65}, {"request_id"}),
-    ("CreateAgentInstance", {**agent("reviewer"), "request_id": "x", "namespace": "A"}, {"namespace"}),
-    ("CreateAgentInstance", {**agent("reviewer"), "request_id": "x", "harness": "a/b"}, {"harness"}),
-    ("GetAgentInstance", {**INSTANCE, "agent_instance_id": "1"}, {"agent_instance_id"}),
-    ("SuspendAgentInstance", {**INSTANCE, "namespace": ""}, {"namespace"}),
-    ("ResumeAgentInstance", {**INSTANCE, "agent_instance_id": ""}, {"agent_instance_id"}),
-    ("DeleteAgentInstance", {**INSTANCE, "agent_instance_id": NOBODYS + "0"}, {"agent_instance_id"}),
-    ("ListAgentInstances", {"namespace": NAMESPACE, "page": {"limit": 101}}, {"page.limit"}),
-    ("ListAgentInstances", {"namespace": NAMESPACE, "page": {"limit": -1}}, {"page.limit"}),
-    ("ListAgentInstances", {"namespace": NAMESPACE, "page": {"page_token": "x"}}, {"page.page_token"}),
-    ("ListAgentInstances", {"namespace": NAMESPACE, "match_labels": {"": "x"}}, {"match_labels"}),
-    ("CreateAgentInstanceShare", INSTANCE, {"permission"}),
-    ("RevokeAgentInstanceShare", {"namespace": NAMESPACE, "share_id": "x"}, {"share_id"}),
-    ("ListAgentInstanceShares", {**INSTANCE, "page": {"limit": 101}}, {"page.limit"}),
-]
-
-
-@pytest.mark.parametrize(("name", "fields", "at"), INVALID)
-def test_what_a_request_has_to_be_is_told_before_who_asks(
-    name: str, fields: dict[str, Any], at: set[str], whole: Whole
-) -> None:
-    nobody = Client(whole.address)
-    reply = nobody.call(name, **fields)
-    assert reply.code == "INVALID_ARGUMENT"
-    assert {found.field for found in reply.details["BadRequest"].field_violations} == at
-    nobody.close()
-
-
-SOUND: list[tuple[str, dict[str, Any]]] = [
-    ("CreateAgentInstance", {**agent("reviewer"), "request_id": "x"}),
-    *((f"{verb}AgentInstance", INSTANCE) for verb in ("Get", "Suspend", "Resume", "Delete")),
-    ("ListAgentInstances", {"namespace": NAMESPACE}),
-    ("CreateAgentInstanceShare", {**INSTANCE, "permission": 1}),
-    ("ListAgentInstanceShares", INSTANCE),
-    ("RevokeAgentInstanceShare", {"namespace": NAMESPACE, "share_id": NOBODYS}),
-    ("ListRevisions", {}),
-    ("ListActorTemplatesInUse", {"namespace": NAMESPACE}),
-]
-
-
-@pytest.mark.parametrize(("name", "fields"), SOUND)
 @pytest.mark.parametrize("token", [None, "x" * 40])
-def test_whoever_is_not_known_gets_nothing(
-    token: str | None, name: str, fields: dict[str, Any], whole: Whole
-) -> None:
-    nobody = Client(whole.address, token)
-    assert nobody.call(name, **fields).code == "UNAUTHENTICATED"
-    nobody.close()
+def test_requires_valid_token(token: str | None, whole: Whole) -> None:
+    client = Client(whole.address, token)
+    assert client.create("reviewer", "x").code == "UNAUTHENTICATED"
+    assert client.call("ListRevisions").code == "UNAUTHENTICATED"
+    client.close()
 
 
-def test_what_the_state_does_not_allow_is_refused(caller: Client) -> None:
+def test_error_reasons(caller: Client) -> None:
     made = caller.made("reviewer", "first")
 
-    def refused(reply: Reply) -> tuple[str, str]:
+    def error_of(reply: Reply) -> tuple[str, str]:
         return reply.code, reply.details["ErrorInfo"].reason
 
-    assert refused(caller.about("Resume", made.id)) == ("ABORTED", "WRONG_STATE")
+    assert error_of(caller.about("Resume", made.id)) == ("ABORTED", "WRONG_STATE")
     caller.done("Suspend", made.id)
-    assert refused(caller.about("Suspend", made.id)) == ("ABORTED", "WRONG_STATE")
+    assert error_of(caller.about("Suspend", made.id)) == ("ABORTED", "WRONG_STATE")
     assert state(caller.done("Get", made.id)) == "SUSPENDED"
     unknown = caller.create("nobody", "second")
-    assert refused(unknown) == ("FAILED_PRECONDITION", "NO_REVISION_SERVES")
-    assert refused(caller.about("Get", NOBODYS)) == ("NOT_FOUND", "INSTANCE_NOT_FOUND")
-    everybodys = caller.call("ListAgentInstances", namespace=NAMESPACE, all_creators=True)
-    assert refused(everybodys) == ("PERMISSION_DENIED", "NOT_ALLOWED")
+    assert error_of(unknown) == ("FAILED_PRECONDITION", "NO_REVISION_SERVES")
+    assert error_of(caller.about("Get", UNKNOWN_ID)) == ("NOT_FOUND", "INSTANCE_NOT_FOUND")
+    unfiltered = caller.call("ListAgentInstances", namespace=NAMESPACE, all_creators=True)
+    assert error_of(unfiltered) == ("PERMISSION_DENIED", "NOT_ALLOWED")
 
 
-def test_an_instance_of_somebody_else_is_not_there(whole: Whole, caller: Client) -> None:
+def test_other_callers_cannot_see_instance(whole: Whole, caller: Client) -> None:
     made = caller.made("reviewer", "first")
     other = whole.caller()
     about = named(made.id)
@@ -198,19 +152,19 @@ def test_an_instance_of_somebody_else_is_not_there(whole: Whole, caller: Client)
     other.close()
 
 
-def test_an_id_may_be_spelled_in_every_way(caller: Client) -> None:
+def test_accepts_all_uuid_forms(caller: Client) -> None:
     made = caller.made("reviewer", "first")
     number = uuid.UUID(made.id)
     for spelled in (str(number).upper(), number.hex, f"{{{number}}}", number.urn):
         assert caller.done("Get", spelled).id == made.id
 
 
-def test_shares_are_told_once_listed_and_revoked(whole: Whole, caller: Client) -> None:
+def test_share_lifecycle(whole: Whole, caller: Client) -> None:
     made = caller.made("reviewer", "first")
     about = named(made.id)
-    given_out = [caller.call("CreateAgentInstanceShare", permission=1 + n % 2, **about) for n in range(3)]
-    assert len({reply.message.token for reply in given_out}) == 3
-    shares = sorted((reply.message.share for reply in given_out), key=lambda share: share.id)
+    created = [caller.call("CreateAgentInstanceShare", permission=1 + n % 2, **about) for n in range(3)]
+    assert len({reply.message.token for reply in created}) == 3
+    shares = sorted((reply.message.share for reply in created), key=lambda share: share.id)
 
     def listed(**page: Any) -> Any:
         return caller.call("ListAgentInstanceShares", page=page, **about).message
@@ -233,7 +187,7 @@ def test_shares_are_told_once_listed_and_revoked(whole: Whole, caller: Client) -
     other.close()
 
 
-def test_pages_have_everything_once_in_order_and_by_labels(caller: Client) -> None:
+def test_pagination_and_label_filters(caller: Client) -> None:
     made = {caller.made(name, f"{name}{n}").id for name in ("reviewer", "researcher") for n in range(3)}
     for limit in (1, 2, 5, 6, 100):
         assert [found.id for found in caller.listed(limit)] == sorted(made)

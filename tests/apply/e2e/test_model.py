@@ -1,4 +1,4 @@
-"""Whatever a caller asks for, in any order and across restarts, the service says what a small model says."""
+"""Compare the server with a simple model under random requests, commits and restarts."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from tests.apply.e2e.composition import composed
 from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.revisions.world import NAMESPACE, Upstream, edition, revision
 
-pytestmark = pytest.mark.server
+pytestmark = pytest.mark.process
 
 EXAMPLE = "substrate-v0.4"
 CALLERS = 400
@@ -41,7 +41,7 @@ AGENTS = st.sampled_from(sorted(BOUNDARIES))
 
 @dataclass
 class Running:
-    """A server of this process that is restarted now and then, for one example after the other."""
+    """A restartable in-process server, shared by all Hypothesis examples."""
 
     settings: Settings
     directory: Path
@@ -52,20 +52,20 @@ class Running:
     _callers: Iterator[int] = field(default_factory=itertools.count)
 
     def start(self) -> None:
-        """Serve, at another port than before."""
+        """Start the server on a new port."""
         server, self._assembled = self._open.enter_context(composed(self.settings, self.directory))
         self.address = f"127.0.0.1:{server.port}"
 
     def stop(self) -> None:
-        """Serve no more."""
+        """Stop the server."""
         self._open.close()
 
     def caller(self) -> Client:
-        """Somebody who has nothing yet."""
+        """Return a client for a new caller."""
         return Client(self.address, token(next(self._callers)))
 
     def commit(self, number: int, caller: Client) -> None:
-        """Have another edition serve."""
+        """Commit another version of the example and wait until it is served."""
         self.upstream.commit(edition(number, EXAMPLE))
         self._assembled.reload()
         self.edition = number
@@ -76,8 +76,8 @@ class Running:
 
 
 @dataclass
-class Known:
-    """An instance as it should be."""
+class ModelInstance:
+    """The model of one instance."""
 
     id: str
     name: str
@@ -86,26 +86,26 @@ class Known:
     shares: list[str] = field(default_factory=list)
 
     @property
-    def is_there(self) -> bool:
-        """Whether it can be found."""
+    def exists(self) -> bool:
+        """Whether the instance has not been deleted."""
         return self.stands != "DELETED"
 
-    def may(self, verb: str) -> str:
-        """What asking for something gives."""
-        if not self.is_there:
+    def expected_code(self, verb: str) -> str:
+        """Return the expected status of a request."""
+        if not self.exists:
             return "NOT_FOUND"
         return "OK" if (self.stands, verb) in AFTER else "ABORTED"
 
 
 class Machine(RuleBasedStateMachine):
-    """One caller, another who has nothing, and all that the first may have."""
+    """Models one caller's instances, and a second caller who must never see them."""
 
     running: Running
 
     def __init__(self) -> None:
         super().__init__()
         self.one, self.other = self.running.caller(), self.running.caller()
-        self.requests: dict[str, Known] = {}
+        self.requests: dict[str, ModelInstance] = {}
 
     def teardown(self) -> None:
         self.one.close()
@@ -119,7 +119,7 @@ class Machine(RuleBasedStateMachine):
             assert reply.code == "OK", reply
             made = reply.message.agent_instance
             assert made.prepared_revision == revision(name, edition(self.running.edition, EXAMPLE))
-            self.requests[request] = Known(made.id, name, made.prepared_revision)
+            self.requests[request] = ModelInstance(made.id, name, made.prepared_revision)
         elif known.name != name:
             assert reply.code == "ALREADY_EXISTS"
         elif known.stands == "READY":
@@ -131,17 +131,17 @@ class Machine(RuleBasedStateMachine):
     def changes(self, data: st.DataObject, verb: str) -> None:
         known = self._any(data)
         reply = self.one.about(verb, known.id)
-        assert reply.code == known.may(verb), reply
+        assert reply.code == known.expected_code(verb), reply
         if reply.code == "OK":
             known.stands = AFTER[known.stands, verb]
             assert state(reply.message.agent_instance) == known.stands
 
     @rule(data=st.data(), verbs=st.tuples(VERBS, VERBS))
-    def asks_for_two_at_once(self, data: st.DataObject, verbs: tuple[str, str]) -> None:
+    def runs_two_concurrently(self, data: st.DataObject, verbs: tuple[str, str]) -> None:
         known = self._any(data)
         with ThreadPoolExecutor(2) as pool:
             codes = [reply.code for reply in pool.map(lambda verb: self.one.about(verb, known.id), verbs)]
-        after, before = self._stands(known), known.stands
+        after, before = self._get_state(known), known.stands
         assert after in {self._after(before, *verbs), self._after(before, *reversed(verbs))} | {
             self._after(before, verb) for verb in verbs
         }
@@ -152,20 +152,20 @@ class Machine(RuleBasedStateMachine):
     def gets(self, data: st.DataObject) -> None:
         known = self._any(data)
         reply = self.one.about("Get", known.id)
-        assert reply.code == ("OK" if known.is_there else "NOT_FOUND")
-        if known.is_there:
+        assert reply.code == ("OK" if known.exists else "NOT_FOUND")
+        if known.exists:
             found = reply.message.agent_instance
             assert (state(found), found.prepared_revision) == (known.stands, known.revision)
 
     @rule(limit=st.integers(1, 4))
     def lists(self, limit: int) -> None:
-        there = {known.id: known.stands for known in self.requests.values() if known.is_there}
+        there = {known.id: known.stands for known in self.requests.values() if known.exists}
         found = self.one.listed(limit)
         assert [one.id for one in found] == sorted(there)
         assert {one.id: state(one) for one in found} == there
 
     @rule(data=st.data(), verb=st.sampled_from(["Get", "Suspend", "Resume", "Delete"]))
-    def is_somebody_else(self, data: st.DataObject, verb: str) -> None:
+    def acts_as_other_caller(self, data: st.DataObject, verb: str) -> None:
         assert self.other.about(verb, self._any(data).id).code == "NOT_FOUND"
         assert self.other.listed() == []
 
@@ -173,8 +173,8 @@ class Machine(RuleBasedStateMachine):
     def shares(self, data: st.DataObject) -> None:
         known = self._any(data)
         reply = self.one.call("CreateAgentInstanceShare", permission=2, **named(known.id))
-        assert reply.code == ("OK" if known.is_there else "NOT_FOUND")
-        if known.is_there:
+        assert reply.code == ("OK" if known.exists else "NOT_FOUND")
+        if known.exists:
             known.shares.append(reply.message.share.id)
 
     @rule(data=st.data())
@@ -182,10 +182,10 @@ class Machine(RuleBasedStateMachine):
         known = self._any(data)
         number = known.shares.pop() if known.shares else NEVER
         reply = self.one.call("RevokeAgentInstanceShare", namespace=NAMESPACE, share_id=number)
-        assert reply.code == ("OK" if known.is_there and number != NEVER else "NOT_FOUND")
+        assert reply.code == ("OK" if known.exists and number != NEVER else "NOT_FOUND")
         left = self.one.call("ListAgentInstanceShares", **named(known.id))
-        assert left.code == ("OK" if known.is_there else "NOT_FOUND")
-        if known.is_there:
+        assert left.code == ("OK" if known.exists else "NOT_FOUND")
+        if known.exists:
             assert [share.id for share in left.message.shares] == sorted(known.shares)
 
     @rule(number=st.integers(1, 3))
@@ -200,19 +200,19 @@ class Machine(RuleBasedStateMachine):
         self.other.move(self.running.address)
 
     @invariant()
-    def actors_are_as_the_instances(self) -> None:
+    def actors_match_instances(self) -> None:
         seen = actors.seen(actors.kept_in(self.running.directory / "substrate"))
         for known in self.requests.values():
             members = names(known.id, BOUNDARIES[known.name])
             found = [seen[name].state for name in members if name in seen]
-            assert found == ([ACTORS[known.stands]] * len(members) if known.is_there else [])
+            assert found == ([ACTORS[known.stands]] * len(members) if known.exists else [])
 
-    def _any(self, data: st.DataObject) -> Known:
+    def _any(self, data: st.DataObject) -> ModelInstance:
         known = list(self.requests.values())
-        never = Known(NEVER, "reviewer", "", "DELETED")
+        never = ModelInstance(NEVER, "reviewer", "", "DELETED")
         return data.draw(st.sampled_from([*known, never]))
 
-    def _stands(self, known: Known) -> str:
+    def _get_state(self, known: ModelInstance) -> str:
         reply = self.one.about("Get", known.id)
         return state(reply.message.agent_instance) if reply.code == "OK" else "DELETED"
 
@@ -225,7 +225,7 @@ class Machine(RuleBasedStateMachine):
 
 @pytest.fixture
 def running(tmp_path: Path) -> Iterator[Running]:
-    """A server over an SQLite file, with actors of its own."""
+    """Run a server with SQLite and the local backend."""
     upstream = agents.upstream(tmp_path / "repository", EXAMPLE)
     tokens = tokens_file(tmp_path / "tokens.yaml", CALLERS)
     given: dict[str, Any] = {"repo": str(upstream.directory), "ref": "main", "listen": "127.0.0.1:0"}
@@ -235,7 +235,7 @@ def running(tmp_path: Path) -> Iterator[Running]:
     made.stop()
 
 
-def test_the_service_says_what_the_model_says(running: Running) -> None:
+def test_server_matches_model(running: Running) -> None:
     machine = type("RunningMachine", (Machine,), {"running": running})
     bounds = settings(
         max_examples=10,

@@ -1,4 +1,4 @@
-"""A replica that is frozen in the middle of an operation, and goes on when another has carried it out."""
+"""Test that a frozen replica cannot write after another replica takes over its operation."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ from tests.support import REPOSITORY
 pytestmark = pytest.mark.server
 
 CALLS = [3, 5, 6, 8]
-"""After so many calls of a creation the replica is frozen: before it makes an ActorTemplate, when it has made
-the Actor, between its look at that and the egress policy, and before it has it run.
+"""Freeze points, in calls: before creating the ActorTemplate, after creating the actor, before setting
+the egress policy, and before resuming the actor.
 """
 
 
 @contextmanager
 def frozen(store: str, address: str, calls: int) -> Iterator[subprocess.Popen[str]]:
-    """A replica that stopped itself in the middle of a creation; what it says afterwards."""
+    """Start a replica and wait until it freezes during a creation."""
     command = [sys.executable, "-m", "tests.apply.e2e.paused_program", store, address, str(calls)]
     env = {**os.environ, "PYTHONPATH": str(REPOSITORY)}
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, cwd=REPOSITORY, env=env) as running:
@@ -42,7 +42,7 @@ def frozen(store: str, address: str, calls: int) -> Iterator[subprocess.Popen[st
 
 
 @pytest.mark.parametrize("calls", CALLS)
-def test_a_frozen_replica_changes_nothing_once_another_took_over(
+def test_frozen_replica_only_reads_after_takeover(
     postgresql_server: PostgreSQL, tmp_path: Path, calls: int
 ) -> None:
     url = postgresql_server.fresh_database()

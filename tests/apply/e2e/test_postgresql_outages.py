@@ -1,4 +1,4 @@
-"""PostgreSQL is killed under load: what the service acknowledged is so, and it goes on by itself."""
+"""Test that the server recovers when PostgreSQL is killed under load."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ CLIENTS = 8
 OUTAGES = 2
 
 
-def test_a_database_that_is_killed_under_load_takes_back_nothing(tmp_path: Path) -> None:
+def test_acknowledged_changes_survive_database_crash(tmp_path: Path) -> None:
     upstream = agents.upstream(tmp_path / "repository")
     arguments = ["--repo", str(upstream.directory), "--ref", "main", "--echo"]
     arguments += ["--tokens", str(tokens_file(tmp_path / "tokens.yaml"))]

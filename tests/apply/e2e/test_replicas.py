@@ -1,4 +1,4 @@
-"""Two servers on one database and one Substrate are one service."""
+"""Test two replicas that share a database and a Substrate."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ pytestmark = pytest.mark.server
 
 
 @dataclass
-class Pair:
-    """Two servers of one service, and a caller of each, who is the same."""
+class Replicas:
+    """Two replicas, and a client for each that authenticates as the same caller."""
 
     wholes: tuple[Whole, Whole]
     processes: tuple[Process, Process]
@@ -29,13 +29,13 @@ class Pair:
     two: Client
 
     def caller(self, number: int) -> None:
-        """Be somebody else, who has nothing yet."""
+        """Switch both clients to another caller."""
         self.one.token = self.two.token = token(number)
 
 
 @pytest.fixture(scope="module")
-def replicas(postgresql_server: PostgreSQL, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
-    """Two servers with folders of their own."""
+def replicas(postgresql_server: PostgreSQL, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Replicas]:
+    """Run two replicas with separate state directories."""
     place = tmp_path_factory.mktemp("replicas")
     upstream = agents.upstream(place / "repository")
     tokens = tokens_file(place / "tokens.yaml")
@@ -52,10 +52,10 @@ def replicas(postgresql_server: PostgreSQL, tmp_path_factory: pytest.TempPathFac
             )
             for whole in wholes:
                 whole.until_serving(edition(1, whole.example))
-            yield Pair(wholes, (one, two), Client(one.address), Client(two.address))
+            yield Replicas(wholes, (one, two), Client(one.address), Client(two.address))
 
 
-def test_what_one_creates_the_other_suspends_resumes_and_deletes(replicas: Pair) -> None:
+def test_replicas_share_instances(replicas: Replicas) -> None:
     replicas.caller(1)
     one, two = replicas.one, replicas.two
     made = one.made("coordinator", "first")
@@ -74,7 +74,7 @@ def test_what_one_creates_the_other_suspends_resumes_and_deletes(replicas: Pair)
     assert one.listed() == two.listed() == []
 
 
-def test_the_same_asked_of_both_at_once_is_one_operation(replicas: Pair) -> None:
+def test_identical_requests_to_both_share_one_operation(replicas: Replicas) -> None:
     replicas.caller(2)
     sides = [replicas.one, replicas.two] * 4
     with ThreadPoolExecutor(8) as pool:
@@ -91,15 +91,15 @@ def test_the_same_asked_of_both_at_once_is_one_operation(replicas: Pair) -> None
             assert of(number, replicas.wholes[0].actors()) == []
 
 
-def test_whatever_each_is_asked_the_actors_are_as_the_instances(replicas: Pair) -> None:
+def test_conflicting_requests_leave_consistent_actors(replicas: Replicas) -> None:
     replicas.caller(3)
     numbers = [replicas.one.made("reviewer", f"r{place}").id for place in range(6)]
     verbs = ("Suspend", "Delete", "Resume", "Suspend")
-    asked = [
+    requests = [
         (side, verb, number) for number in numbers for verb in verbs for side in (replicas.one, replicas.two)
     ]
     with ThreadPoolExecutor(8) as pool:
-        codes = set(pool.map(lambda one: one[0].about(one[1], one[2]).code, asked))
+        codes = set(pool.map(lambda one: one[0].about(one[1], one[2]).code, requests))
     assert codes <= {"OK", "ABORTED", "NOT_FOUND"}
     left = replicas.one.settled()
     assert replicas.two.listed() == list(left.values())
@@ -111,13 +111,13 @@ def test_whatever_each_is_asked_the_actors_are_as_the_instances(replicas: Pair) 
         assert [actor.state for actor in of(number, seen)] == wanted
 
 
-def test_one_that_is_told_to_end_leaves_everything_to_the_other(replicas: Pair) -> None:
+def test_other_replica_takes_over_after_shutdown(replicas: Replicas) -> None:
     replicas.caller(4)
     made = replicas.one.made("coordinator", "first")
     with ThreadPoolExecutor(4) as pool:
-        asking = [pool.submit(replicas.two.create, "coordinator", f"r{place}") for place in range(4)]
+        futures = [pool.submit(replicas.two.create, "coordinator", f"r{place}") for place in range(4)]
         replicas.processes[1].end()
-        codes = {asked.result().code for asked in asking}
+        codes = {future.result().code for future in futures}
     assert codes <= {"OK", "UNAVAILABLE", "CANCELLED"}
     for place in range(4):
         for reply in answers(partial(replicas.one.create, "coordinator", f"r{place}")):

@@ -1,4 +1,4 @@
-"""A server that is told to end, and starts again, loses no call: who asks again is told what is so."""
+"""Test that clients that retry get correct results across graceful restarts."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from tests.apply.e2e.composition import composed
 from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.e2e.crowd import crowd
 
-pytestmark = pytest.mark.server
+pytestmark = pytest.mark.process
 
 CLIENTS = 8
 RESTARTS = 6
 
 
-def test_clients_of_a_server_that_is_restarted_are_told_what_is_so(tmp_path: Path) -> None:
+def test_concurrent_clients_survive_restarts(tmp_path: Path) -> None:
     upstream = agents.upstream(tmp_path / "repository")
     tokens, state = tokens_file(tmp_path / "tokens.yaml"), tmp_path / "state"
     settings = Settings(

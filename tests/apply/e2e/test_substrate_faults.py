@@ -1,4 +1,4 @@
-"""Substrate answers slowly, with errors or not at all, and callers are told what is so in the end."""
+"""Test that operations give correct results when Substrate is slow, fails or loses responses."""
 
 from __future__ import annotations
 
@@ -26,31 +26,31 @@ from tests.apply.e2e.faulty import Fault, FaultyControl, once, storm
 from tests.apply.revisions.world import NAMESPACE
 from tests.apply.server.serving import Reply
 
-pytestmark = pytest.mark.server
+pytestmark = pytest.mark.process
 
 
 @dataclass
 class Scene:
-    """A service in this process, and a Control that does what a test wants."""
+    """An in-process server, and a Substrate with fault injection."""
 
     control: FaultyControl
     address: str
     _numbers: Iterator[int] = field(default_factory=itertools.count)
 
     def caller(self) -> Client:
-        """Somebody who has nothing yet."""
+        """Return a client for a new caller."""
         return Client(self.address, token(next(self._numbers)))
 
     def actors(self) -> dict[str, Seen]:
-        """Every Actor that there is."""
+        """Return all actors in Substrate."""
 
         def page(request: ateapi_pb2.ListActorsRequest) -> ateapi_pb2.ListActorsResponse:
             return self.control.control.call("ListActors", request, ateapi_pb2.ListActorsResponse, 5)
 
         return dict(seen(page))
 
-    def does(self, method: str, **fields: Any) -> Any:
-        """Somebody else does something to an Actor."""
+    def call_substrate(self, method: str, **fields: Any) -> Any:
+        """Call Substrate directly, bypassing the server."""
         service = ateapi_pb2.DESCRIPTOR.services_by_name["Control"]
         reply = getattr(ateapi_pb2, service.methods_by_name[method].output_type.name)
         request = getattr(ateapi_pb2, f"{method}Request")(**fields)
@@ -59,7 +59,6 @@ class Scene:
 
 @pytest.fixture(scope="module")
 def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
-    """One service for all tests here."""
     place: Path = tmp_path_factory.mktemp("faults")
     upstream = agents.upstream(place / "repository")
     faulty = FaultyControl(open_echo(place / "control"))
@@ -75,7 +74,7 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
     with composed(settings, place / "state") as (served, _):
         made = Scene(faulty, f"127.0.0.1:{served.port}")
         caller = made.caller()
-        for reply in answers(lambda: _patient(caller.create("coordinator", "first"))):
+        for reply in answers(lambda: _retry_if_loading(caller.create("coordinator", "first"))):
             caller.done("Delete", reply.message.agent_instance.id)
         yield made
     server.stop(None).wait()
@@ -84,15 +83,15 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
 
 @pytest.fixture
 def caller(scene: Scene) -> Iterator[Client]:
-    """Somebody who has nothing yet, while Substrate is well before and after."""
+    """Yield a client for a new caller, and clear the fault plan afterwards."""
     client = scene.caller()
     yield client
     scene.control.begin(lambda _method, _count: None)
     client.close()
 
 
-def _patient(reply: Reply) -> Reply:
-    """An agent does not serve before the ref was read."""
+def _retry_if_loading(reply: Reply) -> Reply:
+    """Treat a missing revision as retryable, because the server may still be loading it."""
     return Reply("UNAVAILABLE", reply.text, {}) if reply.code == "FAILED_PRECONDITION" else reply
 
 
@@ -108,14 +107,14 @@ METHODS = {
     "Resume": ("GetActor", "CreateActorEgressPolicy", "GetActorEgressPolicy", "ResumeActor"),
     "Delete": ("GetActor", "SuspendActor", "DeleteActor"),
 }
-"""What each operation calls; the atespace was made with the first instance, and is not asked about again."""
+"""The Substrate methods that each operation calls once the atespace exists."""
 
 ENDS = {"Create": "READY", "Suspend": "SUSPENDED", "Resume": "READY", "Delete": "DELETED"}
 CASES = [(fault, verb, method) for fault in Fault for verb, methods in METHODS.items() for method in methods]
 
 
 @pytest.mark.parametrize(("fault", "verb", "method"), CASES)
-def test_one_call_that_goes_wrong_makes_no_operation_end_otherwise(
+def test_single_fault_does_not_change_result(
     fault: Fault, verb: str, method: str, scene: Scene, caller: Client
 ) -> None:
     number = "" if verb == "Create" else caller.made("coordinator", "first").id
@@ -124,10 +123,8 @@ def test_one_call_that_goes_wrong_makes_no_operation_end_otherwise(
     uids = [actor.uid for actor in of(number, scene.actors())] if number else []
     scene.control.met.clear()
     scene.control.begin(once(method, fault))
-    asked = (
-        (lambda: caller.about(verb, number)) if number else (lambda: caller.create("coordinator", "first"))
-    )
-    for reply in answers(asked):
+    send = (lambda: caller.about(verb, number)) if number else (lambda: caller.create("coordinator", "first"))
+    for reply in answers(send):
         assert reply.code == "OK", reply
         assert state(reply.message.agent_instance) == ENDS[verb]
         number = reply.message.agent_instance.id
@@ -142,7 +139,7 @@ def test_one_call_that_goes_wrong_makes_no_operation_end_otherwise(
     assert not uids or not now or [actor.uid for actor in now] == uids
 
 
-def test_a_crowd_in_a_storm_of_faults_is_told_what_is_so(scene: Scene, caller: Client) -> None:
+def test_concurrent_clients_survive_random_faults(scene: Scene, caller: Client) -> None:
     clients = [scene.caller() for _ in range(8)]
     scene.control.begin(storm(1, share=0.15))
     with crowd(clients, seed=1) as working:
@@ -159,46 +156,43 @@ def test_a_crowd_in_a_storm_of_faults_is_told_what_is_so(scene: Scene, caller: C
         client.close()
 
 
-def test_a_substrate_that_does_not_answer_is_told_and_the_instance_stays(
-    scene: Scene, caller: Client
-) -> None:
+def test_recovers_after_outage(scene: Scene, caller: Client) -> None:
     made = caller.made("coordinator", "first")
     scene.control.begin(lambda _method, _count: Fault.ERROR)
     refused = caller.about("Suspend", made.id)
     assert refused.code in AGAIN
-    assert state(caller.done("Get", made.id)) == "READY"  # nothing was issued
+    assert state(caller.done("Get", made.id)) == "READY"  # No mutation was sent.
     late = caller.create("coordinator", "second")
     assert late.code in AGAIN
     (creating,) = [found for found in caller.listed() if found.id != made.id]
     assert state(creating) == "CREATING CREATE"
     scene.control.begin(lambda _method, _count: None)
-    assert {state(found) for found in caller.settled().values()} == {"READY"}  # nobody asked again
+    assert {state(found) for found in caller.settled().values()} == {"READY"}  # No client retry needed.
 
 
 @dataclass
-class Refusing:
-    """A Control that refuses one method."""
+class Rejecting:
+    """A Substrate that rejects one method."""
 
     control: Any
     method: str
     code: Any = "INVALID_ARGUMENT"
 
     def call(self, method: str, request: Any, reply_type: Any, timeout: float) -> Any:
-        """Refused, or as it is."""
         if method == self.method:
-            raise ControlError(self.code, "the test says so")
+            raise ControlError(self.code, "injected fault")
         return self.control.call(method, request, reply_type, timeout)
 
     def close(self) -> None:
-        """Nothing."""
+        """Do nothing."""
 
 
 @pytest.mark.parametrize("method", ["CreateActor", "CreateActorEgressPolicy", "ResumeActor"])
-def test_what_substrate_refuses_for_good_ends_a_creation(
+def test_permanent_rejection_fails_creation(
     method: str, scene: Scene, caller: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with monkeypatch.context() as changed:
-        changed.setattr(scene.control, "control", Refusing(scene.control.control, method))
+        changed.setattr(scene.control, "control", Rejecting(scene.control.control, method))
         refused = caller.create("coordinator", "first")
     assert (refused.code, refused.details["ErrorInfo"].reason) == ("FAILED_PRECONDITION", "ActorRefused")
     (failed,) = caller.listed()
@@ -209,15 +203,15 @@ def test_what_substrate_refuses_for_good_ends_a_creation(
     assert of(failed.id, scene.actors()) == []
 
 
-def test_what_substrate_denies_to_the_server_waits_for_its_operator_or_is_deleted(
+def test_denied_creation_stays_pending_and_can_be_deleted(
     scene: Scene, caller: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with monkeypatch.context() as changed:
         changed.setattr(
-            scene.control, "control", Refusing(scene.control.control, "CreateActor", "UNAUTHENTICATED")
+            scene.control, "control", Rejecting(scene.control.control, "CreateActor", "UNAUTHENTICATED")
         )
         denied = [caller.create("coordinator", request) for request in ("first", "second")]
-        assert {(told.code, told.details["ErrorInfo"].reason) for told in denied} == {
+        assert {(reply.code, reply.details["ErrorInfo"].reason) for reply in denied} == {
             ("UNAVAILABLE", "SUBSTRATE_DENIED")
         }
         kept, given_up = caller.listed()
@@ -228,15 +222,15 @@ def test_what_substrate_denies_to_the_server_waits_for_its_operator_or_is_delete
 
 
 @pytest.mark.parametrize("verb", ["Suspend", "Resume"])
-@pytest.mark.parametrize("place", [0, 1])
-def test_an_actor_that_others_deleted_is_never_made_again(
-    place: int, verb: str, scene: Scene, caller: Client
+@pytest.mark.parametrize("index", [0, 1])
+def test_externally_deleted_actor_is_not_recreated(
+    index: int, verb: str, scene: Scene, caller: Client
 ) -> None:
     made = caller.made("coordinator", "first")
     if verb == "Resume":
         caller.done("Suspend", made.id)
-    name = names(made.id, 2)[place]
-    scene.does("DeleteActor", actor={"atespace": NAMESPACE, "name": name}, any_state=True)
+    name = names(made.id, 2)[index]
+    scene.call_substrate("DeleteActor", actor={"atespace": NAMESPACE, "name": name}, any_state=True)
     refused = caller.about(verb, made.id)
     assert (refused.code, refused.details["ErrorInfo"].reason) == ("FAILED_PRECONDITION", "ActorMissing")
     assert name not in scene.actors()
@@ -245,18 +239,18 @@ def test_an_actor_that_others_deleted_is_never_made_again(
     assert of(made.id, scene.actors()) == []
 
 
-def test_an_actor_that_others_put_in_the_place_is_left_alone(scene: Scene, caller: Client) -> None:
+def test_externally_replaced_actor_is_not_touched(scene: Scene, caller: Client) -> None:
     made = caller.made("coordinator", "first")
     ref = {"atespace": NAMESPACE, "name": names(made.id, 2)[1]}
-    actor = scene.does("GetActor", actor=ref)
-    scene.does("DeleteActor", actor=ref, any_state=True)
+    actor = scene.call_substrate("GetActor", actor=ref)
+    scene.call_substrate("DeleteActor", actor=ref, any_state=True)
     theirs = {"metadata": ref, "actor_template": actor.actor_template}
-    other = scene.does("CreateActor", actor=theirs).metadata.uid
+    other = scene.call_substrate("CreateActor", actor=theirs).metadata.uid
     refused = caller.about("Suspend", made.id)
     assert (refused.code, refused.details["ErrorInfo"].reason) == ("FAILED_PRECONDITION", "ActorMismatch")
     again = caller.about("Delete", made.id)
     assert (again.code, again.details["ErrorInfo"].reason) == ("FAILED_PRECONDITION", "ActorMismatch")
     assert scene.actors()[ref["name"]].uid == other
-    scene.does("DeleteActor", actor=ref, any_state=True)
+    scene.call_substrate("DeleteActor", actor=ref, any_state=True)
     caller.done("Delete", made.id)
     assert of(made.id, scene.actors()) == []

@@ -1,4 +1,4 @@
-"""Many clients of a server that runs in a process of its own."""
+"""Concurrent clients for load tests."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ AGENT = {"harness": "python-runtime", "agent_template": "incident-researcher"}
 
 
 class Client:
-    """Calls of AgentInstanceService in one namespace."""
+    """A client of AgentInstanceService for one namespace."""
 
     def __init__(self, channel: grpc.Channel) -> None:
         self._channel = channel
 
     def create(self, request_id: str) -> api.AgentInstance:
-        """The instance of a request."""
+        """Create an instance."""
         reply = self._call("CreateAgentInstance", request_id=request_id, **AGENT)
         made: api.AgentInstance = reply.agent_instance
         return made
@@ -32,7 +32,7 @@ class Client:
         self._call("DeleteAgentInstance", agent_instance_id=instance)
 
     def ids(self) -> list[str]:
-        """Those of all instances."""
+        """Return the IDs of all instances."""
         found: list[str] = []
         page: dict[str, Any] = {"limit": 100}
         while True:
@@ -55,7 +55,7 @@ class Client:
 
 @contextmanager
 def client_of(address: str) -> Iterator[Client]:
-    """A client with a connection of its own."""
+    """Open a client with a dedicated connection."""
     with grpc.insecure_channel(address, [("grpc.use_local_subchannel_pool", 1)]) as channel:
         yield Client(channel)
 
@@ -63,7 +63,7 @@ def client_of(address: str) -> Iterator[Client]:
 def each_with_a_connection(
     address: str, clients: int, work: Callable[[Client, int], list[api.AgentInstance]]
 ) -> list[api.AgentInstance]:
-    """What so many clients at once were given, in the order of their numbers."""
+    """Run `work` on several clients at once, and concatenate the results in client order."""
 
     def run(number: int) -> list[api.AgentInstance]:
         with client_of(address) as client:

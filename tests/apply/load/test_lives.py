@@ -1,4 +1,4 @@
-"""Instances that come and go leave nothing behind: no memory, no open file, no file."""
+"""Test that creating and deleting instances leaks no memory, descriptors or files."""
 
 from __future__ import annotations
 
@@ -12,18 +12,18 @@ from bench.lifecycles import resource_usage, run_lifecycles
 pytestmark = pytest.mark.process
 
 CLIENTS = 8
-FIRST = 1000
-MORE = 1500
+WARMUP = 1000
+MEASURED = 1500
 LEAK = 4096
-"""Bytes for each instance that would be too many."""
+"""The memory growth per instance, in bytes, that counts as a leak."""
 
 
-def test_a_server_holds_no_more_after_many_lives(tmp_path: Path) -> None:
+def test_no_leaks_after_many_lifecycles(tmp_path: Path) -> None:
     with run_server(tmp_path) as server:
-        run_lifecycles(server.address, FIRST, CLIENTS)
+        run_lifecycles(server.address, WARMUP, CLIENTS)
         before = resource_usage(server)
-        run_lifecycles(server.address, MORE, CLIENTS)
+        run_lifecycles(server.address, MEASURED, CLIENTS)
         after = resource_usage(server)
-    assert after.memory - before.memory < MORE * LEAK, (before, after)
-    assert after.handles - before.handles < MORE / 50, (before, after)
-    assert after.files - before.files < MORE / 50, (before, after)
+    assert after.memory - before.memory < MEASURED * LEAK, (before, after)
+    assert after.handles - before.handles < MEASURED / 50, (before, after)
+    assert after.files - before.files < MEASURED / 50, (before, after)

@@ -1,4 +1,4 @@
-"""Fifty clients create at once through a real server, and nothing is made twice."""
+"""Test a real server with fifty concurrent clients."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def server(request: pytest.FixtureRequest, tmp_path: Path, postgresql_server: Po
 
 
 def _request(client: int, number: int) -> str:
-    """Of each three requests one is another client's as well."""
+    """Return a request ID. Each pair of clients shares its first one."""
     return f"shared-{client // 2}" if number == 0 else f"own-{client}-{number}"
 
 
@@ -42,24 +42,24 @@ def _actors(server: Server) -> int:
     return int(count)
 
 
-def test_a_request_that_is_sent_twice_makes_one_instance_with_one_actor(server: Server) -> None:
+def test_duplicate_requests_create_one_instance(server: Server) -> None:
     def work(client: Client, number: int) -> list[api.AgentInstance]:
         return [client.create(_request(number, place)) for place in range(EACH)]
 
-    given = each_with_a_connection(server.address, CLIENTS, work)
-    asked = [_request(client, number) for client in range(CLIENTS) for number in range(EACH)]
-    assert {instance.state for instance in given} == {api.AGENT_INSTANCE_STATE_READY}
+    instances = each_with_a_connection(server.address, CLIENTS, work)
+    requests = [_request(client, number) for client in range(CLIENTS) for number in range(EACH)]
+    assert {instance.state for instance in instances} == {api.AGENT_INSTANCE_STATE_READY}
     of_request: dict[str, set[str]] = {}
-    for request, instance in zip(asked, given, strict=True):
+    for request, instance in zip(requests, instances, strict=True):
         of_request.setdefault(request, set()).add(instance.id)
     assert Counter(map(len, of_request.values())) == {1: CLIENTS // 2 + CLIENTS * (EACH - 1)}
     with client_of(server.address) as client:
-        assert sorted(client.ids()) == sorted({instance.id for instance in given})
+        assert sorted(client.ids()) == sorted({instance.id for instance in instances})
     assert _actors(server) == len(of_request)
 
 
 def _commands(directory: Path) -> Path:
-    """A file in which a small program stands for every image of the example."""
+    """Write a commands file that maps every image to a small test program."""
     images = {
         container["image"]
         for path in EXAMPLE.glob("rendered/**/actortemplates/*.yaml")
@@ -72,7 +72,7 @@ def _commands(directory: Path) -> Path:
     return place
 
 
-def test_fifty_actors_run_as_processes_and_end_with_their_instances(tmp_path: Path) -> None:
+def test_actor_processes_exit_when_instances_are_deleted(tmp_path: Path) -> None:
     flags = ["--commands", str(_commands(tmp_path))]
     with run_server(tmp_path, *flags, echo=False) as server:
         made = each_with_a_connection(server.address, CLIENTS, lambda client, n: [client.create(str(n))])

@@ -1,4 +1,4 @@
-"""What listens at loopback needs nothing, and what is sent there may be in the clear; nothing else counts."""
+"""Test which addresses count as loopback, and so may be used without TLS."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ EXPOSED = [
 
 
 @pytest.mark.parametrize("address", LOCAL)
-def test_only_this_machine_reaches_loopback(address: str) -> None:
+def test_loopback_address(address: str) -> None:
     assert is_loopback_address(address)
 
 
 @pytest.mark.parametrize("address", EXPOSED)
-def test_whatever_else_may_be_reached_by_others(address: str) -> None:
+def test_non_loopback_address(address: str) -> None:
     assert not is_loopback_address(address)

@@ -1,4 +1,4 @@
-"""One server for the tests of a module, its parts as at first for each."""
+"""A server over fake dependencies, shared by the tests of a module."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ from tests.apply.server.serving import Client, serving
 
 @pytest.fixture(scope="module")
 def shared() -> Iterator[tuple[World, Client]]:
-    """A server that lives as long as the module's tests."""
     world = World()
     with serving(world) as (_, client):
         yield world, client
@@ -20,12 +19,11 @@ def shared() -> Iterator[tuple[World, Client]]:
 
 @pytest.fixture
 def world(shared: tuple[World, Client]) -> World:
-    """What stands behind the server."""
+    """Reset and return the server's fakes."""
     shared[0].reset()
     return shared[0]
 
 
 @pytest.fixture
 def client(shared: tuple[World, Client]) -> Client:
-    """A client of the server."""
     return shared[1]

@@ -1,4 +1,4 @@
-"""Small twins of what stands behind the services: a store in memory, and operations that do at once."""
+"""In-memory fakes of the server's dependencies."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 
+from kagent_apply.auth.limits import LimitExceededError
 from kagent_apply.auth.model import Caller, Credentials, UnauthenticatedError, Verb
-from kagent_apply.model.errors import Reason
 from kagent_apply.model.instance import (
     AgentName,
     Instance,
@@ -22,7 +22,6 @@ from kagent_apply.model.instance import (
 )
 from kagent_apply.model.requests import CreateRequest, Page, ShareName
 from kagent_apply.revisions.status import NotServed, PairStatus
-from kagent_apply.server.errors import RpcError, RpcFailure
 from kagent_apply.server.rpc import Dependencies, RpcRecord
 from kagent_apply.store.interface import LeaseRequest, StoreError
 
@@ -31,15 +30,15 @@ AGENT = AgentName("payments", "python-runtime", "triage")
 
 
 def uuid(number: int) -> str:
-    """An id that sorts by its number."""
+    """Return a UUID that sorts by `number`."""
     return f"00000000-0000-4000-8000-{number:012d}"
 
 
 def instance(
     number: int = 1, state: State = State.READY, creator: str = "ann", **changes: object
 ) -> Instance:
-    """An instance of `AGENT`."""
-    made = Instance(
+    """Build an instance of `AGENT`."""
+    item = Instance(
         id=uuid(number),
         agent=AGENT,
         creator=creator,
@@ -51,21 +50,21 @@ def instance(
         created_at=NOW,
         updated_at=NOW + timedelta(seconds=1),
     )
-    return replace(made, **changes)  # type: ignore[arg-type]
+    return replace(item, **changes)  # type: ignore[arg-type]
 
 
 def share(number: int = 1, of: int = 1, creator: str = "ann") -> Share:
-    """A share of an instance."""
+    """Build a share of the instance numbered `of`."""
     from kagent_apply.model.instance import Permission
 
     return Share(uuid(number), "payments", uuid(of), creator, Permission.READ_ONLY, NOW, bytes([number]) * 32)
 
 
 class MemoryStore:
-    """What the services ask of a store; `down` is the error that each call raises."""
+    """The store methods that handlers use. Set `down` to make them raise."""
 
     def __init__(self, *instances: Instance) -> None:
-        self.kept = {made.id: made for made in instances}
+        self.kept = {item.id: item for item in instances}
         self.kept_shares: dict[str, Share] = {}
         self.templates: dict[str, list[str]] = {}
         self.down: Exception | None = None
@@ -80,11 +79,11 @@ class MemoryStore:
     ) -> Sequence[Instance]:
         self.ping()
         found = [
-            made
-            for _, made in sorted(self.kept.items())
-            if made.agent.namespace == namespace and made.id > page.after
-            if creator is None or made.creator == creator
-            if match_labels.items() <= made.labels.items() and made.status.state is not State.DELETED
+            item
+            for _, item in sorted(self.kept.items())
+            if item.agent.namespace == namespace and item.id > page.after
+            if creator is None or item.creator == creator
+            if match_labels.items() <= item.labels.items() and item.status.state is not State.DELETED
         ]
         return found[: page.limit + 1]
 
@@ -94,8 +93,8 @@ class MemoryStore:
         return share.instance in self.kept
 
     def shares(self, instance: InstanceName, page: Page) -> Sequence[Share]:
-        found = [made for _, made in sorted(self.kept_shares.items()) if made.id > page.after]
-        return [made for made in found if made.instance == instance.id][: page.limit + 1]
+        found = [item for _, item in sorted(self.kept_shares.items()) if item.id > page.after]
+        return [item for item in found if item.instance == instance.id][: page.limit + 1]
 
     def revoke_share(self, name: ShareName, creator: str) -> bool:
         found = self.kept_shares.get(name.id)
@@ -139,30 +138,30 @@ class MemoryStore:
         raise NotImplementedError
 
     def close(self) -> None:
-        """Nothing is held."""
+        """Do nothing."""
 
 
 Act = Callable[[str, str, object, float], Instance]
-"""An operation by its name, the creator, what is asked for, and the seconds that it may take."""
+"""Runs an operation, given its name, the creator, the request and the timeout."""
 
 
-def done(operation: str, creator: str, asked: object, timeout: float) -> Instance:
-    """What an operation gives that nothing hinders."""
+def done(operation: str, creator: str, request: object, timeout: float) -> Instance:
+    """Return the result of a successful operation."""
     ends = {"create": State.READY, "suspend": State.SUSPENDED, "resume": State.READY, "delete": State.DELETED}
-    made = instance(1, ends[operation], creator)
-    return replace(made, agent=asked.agent) if isinstance(asked, CreateRequest) else made
+    item = instance(1, ends[operation], creator)
+    return replace(item, agent=request.agent) if isinstance(request, CreateRequest) else item
 
 
 @dataclass
 class ScriptedOperations:
-    """Does what a test says; `asked` has every call."""
+    """Delegates operations to `act`, and records them in `calls`."""
 
     act: Act = done
     asked: list[tuple[str, str, object, float]] = field(default_factory=list)
 
-    def _do(self, operation: str, creator: str, asked: object, timeout: float) -> Instance:
-        self.asked.append((operation, creator, asked, timeout))
-        return self.act(operation, creator, asked, timeout)
+    def _do(self, operation: str, creator: str, request: object, timeout: float) -> Instance:
+        self.asked.append((operation, creator, request, timeout))
+        return self.act(operation, creator, request, timeout)
 
     def create(self, creator: str, request: CreateRequest, timeout: float) -> Instance:
         return self._do("create", creator, request, timeout)
@@ -178,8 +177,8 @@ class ScriptedOperations:
 
 
 @dataclass
-class ListedRevisions:
-    """An index of the pairs that a test gives it."""
+class FakeRevisions:
+    """An index with a fixed list of pairs."""
 
     listed: list[PairStatus] = field(default_factory=list)
     trouble: str = ""
@@ -194,8 +193,8 @@ class ListedRevisions:
         return self.trouble
 
 
-class Tokens:
-    """Every token but `nobody` is the caller's name; without one it is `ann`."""
+class FakeAuthenticator:
+    """Uses the token as the subject, or `ann` without one. Rejects the token `nobody`."""
 
     def __init__(self) -> None:
         self.seen: list[Credentials] = []
@@ -203,13 +202,13 @@ class Tokens:
     def authenticate(self, credentials: Credentials) -> Caller:
         self.seen.append(credentials)
         if credentials.bearer == "nobody":
-            raise UnauthenticatedError("the token names nobody", "get another")
+            raise UnauthenticatedError("unknown token", "get another")
         return Caller(credentials.bearer or "ann")
 
 
 @dataclass
-class Forbidding:
-    """Allows everything but the verbs, and the namespaces, that are forbidden; `asked` has every question."""
+class FakeAuthorizer:
+    """Denies the verbs, namespaces and subjects in `forbidden`, and records each check."""
 
     forbidden: set[str] = field(default_factory=set)
     asked: list[tuple[str, str, str]] = field(default_factory=list)
@@ -220,7 +219,7 @@ class Forbidding:
 
 
 class Records:
-    """Keeps what the server tells of its calls, and waits for it."""
+    """Collects the records of completed RPCs."""
 
     def __init__(self) -> None:
         self.kept: list[RpcRecord] = []
@@ -232,7 +231,7 @@ class Records:
             self._more.notify_all()
 
     def wait(self, number: int) -> RpcRecord:
-        """The last record, once there are so many."""
+        """Wait for `number` records and return the last."""
         with self._more:
             assert self._more.wait_for(lambda: len(self.kept) >= number, 30)
             return self.kept[-1]
@@ -243,20 +242,17 @@ class Records:
 
 
 @dataclass
-class Crowd:
-    """Lets nobody in who is `full`; `inside` has whoever is counted now, `seen` whoever ever was."""
+class FakeLimiter:
+    """Rejects the subjects in `full`. Tracks current callers in `inside` and all callers in `seen`."""
 
     full: set[str] = field(default_factory=set)
     inside: list[str] = field(default_factory=list)
     seen: list[str] = field(default_factory=list)
 
     @contextmanager
-    def admitted(self, subject: str) -> Iterator[None]:
+    def admit(self, subject: str) -> Iterator[None]:
         if subject in self.full:
-            refusal = RpcFailure(
-                "RESOURCE_EXHAUSTED", Reason.LIMIT_EXCEEDED, "too many calls", "wait", retry_after=1.5
-            )
-            raise RpcError(refusal)
+            raise LimitExceededError("too many calls", "wait", retry_after=1.5)
         self.inside.append(subject)
         self.seen.append(subject)
         try:
@@ -267,18 +263,18 @@ class Crowd:
 
 @dataclass
 class World:
-    """All parts of a server, to be changed by a test."""
+    """All the fakes behind one server."""
 
     store: MemoryStore = field(default_factory=MemoryStore)
-    revisions: ListedRevisions = field(default_factory=ListedRevisions)
+    revisions: FakeRevisions = field(default_factory=FakeRevisions)
     operations: ScriptedOperations = field(default_factory=ScriptedOperations)
-    tokens: Tokens = field(default_factory=Tokens)
-    policy: Forbidding = field(default_factory=Forbidding)
+    tokens: FakeAuthenticator = field(default_factory=FakeAuthenticator)
+    policy: FakeAuthorizer = field(default_factory=FakeAuthorizer)
     records: Records = field(default_factory=Records)
-    crowd: Crowd = field(default_factory=Crowd)
+    crowd: FakeLimiter = field(default_factory=FakeLimiter)
 
     def parts(self) -> Dependencies:
-        """As the server takes them; each looks its part up again, so that a test may put another there."""
+        """Return the fakes as server dependencies."""
         return Dependencies(
             self.store,
             self.revisions,
@@ -289,11 +285,11 @@ class World:
             now=lambda: NOW,
             new_id=lambda: uuid(99),
             random_bytes=lambda length: b"\7" * length,
-            admit=self.crowd.admitted,
+            admit=self.crowd.admit,
         )
 
     def reset(self) -> None:
-        """As it was at first, for the next test of the same server."""
+        """Reset every fake in place, so that the next test can reuse the server."""
         for part in (
             self.store,
             self.revisions,
@@ -306,4 +302,4 @@ class World:
             part.__dict__.update(type(part)().__dict__)
 
 
-STORE_DOWN = StoreError("the store did not answer")
+STORE_DOWN = StoreError("the store is unreachable")

@@ -1,4 +1,4 @@
-"""A server of this process, and a client of it that knows no stubs."""
+"""An in-process server, and a raw client that can send invalid requests."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ CALLS = {call.name: call for service in (INSTANCES, REVISIONS) for call in servi
 
 @dataclass(frozen=True)
 class Reply:
-    """How a call ended: its status, its text, its details by their type, or its message."""
+    """The result of an RPC: its status, error text, error details by type, and response message."""
 
     code: str
     text: str
@@ -29,7 +29,7 @@ class Reply:
 
 
 class Client:
-    """Calls by name, with the fields of the request."""
+    """Calls RPCs by method name."""
 
     def __init__(self, channel: grpc.Channel) -> None:
         self.channel = channel
@@ -37,7 +37,7 @@ class Client:
     def call(
         self, name: str, *, token: str | None = None, timeout: float | None = 10, **fields: Any
     ) -> Reply:
-        """One call of a service by its name."""
+        """Call a method with the given request fields."""
         method = CALLS[name]
         request = GetMessageClass(method.input_type)(**fields)
         return self.send(name, request.SerializeToString(), token=token, timeout=timeout)
@@ -51,19 +51,19 @@ class Client:
         timeout: float | None = 10,
         metadata: tuple[tuple[str, str], ...] = (),
     ) -> Reply:
-        """The same with any bytes."""
+        """Call a method with raw request bytes."""
         method = CALLS[name]
         path = f"/{method.containing_service.full_name}/{name}"
-        held = (*metadata, ("authorization", f"Bearer {token}")) if token else metadata
+        headers = (*metadata, ("authorization", f"Bearer {token}")) if token else metadata
         try:
-            reply = self.channel.unary_unary(path)(data, timeout=timeout, metadata=held)
+            reply = self.channel.unary_unary(path)(data, timeout=timeout, metadata=headers)
         except grpc.RpcError as error:
             return refused(error)
         return Reply("OK", "", {}, GetMessageClass(method.output_type).FromString(reply))
 
 
 def refused(error: Any) -> Reply:
-    """What a client can read of an error."""
+    """Decode a gRPC error and its details."""
     details = {}
     for key, value in error.trailing_metadata() or ():
         if key == "grpc-status-details-bin":
@@ -80,7 +80,7 @@ def refused(error: Any) -> Reply:
 
 @contextmanager
 def serving(world: World, bounds: ServerLimits | None = None) -> Iterator[tuple[Server, Client]]:
-    """A server over some parts on a free port, and a client of it."""
+    """Serve the fakes on a free port, and yield the server and a client."""
     server = build_server(world.parts(), "127.0.0.1:0", None, bounds or ServerLimits(health_interval=0.05))
     server.start()
     with grpc.insecure_channel(f"127.0.0.1:{server.port}") as channel:

@@ -43,14 +43,12 @@ def files(tmp_path_factory: pytest.TempPathFactory) -> Path:
         ("one.crt", "one.key", "text"),
     ],
 )
-def test_files_that_do_not_go_together_are_refused(
-    files: Path, certificate: str, key: str, client_ca: str
-) -> None:
+def test_rejects_invalid_tls_files(files: Path, certificate: str, key: str, client_ca: str) -> None:
     tls = ServerTls(files / certificate, files / key, files / client_ca if client_ca else None)
     with pytest.raises(CertificateError):
         tls.check()
 
 
 @pytest.mark.parametrize("client_ca", ["", "ca.crt"])
-def test_what_goes_together_is_taken(files: Path, client_ca: str) -> None:
+def test_accepts_valid_tls_files(files: Path, client_ca: str) -> None:
     ServerTls(files / "one.crt", files / "one.key", files / client_ca if client_ca else None).check()

@@ -13,7 +13,6 @@ from kagent_apply.server.listener import INSTANCES, ServerLimits
 from tests.apply.server.parts import World, done
 from tests.apply.server.serving import Client, serving
 
-pytestmark = pytest.mark.server
 
 CREATE: dict[str, Any] = {
     "namespace": "payments",
@@ -23,16 +22,16 @@ CREATE: dict[str, Any] = {
 }
 
 
-@pytest.mark.parametrize(("told", "most"), [(None, 300), (40, 40), (4_000, 300)])
-def test_an_operation_gets_the_time_that_is_left(
-    world: World, client: Client, told: float | None, most: float
+@pytest.mark.parametrize(("requested", "expected"), [(None, 300), (40, 40), (4_000, 300)])
+def test_operation_gets_remaining_time(
+    world: World, client: Client, requested: float | None, expected: float
 ) -> None:
-    client.call("CreateAgentInstance", timeout=told, **CREATE)
+    client.call("CreateAgentInstance", timeout=requested, **CREATE)
     ((*_, given),) = world.operations.asked
-    assert most - 10 < given < most + 1  # a deadline travels as a time of day
+    assert expected - 10 < given < expected + 1  # gRPC rounds deadlines.
 
 
-def test_a_call_that_waited_beyond_its_deadline_does_nothing() -> None:
+def test_rpc_that_expires_in_queue_is_not_run() -> None:
     world, going, go = World(), threading.Event(), threading.Event()
 
     def act(*asked: Any) -> Any:
@@ -53,7 +52,7 @@ def test_a_call_that_waited_beyond_its_deadline_does_nothing() -> None:
     assert len(world.operations.asked) == 2  # the first and the last
 
 
-def test_a_caller_whose_time_was_over_is_on_record() -> None:
+def test_expired_rpc_is_recorded_with_peer() -> None:
     world, going, go = World(), threading.Event(), threading.Event()
 
     def act(*asked: Any) -> Any:
@@ -68,12 +67,12 @@ def test_a_caller_whose_time_was_over_is_on_record() -> None:
         leaving = create.future(request, timeout=1.5)
         assert going.wait(10)
         assert leaving.code() is grpc.StatusCode.DEADLINE_EXCEEDED
-        assert server._in_flight.wait_idle(10)  # the server knows that it is over
+        assert server._in_flight.wait_idle(10)  # Wait until the server has seen the expiry.
         go.set()
         assert world.records.wait(1).peer.startswith("ipv4:127.0.0.1:")
 
 
-def test_operations_that_wait_hold_up_neither_other_calls_nor_probes() -> None:
+def test_slow_operations_do_not_block_reads_or_health() -> None:
     world, go = World(), threading.Event()
 
     def act(*asked: Any) -> Any:
@@ -96,7 +95,7 @@ def test_operations_that_wait_hold_up_neither_other_calls_nor_probes() -> None:
             thread.join(30)
 
 
-def test_more_calls_than_the_server_takes_are_refused() -> None:
+def test_rejects_rpcs_over_limit() -> None:
     world, going, go = World(), threading.Event(), threading.Event()
 
     def act(*asked: Any) -> Any:
@@ -118,7 +117,7 @@ def test_two_servers_do_not_share_a_port() -> None:
     from kagent_apply.server.listener import ListenError, build_server
 
     with serving(World()) as (server, _):
-        place = f"127.0.0.1:{server.port}"
-        with pytest.raises(ListenError, match=f"`{place}` cannot be listened on"):
-            build_server(World().parts(), place, None)
-        assert grpc.insecure_channel(place) is not None
+        address = f"127.0.0.1:{server.port}"
+        with pytest.raises(ListenError, match=f"cannot listen on `{address}`"):
+            build_server(World().parts(), address, None)
+        assert grpc.insecure_channel(address) is not None

@@ -14,7 +14,6 @@ from kagent_apply.server.rpc import InFlightCounter
 from tests.apply.server.parts import STORE_DOWN, World, done
 from tests.apply.server.serving import Client, Reply, serving
 
-pytestmark = pytest.mark.server
 
 STATUS = health_pb2.HealthCheckResponse.ServingStatus
 CREATE: dict[str, Any] = {
@@ -26,7 +25,7 @@ CREATE: dict[str, Any] = {
 
 
 def watch(client: Client, service: str = "") -> Any:
-    """The statuses of a service, one after the other."""
+    """Stream the health status of a service."""
     stream = client.channel.unary_stream(
         "/grpc.health.v1.Health/Watch",
         request_serializer=health_pb2.HealthCheckRequest.SerializeToString,
@@ -41,14 +40,14 @@ def test_health_follows_the_store(service: str) -> None:
     with serving(world) as (_, client):
         found = (STATUS.Name(reply.status) for reply in watch(client, service))
         assert next(found) == "SERVING"
-        for trouble in (STORE_DOWN, ValueError("a bug")):
-            world.store.down = trouble
+        for error in (STORE_DOWN, ValueError("a bug")):
+            world.store.down = error
             assert next(found) == "NOT_SERVING"
             world.store.down = None
             assert next(found) == "SERVING"
 
 
-def test_a_service_that_is_not_there_has_no_health() -> None:
+def test_unknown_service_health() -> None:
     with serving(World()) as (_, client):
         assert (
             STATUS.Name(next(watch(client, "kagent.api.v1alpha1.CheckpointService")).status)
@@ -56,7 +55,7 @@ def test_a_service_that_is_not_there_has_no_health() -> None:
         )
 
 
-def test_a_server_that_drains_says_so_and_lets_calls_end() -> None:
+def test_drain_reports_not_serving_and_finishes_rpcs() -> None:
     world, going, go = World(), threading.Event(), threading.Event()
     replies: list[Reply] = []
 
@@ -81,12 +80,12 @@ def test_a_server_that_drains_says_so_and_lets_calls_end() -> None:
                 pass
         go.set()
         called.join(10)
-        draining.join(10)  # although somebody still watches
+        draining.join(10)  # The open health stream must not block the drain.
         assert ended == [True]
     assert replies[0].code == "OK"
 
 
-def test_a_call_that_no_thread_had_begun_with_ends_as_well(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_drain_waits_for_undispatched_rpc(monkeypatch: pytest.MonkeyPatch) -> None:
     taken, drains, replies = threading.Event(), threading.Event(), list[Reply]()
     enter, wait = InFlightCounter.enter, InFlightCounter.wait_idle
 
@@ -111,7 +110,7 @@ def test_a_call_that_no_thread_had_begun_with_ends_as_well(monkeypatch: pytest.M
     assert replies[0].code == "OK"
 
 
-def test_a_call_that_does_not_end_is_cut_off_after_the_grace() -> None:
+def test_drain_cancels_rpcs_after_grace_period() -> None:
     world, going, go = World(), threading.Event(), threading.Event()
     replies: list[Reply] = []
 

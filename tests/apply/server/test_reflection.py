@@ -1,4 +1,4 @@
-"""Clients that know no message: they ask for the services, their calls and messages, and call them."""
+"""Test server reflection with clients that have no generated code."""
 
 from __future__ import annotations
 
@@ -17,7 +17,6 @@ from kagent_apply.server.listener import ServerLimits
 from tests.apply.server.parts import World, instance, uuid
 from tests.apply.server.serving import Client, serving
 
-pytestmark = pytest.mark.server
 
 SERVICES = [
     "grpc.health.v1.Health",
@@ -28,7 +27,7 @@ SERVICES = [
 ]
 
 
-def test_a_client_lists_describes_and_calls(world: World, client: Client) -> None:
+def test_client_can_discover_and_call_method(world: World, client: Client) -> None:
     world.store.kept = {uuid(1): instance()}
     found = ProtoReflectionDescriptorDatabase(client.channel)
     assert sorted(found.get_services()) == SERVICES
@@ -41,8 +40,8 @@ def test_a_client_lists_describes_and_calls(world: World, client: Client) -> Non
     assert reply.agent_instance.agent_template.name == "triage"
 
 
-def ask(client: Client, version: str, *requests: Any) -> Iterator[Any]:
-    """The replies of one version of reflection."""
+def reflect(client: Client, version: str, *requests: Any) -> Iterator[Any]:
+    """Send requests to one version of the reflection service."""
     stream = client.channel.stream_stream(
         f"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo",
         request_serializer=reflection_pb2.ServerReflectionRequest.SerializeToString,
@@ -54,14 +53,15 @@ def ask(client: Client, version: str, *requests: Any) -> Iterator[Any]:
 
 @pytest.mark.parametrize("version", ["v1", "v1alpha"])
 @pytest.mark.parametrize("service", SERVICES)
-def test_both_versions_describe_every_service_that_they_list(
-    client: Client, version: str, service: str
-) -> None:
+def test_describes_every_listed_service(client: Client, version: str, service: str) -> None:
     request = reflection_pb2.ServerReflectionRequest
-    listed, told = ask(client, version, request(list_services=""), request(file_containing_symbol=service))
+    listed, described = reflect(
+        client, version, request(list_services=""), request(file_containing_symbol=service)
+    )
     assert [found.name for found in listed.list_services_response.service] == SERVICES
     files = [
-        FileDescriptorProto.FromString(data) for data in told.file_descriptor_response.file_descriptor_proto
+        FileDescriptorProto.FromString(data)
+        for data in described.file_descriptor_response.file_descriptor_proto
     ]
     pool = DescriptorPool()
     for file in reversed(_in_order(files)):
@@ -70,7 +70,7 @@ def test_both_versions_describe_every_service_that_they_list(
 
 
 def _in_order(files: list[FileDescriptorProto]) -> list[FileDescriptorProto]:
-    """Files before those that they need."""
+    """Sort files so that each comes before its dependencies."""
     by_name = {file.name: file for file in files}
     ordered: dict[str, FileDescriptorProto] = {}
 
@@ -85,14 +85,14 @@ def _in_order(files: list[FileDescriptorProto]) -> list[FileDescriptorProto]:
 
 
 @pytest.mark.parametrize("version", ["v1", "v1alpha"])
-def test_what_is_not_there_is_not_found(client: Client, version: str) -> None:
+def test_unknown_symbol_is_not_found(client: Client, version: str) -> None:
     request = reflection_pb2.ServerReflectionRequest
-    asked = [request(file_containing_symbol="a.B"), request(file_by_filename="x"), request()]
-    codes = [reply.error_response.error_code for reply in ask(client, version, *asked)]
+    requests = [request(file_containing_symbol="a.B"), request(file_by_filename="x"), request()]
+    codes = [reply.error_response.error_code for reply in reflect(client, version, *requests)]
     assert codes == [5, 5, 3]
 
 
-def test_clients_that_ask_for_nothing_hold_up_no_call() -> None:
+def test_idle_reflection_streams_do_not_block_rpcs() -> None:
     with serving(World(), ServerLimits()) as (server, client):
         silent = [grpc.insecure_channel(f"127.0.0.1:{server.port}") for _ in range(2)]
         streams = [

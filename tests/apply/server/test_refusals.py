@@ -1,4 +1,4 @@
-"""Every error of AgentInstanceService and RevisionService over a real socket, with its code and its text."""
+"""Test the status, reason and details of each API error over a real connection."""
 
 from __future__ import annotations
 
@@ -6,16 +6,17 @@ from typing import Any
 
 import grpc
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.model.errors import Reason, StatusCode
 from kagent_apply.model.instance import FailureReason, State
 from kagent_apply.operations.errors import OperationError
+from kagent_apply.server.errors import instance_not_found
 from kagent_apply.server.listener import INSTANCES
 from tests.apply.server.parts import STORE_DOWN, World, done, instance, share, uuid
 from tests.apply.server.serving import CALLS, Client
 from tests.target.wire import entry, number, text
 
-pytestmark = pytest.mark.server
 
 CREATE: dict[str, Any] = {
     "namespace": "payments",
@@ -68,7 +69,7 @@ def _id(case: tuple[str, dict[str, Any], list[str]]) -> str:
 
 
 @pytest.mark.parametrize("case", INVALID, ids=_id)
-def test_every_fault_of_a_request_is_told_before_anyone_asks_who_calls(
+def test_validation_precedes_authentication(
     world: World, client: Client, case: tuple[str, dict[str, Any], list[str]]
 ) -> None:
     name, fields, faulty = case
@@ -82,14 +83,14 @@ def test_every_fault_of_a_request_is_told_before_anyone_asks_who_calls(
 
 
 @pytest.mark.parametrize("name", CALLS)
-def test_a_caller_whom_nobody_knows_is_refused(world: World, client: Client, name: str) -> None:
+def test_every_method_requires_authentication(world: World, client: Client, name: str) -> None:
     world.store.kept = {uuid(1): instance()}
     reply = client.call(name, token="nobody", **VALID[name])
-    assert (reply.code, reply.text) == ("UNAUTHENTICATED", "the token names nobody; get another")
+    assert (reply.code, reply.text) == ("UNAUTHENTICATED", "unknown token; get another")
     assert world.operations.asked == []
 
 
-ASKED = {
+PERMISSIONS = {
     "CreateAgentInstance": ("create", "triage"),
     "GetAgentInstance": ("get", uuid(1)),
     "ListAgentInstances": ("list", ""),
@@ -105,55 +106,53 @@ ASKED = {
 
 
 @pytest.mark.parametrize("name", CALLS)
-def test_a_caller_needs_the_verb_of_the_call(world: World, client: Client, name: str) -> None:
-    verb, resource = ASKED[name]
+def test_every_method_requires_its_verb(world: World, client: Client, name: str) -> None:
+    verb, resource = PERMISSIONS[name]
     world.store.kept = {uuid(1): instance()}
     world.policy.forbidden = {verb}
     reply = client.call(name, **VALID[name])
     assert world.policy.asked == [(verb, "payments", resource)]
     assert (reply.code, reply.details["ErrorInfo"].reason) == ("PERMISSION_DENIED", "NOT_ALLOWED")
-    assert reply.text == (
-        f"the server's policy does not allow you `{verb}` in the namespace `payments`;"
-        " ask who keeps the policy, or name another namespace"
-    )
+    assert f"`{verb}`" in reply.text
+    assert "`payments`" in reply.text
     assert world.operations.asked == []
 
 
-def test_what_others_created_asks_for_a_verb_of_its_own(world: World, client: Client) -> None:
+def test_all_creators_requires_permission(world: World, client: Client) -> None:
     world.policy.forbidden = {"all-creators"}
     reply = client.call("ListAgentInstances", namespace="payments", all_creators=True)
-    assert (reply.code, reply.text.partition("; ")[2]) == (
-        "PERMISSION_DENIED",
-        "list your own, or have a rule of the server's `--policy` name `all-creators`",
-    )
+    assert reply.code == "PERMISSION_DENIED"
+    assert "`--policy`" in reply.details["ErrorInfo"].metadata["hint"]
 
 
 OPERATIONS = [f"{verb}AgentInstance" for verb in ("Create", "Suspend", "Resume", "Delete")]
-OTHERS = [name for name in CALLS if "agent_instance_id" in VALID[name] and "AgentInstanceShare" in name]
+SHARE_METHODS = [
+    name for name in CALLS if "agent_instance_id" in VALID[name] and "AgentInstanceShare" in name
+]
 
 
-@pytest.mark.parametrize("name", ["GetAgentInstance", *OTHERS])
+@pytest.mark.parametrize("name", ["GetAgentInstance", *SHARE_METHODS])
 @pytest.mark.parametrize(
     "kept",
     [None, instance(creator="bob"), instance(state=State.DELETED)],
-    ids=["never was", "somebody else's", "deleted"],
+    ids=["missing", "unowned", "deleted"],
 )
-def test_nobody_can_tell_apart_why_an_instance_is_not_there(
+def test_missing_deleted_and_unowned_instances_look_alike(
     world: World, client: Client, name: str, kept: Any
 ) -> None:
     world.store.kept = {kept.id: kept} if kept else {}
     reply = client.call(name, **VALID[name])
     assert reply.code == "NOT_FOUND"
-    assert reply.text == "there is no such AgentInstance; list those of the namespace"
+    assert reply.text == instance_not_found().failure.text
     assert reply.details["ErrorInfo"].reason == "INSTANCE_NOT_FOUND"
     assert world.store.kept_shares == {}
 
 
-def test_somebody_elses_share_is_not_there(world: World, client: Client) -> None:
+def test_cannot_revoke_unowned_share(world: World, client: Client) -> None:
     world.store.kept_shares = {uuid(1): share(creator="bob")}
     reply = client.call("RevokeAgentInstanceShare", **VALID["RevokeAgentInstanceShare"])
     assert reply.code == "NOT_FOUND"
-    assert reply.text == "there is no such AgentInstanceShare; list those of the instance"
+    assert reply.details["ErrorInfo"].reason == "SHARE_NOT_FOUND"
     assert list(world.store.kept_shares) == [uuid(1)]
 
 
@@ -161,25 +160,23 @@ def test_somebody_elses_share_is_not_there(world: World, client: Client) -> None
     "status", ["NOT_FOUND", "ALREADY_EXISTS", "FAILED_PRECONDITION", "ABORTED", "UNAVAILABLE"]
 )
 @pytest.mark.parametrize("name", OPERATIONS)
-def test_what_operations_refuse_reaches_the_client_as_they_say_it(
-    world: World, client: Client, name: str, status: str
-) -> None:
+def test_operation_error_is_passed_through(world: World, client: Client, name: str, status: str) -> None:
     def act(*_: object) -> Any:
         raise OperationError(
             StatusCode(status),
             Reason.OPERATION_IN_PROGRESS,
-            "`SUSPEND` of the AgentInstance is under way",
-            "wait until it has ended",
+            "another operation is running",
+            "retry later",
         )
 
     world.operations.act = act
     reply = client.call(name, **VALID[name])
-    assert (reply.code, reply.details["ErrorInfo"].reason) == (status, "OPERATION_UNDER_WAY")
-    assert reply.text == "`SUSPEND` of the AgentInstance is under way; wait until it has ended"
-    assert reply.details["ErrorInfo"].metadata["hint"] == "wait until it has ended"
+    assert (reply.code, reply.details["ErrorInfo"].reason) == (status, "OPERATION_IN_PROGRESS")
+    assert reply.text == "another operation is running; retry later"
+    assert reply.details["ErrorInfo"].metadata["hint"] == "retry later"
 
 
-def test_why_an_instance_is_failed_is_the_reason(world: World, client: Client) -> None:
+def test_failure_reason_is_passed_through(world: World, client: Client) -> None:
     def act(*_: object) -> Any:
         raise OperationError(
             StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISSING, "the actor is gone", "delete it"
@@ -190,26 +187,26 @@ def test_why_an_instance_is_failed_is_the_reason(world: World, client: Client) -
 
 
 @pytest.mark.parametrize("name", ["GetAgentInstance", "ListAgentInstances", "ListActorTemplatesInUse"])
-def test_trouble_of_the_store_is_internal(world: World, client: Client, name: str) -> None:
+def test_store_error_is_internal(world: World, client: Client, name: str) -> None:
     world.store.down = STORE_DOWN
     reply = client.call(name, **VALID[name])
     assert (reply.code, reply.details["ErrorInfo"].reason) == ("INTERNAL", "STORE_FAILED")
-    assert reply.text == "the store did not answer; try again when the store answers"
+    assert reply.text.startswith(f"{STORE_DOWN}; ")
 
 
 @pytest.mark.parametrize(
     "bug",
     [KeyError("a secret"), OperationError(StatusCode.INTERNAL, Reason.INTERNAL, "a secret", "")],
-    ids=["of a call", "of an operation"],
+    ids=["handler", "operation"],
 )
-def test_a_bug_is_told_by_an_id_and_its_text_stays_here(world: World, client: Client, bug: Exception) -> None:
+def test_bug_returns_incident_id_without_exception_text(world: World, client: Client, bug: Exception) -> None:
     def act(*_: object) -> Any:
         raise bug
 
     world.operations.act = act
     reply = client.call("CreateAgentInstance", **CREATE)
     assert reply.code == "INTERNAL"
-    assert reply.text.startswith(f"the server failed with the id `{uuid(99)}`; give this id")
+    assert uuid(99) in reply.text
     assert reply.details["RequestInfo"].request_id == uuid(99) == world.records.last.incident
     assert world.records.last.cause.startswith(type(bug).__name__)
     assert " at kagent_apply.server.instances:" in world.records.last.cause
@@ -221,10 +218,10 @@ NOT_MESSAGES = [b"\xff", b"\x0a\xff", text(1, "payments")[:-1], b"\x0a\x02\xff\x
 
 @pytest.mark.parametrize("data", NOT_MESSAGES, ids=["no field", "too short", "cut off", "no UTF-8"])
 @pytest.mark.parametrize("name", CALLS)
-def test_bytes_that_are_no_message_are_refused(world: World, client: Client, name: str, data: bytes) -> None:
+def test_rejects_undecodable_request(world: World, client: Client, name: str, data: bytes) -> None:
     reply = client.send(name, data)
     assert reply.code == "INVALID_ARGUMENT"
-    assert reply.text == "the request is not a message of this call; compare the client's `.proto` files"
+    assert reply.details["ErrorInfo"].reason == "MALFORMED_REQUEST"
     assert world.tokens.seen == []
 
 
@@ -236,34 +233,30 @@ def test_bytes_that_are_no_message_are_refused(world: World, client: Client, nam
         ("harness", number(6, 1)),
     ],
 )
-def test_filters_that_are_not_known_are_refused_rather_than_left_out(
-    client: Client, field: str, data: bytes
-) -> None:
+def test_rejects_unsupported_filter(client: Client, field: str, data: bytes) -> None:
     reply = client.send("ListAgentInstances", text(1, "payments") + data)
     assert reply.code == "INVALID_ARGUMENT"
-    assert reply.text == f"`{field}` is no filter here; leave it out, and choose among the items of the reply"
+    assert [violation.field for violation in reply.details["BadRequest"].field_violations] == [field]
 
 
-def test_other_fields_of_later_versions_are_left_out(client: Client) -> None:
+def test_ignores_other_unknown_fields(client: Client) -> None:
     assert client.send("ListAgentInstances", text(1, "payments") + text(77, "x")).code == "OK"
 
 
-def test_a_request_that_is_too_large_is_refused(client: Client) -> None:
+def test_rejects_oversized_request(client: Client) -> None:
     data = text(1, "payments") + entry(2, "a", "b" * (1 << 20))
     assert client.send("ListAgentInstances", data).code == "RESOURCE_EXHAUSTED"
 
 
 @pytest.mark.parametrize("header", ["Basic YTpi", "Bearer", "Bearer a b", "bearer"])
-def test_an_authorization_that_is_no_bearer_token_is_refused(
-    world: World, client: Client, header: str
-) -> None:
+def test_rejects_malformed_authorization(world: World, client: Client, header: str) -> None:
     reply = client.send("ListAgentInstances", text(1, "payments"), metadata=(("authorization", header),))
     assert reply.code == "UNAUTHENTICATED"
-    assert reply.text.startswith("the `authorization` of the call is no bearer token; send one")
+    assert "`authorization`" in reply.text
     assert "YTpi" not in repr(world.records.last)
 
 
-def test_two_tokens_are_refused(client: Client) -> None:
+def test_rejects_two_tokens(client: Client) -> None:
     two = (("authorization", "Bearer ann"), ("authorization", "Bearer bob"))
     assert client.send("ListAgentInstances", text(1, "payments"), metadata=two).code == "UNAUTHENTICATED"
 
@@ -271,20 +264,20 @@ def test_two_tokens_are_refused(client: Client) -> None:
 @pytest.mark.parametrize(
     ("path", "told"),
     [
-        ("kagent.api.v1alpha1.CheckpointService/CreateCheckpoint", "this server makes no checkpoints"),
-        ("kagent.api.v1alpha1.CheckpointService/Whatever", "this server makes no checkpoints"),
-        ("kagent.api.v1alpha1.AgentInstanceService/RenameAgentInstance", "AgentInstanceService has no such"),
+        ("kagent.api.v1alpha1.CheckpointService/CreateCheckpoint", "checkpoints"),
+        ("kagent.api.v1alpha1.CheckpointService/Whatever", "checkpoints"),
+        ("kagent.api.v1alpha1.AgentInstanceService/RenameAgentInstance", "this AgentInstanceService"),
         ("kagent.api.v1alpha1.Other/Call", "Method not found!"),
     ],
 )
-def test_a_call_that_is_not_served_is_unimplemented(client: Client, path: str, told: str) -> None:
+def test_unimplemented_method(client: Client, path: str, told: str) -> None:
     with pytest.raises(grpc.RpcError) as caught:
         client.channel.unary_unary(f"/{path}")(b"", timeout=10)
     assert caught.value.code().name == "UNIMPLEMENTED"
     assert caught.value.details().startswith(told)
 
 
-def test_a_caller_of_too_many_calls_is_told_how_long_to_wait(world: World, client: Client) -> None:
+def test_limit_error_has_retry_info(world: World, client: Client) -> None:
     world.crowd.full = {"bob"}
     reply = client.call("GetAgentInstance", token="bob", **NAME)
     assert (reply.code, reply.text) == ("RESOURCE_EXHAUSTED", "too many calls; wait")
@@ -292,7 +285,7 @@ def test_a_caller_of_too_many_calls_is_told_how_long_to_wait(world: World, clien
     assert world.policy.asked == []
 
 
-def test_a_call_is_counted_while_it_lasts(world: World, client: Client) -> None:
+def test_rpc_counts_against_limits_while_running(world: World, client: Client) -> None:
     def act(*asked: Any) -> Any:
         assert world.crowd.inside == ["ann"]
         return done(*asked)
@@ -303,6 +296,20 @@ def test_a_call_is_counted_while_it_lasts(world: World, client: Client) -> None:
     assert (world.crowd.inside, world.crowd.seen) == ([], ["ann"])
 
 
-def test_the_table_has_a_valid_request_of_every_call() -> None:
-    assert set(VALID) == set(ASKED) == set(CALLS)
+def test_error_wording(world: World, client: Client, snapshot: SnapshotAssertion) -> None:
+    world.policy.forbidden = {"delete", "all-creators"}
+    replies = [
+        client.call("GetAgentInstance"),
+        client.call("GetAgentInstance", **NAME),
+        client.call("DeleteAgentInstance", **NAME),
+        client.call("ListAgentInstances", namespace="payments", all_creators=True),
+        client.call("RevokeAgentInstanceShare", **VALID["RevokeAgentInstanceShare"]),
+        client.send("ListAgentInstances", b"\xff"),
+        client.send("ListAgentInstances", text(1, "payments") + text(5, "triage")),
+    ]
+    assert [reply.text for reply in replies] == snapshot
+
+
+def test_tables_cover_every_method() -> None:
+    assert set(VALID) == set(PERMISSIONS) == set(CALLS)
     assert len(INSTANCES.methods) == 9

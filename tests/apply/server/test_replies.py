@@ -1,4 +1,4 @@
-"""What the calls reply with, and what they ask of the parts behind them."""
+"""Test the responses of successful RPCs, and the calls that handlers make."""
 
 from __future__ import annotations
 
@@ -23,7 +23,6 @@ from kagent_apply.revisions.status import PairStatus
 from tests.apply.server.parts import AGENT, NOW, World, instance, share, uuid
 from tests.apply.server.serving import Client
 
-pytestmark = pytest.mark.server
 
 NAME: dict[str, Any] = {"namespace": "payments", "agent_instance_id": uuid(1)}
 AUTHORITY = f"ai-{uuid(1)}.payments.actors.resources.substrate.ate.dev"
@@ -42,17 +41,16 @@ READY = {
 }
 
 
-def says(message: Any) -> Any:
-    """A reply as a mapping."""
+def to_dict(message: Any) -> Any:
     return MessageToDict(message, preserving_proto_field_name=True)
 
 
-def test_an_instance_is_told_whole(world: World, client: Client) -> None:
+def test_get_returns_all_fields(world: World, client: Client) -> None:
     world.store.kept = {uuid(1): instance()}
-    assert says(client.call("GetAgentInstance", **NAME).message) == {"agent_instance": READY}
+    assert to_dict(client.call("GetAgentInstance", **NAME).message) == {"agent_instance": READY}
 
 
-def test_an_id_may_be_spelled_in_other_ways(world: World, client: Client) -> None:
+def test_instance_id_is_normalized(world: World, client: Client) -> None:
     world.store.kept = {uuid(1): instance()}
     spelled: dict[str, Any] = {**NAME, "agent_instance_id": f"urn:uuid:{uuid(1).upper()}"}
     assert client.call("GetAgentInstance", **spelled).message.agent_instance.id == uuid(1)
@@ -62,7 +60,7 @@ FAILURE = Failure(FailureReason.ACTOR_MISSING, "the actor is gone")
 
 
 @pytest.mark.parametrize(
-    ("standing", "expected"),
+    ("status", "expected"),
     [
         (LifecycleStatus(State.CREATING, Operation.CREATE, 1), {"state": "CREATING", "operation": "CREATE"}),
         (LifecycleStatus(State.READY, Operation.SUSPEND, 2), {"state": "READY", "operation": "SUSPEND"}),
@@ -72,89 +70,90 @@ FAILURE = Failure(FailureReason.ACTOR_MISSING, "the actor is gone")
     ],
     ids=lambda value: value.state.name if isinstance(value, LifecycleStatus) else "",
 )
-def test_state_operation_and_failure_are_told(
-    world: World, client: Client, standing: LifecycleStatus, expected: dict[str, str]
+def test_get_reports_state_operation_and_failure(
+    world: World, client: Client, status: LifecycleStatus, expected: dict[str, str]
 ) -> None:
-    world.store.kept = {uuid(1): instance(standing=standing)}
-    told = says(client.call("GetAgentInstance", **NAME).message)["agent_instance"]
-    found = {key: told[key].rpartition("_")[2] for key in ("state", "operation") if key in told}
+    world.store.kept = {uuid(1): instance(status=status)}
+    fields = to_dict(client.call("GetAgentInstance", **NAME).message)["agent_instance"]
+    found = {key: fields[key].rpartition("_")[2] for key in ("state", "operation") if key in fields}
     assert found == expected
-    assert ("failure" in told) == (standing.failure is not None)
-    assert bool(told.get("a2a_authority")) == (standing.state in (State.READY, State.SUSPENDED))
+    assert ("failure" in fields) == (status.failure is not None)
+    assert bool(fields.get("a2a_authority")) == (status.state in (State.READY, State.SUSPENDED))
 
 
-def test_create_asks_for_the_agent_in_the_name_of_the_caller(world: World, client: Client) -> None:
+def test_create_uses_caller_as_creator(world: World, client: Client) -> None:
     fields: dict[str, Any] = {"namespace": "payments", "harness": "python-runtime"}
     reply = client.call(
         "CreateAgentInstance", token="bob", agent_template="triage", request_id="once", **fields
     )
     ((operation, creator, asked, _),) = world.operations.asked
     assert (operation, creator, asked) == ("create", "bob", CreateRequest(AGENT, "once"))
-    assert says(reply.message)["agent_instance"] == {**READY, "creator": "bob"}
+    assert to_dict(reply.message)["agent_instance"] == {**READY, "creator": "bob"}
 
 
 @pytest.mark.parametrize(
     ("name", "state"), [("Suspend", State.SUSPENDED), ("Resume", State.READY), ("Delete", State.DELETED)]
 )
-def test_operations_go_to_where_they_are_carried_out(
-    world: World, client: Client, name: str, state: State
-) -> None:
+def test_lifecycle_rpcs_call_operations(world: World, client: Client, name: str, state: State) -> None:
     reply = client.call(f"{name}AgentInstance", **NAME)
     ((operation, creator, asked, _),) = world.operations.asked
     assert (operation, creator, asked) == (name.lower(), "ann", InstanceName("payments", uuid(1)))
     assert reply.message.agent_instance.state == state
 
 
-def test_a_deleted_instance_is_told_without_what_it_needed(world: World, client: Client) -> None:
-    told = client.call("DeleteAgentInstance", **NAME).message.agent_instance
-    assert (told.prepared_revision, told.a2a_authority) == ("", "")
-    assert told.id == uuid(1)
+def test_deleted_instance_has_no_revision_or_address(world: World, client: Client) -> None:
+    fields = client.call("DeleteAgentInstance", **NAME).message.agent_instance
+    assert (fields.prepared_revision, fields.a2a_authority) == ("", "")
+    assert fields.id == uuid(1)
 
 
-def kept(*numbers: int, **changes: Any) -> dict[str, Any]:
-    """Instances by their ids."""
+def make_instances(*numbers: int, **changes: Any) -> dict[str, Any]:
     return {uuid(number): instance(number, **changes) for number in numbers}
 
 
-def test_a_list_is_read_page_by_page(world: World, client: Client) -> None:
-    world.store.kept = kept(*range(1, 6))
+def test_list_pagination(world: World, client: Client) -> None:
+    world.store.kept = make_instances(*range(1, 6))
     found, token, pages = [], "", 0
     while pages == 0 or token:
         page = {"limit": 2, "page_token": token}
         reply = client.call("ListAgentInstances", namespace="payments", page=page).message
-        found += [made.id for made in reply.agent_instances]
+        found += [item.id for item in reply.agent_instances]
         token, pages = reply.page.next_page_token, pages + 1
     assert (found, pages) == ([uuid(number) for number in range(1, 6)], 3)
 
 
-def test_the_last_page_may_be_full(world: World, client: Client) -> None:
-    world.store.kept = kept(1, 2)
+def test_full_last_page_has_no_token(world: World, client: Client) -> None:
+    world.store.kept = make_instances(1, 2)
     reply = client.call("ListAgentInstances", namespace="payments", page={"limit": 2}).message
     assert (len(reply.agent_instances), reply.page.next_page_token) == (2, "")
 
 
-def test_a_page_has_50_items_unless_it_is_told(world: World, client: Client) -> None:
-    world.store.kept = kept(*range(1, 60))
+def test_default_page_size(world: World, client: Client) -> None:
+    world.store.kept = make_instances(*range(1, 60))
     reply = client.call("ListAgentInstances", namespace="payments").message
     assert len(reply.agent_instances) == 50
     assert reply.page.next_page_token == encode_page_token(uuid(50))
 
 
-def test_a_list_has_the_callers_own_or_all_by_their_labels(world: World, client: Client) -> None:
-    world.store.kept = {**kept(1), **kept(2, creator="bob"), **kept(3, labels={"team": "b"})}
+def test_list_filters_by_creator_and_labels(world: World, client: Client) -> None:
+    world.store.kept = {
+        **make_instances(1),
+        **make_instances(2, creator="bob"),
+        **make_instances(3, labels={"team": "b"}),
+    }
     for fields, expected in (
         ({}, [1, 3]),
         ({"all_creators": True}, [1, 2, 3]),
         ({"all_creators": True, "match_labels": {"team": "a"}}, [1, 2]),
     ):
         reply = client.call("ListAgentInstances", namespace="payments", **fields).message
-        assert [made.id for made in reply.agent_instances] == [uuid(number) for number in expected]
+        assert [item.id for item in reply.agent_instances] == [uuid(number) for number in expected]
 
 
-def test_a_share_is_made_with_a_token_that_only_the_reply_has(world: World, client: Client) -> None:
-    world.store.kept = kept(1)
+def test_share_token_is_not_stored_or_logged(world: World, client: Client) -> None:
+    world.store.kept = make_instances(1)
     reply = client.call("CreateAgentInstanceShare", permission=2, **NAME).message
-    assert says(reply.share) == {
+    assert to_dict(reply.share) == {
         "id": uuid(99),
         "namespace": "payments",
         "agent_instance_id": uuid(1),
@@ -169,22 +168,21 @@ def test_a_share_is_made_with_a_token_that_only_the_reply_has(world: World, clie
 
 
 def test_shares_are_listed_and_revoked(world: World, client: Client) -> None:
-    world.store.kept = kept(1)
+    world.store.kept = make_instances(1)
     world.store.kept_shares = {uuid(number): share(number) for number in (1, 2, 3)}
     first = client.call("ListAgentInstanceShares", page={"limit": 2}, **NAME).message
-    assert [made.id for made in first.shares] == [uuid(1), uuid(2)]
+    assert [item.id for item in first.shares] == [uuid(1), uuid(2)]
     assert first.page.next_page_token == encode_page_token(uuid(2))
     assert client.call("RevokeAgentInstanceShare", namespace="payments", share_id=uuid(1)).code == "OK"
     left = client.call("ListAgentInstanceShares", **NAME).message
-    assert [made.id for made in left.shares] == [uuid(2), uuid(3)]
+    assert [item.id for item in left.shares] == [uuid(2), uuid(3)]
 
 
 def pair(namespace: str, template: str, problem: str = "") -> PairStatus:
-    """A pair that serves what it committed, but for a problem."""
     return PairStatus(AgentName(namespace, "h", template), "sha256:1", "sha256:2", "c" * 40, problem)
 
 
-def test_revisions_are_listed_page_by_page_where_the_caller_may_list(world: World, client: Client) -> None:
+def test_list_revisions_paginates_permitted_namespaces(world: World, client: Client) -> None:
     world.revisions.listed = [
         pair("a", "x", "it does not verify"),
         pair("a", "y"),
@@ -194,7 +192,7 @@ def test_revisions_are_listed_page_by_page_where_the_caller_may_list(world: Worl
     world.revisions.trouble = "the ref cannot be read"
     world.policy.forbidden = {"b"}
     first = client.call("ListRevisions", page={"limit": 2}).message
-    assert says(first)["pairs"][0] == {
+    assert to_dict(first)["pairs"][0] == {
         "namespace": "a",
         "harness": "h",
         "agent_template": "x",
@@ -205,18 +203,16 @@ def test_revisions_are_listed_page_by_page_where_the_caller_may_list(world: Worl
     }
     assert first.problem == "the ref cannot be read"
     second = client.call("ListRevisions", page={"page_token": first.page.next_page_token}).message
-    assert [(made.namespace, made.agent_template) for made in second.pairs] == [("c", "x")]
+    assert [(item.namespace, item.agent_template) for item in second.pairs] == [("c", "x")]
     assert second.page.next_page_token == ""
-    assert [made.agent_template for made in client.call("ListRevisions", namespace="a").message.pairs] == [
+    assert [item.agent_template for item in client.call("ListRevisions", namespace="a").message.pairs] == [
         "x",
         "y",
     ]
 
 
 @pytest.mark.parametrize("listed", [[pair("a", "x")], []], ids=["a pair", "nothing"])
-def test_the_problem_of_the_ref_is_for_who_may_list_something(
-    world: World, client: Client, listed: list[PairStatus]
-) -> None:
+def test_ref_problem_requires_list_permission(world: World, client: Client, listed: list[PairStatus]) -> None:
     world.revisions.listed = listed
     world.revisions.trouble = "the ref of `https://git.example.com/agents` cannot be read"
     world.policy.forbidden = {"bob"}
@@ -224,14 +220,14 @@ def test_the_problem_of_the_ref_is_for_who_may_list_something(
     assert client.call("ListRevisions", token="bob").message == ListRevisionsResponse(page=PageResponse())
 
 
-def test_what_is_in_use_is_told_by_namespace(world: World, client: Client) -> None:
+def test_templates_in_use_are_listed_by_namespace(world: World, client: Client) -> None:
     world.store.templates = {"payments": ["b", "a"], "other": ["c"]}
     reply = client.call("ListActorTemplatesInUse", namespace="payments").message
     assert list(reply.actor_templates) == ["a", "b"]
     assert list(client.call("ListActorTemplatesInUse", namespace="none").message.actor_templates) == []
 
 
-def test_every_call_is_told_of_when_it_has_ended(world: World, client: Client) -> None:
+def test_completed_rpc_is_recorded(world: World, client: Client) -> None:
     client.call("GetAgentInstance", token="bob", **NAME)
     record = world.records.last
     assert record.method == "AgentInstanceService/GetAgentInstance"
@@ -243,7 +239,7 @@ def test_every_call_is_told_of_when_it_has_ended(world: World, client: Client) -
 
 
 @pytest.mark.parametrize("namespace", ["", "payments"])
-def test_a_list_of_revisions_is_told_of_as_one(world: World, client: Client, namespace: str) -> None:
+def test_list_revisions_is_recorded_with_list_verb(world: World, client: Client, namespace: str) -> None:
     client.call("ListRevisions", namespace=namespace)
     record = world.records.last
     assert (record.verb, record.namespace) == ("list", namespace)

@@ -1,4 +1,4 @@
-"""A client that protoc makes of the `.proto` files alone, by kagent's own names, is understood."""
+"""Test the server with a client that protoc generates from the `.proto` files."""
 
 from __future__ import annotations
 
@@ -12,12 +12,11 @@ from tests.apply.server.parts import World, instance, uuid
 from tests.apply.server.serving import serving
 from tests.support import REPOSITORY
 
-pytestmark = pytest.mark.server
 
 FILES = [f"kagent/api/v1alpha1/{name}.proto" for name in ("agent_instances", "common")]
 
 
-def test_a_client_of_kagents_own_names_is_understood(tmp_path: Path) -> None:
+def test_generated_client(tmp_path: Path) -> None:
     outputs = [
         f"--proto_path={REPOSITORY / 'proto'}",
         f"--python_out={tmp_path}",

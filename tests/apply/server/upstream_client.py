@@ -1,6 +1,6 @@
-"""A client of kagent's own names: its messages are those in the folder of the first argument.
+"""A client that uses generated stubs. Usage: `upstream_client.py STUB_DIRECTORY ADDRESS`.
 
-It is a program of its own, since two sets of the same names do not fit into one process.
+It runs in a separate process because protobuf cannot load the same message names twice.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import grpc
 
 
 def main(directory: str, address: str) -> None:
-    """Create an instance, list it page by page, share it, and delete it."""
+    """Create, list, share and delete an instance."""
     sys.path.insert(0, directory)
     api = importlib.import_module("kagent.api.v1alpha1.agent_instances_pb2")
     stubs = importlib.import_module("kagent.api.v1alpha1.agent_instances_pb2_grpc")

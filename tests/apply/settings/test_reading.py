@@ -1,4 +1,4 @@
-"""Settings out of flags, environment and file: which wins, and what each fault says."""
+"""Test the precedence and validation of settings."""
 
 from __future__ import annotations
 
@@ -6,36 +6,30 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.settings.loader import SETTING_NAMES, ConfigFile, SettingsError, load_settings
 from kagent_apply.settings.model import Settings
 
 FILE = "serve.yaml"
-HELP = "`kagent-apply serve --help` lists the settings"
 
 
-def needs(one: str, other: str) -> str:
-    """What is said of a flag that needs another."""
-    return f"`--{one}` needs `--{other}`; give `--{other}`, too"
-
-
-def read(flags: dict[str, Any] | None = None, env: dict[str, str] | None = None, text: str = "") -> Settings:
-    """The settings of three sources."""
+def load(flags: dict[str, Any] | None = None, env: dict[str, str] | None = None, text: str = "") -> Settings:
     settings, _ = load_settings(flags or {}, env or {}, ConfigFile(FILE, text) if text else None)
     return settings
 
 
-def faults(
+def load_errors(
     flags: dict[str, Any] | None = None, env: dict[str, str] | None = None, text: str = ""
 ) -> list[str]:
-    """All that is wrong, each as one line."""
+    """Return each error as `message; hint`."""
     with pytest.raises(SettingsError) as caught:
-        read(flags, env, text)
+        load(flags, env, text)
     return [f"{fault.message}; {fault.hint}" for fault in caught.value.problems]
 
 
-def test_without_anything_it_serves_this_repository_to_this_machine() -> None:
-    settings = read()
+def test_defaults() -> None:
+    settings = load()
     assert (settings.repo, settings.ref, settings.listen) == (".", "HEAD", "127.0.0.1:8084")
     assert settings.embedded
     assert not settings.authenticated
@@ -53,10 +47,8 @@ def test_without_anything_it_serves_this_repository_to_this_machine() -> None:
         ({}, {}, "ref: 1.10", "1.10"),  # a tag, not a number
     ],
 )
-def test_flags_win_over_the_environment_and_that_over_the_file(
-    flags: dict[str, Any], env: dict[str, str], text: str, expected: str
-) -> None:
-    assert read(flags, env, text).ref == expected
+def test_precedence(flags: dict[str, Any], env: dict[str, str], text: str, expected: str) -> None:
+    assert load(flags, env, text).ref == expected
 
 
 @pytest.mark.parametrize(
@@ -81,91 +73,63 @@ def test_flags_win_over_the_environment_and_that_over_the_file(
     ],
     ids=["file", "environment"],
 )
-def test_a_setting_has_the_same_name_everywhere(text: str, env: dict[str, str]) -> None:
-    settings = read({}, env, text)
+def test_file_and_environment_use_same_names(text: str, env: dict[str, str]) -> None:
+    settings = load({}, env, text)
     assert (settings.tls_cert, settings.echo, settings.poll) == (Path("a.crt"), True, 5)
     assert settings.oidc_audiences == ("a", "b")
 
 
-@pytest.mark.parametrize(
-    ("given", "expected"),
-    [
-        ({"text": "lsten: x"}, "`lsten` at `serve.yaml:1` is no setting; write `listen`"),
-        ({"text": "ref: a\ntls_cert: x"}, "`tls_cert` at `serve.yaml:2` is no setting; write `tls-cert`"),
-        ({"text": "zzz: x"}, f"`zzz` at `serve.yaml:1` is no setting; {HELP}"),
-        ({"text": "? [a]\n: x"}, f"a key at `serve.yaml:1` is no setting; {HELP}"),
-        ({"text": "ref: a\nref: b"}, "`ref` is at `serve.yaml:2` for the second time; keep one of them"),
-        ({"text": "- ref"}, "`serve.yaml` is no mapping of settings; write lines like `ref: main`"),
-        ({"text": "a: 1\nb: [\n"}, "`serve.yaml:3` is no YAML; write a mapping of settings"),
-        (
-            {"text": "ref: a\nlisten: 8084"},
-            "`listen` at `serve.yaml:2` is not `HOST:PORT`, such as `127.0.0.1:8084`;"
-            " give where calls are taken",
-        ),
-        (
-            {"flags": {"listen": "a:70000"}},
-            "`--listen` is not `HOST:PORT`, such as `127.0.0.1:8084`; give where calls are taken",
-        ),
-        (
-            {"env": {"KAGENT_APPLY_POLL": "often"}},
-            "`KAGENT_APPLY_POLL` is not right: input should be a valid number, unable to parse string as a"
-            " number; give how often the ref is read again",
-        ),
-        (
-            {"text": "repo: {a: b}"},
-            "`repo` at `serve.yaml:1` is not right: input should be a valid string; give the Git repository"
-            " with the rendered revisions",
-        ),
-        (
-            {"flags": {"substrate": "http://x"}},
-            "`--substrate` is neither `embedded` nor `dns:///HOST:PORT`; give what runs actors: this process,"
-            " or a Substrate",
-        ),
-        ({"flags": {"tls_key": "k"}}, needs("tls-key", "tls-cert")),
-        ({"flags": {"tls_cert": "k"}}, needs("tls-cert", "tls-key")),
-        ({"flags": {"certificates": "uri"}}, needs("certificates", "tls-client-ca")),
-        ({"flags": {"kubeconfig": "f"}}, needs("kubeconfig", "cluster")),
-        ({"flags": {"kube_context": "c"}}, needs("kube-context", "cluster")),
-        ({"flags": {"exclusive_namespaces": "team"}}, needs("exclusive-namespaces", "cluster")),
-        ({"flags": {"cluster_lease": "a/b"}}, needs("cluster-lease", "cluster")),
-        ({"env": {"KAGENT_APPLY_CLUSTER_EVERYWHERE": "true"}}, needs("all-namespaces", "cluster")),
-        (
-            {"flags": {"cluster": True, "cluster_lease": "kagent"}},
-            "`--cluster-lease` is not `NAMESPACE/NAME`; give the Lease whose holder writes; default:"
-            " `kagent-apply` in the namespace of the Pod, else none",
-        ),
-        (
-            {"flags": {"cluster": True, "exclusive_namespaces": "team,A b"}},
-            "`--exclusive-namespaces` has what is no name of a namespace; give the namespaces in which no other"
-            " repository has agents",
-        ),
-        ({"flags": {"oidc_issuer": "https://i"}}, needs("oidc-issuer", "oidc-audiences")),
-        (
-            {"flags": {"substrate_ca": "f"}},
-            "`--substrate-ca` is of a Substrate that is not embedded; give `--substrate`",
-        ),
-        (
-            {"flags": {"echo": True, "substrate": "dns:///s:443"}},
-            "`--echo` is of the embedded Substrate; leave `--echo` out",
-        ),
-        (
-            {"flags": {"echo": True, "commands": "f"}},
-            "`--echo` runs none of the commands of `--commands`; leave one of them out",
-        ),
-    ],
-)
-def test_a_fault_says_where_it_came_from(given: dict[str, Any], expected: str) -> None:
-    assert faults(**given) == [expected]
+INVALID: dict[str, dict[str, Any]] = {
+    "misspelled-key": {"text": "lsten: x"},
+    "underscore-key": {"text": "ref: a\ntls_cert: x"},
+    "unknown-key": {"text": "zzz: x"},
+    "list-key": {"text": "? [a]\n: x"},
+    "duplicate-key": {"text": "ref: a\nref: b"},
+    "not-a-mapping": {"text": "- ref"},
+    "syntax": {"text": "a: 1\nb: [\n"},
+    "no-host": {"text": "ref: a\nlisten: 8084"},
+    "port-range": {"flags": {"listen": "a:70000"}},
+    "not-a-number": {"env": {"KAGENT_APPLY_POLL": "often"}},
+    "not-a-string": {"text": "repo: {a: b}"},
+    "substrate-url": {"flags": {"substrate": "http://x"}},
+    "only-key": {"flags": {"tls_key": "k"}},
+    "only-cert": {"flags": {"tls_cert": "k"}},
+    "only-identity": {"flags": {"client_cert_identity": "uri"}},
+    "only-kubeconfig": {"flags": {"kubeconfig": "f"}},
+    "only-context": {"flags": {"kube_context": "c"}},
+    "only-exclusive": {"flags": {"exclusive_namespaces": "team"}},
+    "only-lease": {"flags": {"cluster_lease": "a/b"}},
+    "only-all-namespaces": {"env": {"KAGENT_APPLY_ALL_NAMESPACES": "true"}},
+    "lease-name": {"flags": {"cluster": True, "cluster_lease": "kagent"}},
+    "namespace-name": {"flags": {"cluster": True, "exclusive_namespaces": "team,A b"}},
+    "only-issuer": {"flags": {"oidc_issuer": "https://i"}},
+    "only-substrate-ca": {"flags": {"substrate_ca": "f"}},
+    "echo-and-substrate": {"flags": {"echo": True, "substrate": "dns:///s:443"}},
+    "echo-and-commands": {"flags": {"echo": True, "commands": "f"}},
+}
 
 
-def test_all_faults_are_told_at_once() -> None:
-    assert len(faults({"listen": "x", "poll": "0"}, {"KAGENT_APPLY_CALLS": "none"}, "nothing: 1")) == 4
+@pytest.mark.parametrize("case", INVALID)
+def test_invalid_setting(case: str, snapshot: SnapshotAssertion) -> None:
+    (message,) = load_errors(**INVALID[case])
+    assert message == snapshot
+
+
+def test_reports_all_errors_at_once() -> None:
+    assert (
+        len(
+            load_errors(
+                {"listen": "x", "poll": "0"}, {"KAGENT_APPLY_MAX_CONCURRENT_RPCS": "none"}, "nothing: 1"
+            )
+        )
+        == 4
+    )
 
 
 @pytest.mark.parametrize("url", ["postgres://u:secret@h/d", "mysql://u:secret@h/d", "secret"])
-def test_no_message_shows_the_store(url: str) -> None:
-    (told,) = faults({"store": url})
-    assert told.startswith("`--store` is neither `sqlite:///PATH` nor `postgresql://…`")
+def test_error_hides_store_url(url: str) -> None:
+    (told,) = load_errors({"store": url})
+    assert told.startswith("`--store`")
     assert "secret" not in told
 
 
@@ -177,8 +141,8 @@ REMOTE: dict[str, Any] = {"substrate": "dns:///s:443"}
 @pytest.mark.parametrize(
     "listen", ["127.0.0.1:1", "127.8.8.8:1", "localhost:1", "LOCALHOST:1", "[::1]:1", "127.0.0.1:0"]
 )
-def test_this_machine_may_be_served_without_anything(listen: str) -> None:
-    assert read({"listen": listen}).listen == listen
+def test_loopback_needs_no_security_settings(listen: str) -> None:
+    assert load({"listen": listen}).listen == listen
 
 
 @pytest.mark.parametrize(
@@ -190,31 +154,31 @@ def test_this_machine_may_be_served_without_anything(listen: str) -> None:
         (
             {},
             [
-                "there is no TLS",
-                "nobody is asked who calls",
-                "actors of the embedded Substrate are not isolated",
+                "TLS",
+                "authentication",
+                "an external Substrate",
             ],
         ),
-        ({**TLS, **REMOTE}, ["nobody is asked who calls"]),
-        ({**TOKENS, **REMOTE}, ["there is no TLS"]),
-        ({**TLS, **TOKENS}, ["actors of the embedded Substrate are not isolated"]),
+        ({**TLS, **REMOTE}, ["authentication"]),
+        ({**TOKENS, **REMOTE}, ["TLS"]),
+        ({**TLS, **TOKENS}, ["an external Substrate"]),
     ],
     ids=["nothing", "no authenticator", "no TLS", "embedded"],
 )
-def test_beyond_this_machine_nothing_may_be_missing(
+def test_exposed_server_requires_security_settings(
     listen: str, flags: dict[str, Any], told: list[str]
 ) -> None:
-    found = faults({"listen": listen, **flags})
-    assert [line.partition("; ")[0].rpartition(", and ")[2] for line in found] == told
-    assert all(line.startswith("`--listen` is beyond this machine") for line in found)
+    found = load_errors({"listen": listen, **flags})
+    assert [line.partition("; ")[0].rpartition(" requires ")[2] for line in found] == told
+    assert all("`--listen`" in line for line in found)
 
 
-def test_beyond_this_machine_with_all_of_it() -> None:
-    assert read({"listen": "0.0.0.0:1", **TLS, **TOKENS, **REMOTE}).authenticated
+def test_accepts_secured_exposed_server() -> None:
+    assert load({"listen": "0.0.0.0:1", **TLS, **TOKENS, **REMOTE}).authenticated
 
 
 @pytest.mark.parametrize(
-    ("variable", "odd"),
+    ("variable", "misspelled"),
     [
         ("KAGENT_APPLY_LISTN", True),
         ("KAGENT_APPLY_TLS_CRT", True),
@@ -227,10 +191,10 @@ def test_beyond_this_machine_with_all_of_it() -> None:
         ("OTHER", False),
     ],
 )
-def test_a_variable_that_is_nearly_a_setting_is_odd(variable: str, odd: bool) -> None:
+def test_a_variable_that_is_nearly_a_setting_is_misspelled(variable: str, misspelled: bool) -> None:
     _, told = load_settings({}, {variable: "127.0.0.1:1"}, None)
-    assert bool(told) == odd
+    assert bool(told) == misspelled
 
 
-def test_no_setting_has_a_name_that_kubernetes_gives_to_variables_of_a_service() -> None:
+def test_names_avoid_kubernetes_service_variables() -> None:
     assert not [name for name in SETTING_NAMES if name.startswith(("port", "service"))]

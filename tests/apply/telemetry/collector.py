@@ -1,4 +1,4 @@
-"""A collector of OpenTelemetry's, over gRPC, that keeps what it is sent."""
+"""An OTLP collector that records the spans it receives."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from opentelemetry.proto.collector.trace.v1.trace_service_pb2_grpc import (
 
 @dataclass
 class Collector(TraceServiceServicer):
-    """Answers while `answering` is set, and otherwise lets exporters wait."""
+    """Records spans. Exports block until `answering` is set."""
 
     spans: list[Any] = field(default_factory=list)
     resources: list[dict[str, str]] = field(default_factory=list)
@@ -27,7 +27,6 @@ class Collector(TraceServiceServicer):
     port: int = 0
 
     def Export(self, request: Any, context: Any) -> Any:  # noqa: N802
-        """Take spans."""
         self.answering.wait(30)
         for found in request.resource_spans:
             self.resources.append({item.key: item.value.string_value for item in found.resource.attributes})
@@ -36,19 +35,19 @@ class Collector(TraceServiceServicer):
         return ExportTraceServiceResponse()
 
     def tree(self) -> dict[str, str]:
-        """By the name of each span, that of its parent; an id where it is nobody's that was sent."""
+        """Map each span's name to its parent's name, or to the parent's ID if that span is remote."""
         names = {span.span_id: span.name for span in self.spans}
         return {span.name: names.get(span.parent_span_id, span.parent_span_id.hex()) for span in self.spans}
 
     def attributes(self, name: str) -> dict[str, str]:
-        """Those of one span."""
+        """Return the attributes of the named span."""
         (span,) = [found for found in self.spans if found.name == name]
         return {item.key: item.value.string_value for item in span.attributes}
 
 
 @contextmanager
 def collecting(*, answering: bool = True) -> Iterator[Collector]:
-    """A collector on loopback."""
+    """Run a collector on a loopback port."""
     collector = Collector()
     if answering:
         collector.answering.set()

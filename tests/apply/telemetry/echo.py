@@ -1,4 +1,4 @@
-"""A gRPC service with one method of each kind, measured, as a test wants its methods to behave."""
+"""An instrumented gRPC server whose handlers are supplied by the test."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from contextlib import contextmanager
 from typing import Any
 
 import grpc
+from opentelemetry.trace import Tracer
 
 from kagent_apply.telemetry.instrumentation import RpcInterceptor
 from kagent_apply.telemetry.metrics import Metrics
-from kagent_apply.telemetry.tracing import Tracing
 
 SERVICE = "test.Echo"
 KINDS = ("unary_unary", "unary_stream", "stream_unary", "stream_stream")
@@ -30,11 +30,11 @@ class _Service(grpc.GenericRpcHandler):  # type: ignore[misc]
 def serving(
     methods: dict[str, tuple[str, Callable[..., Any]]],
     metrics: Metrics,
-    tracing: Tracing,
+    tracer: Tracer,
     known: Collection[str] | None = None,
 ) -> Iterator[Any]:
-    """A channel to a server of methods by their paths, each with its kind and its function over bytes."""
-    interceptor = RpcInterceptor(metrics, tracing, methods if known is None else known)
+    """Serve `methods`, which maps paths to a kind and a handler, and yield a channel."""
+    interceptor = RpcInterceptor(metrics, tracer, methods if known is None else known)
     server = grpc.server(ThreadPoolExecutor(4), [_Service(methods)], [interceptor])
     port = server.add_insecure_port("127.0.0.1:0")
     server.start()

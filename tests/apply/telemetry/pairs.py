@@ -1,4 +1,4 @@
-"""Indexes of pairs, in whatever state a test needs them."""
+"""A fake revision index."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ from kagent_apply.revisions.status import NotServed, PairStatus
 
 
 def pair(name: str, serving: str = "r2", committed: str = "r2", problem: str = "") -> PairStatus:
-    """A pair of the namespace `team`."""
+    """Build the status of a pair in the namespace `team`."""
     return PairStatus(AgentName("team", "python", name), serving, committed, "c0ffee", problem)
 
 
 @dataclass
 class Index:
-    """The pairs that it was given."""
+    """An index with a fixed list of pairs."""
 
     listed: list[PairStatus] = field(default_factory=list)
-    of_ref: str = ""
+    ref_problem: str = ""
 
     def serving(self, agent: AgentName) -> NotServed:
         return NotServed("nothing serves", "commit something")
@@ -28,4 +28,4 @@ class Index:
         return [found for found in self.listed if namespace in (None, found.agent.namespace)]
 
     def problem(self) -> str:
-        return self.of_ref
+        return self.ref_problem

@@ -1,4 +1,4 @@
-"""Metrics as Prometheus reads them."""
+"""Read metrics through Prometheus's text format."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ Series = dict[tuple[str, tuple[tuple[str, str], ...]], float]
 
 
 def new_metrics() -> Metrics:
-    """Metrics of a process that has done nothing."""
+    """Create an empty set of metrics."""
     return Metrics("1.2.3")
 
 
 def parsed(text: str) -> Series:
-    """Every series of an answer by its name and labels."""
+    """Parse a scrape into values keyed by name and labels."""
     return {
         (sample.name, tuple(sorted(sample.labels.items()))): sample.value
         for family in text_string_to_metric_families(text)
@@ -25,10 +25,10 @@ def parsed(text: str) -> Series:
 
 
 def scraped(registry: CollectorRegistry) -> Series:
-    """Every series of a registry."""
+    """Scrape and parse a registry."""
     return parsed(generate_latest(registry).decode())
 
 
 def value(series: Series, name: str, **labels: str) -> float | None:
-    """What one series says."""
+    """Return the value of one series, or None if it is absent."""
     return series.get((f"kagent_apply_{name}", tuple(sorted(labels.items()))))

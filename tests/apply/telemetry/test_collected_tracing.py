@@ -2,25 +2,28 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager
+from contextvars import copy_context
 from typing import Any, TypeVar
 
 import grpc
 import pytest
 from google.protobuf.message import Message
 from google.protobuf.wrappers_pb2 import StringValue
+from opentelemetry.trace import NoOpTracer, Tracer
 
 from kagent_apply.telemetry.instrumentation import InstrumentedTransport, instrument_store, trace_methods
-from kagent_apply.telemetry.tracing import PassingTracing, Tracing, carried, open_tracing, outgoing_headers
+from kagent_apply.telemetry.tracing import (
+    open_tracer,
+    outgoing_headers,
+    start_span,
+)
 from tests.apply.telemetry.collector import Collector, collecting
 from tests.apply.telemetry.echo import SERVICE, serving
 from tests.apply.telemetry.scraping import new_metrics, scraped, value
-from tests.support import REPOSITORY
 
-pytestmark = pytest.mark.server
 
 ReplyT = TypeVar("ReplyT", bound=Message)
 _PATH = f"/{SERVICE}/CreateAgentInstance"
@@ -28,13 +31,13 @@ _PARENT = f"00-{'ab' * 16}-{'cd' * 8}-01"
 
 
 class StatusError(Exception):
-    """As a driver's transport raises it."""
+    """A transport error with a gRPC status."""
 
     code = "UNAVAILABLE"
 
 
 class Control:
-    """Calls on over a channel; one method is not available."""
+    """A transport that forwards calls over a channel, except that GetActor fails."""
 
     def __init__(self, channel: Any) -> None:
         self._channel = channel
@@ -42,16 +45,16 @@ class Control:
     def call(self, method: str, request: Message, reply_type: type[ReplyT], timeout: float) -> ReplyT:
         if method == "GetActor":
             raise StatusError
-        ask = self._channel.unary_unary("/ateapi.Control/CreateActor")
-        ask(b"", timeout=timeout, metadata=outgoing_headers())
+        send = self._channel.unary_unary("/ateapi.Control/CreateActor")
+        send(b"", timeout=timeout, metadata=outgoing_headers())
         return reply_type()
 
     def close(self) -> None:
-        """Nothing is open."""
+        """Do nothing."""
 
 
-class Compute:
-    """The port to Substrate, as far as these tests go."""
+class Driver:
+    """A minimal actor driver."""
 
     def __init__(self, transport: InstrumentedTransport) -> None:
         self._transport = transport
@@ -66,7 +69,7 @@ class Compute:
 
 
 class Store:
-    """A store that keeps nothing, and once fails."""
+    """A store whose `ping` fails."""
 
     def reserve(self, name: str, *, hold: int) -> str:
         return f"{name} {hold}"
@@ -76,51 +79,52 @@ class Store:
 
 
 class Operations:
-    """Carries an operation out in a thread of its own."""
+    """Runs an operation in a separate thread."""
 
-    def __init__(self, store: Store, compute: Compute) -> None:
+    def __init__(self, store: Store, driver: Driver) -> None:
         self._store = store
-        self._compute = compute
+        self._driver = driver
 
     def create(self) -> str:
         with ThreadPoolExecutor(1) as pool:
-            pool.submit(carried(self._work)).result()
+            pool.submit(copy_context().run, self._work).result()
         return "created"
 
     def _work(self) -> None:
         assert self._store.reserve("a", hold=3) == "a 3"
         with pytest.raises(OSError, match="hunter2"):
             self._store.ping()
-        assert self._compute.create() == "made"
+        assert self._driver.create() == "made"
 
 
-def _opened(monkeypatch: pytest.MonkeyPatch, port: int) -> Tracing:
+def _open_tracer(
+    monkeypatch: pytest.MonkeyPatch, port: int, timeout: float = 30
+) -> AbstractContextManager[Tracer]:
     environment = {
         "OTEL_EXPORTER_OTLP_ENDPOINT": f"http://127.0.0.1:{port}",
         "OTEL_RESOURCE_ATTRIBUTES": "deployment.environment.name=test",
     }
     for name, text in environment.items():
         monkeypatch.setenv(name, text)
-    return open_tracing(environment, "1.2.3")
+    return open_tracer(environment, "1.2.3", timeout)
 
 
 @pytest.fixture
 def collected(monkeypatch: pytest.MonkeyPatch) -> Collector:
-    """What a collector has of one RPC whose operation goes through every part."""
+    """Make one RPC that uses every instrumented component, and return the collected spans."""
     metrics, sent = new_metrics(), list[str]()
-    with collecting() as collector:
-        tracing = _opened(monkeypatch, collector.port)
+    with collecting() as collector, _open_tracer(monkeypatch, collector.port) as tracer:
 
         def control(request: Any, context: Any) -> bytes:
             sent.extend(text for name, text in context.invocation_metadata() if name == "traceparent")
             return b""
 
         substrate = {"/ateapi.Control/CreateActor": ("unary_unary", control)}
-        with serving(substrate, new_metrics(), PassingTracing()) as channel:
-            transport = InstrumentedTransport(Control(channel), metrics, tracing)
-            compute = trace_methods(Compute(transport), "step", tracing)
-            store = instrument_store(Store(), metrics, tracing)
-            operations = trace_methods(Operations(store, compute), "operation", tracing)
+        with serving(substrate, new_metrics(), NoOpTracer()) as channel:
+            transport = InstrumentedTransport(Control(channel), metrics, tracer)
+            driver = trace_methods(Driver(transport), "step", tracer)
+            store = instrument_store(Store(), metrics, tracer)
+            operations = trace_methods(Operations(store, driver), "operation", tracer)
 
             def handle(request: Any, context: Any) -> bytes:
                 operations.create()
@@ -129,11 +133,10 @@ def collected(monkeypatch: pytest.MonkeyPatch) -> Collector:
 
             health = "/grpc.health.v1.Health/Check"
             methods = {_PATH: ("unary_unary", handle), health: ("unary_unary", lambda request, context: b"")}
-            with serving(methods, metrics, tracing) as server:
+            with serving(methods, metrics, tracer) as server:
                 server.unary_unary(health)(b"", timeout=30)
                 with pytest.raises(grpc.RpcError):
                     server.unary_unary(_PATH)(b"", timeout=30, metadata=[("traceparent", _PARENT)])
-        tracing.close(30)
     found = scraped(metrics.registry)
     assert value(found, "compute_calls_total", method="CreateActor", code="OK") == 1
     assert value(found, "compute_calls_total", method="GetActor", code="UNAVAILABLE") == 1
@@ -158,7 +161,7 @@ def test_spans_have_the_right_parents_across_threads_and_services(collected: Col
     assert {span.trace_id.hex() for span in collected.spans} == {"ab" * 16}
 
 
-def test_spans_say_what_failed_and_never_with_which_text(collected: Collector) -> None:
+def test_failed_spans_omit_error_text(collected: Collector) -> None:
     failed = {span.name: span.status.code == 2 for span in collected.spans}
     assert {name for name, wrong in failed.items() if wrong} == {
         _PATH.lstrip("/"),
@@ -167,11 +170,12 @@ def test_spans_say_what_failed_and_never_with_which_text(collected: Collector) -
     }
     assert collected.attributes("store ping")["error.type"] == "OSError"
     assert collected.attributes(_PATH.lstrip("/"))["rpc.response.status_code"] == "UNAVAILABLE"
+    assert collected.attributes("ateapi.Control/GetActor")["error.type"] == "UNAVAILABLE"
     assert "hunter2" not in str(collected.spans)
     assert not [event for span in collected.spans for event in span.events]
 
 
-def test_the_collector_hears_who_sends(collected: Collector) -> None:
+def test_resource_attributes(collected: Collector) -> None:
     for resource in collected.resources:
         assert resource["service.name"] == "kagent-apply"
         assert resource["service.version"] == "1.2.3"
@@ -179,28 +183,11 @@ def test_the_collector_hears_who_sends(collected: Collector) -> None:
 
 
 @pytest.mark.parametrize("listening", [True, False])
-def test_a_collector_that_does_not_answer_delays_neither_calls_nor_the_end(
-    monkeypatch: pytest.MonkeyPatch, listening: bool
-) -> None:
+def test_unresponsive_collector_does_not_block(monkeypatch: pytest.MonkeyPatch, listening: bool) -> None:
     with collecting(answering=False) as collector:
-        tracing = _opened(monkeypatch, collector.port if listening else 9)
-        for number in range(5000):  # more than the queue holds
-            with tracing.span(f"span {number}"):
-                pass
-        began = time.monotonic()
-        tracing.close(1.0)
+        with _open_tracer(monkeypatch, collector.port if listening else 9, timeout=1) as tracer:
+            for number in range(5000):  # More than the queue can hold.
+                with start_span(tracer, f"span {number}"):
+                    pass
+            began = time.monotonic()
         assert time.monotonic() - began < 3.0
-
-
-def test_without_a_collector_nothing_of_opentelemetry_is_loaded() -> None:
-    modules = sorted(path.stem for path in (REPOSITORY / "kagent_apply/observability").glob("*.py"))
-    script = f"""
-import importlib, sys
-for name in {[name for name in modules if name not in ("__init__", "collected_tracing")]}:
-    importlib.import_module("kagent_apply.telemetry." + name)
-from kagent_apply.observability.trace_collector import open_tracing
-open_tracing({{}}, "1.2.3")
-print(sorted(name for name in sys.modules if name.startswith("opentelemetry")))
-"""
-    done = subprocess.run([sys.executable, "-c", script], cwd=REPOSITORY, capture_output=True, text=True)
-    assert (done.stdout.strip(), done.stderr) == ("[]", "")

@@ -34,7 +34,7 @@ _JWT = ".".join(
         ("-----BEGIN PRIVATE KEY-----\nMIIEcut", "MIIEcut"),
     ],
 )
-def test_a_credential_is_taken_out_of_text(text: str, secret: str) -> None:
+def test_redacts_credentials(text: str, secret: str) -> None:
     assert secret not in redact_text(text)
     assert redact_text(text) != text
 
@@ -49,27 +49,27 @@ def test_a_credential_is_taken_out_of_text(text: str, secret: str) -> None:
         "no `password` in the Secret; add the key",
     ],
 )
-def test_what_is_no_credential_stays(text: str) -> None:
+def test_keeps_ordinary_text(text: str) -> None:
     assert redact_text(text) == text
 
 
-def test_text_after_a_private_key_stays() -> None:
+def test_keeps_text_after_private_key() -> None:
     assert redact_text("a -----BEGIN PRIVATE KEY-----\nx\n-----END PRIVATE KEY----- b") == f"a {REDACTED} b"
 
 
 @pytest.mark.parametrize(
     "name", ["password", "client_secret", "access_token", "Authorization", "api_key", "cookie"]
 )
-def test_the_value_of_a_field_named_for_a_credential_is_withheld(name: str) -> None:
+def test_redacts_sensitive_field(name: str) -> None:
     assert redact_field(name, "x") == REDACTED
 
 
 @pytest.mark.parametrize("name", ["namespace", "agent_template", "instance", "page_tokens"])
-def test_the_value_of_another_field_stays(name: str) -> None:
+def test_keeps_ordinary_field(name: str) -> None:
     assert redact_field(name, "agent-team") == "agent-team"
 
 
 @given(st.text(), st.text(alphabet="abcXYZ019%._~-", min_size=1))
-def test_a_password_in_an_address_never_passes(before: str, password: str) -> None:
+def test_always_redacts_url_password(before: str, password: str) -> None:
     secret = f"{password}Zq9"
     assert f"{secret}@" not in redact_text(f"{before} https://user:{secret}@host/path")

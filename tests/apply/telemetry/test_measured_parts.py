@@ -5,21 +5,22 @@ from __future__ import annotations
 from typing import Protocol, runtime_checkable
 
 import pytest
+from opentelemetry.sdk.trace import TracerProvider
+from opentelemetry.trace import NoOpTracer
 
 from kagent_apply.telemetry.instrumentation import instrument_store, trace_methods
-from kagent_apply.telemetry.tracing import PassingTracing
 from tests.apply.telemetry.scraping import new_metrics, scraped, value
 
 
 @runtime_checkable
 class Checking(Protocol):
-    """What only some parts can do."""
+    """An optional capability."""
 
     def check(self) -> None: ...
 
 
-class Part:
-    """Methods of every sort."""
+class Component:
+    """A component with attributes, properties and methods."""
 
     kept = "as it is"
 
@@ -39,22 +40,18 @@ class Part:
         raise KeyError("x")
 
 
-class Collecting:
-    """Tracing of which nobody knows that it collects nothing."""
-
-    span = PassingTracing().span
-    close = PassingTracing().close
+TRACER = TracerProvider(shutdown_on_exit=False).get_tracer("test")
 
 
-class CheckingPart(Part):
-    """One that can do more."""
+class CheckingComponent(Component):
+    """A component that has the optional capability."""
 
     def check(self) -> None:
-        """Nothing."""
+        """Do nothing."""
 
 
-def test_calls_give_and_raise_what_they_did() -> None:
-    measured = trace_methods(Part(), "part", Collecting())
+def test_proxy_is_transparent() -> None:
+    measured = trace_methods(Component(), "part", TRACER)
     assert measured.put("a", hold=3) == ("a", 3)
     assert (measured.draining, measured.calls, measured.kept) == (True, 1, "as it is")
     assert measured.put.__doc__ == "Put something."
@@ -64,19 +61,19 @@ def test_calls_give_and_raise_what_they_did() -> None:
         measured.missing  # type: ignore[attr-defined]  # noqa: B018
 
 
-def test_a_part_is_left_as_it_is_where_nobody_collects_spans() -> None:
-    part = Part()
-    assert trace_methods(part, "part", PassingTracing()) is part
+def test_no_proxy_when_tracing_is_off() -> None:
+    part = Component()
+    assert trace_methods(part, "part", NoOpTracer()) is part
 
 
-@pytest.mark.parametrize(("part", "can"), [(Part(), False), (CheckingPart(), True)])
-def test_what_a_part_can_do_can_still_be_asked(part: Part, can: bool) -> None:
-    assert isinstance(trace_methods(part, "part", Collecting()), Checking) is can
+@pytest.mark.parametrize(("part", "can"), [(Component(), False), (CheckingComponent(), True)])
+def test_proxy_preserves_protocols(part: Component, can: bool) -> None:
+    assert isinstance(trace_methods(part, "part", TRACER), Checking) is can
 
 
-def test_every_call_is_timed_and_a_failure_is_counted_too() -> None:
+def test_store_calls_and_errors_are_counted() -> None:
     metrics = new_metrics()
-    store = instrument_store(Part(), metrics, PassingTracing())
+    store = instrument_store(Component(), metrics, NoOpTracer())
     store.put("a")
     with pytest.raises(KeyError):
         store.fail()

@@ -1,4 +1,4 @@
-"""What is counted, and how many series there can be."""
+"""Test metric values, cardinality limits and the metrics table in the operating guide."""
 
 from __future__ import annotations
 
@@ -9,7 +9,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_apply.model.instance import AgentName, InstanceName, Operation, State
+from kagent_apply.model.instance import InstanceName, Operation, State
+from kagent_apply.operations.events import OperationEvent, Phase, PhaseResult
+from kagent_apply.revisions.status import RefRead
 from kagent_apply.store.interface import StoreError
 from kagent_apply.telemetry.events import EventReporter
 from kagent_apply.telemetry.metrics import (
@@ -29,7 +31,7 @@ _CREATE = "kagent.api.v1alpha1.AgentInstanceService", "CreateAgentInstance"
 _INSTANCE = InstanceName("team", "0b9c2f6e-5d8a-4a8e-a0b4-4f9a52b7e9aa")
 
 
-def test_an_rpc_is_counted_by_its_status_and_timed_by_its_method() -> None:
+def test_rpc_metrics() -> None:
     metrics = new_metrics()
     service, method = _CREATE
     for code, seconds in (("OK", 0.04), ("OK", 3.0), ("UNAVAILABLE", 100.0)):
@@ -45,12 +47,15 @@ def test_an_rpc_is_counted_by_its_status_and_timed_by_its_method() -> None:
     assert value(found, "rpcs_in_flight") == 1
 
 
-def test_an_operation_is_told_from_its_steps() -> None:
+def test_operations_and_steps_are_counted_separately() -> None:
     metrics = new_metrics()
-    reports = EventReporter(metrics)
-    reports.operation(Operation.CREATE, _INSTANCE, "resume", 0.5, "done")
-    reports.operation(Operation.CREATE, _INSTANCE, "whole", 2.0, "done")
-    reports.operation(Operation.DELETE, _INSTANCE, "whole", 2.0, "unavailable")
+    reporter = EventReporter(metrics)
+    for operation, phase, seconds, outcome in (
+        (Operation.CREATE, Phase.RESUME, 0.5, PhaseResult.DONE),
+        (Operation.CREATE, Phase.WHOLE, 2.0, PhaseResult.DONE),
+        (Operation.DELETE, Phase.WHOLE, 2.0, PhaseResult.UNAVAILABLE),
+    ):
+        reporter.on_operation(OperationEvent(operation, _INSTANCE, phase, seconds, outcome))
     found = scraped(metrics.registry)
     assert value(found, "operation_steps_total", operation="CREATE", step="resume", outcome="done") == 1
     assert value(found, "operation_step_seconds_sum", operation="CREATE", step="resume") == 0.5
@@ -59,14 +64,14 @@ def test_an_operation_is_told_from_its_steps() -> None:
     assert value(found, "operation_seconds_sum", operation="CREATE") == 2.0
 
 
-def test_what_others_tell_of_is_counted() -> None:
+def test_takeover_audit_and_ref_metrics() -> None:
     metrics = new_metrics()
     lost = [0]
     metrics.registry.register(AuditMetrics(lambda: lost[0]))
-    reports = EventReporter(metrics)
+    reporter = EventReporter(metrics)
     assert value(scraped(metrics.registry), "ref_read_timestamp_seconds") == 0
-    reports.lease_taken_over(_INSTANCE)
-    reports.ref_read()
+    reporter.on_operation(OperationEvent(Operation.CREATE, _INSTANCE, Phase.TAKE_OVER, 0, PhaseResult.DONE))
+    reporter.on_revision(RefRead("c"))
     lost[0] = 7
     found = scraped(metrics.registry)
     assert value(found, "leases_taken_over_total") == 1
@@ -75,29 +80,29 @@ def test_what_others_tell_of_is_counted() -> None:
     assert value(found, "build_info", version="1.2.3") == 1
 
 
-class Counted:
-    """A store that counts, and is counted; `down` is what it raises."""
+class CountingStore:
+    """A store that counts its queries, and raises `down` if it is set."""
 
     def __init__(self) -> None:
-        self.asked = 0
+        self.queries = 0
         self.down: Exception | None = None
         self.states: dict[State, int] = {}
 
     def counts(self) -> dict[State, int]:
-        self.asked += 1
+        self.queries += 1
         if self.down is not None:
             raise self.down
         return self.states
 
 
-def test_instances_are_counted_by_state_and_not_at_every_reading() -> None:
-    metrics, store, now = new_metrics(), Counted(), [100.0]
+def test_instance_counts_are_cached() -> None:
+    metrics, store, now = new_metrics(), CountingStore(), [100.0]
     metrics.registry.register(InstanceMetrics(store.counts, lambda: now[0]))
     store.states = {State.READY: 2, State.FAILED: 1}
     for _ in range(3):
         found = scraped(metrics.registry)
         assert [value(found, "instances", state=state.name) for state in State] == [0, 2, 0, 1, 0, None]
-    assert store.asked == 1
+    assert store.queries == 1
     store.down = StoreError("the store does not answer")
     now[0] += COUNT_CACHE_SECONDS
     found = scraped(metrics.registry)
@@ -116,7 +121,7 @@ def test_instances_are_counted_by_state_and_not_at_every_reading() -> None:
         ("", "", "the lock cannot be read", "not_serving"),
     ],
 )
-def test_a_pair_is_in_one_state(serving: str, committed: str, problem: str, state: str) -> None:
+def test_pair_state(serving: str, committed: str, problem: str, state: str) -> None:
     metrics = new_metrics()
     metrics.registry.register(PairMetrics(Index([pair("a", serving, committed, problem)])))
     found = scraped(metrics.registry)
@@ -126,18 +131,18 @@ def test_a_pair_is_in_one_state(serving: str, committed: str, problem: str, stat
     assert value(found, "pair_problem", **labels) == (1 if problem else None)
 
 
-def test_series_of_pairs_go_when_their_problems_do() -> None:
+def test_recovered_pair_leaves_no_series() -> None:
     metrics = new_metrics()
-    index = Index([pair("a", "r1", "r2", "broken")], of_ref="the ref is gone")
+    index = Index([pair("a", "r1", "r2", "broken")], ref_problem="the ref is gone")
     metrics.registry.register(PairMetrics(index))
     assert value(scraped(metrics.registry), "ref_problem") == 1
-    index.listed, index.of_ref = [pair("a")], ""
+    index.listed, index.ref_problem = [pair("a")], ""
     found = scraped(metrics.registry)
     assert value(found, "ref_problem") == 0
     assert not [name for name, _ in found if name == "kagent_apply_pair_problem"]
 
 
-def test_thousands_of_broken_pairs_are_a_bounded_number_of_series() -> None:
+def test_pair_series_are_limited() -> None:
     metrics = new_metrics()
     metrics.registry.register(PairMetrics(Index([pair(f"a{number}", problem="x") for number in range(3000)])))
     found = scraped(metrics.registry)
@@ -145,16 +150,15 @@ def test_thousands_of_broken_pairs_are_a_bounded_number_of_series() -> None:
     assert value(found, "pair_problems_left_out") == 3000 - MAX_PAIR_SERIES
 
 
-def test_hostile_words_make_a_bounded_number_of_series() -> None:
+def test_label_cardinality_is_limited() -> None:
     metrics = new_metrics()
-    reports = EventReporter(metrics)
     for number in range(3000):
         word = f"w{number}\n{'x' * (number % 300)}" if number % 2 else f"w{number}"
         metrics.record_rpc_start()
         metrics.record_rpc(f"/{word}/{word}", word, 1)
         metrics.record_substrate_call(word, word, 1)
         metrics.record_store_call(word, 1, failed=True)
-        reports.operation(Operation.CREATE, _INSTANCE, word, 1, word)
+        metrics.record_step("CREATE", word, word, 1)
     found = scraped(metrics.registry)
     families = {re.sub(r"_(bucket|sum|count|total)$", "", name) for name, _ in found}
     for family in families:
@@ -163,22 +167,22 @@ def test_hostile_words_make_a_bounded_number_of_series() -> None:
 
 
 @given(st.lists(st.text(), max_size=50), st.integers(0, 8))
-def test_at_most_so_many_names_are_kept_and_each_keeps_its_own(names: list[str], most: int) -> None:
-    bounded = LabelLimiter(most)
-    labels = [bounded.label(name) for name in names]
-    assert len(set(labels) - {OTHER}) <= most
+def test_label_limiter_is_stable(names: list[str], limit: int) -> None:
+    limiter = LabelLimiter(limit)
+    labels = [limiter.label(name) for name in names]
+    assert len(set(labels) - {OTHER}) <= limit
     assert all(label in (name, OTHER) for name, label in zip(names, labels, strict=True))
-    assert [bounded.label(name) for name, label in zip(names, labels, strict=True) if label == name] == [
+    assert [limiter.label(name) for name, label in zip(names, labels, strict=True) if label == name] == [
         name for name, label in zip(names, labels, strict=True) if label == name
     ]
 
 
-def test_threads_together_keep_no_more_names_than_one() -> None:
-    bounded = LabelLimiter(8)
+def test_label_limiter_is_thread_safe() -> None:
+    limiter = LabelLimiter(8)
     labels: list[str] = []
 
     def ask(start: int) -> None:
-        labels.extend(bounded.label(str(start + number)) for number in range(200))
+        labels.extend(limiter.label(str(start + number)) for number in range(200))
 
     threads = [threading.Thread(target=ask, args=(number * 200,)) for number in range(8)]
     for thread in threads:
@@ -188,13 +192,13 @@ def test_threads_together_keep_no_more_names_than_one() -> None:
     assert len(set(labels) - {OTHER}) == 8
 
 
-def test_two_of_them_in_one_process_are_apart() -> None:
+def test_registries_are_independent() -> None:
     one, other = new_metrics(), new_metrics()
     one.record_takeover()
     assert value(scraped(other.registry), "leases_taken_over_total") == 0
 
 
-def test_the_page_has_a_row_for_every_metric_and_no_other() -> None:
+def test_guide_lists_every_metric() -> None:
     metrics = new_metrics()
     for collector in (PairMetrics(Index()), AuditMetrics(lambda: 0), InstanceMetrics(dict)):
         metrics.registry.register(collector)
@@ -204,27 +208,29 @@ def test_the_page_has_a_row_for_every_metric_and_no_other() -> None:
         if family.name.startswith("kagent_apply_")
     }
     rows = re.findall(
-        r"^\| `(kagent_apply_\w+)` \| (\w+) \|", sections(read_page("docs/operating.md"), 2)["Metrics"], re.M
+        r"^\| `(kagent_apply_\w+)` \| (\w+) \|",
+        sections(read_page("docs/guides/operating.md"), 2)["Metrics"],
+        re.M,
     )
     assert sorted(rows) == sorted(exposed)
 
 
-def test_the_page_has_the_labels_of_every_metric() -> None:
+def test_guide_lists_every_label() -> None:
     metrics = new_metrics()
     metrics.registry.register(PairMetrics(Index([pair("a", problem="x")])))
-    reports = EventReporter(metrics)
     metrics.record_rpc("/a.B/C", "OK", 1)
     metrics.record_substrate_call("GetActor", "OK", 1)
     metrics.record_store_call("ping", 1, failed=True)
-    for phase in ("whole", "resume"):
-        reports.operation(Operation.CREATE, _INSTANCE, phase, 1, "done")
-    reports.pair_serves(AgentName("team", "python", "a"), "r", "c")
+    metrics.record_operation("CREATE", "done", 1)
+    metrics.record_step("CREATE", "resume", "done", 1)
     labels: dict[str, set[str]] = {}
     for name, series in scraped(metrics.registry):
         family = re.sub(r"_(bucket|sum|count)$", "", name)
         labels.setdefault(family, set()).update(label for label, _ in series if label != "le")
-    rows = re.findall(r"^\| `(kagent_apply_\w+)` \| \w+ \| ([^|]*)\|", read_page("docs/operating.md"), re.M)
-    told = {name: set(re.findall(r"`(\w+)`", cell)) for name, cell in rows}
+    rows = re.findall(
+        r"^\| `(kagent_apply_\w+)` \| \w+ \| ([^|]*)\|", read_page("docs/guides/operating.md"), re.M
+    )
+    documented = {name: set(re.findall(r"`(\w+)`", cell)) for name, cell in rows}
     for name, found in labels.items():
         if name.startswith("kagent_apply_"):
-            assert (name, told.get(name)) == (name, found)
+            assert (name, documented.get(name)) == (name, found)

@@ -28,19 +28,18 @@ from kagent_apply.telemetry.probes import (
 from tests.apply.telemetry.pairs import Index, pair
 from tests.apply.telemetry.scraping import new_metrics, parsed, value
 
-pytestmark = pytest.mark.server
 
 
 @dataclass
-class Served:
-    """A server, and what its parts say of themselves."""
+class Probes:
+    """A running probe server. Tests add entries to `failures` to make checks fail."""
 
     port: int
     index: Index
-    wrong: dict[str, str] = field(default_factory=dict)
+    failures: dict[str, str] = field(default_factory=dict)
 
     def get(self, path: str, method: str = "GET", **headers: str) -> tuple[int, str]:
-        """The status and the body of one request."""
+        """Return the status and body of a request."""
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=30)
         with contextlib.closing(connection):
             connection.request(method, path, headers=headers)
@@ -48,7 +47,7 @@ class Served:
             return answer.status, answer.read().decode()
 
     def send(self, data: bytes) -> bytes:
-        """All that comes back for raw bytes."""
+        """Send raw bytes and return the raw response."""
         with socket.create_connection(("127.0.0.1", self.port), timeout=30) as connection:
             connection.sendall(data)
             connection.shutdown(socket.SHUT_WR)
@@ -56,24 +55,23 @@ class Served:
 
 
 @pytest.fixture
-def served() -> Iterator[Served]:
-    """A server over an index without pairs, whose parts are all well."""
-    index, wrong = Index(), dict[str, str]()
+def served() -> Iterator[Probes]:
+    index, failures = Index(), dict[str, str]()
     metrics = new_metrics()
     metrics.registry.register(PairMetrics(index))
     metrics.record_takeover()
     checks = ReadinessChecker(
         [
-            ReadinessCheck("store", lambda: wrong.get("store", "")),
-            ReadinessCheck("substrate", lambda: wrong.get("substrate", ""), required=False),
+            ReadinessCheck("store", lambda: failures.get("store", "")),
+            ReadinessCheck("substrate", lambda: failures.get("substrate", ""), required=False),
         ]
     )
     server = ProbeServer("127.0.0.1", 0, probe_pages(metrics.registry, checks, index))
-    yield Served(server.port, index, wrong)
+    yield Probes(server.port, index, failures)
     server.close()
 
 
-def test_prometheus_can_read_the_metrics_in_both_of_its_formats(served: Served) -> None:
+def test_metrics_in_both_formats(served: Probes) -> None:
     status, text = served.get("/metrics")
     assert status == 200
     assert value(parsed(text), "leases_taken_over_total") == 1
@@ -85,17 +83,17 @@ def test_prometheus_can_read_the_metrics_in_both_of_its_formats(served: Served) 
 
 
 @pytest.mark.parametrize(
-    ("wrong", "status", "missing", "problems"),
+    ("failures", "status", "missing", "problems"),
     [
         ({}, 200, {}, {}),
         ({"substrate": "no answer"}, 200, {}, {"substrate": "no answer"}),
         ({"store": "no answer"}, 503, {"store": "no answer"}, {}),
     ],
 )
-def test_readyz_says_what_is_not_ready(
-    served: Served, wrong: dict[str, str], status: int, missing: dict[str, str], problems: dict[str, str]
+def test_readyz_reports_failed_checks(
+    served: Probes, failures: dict[str, str], status: int, missing: dict[str, str], problems: dict[str, str]
 ) -> None:
-    served.wrong |= wrong
+    served.failures |= failures
     found, body = served.get("/readyz")
     document = json.loads(body)
     assert found == status
@@ -107,7 +105,7 @@ def test_readyz_says_what_is_not_ready(
     assert served.get("/livez") == (200, "ok\n")
 
 
-def test_a_broken_pair_is_told_of_and_does_not_make_it_unready(served: Served) -> None:
+def test_broken_pairs_do_not_affect_readiness(served: Probes) -> None:
     served.index.listed = [pair("a"), *(pair(f"b{number}", problem="in conflict") for number in range(150))]
     status, body = served.get("/readyz?verbose")
     document = json.loads(body)
@@ -132,7 +130,7 @@ def test_a_broken_pair_is_told_of_and_does_not_make_it_unready(served: Served) -
         ("DELETE", "/readyz", 501),
     ],
 )
-def test_nothing_else_is_served(served: Served, method: str, path: str, status: int) -> None:
+def test_rejects_other_paths_and_methods(served: Probes, method: str, path: str, status: int) -> None:
     assert served.get(path, method)[0] == status
 
 
@@ -147,30 +145,28 @@ def test_nothing_else_is_served(served: Served, method: str, path: str, status: 
         b"GET /livez HTTP/1.1\r\nA: " + b"b" * 100_000 + b"\r\n\r\n",
     ],
 )
-def test_what_is_no_request_is_refused_and_harms_nobody(served: Served, data: bytes) -> None:
+def test_survives_malformed_request(served: Probes, data: bytes) -> None:
     with contextlib.suppress(OSError):
         assert b" 200 " not in served.send(data)
     assert served.get("/livez") == (200, "ok\n")
 
 
-def test_a_probe_gets_through_however_many_connections_say_nothing(
-    served: Served, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    # What time alone would end stays, so that only the bound on connections ends any.
+def test_idle_connections_do_not_block_probes(served: Probes, monkeypatch: pytest.MonkeyPatch) -> None:
+    # Disable the timeouts, so that only the connection limit can close connections.
     monkeypatch.setattr(probes, "MAX_CONNECTION_SECONDS", 3600.0)
     monkeypatch.setattr(probes._Handler, "timeout", 3600)
-    others = _answering()  # servers of other tests, whose clients keep their connections
+    others = _handler_threads()  # Threads left by other tests.
     with contextlib.ExitStack() as silent:
         for _ in range(40):
             silent.enter_context(socket.create_connection(("127.0.0.1", served.port), timeout=30))
         assert served.get("/livez") == (200, "ok\n")
         until = time.monotonic() + 30
-        while len(_answering() - others) > MAX_CONNECTIONS and time.monotonic() < until:
+        while len(_handler_threads() - others) > MAX_CONNECTIONS and time.monotonic() < until:
             time.sleep(0.01)
-        assert len(_answering() - others) <= MAX_CONNECTIONS
+        assert len(_handler_threads() - others) <= MAX_CONNECTIONS
 
 
-def test_a_connection_ends_when_its_time_is_over(served: Served, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_slow_connection_is_closed(served: Probes, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(probes, "MAX_CONNECTION_SECONDS", 0.2)
     monkeypatch.setattr(probes._Handler, "timeout", 3600)
     with socket.create_connection(("127.0.0.1", served.port), timeout=30) as slow:
@@ -178,25 +174,24 @@ def test_a_connection_ends_when_its_time_is_over(served: Served, monkeypatch: py
         assert slow.recv(1) == b""
 
 
-def _answering() -> set[threading.Thread]:
-    """The threads that wait for a request or answer one."""
+def _handler_threads() -> set[threading.Thread]:
     return {thread for thread in threading.enumerate() if "process_request_thread" in thread.name}
 
 
-def test_a_page_that_fails_says_nothing_of_why() -> None:
+def test_handler_error_is_not_disclosed() -> None:
     def fail(accept: str) -> ProbeResponse:
         raise RuntimeError("hunter2")
 
     server = ProbeServer("127.0.0.1", 0, {"/metrics": fail})
     try:
-        status, body = Served(server.port, Index()).get("/metrics")
+        status, body = Probes(server.port, Index()).get("/metrics")
     finally:
         server.close()
     assert status == 500
     assert "hunter2" not in body
 
 
-def test_a_port_that_is_taken_is_an_error_and_a_closed_one_is_free() -> None:
+def test_port_is_exclusive_and_released_on_close() -> None:
     server = ProbeServer("127.0.0.1", 0, {})
     with pytest.raises(OSError, match="in use"):
         ProbeServer("127.0.0.1", server.port, {})
@@ -204,7 +199,7 @@ def test_a_port_that_is_taken_is_an_error_and_a_closed_one_is_free() -> None:
     ProbeServer("127.0.0.1", server.port, {}).close()
 
 
-def test_it_listens_on_ipv6() -> None:
+def test_listens_on_ipv6() -> None:
     try:
         server = ProbeServer("::1", 0, {"/livez": lambda _: ProbeResponse(b"ok", "text/plain")})
     except OSError:

@@ -39,19 +39,19 @@ def _raise() -> str:
         ([ReadinessCheck("ref", lambda: "at https://u:p@host/x")], False, {"ref": "at https://host/x"}, {}),
     ],
 )
-def test_what_is_required_decides(
+def test_only_required_checks_affect_readiness(
     checks: list[ReadinessCheck], ready: bool, missing: dict[str, str], problems: dict[str, str]
 ) -> None:
     found = ReadinessChecker(checks).run()
     assert (found.ready, found.missing, found.problems) == (ready, missing, problems)
 
 
-def test_a_check_that_hangs_costs_one_thread_and_no_more_than_its_time() -> None:
+def test_hanging_check_times_out_and_is_not_restarted() -> None:
     released = threading.Event()
-    asked: list[int] = []
+    calls: list[int] = []
 
     def hang() -> str:
-        asked.append(1)
+        calls.append(1)
         released.wait(30)
         return ""
 
@@ -59,20 +59,20 @@ def test_a_check_that_hangs_costs_one_thread_and_no_more_than_its_time() -> None
         [ReadinessCheck("store", hang), ReadinessCheck("substrate", lambda: "")], timeout=0.05
     )
     for _ in range(3):
-        assert checks.run().missing == {"store": "no answer within 0.05 s"}
-    assert len(asked) == 1
+        assert checks.run().missing == {"store": "timed out after 0.05 s"}
+    assert len(calls) == 1
     released.set()
     patient = ReadinessChecker(checks.checks, timeout=10)
     assert patient.run().ready
 
 
-def test_a_check_is_asked_anew_by_every_probe() -> None:
+def test_checks_run_on_every_probe() -> None:
     answers = ["", "gone", ""]
     checks = ReadinessChecker([ReadinessCheck("ref", lambda: answers.pop(0))])
     assert [checks.run().ready for _ in range(3)] == [True, False, True]
 
 
-def test_what_goes_on_being_wrong_is_logged_once(caplog: pytest.LogCaptureFixture) -> None:
+def test_persistent_failure_is_logged_once(caplog: pytest.LogCaptureFixture) -> None:
     answers = ["gone", "gone", "gone", "other", "", ""]
     checks = ReadinessChecker([ReadinessCheck("ref", lambda: answers.pop(0))])
     with caplog.at_level(logging.INFO, "kagent_apply"):

@@ -8,7 +8,7 @@ from kagent_apply.telemetry.logs import REPEAT_AFTER_SECONDS, Deduplicator
 
 
 class Clock:
-    """Time that passes when it is told to."""
+    """A clock that tests advance by changing `now`."""
 
     def __init__(self) -> None:
         self.now = 0.0
@@ -18,7 +18,7 @@ class Clock:
 
 
 @pytest.mark.parametrize(
-    ("told", "news"),
+    ("problems", "expected"),
     [
         (["a"], [True]),
         (["a", "a", "a"], [True, False, False]),
@@ -27,30 +27,30 @@ class Clock:
         (["a", "", "a"], [True, True, True]),
     ],
 )
-def test_only_what_changes_is_news(told: list[str], news: list[bool]) -> None:
-    repetition = Deduplicator(Clock())
-    assert [repetition.should_log("ref", problem) for problem in told] == news
+def test_only_changes_are_logged(problems: list[str], expected: list[bool]) -> None:
+    deduplicator = Deduplicator(Clock())
+    assert [deduplicator.should_log("ref", problem) for problem in problems] == expected
 
 
-def test_subjects_have_their_own_news() -> None:
-    repetition = Deduplicator(Clock())
-    assert repetition.should_log("ref", "a")
-    assert repetition.should_log("store", "a")
+def test_subjects_are_independent() -> None:
+    deduplicator = Deduplicator(Clock())
+    assert deduplicator.should_log("ref", "a")
+    assert deduplicator.should_log("store", "a")
 
 
-def test_an_hour_later_it_is_news_again() -> None:
+def test_problem_is_repeated_hourly() -> None:
     clock = Clock()
-    repetition = Deduplicator(clock)
-    repetition.should_log("ref", "a")
+    deduplicator = Deduplicator(clock)
+    deduplicator.should_log("ref", "a")
     found = []
     for _ in range(24):
         clock.now += REPEAT_AFTER_SECONDS / 8
-        found.append(repetition.should_log("ref", "a"))
+        found.append(deduplicator.should_log("ref", "a"))
     assert found == ([False] * 7 + [True]) * 3
 
 
-def test_subjects_without_end_are_forgotten_the_oldest_first() -> None:
-    repetition = Deduplicator(Clock(), max_subjects=3)
-    assert all(repetition.should_log(str(number), "a") for number in range(4))
-    assert not repetition.should_log("3", "a")
-    assert repetition.should_log("0", "a")
+def test_oldest_subject_is_evicted() -> None:
+    deduplicator = Deduplicator(Clock(), max_subjects=3)
+    assert all(deduplicator.should_log(str(number), "a") for number in range(4))
+    assert not deduplicator.should_log("3", "a")
+    assert deduplicator.should_log("0", "a")
