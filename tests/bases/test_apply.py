@@ -222,7 +222,7 @@ def _rules(rules: list[Any]) -> set[tuple[str, str, str]]:
 
 
 def test_component_grants_only_the_documented_permissions(cluster: list[Any]) -> None:
-    text = (REPOSITORY / "docs/cluster.md").read_text()
+    text = (REPOSITORY / "docs/design/controller.md").read_text()
     role = yaml.safe_load(
         text.partition("## What the service account")[2].split("```yaml\n")[1].split("```")[0]
     )

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from tests.docs.markdown import Block, code_blocks, read_page
 from tests.support import REPOSITORY
 
-PAGES = ("docs/lock.md", "docs/agentplugins.md", "docs/argocd.md", "docs/flux.md")
+PAGES = ("docs/lock.md", "docs/agentplugins.md", "docs/guides/gitops.md")
 _EXAMPLES = "examples/"
 
 

@@ -1,37 +1,31 @@
-"""What `docs/branches.md` shows and lists is what `commit` does."""
+"""The `commit` and `merge` examples in the branches guide."""
 
 from __future__ import annotations
 
 import re
+import subprocess
+import sys
 from pathlib import Path
 from typing import Any
 
-import click
 import pytest
 import yaml
 
-from kagent_render.cli.main import program
 from kagent_render.gitops.branch import SOURCE_TRAILER
 from kagent_render.gitops.branch_output import parse_record_path
 from tests.cli.branches import isolate_git
 from tests.docs.console import console_commands, matches_output, run_command
-from tests.docs.markdown import code_blocks, read_page, sections
+from tests.docs.markdown import code_blocks, read_page
 from tests.running import run
+from tests.source.git_repositories import ENVIRONMENT
+from tests.support import REPOSITORY
 
-_PAGE = read_page("docs/branches.md")
-
-
-def _options(name: str) -> set[str]:
-    """The long flags of a command."""
-    command = program.get_command(click.Context(program), name)
-    assert command is not None
-    options = {option for parameter in command.params for option in parameter.opts}
-    return {option for option in options if option.startswith("--")}
+_PAGE = read_page("docs/guides/branches.md")
 
 
 @pytest.fixture(scope="module")
 def repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The repository of the page's console block, whose commands all ran as shown."""
+    """Run the `commit` example, check its output, and return the repository."""
     directory = tmp_path_factory.mktemp("branches")
     with pytest.MonkeyPatch.context() as patch:
         isolate_git(patch)
@@ -42,28 +36,16 @@ def repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return directory
 
 
-def test_the_console_shows_what_happens(repository: Path) -> None:
-    assert (repository / "kagent-render.yaml").exists()
-
-
-def test_the_table_lists_the_flags_that_render_does_not_have() -> None:
-    own, others = _options("commit"), _options("render")
-    table = _PAGE.partition("| flag | does |")[2].partition("\n\n")[0]
-    listed = set(re.findall(r"^\| .*?(--[a-z-]+)", table, re.MULTILINE)) | {"--message", "--dry-run"}
-    assert own - others <= listed
-    assert listed <= own
-
-
-def test_a_record_is_as_the_page_shows_it(repository: Path) -> None:
+def test_commit_example_writes_documented_record(repository: Path) -> None:
     shown = next(block for block in code_blocks(_PAGE, "yaml") if block.path.startswith(".kagent/"))
     assert parse_record_path(shown.path) is not None
     _, real = run_command(f"git show deploy:{shown.path}", repository)
-    # A commit's id that might be read as a number is quoted.
+    # YAML quotes a commit ID that looks like a number.
     written, expected = (re.sub(r'commit: "?[0-9a-f]{40}"?', "commit", text) for text in (real, shown.text))
     assert written == expected
 
 
-def test_the_job_runs_a_command_that_there_is(tmp_path: Path) -> None:
+def test_deploy_job_has_valid_flags(tmp_path: Path) -> None:
     job: Any = next(
         yaml.safe_load(block.text)
         for block in code_blocks(_PAGE, "yaml")
@@ -76,5 +58,37 @@ def test_the_job_runs_a_command_that_there_is(tmp_path: Path) -> None:
     assert {argument for argument in command if argument.startswith("--")} <= set(done.out.split())
 
 
-def test_the_trailer_is_the_one_of_the_page() -> None:
-    assert f"`{SOURCE_TRAILER}`" in sections(_PAGE, 2)["What is committed"]
+def test_names_source_trailer() -> None:
+    assert f"`{SOURCE_TRAILER}`" in _PAGE
+
+
+@pytest.fixture
+def environment(tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
+    directory = tmp_path_factory.mktemp("bin")
+    program = directory / "kagent-render"
+    program.write_text(f'#!/bin/sh\nPYTHONPATH={REPOSITORY} exec {sys.executable} -m kagent_render "$@"\n')
+    program.chmod(0o755)
+    return {**ENVIRONMENT, "PATH": f"{directory}:{ENVIRONMENT['PATH']}"}
+
+
+@pytest.mark.process
+def test_merge_example(tmp_path: Path, environment: dict[str, str]) -> None:
+    def shell(command: str) -> str:
+        done = subprocess.run(
+            ["sh", "-c", command], cwd=tmp_path, env=environment, capture_output=True, text=True
+        )
+        return done.stdout + done.stderr
+
+    shell(
+        "kagent-render init . && kagent-render render && git init -q -b main && git add . && git commit -qm 1"
+    )
+    ((install, expected),) = console_commands(_PAGE, "install")
+    assert shell(install) == expected
+    for branch, edit in (("topic", "s/gpt-5-mini/gpt-5/"), ("main", "s/Say so/Say it/")):
+        shell(f"git checkout -q -B {branch} && sed -i '{edit}' agents/assistant.yaml")
+        shell(f"kagent-render render && git add . && git commit -qm {branch}")
+        if branch == "topic":
+            shell("git checkout -q main 2>/dev/null || true; git reset -q --hard HEAD")
+    for command, output in console_commands(_PAGE, "merging"):
+        real = shell(command)
+        assert matches_output(output, real), real

@@ -1,7 +1,8 @@
-"""What `docs/ci.md` offers: its hooks, its jobs and its formats are those that there are."""
+"""The hooks, CI jobs, report formats and provenance example in the CI guide."""
 
 from __future__ import annotations
 
+import json
 import re
 import subprocess
 from pathlib import Path
@@ -12,17 +13,17 @@ import yaml
 
 from kagent_render.cli.options import CI_FORMATS, FORMATS
 from kagent_render.diagnostics import ci, markdown
-from kagent_render.diagnostics.ci import MAX_MESSAGE_LENGTH
+from kagent_render.gitops.provenance import BUILD_TYPE, TREE_DIGEST
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page, sections
-from tests.running import run
+from tests.running import copy_example, run
 from tests.support import REPOSITORY, go_program
 
-_PAGE = read_page("docs/ci.md")
+_PAGE = read_page("docs/guides/ci.md")
 _HOOKS = yaml.safe_load(read_page(".pre-commit-hooks.yaml"))
 _WORKFLOWS = [
     (name, block)
-    for name in ("docs/ci.md", "docs/adopting.md")
+    for name in ("docs/guides/ci.md", "docs/guides/adopting.md")
     for block in code_blocks(read_page(name), "yaml")
 ]
 _PINNED = re.compile(r"[\w-]+/[\w/-]+@[0-9a-f]{40}|OWNER/kagent-gitops@COMMIT")
@@ -41,7 +42,7 @@ def _workflows() -> list[Any]:
 
 @pytest.fixture
 def root(tmp_path: Path) -> Path:
-    """A repository with everything committed, and an edit."""
+    """Create a committed project with one unstaged edit."""
     assert run("init", ".", cwd=tmp_path).status == 0
     assert run("render", cwd=tmp_path).status == 0
     for command in ("git init --quiet", "git add .", "git commit --quiet --message start"):
@@ -51,14 +52,14 @@ def root(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def test_the_hooks_are_those_that_are_shipped() -> None:
-    (wanted,) = yaml.safe_load(_text(".pre-commit-config.yaml"))["repos"][0]["hooks"]
+def test_lists_shipped_hooks() -> None:
+    (configured,) = yaml.safe_load(_text(".pre-commit-config.yaml"))["repos"][0]["hooks"]
     shipped = [hook["id"] for hook in _HOOKS]
-    assert wanted["id"] in shipped
+    assert configured["id"] in shipped
     assert re.findall(r"^\| `(kagent-render[\w-]*)` \|", _PAGE, re.MULTILINE) == shipped
 
 
-def test_a_hook_runs_at_every_commit_once_and_alone() -> None:
+def test_hooks_run_once_on_every_commit() -> None:
     for hook in _HOOKS:
         assert hook["always_run"] is True
         assert hook["pass_filenames"] is False
@@ -81,12 +82,12 @@ def test_a_hook_runs_at_every_commit_once_and_alone() -> None:
         ("kagent/notes.txt", False),
     ],
 )
-def test_the_expression_of_who_does_not_want_every_commit(path: str, matches: bool) -> None:
+def test_hook_file_pattern(path: str, matches: bool) -> None:
     for hook in _HOOKS:
         assert bool(re.search(hook["files"], path)) == matches
 
 
-def test_the_first_attempt_writes_and_the_second_passes_as_shown(root: Path) -> None:
+def test_hook_example_fails_until_output_is_staged(root: Path) -> None:
     statuses = []
     for command, output in console_commands(_PAGE, "hook"):
         status, real = run_command(command, root)
@@ -96,13 +97,13 @@ def test_the_first_attempt_writes_and_the_second_passes_as_shown(root: Path) -> 
     assert [command for command, _ in console_commands(_PAGE, "hook")][1] == _HOOKS[0]["entry"]
 
 
-def test_the_commands_of_the_hooks_are_told() -> None:
+def test_shows_hook_commands() -> None:
     assert f"exec {_HOOKS[0]['entry']}\n" in _text(".git/hooks/pre-commit")
     assert f"`{_HOOKS[1]['entry']}`" in _PAGE
 
 
 @pytest.mark.parametrize("text", _workflows())
-def test_a_workflow_gives_away_as_little_as_it_can(text: str) -> None:
+def test_workflow_has_minimal_permissions_and_pinned_actions(text: str) -> None:
     workflow = yaml.safe_load(text)
     assert "pull_request_target" not in text
     (job,) = workflow["jobs"].values()
@@ -116,8 +117,8 @@ def test_a_workflow_gives_away_as_little_as_it_can(text: str) -> None:
 
 @pytest.mark.oracle
 @pytest.mark.parametrize("text", _workflows())
-def test_actionlint_finds_nothing_in_a_workflow(text: str) -> None:
-    """The action is taken from this checkout, so that its inputs and outputs are looked at, too."""
+def test_workflow_passes_actionlint(text: str) -> None:
+    """Point the workflow at the local action, so that actionlint also checks its inputs and outputs."""
     local = text.replace("OWNER/kagent-gitops@COMMIT", "./")
     assert _actionlint(local) == ""
     assert "is not defined in action" in _actionlint(
@@ -131,35 +132,47 @@ def _actionlint(text: str) -> str:
 
 
 @pytest.mark.parametrize("kind", ["input", "output"])
-def test_every_input_and_output_of_the_action_is_told(kind: str) -> None:
-    told = re.search(rf"^\| {kind} \| is \|\n\|---\|---\|\n((?:\| .+\n)+)", _PAGE, re.MULTILINE)
-    assert told
+def test_lists_action_inputs_and_outputs(kind: str) -> None:
+    table = re.search(
+        rf"^\| {kind.title()} \| Description \|\n\|---\|---\|\n((?:\| .+\n)+)", _PAGE, re.MULTILINE
+    )
+    assert table
     action = yaml.safe_load(read_page("action.yml"))
-    assert re.findall(r"^\| `([\w-]+)`", told[1], re.MULTILINE) == list(action[f"{kind}s"])
+    assert re.findall(r"^\| `([\w-]+)`", table[1], re.MULTILINE) == list(action[f"{kind}s"])
 
 
-def test_the_command_by_hand_annotates(root: Path) -> None:
+def test_github_format_example_prints_annotations(root: Path) -> None:
     ((command, _),) = console_commands(_PAGE, "by-hand")
-    status, told = run_command(command, root)
+    status, output = run_command(command, root)
     assert status == 1
-    assert told.startswith("::error file=agents/assistant.yaml,")
+    assert output.startswith("::error file=agents/assistant.yaml,")
 
 
-def test_the_job_for_gitlab_writes_its_report_and_decides(root: Path) -> None:
+def test_gitlab_job_writes_report_and_fails(root: Path) -> None:
     (job,) = yaml.safe_load(_text(".gitlab-ci.yml")).values()
-    report, decision = job["script"]
+    report, check = job["script"]
     program, target = report.removesuffix(" || true").split(" > ")
     assert target == job["artifacts"]["reports"]["codequality"]
-    status, told = run_command(program, root)
+    status, output = run_command(program, root)
     assert status == 1
-    assert '"check_name": "LockStale"' in told
-    assert run_command(decision, root)[0] == 1
+    assert '"check_name": "LockStale"' in output
+    assert run_command(check, root)[0] == 1
 
 
-def test_every_format_is_told_with_its_bounds() -> None:
-    rows = dict(re.findall(r"^\| `(\w+)` \| (.+) \|$", sections(_PAGE, 2)["Formats"], re.MULTILINE))
+def test_lists_formats_with_limits() -> None:
+    rows = dict(re.findall(r"^\| `(\w+)` \| (.+) \|$", sections(_PAGE, 2)["Report formats"], re.MULTILINE))
     assert list(rows) == [*FORMATS, *CI_FORMATS]
     assert f"{ci.MAX_SARIF_RESULTS:,} results" in rows["sarif"]
     assert f"{ci.MAX_GITHUB_ANNOTATIONS} errors" in rows["github"]
     assert f"{markdown.MAX_COMMENT_BYTES:,} bytes" in rows["markdown"]
-    assert f"{MAX_MESSAGE_LENGTH:,} characters" in _PAGE
+
+
+def test_provenance_example(tmp_path: Path) -> None:
+    copy_example(tmp_path / "examples/incident")
+    ((command, expected),) = console_commands(_PAGE, "statement")
+    status, output = run_command(command, tmp_path)
+    assert status == 0
+    assert matches_output(expected, output), output
+    definition = json.loads((tmp_path / "provenance.json").read_text())["predicate"]["buildDefinition"]
+    assert all(f"| `buildDefinition.{name}" in _PAGE for name in definition)
+    assert all(f"`{name}`" in _PAGE for name in (BUILD_TYPE, TREE_DIGEST))

@@ -1,0 +1,147 @@
+"""The Argo CD, Flux and KRM examples in the GitOps guide."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import yaml
+
+from kagent_render.gitops.krm import read_function_config
+from kagent_render.gitops.resource_list import make_item
+from tests.apply.cli.calling import call
+from tests.bases.kustomize import REPO_SERVER, SETTINGS, build
+from tests.docs.console import console_commands, matches_output, run_command
+from tests.docs.markdown import code_blocks, read_page, sections
+from tests.running import run
+from tests.support import REPOSITORY, go_tool
+
+_PAGE = read_page("docs/guides/gitops.md")
+_FLUX_EXAMPLE = REPOSITORY / "examples" / "flux"
+
+_BLOCKS = {block.path: block.text for block in code_blocks(read_page("docs/guides/gitops.md")) if block.path}
+
+
+@pytest.fixture
+def root(tmp_path: Path) -> Path:
+    """Create and render a new project."""
+    assert run("init", str(tmp_path / "root"), cwd=tmp_path).status == 0
+    assert run("render", cwd=tmp_path / "root").status == 0
+    return tmp_path / "root"
+
+
+def test_generate_example(root: Path) -> None:
+    statuses = []
+    for command, output in console_commands(_PAGE, "argocd"):
+        status, real = run_command(command, root)
+        statuses.append(status)
+        assert matches_output(output, real), real
+    assert statuses == [0, 0, 1]
+
+
+def test_lists_plugin_parameters(root: Path) -> None:
+    plugin = yaml.safe_load((REPOSITORY / "kustomize/argocd-cmp/plugin.yaml").read_text())
+    announced = [
+        *plugin["spec"]["parameters"]["static"],
+        *run("generate", "--parameters", cwd=root).json,
+    ]
+    listed = re.findall(r"^\| `([a-z-]+)` \|", sections(_PAGE, 3)["Use the plugin"], re.MULTILINE)
+    assert sorted(listed) == sorted(parameter["name"] for parameter in announced)
+
+
+def test_in_use_job_has_valid_flags() -> None:
+    (job,) = re.findall(
+        r"^kagent-apply (in-use .*)$", sections(_PAGE, 2)["Record which revisions are in use"], re.MULTILINE
+    )
+    usage = call("in-use", "--help").out
+    flags = re.findall(r"(?<!\S)--?[a-z-]+", job)
+    assert len(flags) == 4
+    assert [flag for flag in flags if not re.search(rf"{flag}\b", usage)] == []
+
+
+@pytest.mark.server
+def test_namespace_directory_builds(root: Path) -> None:
+    (directory,) = re.findall(r"`path: (rendered/\S+)`", _PAGE)
+    assert [item["kind"] for item in build(root / directory)] == ["ActorTemplate"]
+
+
+@pytest.mark.server
+def test_install_kustomization_adds_plugin(tmp_path: Path) -> None:
+    shutil.copytree(REPOSITORY / "kustomize", tmp_path / "kagent-gitops" / "kustomize")
+    (tmp_path / "install.yaml").write_text(yaml.safe_dump_all([REPO_SERVER, SETTINGS]))
+    (kustomization,) = (block for block in code_blocks(_PAGE, "yaml") if block.path == "kustomization.yaml")
+    (tmp_path / kustomization.path).write_text(kustomization.text)
+    (image,) = yaml.safe_load(kustomization.text)["images"]
+    built = {item["metadata"]["name"]: item for item in build(tmp_path)}
+    containers = built["argocd-repo-server"]["spec"]["template"]["spec"]["containers"]
+    assert f"{image['newName']}@{image['digest']}" in [container["image"] for container in containers]
+    assert len(built["argocd-cm"]["data"]) == 2
+
+
+def test_flux_example_includes_all_its_files() -> None:
+    resources = yaml.safe_load((_FLUX_EXAMPLE / "kustomization.yaml").read_text())["resources"]
+    assert {path.name for path in _FLUX_EXAMPLE.iterdir()} == {*resources, "kustomization.yaml"}
+
+
+def test_flux_service_account_manages_only_actor_templates() -> None:
+    account, role, binding = yaml.safe_load_all((_FLUX_EXAMPLE / "access.yaml").read_text())
+    applied = yaml.safe_load((_FLUX_EXAMPLE / "agents.yaml").read_text())["spec"]
+    assert applied["serviceAccountName"] == account["metadata"]["name"] == binding["subjects"][0]["name"]
+    assert [rule["resources"] for rule in role["rules"]] == [["actortemplates"]]
+    assert "*" not in str(role)
+
+
+def test_output_has_documented_flux_annotations(tmp_path: Path) -> None:
+    assert run("init", cwd=tmp_path).status == 0
+    template = tmp_path / "agents" / "assistant.yaml"
+    template.write_text(template.read_text().replace("Say so when", "Say ${HOME} when"))
+    assert run("render", cwd=tmp_path).status == 0
+    (manifest,) = tmp_path.rglob("actortemplates/*.yaml")
+    annotations = yaml.safe_load(manifest.read_text())["metadata"]["annotations"]
+    for name, value in re.findall(r"`(kustomize\.toolkit\.fluxcd\.io/\w+): (\w+)`", _PAGE):
+        assert annotations[name] == value
+
+
+@pytest.mark.server
+def test_flux_path_builds(tmp_path: Path) -> None:
+    assert run("init", cwd=tmp_path).status == 0
+    assert run("render", cwd=tmp_path).status == 0
+    path = yaml.safe_load((_FLUX_EXAMPLE / "agents.yaml").read_text())["spec"]["path"]
+    assert [item["kind"] for item in build(tmp_path / path)] == ["ActorTemplate"]
+
+
+def test_function_config_shows_defaults() -> None:
+    config = yaml.safe_load(_BLOCKS["function.yaml"])
+    parsed = read_function_config(make_item(config))
+    del config["spec"]["strict"]
+    assert read_function_config(make_item(config)) == parsed
+    assert parsed.root == "."
+
+
+@pytest.mark.oracle
+@pytest.mark.parametrize("role", ["generator", "transformer"])
+def test_kustomize_runs_function(role: str, root: Path) -> None:
+    (root / "function.yaml").write_text(_BLOCKS["function.yaml"])
+    (root / "kustomization.yaml").write_text(_BLOCKS[role])
+    program = root / "kagent-render-krm"
+    script = _BLOCKS["kagent-render-krm"]
+    assert "kagent-render krm" in script
+    program.write_text(script.replace("kagent-render krm", f"{sys.executable} -m kagent_render krm"))
+    program.chmod(0o755)
+    kustomize = go_tool("sigs.k8s.io/kustomize/kustomize/v5", "v5.8.1")
+    done = subprocess.run(
+        [str(kustomize), "build", "--enable-alpha-plugins", "--enable-exec", "."],
+        cwd=root,
+        capture_output=True,
+        text=True,
+        env={**os.environ, "PYTHONPATH": str(REPOSITORY)},
+    )
+    assert done.returncode == 0, done.stderr
+    kinds = [value["kind"] for value in yaml.safe_load_all(done.stdout)]
+    assert kinds.count("ActorTemplate") == 1
+    assert ("Harness" in kinds) is (role == "transformer")
