@@ -1,16 +1,19 @@
-"""MCP servers: headers by value or reference, the variable that carries a credential, what cannot be had."""
+"""Tests for resolving MCP servers and detecting inline credentials."""
 
 from __future__ import annotations
 
 import pytest
 
+from kagent_render.api.decoding import decode_documents
 from kagent_render.api.hub import ConfigMapKeyRef, McpServer, SecretKeyRef
 from kagent_render.compile.mcp import ResolvedServer, credential_env, credential_name, resolve_server
-from kagent_render.diagnostics.model import Diagnostic, format_field
+from kagent_render.diagnostics.model import Diagnostic, Severity, format_field
 from kagent_render.diagnostics.reasons import Reason
-from tests.manifests import inventory, server, told
+from tests.manifests import documents, inventory, model, server, told
 
 URL = "description: d, url: 'https://mcp.example.com/mcp'"
+
+KEY = "sk-" + "Qw3rTy9x" * 4
 
 
 def resolve(spec: str) -> tuple[ResolvedServer | None, list[Diagnostic]]:
@@ -33,31 +36,31 @@ def header(name: str, kind: str, of: str = "texts", key: str = "k") -> str:
     ("spec", "headers"),
     [
         pytest.param(f"{{{URL}}}", (), id="none"),
-        pytest.param(f"{{{URL}, headersFrom: [{{name: A, value: x}}]}}", (("A", "x"),), id="a literal"),
+        pytest.param(f"{{{URL}, headersFrom: [{{name: A, value: x}}]}}", (("A", "x"),), id="literal"),
         pytest.param(
-            f"{{{URL}, headersFrom: [{header('A', 'ConfigMap')}]}}", (("A", "value of k"),), id="a ConfigMap"
+            f"{{{URL}, headersFrom: [{header('A', 'ConfigMap')}]}}", (("A", "value of k"),), id="ConfigMap"
         ),
         pytest.param(
             f"{{{URL}, headersFrom: [{header('A', 'Secret', 's')}]}}",
             (("A", SecretKeyRef("s", "k")),),
-            id="a Secret stays a reference",
+            id="Secret stays a reference",
         ),
         pytest.param(
             f"{{{URL}, headersFrom: [{header('B', 'Secret', 's')}, {{name: A, value: x}}]}}",
             (("B", SecretKeyRef("s", "k")), ("A", "x")),
-            id="the manifest's order",
+            id="manifest's order",
         ),
     ],
 )
-def test_headers_are_looked_up(spec: str, headers: tuple[tuple[str, object], ...]) -> None:
-    found, faults = resolve(spec)
-    assert faults == []
+def test_resolves_headers(spec: str, headers: tuple[tuple[str, object], ...]) -> None:
+    found, diagnostics = resolve(spec)
+    assert diagnostics == []
     assert found is not None
     assert found.headers == headers
     assert found.origin == "https://mcp.example.com:443"
 
 
-def test_the_configmap_keys_that_were_used_are_known() -> None:
+def test_records_used_config_map_keys() -> None:
     found, _ = resolve(f"{{{URL}, headersFrom: [{header('A', 'ConfigMap')}, {header('B', 'Secret', 's')}]}}")
     assert found is not None
     assert found.used == (ConfigMapKeyRef("texts", "k"),)
@@ -69,17 +72,17 @@ def test_the_configmap_keys_that_were_used_are_known() -> None:
         pytest.param(
             f"{{{URL}, headersFrom: [{{name: A, value: x}}, {header('B', 'ConfigMap', 'none')}]}}",
             [("ConfigMapNotFound", "spec.headersFrom[1].valueFrom.name")],
-            id="a ConfigMap that is not there",
+            id="missing ConfigMap",
         ),
         pytest.param(
             f"{{{URL}, tls: {{caCertSecretRef: s, caCertSecretKey: k}}}}",
             [("VolumeRequired", "spec.tls.caCertSecretRef")],
-            id="a CA certificate needs a volume",
+            id="CA certificate needs a volume",
         ),
         pytest.param(
             "{description: d, url: mcp.example.com/mcp}",
             [("InvalidSpec", "spec.url")],
-            id="a URL without scheme",
+            id="URL without scheme",
         ),
         pytest.param(
             "{description: d, url: 'ftp://mcp.example.com'}",
@@ -87,28 +90,25 @@ def test_the_configmap_keys_that_were_used_are_known() -> None:
             id="another scheme",
         ),
         pytest.param(
-            "{description: d, url: 'http://'}", [("InvalidSpec", "spec.url")], id="a URL without host"
+            "{description: d, url: 'http://'}", [("InvalidSpec", "spec.url")], id="URL without host"
         ),
         pytest.param(
-            "{description: d, url: 'http://h:99999'}", [("InvalidSpec", "spec.url")], id="a port that is none"
+            "{description: d, url: 'http://h:99999'}", [("InvalidSpec", "spec.url")], id="invalid port"
         ),
         pytest.param(
             f"{{description: d, url: x, headersFrom: [{header('B', 'ConfigMap', 'none')}]}}",
             [("InvalidSpec", "spec.url"), ("ConfigMapNotFound", "spec.headersFrom[0].valueFrom.name")],
-            id="every fault at once",
+            id="multiple errors",
         ),
     ],
 )
-def test_what_a_runtime_cannot_use_is_a_fault_at_its_field(
-    spec: str, expected: list[tuple[str, str]]
-) -> None:
-    found, faults = resolve(spec)
+def test_rejects_invalid_server(spec: str, expected: list[tuple[str, str]]) -> None:
+    found, diagnostics = resolve(spec)
     assert found is None
-    assert told(faults) == expected
+    assert told(diagnostics) == expected
 
 
-def test_a_credential_s_variable_is_named_by_namespace_secret_and_key() -> None:
-    """The digest is over the three names with NUL between them (facts 2.2), so that none are confused."""
+def test_credential_name_depends_on_namespace_secret_and_key() -> None:
     name = credential_name("team", SecretKeyRef("s", "k"))
     assert name == "KAGENT_CREDENTIAL_999298F4463E2BD9"
     others = [
@@ -122,7 +122,7 @@ def test_a_credential_s_variable_is_named_by_namespace_secret_and_key() -> None:
     assert len(names | {name}) == len(others) + 1
 
 
-def test_each_secret_reference_becomes_a_variable_that_knows_its_field() -> None:
+def test_credential_variables_record_source_field() -> None:
     headers = ", ".join(["{name: A, value: x}", header("B", "Secret", "s"), header("C", "Secret", "t")])
     found, _ = resolve(f"{{{URL}, headersFrom: [{headers}]}}")
     assert found is not None
@@ -132,3 +132,43 @@ def test_each_secret_reference_becomes_a_variable_that_knows_its_field() -> None
         "spec.headersFrom[1].valueFrom",
         "spec.headersFrom[2].valueFrom",
     ]
+
+
+@pytest.mark.parametrize(
+    ("manifest", "field"),
+    [
+        (server(f"{{description: d, url: 'https://mcp.example.com/mcp?api_key={KEY}'}}"), "spec.url"),
+        (
+            server("{description: d, url: 'https://mcp.example.com/?access_token=h3Kd92LmQx71Zp0a'}"),
+            "spec.url",
+        ),
+        (
+            model(f"{{model: m, openAI: {{baseUrl: 'https://llm.example.com/v1?key={KEY}'}}}}"),
+            "spec.openAI.baseUrl",
+        ),
+    ],
+)
+def test_warns_about_credential_in_url_query(manifest: str, field: str) -> None:
+    _, diagnostics = decode_documents(documents(manifest))
+    assert told(diagnostics) == [("CredentialLiteral", field)]
+    assert diagnostics[0].severity is Severity.WARNING
+    assert diagnostics[0].sensitive
+
+
+@pytest.mark.parametrize("query", ["", "?", "?page=2", "?key=short", "?token=${TOKEN}"])
+def test_accepts_ordinary_query(query: str) -> None:
+    _, diagnostics = decode_documents(
+        documents(server(f"{{description: d, url: 'https://mcp.example.com/mcp{query}'}}"))
+    )
+    assert not diagnostics
+
+
+def test_warns_about_credential_in_config_map_header() -> None:
+    headers = "headersFrom: [{name: Authorization, valueFrom: {type: ConfigMap, name: c, key: k}}]"
+    found = inventory(server(f"{{description: d, url: 'https://mcp.example.com', {headers}}}"))
+    subject = found.mcp_servers["RemoteMCPServer", "team", "server"]
+    resolved, diagnostics = resolve_server(subject, lambda *_: f"Bearer {KEY}")
+    assert resolved is not None
+    assert told(diagnostics) == [("CredentialLiteral", "spec.headersFrom[0].valueFrom")]
+    assert KEY not in diagnostics[0].message
+    assert resolve_server(subject, lambda *_: "Bearer of news")[1] == []

@@ -1,4 +1,4 @@
-"""Pairs with real locks and manifests for tests, and the promises that any output folder has to keep."""
+"""Sample output plans, an in-memory output directory, and crash-consistency checks."""
 
 from __future__ import annotations
 
@@ -10,13 +10,14 @@ import yaml
 
 from kagent_render.agentplugin.component import agent_files, component_files
 from kagent_render.agentplugin.lock import pin_agent
+from kagent_render.api.paths import KUSTOMIZATION
 from kagent_render.diagnostics.model import PairRef, PlatformAgentRef
 from kagent_render.formats.json import json_digest
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.fs import OutputEntry, OutputEntryKind, OutputError
 from kagent_render.lock.io import dump_lock, seal_lock
 from kagent_render.lock.retention import RetainedRevision
-from kagent_render.output.layout import KUSTOMIZATION, FileRole, classify_path
+from kagent_render.output.layout import FileRole, classify_path
 from kagent_render.output.plan import AgentOutput, OutputPlan, PairOutput, plan_output
 from tests.agentplugin.builders import agent_plugin, compiled_agent, platform_agent, spec_digests
 from tests.lock.locks import boundary, full_lock, template
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
 
 @functools.cache
 def pair_output(namespace: str, harness: str, name: str, content: str, retained: str = "") -> PairOutput:
-    """A pair whose two ActorTemplates depend on `content`; `retained` is an earlier content."""
+    """Build a pair with two ActorTemplates derived from `content`, retaining those from `retained`."""
     pair = PairRef(namespace, harness, name)
     manifests = actor_templates(pair, content)
     earlier = actor_templates(pair, retained) if retained else {}
@@ -45,8 +46,8 @@ def pair_output(namespace: str, harness: str, name: str, content: str, retained:
     return PairOutput(pair, dump_lock(seal_lock(lock)).encode(), _texts(manifests), _texts(earlier))
 
 
-def carried_output(namespace: str, harness: str, name: str, content: str, retained: str = "") -> PairOutput:
-    """The same for a target whose manifests are no objects: they say no kind, and one has a comment."""
+def packaged_output(namespace: str, harness: str, name: str, content: str, retained: str = "") -> PairOutput:
+    """Build a pair like `pair_output`, but for a target that uses ConfigMap packaging."""
     output = pair_output(namespace, harness, name, content, retained)
     return dataclasses.replace(
         output,
@@ -65,7 +66,6 @@ def _without_kinds(manifests: Mapping[str, bytes]) -> dict[str, bytes]:
 
 @functools.cache
 def agent_output(namespace: str, name: str, content: str) -> AgentOutput:
-    """A PlatformAgent with a plugin, each of whose files depends on `content`."""
     plugin = agent_plugin(content, namespace=namespace)
     compiled = compiled_agent(plugin, agent=platform_agent(name, namespace), data={"managed.env": content})
     files = component_files(compiled)
@@ -74,19 +74,18 @@ def agent_output(namespace: str, name: str, content: str) -> AgentOutput:
 
 
 def actor_templates(pair: PairRef, content: str) -> dict[str, dict[str, Any]]:
-    """Two ActorTemplates by name, which depends on their content as in DESIGN 12."""
-    made = {}
+    result = {}
     for suffix in ("", "-critic"):
         spec = {"image": content + suffix}
         name = f"{pair.template}-{pair.harness}{suffix}-{json_digest(spec)[7:19]}"
         metadata = {"name": name, "namespace": pair.namespace}
-        made[name] = {
+        result[name] = {
             "apiVersion": "ate.dev/v1alpha1",
             "kind": "ActorTemplate",
             "metadata": metadata,
             "spec": spec,
         }
-    return made
+    return result
 
 
 def _texts(manifests: Mapping[str, dict[str, Any]]) -> dict[str, bytes]:
@@ -94,7 +93,7 @@ def _texts(manifests: Mapping[str, dict[str, Any]]) -> dict[str, bytes]:
 
 
 def plan_of(*pairs: tuple[str, str, str, str], kept: tuple[PairRef, ...] = ()) -> OutputPlan:
-    """A plan for pairs given as namespace, harness, template and content."""
+    """Plan the output for (namespace, harness, template, content) tuples."""
     return plan_output((pair_output(*pair) for pair in pairs), kept)
 
 
@@ -108,20 +107,22 @@ AFTER = plan_output(
 )
 
 
-def broken_promises(files: Mapping[str, bytes]) -> list[str]:
-    """What a kill must never leave: a lock without its manifests, or a kustomization of what is not there."""
+def find_inconsistencies(files: Mapping[str, bytes]) -> list[str]:
+    """List references from locks and kustomizations to files that are missing or have the wrong digest."""
     broken = []
     for path, content in files.items():
-        place = classify_path(path)
+        info = classify_path(path)
         directory = path.rpartition("/")[0]
-        if place and place.role is FileRole.LOCK:
+        if info and info.role is FileRole.LOCK:
             lock = yaml.load(content, yaml.CSafeLoader)["spec"]
             broken += _missing_manifests(files, directory, lock) if "boundaries" in lock else []
-        if place and place.role is FileRole.KUSTOMIZATION:
+        if info and info.role is FileRole.KUSTOMIZATION:
             kustomization = yaml.load(content, yaml.CSafeLoader)
             patches = [patch["path"] for patch in kustomization.get("patches", ())]
-            carried = [name for made in kustomization.get("configMapGenerator", ()) for name in made["files"]]
-            for resource in [*kustomization.get("resources", ()), *patches, *carried]:
+            packaged = [
+                name for result in kustomization.get("configMapGenerator", ()) for name in result["files"]
+            ]
+            for resource in [*kustomization.get("resources", ()), *patches, *packaged]:
                 found = f"{directory}/{resource}".removeprefix("/")
                 if found not in files and f"{found}/{KUSTOMIZATION}" not in files:
                     broken.append(f"{path} lists {resource}")

@@ -14,13 +14,13 @@ import yaml
 
 from tests.apply.cli.real_server import AGENT, JUNE, NEWEST, Running, running, wait_for
 from tests.apply.cli.test_substrates import certificates, lives, serves
-from tests.apply.controller.lasting_server import LastingServer
+from tests.apply.controller.api_server import RestartableApiServer
 from tests.apply.controller.objects import NAMESPACE
 from tests.apply.e2e.agents import without
-from tests.apply.revisions.world import Upstream, directory
+from tests.apply.revisions.harness import Upstream, directory
 from tests.apply.substrate.fake_control import FakeControl
-from tests.apply.substrate.june_control import JuneControl
-from tests.apply.substrate.newest_control import NewestControl
+from tests.apply.substrate.fake_v0_4 import V04Control
+from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.substrate.serving import serve
 from tests.artifacts.git.backend import git_backend
 from tests.cluster.definitions import ours, upstream
@@ -38,7 +38,7 @@ class Remotes:
 
     repository: Upstream
     control: FakeControl
-    cluster: LastingServer
+    cluster: RestartableApiServer
     settings: tuple[str, ...]
     peers: list[str]
 
@@ -50,7 +50,7 @@ def _start_remotes(root: Path, control: FakeControl, target: str) -> Iterator[Re
     with (
         serving(git_backend(root / "served", login=LOGIN)) as git,
         serve(control, credentials) as (substrate, port),
-        LastingServer() as cluster,
+        RestartableApiServer() as cluster,
     ):
         for definition in (*ours("v1alpha2"), upstream("ate.dev_actortemplates")):
             cluster.define(definition)
@@ -116,7 +116,7 @@ def _stop(server: Running, remotes: Remotes) -> None:
 def test_templates_as_kubernetes_objects(tmp_path: Path) -> None:
     files = tree(JUNE)
     _login(tmp_path / "run")
-    with _start_remotes(tmp_path, JuneControl(), "ate.dev/v1alpha1") as remotes:
+    with _start_remotes(tmp_path, V1Alpha1Control(), "ate.dev/v1alpha1") as remotes:
         remotes.repository.commit(files)
         reviewer = _templates(files, "reviewer")
         for templates in (_templates(files, "coordinator"), reviewer):
@@ -135,7 +135,7 @@ def test_templates_as_kubernetes_objects(tmp_path: Path) -> None:
 def test_templates_stored_in_substrate(tmp_path: Path) -> None:
     files = tree(NEWEST)
     _login(tmp_path / "run")
-    control = NewestControl()
+    control = V04Control()
     with _start_remotes(tmp_path, control, "ateapi/v0.4") as remotes:
         remotes.repository.commit(files)
         with running(tmp_path / "run", *remotes.settings) as server:

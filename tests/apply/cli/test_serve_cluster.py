@@ -18,7 +18,7 @@ import pytest
 import yaml
 
 from tests.apply.cli.calling import call
-from tests.apply.controller.lasting_server import LastingServer, eventually
+from tests.apply.controller.api_server import RestartableApiServer, eventually
 from tests.apply.controller.objects import NAMESPACE
 from tests.apply.controller.test_commit_check import commit
 from tests.cluster.definitions import ours, upstream
@@ -32,9 +32,9 @@ PATIENCE = 60
 
 
 @pytest.fixture
-def cluster() -> Iterator[LastingServer]:
+def cluster() -> Iterator[RestartableApiServer]:
     """Prepare an API server with the CRDs installed, and leave it stopped."""
-    with LastingServer() as running:
+    with RestartableApiServer() as running:
         for definition in (*ours("v1alpha2"), upstream("ate.dev_actortemplates")):
             running.define(definition)
         running.define_leases()
@@ -99,13 +99,13 @@ def _create(served: Served, request: str) -> Run:
     return served.run("create", *agent, "--request-id", request)
 
 
-def _conditions(server: LastingServer, value: dict[str, Any]) -> list[str]:
+def _conditions(server: RestartableApiServer, value: dict[str, Any]) -> list[str]:
     found = server.get("agenttemplates", value).get("status", {}).get("harnesses", [])
     return [condition["status"] for pair in found for condition in pair["conditions"]]
 
 
 def test_controller_gates_creation_writes_status_and_collects_garbage(
-    cluster: LastingServer, tmp_path: Path
+    cluster: RestartableApiServer, tmp_path: Path
 ) -> None:
     directory = copy_example(tmp_path / "incident")
     commit(directory)
@@ -147,7 +147,7 @@ def test_controller_gates_creation_writes_status_and_collects_garbage(
         assert not cluster.get("leases", lease)["spec"].get("holderIdentity")
 
 
-def test_hanging_api_server_does_not_delay_shutdown(cluster: LastingServer, tmp_path: Path) -> None:
+def test_hanging_api_server_does_not_delay_shutdown(cluster: RestartableApiServer, tmp_path: Path) -> None:
     """The server is the leader, so it tries to release its Lease during shutdown."""
     directory = copy_example(tmp_path / "incident")
     commit(directory)

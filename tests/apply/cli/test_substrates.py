@@ -19,8 +19,8 @@ from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import AGENT, JUNE, NEWEST, PATIENCE, Running, commit, running, wait_for
 from tests.apply.control_server import serve_control
 from tests.apply.substrate.fake_control import HANG, FakeControl
-from tests.apply.substrate.june_control import JuneControl
-from tests.apply.substrate.newest_control import NewestControl
+from tests.apply.substrate.fake_v0_4 import V04Control
+from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.substrate.serving import Served, serve
 
 pytestmark = pytest.mark.process
@@ -57,7 +57,7 @@ def _substrate(name: str, directory: Path) -> Iterator[tuple[str, ...]]:
             server.stop(None).wait()
             control.close()
         return
-    fake: FakeControl = JuneControl() if "v1alpha1" in name else NewestControl()
+    fake: FakeControl = V1Alpha1Control() if "v1alpha1" in name else V04Control()
     if "TLS" not in name:
         with serve(fake) as (_, port):
             yield ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
@@ -127,7 +127,7 @@ def test_serves_only_matching_target(tmp_path: Path, name: str) -> None:
 
 def test_detects_wrong_api_version(tmp_path: Path) -> None:
     repository = commit(tmp_path / "repository", NEWEST)
-    control = JuneControl()
+    control = V1Alpha1Control()
     with serve(control) as (_, port):
         flags = ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
         with running(tmp_path / "run", "--repo", str(repository), *flags) as server:
@@ -139,7 +139,7 @@ def test_detects_wrong_api_version(tmp_path: Path) -> None:
 
 def test_interrupted_creation_resumes_after_restart(tmp_path: Path) -> None:
     repository = commit(tmp_path / "repository", NEWEST)
-    control = NewestControl()
+    control = V04Control()
     with serve(control) as (served, port):
         flags = ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
         args = ("--repo", str(repository), "--state", str(tmp_path / "state"), "--drain", "1", *flags)
@@ -154,7 +154,7 @@ def test_interrupted_creation_resumes_after_restart(tmp_path: Path) -> None:
     assert control.calls.count("CreateActor") == len(control.actors)
 
 
-def _stop_during_creation(server: Running, control: NewestControl, served: Served) -> None:
+def _stop_during_creation(server: Running, control: V04Control, served: Served) -> None:
     control.fail("ResumeActor", HANG, forever=True)
     args = ("create", *AGENT, "--server", server.address, "--timeout", "8")
     asking = threading.Thread(target=call, args=args)

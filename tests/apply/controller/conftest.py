@@ -4,14 +4,14 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.apply.controller.lasting_server import LastingServer
+from tests.apply.controller.api_server import RestartableApiServer
 from tests.cluster.definitions import upstream
 
 
 @pytest.fixture(scope="package")
-def server() -> Iterator[LastingServer]:
-    """A server with upstream's definitions, and Leases; each test has a namespace of its own."""
-    with LastingServer() as running:
+def server() -> Iterator[RestartableApiServer]:
+    """Start an API server with the upstream CRDs and Leases."""
+    with RestartableApiServer() as running:
         for name in ("ate.dev_actortemplates", "kagent.dev_harnesses", "kagent.dev_agenttemplates"):
             running.define(upstream(name))
         running.define_leases()
@@ -20,5 +20,5 @@ def server() -> Iterator[LastingServer]:
 
 @pytest.fixture
 def namespace(request: pytest.FixtureRequest) -> str:
-    """A namespace that no other test has."""
+    """Return a namespace that is unique to the test."""
     return f"n-{abs(hash(request.node.nodeid)) % 10**12}"

@@ -1,4 +1,4 @@
-"""Each call with its statuses, as Substrate's newest generation has them (facts 10.3)."""
+"""Test the local backend's RPCs and error statuses, both in-process and over gRPC."""
 
 from __future__ import annotations
 
@@ -6,12 +6,14 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+import grpc
 import pytest
 import yaml
 
 from kagent_apply.local.driver import open_echo
 from kagent_render.target.ateapi_validation import read_template
-from kagent_render.target.messages import ateapi_pb2
+from kagent_render.target.messages import ateapi_pb2, call_path
+from tests.apply.control_server import serve_control
 from tests.apply.local.calls import IMAGE, TEAM, Client, code_of, ref, template
 from tests.support import REPOSITORY
 
@@ -24,52 +26,35 @@ _SERVED = {
 _METHODS = ateapi_pb2.DESCRIPTOR.services_by_name["Control"].methods
 
 
-def _rule(host: str) -> ateapi_pb2.EgressRule:
-    return ateapi_pb2.EgressRule(https=ateapi_pb2.HTTPSRule(hostnames=[host]))
-
-
-def _policy(**metadata: Any) -> ateapi_pb2.EgressPolicy:
-    return ateapi_pb2.EgressPolicy(
-        metadata=ateapi_pb2.ResourceMetadata(**metadata), rules=[_rule("api.example.com")]
-    )
-
-
-@pytest.mark.parametrize("method", [method.name for method in _METHODS if method.name not in _SERVED])
-def test_what_kagent_does_not_use_is_unimplemented_by_name(echo: Client, method: str) -> None:
-    request = getattr(ateapi_pb2, f"{method}Request")()
-    assert code_of(lambda: echo.call(method, request)) == "UNIMPLEMENTED"
-
-
-def test_a_method_that_is_none_is_unimplemented(echo: Client) -> None:
-    get = ateapi_pb2.GetActorRequest()
-    assert code_of(lambda: echo.control.call("__init__", get, ateapi_pb2.Actor, 1)) == "UNIMPLEMENTED"
-
-
-_REFUSED: list[tuple[str, Callable[[Client], object], str]] = [
+_INVALID_CALLS: list[tuple[str, Callable[[Client], object], str]] = [
     ("an atespace twice", lambda c: c.atespace(TEAM), "ALREADY_EXISTS"),
     ("an atespace without a name", lambda c: c.atespace(""), "INVALID_ARGUMENT"),
     ("an atespace with a dot", lambda c: c.atespace("a.b"), "INVALID_ARGUMENT"),
     ("an atespace with a slash", lambda c: c.atespace("../a"), "INVALID_ARGUMENT"),
-    ("an atespace of 64", lambda c: c.atespace("a" * 64), "INVALID_ARGUMENT"),
+    ("an atespace name of 64 characters", lambda c: c.atespace("a" * 64), "INVALID_ARGUMENT"),
     ("a template twice", lambda c: c.template(template()), "ALREADY_EXISTS"),
-    ("a template nowhere", lambda c: c.template(template(atespace="other")), "FAILED_PRECONDITION"),
+    (
+        "a template in a missing atespace",
+        lambda c: c.template(template(atespace="other")),
+        "FAILED_PRECONDITION",
+    ),
     ("a template with a dot", lambda c: c.template(template("a.b")), "INVALID_ARGUMENT"),
     ("a template with a slash", lambda c: c.template(template("a/b")), "INVALID_ARGUMENT"),
     ("a null in a variable", lambda c: c.template(template("n", A="a\0b")), "INVALID_ARGUMENT"),
     ("a huge variable", lambda c: c.template(template("n", A="a" * 131_072)), "INVALID_ARGUMENT"),
     ("an actor twice", lambda c: c.create("there"), "ALREADY_EXISTS"),
-    ("an actor of nothing", lambda c: c.create("new", "other"), "FAILED_PRECONDITION"),
-    ("an actor nowhere", lambda c: c.create("new", atespace="other"), "FAILED_PRECONDITION"),
+    ("an actor with a missing template", lambda c: c.create("new", "other"), "FAILED_PRECONDITION"),
+    ("an actor in a missing atespace", lambda c: c.create("new", atespace="other"), "FAILED_PRECONDITION"),
     ("an actor with a dot", lambda c: c.create("a.b"), "INVALID_ARGUMENT"),
     ("an actor with a slash", lambda c: c.create("../../a"), "INVALID_ARGUMENT"),
-    ("an actor of none", lambda c: c.create(""), "INVALID_ARGUMENT"),
-    ("reading no actor", lambda c: c.get("gone"), "NOT_FOUND"),
-    ("resuming no actor", lambda c: c.resume("gone"), "NOT_FOUND"),
-    ("suspending no actor", lambda c: c.suspend("gone"), "NOT_FOUND"),
-    ("pausing no actor", lambda c: c.pause("gone"), "NOT_FOUND"),
-    ("deleting no actor", lambda c: c.delete("gone"), "NOT_FOUND"),
-    ("deleting what runs", lambda c: c.delete("runs"), "FAILED_PRECONDITION"),
-    ("pausing what is suspended", lambda c: c.pause("there"), "FAILED_PRECONDITION"),
+    ("an actor without a name", lambda c: c.create(""), "INVALID_ARGUMENT"),
+    ("reading a missing actor", lambda c: c.get("gone"), "NOT_FOUND"),
+    ("resuming a missing actor", lambda c: c.resume("gone"), "NOT_FOUND"),
+    ("suspending a missing actor", lambda c: c.suspend("gone"), "NOT_FOUND"),
+    ("pausing a missing actor", lambda c: c.pause("gone"), "NOT_FOUND"),
+    ("deleting a missing actor", lambda c: c.delete("gone"), "NOT_FOUND"),
+    ("deleting a running actor", lambda c: c.delete("runs"), "FAILED_PRECONDITION"),
+    ("pausing a suspended actor", lambda c: c.pause("there"), "FAILED_PRECONDITION"),
     (
         "deleting another uid",
         lambda c: c.delete("there", options=ateapi_pb2.DeleteOptions(uid="other")),
@@ -80,18 +65,18 @@ _REFUSED: list[tuple[str, Callable[[Client], object], str]] = [
         lambda c: c.delete("there", options=ateapi_pb2.DeleteOptions(version=9)),
         "FAILED_PRECONDITION",
     ),
-    ("using what is suspended", lambda c: c.control.endpoint(TEAM, "there", 1), "FAILED_PRECONDITION"),
-    ("using nothing", lambda c: c.control.endpoint(TEAM, "gone", 1), "NOT_FOUND"),
-    ("a policy of nothing", lambda c: c.policy("Create", actor=ref("gone")), "NOT_FOUND"),
-    ("reading no policy", lambda c: c.policy("Get", actor=ref("there")), "NOT_FOUND"),
-    ("deleting no policy", lambda c: c.policy("Delete", actor=ref("there")), "NOT_FOUND"),
+    ("using a suspended actor", lambda c: c.control.endpoint(TEAM, "there", 1), "FAILED_PRECONDITION"),
+    ("using a missing actor", lambda c: c.control.endpoint(TEAM, "gone", 1), "NOT_FOUND"),
+    ("a policy for a missing actor", lambda c: c.policy("Create", actor=ref("gone")), "NOT_FOUND"),
+    ("reading a missing policy", lambda c: c.policy("Get", actor=ref("there")), "NOT_FOUND"),
+    ("deleting a missing policy", lambda c: c.policy("Delete", actor=ref("there")), "NOT_FOUND"),
     (
         "a policy of another name",
         lambda c: c.policy("Create", actor=ref("there"), egress_policy=_policy(name="other")),
         "INVALID_ARGUMENT",
     ),
     (
-        "a policy with a rule that is none",
+        "a policy with an invalid rule",
         lambda c: c.policy(
             "Create",
             actor=ref("there"),
@@ -100,7 +85,7 @@ _REFUSED: list[tuple[str, Callable[[Client], object], str]] = [
         "INVALID_ARGUMENT",
     ),
     (
-        "updating a policy unseen",
+        "updating a policy without a version",
         lambda c: c.policy("Update", actor=ref("runs"), egress_policy=_policy()),
         "INVALID_ARGUMENT",
     ),
@@ -123,22 +108,43 @@ _REFUSED: list[tuple[str, Callable[[Client], object], str]] = [
         "FAILED_PRECONDITION",
     ),
     (
-        "a page before the first",
+        "a negative page size",
         lambda c: c.call("ListActors", ateapi_pb2.ListActorsRequest(page_size=-1)),
         "INVALID_ARGUMENT",
     ),
     (
-        "a token that is none",
+        "an invalid token",
         lambda c: c.call("ListActors", ateapi_pb2.ListActorsRequest(page_token="é")),
         "INVALID_ARGUMENT",
     ),
 ]
 
 
+def _rule(host: str) -> ateapi_pb2.EgressRule:
+    return ateapi_pb2.EgressRule(https=ateapi_pb2.HTTPSRule(hostnames=[host]))
+
+
+def _policy(**metadata: Any) -> ateapi_pb2.EgressPolicy:
+    return ateapi_pb2.EgressPolicy(
+        metadata=ateapi_pb2.ResourceMetadata(**metadata), rules=[_rule("api.example.com")]
+    )
+
+
+@pytest.mark.parametrize("method", [method.name for method in _METHODS if method.name not in _SERVED])
+def test_unused_rpcs_are_unimplemented(echo: Client, method: str) -> None:
+    request = getattr(ateapi_pb2, f"{method}Request")()
+    assert code_of(lambda: echo.call(method, request)) == "UNIMPLEMENTED"
+
+
+def test_unknown_method_is_unimplemented(echo: Client) -> None:
+    get = ateapi_pb2.GetActorRequest()
+    assert code_of(lambda: echo.control.call("__init__", get, ateapi_pb2.Actor, 1)) == "UNIMPLEMENTED"
+
+
 @pytest.mark.parametrize(
-    ("call", "code"), [case[1:] for case in _REFUSED], ids=[case[0] for case in _REFUSED]
+    ("call", "code"), [case[1:] for case in _INVALID_CALLS], ids=[case[0] for case in _INVALID_CALLS]
 )
-def test_a_call_is_refused_with_the_status_of_its_reason(
+def test_invalid_call_returns_status_and_changes_nothing(
     echo: Client, call: Callable[[Client], object], code: str
 ) -> None:
     echo.begin()
@@ -151,40 +157,41 @@ def test_a_call_is_refused_with_the_status_of_its_reason(
     assert [echo.get(name) for name in ("there", "runs")] == before
 
 
-@pytest.mark.parametrize("asked", [{"source_tag": ref("tag")}, {"actor_template": ref("agent", "other")}])
-def test_an_actor_starts_from_a_template_of_its_own_atespace(echo: Client, asked: dict[str, Any]) -> None:
+@pytest.mark.parametrize("fields", [{"source_tag": ref("tag")}, {"actor_template": ref("agent", "other")}])
+def test_actor_requires_template_in_same_atespace(echo: Client, fields: dict[str, Any]) -> None:
     echo.begin()
     actor = ateapi_pb2.Actor(
         **{
             "metadata": ateapi_pb2.ResourceMetadata(atespace=TEAM, name="a"),
             "actor_template": ref("agent"),
-            **asked,
+            **fields,
         }
     )
     code = code_of(lambda: echo.call("CreateActor", ateapi_pb2.CreateActorRequest(actor=actor)))
     assert code in ("UNIMPLEMENTED", "INVALID_ARGUMENT")
 
 
-def test_the_server_writes_its_own_fields_whatever_was_sent(echo: Client) -> None:
+def test_overwrites_server_managed_fields(echo: Client) -> None:
     echo.atespace(TEAM)
     sent = template()
     sent.metadata.uid, sent.metadata.version = "mine", 7
     sent.status.golden_snapshot_status.error_message = "mine"
-    made = echo.template(sent)
-    assert len(made.metadata.uid) == 36
-    assert (made.metadata.version, made.metadata.create_time) == (1, made.metadata.update_time)
-    assert made.status.golden_snapshot_status.golden_tag == ref(made.metadata.uid, "ate-golden")
-    assert not made.status.golden_snapshot_status.error_message
-    assert made.containers[0].wakeup_probe.timeout_seconds == 30
+    created = echo.template(sent)
+    assert len(created.metadata.uid) == 36
+    assert (created.metadata.version, created.metadata.create_time) == (1, created.metadata.update_time)
+    assert created.status.golden_snapshot_status.golden_tag == ref(created.metadata.uid, "ate-golden")
+    assert not created.status.golden_snapshot_status.error_message
+    assert created.containers[0].wakeup_probe.timeout_seconds == 30
     assert (
-        echo.call("GetActorTemplate", ateapi_pb2.GetActorTemplateRequest(actor_template=ref("agent"))) == made
+        echo.call("GetActorTemplate", ateapi_pb2.GetActorTemplateRequest(actor_template=ref("agent")))
+        == created
     )
 
 
-def test_an_actor_keeps_its_uid_and_counts_its_changes(echo: Client) -> None:
+def test_actor_keeps_uid_and_increments_version(echo: Client) -> None:
     echo.begin()
-    made = echo.create("a")
-    assert made.status.state == ateapi_pb2.ACTOR_STATE_SUSPENDED
+    created = echo.create("a")
+    assert created.status.state == ateapi_pb2.ACTOR_STATE_SUSPENDED
     resumed = echo.resume("a")
     again = echo.resume("a")
     assert (resumed.resumed, again.resumed) == (True, False)
@@ -192,12 +199,12 @@ def test_an_actor_keeps_its_uid_and_counts_its_changes(echo: Client) -> None:
     suspended = echo.suspend("a")
     assert suspended.status.external_snapshot.content_scope == ateapi_pb2.SNAPSHOT_CONTENT_SCOPE_DATA
     assert echo.suspend("a") == suspended
-    uids = {actor.metadata.uid for actor in (made, resumed.actor, suspended)}
+    uids = {actor.metadata.uid for actor in (created, resumed.actor, suspended)}
     assert len(uids) == 1
-    assert [actor.metadata.version for actor in (made, resumed.actor, suspended)] == [1, 2, 3]
+    assert [actor.metadata.version for actor in (created, resumed.actor, suspended)] == [1, 2, 3]
 
 
-def test_an_actor_of_a_name_that_was_free_again_is_another(echo: Client) -> None:
+def test_recreated_actor_has_new_uid(echo: Client) -> None:
     echo.begin()
     first = echo.create("a")
     echo.delete("a", options=ateapi_pb2.DeleteOptions(uid=first.metadata.uid, version=1))
@@ -205,7 +212,7 @@ def test_an_actor_of_a_name_that_was_free_again_is_another(echo: Client) -> None
     assert echo.create("a").metadata.uid != first.metadata.uid
 
 
-def test_what_runs_is_deleted_with_any_state_and_its_policy(echo: Client) -> None:
+def test_forced_deletion_removes_running_actor_and_policy(echo: Client) -> None:
     echo.begin()
     echo.create("a")
     echo.resume("a")
@@ -215,28 +222,28 @@ def test_what_runs_is_deleted_with_any_state_and_its_policy(echo: Client) -> Non
     assert code_of(lambda: echo.policy("Get", actor=ref("a"))) == "NOT_FOUND"
 
 
-def test_a_policy_is_named_default_and_replaced_by_who_saw_it(echo: Client) -> None:
+def test_policy_update_requires_current_version(echo: Client) -> None:
     echo.begin()
     echo.create("a")
-    made = echo.policy("Create", actor=ref("a"), egress_policy=_policy())
-    assert (made.metadata.atespace, made.metadata.name) == (TEAM, "default")
-    wanted = ateapi_pb2.EgressPolicy(metadata=made.metadata, rules=[_rule("other.example.com")])
+    created = echo.policy("Create", actor=ref("a"), egress_policy=_policy())
+    assert (created.metadata.atespace, created.metadata.name) == (TEAM, "default")
+    wanted = ateapi_pb2.EgressPolicy(metadata=created.metadata, rules=[_rule("other.example.com")])
     updated = echo.policy("Update", actor=ref("a"), egress_policy=wanted)
-    assert (updated.metadata.uid, updated.metadata.version) == (made.metadata.uid, 2)
+    assert (updated.metadata.uid, updated.metadata.version) == (created.metadata.uid, 2)
     assert (
         code_of(lambda: echo.policy("Update", actor=ref("a"), egress_policy=wanted)) == "FAILED_PRECONDITION"
     )
     assert echo.policy("Get", actor=ref("a")).rules == [_rule("other.example.com")]
 
 
-def test_a_template_gives_its_actors_their_policy(echo: Client) -> None:
-    made = template()
-    made.default_egress_policy.rules.append(_rule("api.example.com"))
-    echo.begin(made).create("a")
+def test_actor_inherits_default_policy(echo: Client) -> None:
+    created = template()
+    created.default_egress_policy.rules.append(_rule("api.example.com"))
+    echo.begin(created).create("a")
     assert echo.policy("Get", actor=ref("a")).rules == [_rule("api.example.com")]
 
 
-def test_lists_are_in_order_and_in_pages(echo: Client) -> None:
+def test_lists_are_sorted_and_paginated(echo: Client) -> None:
     echo.begin()
     echo.atespace("aaa")
     echo.template(template(atespace="aaa"))
@@ -258,13 +265,13 @@ def test_lists_are_in_order_and_in_pages(echo: Client) -> None:
     assert len(templates.actor_templates) == 1
 
 
-def test_an_atespace_goes_with_its_templates(echo: Client) -> None:
+def test_deleting_atespace_deletes_templates(echo: Client) -> None:
     echo.begin()
     echo.call("DeleteAtespace", ateapi_pb2.DeleteAtespaceRequest(atespace=ref(TEAM, "")))
     echo.begin()
 
 
-def test_everything_is_there_again_when_the_control_is_opened_again(tmp_path: Path) -> None:
+def test_state_survives_reopening(tmp_path: Path) -> None:
     first = Client(open_echo(tmp_path)).begin()
     first.create("a")
     running = first.resume("a").actor
@@ -275,19 +282,19 @@ def test_everything_is_there_again_when_the_control_is_opened_again(tmp_path: Pa
     second.control.close()
 
 
-def test_one_directory_has_one_control(tmp_path: Path) -> None:
+def test_directory_is_locked(tmp_path: Path) -> None:
     control = open_echo(tmp_path)
     assert code_of(lambda: open_echo(tmp_path, lock_timeout=0)) == "UNAVAILABLE"
     control.close()
     open_echo(tmp_path, lock_timeout=0).close()
 
 
-def test_a_directory_that_cannot_be_is_told(tmp_path: Path) -> None:
+def test_reports_invalid_directory(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     assert code_of(lambda: open_echo(tmp_path / "file" / "control")) == "UNAVAILABLE"
 
 
-def test_the_directory_is_the_users_alone(tmp_path: Path) -> None:
+def test_directory_is_private(tmp_path: Path) -> None:
     (tmp_path / "control").mkdir(mode=0o755)
     open_echo(tmp_path / "control").close()
     assert (tmp_path / "control").stat().st_mode & 0o777 == 0o700
@@ -298,17 +305,17 @@ def _committed() -> list[Path]:
 
 
 @pytest.mark.parametrize("path", _committed(), ids=lambda path: path.stem)
-def test_what_the_renderer_wrote_is_taken_as_it_is(echo: Client, path: Path) -> None:
+def test_accepts_rendered_template(echo: Client, path: Path) -> None:
     sent = read_template(yaml.safe_load(path.read_text()))
     assert isinstance(sent, ateapi_pb2.ActorTemplate)
     echo.atespace(sent.metadata.atespace)
-    made = echo.template(sent)
-    assert made.containers == sent.containers
+    created = echo.template(sent)
+    assert created.containers == sent.containers
     echo.create("a", sent.metadata.name)
     assert echo.resume("a").actor.status.state == ateapi_pb2.ACTOR_STATE_RUNNING
 
 
-def test_several_threads_get_what_each_asked_for(echo: Client) -> None:
+def test_concurrent_creates_succeed_once_per_name(echo: Client) -> None:
     from concurrent.futures import ThreadPoolExecutor
 
     echo.begin()
@@ -322,15 +329,15 @@ def test_several_threads_get_what_each_asked_for(echo: Client) -> None:
         return f"made {echo.resume(name).actor.metadata.name == name}"
 
     with ThreadPoolExecutor(16) as pool:
-        told = list(pool.map(make, range(80)))
-    assert sorted(told) == ["ALREADY_EXISTS"] * 40 + ["made True"] * 40
+        reported = list(pool.map(make, range(80)))
+    assert sorted(reported) == ["ALREADY_EXISTS"] * 40 + ["made True"] * 40
 
 
-def test_echoes_run_any_image(echo: Client) -> None:
+def test_echo_accepts_any_image(echo: Client) -> None:
     assert echo.control.missing_commands({"containers": [{"image": IMAGE}]}) == ()
 
 
-def test_nothing_is_left_of_actors_that_are_gone(echo: Client, tmp_path: Path) -> None:
+def test_deleted_actors_leak_no_resources(echo: Client, tmp_path: Path) -> None:
     def churn(first: int, last: int) -> int:
         for number in range(first, last):
             name = f"a{number}"
@@ -348,3 +355,38 @@ def test_nothing_is_left_of_actors_that_are_gone(echo: Client, tmp_path: Path) -
     assert list((tmp_path / "control" / "actors").iterdir()) == []
     assert (tmp_path / "control" / "control.sqlite").stat().st_size == size
     assert not echo.control._lifecycle.locks._locks
+
+
+def test_listens_only_on_loopback(echo: Client) -> None:
+    assert code_of(lambda: serve_control(echo.control, "0.0.0.0:0")) == "INVALID_ARGUMENT"
+
+
+@pytest.mark.server
+def test_serves_calls_and_errors_over_grpc(tmp_path: Path) -> None:
+    client = Client(open_echo(tmp_path)).begin()
+    created = client.create("a")
+    server, port = serve_control(client.control, "127.0.0.1:0")
+    assert code_of(lambda: serve_control(client.control, f"127.0.0.1:{port}")) == "UNAVAILABLE"
+    with grpc.insecure_channel(f"127.0.0.1:{port}") as channel:
+        get = channel.unary_unary(
+            call_path("GetActor"),
+            request_serializer=ateapi_pb2.GetActorRequest.SerializeToString,
+            response_deserializer=ateapi_pb2.Actor.FromString,
+        )
+        assert get(ateapi_pb2.GetActorRequest(actor=ref("a")), timeout=10) == created
+        with pytest.raises(grpc.RpcError) as missing:
+            get(ateapi_pb2.GetActorRequest(actor=ref("gone")), timeout=10)
+        assert missing.value.code() == grpc.StatusCode.NOT_FOUND
+        assert missing.value.details() == f"actor `{TEAM}/gone` not found"
+        resume = channel.unary_unary(
+            call_path("ResumeActor"),
+            request_serializer=ateapi_pb2.ResumeActorRequest.SerializeToString,
+            response_deserializer=ateapi_pb2.ResumeActorResponse.FromString,
+        )
+        assert resume(ateapi_pb2.ResumeActorRequest(actor=ref("a"))).resumed  # This call has no deadline.
+        for method in ateapi_pb2.DESCRIPTOR.services_by_name["Control"].methods:
+            with pytest.raises(grpc.RpcError) as raised:
+                channel.unary_unary(call_path(method.name))(b"\xff", timeout=10)
+            assert raised.value.code() == grpc.StatusCode.INTERNAL  # The request cannot be decoded.
+    server.stop(None).wait()
+    client.control.close()

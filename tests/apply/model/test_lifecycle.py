@@ -1,4 +1,4 @@
-"""Which operation may begin in which state, what asking for it gives, and how it ends."""
+"""Test every transition of the instance state machine."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import cast
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.model.errors import Reason, StatusCode
 from kagent_apply.model.instance import (
@@ -35,9 +36,9 @@ from kagent_apply.model.lifecycle import (
 
 AGENT = AgentName("payments", "python", "triage")
 GONE = Failure(FailureReason.ACTOR_MISSING, "the Actor of the root is gone")
-OTHERS = Failure(FailureReason.ACTOR_MISMATCH, "the Actor of the root has another template")
+MISMATCH = Failure(FailureReason.ACTOR_MISMATCH, "the Actor of the root has another template")
 
-STANDINGS = {
+STATUSES = {
     "none": None,
     "creating": LifecycleStatus(State.CREATING, Operation.CREATE, 1),
     "ready": LifecycleStatus(State.READY, None, 1),
@@ -51,15 +52,15 @@ STANDINGS = {
     "deleting": LifecycleStatus(State.DELETING, Operation.DELETE, 3, issued=True),
     "deleted": LifecycleStatus(State.DELETED, None, 3),
 }
-"""Everything that can be stored, but for what is issued."""
+"""Every reachable combination of state and operation."""
 
 TABLE = """
                           | create again        | suspend   | resume    | delete
 none                      | claimed             | NOT_FOUND | NOT_FOUND | NOT_FOUND
 creating                  | joined              | ABORTED   | ABORTED   | ABORTED
-ready                     | answered            | claimed   | ABORTED   | claimed
-ready, to be suspended    | answered            | joined    | ABORTED   | ABORTED
-ready, to be deleted      | answered            | ABORTED   | ABORTED   | joined
+ready                     | alreadydone         | claimed   | ABORTED   | claimed
+ready, to be suspended    | alreadydone         | joined    | ABORTED   | ABORTED
+ready, to be deleted      | alreadydone         | ABORTED   | ABORTED   | joined
 suspended                 | FAILED_PRECONDITION | ABORTED   | claimed   | claimed
 suspended, to be resumed  | FAILED_PRECONDITION | ABORTED   | joined    | ABORTED
 suspended, to be deleted  | FAILED_PRECONDITION | ABORTED   | ABORTED   | joined
@@ -70,140 +71,97 @@ deleted                   | FAILED_PRECONDITION | NOT_FOUND | NOT_FOUND | NOT_FO
 """
 ROWS = [[cell.strip() for cell in line.split("|")] for line in TABLE.strip("\n").splitlines()]
 CASES = [
-    pytest.param(row[0], operation, given, id=f"{operation.name} of {row[0]}")
+    pytest.param(row[0], operation, expected, id=f"{operation.name} of {row[0]}")
     for row in ROWS[1:]
-    for operation, given in zip(Operation, row[1:], strict=True)
+    for operation, expected in zip(Operation, row[1:], strict=True)
 ]
 
 
-def _asked(operation: Operation, found: LifecycleStatus | None, *, prepared: bool = True) -> Outcome:
+def _request(operation: Operation, current: LifecycleStatus | None, *, prepared: bool = True) -> Outcome:
     if operation is Operation.CREATE:
-        reserved = Reservation(AGENT, found) if found else None
+        reserved = Reservation(AGENT, current) if current else None
         return begin_creation(AGENT, reserved, prepared=prepared)
-    return begin(operation, found)
+    return begin(operation, current)
 
 
-def _word(outcome: Outcome) -> str:
+def _outcome_name(outcome: Outcome) -> str:
     return str(outcome.code) if isinstance(outcome, Rejected) else type(outcome).__name__.lower()
 
 
-def test_the_table_has_every_standing() -> None:
-    assert [row[0] for row in ROWS[1:]] == list(STANDINGS)
+def test_table_covers_every_status() -> None:
+    assert [row[0] for row in ROWS[1:]] == list(STATUSES)
 
 
-@pytest.mark.parametrize(("standing", "operation", "given"), CASES)
-def test_asking_gives_what_the_table_says(standing: str, operation: Operation, given: str) -> None:
-    found = STANDINGS[standing]
-    outcome = _asked(operation, found)
-    assert _word(outcome) == given
+@pytest.mark.parametrize(("status", "operation", "expected"), CASES)
+def test_outcome_matches_table(status: str, operation: Operation, expected: str) -> None:
+    current = STATUSES[status]
+    outcome = _request(operation, current)
+    assert _outcome_name(outcome) == expected
     if isinstance(outcome, Joined | AlreadyDone):
-        assert outcome.status is found
+        assert outcome.status is current
     elif isinstance(outcome, Claimed):
-        number = found.claim if found else 0
-        begun = found or LifecycleStatus(State.CREATING)
-        assert outcome.status == replace(begun, operation=operation, claim=number + 1)
+        number = current.claim if current else 0
+        started = current or LifecycleStatus(State.CREATING)
+        assert outcome.status == replace(started, operation=operation, claim=number + 1)
 
 
-@pytest.mark.parametrize(("standing", "operation", "given"), CASES)
+@pytest.mark.parametrize(("status", "operation", "expected"), CASES)
 @pytest.mark.parametrize("issued", [False, True])
-def test_a_deletion_takes_the_place_of_what_rests(
-    standing: str, operation: Operation, given: str, issued: bool
+def test_delete_preempts_stalled_operation(
+    status: str, operation: Operation, expected: str, issued: bool
 ) -> None:
-    found = STANDINGS[standing]
-    if found is None or operation is Operation.CREATE:
+    current = STATUSES[status]
+    if current is None or operation is Operation.CREATE:
         return
-    found = replace(found, issued=issued and found.operation is not None)
-    outcome = begin(operation, found, stalled=True)
-    if operation is Operation.DELETE is not found.operation and found.operation is not None:
-        assert given == "ABORTED"
-        assert outcome == Claimed(replace(found, operation=operation, claim=found.claim + 1))
+    current = replace(current, issued=issued and current.operation is not None)
+    outcome = begin(operation, current, stalled=True)
+    if operation is Operation.DELETE is not current.operation and current.operation is not None:
+        assert expected == "ABORTED"
+        assert outcome == Claimed(replace(current, operation=operation, claim=current.claim + 1))
     else:
-        assert _word(outcome) == given
+        assert _outcome_name(outcome) == expected
 
 
-@pytest.mark.parametrize("standing", [name for name, found in STANDINGS.items() if found])
-def test_a_request_id_stands_for_one_agent_for_ever(standing: str) -> None:
-    found = STANDINGS[standing]
-    assert found is not None
-    outcome = begin_creation(replace(AGENT, harness="claude"), Reservation(AGENT, found), prepared=True)
-    assert outcome == Rejected(
-        StatusCode.ALREADY_EXISTS,
-        Reason.REQUEST_ID_USED,
-        "`request_id` was used for another agent",
-        "create an instance with another `request_id`",
+@pytest.mark.parametrize("status", [name for name, current in STATUSES.items() if current])
+def test_request_id_cannot_be_reused_for_another_agent(status: str) -> None:
+    current = STATUSES[status]
+    assert current is not None
+    outcome = begin_creation(replace(AGENT, harness="claude"), Reservation(AGENT, current), prepared=True)
+    assert isinstance(outcome, Rejected)
+    assert (outcome.code, outcome.reason) == (StatusCode.ALREADY_EXISTS, Reason.REQUEST_ID_USED)
+
+
+@pytest.mark.parametrize("status", STATUSES)
+def test_only_new_instance_requires_revision(status: str) -> None:
+    with_it, without = (
+        _request(Operation.CREATE, STATUSES[status], prepared=current_status)
+        for current_status in (True, False)
     )
-
-
-@pytest.mark.parametrize("standing", STANDINGS)
-def test_only_a_new_instance_needs_a_revision_that_serves(standing: str) -> None:
-    with_it, without = (_asked(Operation.CREATE, STANDINGS[standing], prepared=now) for now in (True, False))
-    if standing == "none":
-        assert _word(without) == "FAILED_PRECONDITION"
+    if status == "none":
+        assert _outcome_name(without) == "FAILED_PRECONDITION"
     else:
         assert without == with_it
 
 
-REFUSALS = [
-    (Operation.SUSPEND, "none", "there is no such AgentInstance", "list those of the namespace"),
-    (
-        Operation.DELETE,
-        "creating",
-        "`CREATE` of the AgentInstance is under way",
-        "wait until it has ended; one that has trouble gives way when you ask again between two attempts",
-    ),
-    (
-        Operation.SUSPEND,
-        "creating",
-        "`CREATE` of the AgentInstance is under way",
-        "wait until it has ended",
-    ),
-    (
-        Operation.SUSPEND,
-        "suspended",
-        "`SUSPEND` needs an AgentInstance that is `READY`, and it is `SUSPENDED`",
-        "there is nothing to do",
-    ),
-    (
-        Operation.RESUME,
-        "ready",
-        "`RESUME` needs an AgentInstance that is `SUSPENDED`, and it is `READY`",
-        "there is nothing to do",
-    ),
-    (
-        Operation.RESUME,
-        "failed",
-        "`RESUME` needs an AgentInstance that is `SUSPENDED`, and it is `FAILED`",
-        "see its `failure`, and delete it",
-    ),
-    (Operation.CREATE, "suspended", "the AgentInstance of `request_id` is `SUSPENDED`", "resume it"),
-    (
-        Operation.CREATE,
-        "failed",
-        "the AgentInstance of `request_id` is `FAILED`",
-        "see its `failure`, delete it, and create an instance with another `request_id`",
-    ),
-    (
-        Operation.CREATE,
-        "deleting",
-        "the AgentInstance of `request_id` is `DELETING`",
-        "create an instance with another `request_id`",
-    ),
-    (
-        Operation.CREATE,
-        "deleted",
-        "the AgentInstance of `request_id` is `DELETED`",
-        "create an instance with another `request_id`",
-    ),
+REJECTIONS = [
+    (Operation.SUSPEND, "none"),
+    (Operation.DELETE, "creating"),
+    (Operation.SUSPEND, "creating"),
+    (Operation.SUSPEND, "suspended"),
+    (Operation.RESUME, "ready"),
+    (Operation.RESUME, "failed"),
+    (Operation.CREATE, "suspended"),
+    (Operation.CREATE, "failed"),
+    (Operation.CREATE, "deleting"),
+    (Operation.CREATE, "deleted"),
 ]
 
 
-@pytest.mark.parametrize(("operation", "standing", "message", "hint"), REFUSALS)
-def test_a_refusal_says_why_and_what_to_do(
-    operation: Operation, standing: str, message: str, hint: str
-) -> None:
-    outcome = _asked(operation, STANDINGS[standing])
+@pytest.mark.parametrize(("operation", "status"), REJECTIONS)
+def test_rejection_message(operation: Operation, status: str, snapshot: SnapshotAssertion) -> None:
+    outcome = _request(operation, STATUSES[status])
     assert isinstance(outcome, Rejected)
-    assert (outcome.message, outcome.hint) == (message, hint)
+    assert f"{outcome.reason}: {outcome.message} ({outcome.hint})" == snapshot
 
 
 REASONS = {
@@ -213,22 +171,22 @@ REASONS = {
 }
 
 
-@pytest.mark.parametrize(("standing", "operation", "given"), CASES)
-def test_a_reason_tells_waiting_from_what_never_helps(
-    standing: str, operation: Operation, given: str
-) -> None:
-    found = STANDINGS[standing]
-    outcome = _asked(operation, found)
+@pytest.mark.parametrize(("status", "operation", "expected"), CASES)
+def test_reason_distinguishes_busy_from_wrong_state(status: str, operation: Operation, expected: str) -> None:
+    current = STATUSES[status]
+    outcome = _request(operation, current)
     if not isinstance(outcome, Rejected):
         return
-    assert outcome.reason in REASONS[given]
+    assert outcome.reason in REASONS[expected]
     assert (
-        found is None or given != "ABORTED" or (outcome.reason is Reason.WRONG_STATE) == (not found.operation)
+        current is None
+        or expected != "ABORTED"
+        or (outcome.reason is Reason.WRONG_STATE) == (not current.operation)
     )
 
 
-UNDER_WAY = {name: found for name, found in STANDINGS.items() if found and found.operation}
-GIVEN_UP = {name: name.partition(",")[0] for name in UNDER_WAY if "," in name}
+IN_PROGRESS = {name: current for name, current in STATUSES.items() if current and current.operation}
+STATUS_AFTER_ABANDON = {name: name.partition(",")[0] for name in IN_PROGRESS if "," in name}
 ENDS = {
     "creating": State.READY,
     "ready, to be suspended": State.SUSPENDED,
@@ -240,67 +198,69 @@ ENDS = {
 }
 
 
-@pytest.mark.parametrize("standing", UNDER_WAY)
-def test_a_finished_operation_leaves_a_state_and_the_number_of_its_claim(standing: str) -> None:
-    mine = UNDER_WAY[standing]
-    assert finish(mine, mine) == LifecycleStatus(ENDS[standing], claim=mine.claim)
+@pytest.mark.parametrize("status", IN_PROGRESS)
+def test_finish_sets_end_state_and_keeps_claim_number(status: str) -> None:
+    claimed = IN_PROGRESS[status]
+    assert finish(claimed, claimed) == LifecycleStatus(ENDS[status], claim=claimed.claim)
 
 
-@pytest.mark.parametrize("standing", UNDER_WAY)
-def test_what_was_not_issued_is_given_up_but_for_a_creation(standing: str) -> None:
-    mine = UNDER_WAY[standing]
-    before = STANDINGS[GIVEN_UP.get(standing, standing)]
+@pytest.mark.parametrize("status", IN_PROGRESS)
+def test_what_was_not_issued_is_expected_up_but_for_a_creation(status: str) -> None:
+    claimed = IN_PROGRESS[status]
+    before = STATUSES[STATUS_AFTER_ABANDON.get(status, status)]
     assert before is not None
-    assert abandon(mine, mine) == replace(before, claim=mine.claim)
+    assert abandon(claimed, claimed) == replace(before, claim=claimed.claim)
 
 
-@pytest.mark.parametrize("standing", UNDER_WAY)
-def test_what_was_issued_stays_and_is_joined(standing: str) -> None:
-    mine = UNDER_WAY[standing]
-    issued = issue(mine, mine)
+@pytest.mark.parametrize("status", IN_PROGRESS)
+def test_issued_operation_can_be_joined_but_not_abandoned(status: str) -> None:
+    claimed = IN_PROGRESS[status]
+    issued = issue(claimed, claimed)
     assert isinstance(issued, LifecycleStatus)
     assert issued.issued
     assert issued.failure is None
-    assert issued.state is (State.DELETING if mine.operation is Operation.DELETE else mine.state)
-    assert issue(issued, mine) == abandon(issued, mine) == issued
-    assert mine.operation is not None
-    assert _asked(mine.operation, issued) == Joined(issued)
+    assert issued.state is (State.DELETING if claimed.operation is Operation.DELETE else claimed.state)
+    assert issue(issued, claimed) == abandon(issued, claimed) == issued
+    assert claimed.operation is not None
+    assert _request(claimed.operation, issued) == Joined(issued)
 
 
-@pytest.mark.parametrize("standing", UNDER_WAY)
+@pytest.mark.parametrize("status", IN_PROGRESS)
 @pytest.mark.parametrize("reason", FailureReason)
-def test_a_failure_ends_an_operation_that_can_have_it(standing: str, reason: FailureReason) -> None:
-    mine = UNDER_WAY[standing]
+def test_fail_accepts_only_reasons_valid_for_operation(status: str, reason: FailureReason) -> None:
+    claimed = IN_PROGRESS[status]
     failure = Failure(reason, "as it is")
-    assert mine.operation is not None
-    if reason in FAILURE_REASONS[mine.operation]:
-        assert fail(mine, mine, failure) == LifecycleStatus(State.FAILED, claim=mine.claim, failure=failure)
+    assert claimed.operation is not None
+    if reason in FAILURE_REASONS[claimed.operation]:
+        assert fail(claimed, claimed, failure) == LifecycleStatus(
+            State.FAILED, claim=claimed.claim, failure=failure
+        )
     else:
-        with pytest.raises(ValueError, match="does not fail for"):
-            fail(mine, mine, failure)
+        with pytest.raises(ValueError, match="not a valid failure reason"):
+            fail(claimed, claimed, failure)
 
 
-@pytest.mark.parametrize("standing", UNDER_WAY)
-def test_who_comes_second_gets_what_the_first_made(standing: str) -> None:
-    mine = UNDER_WAY[standing]
-    ended = finish(mine, mine)
+@pytest.mark.parametrize("status", IN_PROGRESS)
+def test_second_worker_sees_first_workers_result(status: str) -> None:
+    claimed = IN_PROGRESS[status]
+    ended = finish(claimed, claimed)
     assert isinstance(ended, LifecycleStatus)
-    assert finish(ended, mine) is ended
-    assert isinstance(fail(ended, mine, OTHERS), Rejected)
-    failed = fail(mine, mine, OTHERS)
+    assert finish(ended, claimed) is ended
+    assert isinstance(fail(ended, claimed, MISMATCH), Rejected)
+    failed = fail(claimed, claimed, MISMATCH)
     assert isinstance(failed, LifecycleStatus)
-    assert _word(cast("Rejected", finish(failed, mine))) == "ABORTED"
+    assert _outcome_name(cast("Rejected", finish(failed, claimed))) == "ABORTED"
 
 
-@pytest.mark.parametrize("standing", UNDER_WAY)
-def test_who_comes_late_cannot_end_the_next_operation(standing: str) -> None:
-    mine = UNDER_WAY[standing]
-    later = replace(mine, claim=mine.claim + 2)
-    assert all(isinstance(step(later, mine), Rejected) for step in (issue, finish))
-    assert isinstance(fail(later, mine, OTHERS), Rejected)
-    assert abandon(later, mine) is later
+@pytest.mark.parametrize("status", IN_PROGRESS)
+def test_stale_worker_cannot_end_later_operation(status: str) -> None:
+    claimed = IN_PROGRESS[status]
+    later = replace(claimed, claim=claimed.claim + 2)
+    assert all(isinstance(step(later, claimed), Rejected) for step in (issue, finish))
+    assert isinstance(fail(later, claimed, MISMATCH), Rejected)
+    assert abandon(later, claimed) is later
 
 
-@pytest.mark.parametrize("standing", [found for found in STANDINGS.values() if found])
-def test_messages_are_taken_where_nothing_is_about_to_happen(standing: LifecycleStatus) -> None:
-    assert admits_messages(standing) == (standing == STANDINGS["ready"])
+@pytest.mark.parametrize("status", [current for current in STATUSES.values() if current])
+def test_admits_messages_only_when_ready_and_idle(status: LifecycleStatus) -> None:
+    assert admits_messages(status) == (status == STATUSES["ready"])

@@ -1,4 +1,4 @@
-"""Two requests at once, in one process and in two, interrupted at every step: each is answered rightly."""
+"""Interleave two requests step by step, on one replica and on two."""
 
 from __future__ import annotations
 
@@ -10,10 +10,9 @@ import pytest
 from kagent_apply.model.errors import StatusCode
 from kagent_apply.model.instance import Instance, Operation, State
 from kagent_apply.operations.errors import OperationError
-from tests.apply.operations.killing import Kill, Killed, arm, bury
-from tests.apply.operations.memory_store import nothing
-from tests.apply.operations.scene import ENDS, Scene
-from tests.apply.operations.turns import Turns
+from tests.apply.operations.clocks import Scheduler
+from tests.apply.operations.memory_store import no_hook
+from tests.apply.operations.scenario import ENDS, Kill, Killed, Scenario, arm, disarm
 
 CREATE, SUSPEND, RESUME, DELETE = Operation
 PAIRS = [
@@ -26,87 +25,87 @@ PAIRS = [
     (DELETE, DELETE),
     (DELETE, CREATE),
 ]
-REFUSALS = {StatusCode.ABORTED, StatusCode.NOT_FOUND, StatusCode.FAILED_PRECONDITION}
+REJECTION_CODES = {StatusCode.ABORTED, StatusCode.NOT_FOUND, StatusCode.FAILED_PRECONDITION}
 
 
-def _asking(scene: Scene, turns: Turns, pair: tuple[Operation, Operation], apart: bool) -> list[object]:
-    clock = turns.clock()
-    first = scene.process(clock=clock)
-    second = scene.process(clock=clock) if apart else first
-    return [lambda: scene.ask(first, pair[0]), lambda: scene.ask(second, pair[1])]
+def _requests(
+    scenario: Scenario, scheduler: Scheduler, pair: tuple[Operation, Operation], apart: bool
+) -> list[object]:
+    clock = scheduler.clock()
+    first = scenario.process(clock=clock)
+    second = scenario.process(clock=clock) if apart else first
+    return [lambda: scenario.request(first, pair[0]), lambda: scenario.request(second, pair[1])]
 
 
 def _race(pair: tuple[Operation, Operation], apart: bool, changes: list[tuple[int, int]]) -> State:
-    scene = Scene(2)
-    scene.until(pair[0])
-    begun = scene.seconds.now
-    turns = Turns(scene.seconds)
-    acts = _asking(scene, turns, pair, apart)
-    scene.store.meet = scene.compute.meet = turns.point
-    given = turns.run(acts, changes)  # type: ignore[arg-type]
-    scene.store.meet = scene.compute.meet = nothing
-    _are_right(scene, pair, given)
-    assert scene.seconds.now - begun < scene.limits.lease_seconds, (
+    scenario = Scenario(2)
+    scenario.advance_to(pair[0])
+    started = scenario.seconds.now
+    scheduler = Scheduler(scenario.seconds)
+    acts = _requests(scenario, scheduler, pair, apart)
+    scenario.store.hook = scenario.driver.hook = scheduler.point
+    result = scheduler.run(acts, changes)  # type: ignore[arg-type]
+    scenario.store.hook = scenario.driver.hook = no_hook
+    _check_results(scenario, pair, result)
+    assert scenario.seconds.now - started < scenario.limits.lease_seconds, (
         "one waited for a lease, rather than for the other"
     )
-    scene.is_whole()
-    return scene.instance().status.state
+    scenario.assert_consistent()
+    return scenario.instance().status.state
 
 
-def _are_right(scene: Scene, pair: tuple[Operation, Operation], given: list[object]) -> None:
+def _check_results(scenario: Scenario, pair: tuple[Operation, Operation], result: list[object]) -> None:
     done = set()
-    for operation, answer in zip(pair, given, strict=True):
+    for operation, answer in zip(pair, result, strict=True):
         if isinstance(answer, Instance):
             assert answer.status.state is ENDS[operation]
-            assert answer.id == scene.instance().id
+            assert answer.id == scenario.instance().id
             done.add(operation)
         else:
             assert isinstance(answer, OperationError), answer
-            assert answer.status in REFUSALS
+            assert answer.status in REJECTION_CODES
     assert done, "neither was done"
-    end = scene.instance().status.state
+    end = scenario.instance().status.state
     assert end in {ENDS[operation] for operation in done}
     assert (DELETE in done) <= (end is State.DELETED)
 
 
 @pytest.mark.parametrize("apart", [False, True], ids=["one process", "two processes"])
 @pytest.mark.parametrize("pair", PAIRS, ids=lambda pair: f"{pair[0].name} and {pair[1].name}")
-def test_two_requests_at_once(pair: tuple[Operation, Operation], apart: bool) -> None:
-    """The first is interrupted after some steps, the second after some, then each goes on until it waits."""
+def test_concurrent_requests(pair: tuple[Operation, Operation], apart: bool) -> None:
+    """Pause each request after a varying number of steps, then let both finish."""
     for first, second in product(range(0, 26, 3), (1, 4, 9, 1000)):
         _race(pair, apart, [(0, first), (1, second), (0, 3)])
 
 
-def test_two_creations_give_both_callers_the_same_instance() -> None:
+def test_concurrent_creates_return_same_instance() -> None:
     for first in range(12):
         assert _race((CREATE, CREATE), apart=True, changes=[(0, first), (1, 1000)]) is State.READY
 
 
 @pytest.mark.parametrize("apart", [False, True], ids=["one process", "two processes"])
 @pytest.mark.parametrize("operation", Operation)
-def test_a_recovery_comes_between_whenever_it_likes(operation: Operation, apart: bool) -> None:
-    """It takes up what lapsed: never what is carried on here, and once only by two at the same time."""
+def test_only_one_concurrent_recovery_takes_over(operation: Operation, apart: bool) -> None:
     for first, second in product(range(0, 20, 3), range(1, 16, 3)):
-        scene = _lapsed(operation)
-        turns = Turns(scene.seconds)
-        one = scene.process(clock=turns.clock())
-        two = scene.process(clock=turns.clock()) if apart else one
+        scenario = _expired_operation(operation)
+        scheduler = Scheduler(scenario.seconds)
+        one = scenario.process(clock=scheduler.clock())
+        two = scenario.process(clock=scheduler.clock()) if apart else one
         acts: list[Callable[[], object]] = [lambda p=one: p.recover(), lambda p=two: p.recover()]  # type: ignore[misc]
-        scene.store.meet = scene.compute.meet = turns.point
-        taken = turns.run(acts, [(0, first), (1, second)])
-        scene.store.meet = scene.compute.meet = nothing
+        scenario.store.hook = scenario.driver.hook = scheduler.point
+        taken = scheduler.run(acts, [(0, first), (1, second)])
+        scenario.store.hook = scenario.driver.hook = no_hook
         assert sorted(taken) == [0, 1]  # type: ignore[type-var]
-        assert scene.instance().status.state is ENDS[operation]
-        scene.is_whole()
+        assert scenario.instance().status.state is ENDS[operation]
+        scenario.assert_consistent()
 
 
-def _lapsed(operation: Operation) -> Scene:
-    """An operation whose process is gone since a long time."""
-    scene = Scene(2)
-    scene.until(operation)
-    arm(scene, Kill(6))
+def _expired_operation(operation: Operation) -> Scenario:
+    scenario = Scenario(2)
+    scenario.advance_to(operation)
+    arm(scenario, Kill(6))
     with pytest.raises(Killed):
-        scene.ask(scene.process(), operation)
-    bury(scene)
-    scene.seconds.now += 100
-    return scene
+        scenario.request(scenario.process(), operation)
+    disarm(scenario)
+    scenario.seconds.now += 100
+    return scenario

@@ -1,4 +1,4 @@
-"""Files of a hostile committer: every digest fits, and kagent-render never wrote them."""
+"""Forge locks and manifests that have valid digests, as a hostile committer could."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from kagent_render.lock.model import Lock
 from kagent_render.target import ate_v1alpha1
 from kagent_render.target.ateapi_v0_4 import _heading, _resource
 from kagent_render.target.base import identity_hash
-from tests.apply.revisions.world import HARNESS, NAMESPACE, Edit, directory, lock_of, read
+from tests.apply.revisions.harness import HARNESS, NAMESPACE, Edit, directory, lock_of, read
 
 
 def sealed(name: str, change: Callable[[Lock], Lock]) -> Edit:
-    """Another lock with the digest that it has to have."""
+    """Return an edit that changes a lock and recomputes its digest."""
 
     def edit(files: dict[str, Any]) -> None:
         files[lock_of(name)] = dump_lock(seal_lock(change(read(name, files)))).encode()
@@ -28,7 +28,7 @@ def sealed(name: str, change: Callable[[Lock], Lock]) -> Edit:
 
 
 def forged(name: str, change: Callable[[dict[str, Any]], None]) -> Edit:
-    """Another spec of the root's manifest, with the file name and the lock that belong to it."""
+    """Return an edit that changes the root manifest's spec and updates its name and lock to match."""
 
     def edit(files: dict[str, Any]) -> None:
         lock = read(name, files)
@@ -37,13 +37,16 @@ def forged(name: str, change: Callable[[dict[str, Any]], None]) -> Edit:
         spec = value["spec"] if "spec" in value else {k: v for k, v in value.items() if k != "metadata"}
         change(spec)
         template = f"incident-{name}"
-        made = f"{root.actor_template[:-12]}{identity_hash(NAMESPACE, HARNESS, template, '', canonical_json(spec))}"
+        suffix = identity_hash(NAMESPACE, HARNESS, template, "", canonical_json(spec))
+        created = root.actor_template[:-12] + suffix
         if "spec" in value:
-            value = ate_v1alpha1._build_object(made, (NAMESPACE, HARNESS, template, ""), spec, protect=True)
+            value = ate_v1alpha1._build_object(
+                created, (NAMESPACE, HARNESS, template, ""), spec, protect=True
+            )
             text = dump_yaml(value)
         else:
-            text = _heading("") + dump_yaml(_resource(made, NAMESPACE, spec))
-        boundary = dataclasses.replace(root, actor_template=made, spec_digest=json_digest(spec))
+            text = _heading("") + dump_yaml(_resource(created, NAMESPACE, spec))
+        boundary = dataclasses.replace(root, actor_template=created, spec_digest=json_digest(spec))
         files[f"{directory(name)}/{boundary.manifest}"] = text.encode()
         lock = dataclasses.replace(lock, boundaries=(boundary, *lock.boundaries[1:]))
         files[lock_of(name)] = dump_lock(seal_lock(lock)).encode()

@@ -1,4 +1,4 @@
-"""A repository in memory with objects as Git has them: many commits in no time."""
+"""A fast in-memory repository that stores real Git objects."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ _MODES = {"file": b"100644", "program": b"100755", "link": b"120000", "submodule
 
 @dataclass
 class MemoryRepository:
-    """Commits to one branch; `away` makes a server of it that does not answer, `lost` lacks some objects."""
+    """A single-branch repository. Set `offline` to simulate an outage, or `lost` to hide objects."""
 
     branch: str = ""
     objects: dict[str, tuple[str, bytes]] = field(default_factory=dict)
-    away: bool = False
+    offline: bool = False
     lost: set[str] = field(default_factory=set)
     read: list[str] = field(default_factory=list)
 
@@ -29,7 +29,7 @@ class MemoryRepository:
         return "`main` of a test"
 
     def commit(self, files: Files, parent: str | None = "") -> str:
-        """Commit exactly some files; onto the tip, another parent, or None: as a first commit."""
+        """Commit exactly `files`. The parent defaults to the tip; None creates a root commit."""
         before = self.branch if parent == "" else parent
         nested: dict[str, Any] = {}
         for path, content in files.items():
@@ -44,8 +44,8 @@ class MemoryRepository:
         return self.branch
 
     def tip(self) -> Commit:
-        if self.away:
-            raise RefError(f"{self.description} cannot be read: nobody answers")
+        if self.offline:
+            raise RefError(f"{self.description} cannot be read: connection refused")
         if not self.branch:
             raise RefError(f"{self.description} does not exist")
         return self.ancestor(self.branch)
@@ -57,8 +57,8 @@ class MemoryRepository:
         return self._get(name, "tree")
 
     def prefetch(self, blobs: Collection[str]) -> None:
-        if self.away:
-            raise RefError(f"{self.description} cannot be read: nobody answers")
+        if self.offline:
+            raise RefError(f"{self.description} cannot be read: connection refused")
 
     def blob(self, name: str) -> bytes:
         data = self._get(name, "blob")

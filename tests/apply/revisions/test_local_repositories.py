@@ -1,4 +1,4 @@
-"""Real repositories on this machine, whole, damaged and hostile, and every way to name a commit."""
+"""Test the index against real local Git repositories, including corrupt and hostile ones."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ import pytest
 from kagent_apply.revisions.index import open_repository
 from kagent_apply.revisions.status import ListingProblem
 from kagent_render.git.local import LocalRepository
-from tests.apply.revisions.world import PAIRS, Served, Upstream, directory, edition, local, lock_of
+from tests.apply.revisions.harness import PAIRS, IndexHarness, Upstream, directory, edition, local, lock_of
 from tests.artifacts.git.repositories import git
 
-pytestmark = pytest.mark.server
+pytestmark = pytest.mark.process
 
 EVERY = dict.fromkeys(PAIRS, 0)
 NONE = dict.fromkeys(PAIRS)
@@ -54,13 +54,13 @@ REFS: dict[str, tuple[str, Callable[[Upstream], object]]] = {
     ("case", "object_format"),
     [*((case, "sha1") for case in REFS), ("branch", "sha256"), ("packed tag", "sha256")],
 )
-def test_a_ref_leads_to_its_commit(case: str, object_format: str, tmp_path: Path) -> None:
+def test_resolves_ref(case: str, object_format: str, tmp_path: Path) -> None:
     ref, prepare = REFS[case]
     upstream = Upstream.make(tmp_path / "r", object_format)
     upstream.commit({"README": b"nothing yet"})
     newest = upstream.commit(edition(1))
     prepare(upstream)
-    running = local(upstream, tmp_path / "kept", ref).refresh()
+    running = local(upstream, tmp_path / "cache", ref).refresh()
     assert (running.index.problem(), running.serving(edition(1))) == ("", EVERY)
     assert running.index.commit == newest
 
@@ -68,80 +68,85 @@ def test_a_ref_leads_to_its_commit(case: str, object_format: str, tmp_path: Path
 @pytest.mark.parametrize(
     "ref", ["", "a b", "..", "a..b", "refs/", "@{1}", "-x", "/x", "a\nb", "a~1", "x:y", ".", "a/"]
 )
-def test_what_no_ref_can_be_called_is_refused_at_once(ref: str) -> None:
+def test_rejects_invalid_ref_name(ref: str) -> None:
     with pytest.raises(ValueError, match="the ref is not the name"):
         LocalRepository(Path(), ref)
 
 
 @pytest.mark.parametrize(
-    ("location", "said"),
+    ("location", "expected_text"),
     [
-        ("ssh://git@example.com/x", "not fetched from"),
-        ("git://example.com/x", "not fetched from"),
-        ("ext::sh -c 'touch x'://", "neither a folder"),
-        ("file://elsewhere/x", "not fetched from"),
-        ("git@example.com:x/y", "neither a folder"),
-        ("example.com:x", "neither a folder"),
+        ("ssh://git@example.com/x", "unsupported URL scheme"),
+        ("git://example.com/x", "unsupported URL scheme"),
+        ("ext::sh -c 'touch x'://", "neither a local directory"),
+        ("file://elsewhere/x", "unsupported URL scheme"),
+        ("git@example.com:x/y", "neither a local directory"),
+        ("example.com:x", "neither a local directory"),
         ("https://reader:secret@example.com/x", "without credentials"),
         ("https://", "no URL"),
     ],
 )
-def test_what_is_no_place_to_read_from_is_refused_at_once(location: str, said: str) -> None:
-    with pytest.raises(ValueError, match=said) as raised:
+def test_rejects_unsupported_location(location: str, expected_text: str) -> None:
+    with pytest.raises(ValueError, match=expected_text) as raised:
         open_repository(location, "main")
     assert "secret" not in str(raised.value)
 
 
-def test_a_file_url_is_a_directory(tmp_path: Path) -> None:
+def test_opens_file_url(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "a repository")
     upstream.commit(edition(1))
     location = f"file://{str(upstream.directory).replace(' ', '%20')}"
-    assert Served(open_repository(location, "main"), tmp_path / "kept").refresh().serving(edition(1)) == EVERY
+    assert (
+        IndexHarness(open_repository(location, "main"), tmp_path / "cache").refresh().serving(edition(1))
+        == EVERY
+    )
 
 
-def test_a_work_tree_is_never_read(tmp_path: Path) -> None:
+def test_ignores_working_tree_and_index(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
     for name, arguments in {"clone": ("clone", "-q"), "linked": ("worktree", "add", "-q", "-b", "x")}.items():
-        place = tmp_path / name
-        end = (str(place), "main") if name == "linked" else (str(upstream.directory), str(place))
+        location = tmp_path / name
+        end = (str(location), "main") if name == "linked" else (str(upstream.directory), str(location))
         git(upstream.directory, *arguments, *end)
-        (place / lock_of("researcher")).write_text("edited")
-        git(place, "add", ".")
-        served = Served(LocalRepository(place / "agents", "HEAD"), tmp_path / f"kept-{name}").refresh()
+        (location / lock_of("researcher")).write_text("edited")
+        git(location, "add", ".")
+        served = IndexHarness(
+            LocalRepository(location / "agents", "HEAD"), tmp_path / f"cache-{name}"
+        ).refresh()
         assert (served.index.problem(), served.serving(edition(1))) == ("", EVERY)
 
 
-def test_a_directory_that_is_not_there_is_no_part_of_the_repository_above_it(tmp_path: Path) -> None:
+def test_missing_directory_does_not_fall_back_to_parent_repository(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
     git(upstream.directory, "clone", "-q", ".", str(tmp_path / "clone"))
-    served = Served(LocalRepository(tmp_path / "clone/nothing", "main"), tmp_path / "kept").refresh()
+    served = IndexHarness(LocalRepository(tmp_path / "clone/nothing", "main"), tmp_path / "cache").refresh()
     assert served.index.problem().startswith("there is no folder")
     assert not served.index.pairs()
 
 
-def test_alternates_are_read(tmp_path: Path) -> None:
+def test_reads_alternates(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
     git(upstream.directory, "clone", "-q", "--shared", "--bare", ".", str(tmp_path / "shared"))
-    served = Served(LocalRepository(tmp_path / "shared", "main"), tmp_path / "kept").refresh()
+    served = IndexHarness(LocalRepository(tmp_path / "shared", "main"), tmp_path / "cache").refresh()
     assert served.serving(edition(1)) == EVERY
 
 
-def test_a_shallow_repository_serves_what_it_has(tmp_path: Path) -> None:
+def test_shallow_repository_uses_available_history(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
     upstream.commit({**edition(2), lock_of("researcher"): b"broken"})
     url = f"file://{upstream.directory}"
     git(upstream.directory, "clone", "-q", "--bare", "--depth=1", url, str(tmp_path / "shallow"))
-    shallow = Served(LocalRepository(tmp_path / "shallow", "main"), tmp_path / "kept").refresh()
+    shallow = IndexHarness(LocalRepository(tmp_path / "shallow", "main"), tmp_path / "cache").refresh()
     assert shallow.serving(edition(1), edition(2)) == {"coordinator": 1, "researcher": None, "reviewer": 1}
     whole = local(upstream, tmp_path / "whole").refresh()
     assert whole.serving(edition(1), edition(2)) == {"coordinator": 1, "researcher": 0, "reviewer": 1}
 
 
-def gone(upstream: Upstream) -> None:
+def deleted_ref(upstream: Upstream) -> None:
     upstream.git("update-ref", "-d", "refs/heads/main")
 
 
@@ -149,28 +154,30 @@ def unreadable(upstream: Upstream) -> None:
     shutil.rmtree(upstream.directory)
 
 
-def to_nothing(upstream: Upstream) -> None:
+def dangling_ref(upstream: Upstream) -> None:
     (upstream.directory / "refs/heads/main").write_text("1" * 40 + "\n")
 
 
-def to_a_blob(upstream: Upstream) -> None:
+def ref_to_blob(upstream: Upstream) -> None:
     blob = upstream.git("hash-object", "-w", "--stdin", stdin=b"x")
     (upstream.directory / "refs/heads/main").write_text(f"{blob}\n")
 
 
-def in_circles(upstream: Upstream) -> None:
+def circular_ref(upstream: Upstream) -> None:
     (upstream.directory / "refs/heads/main").write_text("ref: refs/heads/main\n")
 
 
-def of_the_future(upstream: Upstream) -> None:
+def unknown_format(upstream: Upstream) -> None:
     upstream.git("config", "core.repositoryformatversion", "9")
 
 
-@pytest.mark.parametrize("lose", [gone, unreadable, to_nothing, to_a_blob, in_circles, of_the_future])
-def test_without_a_ref_everything_goes_on(lose: Callable[[Upstream], None], tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    "lose", [deleted_ref, unreadable, dangling_ref, ref_to_blob, circular_ref, unknown_format]
+)
+def test_keeps_serving_when_ref_is_unreadable(lose: Callable[[Upstream], None], tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
-    running = local(upstream, tmp_path / "kept").refresh()
+    running = local(upstream, tmp_path / "cache").refresh()
     lose(upstream)
     assert running.refresh().serving(edition(1)) == EVERY
     assert running.index.problem()
@@ -185,76 +192,73 @@ def blob_of(upstream: Upstream, path: str) -> Path:
     return upstream.directory / "objects" / name[:2] / name[2:]
 
 
-def missing(place: Path) -> None:
-    place.unlink()
+def missing(location: Path) -> None:
+    location.unlink()
 
 
-def garbage(place: Path) -> None:
-    place.write_bytes(b"garbage")
+def garbage(location: Path) -> None:
+    location.write_bytes(b"garbage")
 
 
-def another(place: Path) -> None:
-    place.write_bytes(zlib.compress(b"blob 3\0abc"))
+def wrong_content(location: Path) -> None:
+    location.write_bytes(zlib.compress(b"blob 3\0abc"))
 
 
-def without_end(place: Path) -> None:
-    place.write_bytes(zlib.compress(b"blob 99999999999\0" + b"\0" * (64 << 20)))
+def oversized(location: Path) -> None:
+    location.write_bytes(zlib.compress(b"blob 99999999999\0" + b"\0" * (64 << 20)))
 
 
-def of_another_kind(place: Path) -> None:
-    place.write_bytes(zlib.compress(b"tree 0\0"))
+def wrong_type(location: Path) -> None:
+    location.write_bytes(zlib.compress(b"tree 0\0"))
 
 
 @pytest.mark.parametrize(
     ("what", "damage"),
     [
-        *(
-            (lock_of("researcher"), each)
-            for each in (missing, garbage, another, without_end, of_another_kind)
-        ),
-        *((directory("researcher"), each) for each in (missing, another, without_end)),
+        *((lock_of("researcher"), each) for each in (missing, garbage, wrong_content, oversized, wrong_type)),
+        *((directory("researcher"), each) for each in (missing, wrong_content, oversized)),
     ],
 )
-def test_a_damaged_object_keeps_only_its_own_pair(
+def test_corrupt_object_affects_only_its_pair(
     what: str, damage: Callable[[Path], None], tmp_path: Path
 ) -> None:
     upstream = Upstream.make(tmp_path / "r")
     first, second = edition(1), edition(2)
     upstream.commit(first)
-    running = local(upstream, tmp_path / "kept").refresh()
+    running = local(upstream, tmp_path / "cache").refresh()
     upstream.git("config", "fastimport.unpackLimit", "1000")
     upstream.commit(second)
-    place = blob_of(upstream, what)
-    whole = place.read_bytes()
-    place.chmod(0o644)
-    damage(place)
+    location = blob_of(upstream, what)
+    whole = location.read_bytes()
+    location.chmod(0o644)
+    damage(location)
     assert running.refresh().serving(first, second) == {"coordinator": 1, "researcher": 0, "reviewer": 1}
-    place.unlink(missing_ok=True)
-    place.write_bytes(whole)
-    if damage is without_end and what != directory("researcher"):
-        return  # what is too large by its own word is not read again
+    location.unlink(missing_ok=True)
+    location.write_bytes(whole)
+    if damage is oversized and what != directory("researcher"):
+        return  # A blob that declares an excessive size is not read again.
     assert running.refresh().serving(first, second) == dict.fromkeys(PAIRS, 1)
 
 
-def test_a_damaged_pack_keeps_what_served(tmp_path: Path) -> None:
+def test_keeps_serving_when_pack_is_corrupt(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
-    running = local(upstream, tmp_path / "kept").refresh()
+    running = local(upstream, tmp_path / "cache").refresh()
     upstream.commit(edition(2))
     pack(upstream)
-    (place,) = (upstream.directory / "objects/pack").glob("*.pack")
-    data = bytearray(place.read_bytes())
+    (location,) = (upstream.directory / "objects/pack").glob("*.pack")
+    data = bytearray(location.read_bytes())
     data[12:] = bytes(byte ^ 0x5A for byte in data[12:])
-    place.chmod(0o644)
-    place.write_bytes(data)
+    location.chmod(0o644)
+    location.write_bytes(data)
     assert running.refresh().serving(edition(1)) == EVERY
     assert "damaged" in running.index.problem()
 
 
-def test_a_tree_that_holds_itself_again_and_again_ends(tmp_path: Path) -> None:
+def test_tree_bomb_hits_directory_limit(tmp_path: Path) -> None:
     upstream = Upstream.make(tmp_path / "r")
     upstream.commit(edition(1))
-    running = local(upstream, tmp_path / "kept").refresh()
+    running = local(upstream, tmp_path / "cache").refresh()
     tree = upstream.git("mktree", stdin=b"")
     for _ in range(12):
         lines = "".join(f"040000 tree {tree}\td{number}\n" for number in range(10))
@@ -262,18 +266,18 @@ def test_a_tree_that_holds_itself_again_and_again_ends(tmp_path: Path) -> None:
     top = upstream.git("ls-tree", "main") + f"\n040000 tree {tree}\tzz\n"
     bomb = upstream.git("mktree", stdin=top.encode())
     author = ("-c", "user.name=t", "-c", "user.email=t@example.com")
-    made = upstream.git(*author, "commit-tree", "-m", "x", "-p", "main", bomb)
-    upstream.git("update-ref", "refs/heads/main", made)
+    created = upstream.git(*author, "commit-tree", "-m", "x", "-p", "main", bomb)
+    upstream.git("update-ref", "refs/heads/main", created)
     assert running.refresh().serving(edition(1)) == EVERY
-    assert ListingProblem("the commit has more than 200,000 folders", made) in running.events
+    assert ListingProblem("the commit has more than 200,000 directories", created) in running.events
 
 
-def test_a_forced_push_is_followed(tmp_path: Path) -> None:
+def test_follows_force_push(tmp_path: Path) -> None:
     editions = [edition(number) for number in (1, 2, 3)]
     upstream = Upstream.make(tmp_path / "r")
     first = upstream.commit(editions[0])
     upstream.commit(editions[1])
-    running = local(upstream, tmp_path / "kept").refresh()
+    running = local(upstream, tmp_path / "cache").refresh()
     assert running.serving(*editions) == dict.fromkeys(PAIRS, 1)
     upstream.git("update-ref", "refs/heads/main", first)
     assert running.refresh().serving(*editions) == dict.fromkeys(PAIRS, 0)

@@ -1,4 +1,4 @@
-"""Whatever is called in whatever order, the store does as a few dictionaries do, over both databases."""
+"""Compare both store backends with a dictionary model under random call sequences."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ from kagent_apply.model.instance import Instance, Lease, LifecycleStatus, Operat
 from kagent_apply.model.requests import Page, ShareName
 from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.sql import open_store
-from tests.apply.store.values import AGENT, FIRST, SECOND, instance, name, revision, share
+from tests.apply.store.builders import AGENT, FIRST, SECOND, instance, name, revision, share
 from tests.postgresql import PostgreSQL
 
 CREATORS = st.sampled_from(["ann", "bob"])
 HOLDERS = st.sampled_from(["here", "there"])
-HOLDS = st.builds(LeaseRequest, HOLDERS, st.sampled_from([-1.0, 1000.0]))
-STANDINGS = st.builds(
+LEASES = st.builds(LeaseRequest, HOLDERS, st.sampled_from([-1.0, 1000.0]))
+STATUSES = st.builds(
     LifecycleStatus,
     st.sampled_from([State.READY, State.SUSPENDED, State.FAILED, State.DELETED]),
     st.none() | st.sampled_from(Operation),
@@ -34,11 +34,11 @@ STANDINGS = st.builds(
 LABELS = st.sampled_from([{}, {"team": "a"}, {"team": "b"}, {"team": "a", "tier": "gold"}])
 
 
-class Life(RuleBasedStateMachine):
-    """The model has instances by id as they have to be read, and shares by digest."""
+class StoreMachine(RuleBasedStateMachine):
+    """Tracks the expected instances by ID and shares by digest."""
 
     fresh: ClassVar[Callable[[], str]]
-    """Gives the URL of an empty database."""
+    """Returns the URL of an empty database."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -50,7 +50,7 @@ class Life(RuleBasedStateMachine):
     def teardown(self) -> None:
         self.store.close()
 
-    def living(self) -> list[Instance]:
+    def live_instances(self) -> list[Instance]:
         found = [one for one in self.instances.values() if one.status.state is not State.DELETED]
         return sorted(found, key=lambda one: one.id)
 
@@ -62,51 +62,57 @@ class Life(RuleBasedStateMachine):
         request=st.sampled_from("abcdef"),
         digest=st.sampled_from([FIRST, SECOND]),
         labels=LABELS,
-        hold=HOLDS,
+        lease_request=LEASES,
     )
     def reserve(
-        self, creator: str, request: str, digest: str, labels: dict[str, str], hold: LeaseRequest
+        self, creator: str, request: str, digest: str, labels: dict[str, str], lease_request: LeaseRequest
     ) -> None:
         prepared = revision(digest, labels=labels)
         new = instance(prepared, creator=creator, request_id=request)
         used = any((one.creator, one.request_id) == (creator, request) for one in self.instances.values())
-        assert self.store.reserve(new, prepared, hold) != used
+        assert self.store.reserve(new, prepared, lease_request) != used
         if not used:
-            self.instances[new.id] = replace(new, lease=Lease(hold.holder, hold.seconds < 0))
+            self.instances[new.id] = replace(
+                new, lease=Lease(lease_request.holder, lease_request.seconds < 0)
+            )
         found = self.store.find_by_request(creator, "payments", request)
         assert found is not None
         assert found == self.instances[found.id]
 
     @precondition(lambda self: self.instances)
-    @rule(data=st.data(), standing=STANDINGS, hold=st.none() | HOLDS, stale=st.booleans())
+    @rule(data=st.data(), status=STATUSES, lease_request=st.none() | LEASES, stale=st.booleans())
     def put(
-        self, data: st.DataObject, standing: LifecycleStatus, hold: LeaseRequest | None, stale: bool
+        self, data: st.DataObject, status: LifecycleStatus, lease_request: LeaseRequest | None, stale: bool
     ) -> None:
         choices = self.earlier if stale and self.earlier else list(self.instances.values())
         before = data.draw(st.sampled_from(choices))
         if before.status.state is State.DELETED:
-            standing = replace(standing, state=State.DELETED)
-        after = replace(before, status=standing)
-        stored = self.store.replace(before, after, hold)
+            status = replace(status, state=State.DELETED)
+        after = replace(before, status=status)
+        stored = self.store.replace(before, after, lease_request)
         now = self.instances[before.id]
         if now.version != before.version:
             assert stored is None
             return
-        lease = Lease(hold.holder, hold.seconds < 0) if hold else None
+        lease = Lease(lease_request.holder, lease_request.seconds < 0) if lease_request else None
         assert stored == replace(after, version=before.version + 1, lease=lease)
         self.earlier.append(now)
         self.instances[before.id] = stored
-        if standing.state is State.DELETED:
-            self.shares = {key: kept for key, kept in self.shares.items() if kept.instance != before.id}
+        if status.state is State.DELETED:
+            self.shares = {
+                key: saved_share
+                for key, saved_share in self.shares.items()
+                if saved_share.instance != before.id
+            }
 
     @precondition(lambda self: self.instances)
-    @rule(data=st.data(), hold=HOLDS)
-    def renew(self, data: st.DataObject, hold: LeaseRequest) -> None:
+    @rule(data=st.data(), lease_request=LEASES)
+    def renew(self, data: st.DataObject, lease_request: LeaseRequest) -> None:
         found = self.some(data)
-        free = found.lease is None or found.lease.expired or found.lease.holder == hold.holder
-        lease = Lease(hold.holder, hold.seconds < 0)
+        free = found.lease is None or found.lease.expired or found.lease.holder == lease_request.holder
+        lease = Lease(lease_request.holder, lease_request.seconds < 0)
         renewed = replace(found, version=found.version + 1, lease=lease) if free else None
-        assert self.store.renew(found, hold) == renewed
+        assert self.store.renew(found, lease_request) == renewed
         if renewed is not None:
             self.earlier.append(found)
             self.instances[found.id] = renewed
@@ -135,18 +141,18 @@ class Life(RuleBasedStateMachine):
     @precondition(lambda self: self.shares)
     @rule(data=st.data(), creator=CREATORS)
     def revoke(self, data: st.DataObject, creator: str) -> None:
-        kept = data.draw(st.sampled_from(list(self.shares.values())))
-        mine = kept.creator == creator
-        assert self.store.revoke_share(ShareName("payments", kept.id), creator) == mine
-        if mine:
-            del self.shares[kept.digest]
+        saved_share = data.draw(st.sampled_from(list(self.shares.values())))
+        own = saved_share.creator == creator
+        assert self.store.revoke_share(ShareName("payments", saved_share.id), creator) == own
+        if own:
+            del self.shares[saved_share.digest]
 
     @rule(creator=st.none() | CREATORS, labels=LABELS, limit=st.integers(1, 3), data=st.data())
-    def look(self, creator: str | None, labels: dict[str, str], limit: int, data: st.DataObject) -> None:
+    def list_page(self, creator: str | None, labels: dict[str, str], limit: int, data: st.DataObject) -> None:
         after = data.draw(st.sampled_from(["", *self.instances]))
         expected = [
             one
-            for one in self.living()
+            for one in self.live_instances()
             if one.id > after and creator in (None, one.creator) and labels.items() <= one.labels.items()
         ]
         assert self.store.instances("payments", creator, labels, Page(limit, after)) == expected[: limit + 1]
@@ -155,11 +161,12 @@ class Life(RuleBasedStateMachine):
     def compare(self) -> None:
         for one in self.instances.values():
             assert self.store.instance(name(one)) == one
-            mine = sorted(
-                (kept for kept in self.shares.values() if kept.instance == one.id), key=lambda s: s.id
+            own = sorted(
+                (saved_share for saved_share in self.shares.values() if saved_share.instance == one.id),
+                key=lambda s: s.id,
             )
-            assert self.store.shares(name(one), Page(100, "")) == mine
-        needed = {one.revision for one in self.living()}
+            assert self.store.shares(name(one), Page(100, "")) == own
+        needed = {one.revision for one in self.live_instances()}
         assert {d for d in (FIRST, SECOND) if self.store.revision(AGENT, d)} == needed
         names = {member.actor_template for digest in needed for member in revision(digest).members}
         assert set(self.store.actor_templates().get("payments", ())) == names
@@ -172,17 +179,16 @@ class Life(RuleBasedStateMachine):
 
 
 def run(fresh: Callable[[], str], examples: int) -> None:
-    """Run the machine over databases of one sort."""
-    machine = type("LifeHere", (Life,), {"fresh": staticmethod(fresh)})
+    machine = type("BoundStoreMachine", (StoreMachine,), {"fresh": staticmethod(fresh)})
     run_state_machine_as_test(machine, settings=settings(max_examples=examples, stateful_step_count=25))
 
 
-def test_sqlite_does_as_the_model(tmp_path: Path) -> None:
+def test_sqlite_matches_model(tmp_path: Path) -> None:
     run(lambda: f"sqlite:///{tempfile.mkdtemp(dir=tmp_path)}/store.db", 8)
 
 
 @pytest.mark.server
-def test_postgresql_does_as_the_model(postgresql_server: PostgreSQL) -> None:
+def test_postgresql_matches_model(postgresql_server: PostgreSQL) -> None:
     url = postgresql_server.fresh_database()
     open_store(url).close()
 

@@ -1,4 +1,4 @@
-"""Shares: kept per instance, paged by id, revoked by their creator, found by a digest."""
+"""Test storing, listing and revoking shares."""
 
 from __future__ import annotations
 
@@ -9,33 +9,33 @@ import pytest
 from kagent_apply.model.instance import InstanceName
 from kagent_apply.model.requests import Page, ShareName
 from kagent_apply.store.interface import Store, StoreError
-from tests.apply.store.values import FIRST_PAGE, instance, name, new_id, ready, share
+from tests.apply.store.builders import FIRST_PAGE, insert_ready, instance, name, new_id, share
 
 
-def test_a_share_is_found_by_the_digest_of_its_token(store: Store) -> None:
-    kept = share(ready(store), b"\0" * 32)
-    assert store.add_share(kept)
-    assert store.share(b"\0" * 32) == kept
+def test_finds_share_by_digest(store: Store) -> None:
+    saved_share = share(insert_ready(store), b"\0" * 32)
+    assert store.add_share(saved_share)
+    assert store.share(b"\0" * 32) == saved_share
     assert store.share(b"\0" * 31) is None
 
 
-def test_nothing_is_shared_that_is_not_there(store: Store) -> None:
-    found = ready(store)
+def test_cannot_share_unknown_instance(store: Store) -> None:
+    found = insert_ready(store)
     assert not store.add_share(share(instance(), b"1"))
     assert not store.add_share(replace(share(found, b"1"), namespace="other"))
     assert store.share(b"1") is None
 
 
-def test_two_shares_have_two_digests(store: Store) -> None:
-    found = ready(store)
+def test_rejects_duplicate_digest(store: Store) -> None:
+    found = insert_ready(store)
     assert store.add_share(share(found, b"1"))
-    with pytest.raises(StoreError, match="refused"):
+    with pytest.raises(StoreError, match="rejected"):
         store.add_share(share(found, b"1"))
     assert len(store.shares(name(found), FIRST_PAGE)) == 1
 
 
-def test_pages_of_shares_are_by_id_and_tell_of_the_next(store: Store) -> None:
-    found = ready(store)
+def test_share_pages_are_ordered_and_include_one_extra_item(store: Store) -> None:
+    found = insert_ready(store)
     for number in range(5):
         store.add_share(share(found, bytes([number])))
     every = list(store.shares(name(found), FIRST_PAGE))
@@ -55,12 +55,12 @@ def test_pages_of_shares_are_by_id_and_tell_of_the_next(store: Store) -> None:
         ("payments", False, "ann", False),
     ],
 )
-def test_a_share_is_revoked_by_its_creator_alone(
+def test_only_creator_can_revoke_share(
     store: Store, namespace: str, own_id: bool, creator: str, revoked: bool
 ) -> None:
-    kept = share(ready(store), b"1")
-    store.add_share(kept)
-    asked = ShareName(namespace, kept.id if own_id else new_id())
-    assert store.revoke_share(asked, creator) == revoked
+    saved_share = share(insert_ready(store), b"1")
+    store.add_share(saved_share)
+    query = ShareName(namespace, saved_share.id if own_id else new_id())
+    assert store.revoke_share(query, creator) == revoked
     assert (store.share(b"1") is None) == revoked
-    assert not (revoked and store.revoke_share(asked, creator))
+    assert not (revoked and store.revoke_share(query, creator))

@@ -1,0 +1,283 @@
+"""The whole controller, with a Git repository, a real API server and up to two replicas."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any, ClassVar, cast
+
+import pytest
+import yaml
+
+from kagent_apply.controller.client import ApiResponse, KubernetesClient, WatchStream, connect
+from kagent_apply.controller.commit_check import CommitCheck
+from kagent_apply.controller.events import ControllerEvent, EventKind
+from kagent_apply.controller.gc import GcOptions
+from kagent_apply.controller.informer import ClusterCache
+from kagent_apply.controller.leader import LeaseConfig, LeaseElector
+from kagent_apply.controller.run import Controller, ControllerOptions
+from kagent_apply.model.instance import AgentName
+from kagent_apply.store.interface import Store
+from tests.apply.controller.api_server import RestartableApiServer, eventually
+from tests.apply.controller.fakes import MemoryRevisions, MemoryStore, make_revision
+from tests.apply.controller.objects import COORDINATOR, NAMESPACE, actor_template, variant
+from tests.apply.controller.test_commit_check import commit
+from tests.apply.controller.test_informer_cluster import FAST
+from tests.cluster.definitions import ours, upstream
+from tests.running import copy_example
+from tests.support import REPOSITORY
+
+pytestmark = [pytest.mark.server, pytest.mark.oracle]
+
+AGENT = AgentName(NAMESPACE, "python-runtime", "incident-coordinator")
+_PLURALS = {"Harness": "harnesses", "AgentTemplate": "agenttemplates"}
+_WORKER_POOL_CRD = {
+    "apiVersion": "apiextensions.k8s.io/v1",
+    "kind": "CustomResourceDefinition",
+    "metadata": {"name": "workerpools.ate.dev"},
+    "spec": {
+        "group": "ate.dev",
+        "names": {
+            "kind": "WorkerPool",
+            "listKind": "WorkerPoolList",
+            "plural": "workerpools",
+            "singular": "workerpool",
+        },
+        "scope": "Namespaced",
+        "versions": [
+            {
+                "name": "v1alpha1",
+                "served": True,
+                "storage": True,
+                "schema": {
+                    "openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
+                },
+            }
+        ],
+    },
+}
+
+
+@pytest.fixture(scope="module")
+def cluster() -> Iterator[RestartableApiServer]:
+    """Start an API server with the v1alpha2 CRDs that the example uses."""
+    with RestartableApiServer() as running:
+        for definition in ours("v1alpha2"):
+            running.define(definition)
+        running.define(upstream("ate.dev_actortemplates"))
+        running.define(_WORKER_POOL_CRD)
+        running.define_leases()
+        yield running
+
+
+@pytest.fixture
+def incident(tmp_path: Path) -> Path:
+    directory = copy_example(tmp_path / "incident")
+    commit(directory)
+    return directory
+
+
+def _manifests(directory: Path) -> list[dict[str, Any]]:
+    documents = [
+        value
+        for path in sorted((directory / "agents").glob("*.yaml"))
+        for value in yaml.safe_load_all(path.read_text())
+    ]
+    return [value for value in documents if value["kind"] in _PLURALS]
+
+
+class RecordingClient:
+    """Wraps a client and records each request as an RBAC (group, resource, verb) tuple."""
+
+    _VERBS: ClassVar = {"POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
+
+    def __init__(self, api: KubernetesClient) -> None:
+        self._api = api
+        self.permissions: set[tuple[str, str, str]] = set()
+
+    def request(
+        self,
+        method: str,
+        path: str,
+        query: Mapping[str, str],
+        body: Mapping[str, Any] | None = None,
+        content_type: str = "application/json",
+    ) -> ApiResponse:
+        _, _, group, _, _, _, resource, *name = path.split("/")
+        verb = self._VERBS.get(method, "get" if name else "list")
+        self.permissions.add((group, "/".join([resource, *name[1:]]), verb))
+        return self._api.request(method, path, query, body, content_type)
+
+    def stream(self, path: str, query: Mapping[str, str], seconds: float) -> WatchStream | ApiResponse:
+        self.permissions.add((path.split("/")[2], path.rpartition("/")[2], "watch"))
+        return self._api.stream(path, query, seconds)
+
+    def close(self) -> None:
+        self._api.close()
+
+
+class Replica:
+    """A controller, its dependencies and the events that it emitted."""
+
+    def __init__(self, server: RestartableApiServer, directory: Path, name: str) -> None:
+        self.cache = ClusterCache()
+        self.events: list[ControllerEvent] = []
+        self.store = MemoryStore()
+        self.revisions = MemoryRevisions({AGENT: make_revision(AGENT, COORDINATOR)})
+        self.api = RecordingClient(connect(server.kubeconfig))
+        lease = LeaseConfig(NAMESPACE, "kagent-apply", name)
+        self.controller = Controller(
+            self.api,
+            self.cache,
+            self.revisions,
+            cast("Store", self.store),
+            CommitCheck(directory, "main"),
+            self.events.append,
+            ControllerOptions(gc=GcOptions(grace=0.3), interval=0.1, pause=0.02, watch_intervals=FAST),
+            elector=LeaseElector(self.api, lease, self.events.append),
+        )
+
+    def event_names(self, kind: EventKind) -> list[str]:
+        """Return the object names of all events of this kind."""
+        return [event.name for event in self.events if event.kind is kind]
+
+
+@contextlib.contextmanager
+def _running(*replicas: Replica) -> Iterator[None]:
+    for replica in replicas:
+        replica.controller.start()
+    try:
+        yield
+    finally:
+        stopped = [replica.controller.close(60) for replica in replicas]
+        for replica in replicas:
+            replica.api.close()
+    assert all(stopped)
+
+
+def _conditions(server: RestartableApiServer, value: dict[str, Any]) -> dict[str, tuple[str, str]]:
+    """Return the conditions of a Harness, or of the only pair of an AgentTemplate."""
+    status = server.get(_PLURALS[value["kind"]], value).get("status", {})
+    if value["kind"] == "AgentTemplate":
+        status = (status.get("harnesses") or [{}])[0]
+    return {
+        condition["type"]: (condition["status"], condition["reason"])
+        for condition in status.get("conditions", ())
+    }
+
+
+def _documented_permissions() -> set[tuple[str, str, str]]:
+    """Return the documented RBAC rules, except the `get` that is needed only after a status conflict."""
+    page = (REPOSITORY / "docs/design/controller.md").read_text()
+    role = yaml.safe_load(page.partition("```yaml\n")[2].partition("```")[0])
+    return {
+        (group, resource, verb)
+        for rule in role["rules"]
+        for group in rule["apiGroups"]
+        for resource in rule["resources"]
+        for verb in rule["verbs"]
+        if verb != "get" or resource == "leases"
+    }
+
+
+def test_docs_list_every_event_kind() -> None:
+    page = (REPOSITORY / "docs/design/controller.md").read_text()
+    listed = page.partition("The kinds are")[2].partition(".")[0]
+    assert set(re.findall(r"`([^`]+)`", listed)) == set(EventKind)
+
+
+GOOD = {
+    "Accepted": ("True", "Accepted"),
+    "ResolvedRefs": ("True", "Resolved"),
+    "Compatible": ("True", "Compatible"),
+    "Prepared": ("True", "Prepared"),
+}
+
+
+def test_leader_writes_status_and_collects_garbage(cluster: RestartableApiServer, incident: Path) -> None:
+    manifests = _manifests(incident)
+    for value in manifests:
+        cluster.post(_PLURALS[value["kind"]], value)
+    harness, coordinator, *_ = sorted(manifests, key=lambda value: value["kind"] == "AgentTemplate")
+    assert (harness["kind"], coordinator["metadata"]["name"]) == ("Harness", "incident-coordinator")
+    committed, old, needed, foreign = (
+        actor_template(),
+        variant(digit="1"),
+        variant(digit="2"),
+        variant(digit="3"),
+    )
+    del foreign["metadata"]["labels"]
+    for value in (committed, old, needed, foreign):
+        cluster.post("actortemplates", value)
+
+    replica, other = Replica(cluster, incident, "a"), Replica(cluster, incident, "b")
+    for each in (replica, other):
+        each.store.needed = {NAMESPACE: [needed["metadata"]["name"]]}
+    with _running(replica, other):
+        for value in manifests:
+            if value["kind"] == "AgentTemplate":
+                eventually(lambda value=value: _conditions(cluster, value) == GOOD)  # type: ignore[misc]
+        eventually(lambda: _conditions(cluster, harness) == {"Ready": ("False", "WorkerPoolNotFound")})
+        pool = {"namespace": NAMESPACE, "name": "shared-pool"}
+        cluster.post(
+            "workerpools", {"apiVersion": "ate.dev/v1alpha1", "kind": "WorkerPool", "metadata": pool}
+        )
+        eventually(lambda: _conditions(cluster, harness) == {"Ready": ("True", "Ready")})
+
+        eventually(lambda: not cluster.exists("actortemplates", old))
+        assert all(cluster.exists("actortemplates", value) for value in (committed, needed, foreign))
+
+        edited = incident / "agents" / "incident-coordinator.yaml"
+        edited.write_text(edited.read_text().replace("Coordinate the", "Lead the"))
+        commit(incident)
+        path = f"/apis/kagent.dev/v1alpha2/namespaces/{NAMESPACE}/agenttemplates/incident-coordinator"
+        live = dict(cluster.get("agenttemplates", coordinator))
+        live["spec"] = yaml.safe_load(edited.read_text())["spec"]
+        assert cluster.api.request("PUT", path, {}, live).status == 200
+        stale = {**GOOD, "Prepared": ("False", "LockStale")}
+        eventually(lambda: _conditions(cluster, coordinator) == stale)
+        assert cluster.get("agenttemplates", coordinator)["status"]["observedGeneration"] == 2
+
+    assert replica.api.permissions | other.api.permissions == _documented_permissions()
+
+    leaders = [each for each in (replica, other) if each.event_names(EventKind.STATUS_WRITTEN)]
+    assert len(leaders) == 1  # The follower wrote nothing.
+    assert leaders[0].event_names(EventKind.TEMPLATE_DELETED) == [old["metadata"]["name"]]
+    assert not leaders[0].event_names(EventKind.FAILED)
+
+
+def test_unreadable_ref_pauses_garbage_collection(cluster: RestartableApiServer, incident: Path) -> None:
+    old = variant(digit="4")
+    replica = Replica(cluster, incident, "c")
+    (incident / ".git").rename(incident / "gone")
+    with _running(replica):
+        eventually(lambda: EventKind.DELETION_HELD in {event.kind for event in replica.events})
+        cluster.post("actortemplates", old)
+        eventually(lambda: replica.cache.actor_template(NAMESPACE, old["metadata"]["name"]) is not None)
+        assert cluster.exists("actortemplates", old)
+        (incident / "gone").rename(incident / ".git")
+        eventually(lambda: not cluster.exists("actortemplates", old))
+    kinds = [event.kind for event in replica.events]
+    assert kinds.index(EventKind.DELETION_HELD) < kinds.index(EventKind.TEMPLATE_DELETED)
+    assert kinds.count(EventKind.DELETION_HELD) == 1
+
+
+def test_shuts_down_while_api_server_is_down(incident: Path) -> None:
+    with RestartableApiServer() as running:
+        replica = Replica(running, incident, "d")
+        with _running(replica):
+            eventually(lambda: bool(replica.events))
+            running.kill()
+            eventually(lambda: EventKind.FAILED in {event.kind for event in replica.events})
+
+
+def test_recovers_if_api_server_starts_late(incident: Path) -> None:
+    with RestartableApiServer() as running:
+        running.kill()
+        replica = Replica(running, incident, "e")
+        with _running(replica):
+            eventually(lambda: EventKind.FAILED in {event.kind for event in replica.events})
+            running.start()
+            eventually(lambda: EventKind.ABSENT in {event.kind for event in replica.events})

@@ -1,0 +1,111 @@
+"""Builders for instances, revisions and shares."""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Mapping
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+from kagent_apply.model.instance import (
+    AgentName,
+    Instance,
+    InstanceName,
+    LifecycleStatus,
+    Operation,
+    Permission,
+    PreparedMember,
+    PreparedRevision,
+    Share,
+    State,
+    plan_members,
+)
+from kagent_apply.model.requests import Page
+from kagent_apply.store.interface import LeaseRequest, Store
+
+AGENT = AgentName("payments", "python-runtime", "triage")
+LABELS = {"team": "payments", "tier": "gold"}
+EGRESS = ({"https": {"hostnames": ["models.example.com"], "ports": {"numbers": [443]}}},)
+FIRST = "sha256:" + "1" * 64
+SECOND = "sha256:" + "2" * 64
+NOON = datetime(2026, 9, 1, 12, tzinfo=UTC)
+LEASE = LeaseRequest("here", 60.0)
+FIRST_PAGE = Page(50, "")
+ABSENT = "c2b0c1f2-7f4e-4d8e-8d0a-5a1f8f3c9b7e"
+"""An unused ID. It is fixed so that test IDs match across pytest workers."""
+
+
+def revision(
+    digest: str = FIRST, *, agent: AgentName = AGENT, labels: Mapping[str, str] | None = None
+) -> PreparedRevision:
+    """Build a two-member revision whose template names include part of the digest."""
+    end = digest[7:11]
+    members = (
+        PreparedMember("", f"triage-{end}", f"{digest}-a", b"\0manifest\xff", EGRESS),
+        PreparedMember("find/logs", f"triage-find-logs-{end}", f"{digest}-b", b"manifest\n"),
+    )
+    return PreparedRevision(agent, digest, "ateapi/v0.4", LABELS if labels is None else labels, members)
+
+
+def new_id() -> str:
+    return str(uuid.uuid4())
+
+
+def instance(
+    prepared: PreparedRevision | None = None,
+    *,
+    creator: str = "ann",
+    request_id: str = "",
+    at: datetime = NOON,
+    instance_id: str = "",
+) -> Instance:
+    """Build an instance with CREATE in progress."""
+    prepared = prepared or revision()
+    found = instance_id or new_id()
+    return Instance(
+        id=found,
+        agent=prepared.agent,
+        creator=creator,
+        request_id=request_id or found,
+        revision=prepared.revision,
+        labels=prepared.labels,
+        status=LifecycleStatus(State.CREATING, Operation.CREATE, claim=1),
+        members=plan_members(found, prepared),
+        created_at=at,
+        updated_at=at,
+    )
+
+
+def name(source: Instance) -> InstanceName:
+    return InstanceName(source.agent.namespace, source.id)
+
+
+def share(source: Instance, digest: bytes, creator: str = "ann") -> Share:
+    namespace, read_only = source.agent.namespace, Permission.READ_ONLY
+    return Share(new_id(), namespace, source.id, creator, read_only, NOON + timedelta(microseconds=1), digest)
+
+
+def insert_creating(store: Store, prepared: PreparedRevision | None = None, creator: str = "ann") -> Instance:
+    """Store a CREATING instance and return it."""
+    prepared = prepared or revision()
+    new = instance(prepared, creator=creator)
+    assert store.reserve(new, prepared, LEASE)
+    found = store.instance(name(new))
+    assert found is not None
+    return found
+
+
+def with_state(source: Instance, state: State, operation: Operation | None = None) -> Instance:
+    return replace(source, status=LifecycleStatus(state, operation, claim=source.status.claim))
+
+
+def insert_ready(store: Store, prepared: PreparedRevision | None = None, creator: str = "ann") -> Instance:
+    """Store a READY instance and return it."""
+    before = insert_creating(store, prepared, creator)
+    after = store.replace(before, with_state(before, State.READY), None)
+    assert after is not None
+    return after
+
+
+def delete(store: Store, found: Instance) -> Instance | None:
+    return store.replace(found, with_state(found, State.DELETED), None)

@@ -1,0 +1,349 @@
+"""Test that all commands agree on the output of a target that packages each pair in a ConfigMap."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+from pathlib import Path
+from typing import Any
+from unittest.mock import patch
+
+import pytest
+import yaml
+
+from kagent_render.output import configmap
+from kagent_render.output.configmap import MAX_CONFIG_MAP_BYTES
+from tests.cli.team import LOCK, PAIR, PAIR_DIRECTORY, edit, lock_spec, of_ateapi, write_team
+from tests.cli.test_retention import write_in_use
+from tests.running import Run, run, tree
+from tests.source.git_repositories import git
+from tests.support import find_program
+
+pytestmark = pytest.mark.server  # needs kubectl
+
+KUSTOMIZATION = f"{PAIR_DIRECTORY}/kustomization.yaml"
+
+
+@pytest.fixture(scope="module")
+def rendered(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Render and commit the team for `ateapi/v0.4`. Tests must copy it before changing it."""
+    directory = of_ateapi(write_team(tmp_path_factory.mktemp("packaged") / "team"))
+    assert run("render", cwd=directory).status == 0
+    git(directory, "init", "--quiet", "--initial-branch=main", "--template=", ".")
+    commit(directory)
+    return directory
+
+
+@pytest.fixture
+def team(rendered: Path, tmp_path: Path) -> Path:
+    return shutil.copytree(rendered, tmp_path / "team")
+
+
+def commit(directory: Path) -> None:
+    git(directory, "add", "--all", ".")
+    git(directory, "commit", "--quiet", "--message", "save")
+
+
+def revise(directory: Path, before: str, after: str) -> None:
+    edit(directory / "lead.yaml", before, after)
+    assert run("render", cwd=directory).status == 0
+    commit(directory)
+
+
+def run_kustomize(directory: Path) -> dict[str, Any]:
+    """Run `kubectl kustomize` and return the objects by name."""
+    command = [find_program("kubectl"), "kustomize", str(directory / "rendered")]
+    return by_name(subprocess.run(command, capture_output=True, check=True).stdout)
+
+
+def by_name(text: str | bytes) -> dict[str, Any]:
+    actual = list(yaml.load_all(text, yaml.CSafeLoader))
+    named = {value["metadata"]["name"]: value for value in actual}
+    assert len(named) == len(actual)
+    return named
+
+
+def config_map_data(directory: Path) -> dict[str, str]:
+    """Return the data of the lead pair's ConfigMap."""
+    actual = by_name(run("generate", cwd=directory).out)
+    (data,) = (item["data"] for item in actual.values() if pair_name(item) == PAIR)
+    return dict(data)
+
+
+def pair_name(value: dict[str, Any]) -> str:
+    return str(value["metadata"]["annotations"]["render.kagent.dev/pair"])
+
+
+def krm(directory: Path, *items: Any) -> Any:
+    function = {"apiVersion": "render.kagent.dev/v1alpha1", "kind": "KagentRender"}
+    resource_list = {
+        "apiVersion": "config.kubernetes.io/v1",
+        "kind": "ResourceList",
+        "functionConfig": {**function, "metadata": {"name": "agents"}, "spec": {"root": "team"}},
+        "items": list(items),
+    }
+    result = run("krm", cwd=directory.parent, stdin=yaml.safe_dump(resource_list).encode())
+    assert result.status == 0, result.err
+    return yaml.load(result.out, yaml.CSafeLoader)["items"]
+
+
+def pop_path(item: Any) -> str:
+    """Remove the KRM annotations from an item and return the path that they contained."""
+    notes = item["metadata"]["annotations"]
+    path = str(notes["internal.config.kubernetes.io/path"])
+    for note in [note for note in notes if "config.kubernetes.io/" in note]:
+        del notes[note]
+    return path
+
+
+def test_renders_one_config_map_per_pair(rendered: Path) -> None:
+    locks = [path.relative_to(rendered / "rendered") for path in rendered.rglob("revision.lock.yaml")]
+    actual = run_kustomize(rendered)
+    assert {item["kind"] for item in actual.values()} == {"ConfigMap"}
+    assert sorted(map(pair_name, actual.values())) == sorted(path.parent.as_posix() for path in locks)
+
+
+def test_config_map_contains_exact_committed_files(rendered: Path) -> None:
+    for value in run_kustomize(rendered).values():
+        directory = rendered / "rendered" / pair_name(value)
+        files = [directory / "revision.lock.yaml", *directory.glob("actortemplates/*")]
+        assert {key: text.encode() for key, text in value["data"].items()} == {
+            path.name: path.read_bytes() for path in files
+        }
+
+
+def test_kustomize_generate_and_krm_agree(team: Path) -> None:
+    revise(team, "You lead.", "You decide.")
+    expected = run_kustomize(team)
+    generated = run("generate", cwd=team)
+    assert (generated.status, by_name(generated.out)) == (0, expected)
+    as_json = run("generate", "-o", "json", cwd=team).json["items"]
+    assert {item["metadata"]["name"]: item for item in as_json} == expected
+    items = krm(team)
+    paths = [pop_path(item) for item in items]
+    assert {item["metadata"]["name"]: item for item in items} == expected
+    assert sorted(paths) == sorted(f"team/configmaps/team/{name}.yaml" for name in expected)
+
+
+def test_krm_replaces_its_earlier_output(team: Path) -> None:
+    written = krm(team)
+    revise(team, "You lead.", "You decide.")
+    again = krm(team, *written)
+    assert len(again) == len(written)
+    assert again != written
+    assert list(map(pop_path, again)) == list(map(pop_path, written))
+    assert {item["metadata"]["name"]: item for item in again} == run_kustomize(team)
+
+
+def test_generated_config_map_in_sources_is_ignored(team: Path) -> None:
+    before = run("check", cwd=team)
+    (team / "configmaps").mkdir()
+    (team / "configmaps" / "packaged.yaml").write_text(run("generate", cwd=team).out)
+    assert run("check", cwd=team) == before
+    assert before.status == 0
+
+
+def test_rendered_output_passes_check_and_verify(team: Path) -> None:
+    for command in ("check", "verify"):
+        result = run(command, cwd=team)
+        assert result.status == 0, result.err
+    before = tree(team / "rendered")
+    assert run("render", cwd=team).status == 0
+    assert tree(team / "rendered") == before
+
+
+def test_edit_changes_only_one_config_map(team: Path) -> None:
+    before = run_kustomize(team)
+    revise(team, "You lead.", "You decide.")
+    after = run_kustomize(team)
+    assert after.keys() == before.keys()
+    (changed,) = (name for name in after if after[name] != before[name])
+    assert after[changed]["metadata"] == before[changed]["metadata"]
+    retained = [name for item in lock_spec(team)["retained"] for name in item["actorTemplates"]]
+    assert {f"{name}.yaml" for name in retained} < after[changed]["data"].keys()
+
+
+def test_pruned_output_passes_check(team: Path) -> None:
+    for number in range(2):
+        revise(team, ("You lead.", "You decide.")[number], ("You decide.", "You judge.")[number])
+    three = config_map_data(team)
+    result = run("prune", "--keep", "1", cwd=team)
+    assert result.status == 0, result.err
+    commit(team)
+    assert config_map_data(team).keys() < three.keys()
+    assert run("prune", "--keep", "1", cwd=team).err.count("nothing to prune") == 1
+    assert run("check", cwd=team).status == 0
+
+
+@pytest.mark.parametrize("prune", [False, True])
+def test_deleted_pair_keeps_in_use_manifests_in_config_map(team: Path, prune: bool) -> None:
+    name = next(iter(sorted((team / PAIR_DIRECTORY / "actortemplates").iterdir()))).stem
+    write_in_use(team, name)
+    (team / "lead.yaml").unlink()
+    result = run(*(["prune"] if prune else ["render"]), cwd=team)
+    assert result.status == 0, result.err
+    assert list(config_map_data(team)) == [f"{name}.yaml"]
+    assert config_map_data(team) == next(
+        item["data"] for item in run_kustomize(team).values() if pair_name(item) == PAIR
+    )
+
+
+def test_rejects_revision_over_size_limit(team: Path) -> None:
+    before = tree(team / "rendered")
+    edit(team / "lead.yaml", "You lead.", "You decide.")
+    with patch("kagent_render.pipeline.plan.MAX_CONFIG_MAP_BYTES", 100):
+        rendered = run("render", "-o", "json", cwd=team)
+        checked = run("check", "-o", "json", cwd=team)
+    assert tree(team / "rendered") == before
+    for result in (rendered, checked):
+        assert {item["reason"] for item in result.errors} == {"RevisionTooLarge"}
+        assert result.status == 1
+        actual = find_size_error(result)
+        assert actual["message"].endswith("limit is 100")
+        assert actual["object"]["kind"] == "AgentTemplate"
+        assert (actual["object"]["name"], actual["field"], actual["condition"]) == (
+            "lead",
+            "metadata.name",
+            "Compatible",
+        )
+        assert actual["source"]["path"] == "lead.yaml"
+        conditions = next(item for item in result.json["pairs"] if item["template"] == "lead")["conditions"]
+        assert [item["reason"] for item in conditions] == [
+            "Accepted",
+            "Resolved",
+            "RevisionTooLarge",
+            "Blocked",
+        ]
+
+
+def find_size_error(result: Run) -> dict[str, Any]:
+    return next(
+        item
+        for item in result.errors
+        if item["reason"] == "RevisionTooLarge" and item["pair"]["template"] == "lead"
+    )
+
+
+def test_keep_going_skips_oversized_new_pair(tmp_path: Path) -> None:
+    directory = of_ateapi(write_team(tmp_path / "team"))
+
+    def size_of(lock: bytes | None, _: object) -> int:
+        return MAX_CONFIG_MAP_BYTES + (b"name: lead-runtime" in (lock or b""))
+
+    with patch("kagent_render.pipeline.plan.packaged_size", size_of):
+        result = run("render", cwd=directory)
+        assert result.status == 1
+        assert not (directory / "rendered").exists()
+        result = run("render", "--keep-going", cwd=directory)
+    assert result.status == 1
+    locks = list((directory / "rendered").rglob("revision.lock.yaml"))
+    assert len(run_kustomize(directory)) == len(locks) == 2
+
+
+def test_retained_manifests_are_omitted_if_they_do_not_fit(team: Path) -> None:
+    current = config_map_data(team)
+    size = sum(len(text.encode()) for text in current.values())
+    with patch.object(configmap, "MAX_CONFIG_MAP_BYTES", size + 2_000):
+        revise(team, "You lead.", "You decide.")
+        assert run("check", cwd=team).status == 0
+        left = config_map_data(team)
+        expected = run_kustomize(team)
+    assert by_name(run("generate", cwd=team).out) != expected  # they fit within the real limit
+    retained = [name for item in lock_spec(team)["retained"] for name in item["actorTemplates"]]
+    assert not {f"{name}.yaml" for name in retained} <= left.keys()
+    assert all((team / PAIR_DIRECTORY / "actortemplates" / f"{name}.yaml").exists() for name in retained)
+
+
+def test_reports_binary_retained_manifest(team: Path) -> None:
+    revise(team, "You lead.", "You decide.")
+    name = lock_spec(team)["retained"][0]["actorTemplates"][0]
+    (team / PAIR_DIRECTORY / "actortemplates" / f"{name}.yaml").write_bytes(b"\xff\0")
+    commit(team)
+    for command in ("check", "render", "generate", "verify"):
+        result = run(command, cwd=team)
+        assert (result.status, result.out) == (1, "")
+        assert f"the manifest of the retained ActorTemplate `{name}` was edited by hand" in result.err
+
+
+def test_commit_writes_same_output_to_branch(team: Path) -> None:
+    result = run("commit", "--branch", "output", cwd=team)
+    assert result.status == 0, result.err
+    assert git(team, "show", f"output:{KUSTOMIZATION}") == (team / KUSTOMIZATION).read_text().rstrip("\n")
+    tip = git(team, "rev-parse", "output")
+    assert run("commit", "--branch", "output", cwd=team).status == 0
+    assert git(team, "rev-parse", "output") == tip
+
+
+def test_generate_rejects_same_pair_in_two_roots(team: Path, tmp_path: Path) -> None:
+    shutil.rmtree(team / ".git")
+    for name in ("one", "two"):
+        shutil.copytree(team, tmp_path / "roots" / name)
+    result = run("generate", cwd=tmp_path / "roots")
+    assert (result.status, result.out) == (1, "")
+    assert "ConfigMap `lead-runtime-" in result.err
+
+
+def test_switching_target_and_back_restores_output(team: Path) -> None:
+    before, config = tree(team), team / "kagent-render.yaml"
+    edit(config, "ateapi/v0.4", "ate.dev/v1alpha1")
+    stale = run("check", "-o", "json", cwd=team)
+    assert {error["reason"] for error in stale.errors} == {"LockStale"}
+    assert run("render", cwd=team).status == 0
+    assert {value["kind"] for value in run_kustomize(team).values()} == {"ActorTemplate"}
+    edit(config, "ate.dev/v1alpha1", "ateapi/v0.4")
+    assert run("render", cwd=team).status == 0
+    assert tree(team) == before
+
+
+def test_manifests_of_previous_target_are_retained_but_not_applied(team: Path) -> None:
+    earlier = {name for item in run_kustomize(team).values() for name in item["data"]}
+    edit(team / "kagent-render.yaml", "ateapi/v0.4", "ate.dev/v1alpha1")
+    assert run("render", cwd=team).status == 0
+    commit(team)
+    written = {path.name for path in (team / "rendered").rglob("*.yaml")}
+    assert earlier <= written
+    assert {value["kind"] for value in run_kustomize(team).values()} == {"ActorTemplate"}
+    assert run("check", cwd=team).status == 0
+    edit(team / "kagent-render.yaml", "ate.dev/v1alpha1", "ateapi/v0.4")
+    assert run("render", cwd=team).status == 0
+    assert earlier == {name for item in run_kustomize(team).values() for name in item["data"]}
+    assert b"\nkind: ActorTemplate\n" in b"".join(tree(team / PAIR_DIRECTORY / "actortemplates").values())
+
+
+def test_krm_builds_config_maps_from_input_items(team: Path) -> None:
+    sources = [item for path in team.glob("*.yaml") for item in yaml.safe_load_all(path.read_text())]
+    (config,) = (item for item in sources if item["kind"] == "RenderConfig")
+    resource_list = {
+        "apiVersion": "config.kubernetes.io/v1",
+        "kind": "ResourceList",
+        "functionConfig": {**config, "metadata": {"name": "agents"}},
+        "items": [item for item in sources if item is not config],
+    }
+    result = run("krm", cwd=team.parent, stdin=yaml.safe_dump(resource_list).encode())
+    assert result.status == 0, result.err
+    config_maps = [
+        item for item in yaml.load(result.out, yaml.CSafeLoader)["items"] if is_pair_config_map(item)
+    ]
+    assert {pop_path(item) for item in config_maps} == {
+        f"configmaps/team/{item['metadata']['name']}.yaml" for item in config_maps
+    }
+    assert {item["metadata"]["name"]: item for item in config_maps} == run_kustomize(team)
+
+
+def is_pair_config_map(value: Any) -> bool:
+    return "render.kagent.dev/carries" in value["metadata"].get("labels", {})
+
+
+def test_generate_rejects_edited_lock(team: Path) -> None:
+    edit(team / LOCK, "  target: ateapi/v0.4\n", "  target: other\n")
+    result = run("generate", cwd=team)
+    assert (result.status, result.out) == (1, "")
+
+
+@pytest.mark.parametrize("line", ["  - revision.lock.yaml\n", "    disableNameSuffixHash: true\n"])
+def test_check_reports_edited_kustomization(team: Path, line: str) -> None:
+    edit(team / KUSTOMIZATION, line, "")
+    result = run("check", "-o", "json", cwd=team)
+    assert (result.status, [item["reason"] for item in result.errors]) == (1, ["OutputDrift"])
+    assert run("render", cwd=team).status == 0
+    assert run("check", cwd=team).status == 0

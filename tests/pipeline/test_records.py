@@ -1,0 +1,39 @@
+"""Test finding capability record files."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass, field
+
+from kagent_render.api.renderconfig import read_config
+from kagent_render.fs import Listing, MemoryFiles, ReadError
+from kagent_render.pipeline.records import find_record_files
+from tests.manifests import told
+
+_CONFIG = b"""\
+apiVersion: render.kagent.dev/v1alpha1
+kind: RenderConfig
+spec: {target: ate.dev/v1alpha1, capabilities: ["records/**/*.yaml"]}
+"""
+
+
+@dataclass(frozen=True)
+class Unreadable(MemoryFiles):
+    """In-memory files plus one unreadable directory."""
+
+    directory: str = field(default="")
+
+    def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
+        listing = super().files(directory, hidden=hidden, without=without)
+        return Listing(listing.paths, (ReadError(self.directory, "cannot be read: permission denied"),))
+
+
+def test_reports_unreadable_directory() -> None:
+    contents = {"kagent-render.yaml": _CONFIG, "records/ours.yaml": b""}
+    reader = Unreadable(contents, directory="records/theirs")
+    config, errors = read_config(reader)
+    assert config is not None, errors
+    paths, errors = find_record_files(reader, config)
+    assert paths == ["records/ours.yaml"]
+    assert told(errors) == [("ConfigInvalid", None)]
+    assert "`records/theirs`" in errors[0].message

@@ -1,0 +1,126 @@
+"""Tests for line diffs of prompts and skill files."""
+
+from __future__ import annotations
+
+import re
+import time
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from kagent_render.artifacts.package import Package, PackageFile
+from kagent_render.review.changes import MAX_TEXT_FILE_BYTES, ChangeKind, compare_skill_files
+from kagent_render.review.textdiff import unified_diff
+
+_RANGE = re.compile(r"@@ -(\d+)(?:,(\d+))? \+(\d+)(?:,(\d+))? @@")
+_TEXTS = st.lists(st.sampled_from(["a", "b", "", "@@ -1 +1 @@", "-x", "+y"]), max_size=30).map("\n".join)
+
+
+def apply_hunks(before: str, hunks: tuple[str, ...]) -> str:
+    """Apply hunks to a text, checking their ranges and context lines."""
+    old = before.split("\n") if before else []
+    new: list[str] = []
+    position = 0
+    remaining = (0, 0)
+    for line in hunks:
+        head = _RANGE.fullmatch(line) if remaining == (0, 0) else None
+        if head is not None:
+            length = int(head[2] or 1)
+            start = int(head[1]) - (1 if length else 0)
+            new += old[position:start]
+            position, remaining = start, (length, int(head[4] or 1))
+            assert len(new) == int(head[3]) - (1 if remaining[1] else 0)
+            continue
+        sign, text = line[0], line[1:]
+        if sign in " -":
+            assert old[position] == text
+            position += 1
+            remaining = remaining[0] - 1, remaining[1]
+        if sign in " +":
+            new.append(text)
+            remaining = remaining[0], remaining[1] - 1
+    assert remaining == (0, 0)
+    return "\n".join(new + old[position:])
+
+
+@settings(max_examples=60, deadline=None)
+@given(_TEXTS, _TEXTS)
+def test_applying_diff_produces_new_text(before: str, after: str) -> None:
+    hunks = unified_diff(before, after)
+    assert apply_hunks(before, hunks) == after
+    assert bool(hunks) == (before != after)
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "hunks"),
+    [
+        ("a\nb\nc", "a\nB\nc", ("@@ -1,3 +1,3 @@", " a", "-b", "+B", " c")),
+        ("", "a", ("@@ -0,0 +1 @@", "+a")),
+        ("a", "", ("@@ -1 +0,0 @@", "-a")),
+        ("a", "a\n", ("@@ -1 +1,2 @@", " a", "+")),
+        ("a\nb\n", "a\nc\n", ("@@ -1,2 +1,2 @@", " a", "-b", "+c")),
+        ("a\n", "a\n\n", ("@@ -1 +1,2 @@", " a", "+")),
+    ],
+)
+def test_hunks_use_unified_format(before: str, after: str, hunks: tuple[str, ...]) -> None:
+    assert unified_diff(before, after) == hunks
+
+
+def test_distant_edits_get_separate_hunks() -> None:
+    lines = [str(number) for number in range(40)]
+    after = ["x", *lines[1:-1], "y"]
+    hunks = unified_diff("\n".join(lines), "\n".join(after))
+    assert [line for line in hunks if line.startswith("@@")] == ["@@ -1,4 +1,4 @@", "@@ -37,4 +37,4 @@"]
+
+
+@pytest.mark.parametrize("count", [20, 2_000])
+def test_long_text_shows_only_changed_lines(count: int) -> None:
+    before = [f"version: 1\nname: {n}\nincluded: yes\n" + "word\n" * 9 for n in range(count)]
+    after = [text.replace("1", "2", 1).replace("included: yes\n", "") for text in before]
+    hunks = unified_diff("---\n".join(before), "---\n".join(after))
+    assert sum(line.startswith("-") for line in hunks) == 2 * count
+    assert sum(line.startswith("+") for line in hunks) == count
+
+
+def test_moved_block_in_long_text_gives_minimal_diff() -> None:
+    lines = [str(number) for number in range(300)]
+    before, after = "\n".join(lines), "\n".join([*lines[200:], "x", *lines[:200]])
+    hunks = unified_diff(before, after)
+    assert apply_hunks(before, hunks) == after
+    assert sum(line.startswith("-") for line in hunks) == 100
+
+
+def test_worst_case_input_is_fast() -> None:
+    started = time.perf_counter()
+    unified_diff("\n".join(map(str, range(50_000))), "\n".join(map(str, range(50_000, 0, -1))))
+    unified_diff("\n".join(["a", "b"] * 100_000), "\n".join(["b", "a", "c"] * 100_000))
+    unified_diff("\n".join(["a"] * 999), "\n".join(["b", "a"] * 500))
+    assert time.perf_counter() - started < 5
+
+
+def package(**files: bytes) -> Package:
+    return Package({name: PackageFile(data) for name, data in files.items()})
+
+
+def test_skill_files_are_compared_individually() -> None:
+    before = package(same=b"x", gone=b"x\n", text=b"a\nb\n", binary=b"\0a")
+    after = package(same=b"x", new=b"y\n", text=b"a\nc\n", binary=b"\0b")
+    patches = {patch.path: patch for patch in compare_skill_files(before, after)}
+    assert {path: patch.kind for path, patch in patches.items()} == {
+        "binary": ChangeKind.CHANGED,
+        "gone": ChangeKind.REMOVED,
+        "new": ChangeKind.ADDED,
+        "text": ChangeKind.CHANGED,
+    }
+    assert "-b" in patches["text"].lines
+    assert patches["binary"].lines == ()
+    assert "before: 2 bytes, sha256:" in patches["binary"].note
+
+
+def test_large_file_is_described_by_size_and_mode() -> None:
+    large = Package({"a": PackageFile(b"x" * (MAX_TEXT_FILE_BYTES + 1))})
+    program = Package({"a": PackageFile(b"x", executable=True)})
+    (patch,) = compare_skill_files(large, program)
+    assert patch.lines == ()
+    assert patch.note.startswith("now executable; before: 256.0 KiB")
