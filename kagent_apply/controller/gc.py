@@ -7,30 +7,20 @@ references for the whole grace period. Collection pauses whenever the references
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final, Protocol, TypeVar
+from typing import Final, Protocol, TypeVar
 
-from kagent_apply.controller.client import ACTOR_TEMPLATES
-from kagent_apply.controller.events import ControllerEvent, EventKind
-from kagent_apply.controller.informer import SyncState
+from kagent_apply.controller.client import ACTOR_TEMPLATES, KubernetesApi
+from kagent_apply.controller.commit_status import CommitStatus
+from kagent_apply.controller.events import ControllerEvent, EventHandler, EventKind
+from kagent_apply.controller.informer import ClusterCache, SyncState
+from kagent_apply.controller.objects import LiveTemplate
 from kagent_apply.model.errors import DriverError
-from kagent_apply.model.instance import AgentName
-from kagent_apply.revisions.status import NotServed
-from kagent_apply.store.interface import StoreError
+from kagent_apply.model.instance import AgentName, PreparedRevision
+from kagent_apply.revisions.status import NotServed, Revisions
+from kagent_apply.store.interface import Store, StoreError
 from kagent_render.target.base import base_name
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
-
-    from kagent_apply.controller.client import KubernetesApi
-    from kagent_apply.controller.commit_status import CommitStatus
-    from kagent_apply.controller.events import EventHandler
-    from kagent_apply.controller.informer import ClusterCache
-    from kagent_apply.controller.objects import LiveTemplate
-    from kagent_apply.model.instance import PreparedRevision
-    from kagent_apply.revisions.status import Revisions
-    from kagent_apply.store.interface import Store
-
 
 _NAME_PREFIX_CHARS: Final = 50
 _HASH_CHARS: Final = 12

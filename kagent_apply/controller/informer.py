@@ -5,29 +5,32 @@ from __future__ import annotations
 import json
 import threading
 import time
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import Any, Final, TypeVar
 
 from kagent_apply.controller.client import (
     ACTOR_TEMPLATES,
     AGENT_TEMPLATES,
     HARNESSES,
     WORKER_POOLS,
+    ApiResource,
     ApiResponse,
+    KubernetesApi,
     KubernetesError,
+    WatchStream,
 )
-from kagent_apply.controller.events import ControllerEvent, EventKind
-from kagent_apply.controller.objects import LiveObject, LivePool, LiveTemplate, as_mapping, parse_resource
+from kagent_apply.controller.events import ControllerEvent, EventHandler, EventKind
+from kagent_apply.controller.objects import (
+    LiveObject,
+    LivePool,
+    LiveResource,
+    LiveTemplate,
+    as_mapping,
+    parse_resource,
+)
 from kagent_render.net import Backoff
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping
-
-    from kagent_apply.controller.client import ApiResource, KubernetesApi, WatchStream
-    from kagent_apply.controller.events import EventHandler
-    from kagent_apply.controller.objects import LiveResource
-
 
 ALL_NAMESPACES: str = ""
 
@@ -77,14 +80,6 @@ class ScopeState:
     problem: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class LivePin:
-    """The UID and generation of a live object whose spec matches a lock."""
-
-    uid: str
-    generation: int
-
-
 class ClusterCache:
     """A thread-safe cache of cluster objects, filled by informers."""
 
@@ -113,14 +108,6 @@ class ClusterCache:
     def objects(self, resource: ApiResource) -> list[LiveObject]:
         """Return all cached objects of a type, which must be Harness or AgentTemplate."""
         return self._all(resource, LiveObject)
-
-    def harness_pin(self, namespace: str, name: str, spec_digest: str) -> LivePin | None:
-        """Return the UID and generation of a Harness if its live spec has the given digest."""
-        return _match_pin(self.harness(namespace, name), spec_digest)
-
-    def agent_template_pin(self, namespace: str, name: str, spec_digest: str) -> LivePin | None:
-        """Return the UID and generation of an AgentTemplate if its live spec has the given digest."""
-        return _match_pin(self.agent_template(namespace, name), spec_digest)
 
     def has_worker_pool(self, namespace: str, name: str) -> bool | None:
         """Check whether a WorkerPool has this name or selector label. Return None if pools are not listed."""
@@ -220,12 +207,6 @@ class ClusterCache:
         with self._changed:
             scopes = [objects for scope, objects in self._objects.items() if scope.resource == resource]
             return [live for objects in scopes for live in objects.values() if isinstance(live, kind)]
-
-
-def _match_pin(live: LiveObject | None, spec_digest: str) -> LivePin | None:
-    if live is None or not spec_digest or live.spec_digest != spec_digest:
-        return None
-    return LivePin(live.identity.uid, live.identity.generation)
 
 
 def _is_newer(cached: LiveResource, live: LiveResource) -> bool:

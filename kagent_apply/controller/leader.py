@@ -3,18 +3,13 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 
-from kagent_apply.controller.events import ControllerEvent, EventKind
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from kagent_apply.controller.client import KubernetesApi
-    from kagent_apply.controller.events import EventHandler
-
+from kagent_apply.controller.client import KubernetesApi
+from kagent_apply.controller.events import ControllerEvent, EventHandler, EventKind
 
 _API: Final = "/apis/coordination.k8s.io/v1"
 _NOT_FOUND: Final = 404

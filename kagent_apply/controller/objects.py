@@ -7,23 +7,19 @@ items of keyed lists such as `conditions`.
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from kagent_apply.controller.client import ApiResource
 from kagent_render.api.decoding import decode_document
 from kagent_render.api.syntax import is_dns_subdomain
+from kagent_render.diagnostics.model import FieldPath
 from kagent_render.formats.document import Document
 from kagent_render.formats.json import CanonicalFormError, canonical_json, json_digest
 from kagent_render.target.ate_v1alpha1 import BINDING_PATH
 from kagent_render.target.base import identity_hash
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from kagent_apply.controller.client import ApiResource
-    from kagent_render.diagnostics.model import FieldPath
-
 
 StatusPath = tuple[str, ...]
 """Either `(field,)` or `(list name, item key)`."""

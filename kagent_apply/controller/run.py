@@ -6,17 +6,18 @@ import secrets
 import socket
 import threading
 import time
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from kagent_apply.controller.client import WATCHED_RESOURCES, KubernetesError, connect
+from kagent_apply.controller.client import WATCHED_RESOURCES, KubernetesApi, KubernetesError, connect
 from kagent_apply.controller.commit_check import CommitCheck, RemoteCommitCheck
-from kagent_apply.controller.commit_status import CommitUnreadableError
-from kagent_apply.controller.events import ControllerEvent, EventKind
-from kagent_apply.controller.gc import GarbageCollector, GcOptions
+from kagent_apply.controller.commit_status import CommitStatus, CommitStatusReader, CommitUnreadableError
+from kagent_apply.controller.events import ControllerEvent, EventHandler, EventKind
+from kagent_apply.controller.gc import GarbageCollector, GcOptions, SubstrateTemplates
 from kagent_apply.controller.informer import (
     ALL_NAMESPACES,
     ClusterCache,
@@ -25,31 +26,19 @@ from kagent_apply.controller.informer import (
     TemplateNotifier,
     WatchIntervals,
 )
-from kagent_apply.controller.leader import LeaseConfig, LeaseElector, SingleReplica
+from kagent_apply.controller.leader import LeaderElector, LeaseConfig, LeaseElector, SingleReplica
 from kagent_apply.controller.objects import Readiness
 from kagent_apply.controller.status import StatusWriter
 from kagent_apply.model.errors import DriverRejectedError
-from kagent_apply.revisions.index import local_path
-from kagent_apply.revisions.status import CommitRead, RevisionPromoted
+from kagent_apply.model.instance import PreparedMember, PreparedRevision
+from kagent_apply.operations.steps import DriverLookup
+from kagent_apply.revisions.index import RevisionIndex, local_path
+from kagent_apply.revisions.status import CommitRead, RevisionEvent, RevisionPromoted, Revisions
+from kagent_apply.settings.model import Settings
+from kagent_apply.store.interface import Store
+from kagent_apply.substrate.driver import Actor, ActorDriver, ActorName
 from kagent_apply.substrate.v0_4 import V04Driver
 from kagent_render.target.ate_v1alpha1 import TARGET
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from kagent_apply.controller.client import KubernetesApi
-    from kagent_apply.controller.commit_status import CommitStatus, CommitStatusReader
-    from kagent_apply.controller.events import EventHandler
-    from kagent_apply.controller.gc import SubstrateTemplates
-    from kagent_apply.controller.leader import LeaderElector
-    from kagent_apply.model.instance import PreparedMember, PreparedRevision
-    from kagent_apply.operations.steps import DriverLookup
-    from kagent_apply.revisions.index import RevisionIndex
-    from kagent_apply.revisions.status import RevisionEvent, Revisions
-    from kagent_apply.settings.model import Settings
-    from kagent_apply.store.interface import Store
-    from kagent_apply.substrate.driver import Actor, ActorDriver, ActorName
-
 
 _SERVICE_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 _DEFAULT_LEASE_NAME: Final = "kagent-apply"
@@ -133,10 +122,6 @@ class Controller:
         shutdown.start()
         shutdown.join(seconds)
         return not shutdown.is_alive()
-
-    def wake(self) -> None:
-        """Trigger a pass now, for example after a new commit."""
-        self._cache.wake()
 
     def _shut_down(self) -> None:
         if self._thread.is_alive():

@@ -6,27 +6,30 @@ Writes are never forced, so fields that another manager owns are left unchanged.
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from kagent_apply.controller.client import AGENT_TEMPLATES, HARNESSES
-from kagent_apply.controller.commit_status import StatusCondition
-from kagent_apply.controller.events import ControllerEvent, EventKind
-from kagent_apply.controller.informer import ALL_NAMESPACES, Scope
-from kagent_apply.controller.objects import FIELD_MANAGER, LiveObject, join_status, parse_resource
+from kagent_apply.controller.client import AGENT_TEMPLATES, HARNESSES, ApiResource, ApiResponse, KubernetesApi
+from kagent_apply.controller.commit_status import (
+    CommitStatus,
+    CommittedHarness,
+    CommittedPair,
+    StatusCondition,
+)
+from kagent_apply.controller.events import ControllerEvent, EventHandler, EventKind
+from kagent_apply.controller.informer import ALL_NAMESPACES, ClusterCache, Scope
+from kagent_apply.controller.objects import (
+    FIELD_MANAGER,
+    LiveObject,
+    StatusFields,
+    StatusPath,
+    join_status,
+    parse_resource,
+)
+from kagent_apply.model.instance import AgentName
+from kagent_apply.revisions.status import PairStatus
 from kagent_render.formats.json import json_digest
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-
-    from kagent_apply.controller.client import ApiResource, ApiResponse, KubernetesApi
-    from kagent_apply.controller.commit_status import CommitStatus, CommittedHarness, CommittedPair
-    from kagent_apply.controller.events import EventHandler
-    from kagent_apply.controller.informer import ClusterCache
-    from kagent_apply.controller.objects import StatusFields, StatusPath
-    from kagent_apply.model.instance import AgentName
-    from kagent_apply.revisions.status import PairStatus
-
 
 _MAX_MESSAGE_CHARS: Final = 32_768
 _UPSTREAM_VERSION: Final = "v1alpha3"

@@ -5,9 +5,10 @@ from __future__ import annotations
 import json
 import os
 import re
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kagent_render.diagnostics.text import printable
 from kagent_render.errors import RenderError
@@ -15,10 +16,6 @@ from kagent_render.fs import ReadError
 from kagent_render.pipeline.roots import list_root_paths
 from kagent_render.source.discovery import contains_primary_object
 from kagent_render.source.readers import WorkTree
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
 
 PARAMETERS_VARIABLE: Final = "ARGOCD_APP_PARAMETERS"
 

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import re
 import time
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_render.diagnostics.text import printable
 from kagent_render.errors import RenderError
@@ -27,14 +28,9 @@ from kagent_render.gitops.branch_output import (
     plan_branch_update,
 )
 from kagent_render.net import Backoff
+from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import open_roots
 from kagent_render.source.readers import GitRevision
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from kagent_render.pipeline.options import Progress, RunOptions
-
 
 _HEADS: Final = "refs/heads/"
 _OBJECT_ID: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")

@@ -9,10 +9,13 @@ from __future__ import annotations
 import dataclasses
 import re
 import stat
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from pathlib import Path
+from typing import Any, Final
 
 from dulwich.objects import Commit, ObjectID, ShaFile, Tree
+from dulwich.repo import Repo
 
 from kagent_render.api.source_identity import abbreviate_hashes
 from kagent_render.diagnostics.model import PairRef, PlatformAgentRef
@@ -27,44 +30,33 @@ from kagent_render.fs import (
     OutputEntry,
     OutputEntryKind,
     OutputError,
+    Reader,
     ReadError,
     Subdirectory,
 )
 from kagent_render.git.repository import open_repository, translate_object_errors
 from kagent_render.output.layout import (
     MAX_OUTPUT_DEPTH,
+    Owner,
     classify_path,
     lock_path,
     manifest_path,
     owner_directory,
 )
-from kagent_render.output.plan import HEADER, PairOutput, plan_output
+from kagent_render.output.plan import HEADER, OutputPlan, PairOutput, plan_output
 from kagent_render.output.sync import compare_output
-from kagent_render.pipeline.check import plan_and_compare, prepare_root
-from kagent_render.pipeline.options import network_guard
+from kagent_render.pipeline.check import RootRun, plan_and_compare, prepare_root
+from kagent_render.pipeline.options import Progress, RunOptions, network_guard
 from kagent_render.pipeline.plan import find_orphans_in_use, find_other_target_manifests, uses_config_maps
 from kagent_render.pipeline.render import can_write, report_failure, report_plan
 from kagent_render.pipeline.results import RootReport
+from kagent_render.pipeline.roots import Root
 from kagent_render.pipeline.usage import check_in_use, names_in_use
 from kagent_render.source.config import config_path, output_path, rank_previous_outputs
 from kagent_render.source.discovery import IN_USE_DIRECTORY
 from kagent_render.source.objects import read_objects
 from kagent_render.source.readers import GitRevision
 from kagent_render.target.registry import newest_target
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-    from pathlib import Path
-
-    from dulwich.repo import Repo
-
-    from kagent_render.fs import Reader
-    from kagent_render.output.layout import Owner
-    from kagent_render.output.plan import OutputPlan
-    from kagent_render.pipeline.check import RootRun
-    from kagent_render.pipeline.options import Progress, RunOptions
-    from kagent_render.pipeline.roots import Root
-
 
 RECORD_DIRECTORY: Final = ".kagent/rendered-from"
 """Relative to the project root."""

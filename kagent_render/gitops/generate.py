@@ -8,28 +8,20 @@ from __future__ import annotations
 
 import dataclasses
 import json
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_render.console import ExitCode
 from kagent_render.diagnostics.model import Diagnostic, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.errors import RenderError
 from kagent_render.formats.yaml_reader import read_yaml
-from kagent_render.pipeline.check import check_root
-from kagent_render.pipeline.options import no_progress
-from kagent_render.pipeline.results import exit_code_for
-from kagent_render.pipeline.roots import open_roots, translate_output_errors
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
-    from kagent_render.output.plan import AppliedObject
-    from kagent_render.pipeline.check import RootRun
-    from kagent_render.pipeline.options import RunOptions
-    from kagent_render.pipeline.results import RootReport
-    from kagent_render.pipeline.roots import Root
-
+from kagent_render.output.plan import AppliedObject
+from kagent_render.pipeline.check import RootRun, check_root
+from kagent_render.pipeline.options import RunOptions, no_progress
+from kagent_render.pipeline.results import RootReport, exit_code_for
+from kagent_render.pipeline.roots import Root, open_roots, translate_output_errors
 
 _SEPARATOR: Final = b"---\n"
 _EMPTY_HINT: Final = "add a Harness and a matching AgentTemplate, or pass `--allow-empty`"

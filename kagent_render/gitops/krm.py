@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import dataclasses
 from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kagent_render.api.paths import CONFIG_API_VERSION, CONFIG_FILE, CONFIG_KIND
 from kagent_render.api.renderconfig import read_config
@@ -18,7 +19,7 @@ from kagent_render.diagnostics.model import Diagnostic, ObjectRef, deduplicate
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.errors import RenderError
 from kagent_render.formats.yaml_reader import read_yaml
-from kagent_render.fs import ExplicitFiles, MemoryFiles
+from kagent_render.fs import ExplicitFiles, MemoryFiles, Reader
 from kagent_render.gitops.generate import generate_objects
 from kagent_render.gitops.resource_list import (
     Item,
@@ -37,21 +38,13 @@ from kagent_render.gitops.resource_list import (
     without_entries,
     without_orchestrator_annotations,
 )
-from kagent_render.output.plan import CONFIG_MAP
-from kagent_render.pipeline.check import plan_and_compare, prepare_root
+from kagent_render.output.plan import CONFIG_MAP, AppliedObject
+from kagent_render.pipeline.check import RootRun, plan_and_compare, prepare_root
 from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_render.pipeline.roots import Root, open_output, translate_output_errors
 from kagent_render.source.globs import DEFAULT_SOURCES
 from kagent_render.source.objects import PRIMARY_KINDS, SUPPORTING_KINDS
 from kagent_render.source.readers import WorkTree
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-
-    from kagent_render.fs import Reader
-    from kagent_render.output.plan import AppliedObject
-    from kagent_render.pipeline.check import RootRun
-
 
 _SPEC_FIELDS: Final = {"root": str, "strict": bool}
 

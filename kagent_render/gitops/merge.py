@@ -10,12 +10,13 @@ from __future__ import annotations
 import os
 import re
 import tempfile
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_render.agentplugin.lock import read_agent_lock
-from kagent_render.diagnostics.model import PairRef
+from kagent_render.diagnostics.model import Diagnostic, PairRef
 from kagent_render.diagnostics.text import printable
 from kagent_render.errors import RenderError
 from kagent_render.fs import ReadError
@@ -25,24 +26,14 @@ from kagent_render.gitops.merge_setup import find_work_tree, is_hook_installed
 from kagent_render.lock.io import LockProblem, read_lock
 from kagent_render.lock.retention import read_history
 from kagent_render.output.configmap import PAIR_ANNOTATION, build_generator
-from kagent_render.output.layout import FileRole, PathInfo, classify_path
+from kagent_render.output.layout import FileRole, Owner, PathInfo, classify_path
 from kagent_render.output.plan import generator_kustomization_text, kustomization_text
-from kagent_render.pipeline.check import plan_and_compare, prepare_root
+from kagent_render.pipeline.check import RootRun, plan_and_compare, prepare_root
 from kagent_render.pipeline.history import MergedHistory, follow_moved_output
 from kagent_render.pipeline.options import RunOptions, network_guard, no_progress
-from kagent_render.pipeline.roots import GitOutputReader, find_merge_heads, open_roots
-from kagent_render.source.config import output_path
+from kagent_render.pipeline.roots import GitOutputReader, Root, find_merge_heads, open_roots
+from kagent_render.source.config import RenderConfig, output_path
 from kagent_render.source.readers import GitRevision
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
-    from kagent_render.diagnostics.model import Diagnostic
-    from kagent_render.output.layout import Owner
-    from kagent_render.pipeline.check import RootRun
-    from kagent_render.pipeline.roots import Root
-    from kagent_render.source.config import RenderConfig
-
 
 _HEX: Final = re.compile(r"[0-9a-f]{7,64}")
 _PICK: Final = re.compile(r"(?:pick|reword|edit|fixup|squash|[prefs])\s+(?:-[cC]\s+)?([0-9a-f]{7,64})\b")

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_render.api.renderconfig import read_config
 from kagent_render.diagnostics.text import printable
@@ -17,10 +18,6 @@ from kagent_render.gitops.branch import translate_git_errors
 from kagent_render.output.layout import classify_path
 from kagent_render.source.config import config_path, roots_among
 from kagent_render.source.readers import WorkTree
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
 
 _HOOK_COMMAND: Final = "kagent-render merge --hook"
 _EXECUTABLE: Final = 0o755

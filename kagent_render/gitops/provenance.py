@@ -9,33 +9,27 @@ from __future__ import annotations
 import dataclasses
 import hashlib
 import json
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from urllib.parse import quote
 
 from kagent_render import __version__
+from kagent_render.agentplugin.model import CompiledAgent
 from kagent_render.api.hub import GitSource, OciSource, S3Source
 from kagent_render.api.paths import CONFIG_FILE
 from kagent_render.api.source_identity import parse_identity
 from kagent_render.errors import RenderError
-from kagent_render.fs import ReadError
+from kagent_render.fs import Reader, ReadError
 from kagent_render.git.repository import RepositoryError, head_commit
+from kagent_render.lock.inputs import CompiledPair
 from kagent_render.net import redact_url
+from kagent_render.pipeline.check import RootRun
+from kagent_render.pipeline.options import RunOptions
 from kagent_render.pipeline.records import find_record_files
-from kagent_render.pipeline.roots import open_existing_roots
+from kagent_render.pipeline.roots import Root, open_existing_roots
 from kagent_render.source.discovery import list_source_files
 from kagent_render.source.readers import GitRevision
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-
-    from kagent_render.agentplugin.model import CompiledAgent
-    from kagent_render.fs import Reader
-    from kagent_render.lock.inputs import CompiledPair
-    from kagent_render.pipeline.check import RootRun
-    from kagent_render.pipeline.options import RunOptions
-    from kagent_render.pipeline.roots import Root
-
 
 STATEMENT_TYPE: Final = "https://in-toto.io/Statement/v1"
 PREDICATE_TYPE: Final = "https://slsa.dev/provenance/v1"

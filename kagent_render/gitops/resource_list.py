@@ -10,22 +10,18 @@ from __future__ import annotations
 
 import posixpath
 import re
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
+from kagent_render.diagnostics.model import Diagnostic, ObjectRef
 from kagent_render.diagnostics.text import printable
 from kagent_render.errors import RenderError
 from kagent_render.formats import yaml_writer
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
-
-    from kagent_render.diagnostics.model import Diagnostic, ObjectRef
-
 
 KIND: Final = "ResourceList"
 VERSIONS: Final = tuple(f"config.kubernetes.io/{version}" for version in ("v1", "v1beta1", "v1alpha1"))

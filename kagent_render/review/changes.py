@@ -6,28 +6,23 @@ As a safeguard, the field digests in the locks are compared too. This reports ed
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from kagent_render.agentplugin.lock import AgentLock
 from kagent_render.api.credentials import looks_like_credential
+from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.diagnostics.wording import format_size
+from kagent_render.lock.model import Lock
 from kagent_render.review import topics
-from kagent_render.review.facts import REDACTED
+from kagent_render.review.facts import REDACTED, Fact
 from kagent_render.review.textdiff import REDACTED_LINE, unified_diff
-from kagent_render.review.topics import BINDING, CREDENTIAL, LIMIT, PROMPT, RANK, Effect
+from kagent_render.review.topics import BINDING, CREDENTIAL, LIMIT, PROMPT, RANK, Effect, Topic
 
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping
-
-    from kagent_render.agentplugin.lock import AgentLock
-    from kagent_render.artifacts.package import Package, PackageFile
-    from kagent_render.lock.model import Lock
-    from kagent_render.review.facts import Fact
-    from kagent_render.review.topics import Topic
-
-    FactsByKey = Mapping[tuple[str, str, str], Fact]
-    TopicsByField = Mapping[str, Collection[Topic]]
+FactsByKey = Mapping[tuple[str, str, str], Fact]
+TopicsByField = Mapping[str, Collection[Topic]]
 
 MAX_VALUE_CHARS: Final = 300
 """Longer values are truncated for display."""

@@ -9,40 +9,37 @@ import hashlib
 import json
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from kagent_render.agentplugin.model import DEFAULT_PROFILE
+from kagent_render.agentplugin.lock import AgentLock, LockedPlugin
+from kagent_render.agentplugin.model import DEFAULT_PROFILE, CompiledAgent
 from kagent_render.api.credentials import may_be_credential
-from kagent_render.api.hub import Variant
+from kagent_render.api.hub import (
+    AgentPlugin,
+    ConfigMapKeyRef,
+    McpServer,
+    PlatformAgent,
+    SecretKeyRef,
+    Variant,
+)
 from kagent_render.api.source_identity import format_source, parse_safe_identity
 from kagent_render.compile.assemble import RESERVED_NAMES
-from kagent_render.compile.bundle import DedicatedTool
+from kagent_render.compile.bundle import AgentConfiguration, DedicatedTool, McpTool
+from kagent_render.compile.policy import Policy
+from kagent_render.compile.providers import Provider
 from kagent_render.formats.json import compact_json
+from kagent_render.lock.inputs import CompiledPair
+from kagent_render.lock.model import Lock, LockedArtifact, LockedEgress
 from kagent_render.net import redact_url
 from kagent_render.pipeline.policy import effective_snapshot_location, effective_worker_pool
 from kagent_render.review import topics
-from kagent_render.review.topics import DEDICATED, EGRESS_ENFORCED, MOUNTED, PLACEHOLDER_SUFFIX, READY
-from kagent_render.target.base import Setting
+from kagent_render.review.topics import DEDICATED, EGRESS_ENFORCED, MOUNTED, PLACEHOLDER_SUFFIX, READY, Topic
+from kagent_render.source.config import RenderConfig
+from kagent_render.target.base import Setting, Target
+from kagent_render.target.boundary import CompiledBoundary
 from kagent_render.target.registry import get_target
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from kagent_render.agentplugin.lock import AgentLock, LockedPlugin
-    from kagent_render.agentplugin.model import CompiledAgent
-    from kagent_render.api.hub import AgentPlugin, ConfigMapKeyRef, McpServer, PlatformAgent, SecretKeyRef
-    from kagent_render.compile.bundle import AgentConfiguration, McpTool
-    from kagent_render.compile.policy import Policy
-    from kagent_render.compile.providers import Provider
-    from kagent_render.lock.inputs import CompiledPair
-    from kagent_render.lock.model import Lock, LockedArtifact, LockedEgress
-    from kagent_render.review.topics import Topic
-    from kagent_render.source.config import RenderConfig
-    from kagent_render.target.base import Target
-    from kagent_render.target.boundary import CompiledBoundary
-
 
 REDACTED: Final = "(not shown)"
 

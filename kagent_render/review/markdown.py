@@ -8,11 +8,12 @@ from __future__ import annotations
 import html
 import re
 from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from kagent_render.review.changes import ChangeKind
-from kagent_render.review.model import BASE, HEAD, SubjectType, format_verdict
+from kagent_render.review.changes import Change, ChangeKind, Patch
+from kagent_render.review.model import BASE, HEAD, Caveat, Review, Subject, SubjectType, format_verdict
 from kagent_render.review.text import (
     EFFECT_ORDER,
     SIGNS,
@@ -25,13 +26,6 @@ from kagent_render.review.text import (
     summarize_changes,
 )
 from kagent_render.review.topics import Effect
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-
-    from kagent_render.review.changes import Change, Patch
-    from kagent_render.review.model import Caveat, Review, Subject
-
 
 _TABLE_HEADER: Final = "| agent | what changed | effect |\n|---|---|---|\n"
 _DETAILS_END: Final = "\n</details>\n"

@@ -6,31 +6,29 @@ A subject is the unit of comparison: a pair, a PlatformAgent, or a project root'
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import plural
+from kagent_render.pipeline.roots import Root
 from kagent_render.review import topics
 from kagent_render.review.changes import (
     Change,
     ChangeKind,
+    Patch,
+    TrackedField,
     change_sort_key,
     compare_facts,
     find_unexplained_edits,
 )
+from kagent_render.review.facts import Fact
 from kagent_render.review.topics import Effect
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-
-    from kagent_render.diagnostics.model import Diagnostic
-    from kagent_render.pipeline.roots import Root
-    from kagent_render.review.changes import Patch, TrackedField
-    from kagent_render.review.facts import Fact
-
-    FactLoader = Callable[[], tuple[Fact, ...]]
+FactLoader = Callable[[], tuple[Fact, ...]]
 
 _DAMAGE_REASONS: Final = frozenset(
     {Reason.LOCK_INVALID, Reason.LOCK_CONFLICT, Reason.OUTPUT_DRIFT, Reason.ARTIFACT_DIGEST_MISMATCH}

@@ -2,14 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from kagent_render.explain.svg import STYLE, Mark, PictureNode, draw_tree
-from kagent_render.review.changes import ChangeKind
-from kagent_render.review.model import BASE, HEAD, SubjectType, format_verdict
+from kagent_render.review.changes import Change, ChangeKind, Patch
+from kagent_render.review.model import (
+    BASE,
+    HEAD,
+    Caveat,
+    DiffNode,
+    Review,
+    Subject,
+    SubjectType,
+    format_verdict,
+)
 from kagent_render.review.text import (
     SIGNS,
     count_effects,
@@ -22,13 +32,6 @@ from kagent_render.review.text import (
     summarize_changes,
 )
 from kagent_render.review.topics import DEDICATED
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from kagent_render.review.changes import Change, Patch
-    from kagent_render.review.model import Caveat, DiffNode, Review, Subject
-
 
 _TEMPLATE: Final = "review.html.j2"
 _MAX_PATCH_LINES: Final = 2_000

@@ -6,24 +6,29 @@ import dataclasses
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, partial
-from typing import TYPE_CHECKING
 
 from kagent_render.agentplugin.lock import AgentLock, agent_inputs_unchanged, read_agent_lock
+from kagent_render.agentplugin.model import AgentOutcome
+from kagent_render.api.hub import AgentTemplate, ArtifactSource
 from kagent_render.artifacts.package import Package, tree_digest
 from kagent_render.artifacts.skills.plugin import skill_directory
-from kagent_render.diagnostics.model import PairRef, deduplicate
+from kagent_render.diagnostics.model import Diagnostic, PairRef, deduplicate
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.fs import OutputEntryKind
+from kagent_render.fs import OutputEntryKind, OutputReader, Reader
 from kagent_render.lock.io import LockProblem, read_lock
 from kagent_render.lock.model import Lock
 from kagent_render.lock.staleness import only_renderer_changed
-from kagent_render.output.layout import FileRole, classify_path, lock_path
-from kagent_render.pipeline.check import plan_and_compare, prepare_root
+from kagent_render.output.layout import FileRole, Owner, classify_path, lock_path
+from kagent_render.pipeline.check import RootRun, plan_and_compare, prepare_root
 from kagent_render.pipeline.fetch import fetch_artifacts
-from kagent_render.pipeline.roots import GitOutputReader, open_output, translate_output_errors
+from kagent_render.pipeline.options import Progress, RunOptions
+from kagent_render.pipeline.plan import LockedPair
+from kagent_render.pipeline.prepare import PairOutcome, Preparation
+from kagent_render.pipeline.roots import GitOutputReader, Root, open_output, translate_output_errors
 from kagent_render.review import topics
 from kagent_render.review.changes import (
     CONTENT_UNAVAILABLE_NOTE,
+    Change,
     ChangeKind,
     agent_fields,
     compare_skill_files,
@@ -37,22 +42,7 @@ from kagent_render.review.facts import (
     pair_facts,
     target_facts,
 )
-from kagent_render.review.model import LockState, SubjectSnapshot, classify_lock
-
-if TYPE_CHECKING:
-    from kagent_render.agentplugin.model import AgentOutcome
-    from kagent_render.api.hub import AgentTemplate, ArtifactSource
-    from kagent_render.diagnostics.model import Diagnostic
-    from kagent_render.fs import OutputReader, Reader
-    from kagent_render.output.layout import Owner
-    from kagent_render.pipeline.check import RootRun
-    from kagent_render.pipeline.options import Progress, RunOptions
-    from kagent_render.pipeline.plan import LockedPair
-    from kagent_render.pipeline.prepare import PairOutcome, Preparation
-    from kagent_render.pipeline.roots import Root
-    from kagent_render.review.changes import Change
-    from kagent_render.review.model import FactLoader, Subject
-
+from kagent_render.review.model import FactLoader, LockState, Subject, SubjectSnapshot, classify_lock
 
 _MAX_LOCK_BYTES = 64 * 1024 * 1024
 

@@ -3,21 +3,24 @@
 from __future__ import annotations
 
 from collections import Counter
-from typing import TYPE_CHECKING, Final
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
 from unicodedata import bidirectional
 
 from kagent_render.api.source_identity import abbreviate_hashes
 from kagent_render.diagnostics.text import Style, escape_log_commands, printable
-from kagent_render.review.changes import MAX_VALUE_CHARS, ChangeKind
-from kagent_render.review.model import BASE, HEAD, SubjectType, format_verdict
+from kagent_render.review.changes import MAX_VALUE_CHARS, Change, ChangeKind, Patch
+from kagent_render.review.model import (
+    BASE,
+    HEAD,
+    Caveat,
+    DiffNode,
+    Review,
+    Subject,
+    SubjectType,
+    format_verdict,
+)
 from kagent_render.review.topics import RANK, Effect
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
-    from kagent_render.review.changes import Change, Patch
-    from kagent_render.review.model import Caveat, DiffNode, Review, Subject
-
 
 SIGNS: Final[Mapping[ChangeKind | None, str]] = {
     ChangeKind.ADDED: "+",

@@ -9,20 +9,15 @@ import signal
 import subprocess
 import tempfile
 import time
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 
 import trustme
 
-from kagent_apply.controller.client import KubernetesError, connect
+from kagent_apply.controller.client import ApiResponse, KubernetesClient, KubernetesError, connect
 from tests.ports import free_port
 from tests.support import go_program
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
-
-    from kagent_apply.controller.client import ApiResponse, KubernetesClient
-
 
 TIMEOUT = 60.0
 _CRD_PATH = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
