@@ -11,11 +11,14 @@ import grpc
 import pytest
 
 import kagent_apply
-from kagent_apply import Client, ConfigError, RequestError, ServerUnreachableError, Settings, serve
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
+from kagent_apply.client import Client
+from kagent_apply.errors import ConfigError, RequestError, ServerUnreachableError
 from kagent_apply.model.errors import Reason
+from kagent_apply.server.app import serve
 from kagent_apply.server.errors import RpcFailure, to_status
-from tests.apply.cli.real_server import NEWEST, commit
+from kagent_apply.settings.model import Settings
+from tests.apply.cli.real_server import V04_EXAMPLE, commit
 
 
 def test_exports_resolve() -> None:
@@ -23,7 +26,7 @@ def test_exports_resolve() -> None:
 
 
 def test_instance_survives_restart(tmp_path: Path) -> None:
-    repository = commit(tmp_path / "repository", NEWEST)
+    repository = commit(tmp_path / "repository", V04_EXAMPLE)
     settings = Settings(repo=str(repository), echo=True, listen="127.0.0.1:0", state=tmp_path / "state")
     handler = signal.getsignal(signal.SIGTERM)
     with serve(settings) as server, Client(server.address) as client:

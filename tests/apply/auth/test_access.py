@@ -12,8 +12,8 @@ from kagent_apply.auth.authn import CertificateField
 from kagent_apply.auth.limits import LimitExceededError, LimitSettings
 from kagent_apply.auth.model import AccessConfigError, Caller, Credentials, UnauthenticatedError, Verb
 from kagent_apply.auth.oidc import Issuer
-from tests.apply.auth.files import Hand, Heard, put
-from tests.apply.auth.jwt_making import AUDIENCE, ISSUER, current, jwk, key_set, signed
+from tests.apply.auth.helpers import FakeClock, WarningLog, replace_file
+from tests.apply.auth.jwts import AUDIENCE, ISSUER, current_claims, jwk, key_set, sign_token
 
 HERE = "unix:"
 TOKEN = "0123456789abcdef0123456789abcdef"
@@ -24,15 +24,15 @@ RULES = "{rules: [{subjects: [ci], namespaces: [a], verbs: [get]}]}"
 def _tokens(path: Path, subject: str) -> Path:
     digest = hashlib.sha256(TOKEN.encode()).hexdigest()
     entry = f"{{tokens: [{{subject: {subject}, sha256: {digest}}}]}}"
-    return put(path, f"{HEAD}kind: TokenList\nspec: {entry}\n")
+    return replace_file(path, f"{HEAD}kind: TokenList\nspec: {entry}\n")
 
 
 def _policy(path: Path, spec: str) -> Path:
-    return put(path, f"{HEAD}kind: AccessPolicy\nspec: {spec}\n")
+    return replace_file(path, f"{HEAD}kind: AccessPolicy\nspec: {spec}\n")
 
 
 def test_default_lets_local_caller_manage_own_instances() -> None:
-    access = open_access_control(AccessSettings(), Heard())
+    access = open_access_control(AccessSettings(), WarningLog())
     caller = access.authenticator.authenticate(Credentials(peer=HERE))
     assert caller == Caller("local", (), "local")
     assert access.authorizer.allows(caller, Verb.DELETE, "anywhere")
@@ -53,12 +53,12 @@ def test_each_method_enables_authentication(settings: AccessSettings) -> None:
 
 
 def test_static_tokens_and_oidc_can_be_combined(tmp_path: Path) -> None:
-    keys = put(tmp_path / "jwks", key_set(jwk("RS256")).decode())
+    keys = replace_file(tmp_path / "jwks", key_set(jwk("RS256")).decode())
     issuer = Issuer(ISSUER, (AUDIENCE,), jwks_file=str(keys))
     settings = AccessSettings(token_file=str(_tokens(tmp_path / "tokens", "ci")), issuers=(issuer,))
-    authenticate = open_access_control(settings, Heard()).authenticator.authenticate
+    authenticate = open_access_control(settings, WarningLog()).authenticator.authenticate
     assert authenticate(Credentials(TOKEN)).subject == "ci"
-    assert authenticate(Credentials(signed(current(ISSUER)))).subject == "alice"
+    assert authenticate(Credentials(sign_token(current_claims(ISSUER)))).subject == "alice"
     for bad in (Credentials("guess", None, HERE), Credentials(None, None, HERE)):
         with pytest.raises(UnauthenticatedError, match=r"not valid|is required") as caught:
             authenticate(bad)
@@ -71,8 +71,8 @@ def test_reload_applies_valid_files_and_reports_invalid_ones(tmp_path: Path) -> 
         policy_file=str(_policy(tmp_path / "policy", RULES)),
         audit_file=str(tmp_path / "audit"),
     )
-    heard = Heard()
-    access = open_access_control(settings, heard, Hand())
+    warnings = WarningLog()
+    access = open_access_control(settings, warnings, FakeClock())
     assert access.authorizer.allows(Caller("ci"), Verb.GET, "a")
     assert not access.authorizer.allows(Caller("ci"), Verb.GET, "b")
     _tokens(tmp_path / "tokens", "cd")
@@ -82,7 +82,7 @@ def test_reload_applies_valid_files_and_reports_invalid_ones(tmp_path: Path) -> 
     assert access.authenticator.authenticate(Credentials(TOKEN)).subject == "cd"
     assert access.authorizer.allows(Caller("ci"), Verb.GET, "a")
     assert (tmp_path / "audit").exists()
-    assert len(access.problems()) == len(heard.lines) == 1
+    assert len(access.problems()) == len(warnings.lines) == 1
     access.close()
 
 
@@ -100,11 +100,11 @@ def test_reload_applies_valid_files_and_reports_invalid_ones(tmp_path: Path) -> 
 )
 def test_invalid_configuration_is_rejected(settings: AccessSettings) -> None:
     with pytest.raises(AccessConfigError) as caught:
-        open_access_control(settings, Heard())
+        open_access_control(settings, WarningLog())
     assert caught.value.hint or "; " in caught.value.message
 
 
 def test_limits_are_applied() -> None:
-    access = open_access_control(AccessSettings(limits=LimitSettings(per_caller=1)), Heard())
+    access = open_access_control(AccessSettings(limits=LimitSettings(per_caller=1)), WarningLog())
     with access.limits.admit("a"), pytest.raises(LimitExceededError), access.limits.admit("a"):
         pass

@@ -22,8 +22,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from kagent_apply.auth.access import AccessControl, AccessSettings, open_access_control
 from kagent_apply.auth.authn import CertificateField, read_credentials
 from kagent_apply.auth.model import UnauthenticatedError
-from tests.apply.auth.files import Heard, put
-
+from tests.apply.auth.helpers import WarningLog, replace_file
 
 BOTH = (CertificateField.URI, CertificateField.COMMON_NAME)
 TOKEN = "0123456789abcdef0123456789abcdef"
@@ -143,14 +142,14 @@ def _channel(target: str, authority: trustme.CA | None, identity: Identity | Non
 
 @pytest.fixture
 def identify(authority: trustme.CA, tmp_path: Path) -> Iterator[Identify]:
-    tokens = put(tmp_path / "tokens", TOKENS)
+    tokens = replace_file(tmp_path / "tokens", TOKENS)
     settings = AccessSettings(token_file=str(tokens), certificates=BOTH)
-    with _serving(open_access_control(settings, Heard()), authority) as ask:
+    with _serving(open_access_control(settings, WarningLog()), authority) as ask:
         yield ask
 
 
 @pytest.mark.parametrize(
-    ("names", "token", "told"),
+    ("names", "token", "expected"),
     [
         (("alice",), None, "certificate alice"),
         (("alice", "spiffe://corp/ns/a/sa/b"), None, "certificate spiffe://corp/ns/a/sa/b"),
@@ -169,10 +168,10 @@ def identify(authority: trustme.CA, tmp_path: Path) -> Iterator[Identify]:
     ],
 )
 def test_certificate_or_token_identifies_caller(
-    identify: Identify, authority: trustme.CA, names: tuple[str | None, ...], token: str | None, told: str
+    identify: Identify, authority: trustme.CA, names: tuple[str | None, ...], token: str | None, expected: str
 ) -> None:
     common_name, *uris = names
-    assert identify(_identity(authority, common_name, *(uri for uri in uris if uri)), token) == told
+    assert identify(_identity(authority, common_name, *(uri for uri in uris if uri)), token) == expected
 
 
 def test_missing_untrusted_or_expired_certificate_fails_handshake(
@@ -183,13 +182,13 @@ def test_missing_untrusted_or_expired_certificate_fails_handshake(
 
 
 def test_loopback_caller_is_local_by_default() -> None:
-    with _serving(open_access_control(AccessSettings(), Heard()), None) as ask:
+    with _serving(open_access_control(AccessSettings(), WarningLog()), None) as ask:
         assert ask() == ask(None, TOKEN) == "local local"
 
 
 def test_token_list_disables_loopback_access(tmp_path: Path) -> None:
-    settings = AccessSettings(token_file=str(put(tmp_path / "tokens", TOKENS)))
-    with _serving(open_access_control(settings, Heard()), None) as ask:
+    settings = AccessSettings(token_file=str(replace_file(tmp_path / "tokens", TOKENS)))
+    with _serving(open_access_control(settings, WarningLog()), None) as ask:
         assert ask(None, TOKEN) == "tokens ci"
         assert ask() == "UNAUTHENTICATED: authentication is required"
         assert ask(None, TOKEN[:-1]) == "UNAUTHENTICATED: the bearer token is not valid"

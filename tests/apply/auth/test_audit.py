@@ -25,7 +25,7 @@ from kagent_apply.auth.audit import (
     request_digest,
 )
 from kagent_apply.auth.model import Caller, Verb
-from tests.apply.auth.files import Heard
+from tests.apply.auth.helpers import WarningLog
 
 STARTED = datetime(2026, 11, 30, 12, 0, 0, 123456, UTC)
 
@@ -56,13 +56,13 @@ def path(tmp_path: Path) -> Path:
 
 
 @pytest.fixture
-def heard() -> Heard:
-    return Heard()
+def warnings() -> WarningLog:
+    return WarningLog()
 
 
 @pytest.fixture
-def log(path: Path, heard: Heard) -> Iterator[AuditLog]:
-    log = AuditLog(lambda: open_audit_file(str(path)), heard)
+def log(path: Path, warnings: WarningLog) -> Iterator[AuditLog]:
+    log = AuditLog(lambda: open_audit_file(str(path)), warnings)
     yield log
     log.close()
 
@@ -117,7 +117,7 @@ def test_appends_to_private_file(path: Path, log: AuditLog) -> None:
 
 def test_restart_keeps_existing_records(path: Path, log: AuditLog) -> None:
     log.write(_record("1"))
-    other = AuditLog(lambda: open_audit_file(str(path)), Heard())
+    other = AuditLog(lambda: open_audit_file(str(path)), WarningLog())
     other.write(_record("2"))
     other.close()
     assert [line["target"] for line in _lines(path)] == ["1", "2"]
@@ -133,14 +133,14 @@ def test_reopen_follows_rotation(path: Path, log: AuditLog) -> None:
     assert [line["target"] for line in _lines(path)] == ["3"]
 
 
-def test_failed_reopen_keeps_old_file(path: Path, log: AuditLog, heard: Heard) -> None:
+def test_failed_reopen_keeps_old_file(path: Path, log: AuditLog, warnings: WarningLog) -> None:
     path.rename(path.with_suffix(".1"))
     path.mkdir()
     log.reopen()
     log.write(_record("1"))
     assert [line["target"] for line in _lines(path.with_suffix(".1"))] == ["1"]
-    assert len(heard.lines) == 1
-    assert "old audit log" in heard.lines[0]
+    assert len(warnings.lines) == 1
+    assert "old audit log" in warnings.lines[0]
 
 
 @pytest.mark.parametrize("kind", ["link", "directory", "pipe", "readable", "nowhere", "nul"])
@@ -168,7 +168,7 @@ def test_accepts_group_readable_file(path: Path) -> None:
 
 
 def test_lost_records_are_reported_after_disk_recovers(
-    path: Path, log: AuditLog, heard: Heard, monkeypatch: pytest.MonkeyPatch
+    path: Path, log: AuditLog, warnings: WarningLog, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     write, free_bytes = os.write, [20]
 
@@ -182,32 +182,32 @@ def test_lost_records_are_reported_after_disk_recovers(
     for target in "123":
         log.write(_record(target))
     assert log.lost == 3
-    assert len(heard.lines) == 1
+    assert len(warnings.lines) == 1
     free_bytes[0] = 10_000
     log.write(_record("4"))
     log.write(_record("5"))
     torn, *rest = path.read_text().splitlines()
     assert torn == encode_record(_record("1"))[:20].decode()
     assert [line.get("lost", line.get("target")) for line in map(json.loads, rest)] == [3, "4", "5"]
-    assert heard.lines[1:] == ["the audit log is writable again; records lost: 3"]
+    assert warnings.lines[1:] == ["the audit log is writable again; records lost: 3"]
 
 
 def test_partial_line_is_terminated_on_open(path: Path) -> None:
     path.write_bytes(b'{"time":"2026')
     path.chmod(0o600)
-    log = AuditLog(lambda: open_audit_file(str(path)), Heard())
+    log = AuditLog(lambda: open_audit_file(str(path)), WarningLog())
     log.write(_record("1"))
     log.close()
     assert json.loads(path.read_text().splitlines()[1])["target"] == "1"
 
 
 def test_write_to_full_device_does_not_raise() -> None:
-    heard = Heard()
-    log = AuditLog(lambda: os.open("/dev/full", os.O_WRONLY), heard)
+    warnings = WarningLog()
+    log = AuditLog(lambda: os.open("/dev/full", os.O_WRONLY), warnings)
     log.write(_record())
     log.close()
     assert log.lost == 1
-    assert "cannot write" in heard.lines[0]
+    assert "cannot write" in warnings.lines[0]
 
 
 def test_concurrent_writes_do_not_interleave(path: Path, log: AuditLog) -> None:
@@ -227,7 +227,7 @@ def test_concurrent_writes_do_not_interleave(path: Path, log: AuditLog) -> None:
 
 def test_can_write_to_pipe() -> None:
     read, write = os.pipe()
-    log = AuditLog(lambda: os.dup(write), Heard())
+    log = AuditLog(lambda: os.dup(write), WarningLog())
     log.write(_record("1"))
     log.reopen()
     log.write(_record("2"))

@@ -19,7 +19,7 @@ from kagent_apply.auth.limits import (
     RateLimiter,
     RequestLimiter,
 )
-from tests.apply.auth.files import Hand
+from tests.apply.auth.helpers import FakeClock
 
 STEPS = st.lists(st.tuples(st.floats(-1, 5), st.sampled_from("abcd")), max_size=60)
 
@@ -29,13 +29,13 @@ def test_rate_and_burst_are_never_exceeded(
     steps: list[tuple[float, str]], per_second: float, burst: int, maximum: int
 ) -> None:
     """The limit holds over every interval, even if callers overflow into the shared bucket."""
-    hand = Hand()
-    limit = RateLimiter(Rate(per_second, burst), hand, max_callers=maximum)
+    clock = FakeClock()
+    limit = RateLimiter(Rate(per_second, burst), clock, max_callers=maximum)
     accepted: dict[str, list[float]] = {}
-    latest = hand.now
+    latest = clock.now
     for pause, caller in steps:
-        hand.now += pause
-        latest = max(latest, hand.now)
+        clock.now += pause
+        latest = max(latest, clock.now)
         if not limit.take(caller):
             accepted.setdefault(caller, []).append(latest)
         assert limit.callers <= maximum
@@ -47,35 +47,35 @@ def test_rate_and_burst_are_never_exceeded(
 
 @given(per_second=st.floats(0.1, 10), burst=st.integers(1, 5))
 def test_request_succeeds_after_suggested_delay(per_second: float, burst: int) -> None:
-    hand = Hand()
-    limit = RateLimiter(Rate(per_second, burst), hand)
+    clock = FakeClock()
+    limit = RateLimiter(Rate(per_second, burst), clock)
     assert [limit.take("a") for _ in range(burst)] == [0.0] * burst
     wait = limit.take("a")
     assert 0 < wait <= 1 / per_second + 1e-9
-    hand.now += wait + 1e-6
+    clock.now += wait + 1e-6
     assert limit.take("a") == 0.0
 
 
 def test_callers_have_separate_buckets() -> None:
-    limit = RateLimiter(Rate(1, 1), Hand())
+    limit = RateLimiter(Rate(1, 1), FakeClock())
     assert limit.take("a") == 0.0
     assert limit.take("a") == 1.0
     assert limit.take("b") == 0.0
 
 
 def test_idle_buckets_are_evicted() -> None:
-    hand = Hand()
-    limit = RateLimiter(Rate(1, 2), hand, max_callers=100)
+    clock = FakeClock()
+    limit = RateLimiter(Rate(1, 2), clock, max_callers=100)
     for number in range(1000):
         limit.take(str(number))
     assert limit.callers == 100
-    hand.now += 2
+    clock.now += 2
     limit.take("new")
     assert limit.callers == 1
 
 
 def test_overflow_callers_share_one_bucket() -> None:
-    limit = RateLimiter(Rate(1, 2), Hand(), max_callers=2)
+    limit = RateLimiter(Rate(1, 2), FakeClock(), max_callers=2)
     limit.take("a")
     limit.take("b")
     assert [limit.take(f"new {number}") > 0 for number in range(4)] == [False, False, True, True]
@@ -128,11 +128,11 @@ def test_concurrency_limiter_matches_model(steps: list[str]) -> None:
 
 
 def test_rate_error_has_retry_delay() -> None:
-    hand = Hand()
-    limits = RequestLimiter(LimitSettings(Rate(0.5, 1)), hand)
+    clock = FakeClock()
+    limits = RequestLimiter(LimitSettings(Rate(0.5, 1)), clock)
     with limits.admit("a"):
         pass
-    hand.now += 0.5
+    clock.now += 0.5
     with pytest.raises(LimitExceededError) as caught, limits.admit("a"):
         pass
     assert caught.value.retry_after == 1.5
@@ -146,7 +146,7 @@ def test_rate_error_has_retry_delay() -> None:
     ],
 )
 def test_slot_is_held_during_request(settings: LimitSettings, message: str) -> None:
-    limits = RequestLimiter(settings, Hand())
+    limits = RequestLimiter(settings, FakeClock())
     with ExitStack() as stack:
         stack.enter_context(limits.admit("a"))
         with pytest.raises(LimitExceededError, match=message) as caught, limits.admit("a"):
@@ -157,18 +157,18 @@ def test_slot_is_held_during_request(settings: LimitSettings, message: str) -> N
 
 
 def test_failed_request_releases_slot() -> None:
-    limits = RequestLimiter(LimitSettings(Rate(1, 1), per_caller=1), hand := Hand())
+    limits = RequestLimiter(LimitSettings(Rate(1, 1), per_caller=1), clock := FakeClock())
     with pytest.raises(ZeroDivisionError), limits.admit("a"):
         raise ZeroDivisionError
     with pytest.raises(LimitExceededError, match="rate limit"), limits.admit("a"):
         pass
-    hand.now += 1
+    clock.now += 1
     with limits.admit("a"):
         pass
 
 
 def test_concurrency_rejection_does_not_use_token() -> None:
-    limits = RequestLimiter(LimitSettings(Rate(1, 2), per_caller=1), Hand())
+    limits = RequestLimiter(LimitSettings(Rate(1, 2), per_caller=1), FakeClock())
     with limits.admit("a"), pytest.raises(LimitExceededError, match="in progress"), limits.admit("a"):
         pass
     with limits.admit("a"):
@@ -176,7 +176,7 @@ def test_concurrency_rejection_does_not_use_token() -> None:
 
 
 def test_limits_hold_across_threads() -> None:
-    limits = RequestLimiter(LimitSettings(Rate(0.001, 50), overall=4), Hand())
+    limits = RequestLimiter(LimitSettings(Rate(0.001, 50), overall=4), FakeClock())
     lock, admitted, maximum = threading.Lock(), [0, 0], [0]
 
     def call(number: int) -> None:

@@ -21,10 +21,9 @@ from kagent_apply.auth.jwks import HttpLimits, KeyCache, KeyCacheOptions, KeyFet
 from kagent_apply.auth.model import AuthenticationUnavailableError, Caller, Credentials
 from kagent_apply.auth.oidc import Issuer, KeyFetcher, OidcAuth, open_issuer
 from kagent_render.net import create_tls_context
-from tests.apply.auth.files import Hand, Heard
-from tests.apply.auth.jwt_making import AUDIENCE, current, jwk, key_set, signed
+from tests.apply.auth.helpers import FakeClock, WarningLog
+from tests.apply.auth.jwts import AUDIENCE, current_claims, jwk, key_set, sign_token
 from tests.servers import Answer, Request, ScriptedServer, drip, serving, stall
-
 
 ALICE = Caller("alice", (), "oidc")
 SMALL = HttpLimits(connect=10, total=30, size=4096)
@@ -64,14 +63,14 @@ def secure(authority: trustme.CA) -> Iterator[ScriptedServer]:
         yield server
 
 
-def _method(issuer: Issuer, clock: Hand | None = None) -> tuple[OidcAuth, KeyCache]:
-    method, cache = open_issuer(issuer, Heard(), clock or time.monotonic)
+def _method(issuer: Issuer, clock: FakeClock | None = None) -> tuple[OidcAuth, KeyCache]:
+    method, cache = open_issuer(issuer, WarningLog(), clock or time.monotonic)
     assert isinstance(cache, KeyCache)
     return method, cache
 
 
-def _fetch(issuer: Issuer, bounds: HttpLimits = SMALL) -> list[str]:
-    return [key.id for key in KeyFetcher(issuer, create_tls_context(issuer.ca_file), bounds).fetch()]
+def _fetch(issuer: Issuer, limits: HttpLimits = SMALL) -> list[str]:
+    return [key.id for key in KeyFetcher(issuer, create_tls_context(issuer.ca_file), limits).fetch()]
 
 
 def test_verifies_token_with_discovered_keys(
@@ -79,8 +78,8 @@ def test_verifies_token_with_discovered_keys(
 ) -> None:
     authority.cert_pem.write_to_path(str(tmp_path / "ca.pem"))
     method, _ = _method(Issuer(secure.url, (AUDIENCE,), ca_file=str(tmp_path / "ca.pem")))
-    assert method.identify(Credentials(signed(current(secure.url)))) == ALICE
-    assert method.identify(Credentials(signed(current(secure.url), number=1))) == INVALID_TOKEN
+    assert method.identify(Credentials(sign_token(current_claims(secure.url)))) == ALICE
+    assert method.identify(Credentials(sign_token(current_claims(secure.url), number=1))) == INVALID_TOKEN
     assert [request.path for request in secure.requests] == [DISCOVERY, "/jwks"]
     assert not any(request.headers["Authorization"] for request in secure.requests)
 
@@ -112,44 +111,46 @@ def test_jwks_url_skips_discovery() -> None:
 
 
 def test_key_rotation() -> None:
-    publisher, hand = Publisher(), Hand()
+    publisher, clock = Publisher(), FakeClock()
     with serving(publisher) as server:
-        method, _ = _method(Issuer(server.url, (AUDIENCE,)), hand)
-        assert method.identify(Credentials(signed(current(server.url)))) == ALICE
+        method, _ = _method(Issuer(server.url, (AUDIENCE,)), clock)
+        assert method.identify(Credentials(sign_token(current_claims(server.url)))) == ALICE
         publisher.keys = key_set(jwk("RS256", "k2", number=1))
-        hand.now += 10
-        assert method.identify(Credentials(signed(current(server.url), kid="k2", number=1))) == ALICE
-        assert method.identify(Credentials(signed(current(server.url)))) == INVALID_TOKEN
+        clock.now += 10
+        assert (
+            method.identify(Credentials(sign_token(current_claims(server.url), kid="k2", number=1))) == ALICE
+        )
+        assert method.identify(Credentials(sign_token(current_claims(server.url)))) == INVALID_TOKEN
 
 
 def test_many_unknown_keys_cause_one_fetch() -> None:
     with serving(Publisher()) as server:
-        method, _ = _method(Issuer(server.url, (AUDIENCE,), jwks_url=f"{server.url}/jwks"), Hand())
+        method, _ = _method(Issuer(server.url, (AUDIENCE,), jwks_url=f"{server.url}/jwks"), FakeClock())
         for number in range(50):
-            token = signed(current(server.url), kid=f"guess {number}")
+            token = sign_token(current_claims(server.url), kid=f"guess {number}")
             assert method.identify(Credentials(token)) == INVALID_TOKEN
         assert len(server.requests) == 1
 
 
 def test_cached_keys_work_during_outage() -> None:
-    hand = Hand()
+    clock = FakeClock()
     with serving(Publisher()) as server:
-        method, cache = _method(Issuer(server.url, (AUDIENCE,)), hand)
-        assert method.identify(Credentials(signed(current(server.url)))) == ALICE
-    hand.now += 700
-    assert method.identify(Credentials(signed(current(server.url)))) == ALICE
+        method, cache = _method(Issuer(server.url, (AUDIENCE,)), clock)
+        assert method.identify(Credentials(sign_token(current_claims(server.url)))) == ALICE
+    clock.now += 700
+    assert method.identify(Credentials(sign_token(current_claims(server.url)))) == ALICE
     with pytest.raises(AuthenticationUnavailableError):
-        method.identify(Credentials(signed(current(server.url), kid="new", number=1)))
+        method.identify(Credentials(sign_token(current_claims(server.url), kid="new", number=1)))
     assert cache.problem
 
 
 def test_issuer_down_at_startup_is_unavailable() -> None:
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
-    hand, url = Hand(), f"http://127.0.0.1:{port}"
-    method, _ = _method(Issuer(url, (AUDIENCE,)), hand)
+    clock, url = FakeClock(), f"http://127.0.0.1:{port}"
+    method, _ = _method(Issuer(url, (AUDIENCE,)), clock)
     with pytest.raises(AuthenticationUnavailableError):
-        method.identify(Credentials(signed(current(url))))
+        method.identify(Credentials(sign_token(current_claims(url))))
 
 
 def _redirect(request: Request) -> None:
@@ -158,7 +159,7 @@ def _redirect(request: Request) -> None:
 
 
 @pytest.mark.parametrize(
-    ("answer", "told"),
+    ("answer", "expected"),
     [
         (_redirect, "redirects are not followed"),
         (lambda request: request.reply(status=503), "status 503"),
@@ -176,15 +177,15 @@ def _redirect(request: Request) -> None:
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_rejects_invalid_response(answer: Answer, told: str) -> None:
+def test_rejects_invalid_response(answer: Answer, expected: str) -> None:
     with serving(answer) as server:
-        with pytest.raises(KeyFetchError, match=told):
+        with pytest.raises(KeyFetchError, match=expected):
             _fetch(Issuer("https://issuer.example", (AUDIENCE,), jwks_url=f"{server.url}/jwks"))
         assert [request.path for request in server.requests] == ["/jwks"]
 
 
 @pytest.mark.parametrize(
-    ("answer", "told"),
+    ("answer", "expected"),
     [
         (stall(20), "timed out"),
         (drip(b"HTTP/1.1 200 OK\r\n", b"A: b\r\n", 0.1, 200), "timed out"),
@@ -195,12 +196,12 @@ def test_rejects_invalid_response(answer: Answer, told: str) -> None:
         (drip(b'HTTP/1.1 200 OK\r\n\r\n{"keys": []}', b" ", 0.1, 200), "timed out"),
     ],
 )
-def test_slow_response_times_out(answer: Answer, told: str) -> None:
+def test_slow_response_times_out(answer: Answer, expected: str) -> None:
     with serving(answer) as server:
-        begun = time.monotonic()
-        with pytest.raises(KeyFetchError, match=told):
+        started = time.monotonic()
+        with pytest.raises(KeyFetchError, match=expected):
             _fetch(Issuer("https://issuer.example", (AUDIENCE,), jwks_url=f"{server.url}/jwks"), TIGHT)
-        assert time.monotonic() - begun < 3 * TIGHT.total
+        assert time.monotonic() - started < 3 * TIGHT.total
     for timer in threading.enumerate():
         if isinstance(timer, threading.Timer):
             timer.join(10)
@@ -209,14 +210,14 @@ def test_slow_response_times_out(answer: Answer, told: str) -> None:
 
 def test_stalled_handshake_times_out() -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
-        begun = time.monotonic()
+        started = time.monotonic()
         with pytest.raises(KeyFetchError, match="timed out"):
             fetch_document(f"https://127.0.0.1:{silent.getsockname()[1]}/", create_tls_context(""), TIGHT)
-        assert time.monotonic() - begun < 3 * TIGHT.total
+        assert time.monotonic() - started < 3 * TIGHT.total
 
 
 @pytest.mark.parametrize(
-    ("discovery", "told"),
+    ("discovery", "expected"),
     [
         ({"issuer": "https://evil.example"}, "different issuer"),
         ({"issuer": None}, "different issuer"),
@@ -227,8 +228,8 @@ def test_stalled_handshake_times_out() -> None:
         ({"padding": "x" * 5000}, "larger than 4 KiB"),
     ],
 )
-def test_rejects_invalid_discovery_document(discovery: dict[str, Any], told: str) -> None:
-    with serving(Publisher(discovery=discovery)) as server, pytest.raises(KeyFetchError, match=told):
+def test_rejects_invalid_discovery_document(discovery: dict[str, Any], expected: str) -> None:
+    with serving(Publisher(discovery=discovery)) as server, pytest.raises(KeyFetchError, match=expected):
         _fetch(Issuer(server.url, (AUDIENCE,)))
 
 
@@ -248,11 +249,11 @@ def test_https_issuer_cannot_point_to_local_http(
 def test_slow_issuer_does_not_exceed_wait_timeout() -> None:
     with serving(stall(20)) as server:
         published = KeyFetcher(Issuer(server.url, (AUDIENCE,)), create_tls_context(""), TIGHT)
-        cache = KeyCache(published.fetch, Heard(), time.monotonic, KeyCacheOptions(wait_timeout=1))
-        begun = time.monotonic()
+        cache = KeyCache(published.fetch, WarningLog(), time.monotonic, KeyCacheOptions(wait_timeout=1))
+        started = time.monotonic()
         with pytest.raises(AuthenticationUnavailableError):
             cache.find_keys("k1")
-        assert time.monotonic() - begun < 3 * 1
+        assert time.monotonic() - started < 3 * 1
 
 
 def test_ignores_proxy_variables(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,4 +1,4 @@
-"""Who may do what where."""
+"""Test policy parsing, rule matching and share permissions."""
 
 from __future__ import annotations
 
@@ -16,10 +16,13 @@ from kagent_apply.auth.policy import (
     Policy,
     PolicyFile,
     PolicyRule,
+    SharedAction,
     default_policy,
     parse_policy,
+    share_permits,
 )
-from tests.apply.auth.files import Hand, Heard, put
+from kagent_apply.model.instance import Permission
+from tests.apply.auth.helpers import FakeClock, WarningLog, replace_file
 
 HEAD = "apiVersion: apply.kagent.dev/v1alpha1\nkind: AccessPolicy\nspec:\n  rules:\n"
 RULES = """\
@@ -35,6 +38,10 @@ RULES = """\
 """
 ALICE, BOB = Caller("alice"), Caller("bob", ("dev", "sre"))
 EVE = Caller("eve", ("srex",))
+
+
+NAMES = st.sampled_from(["a", "b", "c"])
+PATTERNS = st.frozensets(st.sampled_from(["a", "b", "*"]), max_size=2)
 
 
 @pytest.mark.parametrize(
@@ -95,7 +102,7 @@ def test_invalid_policy_reports_line(rule: str, line: int, snapshot: SnapshotAss
 def test_reports_all_errors_at_once() -> None:
     with pytest.raises(InvalidFileError) as caught:
         parse_policy("policy.yaml", b"apiVersion: v1\nkind: Policy\nspec:\n  rule: []\n")
-    assert [fault.line for fault in caught.value.problems] == [1, 2, 3, 4]
+    assert [problem.line for problem in caught.value.problems] == [1, 2, 3, 4]
 
 
 def test_empty_policy_denies_everything() -> None:
@@ -104,21 +111,19 @@ def test_empty_policy_denies_everything() -> None:
 
 
 def test_invalid_reload_keeps_previous_policy(tmp_path: Path) -> None:
-    hand, heard = Hand(), Heard()
-    path = put(tmp_path / "policy", HEAD + RULES, 0o644)
-    policy = PolicyFile(WatchedFile(str(path), parse_policy, heard, hand, private=False))
+    clock, warnings = FakeClock(), WarningLog()
+    path = replace_file(tmp_path / "policy", HEAD + RULES, 0o644)
+    policy = PolicyFile(WatchedFile(str(path), parse_policy, warnings, clock, private=False))
     assert policy.allows(ALICE, Verb.GET, "payments")
-    put(path, "rules: []\n", 0o644)
-    hand.now += 1
+    replace_file(path, "rules: []\n", 0o644)
+    clock.now += 1
     assert policy.allows(ALICE, Verb.GET, "payments")
-    assert len(heard.lines) == 1
-    put(path, f"{HEAD.rstrip()} []\n", 0o644)
-    hand.now += 1
+    assert len(warnings.lines) == 1
+    replace_file(path, f"{HEAD.rstrip()} []\n", 0o644)
+    clock.now += 1
     assert not policy.allows(ALICE, Verb.GET, "payments")
 
 
-NAMES = st.sampled_from(["a", "b", "c"])
-PATTERNS = st.frozensets(st.sampled_from(["a", "b", "*"]), max_size=2)
 RULE = st.builds(PolicyRule, PATTERNS, PATTERNS, PATTERNS, st.frozensets(st.sampled_from(list(Verb))))
 CALLER = st.builds(Caller, NAMES, st.lists(NAMES, max_size=2).map(tuple))
 
@@ -151,3 +156,18 @@ def test_unlisted_verb_is_denied(rules: list[PolicyRule], caller: Caller, verb: 
 
 def test_wildcard_excludes_all_creators() -> None:
     assert WILDCARD_VERBS | {Verb.ALL_CREATORS} == set(Verb)
+
+
+@pytest.mark.parametrize(
+    ("action", "read_only"),
+    [
+        (SharedAction.GET, True),
+        (SharedAction.LIST, True),
+        (SharedAction.SUBSCRIBE, True),
+        (SharedAction.SEND, False),
+        (SharedAction.CANCEL, False),
+    ],
+)
+def test_share_permissions(action: SharedAction, read_only: bool) -> None:
+    assert share_permits(Permission.READ_ONLY, action) is read_only
+    assert share_permits(Permission.READ_WRITE, action)

@@ -21,25 +21,25 @@ from tests.apply.cli.calling import call
 from tests.running import Run
 from tests.support import REPOSITORY
 
-NEWEST = REPOSITORY / "examples" / "substrate-v0.4"
+V04_EXAMPLE = REPOSITORY / "examples" / "substrate-v0.4"
 
-JUNE = REPOSITORY / "examples" / "incident"
+V1ALPHA1_EXAMPLE = REPOSITORY / "examples" / "incident"
 
-HERE = ("--listen", "127.0.0.1:0", "--log-format", "json")
+DEFAULT_FLAGS = ("--listen", "127.0.0.1:0", "--log-format", "json")
 AGENT = ("-n", "agent-team", "--harness", "python-runtime", "--template", "incident-coordinator")
-PATIENCE = 90.0
+TIMEOUT = 90.0
 """A timeout in seconds that is generous enough for a busy machine."""
 
 
 @dataclass(frozen=True)
-class Running:
+class ServerProcess:
     """A server process that logs to a file."""
 
     process: subprocess.Popen[bytes]
     log: Path
 
     @property
-    def said(self) -> str:
+    def log_text(self) -> str:
         return self.log.read_text()
 
     def until(self, pattern: str, times: int = 1) -> str:
@@ -47,8 +47,8 @@ class Running:
         found: list[str] = []
 
         def matched() -> bool:
-            found[:] = [match.group(1) for match in re.finditer(f"({pattern})", self.said)]
-            assert len(found) >= times or self.process.poll() is None, self.said
+            found[:] = [match.group(1) for match in re.finditer(f"({pattern})", self.log_text)]
+            assert len(found) >= times or self.process.poll() is None, self.log_text
             return len(found) >= times
 
         wait_for(matched)
@@ -76,12 +76,12 @@ class Running:
     def end(self, number: int) -> int:
         """Send a signal and return the exit code."""
         self.process.send_signal(number)
-        return self.process.wait(PATIENCE)
+        return self.process.wait(TIMEOUT)
 
 
 def wait_for(condition: Callable[[], bool]) -> None:
     """Poll until `condition` is true."""
-    until = time.monotonic() + PATIENCE
+    until = time.monotonic() + TIMEOUT
     while not condition():
         assert time.monotonic() < until, "timed out"
         time.sleep(0.02)
@@ -93,26 +93,35 @@ def running(
     *args: str,
     env: Mapping[str, str] | None = None,
     wrapper: tuple[str, ...] = (),
-) -> Iterator[Running]:
+) -> Iterator[ServerProcess]:
     """Run a server. Its state defaults to `directory/state`."""
     directory.mkdir(parents=True, exist_ok=True)
     log = directory / "stderr.log"
     state = () if "--state" in args else ("--state", str(directory / "state"))
-    command = [*wrapper, sys.executable, "-m", "kagent_apply.cli.main", "serve", *HERE, *state, *args]
+    command = [
+        *wrapper,
+        sys.executable,
+        "-m",
+        "kagent_apply.cli.main",
+        "serve",
+        *DEFAULT_FLAGS,
+        *state,
+        *args,
+    ]
     given = {**os.environ, "PYTHONPATH": str(REPOSITORY), "HOME": str(directory), **(env or {})}
     with (
         log.open("wb") as stderr,
         subprocess.Popen(command, stderr=stderr, cwd=directory, env=given) as process,
     ):
         try:
-            yield Running(process, log)
+            yield ServerProcess(process, log)
         finally:
             process.kill()
 
 
-def refused(*args: str) -> str:
+def startup_error(*args: str) -> str:
     """Run `serve` with unusable settings and return the error output."""
-    done = call("serve", *HERE, *args)
+    done = call("serve", *DEFAULT_FLAGS, *args)
     assert done.status == 2, done.err
     return done.err[done.err.index("error: ") :]
 
@@ -131,10 +140,10 @@ def commit(directory: Path, example: Path | None = None) -> Path:
     return directory
 
 
-def answer(address: str, path: str) -> tuple[int, str]:
+def get_probe(address: str, path: str) -> tuple[int, str]:
     """Return the status and body of an HTTP probe."""
     try:
-        with urllib.request.urlopen(f"http://{address}{path}", timeout=PATIENCE) as reply:
+        with urllib.request.urlopen(f"http://{address}{path}", timeout=TIMEOUT) as reply:
             return reply.status, reply.read().decode()
     except urllib.error.HTTPError as error:
         return error.code, error.read().decode()

@@ -16,18 +16,18 @@ from unittest.mock import patch
 from kagent_apply.cli.main import main
 from kagent_apply.server.components import Components
 from kagent_apply.settings.model import Settings
-from tests.apply.server.parts import World, done
+from tests.apply.server.fakes import Fakes, succeed
 
 
 def run(go: Path, refreshed: Path) -> None:
     """Install the fakes and run the program."""
-    world = World()
+    fakes = Fakes()
 
-    def act(*asked: Any) -> Any:
+    def act(*args: Any) -> Any:
         refreshed.write_text("requested\n")
         while not go.exists():
             time.sleep(0.01)
-        return done(*asked)
+        return succeed(*args)
 
     def refresh() -> None:
         with refreshed.open("a") as file:
@@ -35,10 +35,10 @@ def run(go: Path, refreshed: Path) -> None:
 
     @contextmanager
     def assemble(settings: Settings, directory: Path) -> Iterator[Components]:
-        yield Components(world.parts(), reload=refresh)
+        yield Components(fakes.dependencies(), reload=refresh)
         refreshed.write_text("closed\n")
 
-    world.operations.act = act
+    fakes.operations.act = act
     with patch("kagent_apply.server.app.open_components", assemble):
         main()
 

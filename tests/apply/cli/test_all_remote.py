@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.apply.cli.real_server import AGENT, JUNE, NEWEST, Running, running, wait_for
-from tests.apply.cli.test_substrates import certificates, lives, serves
+from tests.apply.cli.real_server import AGENT, V04_EXAMPLE, V1ALPHA1_EXAMPLE, ServerProcess, running, wait_for
+from tests.apply.cli.test_substrates import certificates, is_serving, run_lifecycle
 from tests.apply.controller.api_server import RestartableApiServer
 from tests.apply.controller.objects import NAMESPACE
 from tests.apply.e2e.agents import without
@@ -85,12 +85,12 @@ def _conditions(remotes: Remotes, value: dict[str, Any]) -> list[str]:
     return [condition["status"] for pair in pairs for condition in pair["conditions"]]
 
 
-def _run_scenario(server: Running, remotes: Remotes, files: dict[str, bytes]) -> None:
+def _run_scenario(server: ServerProcess, remotes: Remotes, files: dict[str, bytes]) -> None:
     """Run an instance's lifecycle, check its agent's status, and remove another agent."""
     agent = yaml.safe_load(files["agents/incident-coordinator.yaml"])
     remotes.cluster.post("agenttemplates", agent)
-    wait_for(lambda: serves(server))
-    lives(server)
+    wait_for(lambda: is_serving(server))
+    run_lifecycle(server)
     wait_for(lambda: _conditions(remotes, agent) == ["True"] * 4)
     kept = server.reply("create", *AGENT, "--request-id", "kept")["agentInstance"]
     remotes.repository.commit(without(files, "reviewer"))
@@ -99,7 +99,7 @@ def _run_scenario(server: Running, remotes: Remotes, files: dict[str, bytes]) ->
     assert server.reply("get", "-n", NAMESPACE, kept["id"])["agentInstance"]["state"].endswith("READY")
 
 
-def _stop(server: Running, remotes: Remotes) -> None:
+def _stop(server: ServerProcess, remotes: Remotes) -> None:
     """Stop the server. Check that it released its Lease, used mutual TLS and logged no secret."""
     assert server.end(signal.SIGTERM) == 0
     lease = {
@@ -108,13 +108,13 @@ def _stop(server: Running, remotes: Remotes) -> None:
     }
     assert not remotes.cluster.get("leases", lease)["spec"].get("holderIdentity")
     assert set(remotes.peers) == {"apply.example"}
-    assert LOGIN.partition(":")[2] not in server.said
-    assert "Traceback" not in server.said
-    assert "cannot read" not in server.said
+    assert LOGIN.partition(":")[2] not in server.log_text
+    assert "Traceback" not in server.log_text
+    assert "cannot read" not in server.log_text
 
 
 def test_templates_as_kubernetes_objects(tmp_path: Path) -> None:
-    files = tree(JUNE)
+    files = tree(V1ALPHA1_EXAMPLE)
     _login(tmp_path / "run")
     with _start_remotes(tmp_path, V1Alpha1Control(), "ate.dev/v1alpha1") as remotes:
         remotes.repository.commit(files)
@@ -133,7 +133,7 @@ def test_templates_as_kubernetes_objects(tmp_path: Path) -> None:
 
 
 def test_templates_stored_in_substrate(tmp_path: Path) -> None:
-    files = tree(NEWEST)
+    files = tree(V04_EXAMPLE)
     _login(tmp_path / "run")
     control = V04Control()
     with _start_remotes(tmp_path, control, "ateapi/v0.4") as remotes:

@@ -11,8 +11,16 @@ from typing import Any
 
 import pytest
 
-from tests.apply.cli.real_server import AGENT, NEWEST, Running, answer, commit, running, wait_for
-from tests.apply.cli.test_starting import free_address
+from tests.apply.cli.real_server import (
+    AGENT,
+    V04_EXAMPLE,
+    ServerProcess,
+    commit,
+    get_probe,
+    running,
+    wait_for,
+)
+from tests.apply.cli.test_startup import free_address
 from tests.apply.telemetry.collector import Collector, collecting
 from tests.running import Run
 
@@ -56,12 +64,12 @@ class Files:
         return str(self.write(f"token-{name}", TOKENS[name]))
 
 
-def call_as(server: Running, files: Files, name: str, *args: str) -> Run:
+def call_as(server: ServerProcess, files: Files, name: str, *args: str) -> Run:
     """Run a command as the named caller."""
     return server.call(*args, "-o", "json", "--token-file", files.token(name))
 
 
-def reply(server: Running, files: Files, name: str, *args: str) -> Any:
+def reply(server: ServerProcess, files: Files, name: str, *args: str) -> Any:
     done = call_as(server, files, name, *args)
     assert done.status == 0, done.err
     return json.loads(done.out)
@@ -79,7 +87,7 @@ def read_all(directory: Path, *expected: str) -> bytes:
     return b"".join(path.read_bytes() for path in found)
 
 
-def process_list(server: Running) -> bytes:
+def process_list(server: ServerProcess) -> bytes:
     """Return the process's command line and environment."""
     place = Path("/proc") / str(server.process.pid)
     return (place / "cmdline").read_bytes() + (place / "environ").read_bytes()
@@ -91,7 +99,7 @@ def spans_of(collector: Collector) -> bytes:
 
 
 def test_callers_are_isolated_and_tokens_never_leak(tmp_path: Path) -> None:
-    files, repository, probes = Files(tmp_path), commit(tmp_path / "repository", NEWEST), free_address()
+    files, repository, probes = Files(tmp_path), commit(tmp_path / "repository", V04_EXAMPLE), free_address()
     run = tmp_path / "run"
     args = (
         *("--repo", str(repository), "--echo", "--log-level", "debug", "--audit", str(run / "audit.log")),
@@ -111,8 +119,8 @@ def test_callers_are_isolated_and_tokens_never_leak(tmp_path: Path) -> None:
             assert "UNAUTHENTICATED" in presented.err
             assert reply(server, files, "ann", "get", *named)["agentInstance"]["creator"] == "ann"
             wait_for(lambda: any("Delete" in span.name for span in collector.spans))
-            seen = process_list(server) + answer(probes, "/metrics")[1].encode()
-            seen += answer(probes, "/readyz")[1].encode() + read_all(run, *WRITTEN) + errors.encode()
+            seen = process_list(server) + get_probe(probes, "/metrics")[1].encode()
+            seen += get_probe(probes, "/readyz")[1].encode() + read_all(run, *WRITTEN) + errors.encode()
             assert server.end(signal.SIGTERM) == 0
         seen += spans_of(collector) + read_all(run, *WRITTEN[:3])
     assert b"CreateAgentInstanceShare" in seen, "the searched data must cover the requests"
@@ -126,7 +134,7 @@ def test_callers_are_isolated_and_tokens_never_leak(tmp_path: Path) -> None:
     }
 
 
-def _denied(server: Running, files: Files, named: tuple[str, ...], share: str) -> str:
+def _denied(server: ServerProcess, files: Files, named: tuple[str, ...], share: str) -> str:
     """Check that another caller cannot find the instance, and return the error output."""
     found = [
         error_of(call_as(server, files, "bob", *command))
@@ -146,7 +154,7 @@ def _denied(server: Running, files: Files, named: tuple[str, ...], share: str) -
 
 
 def test_sighup_reloads_valid_files_and_ignores_broken_ones(tmp_path: Path) -> None:
-    files, repository = Files(tmp_path), commit(tmp_path / "repository", NEWEST)
+    files, repository = Files(tmp_path), commit(tmp_path / "repository", V04_EXAMPLE)
     args = (
         "--repo",
         str(repository),
@@ -181,9 +189,9 @@ def test_sighup_reloads_valid_files_and_ignores_broken_ones(tmp_path: Path) -> N
         server.until("cannot read the Git ref")
         assert call_as(server, files, "bob", *listing).status == 0
         assert server.end(signal.SIGTERM) == 0
-    assert not any(secret in server.said for secret in TOKENS.values())
+    assert not any(secret in server.log_text for secret in TOKENS.values())
 
 
-def _hang_up(server: Running, times: int) -> None:
+def _hang_up(server: ServerProcess, times: int) -> None:
     server.process.send_signal(signal.SIGHUP)
     server.until("SIGHUP: reloading", times=times)

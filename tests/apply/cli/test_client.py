@@ -19,20 +19,20 @@ from kagent_apply.model.requests import CreateRequest
 from kagent_apply.operations.errors import OperationError
 from kagent_apply.revisions.status import PairStatus
 from tests.apply.cli.calling import call
-from tests.apply.server.parts import STORE_DOWN, World, done, instance, share, uuid
+from tests.apply.server.fakes import STORE_DOWN, Fakes, instance, share, succeed, uuid
 
 IN = ("-n", "payments")
 CREATE = ("create", *IN, "--harness", "python-runtime", "--template", "triage")
 AGO = datetime.now(UTC) - timedelta(hours=3, minutes=20)
 
 
-def store_instances(world: World, *kept: Any) -> None:
+def store_instances(fakes: Fakes, *kept: Any) -> None:
     """Store instances that were created three hours ago."""
-    world.store.kept = {result.id: replace(result, created_at=AGO) for result in kept}
+    fakes.store.rows = {result.id: replace(result, created_at=AGO) for result in kept}
 
 
-def test_list_prints_table(world: World) -> None:
-    store_instances(world, instance(1), instance(2, State.FAILED), instance(3, creator="bob"))
+def test_list_prints_table(fakes: Fakes) -> None:
+    store_instances(fakes, instance(1), instance(2, State.FAILED), instance(3, creator="bob"))
     assert call("list", *IN).out == (
         "ID                                    HARNESS         TEMPLATE  REVISION      STATE   AGE\n"
         "00000000-0000-4000-8000-000000000001  python-runtime  triage    000000000000  READY   3h\n"
@@ -43,8 +43,8 @@ def test_list_prints_table(world: World) -> None:
     )
 
 
-def test_list_follows_pages_up_to_limit(world: World) -> None:
-    store_instances(world, *(instance(number) for number in range(1, 231)))
+def test_list_follows_pages_up_to_limit(fakes: Fakes) -> None:
+    store_instances(fakes, *(instance(number) for number in range(1, 231)))
     whole = call("list", *IN, "-o", "json")
     assert len(whole.json["agentInstances"]) == 230
     assert (whole.err, "nextPageToken" in whole.json.get("page", {})) == ("", False)
@@ -65,21 +65,21 @@ def test_list_follows_pages_up_to_limit(world: World) -> None:
     ],
     ids=" ".join,
 )
-def test_empty_table_prints_note(world: World, command: tuple[str, ...], snapshot: SnapshotAssertion) -> None:
-    store_instances(world, *([instance(1)] if command[0] == "share" else []))
+def test_empty_table_prints_note(fakes: Fakes, command: tuple[str, ...], snapshot: SnapshotAssertion) -> None:
+    store_instances(fakes, *([instance(1)] if command[0] == "share" else []))
     assert call(*command).err == snapshot
     assert call(*command, "-o", "json").err == ""
 
 
-def test_list_filters_by_labels(world: World) -> None:
-    store_instances(world, instance(1), instance(2, labels={"team": "b", "x": ""}))
+def test_list_filters_by_labels(fakes: Fakes) -> None:
+    store_instances(fakes, instance(1), instance(2, labels={"team": "b", "x": ""}))
     for labels in (("-l", "team=b", "-l", "x="), ("-l", "team=b,x=")):
         found = call("list", *IN, *labels, "-o", "json").json["agentInstances"]
         assert [result["id"] for result in found] == [uuid(2)]
 
 
 @pytest.mark.parametrize(
-    ("labels", "told"),
+    ("labels", "expected"),
     [
         (("-l", "team"), "`team` in `--label` is not `KEY=VALUE`"),
         (("-l", "a=1,"), "`` in `--label` is not `KEY=VALUE`"),
@@ -88,13 +88,13 @@ def test_list_filters_by_labels(world: World) -> None:
         (("-l", "a=1,a=1"), "`--label` has the key `a` twice"),
     ],
 )
-def test_rejects_invalid_labels(world: World, labels: tuple[str, ...], told: str) -> None:
+def test_rejects_invalid_labels(fakes: Fakes, labels: tuple[str, ...], expected: str) -> None:
     found = call("list", *IN, *labels)
-    assert (found.status, found.err.splitlines()[-1]) == (2, f"Error: {told}")
+    assert (found.status, found.err.splitlines()[-1]) == (2, f"Error: {expected}")
 
 
-def test_json_and_yaml_output(world: World) -> None:
-    store_instances(world, instance(1))
+def test_json_and_yaml_output(fakes: Fakes) -> None:
+    store_instances(fakes, instance(1))
     as_json = call("get", *IN, uuid(1), "-o", "json").json
     assert as_json["agentInstance"]["preparedRevision"] == "sha256:" + "0" * 64
     assert as_json["agentInstance"]["state"] == "AGENT_INSTANCE_STATE_READY"
@@ -104,40 +104,40 @@ def test_json_and_yaml_output(world: World) -> None:
 @pytest.mark.parametrize(
     ("command", "state"), [("suspend", "SUSPENDED"), ("resume", "READY"), ("delete", "DELETED")]
 )
-def test_operations_print_new_state(world: World, command: str, state: str) -> None:
+def test_operations_print_new_state(fakes: Fakes, command: str, state: str) -> None:
     shown = call(command, *IN, uuid(1)).out
     assert shown.splitlines()[2].split() == ["state", state]
-    assert world.operations.asked[0][0] == command
+    assert fakes.operations.calls[0][0] == command
 
 
-def test_create_prints_reusable_request_id(world: World) -> None:
+def test_create_prints_reusable_request_id(fakes: Fakes) -> None:
     result = call(*CREATE)
     given = result.err.removeprefix("request id: ").strip()
     assert call(*CREATE, "--request-id", given).err == ""
-    first, second = (asked for _, _, asked, _ in world.operations.asked)
+    first, second = (request for _, _, request, _ in fakes.operations.calls)
     assert first == second == CreateRequest(AgentName("payments", "python-runtime", "triage"), given)
 
 
-def test_create_retries_with_same_request_id(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_create_retries_with_same_request_id(fakes: Fakes, monkeypatch: pytest.MonkeyPatch) -> None:
     pauses: list[float] = []
     monkeypatch.setattr("kagent_apply.client.time", SimpleNamespace(sleep=pauses.append))
 
-    def act(*asked: Any) -> Any:
-        if len(world.operations.asked) < 4:
+    def act(*args: Any) -> Any:
+        if len(fakes.operations.calls) < 4:
             raise OperationError(
                 StatusCode.UNAVAILABLE, Reason.SUBSTRATE_UNAVAILABLE, "Substrate is down", "retry"
             )
-        return done(*asked)
+        return succeed(*args)
 
-    world.operations.act = act
+    fakes.operations.act = act
     result = call(*CREATE)
     assert result.status == 0
-    assert len({asked for _, _, asked, _ in world.operations.asked}) == 1
+    assert len({request for _, _, request, _ in fakes.operations.calls}) == 1
     assert pauses == [0.25, 0.5, 1.0]
     assert result.err.splitlines()[1:] == ["Substrate is down (UNAVAILABLE); retrying"]
 
 
-def test_create_does_not_retry_permanent_error(world: World) -> None:
+def test_create_does_not_retry_permanent_error(fakes: Fakes) -> None:
     def act(*_: Any) -> Any:
         raise OperationError(
             StatusCode.FAILED_PRECONDITION,
@@ -146,11 +146,11 @@ def test_create_does_not_retry_permanent_error(world: World) -> None:
             "commit it",
         )
 
-    world.operations.act = act
+    fakes.operations.act = act
     result = call(*CREATE, "--request-id", "once")
     assert result.status == 1
     assert result.err == "error: the agent is not committed (FAILED_PRECONDITION)\n  hint: commit it\n"
-    assert len(world.operations.asked) == 1
+    assert len(fakes.operations.calls) == 1
 
 
 def test_create_stops_retrying_at_timeout() -> None:
@@ -173,48 +173,48 @@ ERRORS = {
 
 
 @pytest.mark.parametrize(("args", "status"), ERRORS.values(), ids=ERRORS)
-def test_errors(world: World, args: tuple[str, ...], status: int, snapshot: SnapshotAssertion) -> None:
+def test_errors(fakes: Fakes, args: tuple[str, ...], status: int, snapshot: SnapshotAssertion) -> None:
     found = call(*args)
     assert (found.status, found.out) == (status, "")
     assert found.err == snapshot
 
 
-def test_internal_error_shows_incident_id(world: World) -> None:
-    world.store.down = ValueError("a secret")
+def test_internal_error_shows_incident_id(fakes: Fakes) -> None:
+    fakes.store.down = ValueError("a secret")
     found = call("list", *IN)
     assert f"`{uuid(99)}` (INTERNAL)" in found.err
-    world.store.down = STORE_DOWN
+    fakes.store.down = STORE_DOWN
     assert call("list", *IN).err.startswith(f"error: {STORE_DOWN} (INTERNAL)\n")
 
 
-def test_timeout_warns_that_operation_continues(world: World) -> None:
+def test_timeout_warns_that_operation_continues(fakes: Fakes) -> None:
     import threading
 
     go = threading.Event()
 
-    def act(*asked: Any) -> Any:
+    def act(*args: Any) -> Any:
         assert go.wait(30)
-        return done(*asked)
+        return succeed(*args)
 
-    world.operations.act = act
+    fakes.operations.act = act
     found = call("suspend", *IN, uuid(1), "--timeout", "0.2")
     go.set()
     assert found.status == 1
     assert "may still be running" in found.err
 
 
-def test_share_commands(world: World) -> None:
-    store_instances(world, instance(1))
+def test_share_commands(fakes: Fakes) -> None:
+    store_instances(fakes, instance(1))
     result = call("share", "create", *IN, uuid(1), "--permission", "read-write")
     assert "permission  read-write\n" in result.out
     token = call("share", "create", *IN, uuid(1), "-o", "json").json["token"]
     assert f"token       {token}\n" in result.out
-    world.store.kept_shares = {uuid(3): replace(share(3), created_at=AGO)}
+    fakes.store.share_rows = {uuid(3): replace(share(3), created_at=AGO)}
     assert call("share", "list", *IN, uuid(1)).out == (
         f"ID                                    PERMISSION  AGE\n{uuid(3)}  read-only   3h\n"
     )
     assert call("share", "revoke", *IN, uuid(3)).out == f"revoked {uuid(3)}\n"
-    assert world.store.kept_shares == {}
+    assert fakes.store.share_rows == {}
 
 
 PAIRS = [
@@ -224,9 +224,9 @@ PAIRS = [
 ]
 
 
-def test_revisions_prints_table_and_problems(world: World) -> None:
-    world.revisions.listed = PAIRS
-    world.revisions.trouble = "the ref cannot be read\x1b[2J"
+def test_revisions_prints_table_and_problems(fakes: Fakes) -> None:
+    fakes.revisions.listed = PAIRS
+    fakes.revisions.ref_problem = "the ref cannot be read\x1b[2J"
     found = call("revisions")
     assert found.out == (
         "NAMESPACE  HARNESS  TEMPLATE  SERVING       COMMITTED     COMMIT        PROBLEM\n"
@@ -238,19 +238,19 @@ def test_revisions_prints_table_and_problems(world: World) -> None:
     assert len(call("revisions", "-n", "b", "-o", "json").json["pairs"]) == 1
 
 
-def test_sends_token_from_file(world: World, tmp_path: Path) -> None:
+def test_sends_token_from_file(fakes: Fakes, tmp_path: Path) -> None:
     (tmp_path / "token").write_text("bob\n")
-    store_instances(world, instance(1, creator="bob"))
+    store_instances(fakes, instance(1, creator="bob"))
     assert len(call("list", *IN, "--token-file", str(tmp_path / "token")).out.splitlines()) == 2
 
 
 @pytest.mark.parametrize("text", ["", "\n", "a b", "a\nb", "é"])
-def test_rejects_invalid_token_file(world: World, tmp_path: Path, text: str) -> None:
+def test_rejects_invalid_token_file(fakes: Fakes, tmp_path: Path, text: str) -> None:
     (tmp_path / "token").write_text(text)
     found = call("list", *IN, "--token-file", str(tmp_path / "token"))
     assert found.status == 2
     assert found.err.startswith(f"error: `{tmp_path}/token`")
-    assert world.tokens.seen == []
+    assert fakes.tokens.seen == []
 
 
 def test_remote_token_requires_tls(tmp_path: Path) -> None:
@@ -260,7 +260,7 @@ def test_remote_token_requires_tls(tmp_path: Path) -> None:
     assert "without TLS" in found.err
 
 
-def test_loopback_bypasses_proxy(world: World) -> None:
+def test_loopback_bypasses_proxy(fakes: Fakes) -> None:
     assert (
         call(
             "list", *IN, env={"http_proxy": "http://127.0.0.1:1", "https_proxy": "http://127.0.0.1:1"}
@@ -269,22 +269,22 @@ def test_loopback_bypasses_proxy(world: World) -> None:
     )
 
 
-def test_control_characters_from_server_are_replaced(world: World) -> None:
+def test_control_characters_from_server_are_replaced(fakes: Fakes) -> None:
     def act(*_: Any) -> Any:
         raise OperationError(
             StatusCode.ABORTED, Reason.WRONG_STATE, "\x1b[2J\N{RIGHT-TO-LEFT OVERRIDE}busy", "wait\x07"
         )
 
-    store_instances(world, instance(1, creator="\x1b]0;x\x07"))
-    world.operations.act = act
+    store_instances(fakes, instance(1, creator="\x1b]0;x\x07"))
+    fakes.operations.act = act
     shown = call("get", *IN, uuid(1), "--token-file", "/dev/null").err + call("suspend", *IN, uuid(1)).err
     shown += call("list", *IN, "--all-creators", "--color", "never").out
     assert "busy" in shown
     assert not set(shown) & set("\x1b\x07\N{RIGHT-TO-LEFT OVERRIDE}")
 
 
-def test_color_option(world: World) -> None:
-    store_instances(world, instance(1), instance(2, State.FAILED))
+def test_color_option(fakes: Fakes) -> None:
+    store_instances(fakes, instance(1), instance(2, State.FAILED))
     plain, colored = call("list", *IN).out, call("list", *IN, "--color", "always").out
     assert "\033[32mREADY\033[0m" in colored
     assert "\033[31mFAILED\033[0m" in colored
@@ -293,8 +293,8 @@ def test_color_option(world: World) -> None:
     assert re.sub(r"\033\[[0-9]*m", "", colored) == plain
 
 
-def test_json_is_ascii(world: World) -> None:
-    store_instances(world, instance(1, labels={"team": "é\u202e"}))
+def test_json_is_ascii(fakes: Fakes) -> None:
+    store_instances(fakes, instance(1, labels={"team": "é\u202e"}))
     assert call("list", *IN, "-o", "json").out.isascii()
     assert json.loads(call("get", *IN, uuid(1), "-o", "json").out)["agentInstance"]["labels"] == {
         "team": "é\u202e"

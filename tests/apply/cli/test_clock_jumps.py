@@ -15,8 +15,8 @@ from typing import Any
 import pytest
 
 from tests.apply.cli.calling import call
-from tests.apply.cli.real_server import AGENT, NEWEST, PATIENCE, Running, commit, running, wait_for
-from tests.apply.cli.test_substrates import serves
+from tests.apply.cli.real_server import AGENT, TIMEOUT, V04_EXAMPLE, ServerProcess, commit, running, wait_for
+from tests.apply.cli.test_substrates import is_serving
 from tests.apply.e2e.client import Client
 from tests.apply.substrate.fake_control import HANG
 from tests.apply.substrate.fake_v0_4 import V04Control
@@ -33,7 +33,7 @@ HERE = ("-n", "agent-team")
 class Scene:
     """A server with an adjustable wall clock, and its fake Substrate."""
 
-    server: Running
+    server: ServerProcess
     control: V04Control
     served: Served
     clock: Path
@@ -64,15 +64,15 @@ def scene(tmp_path_factory: pytest.TempPathFactory, clock_library: Path) -> Iter
     place = tmp_path_factory.mktemp("jumps")
     clock = place / "clock"
     clock.write_bytes(bytes(8))
-    repository, control = commit(place / "repository", NEWEST), V04Control()
+    repository, control = commit(place / "repository", V04_EXAMPLE), V04Control()
     env = {"LD_PRELOAD": str(clock_library), "SHIFTED_CLOCK": str(clock)}
     with serve(control) as (served, port):
         flags = ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
         with running(place / "run", "--repo", str(repository), *flags, env=env) as server:
-            wait_for(lambda: serves(server))
+            wait_for(lambda: is_serving(server))
             yield Scene(server, control, served, clock)
             assert server.end(signal.SIGTERM) == 0
-            assert "Traceback" not in server.said
+            assert "Traceback" not in server.log_text
 
 
 @pytest.fixture(autouse=True)
@@ -126,13 +126,13 @@ def test_operation_in_progress_runs_once(scene: Scene, hours: int) -> None:
     scene.served.release.clear()
     scene.control.fail("ResumeActor", HANG)
     args = ("create", *AGENT, "--request-id", f"held{hours}", "--server", scene.server.address, "-o", "json")
-    asking = threading.Thread(target=call, args=args)
-    asking.start()
-    assert scene.served.hanging.acquire(timeout=PATIENCE)
+    thread = threading.Thread(target=call, args=args)
+    thread.start()
+    assert scene.served.hanging.acquire(timeout=TIMEOUT)
     before = len(scene.control.actors)
     scene.jump(hours)
     scene.served.release.set()
-    asking.join(PATIENCE)
+    thread.join(TIMEOUT)
     made = scene.reply("create", *AGENT[2:], "--request-id", f"held{hours}")["agentInstance"]
     assert made["state"].endswith("READY")
     assert len(scene.control.actors) == before == 2

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.apply.cli.real_server import AGENT, NEWEST, PATIENCE, Running, running, wait_for
+from tests.apply.cli.real_server import AGENT, TIMEOUT, V04_EXAMPLE, ServerProcess, running, wait_for
 from tests.apply.revisions.harness import Upstream, lock_of
 from tests.artifacts.git.backend import git_backend
 from tests.artifacts.git.packs import (
@@ -52,7 +52,7 @@ COMMIT_ID = OTHER.add_files({"a": b"1"})
 class Scene:
     """A server, and a Git remote whose behavior tests can replace."""
 
-    server: Running
+    server: ServerProcess
     upstream: Upstream
     remote: ScriptedServer
     honest: Answer
@@ -61,7 +61,7 @@ class Scene:
     def switch(self, answer: Answer) -> None:
         """Replace the remote's handler, reset the peak memory counter and trigger a poll."""
         Path(f"/proc/{self.server.process.pid}/clear_refs").write_text("5")
-        self.remote.answer, self.before = answer, len(self.server.said)
+        self.remote.answer, self.before = answer, len(self.server.log_text)
         self.server.process.send_signal(signal.SIGHUP)
 
     def problem(self) -> str:
@@ -69,7 +69,7 @@ class Scene:
 
     def lines(self, text: str) -> list[str]:
         """Return the log lines since the last switch that contain `text`."""
-        found = [json.loads(line) for line in self.server.said[self.before :].splitlines()]
+        found = [json.loads(line) for line in self.server.log_text[self.before :].splitlines()]
         return [str(line) for line in found if text in str(line)]
 
     def peak_memory(self) -> int:
@@ -90,7 +90,7 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
     place = tmp_path_factory.mktemp("hostile")
     upstream = Upstream.make(place / "served" / "r")
     upstream.git("config", "uploadpack.allowFilter", "true")
-    upstream.commit(tree(NEWEST))
+    upstream.commit(tree(V04_EXAMPLE))
     honest = git_backend(place / "served")
     with serving(honest) as remote:
         args = ("--repo", f"{remote.url}/r", "--ref", "main", "--echo", "--poll", "3600")
@@ -98,14 +98,14 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
             result = Scene(server, upstream, remote, honest)
             wait_for(result.serves)
             yield result
-            assert "Traceback" not in server.said
+            assert "Traceback" not in server.log_text
 
 
 @pytest.fixture
 def restored(scene: Scene) -> Iterator[Scene]:
     """Restore the normal remote after the test, and check that the server recovers."""
     yield scene
-    scene.upstream.commit(tree(NEWEST))
+    scene.upstream.commit(tree(V04_EXAMPLE))
     scene.switch(scene.honest)
     wait_for(lambda: not scene.problem() and scene.serves())
 
@@ -233,15 +233,15 @@ def gzip_bomb() -> Answer:
 
 @pytest.mark.parametrize("case", ATTACKS)
 def test_attack_is_reported_once_and_serving_continues(case: str, restored: Scene) -> None:
-    attack, told = ATTACKS[case]
+    attack, expected = ATTACKS[case]
     answer = attack()
     restored.switch(answer)
     wait_for(lambda: bool(restored.problem()))
-    assert told in restored.problem()
+    assert expected in restored.problem()
     assert restored.serves()
-    assert len(restored.lines(told)) == 1
+    assert len(restored.lines(expected)) == 1
     assert restored.peak_memory() < MAX_MEMORY
-    assert "hunter2" not in restored.server.said
+    assert "hunter2" not in restored.server.log_text
 
 
 def nested_tags(upstream: Upstream) -> str:
@@ -272,15 +272,15 @@ REFS: dict[str, tuple[Callable[[Upstream], str], str]] = {
 
 @pytest.mark.parametrize("case", REFS)
 def test_ref_must_resolve_to_commit(case: str, tmp_path: Path) -> None:
-    make, told = REFS[case]
+    make, expected = REFS[case]
     upstream = Upstream.make(tmp_path / "served" / "r")
-    upstream.commit(tree(NEWEST))
+    upstream.commit(tree(V04_EXAMPLE))
     with serving(git_backend(tmp_path / "served")) as remote:
         args = ("--repo", f"{remote.url}/r", "--ref", make(upstream), "--echo", "--poll", "3600")
         with running(tmp_path / "run", *args) as server:
             scene = Scene(server, upstream, remote, remote.answer)
-            if told:
-                wait_for(lambda: told in scene.problem())
+            if expected:
+                wait_for(lambda: expected in scene.problem())
                 assert not server.pairs()
             else:
                 wait_for(scene.serves)
@@ -297,7 +297,7 @@ def commit_of(upstream: Upstream, entries: bytes) -> None:
 
 def commit_unsafe_paths(upstream: Upstream) -> None:
     """Commit the example with path traversal names and a symlink loop."""
-    upstream.commit({**tree(NEWEST), "a/b": Node(b"../b/a", "link"), "b/a": Node(b"../a/b", "link")})
+    upstream.commit({**tree(V04_EXAMPLE), "a/b": Node(b"../b/a", "link"), "b/a": Node(b"../a/b", "link")})
     root = upstream.git("rev-parse", "main^{tree}")
     data = git(upstream.directory, "cat-file", "tree", root)
     out = bytes.fromhex(upstream.git("rev-parse", "main:rendered"))
@@ -307,7 +307,7 @@ def commit_unsafe_paths(upstream: Upstream) -> None:
 
 def commit_many_files(upstream: Upstream) -> None:
     """Commit the example with 100,000 extra files."""
-    files: dict[str, bytes | Node] = dict(tree(NEWEST))
+    files: dict[str, bytes | Node] = dict(tree(V04_EXAMPLE))
     files |= {f"more/{at % 100}/file-{at}": b"%d" % at for at in range(100_000)}
     upstream.commit(files)
 
@@ -324,7 +324,7 @@ def test_unrelated_files_are_ignored(fill: Callable[[Upstream], None], restored:
 
 
 def test_oversized_lock_affects_only_its_pair(restored: Scene) -> None:
-    restored.upstream.commit({**tree(NEWEST), lock_of("reviewer"): b"#" * (100 * MIB)})
+    restored.upstream.commit({**tree(V04_EXAMPLE), lock_of("reviewer"): b"#" * (100 * MIB)})
     restored.switch(restored.honest)
     wait_for(lambda: bool(restored.server.pairs()["incident-reviewer"].get("problem")))
     pairs = restored.server.pairs()
@@ -345,7 +345,7 @@ def test_slow_remote_blocks_neither_requests_nor_shutdown(scene: Scene) -> None:
         slow(request)
 
     scene.switch(objects(protocol_v2(answer)))
-    assert requested.wait(PATIENCE)
+    assert requested.wait(TIMEOUT)
     result = scene.server.reply("create", *AGENT, "--request-id", "slow")["agentInstance"]
     assert result["state"].endswith("READY")
     assert scene.serves()

@@ -19,8 +19,8 @@ import pytest
 import trustme
 
 from kagent_render.target.messages import ateapi_pb2 as api
-from tests.apply.cli.real_server import AGENT, NEWEST, Running, commit, running, wait_for
-from tests.apply.cli.test_substrates import serves
+from tests.apply.cli.real_server import AGENT, V04_EXAMPLE, ServerProcess, commit, running, wait_for
+from tests.apply.cli.test_substrates import is_serving
 from tests.apply.substrate.fake_v0_4 import V04Control
 from tests.apply.substrate.serving import Served, serve
 
@@ -95,7 +95,7 @@ def _forward(one: socket.socket, other: socket.socket) -> None:
 class Scene:
     """A server connected to a fake Substrate through the proxy."""
 
-    server: Running
+    server: ServerProcess
     control: V04Control
     served: Served
     switch: Switch
@@ -127,19 +127,19 @@ class Scene:
 @contextmanager
 def _scene(directory: Path, credentials: Any, *flags: str) -> Iterator[Scene]:
     control = V04Control()
-    repository = commit(directory / "repository", NEWEST)
+    repository = commit(directory / "repository", V04_EXAMPLE)
     with serve(control, credentials) as (served, port), contextlib.closing(Switch(port)) as switch:
         args = ("--repo", str(repository), "--substrate", f"dns:///localhost:{switch.port}", *flags)
         with running(directory / "run", *args) as server:
             yield Scene(server, control, served, switch)
-            assert "Traceback" not in server.said
-            assert '"level":"error"' not in server.said.replace(" ", "")
+            assert "Traceback" not in server.log_text
+            assert '"level":"error"' not in server.log_text.replace(" ", "")
 
 
 @pytest.fixture(scope="module")
 def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
     with _scene(tmp_path_factory.mktemp("hostile"), None, "--substrate-plaintext") as result:
-        wait_for(lambda: serves(result.server))
+        wait_for(lambda: is_serving(result.server))
         yield result
 
 
@@ -352,7 +352,7 @@ def test_impostor_receives_no_requests(tmp_path: Path) -> None:
         _scene(tmp_path, _credentials(ca, "localhost"), "--drain", "1", *flags) as scene,
         serve(impostor, _credentials(ca, "other.example")) as (_, port),
     ):
-        wait_for(lambda: serves(scene.server))
+        wait_for(lambda: is_serving(scene.server))
         for at, speak in enumerate((silence, noise, scene.switch.to(port))):
             scene.switch.route(speak)
             assert isinstance(scene.create(f"r{at}", 3), str)

@@ -7,19 +7,19 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kagent_apply import ConfigError, RequestError
 from kagent_apply.cli.revisions import format_in_use, write_in_use
+from kagent_apply.errors import ConfigError, RequestError
 from tests.apply.cli.calling import call
-from tests.apply.server.parts import World
+from tests.apply.server.fakes import Fakes
 from tests.running import copy_example, run
 
 WRITTEN = ".kagent/in-use/agent-team.yaml"
 IN = ("-n", "agent-team")
 
 
-def test_renderer_accepts_written_document(world: World, tmp_path: Path) -> None:
+def test_renderer_accepts_written_document(fakes: Fakes, tmp_path: Path) -> None:
     root = copy_example(tmp_path / "team")
-    world.store.templates = {"agent-team": ["b-0123456789ab", "a-0123456789ab"]}
+    fakes.store.templates = {"agent-team": ["b-0123456789ab", "a-0123456789ab"]}
     done = call("in-use", *IN, "--root", str(root))
     assert (done.status, done.out) == (0, f"wrote {WRITTEN}\n")
     assert (root / WRITTEN).read_text() == (
@@ -35,13 +35,13 @@ def test_renderer_accepts_written_document(world: World, tmp_path: Path) -> None
     )
     assert run("check", cwd=root).status == 0
     assert call("in-use", *IN, "--root", str(root)).out == f"current {WRITTEN}\n"
-    world.store.templates = {}
+    fakes.store.templates = {}
     assert call("in-use", *IN, "--root", str(root)).out == f"wrote {WRITTEN}\n"
     assert (root / WRITTEN).read_text().endswith("  actorTemplates: []\n")
     assert run("check", cwd=root).status == 0
 
 
-def test_dry_run_writes_nothing(world: World, tmp_path: Path) -> None:
+def test_dry_run_writes_nothing(fakes: Fakes, tmp_path: Path) -> None:
     done = call("in-use", *IN, "-n", "other", "--root", str(tmp_path), "--dry-run")
     assert done.out.count("kind: InUse") == 2
     assert list(tmp_path.iterdir()) == []

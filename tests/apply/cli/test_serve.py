@@ -1,8 +1,9 @@
-"""`kagent-apply serve`: what it says, what its signals do, and what it does not begin with."""
+"""Test the signal handling, settings errors and banner of `serve`."""
 
 from __future__ import annotations
 
 import contextlib
+import logging
 import os
 import pty
 import re
@@ -16,9 +17,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
+from kagent_apply.cli.serve import print_banner, summarize_settings
+from kagent_apply.settings.loader import load_settings
 from tests.apply.cli.calling import call
 from tests.running import Run
 from tests.support import REPOSITORY, skip_or_fail
@@ -35,7 +40,20 @@ CREATE = (
     "x",
 )
 SUSPEND = ("suspend", "-n", "payments", "00000000-0000-4000-8000-000000000001")
-PATIENCE = 60
+TIMEOUT = 60
+
+
+_LEADING = """
+import fcntl, os, sys, termios
+fcntl.ioctl(0, termios.TIOCSCTTY, 0)
+os.execv(sys.argv[1], sys.argv[1:])
+"""
+"""Acquires a controlling terminal, so that closing the terminal sends SIGHUP."""
+
+HERE = ("--listen", "127.0.0.1:0", "--log-format", "text")
+
+TLS = {"tls_cert": "/c", "tls_key": "/k", "tokens": "/t", "listen": "0.0.0.0:8084"}
+STATE = Path("/state")
 
 
 @dataclass
@@ -73,7 +91,7 @@ class Served:
 
     def end(self) -> int:
         """Wait for the process and return its exit code."""
-        return self.process.wait(PATIENCE)
+        return self.process.wait(TIMEOUT)
 
 
 @contextmanager
@@ -92,16 +110,6 @@ def serving(
             process.kill()
 
 
-_LEADING = """
-import fcntl, os, sys, termios
-fcntl.ioctl(0, termios.TIOCSCTTY, 0)
-os.execv(sys.argv[1], sys.argv[1:])
-"""
-"""Acquires a controlling terminal, so that closing the terminal sends SIGHUP."""
-
-HERE = ("--listen", "127.0.0.1:0", "--log-format", "text")
-
-
 @pytest.mark.process
 def test_sigterm_drains_requests(tmp_path: Path) -> None:
     with serving(tmp_path, *HERE) as served:
@@ -112,14 +120,14 @@ def test_sigterm_drains_requests(tmp_path: Path) -> None:
         assert f"store={tmp_path}/kagent-apply/" in serving_line
         assert ready == f"ready on {address}"
         results: list[Run] = []
-        asking = threading.Thread(target=lambda: results.append(call(*CREATE, "--server", address)))
-        asking.start()
+        thread = threading.Thread(target=lambda: results.append(call(*CREATE, "--server", address)))
+        thread.start()
         served.wait_for("requested")
         served.signal(signal.SIGTERM)
         served.signal(signal.SIGTERM)  # `timeout` signals both the process and its group.
         served.until("SIGTERM: draining")
         served.go.touch()
-        asking.join(PATIENCE)
+        thread.join(TIMEOUT)
         assert results[0].status == 0
         served.until("all requests finished")
         assert served.end() == 0
@@ -140,27 +148,27 @@ def test_sighup_reloads(tmp_path: Path) -> None:
 @pytest.mark.process
 def test_exits_when_drain_times_out(tmp_path: Path) -> None:
     with serving(tmp_path, *HERE, "--drain", "0.1") as served:
-        asking = threading.Thread(target=call, args=(*SUSPEND, "--server", served.address))
-        asking.start()
+        thread = threading.Thread(target=call, args=(*SUSPEND, "--server", served.address))
+        thread.start()
         served.wait_for("requested")
         served.signal(signal.SIGTERM)
         served.until("unfinished operations")
         assert served.end() == 0  # The operation is still blocked.
-        asking.join(PATIENCE)
+        thread.join(TIMEOUT)
 
 
 @pytest.mark.process
 def test_second_signal_exits_immediately(tmp_path: Path) -> None:
     with serving(tmp_path, *HERE) as served:
-        asking = threading.Thread(target=call, args=(*SUSPEND, "--server", served.address))
-        asking.start()
+        thread = threading.Thread(target=call, args=(*SUSPEND, "--server", served.address))
+        thread.start()
         served.wait_for("requested")
         while served.process.poll() is None:
             served.signal(signal.SIGTERM)
             with contextlib.suppress(subprocess.TimeoutExpired):
                 served.process.wait(0.2)
         assert served.end() == -signal.SIGTERM
-        asking.join(PATIENCE)
+        thread.join(TIMEOUT)
 
 
 @pytest.mark.process
@@ -172,18 +180,18 @@ def test_second_signal_exits_as_pid_1(tmp_path: Path) -> None:
         skip_or_fail("requires `unshare` and root")
     alone = (str(unshare), "--pid", "--fork", "--kill-child")
     with serving(tmp_path, *HERE, wrapper=alone) as served:
-        asking = threading.Thread(target=call, args=(*SUSPEND, "--server", served.address))
-        asking.start()
+        thread = threading.Thread(target=call, args=(*SUSPEND, "--server", served.address))
+        thread.start()
         served.wait_for("requested")
-        begun = served.process.pid
-        first = int(Path(f"/proc/{begun}/task/{begun}/children").read_text())
+        started = served.process.pid
+        first = int(Path(f"/proc/{started}/task/{started}/children").read_text())
         while served.process.poll() is None:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(first, signal.SIGTERM)
             with contextlib.suppress(subprocess.TimeoutExpired):
                 served.process.wait(0.2)
         assert served.end() == 128 + signal.SIGTERM
-        asking.join(PATIENCE)
+        thread.join(TIMEOUT)
 
 
 @pytest.mark.process
@@ -202,13 +210,13 @@ def test_exits_when_terminal_closes(tmp_path: Path) -> None:
         leading, stdin=terminal, stdout=terminal, stderr=terminal, env=env, start_new_session=True
     ) as process:
         os.close(terminal)
-        said = b""
-        while b"ready on" not in said:
-            said += os.read(controller, 4096)
-        assert said.startswith(b"kagent-apply is serving `HEAD` from `.`")
+        output = b""
+        while b"ready on" not in output:
+            output += os.read(controller, 4096)
+        assert output.startswith(b"kagent-apply is serving `HEAD` from `.`")
         os.close(controller)
         try:
-            assert process.wait(PATIENCE) == 0
+            assert process.wait(TIMEOUT) == 0
         finally:
             process.kill()
     assert (tmp_path / "r").read_text() == "closed\n"
@@ -230,7 +238,7 @@ def test_version_imports_only_click() -> None:
 
 
 @pytest.mark.parametrize(
-    ("args", "env", "told"),
+    ("args", "env", "expected"),
     [
         (("--listen", "0.0.0.0:1"), {}, "error: a non-loopback `--listen`"),
         ((), {"KAGENT_APPLY_LISTEN": "x"}, "error: `KAGENT_APPLY_LISTEN`"),
@@ -240,11 +248,11 @@ def test_version_imports_only_click() -> None:
     ],
 )
 def test_invalid_settings_exit_with_usage_error(
-    args: tuple[str, ...], env: dict[str, str], told: str
+    args: tuple[str, ...], env: dict[str, str], expected: str
 ) -> None:
     done = call("serve", *args, env=env)
     assert (done.status, done.out) == (2, "")
-    assert done.err.startswith(told)
+    assert done.err.startswith(expected)
 
 
 def test_every_settings_error_has_hint() -> None:
@@ -256,3 +264,43 @@ def test_reads_config_file(tmp_path: Path) -> None:
     (tmp_path / "serve.yaml").write_text("listen: nowhere\n")
     done = call("serve", "--config", str(tmp_path / "serve.yaml"))
     assert done.err.startswith(f"error: `listen` at `{tmp_path}/serve.yaml:1`")
+
+
+def summarize(**flags: Any) -> dict[str, str]:
+    settings, _ = load_settings(flags, {}, None)
+    return dict(summarize_settings(settings, STATE))
+
+
+@pytest.mark.parametrize(
+    ("flags", "name", "text"),
+    [
+        ({}, "store", "/state/store.sqlite"),
+        ({"store": "postgresql://ann:hunter2@db/kagent"}, "store", "PostgreSQL"),
+        ({"repo": "https://ann:hunter2@git.example.com/a"}, "repository", "https://git.example.com/a"),
+        ({"ref": "a\x1b[2Jb"}, "ref", "a�[2Jb"),
+    ],
+)
+def test_banner_is_sanitized(flags: dict[str, Any], name: str, text: str) -> None:
+    assert summarize(**flags)[name] == text
+
+
+@pytest.mark.parametrize(
+    "flags",
+    [{"poll": "2.5"}, {"echo": True}, {"commands": "c.yaml"}, {"substrate": "dns:///s:1", **TLS}],
+    ids=["default", "echo", "commands", "remote"],
+)
+def test_terminal_banner(
+    flags: dict[str, Any], capsys: pytest.CaptureFixture[str], snapshot: SnapshotAssertion
+) -> None:
+    print_banner(load_settings(flags, {}, None)[0], STATE, interactive=True)
+    assert capsys.readouterr().err == snapshot
+
+
+def test_non_interactive_banner_is_one_log_line(
+    caplog: pytest.LogCaptureFixture, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with caplog.at_level(logging.INFO, "kagent_apply"):
+        print_banner(load_settings({}, {}, None)[0], STATE, interactive=False)
+    (record,) = caplog.records
+    assert (record.getMessage(), vars(record)["ref"]) == ("serving", "HEAD")
+    assert capsys.readouterr().err == ""

@@ -28,7 +28,7 @@ from tests.support import REPOSITORY
 pytestmark = pytest.mark.server
 
 PAIRS = f"rendered/{NAMESPACE}/python-runtime"
-PATIENCE = 60
+TIMEOUT = 60
 
 
 @pytest.fixture
@@ -61,7 +61,7 @@ class Served:
 
     def end(self) -> int:
         self.process.send_signal(signal.SIGTERM)
-        return self.process.wait(PATIENCE)
+        return self.process.wait(TIMEOUT)
 
 
 @contextmanager
@@ -158,15 +158,15 @@ def test_hanging_api_server_does_not_delay_shutdown(cluster: RestartableApiServe
         eventually(lambda: served.log_text.count("watching resource") >= 3)
         eventually(lambda: "kind=leading" in served.log_text)
         with cluster.stopped():
-            began = time.monotonic()
+            started = time.monotonic()
             assert served.end() == 0
-            assert time.monotonic() - began < 3 * 2
+            assert time.monotonic() - started < 3 * 2
     assert "Traceback" not in served.log_text
 
 
 def test_unusable_kubeconfig_fails_startup(tmp_path: Path) -> None:
     missing = tmp_path / "kubeconfig"
     with _serving(REPOSITORY, tmp_path, "--cluster", "--kubeconfig", str(missing)) as served:
-        assert served.process.wait(PATIENCE) != 0
+        assert served.process.wait(TIMEOUT) != 0
         assert f"`{missing}`" in served.log_text
         assert "hint: " in served.log_text

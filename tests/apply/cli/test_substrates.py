@@ -16,7 +16,16 @@ import trustme
 
 from kagent_apply.local.driver import open_echo
 from tests.apply.cli.calling import call
-from tests.apply.cli.real_server import AGENT, JUNE, NEWEST, PATIENCE, Running, commit, running, wait_for
+from tests.apply.cli.real_server import (
+    AGENT,
+    TIMEOUT,
+    V04_EXAMPLE,
+    V1ALPHA1_EXAMPLE,
+    ServerProcess,
+    commit,
+    running,
+    wait_for,
+)
 from tests.apply.control_server import serve_control
 from tests.apply.substrate.fake_control import HANG, FakeControl
 from tests.apply.substrate.fake_v0_4 import V04Control
@@ -38,10 +47,10 @@ class Version:
 
 
 VERSIONS = {
-    "v0.4-local": Version("ateapi/v0.4", NEWEST, JUNE),
-    "v0.4-TLS": Version("ateapi/v0.4", NEWEST, JUNE),
-    "v1alpha1": Version("ate.dev/v1alpha1", JUNE, NEWEST),
-    "v1alpha1-TLS": Version("ate.dev/v1alpha1", JUNE, NEWEST),
+    "v0.4-local": Version("ateapi/v0.4", V04_EXAMPLE, V1ALPHA1_EXAMPLE),
+    "v0.4-TLS": Version("ateapi/v0.4", V04_EXAMPLE, V1ALPHA1_EXAMPLE),
+    "v1alpha1": Version("ate.dev/v1alpha1", V1ALPHA1_EXAMPLE, V04_EXAMPLE),
+    "v1alpha1-TLS": Version("ate.dev/v1alpha1", V1ALPHA1_EXAMPLE, V04_EXAMPLE),
 }
 
 
@@ -83,15 +92,15 @@ def certificates(directory: Path) -> tuple[grpc.ServerCredentials, tuple[str, ..
     return credentials, tuple(text for both in zip(flags, paths, strict=True) for text in both)
 
 
-def serves(server: Running) -> bool:
+def is_serving(server: ServerProcess) -> bool:
     return bool(server.pairs().get(ROOT, {}).get("serving"))
 
 
-def _state(server: Running, *args: str) -> str:
+def _state(server: ServerProcess, *args: str) -> str:
     return str(server.reply(*args)["agentInstance"]["state"]).removeprefix("AGENT_INSTANCE_STATE_")
 
 
-def lives(server: Running) -> None:
+def run_lifecycle(server: ServerProcess) -> None:
     """Create, suspend, resume and delete an instance."""
     made = server.reply("create", *AGENT)["agentInstance"]
     assert made["state"].endswith("READY")
@@ -120,13 +129,13 @@ def test_serves_only_matching_target(tmp_path: Path, name: str) -> None:
                 shutil.rmtree(repository / kept)
             commit(repository, version.right)
             server.process.send_signal(signal.SIGHUP)
-            wait_for(lambda: serves(server))
-            lives(server)
+            wait_for(lambda: is_serving(server))
+            run_lifecycle(server)
             assert server.end(signal.SIGTERM) == 0
 
 
 def test_detects_wrong_api_version(tmp_path: Path) -> None:
-    repository = commit(tmp_path / "repository", NEWEST)
+    repository = commit(tmp_path / "repository", V04_EXAMPLE)
     control = V1Alpha1Control()
     with serve(control) as (_, port):
         flags = ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
@@ -138,15 +147,15 @@ def test_detects_wrong_api_version(tmp_path: Path) -> None:
 
 
 def test_interrupted_creation_resumes_after_restart(tmp_path: Path) -> None:
-    repository = commit(tmp_path / "repository", NEWEST)
+    repository = commit(tmp_path / "repository", V04_EXAMPLE)
     control = V04Control()
     with serve(control) as (served, port):
         flags = ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
         args = ("--repo", str(repository), "--state", str(tmp_path / "state"), "--drain", "1", *flags)
         with running(tmp_path / "first", *args) as server:
-            wait_for(lambda: serves(server))
+            wait_for(lambda: is_serving(server))
             _stop_during_creation(server, control, served)
-            assert "unfinished operations" in server.said
+            assert "unfinished operations" in server.log_text
         served.release.set()
         with running(tmp_path / "second", *args) as server:
             server.until("resuming an interrupted operation")
@@ -154,12 +163,12 @@ def test_interrupted_creation_resumes_after_restart(tmp_path: Path) -> None:
     assert control.calls.count("CreateActor") == len(control.actors)
 
 
-def _stop_during_creation(server: Running, control: V04Control, served: Served) -> None:
+def _stop_during_creation(server: ServerProcess, control: V04Control, served: Served) -> None:
     control.fail("ResumeActor", HANG, forever=True)
     args = ("create", *AGENT, "--server", server.address, "--timeout", "8")
-    asking = threading.Thread(target=call, args=args)
-    asking.start()
-    assert served.hanging.acquire(timeout=PATIENCE)
+    thread = threading.Thread(target=call, args=args)
+    thread.start()
+    assert served.hanging.acquire(timeout=TIMEOUT)
     assert server.end(signal.SIGTERM) == 0
     control.faults.clear()
-    asking.join(PATIENCE)
+    thread.join(TIMEOUT)

@@ -19,19 +19,19 @@ Page = Callable[[ateapi_pb2.ListActorsRequest], ateapi_pb2.ListActorsResponse]
 
 
 @dataclass(frozen=True)
-class Seen:
+class ActorStatus:
     """An Actor's UID and state."""
 
     uid: str
     state: str
 
 
-def seen(page: Page) -> Mapping[str, Seen]:
+def list_actors(page: Page) -> Mapping[str, ActorStatus]:
     """Return all actors by name."""
-    return {actor.metadata.name: Seen(actor.metadata.uid, _state(actor)) for actor in _all(page)}
+    return {actor.metadata.name: ActorStatus(actor.metadata.uid, _state(actor)) for actor in _all(page)}
 
 
-def kept_in(directory: Path) -> Page:
+def from_database(directory: Path) -> Page:
     """Read actors from the local backend's database, even while a server has it open."""
 
     def page(request: ateapi_pb2.ListActorsRequest) -> ateapi_pb2.ListActorsResponse:
@@ -41,7 +41,7 @@ def kept_in(directory: Path) -> Page:
     return page
 
 
-def served_at(address: str) -> Page:
+def from_server(address: str) -> Page:
     """Read actors over gRPC."""
 
     def page(request: ateapi_pb2.ListActorsRequest) -> ateapi_pb2.ListActorsResponse:

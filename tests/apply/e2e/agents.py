@@ -6,9 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream, directory, edition, revision
-
-__all__ = ["BOUNDARIES", "HARNESS", "NAMESPACE", "agent", "edition", "revision", "upstream", "without"]
+from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream, directory, edition
 
 BOUNDARIES = {"coordinator": 2, "researcher": 1, "reviewer": 1}
 """The number of actors in an instance of each agent."""
@@ -21,9 +19,9 @@ def agent(name: str) -> dict[str, Any]:
 
 def upstream(place: Path, example: str = "substrate-v0.4", number: int = 1) -> Upstream:
     """Create a repository with one version of an example."""
-    made = Upstream.make(place)
-    made.commit(edition(number, example))
-    return made
+    created = Upstream.make(place)
+    created.commit(edition(number, example))
+    return created
 
 
 def without(files: Mapping[str, bytes], name: str) -> dict[str, bytes]:

@@ -10,16 +10,16 @@ from typing import Any
 import grpc
 
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
-from tests.apply.e2e.actors import Seen
+from tests.apply.e2e.actors import ActorStatus
 from tests.apply.e2e.agents import agent
 from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.server.serving import Client as Calls
 from tests.apply.server.serving import Reply
 
-PATIENCE = 60.0
+TIMEOUT = 60.0
 """A timeout in seconds that is generous enough for a busy machine."""
 
-AGAIN = {"UNAVAILABLE", "DEADLINE_EXCEEDED", "INTERNAL", "CANCELLED"}
+RETRYABLE = {"UNAVAILABLE", "DEADLINE_EXCEEDED", "INTERNAL", "CANCELLED"}
 """Statuses worth retrying. INTERNAL occurs in store outages, and CANCELLED during shutdown."""
 
 _OPTIONS = [
@@ -30,7 +30,7 @@ _OPTIONS = [
 ]
 
 
-def until(condition: Callable[[], object], seconds: float = PATIENCE) -> None:
+def until(condition: Callable[[], object], seconds: float = TIMEOUT) -> None:
     """Poll until `condition` is true."""
     end = time.monotonic() + seconds
     while not condition():
@@ -59,25 +59,25 @@ class Client:
         """Close the connection."""
         self._channel.close()
 
-    def call(self, name: str, timeout: float = PATIENCE, **fields: Any) -> Reply:
+    def call(self, name: str, timeout: float = TIMEOUT, **fields: Any) -> Reply:
         """Call a method by name."""
         return self._calls.call(name, token=self.token, timeout=timeout, **fields)
 
-    def create(self, name: str, request_id: str, timeout: float = PATIENCE) -> Reply:
+    def create(self, name: str, request_id: str, timeout: float = TIMEOUT) -> Reply:
         """Create an instance of an agent of the example."""
         return self.call("CreateAgentInstance", timeout, request_id=request_id, **agent(name))
 
-    def about(self, verb: str, number: str, timeout: float = PATIENCE) -> Reply:
+    def act(self, verb: str, instance_id: str, timeout: float = TIMEOUT) -> Reply:
         """Get, Suspend, Resume or Delete an instance."""
-        return self.call(f"{verb}AgentInstance", timeout, **named(number))
+        return self.call(f"{verb}AgentInstance", timeout, **instance_fields(instance_id))
 
-    def made(self, name: str, request_id: str) -> api.AgentInstance:
+    def create_ok(self, name: str, request_id: str) -> api.AgentInstance:
         """Create an instance, asserting success."""
-        return given(self.create(name, request_id))
+        return instance_of(self.create(name, request_id))
 
-    def done(self, verb: str, number: str) -> api.AgentInstance:
+    def act_ok(self, verb: str, instance_id: str) -> api.AgentInstance:
         """Apply a verb to an instance, asserting success."""
-        return given(self.about(verb, number))
+        return instance_of(self.act(verb, instance_id))
 
     def listed(self, limit: int = 100, **fields: Any) -> list[api.AgentInstance]:
         """Return all the caller's instances, using pages of `limit` items."""
@@ -89,7 +89,7 @@ class Client:
         return {found.id: found for found in self.listed()}
 
     def _list_with_retry(self) -> list[api.AgentInstance]:
-        for reply in answers(lambda: self.call("ListAgentInstances", namespace=NAMESPACE)):
+        for reply in retrying(lambda: self.call("ListAgentInstances", namespace=NAMESPACE)):
             assert reply.code == "OK", reply
         return self.listed()
 
@@ -105,22 +105,22 @@ class Client:
                 return
 
 
-def named(number: str) -> dict[str, Any]:
+def instance_fields(instance_id: str) -> dict[str, Any]:
     """Return the request fields that identify an instance."""
-    return {"namespace": NAMESPACE, "agent_instance_id": number}
+    return {"namespace": NAMESPACE, "agent_instance_id": instance_id}
 
 
-def given(reply: Reply) -> api.AgentInstance:
+def instance_of(reply: Reply) -> api.AgentInstance:
     """Assert that an RPC succeeded and return its instance."""
     assert reply.code == "OK", reply
     found: api.AgentInstance = reply.message.agent_instance
     return found
 
 
-def answers(ask: Callable[[], Reply]) -> Iterator[Reply]:
+def retrying(send: Callable[[], Reply]) -> Iterator[Reply]:
     """Retry a call while its error is transient, and yield the final reply."""
-    end = time.monotonic() + PATIENCE
-    while (reply := ask()).code in AGAIN:
+    end = time.monotonic() + TIMEOUT
+    while (reply := send()).code in RETRYABLE:
         assert time.monotonic() < end, reply
         time.sleep(0.02)
     yield reply
@@ -134,15 +134,15 @@ def state(found: api.AgentInstance) -> str:
     return f"{named} {api.AgentInstanceOperation.Name(found.operation).rpartition('_')[2]}"
 
 
-ACTORS = {"READY": "RUNNING", "SUSPENDED": "SUSPENDED"}
+ACTOR_STATES = {"READY": "RUNNING", "SUSPENDED": "SUSPENDED"}
 """The expected actor state for each instance state."""
 
 
-def names(number: str, members: int) -> list[str]:
+def actor_names(instance_id: str, members: int) -> list[str]:
     """Return the expected names of an instance's actors."""
-    return [f"ai-{number}" + (f"-{place}" if place else "") for place in range(members)]
+    return [f"ai-{instance_id}" + (f"-{place}" if place else "") for place in range(members)]
 
 
-def of(number: str, seen: Mapping[str, Seen]) -> list[Seen]:
+def actors_of(instance_id: str, seen: Mapping[str, ActorStatus]) -> list[ActorStatus]:
     """Return an instance's existing actors, root first."""
-    return [seen[name] for name in sorted(seen) if name.startswith(f"ai-{number}")]
+    return [seen[name] for name in sorted(seen) if name.startswith(f"ai-{instance_id}")]

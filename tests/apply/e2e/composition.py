@@ -37,7 +37,7 @@ def _identity(part: T) -> T:
 
 
 @contextmanager
-def composed(
+def run_in_process(
     settings: Settings,
     directory: Path,
     *,

@@ -13,11 +13,11 @@ from pathlib import Path
 import pytest
 
 from tests.apply.e2e import actors, agents
-from tests.apply.e2e.client import Client, answers, until
+from tests.apply.e2e.client import Client, retrying, until
 from tests.apply.e2e.processes import control, serving
 from tests.apply.revisions.harness import Upstream, edition, revision
 
-WAYS = [
+CONFIGURATIONS = [
     ("sqlite", "embedded", "substrate-v0.4"),
     ("sqlite", "socket", "substrate-v0.4"),
     ("postgresql", "embedded", "substrate-v0.4"),
@@ -47,10 +47,10 @@ def tokens_file(place: Path, callers: int = _CALLERS) -> Path:
 
 
 @dataclass
-class Whole:
+class Deployment:
     """A running server with its repository and direct access to its actors."""
 
-    way: tuple[str, str, str]
+    configuration: tuple[str, str, str]
     address: str
     upstream: Upstream
     page: actors.Page
@@ -60,18 +60,18 @@ class Whole:
         """Return a client for a new caller."""
         return Client(self.address, token(next(self._callers)))
 
-    def actors(self) -> dict[str, actors.Seen]:
+    def actors(self) -> dict[str, actors.ActorStatus]:
         """Return all actors in Substrate."""
-        return dict(actors.seen(self.page))
+        return dict(actors.list_actors(self.page))
 
     @property
     def example(self) -> str:
         """The name of the committed example."""
-        return self.way[2]
+        return self.configuration[2]
 
     def serves(self, caller: Client) -> dict[str, str]:
         """Return the serving revision of each agent."""
-        (reply,) = answers(lambda: caller.call("ListRevisions"))
+        (reply,) = retrying(lambda: caller.call("ListRevisions"))
         assert reply.code == "OK", reply
         pairs = reply.message.pairs
         return {pair.agent_template.removeprefix("incident-"): pair.serving for pair in pairs}
@@ -86,13 +86,18 @@ class Whole:
 
 @pytest.fixture(
     scope="session",
-    params=[pytest.param(way, marks=[pytest.mark.server] if "postgresql" in way else []) for way in WAYS],
+    params=[
+        pytest.param(configuration, marks=[pytest.mark.server] if "postgresql" in configuration else [])
+        for configuration in CONFIGURATIONS
+    ],
     ids="-".join,
 )
-def whole(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Whole]:
+def deployment(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Deployment]:
     """Run one server for each configuration."""
-    store, substrate, example = way = request.param
-    place = tmp_path_factory.mktemp("whole")
+    store, substrate, example = configuration = request.param
+    place = tmp_path_factory.mktemp("deployment")
     state = place / "state"
     upstream = agents.upstream(place / "repository", example)
     arguments = ["--repo", str(upstream.directory), "--ref", "main", "--poll", "0.1"]
@@ -100,15 +105,15 @@ def whole(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
     if store == "postgresql":
         arguments += ["--store", request.getfixturevalue("postgresql_server").fresh_database()]
     with ExitStack() as closing:
-        address, page = "", actors.kept_in(state / "substrate")
+        address, page = "", actors.from_database(state / "substrate")
         if substrate == "socket":
             address = closing.enter_context(control(place / "control")).address
-            page = actors.served_at(address)
+            page = actors.from_server(address)
             arguments += ["--substrate", f"dns:///{address}", "--substrate-plaintext"]
         else:
             arguments += ["--echo"]
         process = closing.enter_context(serving(state, *arguments))
-        made = Whole(way, process.address, upstream, page)
-        made.until_serving(edition(1, example))
-        yield made
+        created = Deployment(configuration, process.address, upstream, page)
+        created.until_serving(edition(1, example))
+        yield created
         process.end()

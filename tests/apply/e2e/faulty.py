@@ -48,7 +48,7 @@ class FaultyControl:
 
     control: LocalControl
     plan: Plan = lambda _method, _count: None
-    met: Counter[tuple[str, Fault]] = field(default_factory=Counter)
+    injected: Counter[tuple[str, Fault]] = field(default_factory=Counter)
     _counts: Counter[str] = field(default_factory=Counter)
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
@@ -78,7 +78,7 @@ class FaultyControl:
             fault = self.plan(method, self._counts[method])
             self._counts[method] += 1
             if fault is not None:
-                self.met[method, fault] += 1
+                self.injected[method, fault] += 1
             return fault
 
     def _error(self, method: str) -> ControlError:
@@ -92,10 +92,10 @@ def once(method: str, fault: Fault) -> Plan:
 
 def storm(seed: int, share: float) -> Plan:
     """Inject random faults into a fraction of all calls. The plan is not thread-safe."""
-    dice = random.Random(seed)
+    rng = random.Random(seed)
     faults = list(Fault)
 
     def plan(_method: str, _count: int) -> Fault | None:
-        return dice.choice(faults) if dice.random() < share else None
+        return rng.choice(faults) if rng.random() < share else None
 
     return plan

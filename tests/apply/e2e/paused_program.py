@@ -81,8 +81,8 @@ def main(store: str, address: str, calls: int) -> None:
     operations = replica(store, address, on_call)
     operations.start()
     try:
-        made = operations.create(CREATOR, CREATION, 60.0)
-        print(f"ended {made.status.state.name} {made.version}", flush=True)
+        created = operations.create(CREATOR, CREATION, 60.0)
+        print(f"ended {created.status.state.name} {created.version}", flush=True)
     except OperationError as error:
         print(f"ended {error.reason}", flush=True)
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from tests.support import REPOSITORY
 
-PATIENCE = 60.0
+TIMEOUT = 60.0
 
 
 @dataclass
@@ -40,12 +40,12 @@ class Process:
     def end(self) -> None:
         """Stop the process with SIGTERM and assert a clean exit."""
         self.running.send_signal(signal.SIGTERM)
-        assert self.running.wait(PATIENCE) == 0, self.lines
+        assert self.running.wait(TIMEOUT) == 0, self.lines
 
     def kill(self) -> None:
         """Kill the process."""
         self.running.kill()
-        self.running.wait(PATIENCE)
+        self.running.wait(TIMEOUT)
 
 
 @contextmanager

@@ -13,10 +13,10 @@ import pytest
 
 from tests.apply.e2e import agents
 from tests.apply.e2e.agents import BOUNDARIES
-from tests.apply.e2e.client import ACTORS, Client, answers, names, of, state
+from tests.apply.e2e.client import ACTOR_STATES, Client, actor_names, actors_of, retrying, state
 from tests.apply.e2e.conftest import token, tokens_file
-from tests.apply.e2e.crowd import crowd
-from tests.apply.e2e.nursery import Doomed, Nursery, nursery
+from tests.apply.e2e.fork_server import ForkServer, KillableServer, run_fork_server
+from tests.apply.e2e.workload import run_workload
 from tests.apply.server.serving import Reply
 
 pytestmark = pytest.mark.process
@@ -38,8 +38,8 @@ MIN_KILLS = 6
 
 
 @pytest.fixture(scope="module")
-def forking() -> Iterator[Nursery]:
-    with nursery() as running:
+def forking() -> Iterator[ForkServer]:
+    with run_fork_server() as running:
         yield running
 
 
@@ -51,31 +51,33 @@ def forking() -> Iterator[Nursery]:
         pytest.param("postgresql-socket", marks=pytest.mark.server),
     ]
 )
-def way(request: pytest.FixtureRequest) -> str:
+def configuration(request: pytest.FixtureRequest) -> str:
     """Select the store and the Substrate connection."""
     return str(request.param)
 
 
 @pytest.fixture
-def start_server(way: str, request: pytest.FixtureRequest, forking: Nursery, tmp_path: Path) -> Iterator[Any]:
+def start_server(
+    configuration: str, request: pytest.FixtureRequest, forking: ForkServer, tmp_path: Path
+) -> Iterator[Any]:
     """Yield a factory for servers with separate state."""
-    store, _, substrate = way.partition("-")
+    store, _, substrate = configuration.partition("-")
     upstream = agents.upstream(tmp_path / "repository", "substrate-v0.4")
     tokens = tokens_file(tmp_path / "tokens.yaml")
-    made: list[Doomed] = []
+    created: list[KillableServer] = []
 
-    def begin(name: str) -> Doomed:
+    def begin(name: str) -> KillableServer:
         directory = tmp_path / name
         directory.mkdir()
         settings = {"repo": str(upstream.directory), "ref": "main", "tokens": str(tokens)}
         if store == "postgresql":
             settings["store"] = request.getfixturevalue("postgresql_server").fresh_database()
-        made.append(Doomed(forking, directory, settings, substrate == "socket"))
-        made[-1].start()
-        return made[-1]
+        created.append(KillableServer(forking, directory, settings, substrate == "socket"))
+        created[-1].start()
+        return created[-1]
 
     yield begin
-    for one in made:
+    for one in created:
         one.kill()
         if one.control_pid:
             one.kill_control()
@@ -84,7 +86,7 @@ def start_server(way: str, request: pytest.FixtureRequest, forking: Nursery, tmp
 class KillSweep:
     """Repeats one operation, killing the server at a later step each time."""
 
-    def __init__(self, server: Doomed, operation: str, name: str, stride: int) -> None:
+    def __init__(self, server: KillableServer, operation: str, name: str, stride: int) -> None:
         self.server, self.operation, self.name, self.stride = server, operation, name, stride
         self.client = Client(server.address, token(0))
         self.expected: dict[str, str] = {}
@@ -105,10 +107,10 @@ class KillSweep:
 
     def _is_killed(self) -> bool:
         """Run the operation on a new instance, and return whether the server died."""
-        self.request, self.number = f"r{self.kills}", ""
+        self.request, self.instance_id = f"r{self.kills}", ""
         for before in BEFORE[self.operation]:
             self._record(self._send(before), ENDS[before])
-        self.original_actors = of(self.number, self.server.actors()) if self.number else []
+        self.original_actors = actors_of(self.instance_id, self.server.actors()) if self.instance_id else []
         self.server.arm(self.kills * self.stride)
         reply = self._send(self.operation)
         if reply.code == "OK":
@@ -120,13 +122,13 @@ class KillSweep:
     def _send(self, operation: str) -> Reply:
         if operation == "Create":
             return self.client.create(self.name, self.request)
-        return self.client.about(operation, self.number)
+        return self.client.act(operation, self.instance_id)
 
     def _record(self, reply: Reply, ends: str) -> None:
         assert reply.code == "OK", reply
-        self.number = reply.message.agent_instance.id
+        self.instance_id = reply.message.agent_instance.id
         assert state(reply.message.agent_instance) == ends
-        self.expected[self.number] = ends
+        self.expected[self.instance_id] = ends
 
     def _restart(self) -> None:
         self.server.died()
@@ -137,32 +139,42 @@ class KillSweep:
         """Retry the operation. Every second time, first let the server recover by itself."""
         if self.kills % 2:
             self._verify_recovery()
-        for reply in answers(lambda: self._send(self.operation)):
+        for reply in retrying(lambda: self._send(self.operation)):
             if self.operation in ALREADY_DONE and reply.code == ALREADY_DONE[self.operation]:
-                self.expected[self.number] = ENDS[self.operation]
+                self.expected[self.instance_id] = ENDS[self.operation]
             else:
                 self._record(reply, ENDS[self.operation])
 
     def _verify_recovery(self) -> None:
         now = self.client.settled()
-        stands = state(now[self.number]) if self.number in now else "DELETED"
-        if self.number:
-            assert stands in {self.expected[self.number], ENDS[self.operation]}
+        lifecycle = state(now[self.instance_id]) if self.instance_id in now else "DELETED"
+        if self.instance_id:
+            assert lifecycle in {self.expected[self.instance_id], ENDS[self.operation]}
         else:
             new = now.keys() - self.expected.keys()
             assert len(new) <= 1
-            assert {state(now[number]) for number in new} <= {"READY"}
+            assert {state(now[instance_id]) for instance_id in new} <= {"READY"}
 
     def _verify(self) -> None:
         """Assert that instances and actors match exactly what the server acknowledged."""
         context = f"killed at {self.kills} of {self.operation}"
-        left = {number: stands for number, stands in self.expected.items() if stands != "DELETED"}
-        assert {number: state(found) for number, found in self.client.settled().items()} == left, context
+        left = {
+            instance_id: lifecycle
+            for instance_id, lifecycle in self.expected.items()
+            if lifecycle != "DELETED"
+        }
+        assert {instance_id: state(found) for instance_id, found in self.client.settled().items()} == left, (
+            context
+        )
         seen = self.server.actors()
         members = BOUNDARIES[self.name]
-        wanted = {name: ACTORS[stands] for number, stands in left.items() for name in names(number, members)}
+        wanted = {
+            name: ACTOR_STATES[lifecycle]
+            for instance_id, lifecycle in left.items()
+            for name in actor_names(instance_id, members)
+        }
         assert {name: actor.state for name, actor in seen.items()} == wanted, context
-        now = of(self.number, seen)
+        now = actors_of(self.instance_id, seen)
         assert (
             not self.original_actors
             or not now
@@ -171,8 +183,8 @@ class KillSweep:
 
 
 @pytest.mark.parametrize("name", ["reviewer", "coordinator"])
-def test_operation_survives_kill_at_every_step(name: str, way: str, start_server: Any) -> None:
-    stride = 2 if way.startswith("postgresql") else 1  # Each kill waits for a lease to expire.
+def test_operation_survives_kill_at_every_step(name: str, configuration: str, start_server: Any) -> None:
+    stride = 2 if configuration.startswith("postgresql") else 1  # Each kill waits for a lease to expire.
     sweeps = [KillSweep(start_server(operation), operation, name, stride) for operation in BEFORE]
     with ThreadPoolExecutor(len(sweeps)) as pool:
         kills = list(pool.map(KillSweep.run, sweeps))
@@ -183,10 +195,10 @@ CLIENTS = 8
 ROUNDS = 8
 
 
-def _kill_randomly(server: Doomed, dice: random.Random) -> None:
+def _kill_randomly(server: KillableServer, rng: random.Random) -> None:
     """Kill and restart the server, Substrate or both after a random delay."""
-    time.sleep(dice.uniform(0.0, 0.3))
-    victim = dice.choice(("server", "server", "server", "both", "substrate")) if server.socket else "server"
+    time.sleep(rng.uniform(0.0, 0.3))
+    victim = rng.choice(("server", "server", "server", "both", "substrate")) if server.socket else "server"
     if victim != "substrate":
         server.kill()
     if victim != "server":
@@ -196,15 +208,15 @@ def _kill_randomly(server: Doomed, dice: random.Random) -> None:
         server.start()
 
 
-def test_concurrent_clients_survive_random_kills(start_server: Any, way: str) -> None:
-    dice = random.Random(way)
-    server: Doomed = start_server("crowd")
+def test_concurrent_clients_survive_random_kills(start_server: Any, configuration: str) -> None:
+    rng = random.Random(configuration)
+    server: KillableServer = start_server("crowd")
     clients = [Client(server.address, token(place)) for place in range(CLIENTS)]
     server.until_serving(clients[0])
-    with crowd(clients, seed=len(way)) as working:
+    with run_workload(clients, seed=len(configuration)) as working:
         for _ in range(ROUNDS):
-            _kill_randomly(server, dice)
+            _kill_randomly(server, rng)
             working.until_each(lambda member: member.done, 1)
             assert not working.failed()
-    working.is_right(server.actors)
-    assert sum(member.unclear for member in working.members) >= ROUNDS
+    working.verify(server.actors)
+    assert sum(member.retries for member in working.members) >= ROUNDS

@@ -18,8 +18,8 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, rule, run_stat
 from kagent_apply.settings.model import Settings
 from tests.apply.e2e import actors, agents
 from tests.apply.e2e.agents import BOUNDARIES
-from tests.apply.e2e.client import ACTORS, Client, named, names, state, until
-from tests.apply.e2e.composition import composed
+from tests.apply.e2e.client import ACTOR_STATES, Client, actor_names, instance_fields, state, until
+from tests.apply.e2e.composition import run_in_process
 from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.revisions.harness import NAMESPACE, Upstream, edition, revision
 
@@ -53,7 +53,7 @@ class Running:
 
     def start(self) -> None:
         """Start the server on a new port."""
-        server, self._assembled = self._open.enter_context(composed(self.settings, self.directory))
+        server, self._assembled = self._open.enter_context(run_in_process(self.settings, self.directory))
         self.address = f"127.0.0.1:{server.port}"
 
     def stop(self) -> None:
@@ -82,19 +82,19 @@ class ModelInstance:
     id: str
     name: str
     revision: str
-    stands: str = "READY"
+    lifecycle: str = "READY"
     shares: list[str] = field(default_factory=list)
 
     @property
     def exists(self) -> bool:
         """Whether the instance has not been deleted."""
-        return self.stands != "DELETED"
+        return self.lifecycle != "DELETED"
 
     def expected_code(self, verb: str) -> str:
         """Return the expected status of a request."""
         if not self.exists:
             return "NOT_FOUND"
-        return "OK" if (self.stands, verb) in AFTER else "ABORTED"
+        return "OK" if (self.lifecycle, verb) in AFTER else "ABORTED"
 
 
 class Machine(RuleBasedStateMachine):
@@ -117,12 +117,12 @@ class Machine(RuleBasedStateMachine):
         reply = self.one.create(name, request)
         if known is None:
             assert reply.code == "OK", reply
-            made = reply.message.agent_instance
-            assert made.prepared_revision == revision(name, edition(self.running.edition, EXAMPLE))
-            self.requests[request] = ModelInstance(made.id, name, made.prepared_revision)
+            created = reply.message.agent_instance
+            assert created.prepared_revision == revision(name, edition(self.running.edition, EXAMPLE))
+            self.requests[request] = ModelInstance(created.id, name, created.prepared_revision)
         elif known.name != name:
             assert reply.code == "ALREADY_EXISTS"
-        elif known.stands == "READY":
+        elif known.lifecycle == "READY":
             assert reply.message.agent_instance.id == known.id
         else:
             assert reply.code == "FAILED_PRECONDITION"
@@ -130,49 +130,49 @@ class Machine(RuleBasedStateMachine):
     @rule(data=st.data(), verb=VERBS)
     def changes(self, data: st.DataObject, verb: str) -> None:
         known = self._any(data)
-        reply = self.one.about(verb, known.id)
+        reply = self.one.act(verb, known.id)
         assert reply.code == known.expected_code(verb), reply
         if reply.code == "OK":
-            known.stands = AFTER[known.stands, verb]
-            assert state(reply.message.agent_instance) == known.stands
+            known.lifecycle = AFTER[known.lifecycle, verb]
+            assert state(reply.message.agent_instance) == known.lifecycle
 
     @rule(data=st.data(), verbs=st.tuples(VERBS, VERBS))
     def runs_two_concurrently(self, data: st.DataObject, verbs: tuple[str, str]) -> None:
         known = self._any(data)
         with ThreadPoolExecutor(2) as pool:
-            codes = [reply.code for reply in pool.map(lambda verb: self.one.about(verb, known.id), verbs)]
-        after, before = self._get_state(known), known.stands
+            codes = [reply.code for reply in pool.map(lambda verb: self.one.act(verb, known.id), verbs)]
+        after, before = self._get_state(known), known.lifecycle
         assert after in {self._after(before, *verbs), self._after(before, *reversed(verbs))} | {
             self._after(before, verb) for verb in verbs
         }
         assert ("OK" in codes) == (after != before) or verbs[0] != verbs[1]
-        known.stands = after
+        known.lifecycle = after
 
     @rule(data=st.data())
     def gets(self, data: st.DataObject) -> None:
         known = self._any(data)
-        reply = self.one.about("Get", known.id)
+        reply = self.one.act("Get", known.id)
         assert reply.code == ("OK" if known.exists else "NOT_FOUND")
         if known.exists:
             found = reply.message.agent_instance
-            assert (state(found), found.prepared_revision) == (known.stands, known.revision)
+            assert (state(found), found.prepared_revision) == (known.lifecycle, known.revision)
 
     @rule(limit=st.integers(1, 4))
     def lists(self, limit: int) -> None:
-        there = {known.id: known.stands for known in self.requests.values() if known.exists}
+        there = {known.id: known.lifecycle for known in self.requests.values() if known.exists}
         found = self.one.listed(limit)
         assert [one.id for one in found] == sorted(there)
         assert {one.id: state(one) for one in found} == there
 
     @rule(data=st.data(), verb=st.sampled_from(["Get", "Suspend", "Resume", "Delete"]))
     def acts_as_other_caller(self, data: st.DataObject, verb: str) -> None:
-        assert self.other.about(verb, self._any(data).id).code == "NOT_FOUND"
+        assert self.other.act(verb, self._any(data).id).code == "NOT_FOUND"
         assert self.other.listed() == []
 
     @rule(data=st.data())
     def shares(self, data: st.DataObject) -> None:
         known = self._any(data)
-        reply = self.one.call("CreateAgentInstanceShare", permission=2, **named(known.id))
+        reply = self.one.call("CreateAgentInstanceShare", permission=2, **instance_fields(known.id))
         assert reply.code == ("OK" if known.exists else "NOT_FOUND")
         if known.exists:
             known.shares.append(reply.message.share.id)
@@ -183,7 +183,7 @@ class Machine(RuleBasedStateMachine):
         number = known.shares.pop() if known.shares else NEVER
         reply = self.one.call("RevokeAgentInstanceShare", namespace=NAMESPACE, share_id=number)
         assert reply.code == ("OK" if known.exists and number != NEVER else "NOT_FOUND")
-        left = self.one.call("ListAgentInstanceShares", **named(known.id))
+        left = self.one.call("ListAgentInstanceShares", **instance_fields(known.id))
         assert left.code == ("OK" if known.exists else "NOT_FOUND")
         if known.exists:
             assert [share.id for share in left.message.shares] == sorted(known.shares)
@@ -201,11 +201,11 @@ class Machine(RuleBasedStateMachine):
 
     @invariant()
     def actors_match_instances(self) -> None:
-        seen = actors.seen(actors.kept_in(self.running.directory / "substrate"))
+        seen = actors.list_actors(actors.from_database(self.running.directory / "substrate"))
         for known in self.requests.values():
-            members = names(known.id, BOUNDARIES[known.name])
+            members = actor_names(known.id, BOUNDARIES[known.name])
             found = [seen[name].state for name in members if name in seen]
-            assert found == ([ACTORS[known.stands]] * len(members) if known.exists else [])
+            assert found == ([ACTOR_STATES[known.lifecycle]] * len(members) if known.exists else [])
 
     def _any(self, data: st.DataObject) -> ModelInstance:
         known = list(self.requests.values())
@@ -213,14 +213,14 @@ class Machine(RuleBasedStateMachine):
         return data.draw(st.sampled_from([*known, never]))
 
     def _get_state(self, known: ModelInstance) -> str:
-        reply = self.one.about("Get", known.id)
+        reply = self.one.act("Get", known.id)
         return state(reply.message.agent_instance) if reply.code == "OK" else "DELETED"
 
     @staticmethod
-    def _after(stands: str, *verbs: str) -> str:
+    def _after(lifecycle: str, *verbs: str) -> str:
         for verb in verbs:
-            stands = AFTER.get((stands, verb), stands)
-        return stands
+            lifecycle = AFTER.get((lifecycle, verb), lifecycle)
+        return lifecycle
 
 
 @pytest.fixture
@@ -229,18 +229,18 @@ def running(tmp_path: Path) -> Iterator[Running]:
     upstream = agents.upstream(tmp_path / "repository", EXAMPLE)
     tokens = tokens_file(tmp_path / "tokens.yaml", CALLERS)
     given: dict[str, Any] = {"repo": str(upstream.directory), "ref": "main", "listen": "127.0.0.1:0"}
-    made = Running(Settings(**given, echo=True, tokens=tokens), tmp_path / "state", upstream)
-    made.start()
-    yield made
-    made.stop()
+    created = Running(Settings(**given, echo=True, tokens=tokens), tmp_path / "state", upstream)
+    created.start()
+    yield created
+    created.stop()
 
 
 def test_server_matches_model(running: Running) -> None:
     machine = type("RunningMachine", (Machine,), {"running": running})
-    bounds = settings(
+    limits = settings(
         max_examples=10,
         stateful_step_count=25,
         deadline=None,
         suppress_health_check=list(HealthCheck),
     )
-    run_state_machine_as_test(machine, settings=bounds)
+    run_state_machine_as_test(machine, settings=limits)

@@ -49,13 +49,13 @@ def test_frozen_replica_only_reads_after_takeover(
     with control(tmp_path) as substrate, frozen(url, substrate.address, calls) as first:
         theirs: list[str] = []
         other = replica(url, substrate.address, theirs.append)
-        made = other.create(CREATOR, CREATION, 60.0)
-        assert made.status.state is State.READY
+        created = other.create(CREATOR, CREATION, 60.0)
+        assert created.status.state is State.READY
         assert "ResumeActor" in theirs
         first.send_signal(signal.SIGCONT)
         *more, ended = list(first.stdout or ())
         assert all(call.startswith("Get") for call in more), more
-        assert ended == f"ended READY {made.version}\n"
-        (seen,) = actors.seen(actors.served_at(substrate.address)).values()
+        assert ended == f"ended READY {created.version}\n"
+        (seen,) = actors.list_actors(actors.from_server(substrate.address)).values()
         assert seen.state == "RUNNING"
         assert other.drain(10)

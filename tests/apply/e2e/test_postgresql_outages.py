@@ -9,9 +9,9 @@ import pytest
 from tests import postgresql
 from tests.apply.e2e import actors, agents
 from tests.apply.e2e.client import Client
-from tests.apply.e2e.conftest import Whole, token, tokens_file
-from tests.apply.e2e.crowd import crowd
+from tests.apply.e2e.conftest import Deployment, token, tokens_file
 from tests.apply.e2e.processes import serving
+from tests.apply.e2e.workload import run_workload
 from tests.apply.revisions.harness import edition
 
 pytestmark = pytest.mark.server
@@ -27,17 +27,19 @@ def test_acknowledged_changes_survive_database_crash(tmp_path: Path) -> None:
     with postgresql.running(fsync=True) as database:
         arguments += ["--store", database.fresh_database()]
         with serving(tmp_path / "state", *arguments) as process:
-            page = actors.kept_in(tmp_path / "state" / "substrate")
-            way = ("postgresql", "embedded", "substrate-v0.4")
-            Whole(way, process.address, upstream, page).until_serving(edition(1, way[2]))
-            with crowd(
+            page = actors.from_database(tmp_path / "state" / "substrate")
+            configuration = ("postgresql", "embedded", "substrate-v0.4")
+            Deployment(configuration, process.address, upstream, page).until_serving(
+                edition(1, configuration[2])
+            )
+            with run_workload(
                 [Client(process.address, token(place)) for place in range(CLIENTS)], seed=2
             ) as working:
                 for _ in range(OUTAGES):
                     working.until_each(lambda member: member.done, 3)
                     database.kill()
-                    working.until_each(lambda member: member.unclear, 1)
+                    working.until_each(lambda member: member.retries, 1)
                     database.start()
                 working.until_each(lambda member: member.done, 3)
-            working.is_right(lambda: dict(actors.seen(page)))
+            working.verify(lambda: dict(actors.list_actors(page)))
             process.end()

@@ -9,9 +9,9 @@ import pytest
 from kagent_apply.settings.model import Settings
 from tests.apply.e2e import actors, agents
 from tests.apply.e2e.client import Client
-from tests.apply.e2e.composition import composed
+from tests.apply.e2e.composition import run_in_process
 from tests.apply.e2e.conftest import token, tokens_file
-from tests.apply.e2e.crowd import crowd
+from tests.apply.e2e.workload import run_workload
 
 pytestmark = pytest.mark.process
 
@@ -25,15 +25,15 @@ def test_concurrent_clients_survive_restarts(tmp_path: Path) -> None:
     settings = Settings(
         repo=str(upstream.directory), ref="main", listen="127.0.0.1:0", echo=True, tokens=tokens
     )
-    with composed(settings, state) as (server, _):
+    with run_in_process(settings, state) as (server, _):
         address = f"127.0.0.1:{server.port}"
     there = settings.model_copy(update={"listen": address})
     clients = [Client(address, token(place)) for place in range(CLIENTS)]
-    with crowd(clients, seed=3) as working:
+    with run_workload(clients, seed=3) as working:
         for _ in range(RESTARTS):
-            with composed(there, state):
+            with run_in_process(there, state):
                 working.until_each(lambda member: member.done, 2)
-        with composed(there, state):
+        with run_in_process(there, state):
             working.until_each(lambda member: member.done, 1)
             working.stop()
-            working.is_right(lambda: dict(actors.seen(actors.kept_in(state / "substrate"))))
+            working.verify(lambda: dict(actors.list_actors(actors.from_database(state / "substrate"))))

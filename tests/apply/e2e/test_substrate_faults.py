@@ -17,12 +17,12 @@ from kagent_apply.settings.model import Settings
 from kagent_render.target.messages import ateapi_pb2
 from tests.apply.control_server import serve_control
 from tests.apply.e2e import agents
-from tests.apply.e2e.actors import Seen, seen
-from tests.apply.e2e.client import AGAIN, Client, answers, names, of, state
-from tests.apply.e2e.composition import composed
+from tests.apply.e2e.actors import ActorStatus, list_actors
+from tests.apply.e2e.client import RETRYABLE, Client, actor_names, actors_of, retrying, state
+from tests.apply.e2e.composition import run_in_process
 from tests.apply.e2e.conftest import token, tokens_file
-from tests.apply.e2e.crowd import crowd
 from tests.apply.e2e.faulty import Fault, FaultyControl, once, storm
+from tests.apply.e2e.workload import run_workload
 from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.server.serving import Reply
 
@@ -41,13 +41,13 @@ class Scene:
         """Return a client for a new caller."""
         return Client(self.address, token(next(self._numbers)))
 
-    def actors(self) -> dict[str, Seen]:
+    def actors(self) -> dict[str, ActorStatus]:
         """Return all actors in Substrate."""
 
         def page(request: ateapi_pb2.ListActorsRequest) -> ateapi_pb2.ListActorsResponse:
             return self.control.control.call("ListActors", request, ateapi_pb2.ListActorsResponse, 5)
 
-        return dict(seen(page))
+        return dict(list_actors(page))
 
     def call_substrate(self, method: str, **fields: Any) -> Any:
         """Call Substrate directly, bypassing the server."""
@@ -71,12 +71,12 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
         substrate_plaintext=True,
         tokens=tokens_file(place / "tokens.yaml"),
     )
-    with composed(settings, place / "state") as (served, _):
-        made = Scene(faulty, f"127.0.0.1:{served.port}")
-        caller = made.caller()
-        for reply in answers(lambda: _retry_if_loading(caller.create("coordinator", "first"))):
-            caller.done("Delete", reply.message.agent_instance.id)
-        yield made
+    with run_in_process(settings, place / "state") as (served, _):
+        created = Scene(faulty, f"127.0.0.1:{served.port}")
+        caller = created.caller()
+        for reply in retrying(lambda: _retry_if_loading(caller.create("coordinator", "first"))):
+            caller.act_ok("Delete", reply.message.agent_instance.id)
+        yield created
     server.stop(None).wait()
     faulty.control.close()
 
@@ -117,19 +117,23 @@ CASES = [(fault, verb, method) for fault in Fault for verb, methods in METHODS.i
 def test_single_fault_does_not_change_result(
     fault: Fault, verb: str, method: str, scene: Scene, caller: Client
 ) -> None:
-    number = "" if verb == "Create" else caller.made("coordinator", "first").id
+    instance_id = "" if verb == "Create" else caller.create_ok("coordinator", "first").id
     if verb == "Resume":
-        caller.done("Suspend", number)
-    uids = [actor.uid for actor in of(number, scene.actors())] if number else []
-    scene.control.met.clear()
+        caller.act_ok("Suspend", instance_id)
+    uids = [actor.uid for actor in actors_of(instance_id, scene.actors())] if instance_id else []
+    scene.control.injected.clear()
     scene.control.begin(once(method, fault))
-    send = (lambda: caller.about(verb, number)) if number else (lambda: caller.create("coordinator", "first"))
-    for reply in answers(send):
+    send = (
+        (lambda: caller.act(verb, instance_id))
+        if instance_id
+        else (lambda: caller.create("coordinator", "first"))
+    )
+    for reply in retrying(send):
         assert reply.code == "OK", reply
         assert state(reply.message.agent_instance) == ENDS[verb]
-        number = reply.message.agent_instance.id
-    assert scene.control.met == {(method, fault): 1}
-    now = of(number, scene.actors())
+        instance_id = reply.message.agent_instance.id
+    assert scene.control.injected == {(method, fault): 1}
+    now = actors_of(instance_id, scene.actors())
     assert {actor.state for actor in now} == {
         "Create": {"RUNNING"},
         "Suspend": {"SUSPENDED"},
@@ -142,29 +146,29 @@ def test_single_fault_does_not_change_result(
 def test_concurrent_clients_survive_random_faults(scene: Scene, caller: Client) -> None:
     clients = [scene.caller() for _ in range(8)]
     scene.control.begin(storm(1, share=0.15))
-    with crowd(clients, seed=1) as working:
+    with run_workload(clients, seed=1) as working:
         working.until_each(lambda member: member.done, 6)
     scene.control.begin(lambda _method, _count: None)
-    theirs = {number for member in working.members for number in member.own}
+    theirs = {instance_id for member in working.members for instance_id in member.own}
 
-    def actors() -> dict[str, Seen]:
+    def actors() -> dict[str, ActorStatus]:
         return {name: actor for name, actor in scene.actors().items() if name[3:39] in theirs}
 
-    working.is_right(actors)
-    assert len(scene.control.met) > 10
+    working.verify(actors)
+    assert len(scene.control.injected) > 10
     for client in clients:
         client.close()
 
 
 def test_recovers_after_outage(scene: Scene, caller: Client) -> None:
-    made = caller.made("coordinator", "first")
+    created = caller.create_ok("coordinator", "first")
     scene.control.begin(lambda _method, _count: Fault.ERROR)
-    refused = caller.about("Suspend", made.id)
-    assert refused.code in AGAIN
-    assert state(caller.done("Get", made.id)) == "READY"  # No mutation was sent.
+    refused = caller.act("Suspend", created.id)
+    assert refused.code in RETRYABLE
+    assert state(caller.act_ok("Get", created.id)) == "READY"  # No mutation was sent.
     late = caller.create("coordinator", "second")
-    assert late.code in AGAIN
-    (creating,) = [found for found in caller.listed() if found.id != made.id]
+    assert late.code in RETRYABLE
+    (creating,) = [found for found in caller.listed() if found.id != created.id]
     assert state(creating) == "CREATING CREATE"
     scene.control.begin(lambda _method, _count: None)
     assert {state(found) for found in caller.settled().values()} == {"READY"}  # No client retry needed.
@@ -198,9 +202,9 @@ def test_permanent_rejection_fails_creation(
     (failed,) = caller.listed()
     assert (state(failed), failed.failure.reason) == ("FAILED", "ActorRefused")
     assert caller.create("coordinator", "first").code == "FAILED_PRECONDITION"
-    assert {caller.about(verb, failed.id).code for verb in ("Suspend", "Resume")} == {"ABORTED"}
-    caller.done("Delete", failed.id)
-    assert of(failed.id, scene.actors()) == []
+    assert {caller.act(verb, failed.id).code for verb in ("Suspend", "Resume")} == {"ABORTED"}
+    caller.act_ok("Delete", failed.id)
+    assert actors_of(failed.id, scene.actors()) == []
 
 
 def test_denied_creation_stays_pending_and_can_be_deleted(
@@ -216,9 +220,9 @@ def test_denied_creation_stays_pending_and_can_be_deleted(
         }
         kept, given_up = caller.listed()
         assert state(kept) == state(given_up) == "CREATING CREATE"
-        assert state(caller.done("Delete", given_up.id)) == "DELETED"
+        assert state(caller.act_ok("Delete", given_up.id)) == "DELETED"
     settled = caller.settled()
-    assert {number: state(found) for number, found in settled.items()} == {kept.id: "READY"}
+    assert {instance_id: state(found) for instance_id, found in settled.items()} == {kept.id: "READY"}
 
 
 @pytest.mark.parametrize("verb", ["Suspend", "Resume"])
@@ -226,31 +230,34 @@ def test_denied_creation_stays_pending_and_can_be_deleted(
 def test_externally_deleted_actor_is_not_recreated(
     index: int, verb: str, scene: Scene, caller: Client
 ) -> None:
-    made = caller.made("coordinator", "first")
+    created = caller.create_ok("coordinator", "first")
     if verb == "Resume":
-        caller.done("Suspend", made.id)
-    name = names(made.id, 2)[index]
+        caller.act_ok("Suspend", created.id)
+    name = actor_names(created.id, 2)[index]
     scene.call_substrate("DeleteActor", actor={"atespace": NAMESPACE, "name": name}, any_state=True)
-    refused = caller.about(verb, made.id)
+    refused = caller.act(verb, created.id)
     assert (refused.code, refused.details["ErrorInfo"].reason) == ("FAILED_PRECONDITION", "ActorMissing")
     assert name not in scene.actors()
-    assert (state(failed := caller.done("Get", made.id)), failed.failure.reason) == ("FAILED", "ActorMissing")
-    caller.done("Delete", made.id)
-    assert of(made.id, scene.actors()) == []
+    assert (state(failed := caller.act_ok("Get", created.id)), failed.failure.reason) == (
+        "FAILED",
+        "ActorMissing",
+    )
+    caller.act_ok("Delete", created.id)
+    assert actors_of(created.id, scene.actors()) == []
 
 
 def test_externally_replaced_actor_is_not_touched(scene: Scene, caller: Client) -> None:
-    made = caller.made("coordinator", "first")
-    ref = {"atespace": NAMESPACE, "name": names(made.id, 2)[1]}
+    created = caller.create_ok("coordinator", "first")
+    ref = {"atespace": NAMESPACE, "name": actor_names(created.id, 2)[1]}
     actor = scene.call_substrate("GetActor", actor=ref)
     scene.call_substrate("DeleteActor", actor=ref, any_state=True)
     theirs = {"metadata": ref, "actor_template": actor.actor_template}
     other = scene.call_substrate("CreateActor", actor=theirs).metadata.uid
-    refused = caller.about("Suspend", made.id)
+    refused = caller.act("Suspend", created.id)
     assert (refused.code, refused.details["ErrorInfo"].reason) == ("FAILED_PRECONDITION", "ActorMismatch")
-    again = caller.about("Delete", made.id)
+    again = caller.act("Delete", created.id)
     assert (again.code, again.details["ErrorInfo"].reason) == ("FAILED_PRECONDITION", "ActorMismatch")
     assert scene.actors()[ref["name"]].uid == other
     scene.call_substrate("DeleteActor", actor=ref, any_state=True)
-    caller.done("Delete", made.id)
-    assert of(made.id, scene.actors()) == []
+    caller.act_ok("Delete", created.id)
+    assert actors_of(created.id, scene.actors()) == []

@@ -13,7 +13,7 @@ from google.protobuf.message_factory import GetMessageClass
 from google.rpc import error_details_pb2, status_pb2
 
 from kagent_apply.server.listener import INSTANCES, REVISIONS, Server, ServerLimits, build_server
-from tests.apply.server.parts import World
+from tests.apply.server.fakes import Fakes
 
 CALLS = {call.name: call for service in (INSTANCES, REVISIONS) for call in service.methods}
 
@@ -58,11 +58,11 @@ class Client:
         try:
             reply = self.channel.unary_unary(path)(data, timeout=timeout, metadata=headers)
         except grpc.RpcError as error:
-            return refused(error)
+            return decode_error(error)
         return Reply("OK", "", {}, GetMessageClass(method.output_type).FromString(reply))
 
 
-def refused(error: Any) -> Reply:
+def decode_error(error: Any) -> Reply:
     """Decode a gRPC error and its details."""
     details = {}
     for key, value in error.trailing_metadata() or ():
@@ -79,9 +79,11 @@ def refused(error: Any) -> Reply:
 
 
 @contextmanager
-def serving(world: World, bounds: ServerLimits | None = None) -> Iterator[tuple[Server, Client]]:
+def serving(fakes: Fakes, limits: ServerLimits | None = None) -> Iterator[tuple[Server, Client]]:
     """Serve the fakes on a free port, and yield the server and a client."""
-    server = build_server(world.parts(), "127.0.0.1:0", None, bounds or ServerLimits(health_interval=0.05))
+    server = build_server(
+        fakes.dependencies(), "127.0.0.1:0", None, limits or ServerLimits(health_interval=0.05)
+    )
     server.start()
     with grpc.insecure_channel(f"127.0.0.1:{server.port}") as channel:
         try:

@@ -14,9 +14,8 @@ from grpc_reflection.v1alpha import reflection_pb2
 from grpc_reflection.v1alpha.proto_reflection_descriptor_database import ProtoReflectionDescriptorDatabase
 
 from kagent_apply.server.listener import ServerLimits
-from tests.apply.server.parts import World, instance, uuid
+from tests.apply.server.fakes import Fakes, instance, uuid
 from tests.apply.server.serving import Client, serving
-
 
 SERVICES = [
     "grpc.health.v1.Health",
@@ -27,8 +26,8 @@ SERVICES = [
 ]
 
 
-def test_client_can_discover_and_call_method(world: World, client: Client) -> None:
-    world.store.kept = {uuid(1): instance()}
+def test_client_can_discover_and_call_method(fakes: Fakes, client: Client) -> None:
+    fakes.store.rows = {uuid(1): instance()}
     found = ProtoReflectionDescriptorDatabase(client.channel)
     assert sorted(found.get_services()) == SERVICES
     pool = DescriptorPool(found)
@@ -93,7 +92,7 @@ def test_unknown_symbol_is_not_found(client: Client, version: str) -> None:
 
 
 def test_idle_reflection_streams_do_not_block_rpcs() -> None:
-    with serving(World(), ServerLimits()) as (server, client):
+    with serving(Fakes(), ServerLimits()) as (server, client):
         silent = [grpc.insecure_channel(f"127.0.0.1:{server.port}") for _ in range(2)]
         streams = [
             channel.stream_stream("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo")(

@@ -1,4 +1,4 @@
-"""TLS of the server: certificates of clients, and certificates that are replaced while it runs."""
+"""Test TLS file validation, mutual TLS and certificate rotation."""
 
 from __future__ import annotations
 
@@ -9,12 +9,17 @@ from pathlib import Path
 import grpc
 import pytest
 import trustme
+from cryptography.hazmat.primitives.serialization import (
+    BestAvailableEncryption,
+    Encoding,
+    PrivateFormat,
+    load_pem_private_key,
+)
 
 from kagent_apply.auth.model import PeerCertificate
-from kagent_apply.server.listener import Server, ServerTls, build_server
-from tests.apply.server.parts import World
+from kagent_apply.server.listener import CertificateError, Server, ServerTls, build_server
+from tests.apply.server.fakes import Fakes
 from tests.apply.server.serving import Client
-
 
 
 def write_certificate(directory: Path, name: str, issued: trustme.LeafCert) -> tuple[Path, Path]:
@@ -27,8 +32,8 @@ def write_certificate(directory: Path, name: str, issued: trustme.LeafCert) -> t
 
 
 @contextmanager
-def serving(world: World, tls: ServerTls) -> Iterator[Server]:
-    server = build_server(world.parts(), "127.0.0.1:0", tls)
+def serving(fakes: Fakes, tls: ServerTls) -> Iterator[Server]:
+    server = build_server(fakes.dependencies(), "127.0.0.1:0", tls)
     server.start()
     try:
         yield server
@@ -45,32 +50,32 @@ def call_status(server: Server, ca: trustme.CA, client: trustme.LeafCert | None 
 
 
 def test_mutual_tls(tmp_path: Path) -> None:
-    world, server_ca, client_ca = World(), trustme.CA(), trustme.CA()
+    fakes, server_ca, client_ca = Fakes(), trustme.CA(), trustme.CA()
     certificate, key = write_certificate(tmp_path, "server", server_ca.issue_cert("localhost"))
     client_ca.cert_pem.write_to_path(str(tmp_path / "clients.crt"))
-    with serving(world, ServerTls(certificate, key, tmp_path / "clients.crt")) as server:
+    with serving(fakes, ServerTls(certificate, key, tmp_path / "clients.crt")) as server:
         assert call_status(server, server_ca) == "UNAVAILABLE"
         assert call_status(server, server_ca, server_ca.issue_cert("ann@example.com")) == "UNAVAILABLE"
-        assert world.tokens.seen == []
+        assert fakes.tokens.seen == []
         assert (
             call_status(server, server_ca, client_ca.issue_cert("ann@example.com", common_name="ann")) == "OK"
         )
-    assert world.tokens.seen[0].certificate == PeerCertificate("ann")
+    assert fakes.tokens.seen[0].certificate == PeerCertificate("ann")
 
 
 def test_no_client_certificate_without_client_ca(tmp_path: Path) -> None:
-    world, server_ca = World(), trustme.CA()
+    fakes, server_ca = Fakes(), trustme.CA()
     with serving(
-        world, ServerTls(*write_certificate(tmp_path, "server", server_ca.issue_cert("localhost")))
+        fakes, ServerTls(*write_certificate(tmp_path, "server", server_ca.issue_cert("localhost")))
     ) as server:
         assert call_status(server, server_ca) == "OK"
-    assert world.tokens.seen[0].certificate is None
+    assert fakes.tokens.seen[0].certificate is None
 
 
 def test_certificate_rotation(tmp_path: Path) -> None:
     first, second = trustme.CA(), trustme.CA()
     tls = ServerTls(*write_certificate(tmp_path, "server", first.issue_cert("localhost")))
-    with serving(World(), tls) as server:
+    with serving(Fakes(), tls) as server:
         assert (call_status(server, first), call_status(server, second)) == ("OK", "UNAVAILABLE")
         write_certificate(tmp_path, "server", second.issue_cert("localhost"))
         assert (call_status(server, first), call_status(server, second)) == ("UNAVAILABLE", "OK")
@@ -78,3 +83,41 @@ def test_certificate_rotation(tmp_path: Path) -> None:
         assert call_status(server, second) == "OK"
         tls.key.write_text("no key")
         assert call_status(server, second) == "OK"
+
+
+@pytest.fixture(scope="module")
+def files(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    directory = tmp_path_factory.mktemp("files")
+    ca = trustme.CA()
+    ca.cert_pem.write_to_path(str(directory / "ca.crt"))
+    for name in ("one", "other"):
+        issued = ca.issue_cert("localhost")
+        issued.cert_chain_pems[0].write_to_path(str(directory / f"{name}.crt"))
+        issued.private_key_pem.write_to_path(str(directory / f"{name}.key"))
+    key = load_pem_private_key((directory / "one.key").read_bytes(), None)
+    locked = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, BestAvailableEncryption(b"secret"))
+    (directory / "locked.key").write_bytes(locked)
+    (directory / "text").write_text("no certificate")
+    return directory
+
+
+@pytest.mark.parametrize(
+    ("certificate", "key", "client_ca"),
+    [
+        ("text", "one.key", ""),
+        ("one.crt", "text", ""),
+        ("one.crt", "other.key", ""),
+        ("one.key", "one.crt", ""),
+        ("one.crt", "locked.key", ""),
+        ("one.crt", "one.key", "text"),
+    ],
+)
+def test_rejects_invalid_tls_files(files: Path, certificate: str, key: str, client_ca: str) -> None:
+    tls = ServerTls(files / certificate, files / key, files / client_ca if client_ca else None)
+    with pytest.raises(CertificateError):
+        tls.check()
+
+
+@pytest.mark.parametrize("client_ca", ["", "ca.crt"])
+def test_accepts_valid_tls_files(files: Path, client_ca: str) -> None:
+    ServerTls(files / "one.crt", files / "one.key", files / client_ca if client_ca else None).check()

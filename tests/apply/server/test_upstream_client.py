@@ -6,12 +6,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-import pytest
-
-from tests.apply.server.parts import World, instance, uuid
+from tests.apply.server.fakes import Fakes, instance, uuid
 from tests.apply.server.serving import serving
 from tests.support import REPOSITORY
-
 
 FILES = [f"kagent/api/v1alpha1/{name}.proto" for name in ("agent_instances", "common")]
 
@@ -23,9 +20,9 @@ def test_generated_client(tmp_path: Path) -> None:
         f"--grpc_python_out={tmp_path}",
     ]
     subprocess.run([sys.executable, "-m", "grpc_tools.protoc", *outputs, *FILES], check=True)
-    world = World()
-    world.store.kept = {uuid(1): instance()}
-    with serving(world) as (server, _):
+    fakes = Fakes()
+    fakes.store.rows = {uuid(1): instance()}
+    with serving(fakes) as (server, _):
         client = [sys.executable, str(Path(__file__).with_name("upstream_client.py"))]
         done = subprocess.run(
             [*client, str(tmp_path), f"127.0.0.1:{server.port}"], capture_output=True, text=True, timeout=60

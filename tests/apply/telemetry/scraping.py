@@ -15,7 +15,7 @@ def new_metrics() -> Metrics:
     return Metrics("1.2.3")
 
 
-def parsed(text: str) -> Series:
+def parse_metrics(text: str) -> Series:
     """Parse a scrape into values keyed by name and labels."""
     return {
         (sample.name, tuple(sorted(sample.labels.items()))): sample.value
@@ -24,9 +24,9 @@ def parsed(text: str) -> Series:
     }
 
 
-def scraped(registry: CollectorRegistry) -> Series:
+def scrape(registry: CollectorRegistry) -> Series:
     """Scrape and parse a registry."""
-    return parsed(generate_latest(registry).decode())
+    return parse_metrics(generate_latest(registry).decode())
 
 
 def value(series: Series, name: str, **labels: str) -> float | None:

@@ -1,7 +1,8 @@
-"""A log line is one line, parses, and says no more than it should."""
+"""Test log formats, redaction and deduplication."""
 
 from __future__ import annotations
 
+import base64
 import io
 import json
 import logging
@@ -16,12 +17,29 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_apply.telemetry.logs import JsonFormatter, LogFormat, logging_to
+from kagent_apply.telemetry.logs import (
+    REDACTED,
+    REPEAT_AFTER_SECONDS,
+    Deduplicator,
+    JsonFormatter,
+    LogFormat,
+    logging_to,
+    redact_field,
+    redact_text,
+)
 from kagent_apply.telemetry.tracing import continue_trace
 
 LOGGER = logging.getLogger("kagent_apply.test")
 _ANYTHING = (
     st.none() | st.booleans() | st.integers() | st.floats() | st.text() | st.binary() | st.lists(st.text())
+)
+
+
+_PAIR = {"namespace": "agent-team", "harness": "python-runtime", "agent_template": "incident-coordinator"}
+
+_JWT = ".".join(
+    base64.urlsafe_b64encode(part).decode().rstrip("=")
+    for part in (b'{"alg":"RS256","kid":"1"}', b'{"sub":"alice","aud":"x"}', b"signature" * 8)
 )
 
 
@@ -63,14 +81,14 @@ def log_json(
 def test_json_format() -> None:
     with continue_trace([("traceparent", f"00-{'ab' * 16}-{'cd' * 8}-01")]):
         found = log_json(
-            "began to serve `%s`", "x", level=logging.WARNING, namespace="agent-team", pairs=3, ok=None
+            "started to serve `%s`", "x", level=logging.WARNING, namespace="agent-team", pairs=3, ok=None
         )
     at = datetime.fromisoformat(found.pop("time"))
     assert at.tzinfo == UTC
     assert found == {
         "level": "warning",
         "logger": "kagent_apply.test",
-        "message": "began to serve `x`",
+        "message": "started to serve `x`",
         "trace_id": "ab" * 16,
         "span_id": "cd" * 8,
         "fields": {"namespace": "agent-team", "pairs": 3, "ok": None},
@@ -176,7 +194,7 @@ def test_exception_logs_type_and_location() -> None:
 
 
 @pytest.mark.parametrize(
-    ("message", "arguments", "told"),
+    ("message", "arguments", "expected"),
     [
         ("failed: %s", (ValueError("hunter2"),), "failed: ValueError"),
         ("%s failed %d times: %r", ("x", 3, ValueError("hunter2")), "x failed 3 times: 'ValueError'"),
@@ -185,8 +203,8 @@ def test_exception_logs_type_and_location() -> None:
         ("100%", (), "100%"),
     ],
 )
-def test_message_omits_exception_text(message: object, arguments: tuple[object, ...], told: str) -> None:
-    assert log_json(message, *arguments)["message"] == told
+def test_message_omits_exception_text(message: object, arguments: tuple[object, ...], expected: str) -> None:
+    assert log_json(message, *arguments)["message"] == expected
 
 
 def test_field_omits_exception_text() -> None:
@@ -219,15 +237,15 @@ def test_write_errors_are_ignored(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 @pytest.mark.parametrize(
-    ("level", "told"),
+    ("level", "expected"),
     [("debug", {"debug", "info", "error"}), ("info", {"info", "error"}), ("error", {"error"})],
 )
-def test_level_applies_only_to_application_logs(level: str, told: set[str]) -> None:
+def test_level_applies_only_to_application_logs(level: str, expected: set[str]) -> None:
     with capture_logs(level=level) as text:
         for name in ("debug", "info", "error"):
             LOGGER.log(getattr(logging, name.upper()), name)
             logging.getLogger("sqlalchemy.test").log(logging.INFO, "library message")
-        assert {json.loads(line)["message"] for line in text().splitlines()} == told
+        assert {json.loads(line)["message"] for line in text().splitlines()} == expected
 
 
 def test_repeated_library_message_is_logged_once() -> None:
@@ -278,9 +296,6 @@ def log_to_terminal(level: int, message: str, **fields: object) -> str:
         return re.sub(r"^\d\d:\d\d:\d\d  ", "", str(text()))
 
 
-_PAIR = {"namespace": "agent-team", "harness": "python-runtime", "agent_template": "incident-coordinator"}
-
-
 @pytest.mark.usefixtures("narrow")
 @pytest.mark.parametrize(
     ("level", "message", "fields", "shown"),
@@ -305,3 +320,111 @@ def test_terminal_format(level: int, message: str, fields: dict[str, object], sh
 def test_terminal_format_has_no_control_characters(message: str, name: str, value: object) -> None:
     shown = log_to_terminal(logging.INFO, message, **{f"x{name}": value})
     assert shown.isprintable() or all(letter.isprintable() or letter == "\n" for letter in shown)
+
+
+@pytest.mark.parametrize(
+    ("text", "secret"),
+    [
+        ("cannot fetch `https://bob:hunter2@git.example.com/agents.git`", "hunter2"),
+        ("cannot fetch `https://ghs-token@git.example.com/agents.git`", "ghs-token"),
+        ("no answer of postgresql+psycopg://kagent:p%40ss@db:5432/kagent", "p%40ss"),
+        ("no answer of postgresql://kagent:p@ss:word@db:5432/kagent", "p@ss"),
+        ("connection failed: host=db password=hunter2 dbname=kagent", "hunter2"),
+        ("GET /x?access_token=hunter2&page=2", "hunter2"),
+        ("authorization: Bearer c2VjcmV0c2VjcmV0", "c2VjcmV0c2VjcmV0"),
+        ("authorization: basic Ym9iOmh1bnRlcjI=", "Ym9iOmh1bnRlcjI"),
+        (f"a token was {_JWT} and more", _JWT.rpartition(".")[2]),
+        ("key sk-" + "a1" * 16, "a1a1a1"),
+        ("key AKIA" + "A1" * 8, "A1A1A1"),
+        ("-----BEGIN RSA PRIVATE KEY-----\nMIIE\nabcd\n-----END RSA PRIVATE KEY----- after", "MIIE"),
+        ("-----BEGIN PRIVATE KEY-----\nMIIEcut", "MIIEcut"),
+    ],
+)
+def test_redacts_credentials(text: str, secret: str) -> None:
+    assert secret not in redact_text(text)
+    assert redact_text(text) != text
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "the Actor `ai-0b9c2f6e-5d8a-4a8e-a0b4-4f9a52b7e9aa` is gone",
+        "the bearer token is not valid; bring another",
+        "revision sha256:1c28c1172116" + "0" * 52,
+        "`https://git.example.com:8443/agents.git` does not answer",
+        "no `password` in the Secret; add the key",
+    ],
+)
+def test_keeps_ordinary_text(text: str) -> None:
+    assert redact_text(text) == text
+
+
+def test_keeps_text_after_private_key() -> None:
+    assert redact_text("a -----BEGIN PRIVATE KEY-----\nx\n-----END PRIVATE KEY----- b") == f"a {REDACTED} b"
+
+
+@pytest.mark.parametrize(
+    "name", ["password", "client_secret", "access_token", "Authorization", "api_key", "cookie"]
+)
+def test_redacts_sensitive_field(name: str) -> None:
+    assert redact_field(name, "x") == REDACTED
+
+
+@pytest.mark.parametrize("name", ["namespace", "agent_template", "instance", "page_tokens"])
+def test_keeps_ordinary_field(name: str) -> None:
+    assert redact_field(name, "agent-team") == "agent-team"
+
+
+@given(st.text(), st.text(alphabet="abcXYZ019%._~-", min_size=1))
+def test_always_redacts_url_password(before: str, password: str) -> None:
+    secret = f"{password}Zq9"
+    assert f"{secret}@" not in redact_text(f"{before} https://user:{secret}@host/path")
+
+
+class Clock:
+    """A clock that tests advance by changing `now`."""
+
+    def __init__(self) -> None:
+        self.now = 0.0
+
+    def __call__(self) -> float:
+        return self.now
+
+
+@pytest.mark.parametrize(
+    ("problems", "expected"),
+    [
+        (["a"], [True]),
+        (["a", "a", "a"], [True, False, False]),
+        (["a", "b", "a"], [True, True, True]),
+        (["", "a", "", ""], [False, True, True, False]),
+        (["a", "", "a"], [True, True, True]),
+    ],
+)
+def test_only_changes_are_logged(problems: list[str], expected: list[bool]) -> None:
+    deduplicator = Deduplicator(Clock())
+    assert [deduplicator.should_log("ref", problem) for problem in problems] == expected
+
+
+def test_subjects_are_independent() -> None:
+    deduplicator = Deduplicator(Clock())
+    assert deduplicator.should_log("ref", "a")
+    assert deduplicator.should_log("store", "a")
+
+
+def test_problem_is_repeated_hourly() -> None:
+    clock = Clock()
+    deduplicator = Deduplicator(clock)
+    deduplicator.should_log("ref", "a")
+    found = []
+    for _ in range(24):
+        clock.now += REPEAT_AFTER_SECONDS / 8
+        found.append(deduplicator.should_log("ref", "a"))
+    assert found == ([False] * 7 + [True]) * 3
+
+
+def test_oldest_subject_is_evicted() -> None:
+    deduplicator = Deduplicator(Clock(), max_subjects=3)
+    assert all(deduplicator.should_log(str(number), "a") for number in range(4))
+    assert not deduplicator.should_log("3", "a")
+    assert deduplicator.should_log("0", "a")

@@ -24,7 +24,7 @@ from kagent_apply.telemetry.metrics import (
     PairMetrics,
 )
 from tests.apply.telemetry.pairs import Index, pair
-from tests.apply.telemetry.scraping import new_metrics, scraped, value
+from tests.apply.telemetry.scraping import new_metrics, scrape, value
 from tests.docs.markdown import read_page, sections
 
 _CREATE = "kagent.api.v1alpha1.AgentInstanceService", "CreateAgentInstance"
@@ -38,7 +38,7 @@ def test_rpc_metrics() -> None:
         metrics.record_rpc_start()
         metrics.record_rpc(f"/{service}/{method}", code, seconds)
     metrics.record_rpc_start()
-    found = scraped(metrics.registry)
+    found = scrape(metrics.registry)
     assert value(found, "rpcs_total", service=service, method=method, code="OK") == 2
     assert value(found, "rpcs_total", service=service, method=method, code="UNAVAILABLE") == 1
     assert value(found, "rpc_seconds_bucket", service=service, method=method, le="0.05") == 1
@@ -56,7 +56,7 @@ def test_operations_and_steps_are_counted_separately() -> None:
         (Operation.DELETE, Phase.WHOLE, 2.0, PhaseResult.UNAVAILABLE),
     ):
         reporter.on_operation(OperationEvent(operation, _INSTANCE, phase, seconds, outcome))
-    found = scraped(metrics.registry)
+    found = scrape(metrics.registry)
     assert value(found, "operation_steps_total", operation="CREATE", step="resume", outcome="done") == 1
     assert value(found, "operation_step_seconds_sum", operation="CREATE", step="resume") == 0.5
     assert value(found, "operations_total", operation="CREATE", outcome="done") == 1
@@ -69,11 +69,11 @@ def test_takeover_audit_and_ref_metrics() -> None:
     lost = [0]
     metrics.registry.register(AuditMetrics(lambda: lost[0]))
     reporter = EventReporter(metrics)
-    assert value(scraped(metrics.registry), "ref_read_timestamp_seconds") == 0
+    assert value(scrape(metrics.registry), "ref_read_timestamp_seconds") == 0
     reporter.on_operation(OperationEvent(Operation.CREATE, _INSTANCE, Phase.TAKE_OVER, 0, PhaseResult.DONE))
     reporter.on_revision(RefRead("c"))
     lost[0] = 7
-    found = scraped(metrics.registry)
+    found = scrape(metrics.registry)
     assert value(found, "leases_taken_over_total") == 1
     assert value(found, "audit_write_failures_total") == 7
     assert (value(found, "ref_read_timestamp_seconds") or 0) > 1_700_000_000
@@ -100,12 +100,12 @@ def test_instance_counts_are_cached() -> None:
     metrics.registry.register(InstanceMetrics(store.counts, lambda: now[0]))
     store.states = {State.READY: 2, State.FAILED: 1}
     for _ in range(3):
-        found = scraped(metrics.registry)
+        found = scrape(metrics.registry)
         assert [value(found, "instances", state=state.name) for state in State] == [0, 2, 0, 1, 0, None]
     assert store.queries == 1
     store.down = StoreError("the store does not answer")
     now[0] += COUNT_CACHE_SECONDS
-    found = scraped(metrics.registry)
+    found = scrape(metrics.registry)
     assert value(found, "instances", state="READY") is None
     assert value(found, "build_info", version="1.2.3") == 1, "the other metrics are there"
 
@@ -124,7 +124,7 @@ def test_instance_counts_are_cached() -> None:
 def test_pair_state(serving: str, committed: str, problem: str, state: str) -> None:
     metrics = new_metrics()
     metrics.registry.register(PairMetrics(Index([pair("a", serving, committed, problem)])))
-    found = scraped(metrics.registry)
+    found = scrape(metrics.registry)
     states = {name: value(found, "pairs", state=name) for name in ("serving", "behind", "not_serving")}
     assert states == dict.fromkeys(states, 0) | {state: 1}
     labels = {"namespace": "team", "harness": "python", "agent_template": "a"}
@@ -135,9 +135,9 @@ def test_recovered_pair_leaves_no_series() -> None:
     metrics = new_metrics()
     index = Index([pair("a", "r1", "r2", "broken")], ref_problem="the ref is gone")
     metrics.registry.register(PairMetrics(index))
-    assert value(scraped(metrics.registry), "ref_problem") == 1
+    assert value(scrape(metrics.registry), "ref_problem") == 1
     index.listed, index.ref_problem = [pair("a")], ""
-    found = scraped(metrics.registry)
+    found = scrape(metrics.registry)
     assert value(found, "ref_problem") == 0
     assert not [name for name, _ in found if name == "kagent_apply_pair_problem"]
 
@@ -145,7 +145,7 @@ def test_recovered_pair_leaves_no_series() -> None:
 def test_pair_series_are_limited() -> None:
     metrics = new_metrics()
     metrics.registry.register(PairMetrics(Index([pair(f"a{number}", problem="x") for number in range(3000)])))
-    found = scraped(metrics.registry)
+    found = scrape(metrics.registry)
     assert sum(name == "kagent_apply_pair_problem" for name, _ in found) == MAX_PAIR_SERIES
     assert value(found, "pair_problems_left_out") == 3000 - MAX_PAIR_SERIES
 
@@ -159,7 +159,7 @@ def test_label_cardinality_is_limited() -> None:
         metrics.record_substrate_call(word, word, 1)
         metrics.record_store_call(word, 1, failed=True)
         metrics.record_step("CREATE", word, word, 1)
-    found = scraped(metrics.registry)
+    found = scrape(metrics.registry)
     families = {re.sub(r"_(bucket|sum|count|total)$", "", name) for name, _ in found}
     for family in families:
         count = len([name for name, _ in found if name.startswith(family)])
@@ -195,7 +195,7 @@ def test_label_limiter_is_thread_safe() -> None:
 def test_registries_are_independent() -> None:
     one, other = new_metrics(), new_metrics()
     one.record_takeover()
-    assert value(scraped(other.registry), "leases_taken_over_total") == 0
+    assert value(scrape(other.registry), "leases_taken_over_total") == 0
 
 
 def test_guide_lists_every_metric() -> None:
@@ -224,7 +224,7 @@ def test_guide_lists_every_label() -> None:
     metrics.record_operation("CREATE", "done", 1)
     metrics.record_step("CREATE", "resume", "done", 1)
     labels: dict[str, set[str]] = {}
-    for name, series in scraped(metrics.registry):
+    for name, series in scrape(metrics.registry):
         family = re.sub(r"_(bucket|sum|count)$", "", name)
         labels.setdefault(family, set()).update(label for label, _ in series if label != "le")
     rows = re.findall(

@@ -1,0 +1,157 @@
+"""Test help, completion, lazy imports and the error for a missing extra."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+import sys
+import tomllib
+from importlib.metadata import packages_distributions
+from pathlib import Path
+
+import pytest
+
+from bench.instance_service import commit_example
+from kagent_apply.cli.main import COMMANDS, is_extra_module
+from kagent_apply.settings.loader import SETTING_NAMES, flag_name
+from tests.apply.cli.calling import call
+from tests.support import REPOSITORY
+
+_LOADED = """
+import contextlib, sys
+{run}
+names = {{
+    "a2a", "alembic", "click", "cryptography", "google.protobuf", "grpc", "jwt", "kubernetes",
+    "opentelemetry.sdk", "prometheus_client", "psycopg", "pydantic", "sqlalchemy", "yaml",
+}}
+print("LOADED", *sorted(names & sys.modules.keys()), file=sys.stderr)
+"""
+_COMMAND = """
+from kagent_apply.cli.main import program
+with contextlib.suppress(SystemExit, Exception):
+    program(sys.argv[1:], prog_name="kagent-apply", standalone_mode=False)
+"""
+_SERVE = """
+from pathlib import Path
+from kagent_apply import Settings, serve
+with serve(Settings(repo=sys.argv[1], echo=True, listen="127.0.0.1:0", state=Path(sys.argv[2]))):
+    pass
+"""
+_CLIENT_LIBRARIES = {"click", "google.protobuf", "grpc"}
+_NOWHERE = ("--server", "127.0.0.1:1", "--namespace", "team", "--timeout", "0.1")
+
+_BLOCKED = """
+import sys
+class Absent:
+    def find_spec(name, path=None, target=None):
+        if name == {missing!r}:
+            raise ModuleNotFoundError(name=name)
+sys.meta_path.insert(0, Absent)
+from kagent_apply.cli.main import main
+main()
+"""
+_CREATE = ("create", "-n", "a", "--harness", "b", "--template", "c")
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_every_command_has_help(name: str) -> None:
+    done = call(name, "--help")
+    assert done.status == 0
+    assert done.out.startswith(f"Usage: kagent-apply {name} ")
+
+
+def test_help_lists_commands_in_order() -> None:
+    listed = call("--help").out.partition("Commands:\n")[2]
+    assert [
+        line.split()[0] for line in listed.splitlines() if line.startswith("  ") and line[2] != " "
+    ] == list(COMMANDS)
+
+
+def test_serve_has_a_flag_for_every_setting() -> None:
+    shown = call("serve", "--help").out
+    assert [name for name in SETTING_NAMES if f"  {flag_name(name)} " not in shown] == []
+
+
+@pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
+def test_shell_completion(shell: str) -> None:
+    assert "_KAGENT_APPLY_COMPLETE" in call("completion", shell).out
+
+
+def test_unknown_command() -> None:
+    done = call("creat")
+    assert done.status == 2
+    assert "No such command 'creat'" in done.err
+
+
+def _loaded(run: str, *arguments: str) -> set[str]:
+    command = [sys.executable, "-c", _LOADED.format(run=run), *arguments]
+    done = subprocess.run(command, cwd=REPOSITORY, capture_output=True, text=True, check=True)
+    marker, *names = done.stderr.splitlines()[-1].split()
+    assert marker == "LOADED"
+    return set(names)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "loaded"),
+    [
+        (["--version"], {"click"}),
+        (["list", *_NOWHERE], _CLIENT_LIBRARIES),
+        (["create", *_NOWHERE, "--harness", "h", "--template", "t"], _CLIENT_LIBRARIES),
+        (["serve", "--help"], {"click", "pydantic", "yaml"}),
+    ],
+    ids=["version", "list", "create", "help"],
+)
+def test_command_imports_only_required_libraries(arguments: list[str], loaded: set[str]) -> None:
+    assert _loaded(_COMMAND, *arguments) == loaded
+
+
+@pytest.mark.process
+def test_local_server_skips_optional_libraries(tmp_path: Path) -> None:
+    repository = commit_example(tmp_path / "repository")
+    loaded = _loaded(_SERVE, str(repository), str(tmp_path / "state"))
+    assert "sqlalchemy" in loaded
+    assert loaded.isdisjoint({"jwt", "kubernetes", "opentelemetry.sdk", "psycopg"})
+
+
+@pytest.mark.process
+@pytest.mark.parametrize(
+    ("missing", "arguments"),
+    [
+        ("grpc", ("revisions",)),
+        ("grpc", _CREATE),
+        ("grpc", ("serve", "--echo")),
+        ("sqlalchemy", ("serve", "--echo")),
+    ],
+)
+def test_missing_extra_is_reported(missing: str, arguments: tuple[str, ...], tmp_path: Path) -> None:
+    command = [sys.executable, "-c", _BLOCKED.format(missing=missing), *arguments]
+    env = {**os.environ, "XDG_STATE_HOME": str(tmp_path)}
+    done = subprocess.run(command, capture_output=True, text=True, cwd=REPOSITORY, env=env)
+    assert (done.returncode, done.stdout) == (2, "")
+    assert f"`{missing}`" in done.stderr
+    assert "pip install 'kagent-gitops[apply]'" in done.stderr
+
+
+@pytest.mark.process
+@pytest.mark.parametrize(
+    "arguments", [("--help",), ("--version",), ("serve", "--help"), ("create", "--help")]
+)
+def test_help_needs_no_extra(arguments: tuple[str, ...]) -> None:
+    command = [sys.executable, "-c", _BLOCKED.format(missing="grpc"), *arguments]
+    assert subprocess.run(command, capture_output=True, cwd=REPOSITORY).returncode == 0
+
+
+def test_extra_modules_match_pyproject() -> None:
+    project = tomllib.loads((REPOSITORY / "pyproject.toml").read_text())["project"]
+    declared = {re.split(r"[\[>]", line)[0] for line in project["optional-dependencies"]["apply"]}
+    found = {name for name, packages in packages_distributions().items() if declared & set(packages)}
+    assert {name for name in found if name[0] != "_" and not is_extra_module(name)} == {"google"}
+
+
+@pytest.mark.parametrize(
+    ("module", "expected"),
+    [("grpc", True), ("grpc.aio", True), ("google.rpc", True), ("google.protobuf", False), ("yaml", False)],
+)
+def test_is_extra_module(module: str, expected: bool) -> None:
+    assert is_extra_module(module) == expected

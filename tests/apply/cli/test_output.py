@@ -1,0 +1,130 @@
+"""Test table layout and time formatting."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from kagent_apply.api.gitops.v1alpha1 import revisions_pb2
+from kagent_apply.api.v1alpha1 import agent_instances_pb2
+from kagent_apply.cli.output import (
+    Cell,
+    Screen,
+    format_age,
+    format_instance,
+    format_instances,
+    format_pairs,
+    format_table,
+    format_time,
+)
+
+NOW = datetime(2026, 11, 30, 12, tzinfo=UTC)
+AGENT = {"namespace": "agent-team", "harness": "python-runtime", "agent_template": "incident-coordinator"}
+
+
+def screen(width: int | None) -> Screen:
+    return Screen(width, color=False)
+
+
+@pytest.mark.parametrize(
+    ("width", "shown"),
+    [
+        (None, "A   B   C\naa  bb  cc"),
+        (10, "A   B   C\naa  bb  cc"),
+        (9, "A   C\naa  cc"),
+        (5, "C\ncc"),
+        (1, "C\ncc"),
+    ],
+)
+def test_optional_columns_are_dropped_in_order(width: int | None, shown: str) -> None:
+    row = [Cell("aa"), Cell("bb"), Cell("cc")]
+    assert format_table(["A", "B", "C"], [row], screen(width), ("B", "A")) == shown
+
+
+def make_instance(**labels: str) -> agent_instances_pb2.AgentInstance:
+    found = agent_instances_pb2.AgentInstance(
+        id="8fd6040c-1661-4022-abf1-1b0fab85ff08",
+        namespace="agent-team",
+        harness={"name": "python-runtime"},
+        agent_template={"name": "incident-coordinator"},
+        state=agent_instances_pb2.AGENT_INSTANCE_STATE_SUSPENDED,
+        prepared_revision=f"sha256:{'0' * 64}",
+        labels=labels,
+    )
+    then = Timestamp()
+    then.FromDatetime(NOW - timedelta(minutes=3))
+    found.created_at.CopyFrom(then)
+    return found
+
+
+def test_instance_table_fits_80_columns() -> None:
+    shown = format_instances([make_instance()], NOW, screen(80), creators=False)
+    assert shown.splitlines()[1].split() == [make_instance().id, "incident-coordinator", "SUSPENDED", "3m"]
+    assert max(map(len, shown.splitlines())) <= 80
+
+
+def test_one_line_per_label() -> None:
+    lines = format_instance(make_instance(b="2", a="1"), NOW, screen(80)).splitlines()
+    assert [line for line in lines if "=" in line] == ["labels    a=1", "          b=2"]
+
+
+def test_long_word_moves_below_its_name() -> None:
+    found = make_instance()
+    lines = format_instance(found, NOW, screen(80)).splitlines()
+    index = lines.index("revision")
+    assert lines[index + 1] == f"  {found.prepared_revision}"
+    assert f"revision  {found.prepared_revision}" in format_instance(found, NOW, screen(81)).splitlines()
+
+
+def test_long_text_wraps_with_indent() -> None:
+    found = make_instance()
+    found.failure.reason, found.failure.message = "ActorRefused", "one word after another " * 5
+    lines = format_instance(found, NOW, screen(80)).splitlines()
+    index = next(number for number, line in enumerate(lines) if line.startswith("failure"))
+    wrapped = [lines[index].removeprefix("failure   "), *(line[10:] for line in lines[index + 1 : index + 2])]
+    assert " ".join(wrapped) == f"ActorRefused: {'one word after another ' * 5}".strip()
+    assert lines[index + 1].startswith("          ")
+    assert max(map(len, lines)) <= 80
+
+
+@pytest.mark.parametrize("width", [None, 500])
+def test_no_wrapping_in_pipe_or_wide_terminal(width: int | None) -> None:
+    found = make_instance()
+    found.failure.reason, found.failure.message = "ActorRefused", "one word after another " * 15
+    assert len(format_instance(found, NOW, screen(width)).splitlines()) == 7
+
+
+def test_problems_follow_table_on_terminal() -> None:
+    good = revisions_pb2.Pair(**AGENT, serving="a" * 12, committed="a" * 12, commit="c" * 40)
+    bad = revisions_pb2.Pair(**{**AGENT, "agent_template": "x"}, committed="b" * 12, problem="p " * 60 + "p")
+    shown = format_pairs([good, bad], screen(80)).splitlines()
+    assert [line.split()[2:] for line in shown[:3]] == [
+        ["TEMPLATE", "SERVING", "COMMITTED"],
+        ["incident-coordinator", "a" * 12, "a" * 12],
+        ["x", "none", "b" * 12],
+    ]
+    assert shown[3:] == ["", "agent-team/python-runtime/x", f"  {'p ' * 38}p", f"  {'p ' * 21}p"]
+    assert "PROBLEM" in format_pairs([good, bad], screen(None)).splitlines()[0]
+
+
+@pytest.mark.parametrize(
+    ("seconds", "expected"),
+    [
+        (0, "0s"),
+        (-5, "0s"),
+        (59, "59s"),
+        (60, "1m"),
+        (3_599, "59m"),
+        (3_600, "1h"),
+        (86_399, "23h"),
+        (864_000, "10d"),
+    ],
+)
+def test_format_age(seconds: int, expected: str) -> None:
+    assert format_age(NOW - timedelta(seconds=seconds), NOW) == expected
+
+
+def test_format_time() -> None:
+    assert format_time(NOW - timedelta(hours=2), NOW) == "2026-11-30 10:00:00 UTC, 2h ago"

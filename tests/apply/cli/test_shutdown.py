@@ -1,0 +1,178 @@
+"""Test that the server stops promptly even if a dependency hangs, and can restart afterwards."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import signal
+import socket
+import sqlite3
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from tests.apply.cli.real_server import AGENT, TIMEOUT, V04_EXAMPLE, ServerProcess, commit, running, wait_for
+from tests.postgresql import PostgreSQL
+
+pytestmark = pytest.mark.process
+
+EARLY = "stopped during startup"
+
+
+@pytest.fixture(scope="module")
+def repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return commit(tmp_path_factory.mktemp("repository"), V04_EXAMPLE)
+
+
+class BlackHole:
+    """A server that accepts connections and never responds."""
+
+    def __init__(self, listener: socket.socket) -> None:
+        self._listener = listener
+        self._connections: list[socket.socket] = []
+        self.address = f"127.0.0.1:{listener.getsockname()[1]}"
+
+    def wait_for_request(self) -> None:
+        """Wait until a client connects and sends data."""
+        connection, _ = self._listener.accept()
+        self._connections.append(connection)
+        connection.settimeout(TIMEOUT)
+        assert connection.recv(1)
+
+    def close(self) -> None:
+        for connection in self._connections:
+            connection.close()
+
+
+@contextmanager
+def black_hole() -> Iterator[BlackHole]:
+    with socket.create_server(("127.0.0.1", 0), backlog=64) as listener:
+        listener.settimeout(TIMEOUT)
+        hole = BlackHole(listener)
+        with contextlib.closing(hole):
+            yield hole
+
+
+def kubeconfig(directory: Path, address: str, **user: object) -> Path:
+    """Write a kubeconfig for an API server at `address`."""
+    path = directory / "kubeconfig"
+    content = {
+        "apiVersion": "v1",
+        "kind": "Config",
+        "clusters": [{"name": "c", "cluster": {"server": f"http://{address}"}}],
+        "users": [{"name": "u", "user": user or {"token": "t"}}],
+        "contexts": [{"name": "x", "context": {"cluster": "c", "user": "u"}}],
+        "current-context": "x",
+    }
+    path.write_text(json.dumps(content))
+    return path
+
+
+def in_cluster(directory: Path, address: str) -> tuple[str, ...]:
+    file = kubeconfig(directory, address)
+    return ("--cluster", "--kubeconfig", str(file), "--cluster-lease", "agent-team/kagent-apply")
+
+
+def stop_during_startup(server: ServerProcess, number: int) -> None:
+    """Send a signal, and check that the server exits cleanly before it is ready."""
+    assert server.end(number) == 0, server.log_text
+    assert "ready on" not in server.log_text
+    name = signal.Signals(number).name
+    assert server.log_text.count(f"{name}: {EARLY}") == 1
+    assert "Traceback" not in server.log_text
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+def test_stops_while_database_hangs(tmp_path: Path, repository: Path, number: int) -> None:
+    with black_hole() as hole:
+        store = f"postgresql://kagent@{hole.address}/kagent?connect_timeout=600"
+        args = ("--repo", str(repository), "--echo", "--store", store)
+        with running(tmp_path, *args) as server:
+            hole.wait_for_request()
+            server.process.send_signal(signal.SIGHUP)  # SIGHUP must not stop the server.
+            stop_during_startup(server, number)
+
+
+@contextmanager
+def _migrations_held(path: Path) -> Iterator[None]:
+    """Hold a write lock on a SQLite database."""
+    path.parent.mkdir(parents=True)
+    other = sqlite3.connect(path, isolation_level=None)
+    other.execute("PRAGMA journal_mode = WAL")
+    other.execute("BEGIN IMMEDIATE")
+    yield
+    other.close()
+
+
+def test_stops_during_blocked_sqlite_migration(tmp_path: Path, repository: Path) -> None:
+    file = tmp_path / "state" / "store.sqlite"
+    args = ("--repo", str(repository), "--echo", "--state", str(tmp_path / "state"))
+    with _migrations_held(file), running(tmp_path / "first", *args) as server:
+        wait_for(file.with_name("store.sqlite.lock").exists)
+        stop_during_startup(server, signal.SIGTERM)
+    with running(tmp_path / "second", *args) as server:
+        assert server.reply("create", *AGENT)["agentInstance"]["state"].endswith("READY")
+
+
+@pytest.mark.server
+def test_stops_during_blocked_postgresql_migration(
+    tmp_path: Path, repository: Path, postgresql_server: PostgreSQL
+) -> None:
+    import psycopg
+
+    url = postgresql_server.fresh_database()
+    args = ("--repo", str(repository), "--echo", "--store", url)
+    waiting = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"
+    with psycopg.connect(url) as other, running(tmp_path / "first", *args) as server:
+        other.execute("SELECT pg_advisory_lock(%s)", [0x6B61_6765_6E74])
+        wait_for(lambda: postgresql_server.execute(waiting) != [(0,)])
+        stop_during_startup(server, signal.SIGTERM)
+    with running(tmp_path / "second", *args) as server:
+        assert server.reply("create", *AGENT)["agentInstance"]["state"].endswith("READY")
+
+
+def test_stops_while_credential_plugin_hangs(tmp_path: Path, repository: Path) -> None:
+    started = tmp_path / "started"
+    plugin = {
+        "apiVersion": "client.authentication.k8s.io/v1",
+        "command": "sh",
+        "args": ["-c", f"touch {started}; exec sleep 60"],
+        "interactiveMode": "Never",
+    }
+    file = kubeconfig(tmp_path, "127.0.0.1:1", exec=plugin)
+    args = ("--repo", str(repository), "--echo", "--cluster", "--kubeconfig", str(file))
+    with running(tmp_path / "run", *args) as server:
+        wait_for(started.exists)
+        stop_during_startup(server, signal.SIGTERM)
+
+
+def _git(hole: BlackHole, _directory: Path) -> tuple[str, ...]:
+    return ("--repo", f"http://{hole.address}/agents")
+
+
+def _cluster(hole: BlackHole, directory: Path) -> tuple[str, ...]:
+    return ("--exclusive-namespaces", "agent-team", *in_cluster(directory, hole.address))
+
+
+def _substrate(hole: BlackHole, directory: Path) -> tuple[str, ...]:
+    return ("--substrate", f"dns:///{hole.address}", "--substrate-plaintext", "--no-echo")
+
+
+@pytest.mark.parametrize("silent", [_git, _cluster, _substrate])
+def test_hanging_dependency_does_not_delay_shutdown(
+    tmp_path: Path, repository: Path, silent: Callable[[BlackHole, Path], tuple[str, ...]]
+) -> None:
+    """Shutdown should take about two seconds: one to drain and one to clean up."""
+    with black_hole() as hole:
+        args = ("--repo", str(repository), "--echo", "--drain", "1", *silent(hole, tmp_path))
+        with running(tmp_path / "run", *args) as server:
+            assert server.address
+            hole.wait_for_request()
+            started = time.monotonic()
+            assert server.end(signal.SIGTERM) == 0
+            assert time.monotonic() - started < 3 * 2
+            assert "all requests finished" in server.log_text
+            assert "Traceback" not in server.log_text

@@ -1,0 +1,120 @@
+"""A fork server: it imports everything once, then forks a child for each start command.
+
+Commands and responses are JSON lines on stdin and stdout. `{"start": OPTIONS}` returns the child's PID and
+ports, and `{"wait": PID}` returns its exit status. The parent never uses gRPC, which is not fork-safe.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+import tempfile
+import time
+from dataclasses import dataclass
+from functools import partial
+from importlib import import_module
+from pathlib import Path
+from typing import Any
+
+from kagent_apply.local.control import LocalControl
+from kagent_apply.local.driver import open_echo
+from kagent_apply.settings.model import Settings
+from kagent_apply.store.sql import open_store
+from tests.apply.control_server import serve_control
+from tests.apply.e2e.composition import run_in_process
+from tests.apply.e2e.kill_points import KillingTransport, KillSwitch, killing_store
+
+_WARM = ("alembic.command", "dulwich.repo", "grpc", "psycopg", "sqlalchemy.dialects.postgresql.psycopg")
+
+
+@dataclass(frozen=True)
+class Child:
+    """A child's directory, the pipe on which it reports readiness, and its parent's PID."""
+
+    directory: Path
+    writer: int
+    parent: int
+
+    def ready(self, **ports: Any) -> None:
+        """Report readiness, then block until killed or orphaned."""
+        os.write(self.writer, json.dumps(ports).encode() + b"\n")
+        while os.getppid() == self.parent:
+            time.sleep(0.5)
+        os._exit(1)
+
+
+def serve(child: Child, settings: dict[str, Any]) -> None:
+    """Run a server that can be killed at any step."""
+    fatal, controls = KillSwitch(child.directory / "armed"), list[tuple[Any, int]]()
+
+    def listening(control: LocalControl) -> LocalControl:
+        controls.append(serve_control(control, "127.0.0.1:0"))  # Keep a reference, or it would stop.
+        return control
+
+    with run_in_process(
+        Settings(**settings),
+        child.directory / "state",
+        store=partial(killing_store, fatal),
+        transport=partial(KillingTransport, fatal),
+        control=listening,
+    ) as (server, _):
+        child.ready(port=server.port, control=controls[0][1] if controls else 0)
+
+
+def control(child: Child, address: str) -> None:
+    """Run the local backend as a separate Substrate."""
+    server, port = serve_control(open_echo(child.directory / "control"), address)
+    child.ready(port=port)
+    server.stop(None)
+
+
+def fork(order: dict[str, Any]) -> dict[str, Any]:
+    """Fork a child and wait for it to be ready. The result has no port if it died first."""
+    reader, writer = os.pipe()
+    directory = Path(order["directory"])
+    parent = os.getpid()
+    pid = os.fork()
+    if pid == 0:
+        os.close(reader)
+        log = os.open(directory / "log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
+        os.dup2(log, 1)
+        os.dup2(log, 2)
+        child = Child(directory, writer, parent)
+        try:
+            if "settings" in order:
+                serve(child, order["settings"])
+            else:
+                control(child, order["address"])
+        except BaseException:
+            sys.excepthook(*sys.exc_info())
+        finally:
+            os._exit(1)
+    os.close(writer)
+    with os.fdopen(reader) as stream:
+        line = stream.readline()
+    return {"pid": pid, **(json.loads(line) if line else {})}
+
+
+def warm() -> None:
+    """Trigger lazy imports, so that children inherit the modules."""
+    for name in _WARM:
+        import_module(name)
+    with tempfile.TemporaryDirectory() as place:
+        open_store(f"sqlite:///{place}/store").close()
+
+
+def main() -> None:
+    """Process commands until stdin closes."""
+    warm()
+    for line in sys.stdin:
+        order = json.loads(line)
+        if "start" in order:
+            reply = fork(order["start"])
+        else:
+            reply = {"status": os.waitstatus_to_exitcode(os.waitpid(order["wait"], 0)[1])}
+        print(json.dumps(reply), flush=True)
+
+
+if __name__ == "__main__":
+    main()

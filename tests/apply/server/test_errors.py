@@ -1,0 +1,314 @@
+"""Test the status, reason and details of each API error over a real connection."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import grpc
+import pytest
+from syrupy.assertion import SnapshotAssertion
+
+from kagent_apply.model.errors import Reason, StatusCode
+from kagent_apply.model.instance import FailureReason, State
+from kagent_apply.operations.errors import OperationError
+from kagent_apply.server.errors import instance_not_found
+from kagent_apply.server.listener import INSTANCES
+from tests.apply.server.fakes import STORE_DOWN, Fakes, instance, share, succeed, uuid
+from tests.apply.server.serving import CALLS, Client
+from tests.target.wire import entry, number, text
+
+CREATE: dict[str, Any] = {
+    "namespace": "payments",
+    "harness": "python-runtime",
+    "agent_template": "triage",
+    "request_id": "once",
+}
+NAME: dict[str, Any] = {"namespace": "payments", "agent_instance_id": uuid(1)}
+VALID: dict[str, dict[str, Any]] = {
+    "CreateAgentInstance": CREATE,
+    "GetAgentInstance": NAME,
+    "ListAgentInstances": {"namespace": "payments"},
+    "SuspendAgentInstance": NAME,
+    "ResumeAgentInstance": NAME,
+    "DeleteAgentInstance": NAME,
+    "CreateAgentInstanceShare": {**NAME, "permission": 1},
+    "ListAgentInstanceShares": NAME,
+    "RevokeAgentInstanceShare": {"namespace": "payments", "share_id": uuid(1)},
+    "ListRevisions": {"namespace": "payments"},
+    "ListActorTemplatesInUse": {"namespace": "payments"},
+}
+INVALID: list[tuple[str, dict[str, Any], list[str]]] = [
+    ("CreateAgentInstance", {}, ["namespace", "harness", "agent_template", "request_id"]),
+    ("CreateAgentInstance", {**CREATE, "namespace": "Payments"}, ["namespace"]),
+    ("CreateAgentInstance", {**CREATE, "harness": "../x"}, ["harness"]),
+    ("CreateAgentInstance", {**CREATE, "agent_template": "a" * 254}, ["agent_template"]),
+    ("CreateAgentInstance", {**CREATE, "request_id": " once"}, ["request_id"]),
+    ("CreateAgentInstance", {**CREATE, "request_id": "é" * 65}, ["request_id"]),
+    ("GetAgentInstance", {**NAME, "agent_instance_id": "1"}, ["agent_instance_id"]),
+    ("GetAgentInstance", {"namespace": uuid(1)}, ["agent_instance_id"]),
+    ("ListAgentInstances", {"namespace": "payments", "page": {"limit": 101}}, ["page.limit"]),
+    ("ListAgentInstances", {"namespace": "payments", "page": {"limit": -1}}, ["page.limit"]),
+    ("ListAgentInstances", {"namespace": "payments", "page": {"page_token": "x"}}, ["page.page_token"]),
+    ("ListAgentInstances", {"namespace": "payments", "match_labels": {"a b": "c"}}, ["match_labels"]),
+    ("SuspendAgentInstance", {}, ["namespace", "agent_instance_id"]),
+    ("ResumeAgentInstance", {}, ["namespace", "agent_instance_id"]),
+    ("DeleteAgentInstance", {}, ["namespace", "agent_instance_id"]),
+    ("CreateAgentInstanceShare", NAME, ["permission"]),
+    ("CreateAgentInstanceShare", {**NAME, "permission": 3}, ["permission"]),
+    ("ListAgentInstanceShares", {**NAME, "page": {"limit": 500}}, ["page.limit"]),
+    ("RevokeAgentInstanceShare", {"namespace": "payments"}, ["share_id"]),
+    ("ListRevisions", {"namespace": "a/b"}, ["namespace"]),
+    ("ListRevisions", {"page": {"limit": 101, "page_token": "YQ"}}, ["page.limit", "page.page_token"]),
+    ("ListActorTemplatesInUse", {}, ["namespace"]),
+]
+
+
+def _id(case: tuple[str, dict[str, Any], list[str]]) -> str:
+    return f"{case[0]}-{'-'.join(case[2])}"
+
+
+@pytest.mark.parametrize("case", INVALID, ids=_id)
+def test_validation_precedes_authentication(
+    fakes: Fakes, client: Client, case: tuple[str, dict[str, Any], list[str]]
+) -> None:
+    name, fields, faulty = case
+    reply = client.call(name, token="nobody", **fields)
+    assert reply.code == "INVALID_ARGUMENT"
+    violations = reply.details["BadRequest"].field_violations
+    assert [found.field for found in violations] == faulty
+    assert reply.text == "; and ".join(found.description for found in violations)
+    assert reply.details["ErrorInfo"].reason == "INVALID_REQUEST"
+    assert fakes.tokens.seen == []
+
+
+@pytest.mark.parametrize("name", CALLS)
+def test_every_method_requires_authentication(fakes: Fakes, client: Client, name: str) -> None:
+    fakes.store.rows = {uuid(1): instance()}
+    reply = client.call(name, token="nobody", **VALID[name])
+    assert (reply.code, reply.text) == ("UNAUTHENTICATED", "unknown token; get another")
+    assert fakes.operations.calls == []
+
+
+PERMISSIONS = {
+    "CreateAgentInstance": ("create", "triage"),
+    "GetAgentInstance": ("get", uuid(1)),
+    "ListAgentInstances": ("list", ""),
+    "SuspendAgentInstance": ("update", uuid(1)),
+    "ResumeAgentInstance": ("update", uuid(1)),
+    "DeleteAgentInstance": ("delete", uuid(1)),
+    "CreateAgentInstanceShare": ("share", f"{uuid(1)}/shares"),
+    "ListAgentInstanceShares": ("share", f"{uuid(1)}/shares"),
+    "RevokeAgentInstanceShare": ("share", f"shares/{uuid(1)}"),
+    "ListRevisions": ("list", ""),
+    "ListActorTemplatesInUse": ("list", ""),
+}
+
+
+@pytest.mark.parametrize("name", CALLS)
+def test_every_method_requires_its_verb(fakes: Fakes, client: Client, name: str) -> None:
+    verb, resource = PERMISSIONS[name]
+    fakes.store.rows = {uuid(1): instance()}
+    fakes.policy.forbidden = {verb}
+    reply = client.call(name, **VALID[name])
+    assert fakes.policy.calls == [(verb, "payments", resource)]
+    assert (reply.code, reply.details["ErrorInfo"].reason) == ("PERMISSION_DENIED", "NOT_ALLOWED")
+    assert f"`{verb}`" in reply.text
+    assert "`payments`" in reply.text
+    assert fakes.operations.calls == []
+
+
+def test_all_creators_requires_permission(fakes: Fakes, client: Client) -> None:
+    fakes.policy.forbidden = {"all-creators"}
+    reply = client.call("ListAgentInstances", namespace="payments", all_creators=True)
+    assert reply.code == "PERMISSION_DENIED"
+    assert "`--policy`" in reply.details["ErrorInfo"].metadata["hint"]
+
+
+OPERATIONS = [f"{verb}AgentInstance" for verb in ("Create", "Suspend", "Resume", "Delete")]
+SHARE_METHODS = [
+    name for name in CALLS if "agent_instance_id" in VALID[name] and "AgentInstanceShare" in name
+]
+
+
+@pytest.mark.parametrize("name", ["GetAgentInstance", *SHARE_METHODS])
+@pytest.mark.parametrize(
+    "kept",
+    [None, instance(creator="bob"), instance(state=State.DELETED)],
+    ids=["missing", "unowned", "deleted"],
+)
+def test_missing_deleted_and_unowned_instances_look_alike(
+    fakes: Fakes, client: Client, name: str, kept: Any
+) -> None:
+    fakes.store.rows = {kept.id: kept} if kept else {}
+    reply = client.call(name, **VALID[name])
+    assert reply.code == "NOT_FOUND"
+    assert reply.text == instance_not_found().failure.text
+    assert reply.details["ErrorInfo"].reason == "INSTANCE_NOT_FOUND"
+    assert fakes.store.share_rows == {}
+
+
+def test_cannot_revoke_unowned_share(fakes: Fakes, client: Client) -> None:
+    fakes.store.share_rows = {uuid(1): share(creator="bob")}
+    reply = client.call("RevokeAgentInstanceShare", **VALID["RevokeAgentInstanceShare"])
+    assert reply.code == "NOT_FOUND"
+    assert reply.details["ErrorInfo"].reason == "SHARE_NOT_FOUND"
+    assert list(fakes.store.share_rows) == [uuid(1)]
+
+
+@pytest.mark.parametrize(
+    "status", ["NOT_FOUND", "ALREADY_EXISTS", "FAILED_PRECONDITION", "ABORTED", "UNAVAILABLE"]
+)
+@pytest.mark.parametrize("name", OPERATIONS)
+def test_operation_error_is_passed_through(fakes: Fakes, client: Client, name: str, status: str) -> None:
+    def act(*_: object) -> Any:
+        raise OperationError(
+            StatusCode(status),
+            Reason.OPERATION_IN_PROGRESS,
+            "another operation is running",
+            "retry later",
+        )
+
+    fakes.operations.act = act
+    reply = client.call(name, **VALID[name])
+    assert (reply.code, reply.details["ErrorInfo"].reason) == (status, "OPERATION_IN_PROGRESS")
+    assert reply.text == "another operation is running; retry later"
+    assert reply.details["ErrorInfo"].metadata["hint"] == "retry later"
+
+
+def test_failure_reason_is_passed_through(fakes: Fakes, client: Client) -> None:
+    def act(*_: object) -> Any:
+        raise OperationError(
+            StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISSING, "the actor is gone", "delete it"
+        )
+
+    fakes.operations.act = act
+    assert client.call("ResumeAgentInstance", **NAME).details["ErrorInfo"].reason == "ActorMissing"
+
+
+@pytest.mark.parametrize("name", ["GetAgentInstance", "ListAgentInstances", "ListActorTemplatesInUse"])
+def test_store_error_is_internal(fakes: Fakes, client: Client, name: str) -> None:
+    fakes.store.down = STORE_DOWN
+    reply = client.call(name, **VALID[name])
+    assert (reply.code, reply.details["ErrorInfo"].reason) == ("INTERNAL", "STORE_FAILED")
+    assert reply.text.startswith(f"{STORE_DOWN}; ")
+
+
+@pytest.mark.parametrize(
+    "bug",
+    [KeyError("a secret"), OperationError(StatusCode.INTERNAL, Reason.INTERNAL, "a secret", "")],
+    ids=["handler", "operation"],
+)
+def test_bug_returns_incident_id_without_exception_text(fakes: Fakes, client: Client, bug: Exception) -> None:
+    def act(*_: object) -> Any:
+        raise bug
+
+    fakes.operations.act = act
+    reply = client.call("CreateAgentInstance", **CREATE)
+    assert reply.code == "INTERNAL"
+    assert uuid(99) in reply.text
+    assert reply.details["RequestInfo"].request_id == uuid(99) == fakes.records.last.incident
+    assert fakes.records.last.cause.startswith(type(bug).__name__)
+    assert " at kagent_apply.server.instances:" in fakes.records.last.cause
+    assert "secret" not in repr(fakes.records.last) + reply.text
+
+
+NOT_MESSAGES = [b"\xff", b"\x0a\xff", text(1, "payments")[:-1], b"\x0a\x02\xff\xfe"]
+
+
+@pytest.mark.parametrize("data", NOT_MESSAGES, ids=["no field", "too short", "cut off", "no UTF-8"])
+@pytest.mark.parametrize("name", CALLS)
+def test_rejects_undecodable_request(fakes: Fakes, client: Client, name: str, data: bytes) -> None:
+    reply = client.send(name, data)
+    assert reply.code == "INVALID_ARGUMENT"
+    assert reply.details["ErrorInfo"].reason == "MALFORMED_REQUEST"
+    assert fakes.tokens.seen == []
+
+
+@pytest.mark.parametrize(
+    ("field", "data"),
+    [
+        ("agent_template", text(5, "triage")),
+        ("harness", text(6, "python-runtime")),
+        ("harness", number(6, 1)),
+    ],
+)
+def test_rejects_unsupported_filter(client: Client, field: str, data: bytes) -> None:
+    reply = client.send("ListAgentInstances", text(1, "payments") + data)
+    assert reply.code == "INVALID_ARGUMENT"
+    assert [violation.field for violation in reply.details["BadRequest"].field_violations] == [field]
+
+
+def test_ignores_other_unknown_fields(client: Client) -> None:
+    assert client.send("ListAgentInstances", text(1, "payments") + text(77, "x")).code == "OK"
+
+
+def test_rejects_oversized_request(client: Client) -> None:
+    data = text(1, "payments") + entry(2, "a", "b" * (1 << 20))
+    assert client.send("ListAgentInstances", data).code == "RESOURCE_EXHAUSTED"
+
+
+@pytest.mark.parametrize("header", ["Basic YTpi", "Bearer", "Bearer a b", "bearer"])
+def test_rejects_malformed_authorization(fakes: Fakes, client: Client, header: str) -> None:
+    reply = client.send("ListAgentInstances", text(1, "payments"), metadata=(("authorization", header),))
+    assert reply.code == "UNAUTHENTICATED"
+    assert "`authorization`" in reply.text
+    assert "YTpi" not in repr(fakes.records.last)
+
+
+def test_rejects_two_tokens(client: Client) -> None:
+    two = (("authorization", "Bearer ann"), ("authorization", "Bearer bob"))
+    assert client.send("ListAgentInstances", text(1, "payments"), metadata=two).code == "UNAUTHENTICATED"
+
+
+@pytest.mark.parametrize(
+    ("path", "expected"),
+    [
+        ("kagent.api.v1alpha1.CheckpointService/CreateCheckpoint", "checkpoints"),
+        ("kagent.api.v1alpha1.CheckpointService/Whatever", "checkpoints"),
+        ("kagent.api.v1alpha1.AgentInstanceService/RenameAgentInstance", "this AgentInstanceService"),
+        ("kagent.api.v1alpha1.Other/Call", "Method not found!"),
+    ],
+)
+def test_unimplemented_method(client: Client, path: str, expected: str) -> None:
+    with pytest.raises(grpc.RpcError) as caught:
+        client.channel.unary_unary(f"/{path}")(b"", timeout=10)
+    assert caught.value.code().name == "UNIMPLEMENTED"
+    assert caught.value.details().startswith(expected)
+
+
+def test_limit_error_has_retry_info(fakes: Fakes, client: Client) -> None:
+    fakes.limiter.full = {"bob"}
+    reply = client.call("GetAgentInstance", token="bob", **NAME)
+    assert (reply.code, reply.text) == ("RESOURCE_EXHAUSTED", "too many calls; wait")
+    assert reply.details["RetryInfo"].retry_delay.ToTimedelta().total_seconds() == 1.5
+    assert fakes.policy.calls == []
+
+
+def test_rpc_counts_against_limits_while_running(fakes: Fakes, client: Client) -> None:
+    def act(*args: Any) -> Any:
+        assert fakes.limiter.inside == ["ann"]
+        return succeed(*args)
+
+    fakes.operations.act = act
+    assert client.call("CreateAgentInstance", **CREATE).code == "OK"
+    client.call("GetAgentInstance", token="nobody", **NAME)
+    assert (fakes.limiter.inside, fakes.limiter.seen) == ([], ["ann"])
+
+
+def test_error_wording(fakes: Fakes, client: Client, snapshot: SnapshotAssertion) -> None:
+    fakes.policy.forbidden = {"delete", "all-creators"}
+    replies = [
+        client.call("GetAgentInstance"),
+        client.call("GetAgentInstance", **NAME),
+        client.call("DeleteAgentInstance", **NAME),
+        client.call("ListAgentInstances", namespace="payments", all_creators=True),
+        client.call("RevokeAgentInstanceShare", **VALID["RevokeAgentInstanceShare"]),
+        client.send("ListAgentInstances", b"\xff"),
+        client.send("ListAgentInstances", text(1, "payments") + text(5, "triage")),
+    ]
+    assert [reply.text for reply in replies] == snapshot
+
+
+def test_tables_cover_every_method() -> None:
+    assert set(VALID) == set(PERMISSIONS) == set(CALLS)
+    assert len(INSTANCES.methods) == 9

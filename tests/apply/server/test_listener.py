@@ -1,0 +1,331 @@
+"""Test deadlines, health, draining and protection against idle clients."""
+
+from __future__ import annotations
+
+import socket
+import threading
+from collections.abc import Iterator
+from contextlib import ExitStack, suppress
+from typing import Any
+
+import grpc
+import pytest
+from grpc_health.v1 import health_pb2
+
+from kagent_apply.api.v1alpha1.agent_instances_pb2 import CreateAgentInstanceRequest
+from kagent_apply.server.listener import INSTANCES, REVISIONS, EvictingLimiter, ServerLimits
+from kagent_apply.server.rpc import InFlightCounter
+from tests.apply.server.fakes import STORE_DOWN, Fakes, succeed
+from tests.apply.server.serving import Client, Reply, serving
+
+CREATE: dict[str, Any] = {
+    "namespace": "payments",
+    "harness": "python-runtime",
+    "agent_template": "triage",
+    "request_id": "once",
+}
+
+
+STATUS = health_pb2.HealthCheckResponse.ServingStatus
+
+HEALTH = "/grpc.health.v1.Health/Check"
+GET = "/kagent.api.v1alpha1.AgentInstanceService/GetAgentInstance"
+CREATE_PATH = "/kagent.api.v1alpha1.AgentInstanceService/CreateAgentInstance"
+UNSERVED = "/kagent.api.v1alpha1.CheckpointService/GetCheckpoint"
+WATCH = "/grpc.health.v1.Health/Watch"
+REFLECTION = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"
+
+
+@pytest.mark.parametrize(("requested", "expected"), [(None, 300), (40, 40), (4_000, 300)])
+def test_operation_gets_remaining_time(
+    fakes: Fakes, client: Client, requested: float | None, expected: float
+) -> None:
+    client.call("CreateAgentInstance", timeout=requested, **CREATE)
+    ((*_, given),) = fakes.operations.calls
+    assert expected - 10 < given < expected + 1  # gRPC rounds deadlines.
+
+
+def test_rpc_that_expires_in_queue_is_not_run() -> None:
+    fakes, entered, release = Fakes(), threading.Event(), threading.Event()
+
+    def act(*args: Any) -> Any:
+        entered.set()
+        assert release.wait(30)
+        return succeed(*args)
+
+    fakes.operations.act = act
+    with serving(fakes, ServerLimits(max_waiting_operations=1)) as (_, client):
+        first = threading.Thread(target=client.call, args=("CreateAgentInstance",), kwargs=CREATE)
+        first.start()
+        assert entered.wait(10)
+        late = client.call("CreateAgentInstance", timeout=0.2, **CREATE)
+        assert late.code == "DEADLINE_EXCEEDED"
+        release.set()
+        first.join(10)
+        assert client.call("CreateAgentInstance", **CREATE).code == "OK"
+    assert len(fakes.operations.calls) == 2  # the first and the last
+
+
+def test_expired_rpc_is_recorded_with_peer() -> None:
+    fakes, entered, release = Fakes(), threading.Event(), threading.Event()
+
+    def act(*args: Any) -> Any:
+        entered.set()
+        assert release.wait(30)
+        return succeed(*args)
+
+    fakes.operations.act = act
+    with serving(fakes) as (server, client):
+        request = CreateAgentInstanceRequest(**CREATE).SerializeToString()
+        create = client.channel.unary_unary(f"/{INSTANCES.full_name}/CreateAgentInstance")
+        leaving = create.future(request, timeout=1.5)
+        assert entered.wait(10)
+        assert leaving.code() is grpc.StatusCode.DEADLINE_EXCEEDED
+        assert server._in_flight.wait_idle(10)  # Wait until the server has seen the expiry.
+        release.set()
+        assert fakes.records.wait(1).peer.startswith("ipv4:127.0.0.1:")
+
+
+def test_slow_operations_do_not_block_reads_or_health() -> None:
+    fakes, release = Fakes(), threading.Event()
+
+    def act(*args: Any) -> Any:
+        assert release.wait(30)
+        return succeed(*args)
+
+    fakes.operations.act = act
+    with serving(fakes, ServerLimits(max_waiting_operations=2)) as (_, client):
+        waiting = [
+            threading.Thread(target=client.call, args=("CreateAgentInstance",), kwargs=CREATE)
+            for _ in range(40)
+        ]
+        for thread in waiting:
+            thread.start()
+        assert client.call("ListAgentInstances", namespace="payments").code == "OK"
+        check = client.channel.unary_unary("/grpc.health.v1.Health/Check")
+        assert check(b"", timeout=10) == b"\x08\x01"
+        release.set()
+        for thread in waiting:
+            thread.join(30)
+
+
+def test_rejects_rpcs_over_limit() -> None:
+    fakes, entered, release = Fakes(), threading.Event(), threading.Event()
+
+    def act(*args: Any) -> Any:
+        entered.set()
+        assert release.wait(30)
+        return succeed(*args)
+
+    fakes.operations.act = act
+    with serving(fakes, ServerLimits(max_concurrent_rpcs=1)) as (_, client):
+        first = threading.Thread(target=client.call, args=("CreateAgentInstance",), kwargs=CREATE)
+        first.start()
+        assert entered.wait(10)
+        assert client.call("ListAgentInstances", namespace="payments").code == "RESOURCE_EXHAUSTED"
+        release.set()
+        first.join(10)
+
+
+def test_two_servers_do_not_share_a_port() -> None:
+    from kagent_apply.server.listener import ListenError, build_server
+
+    with serving(Fakes()) as (server, _):
+        address = f"127.0.0.1:{server.port}"
+        with pytest.raises(ListenError, match=f"cannot listen on `{address}`"):
+            build_server(Fakes().dependencies(), address, None)
+        assert grpc.insecure_channel(address) is not None
+
+
+def watch(client: Client, service: str = "") -> Any:
+    """Stream the health status of a service."""
+    stream = client.channel.unary_stream(
+        "/grpc.health.v1.Health/Watch",
+        request_serializer=health_pb2.HealthCheckRequest.SerializeToString,
+        response_deserializer=health_pb2.HealthCheckResponse.FromString,
+    )
+    return stream(health_pb2.HealthCheckRequest(service=service), timeout=30)
+
+
+@pytest.mark.parametrize("service", ["", INSTANCES.full_name, REVISIONS.full_name, "grpc.health.v1.Health"])
+def test_health_follows_the_store(service: str) -> None:
+    fakes = Fakes()
+    with serving(fakes) as (_, client):
+        found = (STATUS.Name(reply.status) for reply in watch(client, service))
+        assert next(found) == "SERVING"
+        for error in (STORE_DOWN, ValueError("a bug")):
+            fakes.store.down = error
+            assert next(found) == "NOT_SERVING"
+            fakes.store.down = None
+            assert next(found) == "SERVING"
+
+
+def test_unknown_service_health() -> None:
+    with serving(Fakes()) as (_, client):
+        assert (
+            STATUS.Name(next(watch(client, "kagent.api.v1alpha1.CheckpointService")).status)
+            == "SERVICE_UNKNOWN"
+        )
+
+
+def test_drain_reports_not_serving_and_finishes_rpcs() -> None:
+    fakes, entered, release = Fakes(), threading.Event(), threading.Event()
+    replies: list[Reply] = []
+
+    def act(*args: Any) -> Any:
+        entered.set()
+        assert release.wait(30)
+        return succeed(*args)
+
+    fakes.operations.act = act
+    with serving(fakes) as (server, client):
+        health = watch(client)
+        assert next(health).status == STATUS.SERVING
+        called = threading.Thread(target=lambda: replies.append(client.call("CreateAgentInstance", **CREATE)))
+        called.start()
+        assert entered.wait(10)
+        ended: list[bool] = []
+        draining = threading.Thread(target=lambda: ended.append(server.drain(30)))
+        draining.start()
+        assert next(health).status == STATUS.NOT_SERVING
+        with grpc.insecure_channel(f"127.0.0.1:{server.port}") as other:
+            while Client(other).call("ListAgentInstances", namespace="payments").code != "UNAVAILABLE":
+                pass
+        release.set()
+        called.join(10)
+        draining.join(10)  # The open health stream must not block the drain.
+        assert ended == [True]
+    assert replies[0].code == "OK"
+
+
+def test_drain_waits_for_undispatched_rpc(monkeypatch: pytest.MonkeyPatch) -> None:
+    taken, drains, replies = threading.Event(), threading.Event(), list[Reply]()
+    enter, wait = InFlightCounter.enter, InFlightCounter.wait_idle
+
+    def late(counted: InFlightCounter, context: Any) -> None:
+        taken.set()
+        assert drains.wait(30)
+        enter(counted, context)
+
+    def waited(counted: InFlightCounter, timeout: float) -> bool:
+        idle = wait(counted, timeout)
+        drains.set()
+        return idle
+
+    monkeypatch.setattr(InFlightCounter, "enter", late)
+    monkeypatch.setattr(InFlightCounter, "wait_idle", waited)
+    with serving(Fakes()) as (server, client):
+        called = threading.Thread(target=lambda: replies.append(client.call("CreateAgentInstance", **CREATE)))
+        called.start()
+        assert taken.wait(10)
+        assert server.drain(30) is True
+        called.join(10)
+    assert replies[0].code == "OK"
+
+
+def test_drain_cancels_rpcs_after_grace_period() -> None:
+    fakes, entered, release = Fakes(), threading.Event(), threading.Event()
+    replies: list[Reply] = []
+
+    def act(*args: Any) -> Any:
+        entered.set()
+        assert release.wait(30)
+        return succeed(*args)
+
+    fakes.operations.act = act
+    with serving(fakes) as (server, client):
+        called = threading.Thread(target=lambda: replies.append(client.call("CreateAgentInstance", **CREATE)))
+        called.start()
+        assert entered.wait(10)
+        assert server.drain(0.2) is False
+        release.set()
+        called.join(10)
+    assert replies[0].code in ("UNAVAILABLE", "CANCELLED")
+
+
+class FakeContext:
+    """An RPC context that records cancellation."""
+
+    def __init__(self) -> None:
+        self.cancelled = False
+
+    def cancel(self) -> None:
+        self.cancelled = True
+
+
+def half_open(channel: grpc.Channel, path: str, count: int, never: threading.Event) -> list[Any]:
+    """Start RPCs that send headers but no message."""
+
+    def silent() -> Iterator[bytes]:
+        never.wait()
+        yield b""
+
+    begin = channel.stream_stream(path) if "Reflection" in path else channel.stream_unary(path).future
+    return [begin(silent()) for _ in range(count)]
+
+
+def assert_responsive(client: Client) -> None:
+    """Assert that a health check and a normal RPC succeed."""
+    assert client.channel.unary_unary(HEALTH)(b"", timeout=20) == b"\x08\x01"
+    assert client.call("ListAgentInstances", namespace="payments", timeout=20).code == "OK"
+
+
+@pytest.mark.parametrize("path", [HEALTH, GET, CREATE_PATH, UNSERVED, WATCH, REFLECTION])
+def test_half_open_rpcs_do_not_block_others(path: str) -> None:
+    never = threading.Event()
+    with serving(Fakes(), ServerLimits(max_concurrent_rpcs=200)) as (server, client):
+        with grpc.insecure_channel(f"127.0.0.1:{server.port}") as hostile:
+            started = half_open(hostile, path, 100, never)
+            assert_responsive(client)
+            assert started
+        never.set()
+
+
+@pytest.mark.parametrize("path", [GET, WATCH, REFLECTION])
+def test_half_open_rpcs_are_evicted_at_limit(path: str) -> None:
+    never, waited = threading.Event(), threading.Event()
+    with serving(Fakes(), ServerLimits(max_concurrent_rpcs=8)) as (server, client):
+        with grpc.insecure_channel(f"127.0.0.1:{server.port}") as hostile:
+            started = half_open(hostile, path, 8, never)
+            while client.call("ListAgentInstances", namespace="payments").code == "RESOURCE_EXHAUSTED":
+                waited.wait(0.05)
+            assert_responsive(client)
+            assert len(started) == 8
+        never.set()
+
+
+def test_excess_connections_are_closed() -> None:
+    with serving(Fakes(), ServerLimits(max_connections=4)) as (server, client), ExitStack() as held:
+        assert_responsive(client)
+        address = ("127.0.0.1", server.port)
+        turned_away = 0
+        for _ in range(8):
+            silent = held.enter_context(socket.create_connection(address, 10))
+            with suppress(TimeoutError, ConnectionResetError):
+                silent.settimeout(0.5)
+                while silent.recv(1 << 10):  # Skip the server's HTTP/2 preface.
+                    pass
+                turned_away += 1
+        assert turned_away >= 4
+        assert_responsive(client)
+
+
+def test_rejects_rpc_without_message(client: Client) -> None:
+    with pytest.raises(grpc.RpcError) as caught:
+        client.channel.stream_unary(GET)(iter(()), timeout=10)
+    assert caught.value.code() is grpc.StatusCode.INVALID_ARGUMENT
+
+
+def test_evicts_oldest_after_grace_period() -> None:
+    now = [0.0]
+    limiter = EvictingLimiter(2, lambda: now[0])
+    callers = [FakeContext() for _ in range(5)]
+    for caller in callers[:3]:
+        limiter.enter(caller)
+    assert not any(caller.cancelled for caller in callers)
+    now[0] = 3.0
+    limiter.leave(callers[1])
+    limiter.enter(callers[3])
+    assert [caller.cancelled for caller in callers] == [True, False, False, False, False]
+    limiter.enter(callers[4])
+    assert [caller.cancelled for caller in callers] == [True, False, True, False, False]

@@ -1,0 +1,200 @@
+"""Test the precedence and validation of settings."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+from syrupy.assertion import SnapshotAssertion
+
+from kagent_apply.settings.loader import SETTING_NAMES, ConfigFile, SettingsError, load_settings
+from kagent_apply.settings.model import Settings
+
+FILE = "serve.yaml"
+
+
+def load(flags: dict[str, Any] | None = None, env: dict[str, str] | None = None, text: str = "") -> Settings:
+    settings, _ = load_settings(flags or {}, env or {}, ConfigFile(FILE, text) if text else None)
+    return settings
+
+
+def load_errors(
+    flags: dict[str, Any] | None = None, env: dict[str, str] | None = None, text: str = ""
+) -> list[str]:
+    """Return each error as `message; hint`."""
+    with pytest.raises(SettingsError) as caught:
+        load(flags, env, text)
+    return [f"{problem.message}; {problem.hint}" for problem in caught.value.problems]
+
+
+def test_defaults() -> None:
+    settings = load()
+    assert (settings.repo, settings.ref, settings.listen) == (".", "HEAD", "127.0.0.1:8084")
+    assert settings.embedded
+    assert not settings.authenticated
+
+
+@pytest.mark.parametrize(
+    ("flags", "env", "text", "expected"),
+    [
+        ({}, {}, "ref: file", "file"),
+        ({}, {"KAGENT_APPLY_REF": "env"}, "ref: file", "env"),
+        ({"ref": "flag"}, {"KAGENT_APPLY_REF": "env"}, "ref: file", "flag"),
+        ({"ref": None}, {"KAGENT_APPLY_REF": ""}, "ref: file", "file"),
+        ({}, {}, "ref:", "HEAD"),
+        ({}, {}, "# nothing", "HEAD"),
+        ({}, {}, "ref: 1.10", "1.10"),  # a tag, not a number
+    ],
+)
+def test_precedence(flags: dict[str, Any], env: dict[str, str], text: str, expected: str) -> None:
+    assert load(flags, env, text).ref == expected
+
+
+@pytest.mark.parametrize(
+    ("text", "env"),
+    [
+        (
+            "tls-cert: a.crt\ntls-key: a.key\necho: true\npoll: 5\n"
+            "oidc-issuer: https://i\noidc-audiences: [a, b]",
+            {},
+        ),
+        (
+            "",
+            {
+                "KAGENT_APPLY_TLS_CERT": "a.crt",
+                "KAGENT_APPLY_TLS_KEY": "a.key",
+                "KAGENT_APPLY_ECHO": "true",
+                "KAGENT_APPLY_POLL": "5",
+                "KAGENT_APPLY_OIDC_ISSUER": "https://i",
+                "KAGENT_APPLY_OIDC_AUDIENCES": "a, b",
+            },
+        ),
+    ],
+    ids=["file", "environment"],
+)
+def test_file_and_environment_use_same_names(text: str, env: dict[str, str]) -> None:
+    settings = load({}, env, text)
+    assert (settings.tls_cert, settings.echo, settings.poll) == (Path("a.crt"), True, 5)
+    assert settings.oidc_audiences == ("a", "b")
+
+
+INVALID: dict[str, dict[str, Any]] = {
+    "misspelled-key": {"text": "lsten: x"},
+    "underscore-key": {"text": "ref: a\ntls_cert: x"},
+    "unknown-key": {"text": "zzz: x"},
+    "list-key": {"text": "? [a]\n: x"},
+    "duplicate-key": {"text": "ref: a\nref: b"},
+    "not-a-mapping": {"text": "- ref"},
+    "syntax": {"text": "a: 1\nb: [\n"},
+    "no-host": {"text": "ref: a\nlisten: 8084"},
+    "port-range": {"flags": {"listen": "a:70000"}},
+    "not-a-number": {"env": {"KAGENT_APPLY_POLL": "often"}},
+    "not-a-string": {"text": "repo: {a: b}"},
+    "substrate-url": {"flags": {"substrate": "http://x"}},
+    "only-key": {"flags": {"tls_key": "k"}},
+    "only-cert": {"flags": {"tls_cert": "k"}},
+    "only-identity": {"flags": {"client_cert_identity": "uri"}},
+    "only-kubeconfig": {"flags": {"kubeconfig": "f"}},
+    "only-context": {"flags": {"kube_context": "c"}},
+    "only-exclusive": {"flags": {"exclusive_namespaces": "team"}},
+    "only-lease": {"flags": {"cluster_lease": "a/b"}},
+    "only-all-namespaces": {"env": {"KAGENT_APPLY_ALL_NAMESPACES": "true"}},
+    "lease-name": {"flags": {"cluster": True, "cluster_lease": "kagent"}},
+    "namespace-name": {"flags": {"cluster": True, "exclusive_namespaces": "team,A b"}},
+    "only-issuer": {"flags": {"oidc_issuer": "https://i"}},
+    "only-substrate-ca": {"flags": {"substrate_ca": "f"}},
+    "echo-and-substrate": {"flags": {"echo": True, "substrate": "dns:///s:443"}},
+    "echo-and-commands": {"flags": {"echo": True, "commands": "f"}},
+}
+
+
+@pytest.mark.parametrize("case", INVALID)
+def test_invalid_setting(case: str, snapshot: SnapshotAssertion) -> None:
+    (message,) = load_errors(**INVALID[case])
+    assert message == snapshot
+
+
+def test_reports_all_errors_at_once() -> None:
+    assert (
+        len(
+            load_errors(
+                {"listen": "x", "poll": "0"}, {"KAGENT_APPLY_MAX_CONCURRENT_RPCS": "none"}, "nothing: 1"
+            )
+        )
+        == 4
+    )
+
+
+@pytest.mark.parametrize("url", ["postgres://u:secret@h/d", "mysql://u:secret@h/d", "secret"])
+def test_error_hides_store_url(url: str) -> None:
+    (expected,) = load_errors({"store": url})
+    assert expected.startswith("`--store`")
+    assert "secret" not in expected
+
+
+TLS: dict[str, Any] = {"tls_cert": "c", "tls_key": "k"}
+TOKENS: dict[str, Any] = {"tokens": "t"}
+REMOTE: dict[str, Any] = {"substrate": "dns:///s:443"}
+
+
+@pytest.mark.parametrize(
+    "listen", ["127.0.0.1:1", "127.8.8.8:1", "localhost:1", "LOCALHOST:1", "[::1]:1", "127.0.0.1:0"]
+)
+def test_loopback_needs_no_security_settings(listen: str) -> None:
+    assert load({"listen": listen}).listen == listen
+
+
+@pytest.mark.parametrize(
+    "listen", ["0.0.0.0:1", "[::]:1", "10.0.0.1:1", "host:1", "localhost.example:1", "[::ffff:10.0.0.1]:1"]
+)
+@pytest.mark.parametrize(
+    ("flags", "expected"),
+    [
+        (
+            {},
+            [
+                "TLS",
+                "authentication",
+                "an external Substrate",
+            ],
+        ),
+        ({**TLS, **REMOTE}, ["authentication"]),
+        ({**TOKENS, **REMOTE}, ["TLS"]),
+        ({**TLS, **TOKENS}, ["an external Substrate"]),
+    ],
+    ids=["nothing", "no authenticator", "no TLS", "embedded"],
+)
+def test_exposed_server_requires_security_settings(
+    listen: str, flags: dict[str, Any], expected: list[str]
+) -> None:
+    found = load_errors({"listen": listen, **flags})
+    assert [line.partition("; ")[0].rpartition(" requires ")[2] for line in found] == expected
+    assert all("`--listen`" in line for line in found)
+
+
+def test_accepts_secured_exposed_server() -> None:
+    assert load({"listen": "0.0.0.0:1", **TLS, **TOKENS, **REMOTE}).authenticated
+
+
+@pytest.mark.parametrize(
+    ("variable", "misspelled"),
+    [
+        ("KAGENT_APPLY_LISTN", True),
+        ("KAGENT_APPLY_TLS_CRT", True),
+        ("KAGENT_APPLY_LISTEN", False),
+        ("KAGENT_APPLY_SERVER", False),
+        ("KAGENT_APPLY_SERVICE_HOST", False),
+        ("KAGENT_APPLY_SERVICE_PORT_GRPC", False),
+        ("KAGENT_APPLY_PORT", False),
+        ("KAGENT_APPLY_PORT_8084_TCP_ADDR", False),
+        ("OTHER", False),
+    ],
+)
+def test_a_variable_that_is_nearly_a_setting_is_misspelled(variable: str, misspelled: bool) -> None:
+    _, expected = load_settings({}, {variable: "127.0.0.1:1"}, None)
+    assert bool(expected) == misspelled
+
+
+def test_names_avoid_kubernetes_service_variables() -> None:
+    assert not [name for name in SETTING_NAMES if name.startswith(("port", "service"))]
