@@ -199,16 +199,16 @@ def read_json(data: bytes) -> Any:
         )
         json.dumps(value, ensure_ascii=False).encode()  # rejects unpaired surrogates
     except (ValueError, RecursionError):
-        raise InvalidJsonError("is not JSON in UTF-8") from None
+        raise InvalidJsonError("is not valid UTF-8 JSON") from None
     if _is_deeper(value, _MAX_DEPTH):
-        raise InvalidJsonError(f"is nested more than {_MAX_DEPTH} deep")
+        raise InvalidJsonError(f"is nested more than {_MAX_DEPTH} levels deep")
     return value
 
 
 def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     fields = dict(pairs)
     if len(fields) != len(pairs):
-        raise InvalidJsonError("has the same member twice in one object")
+        raise InvalidJsonError("has a duplicate key")
     return fields
 
 

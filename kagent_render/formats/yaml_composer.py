@@ -115,7 +115,7 @@ class Composer:
             if isinstance(event, StreamStartEvent):
                 continue
             if event.version is not None and tuple(event.version) != (1, 1):
-                message = "the document asks for another YAML version than 1.1"
+                message = "only YAML 1.1 is supported"
                 raise CompositionError(message, event_offset(event), "remove the `%YAML` directive")
             count += 1
             if count > MAX_DOCUMENTS:
@@ -184,7 +184,7 @@ class Composer:
     def _enter(self, event: Any, container: Any, depth: int) -> None:
         if depth > MAX_NESTING:
             raise CompositionError(
-                f"collections are nested more than {MAX_NESTING} deep", event_offset(event)
+                f"collections are nested more than {MAX_NESTING} levels deep", event_offset(event)
             )
         if event.anchor is not None:
             self._anchors[event.anchor] = container
@@ -200,16 +200,16 @@ class Composer:
 
     def _alias(self, event: Any, stack: list[tuple[Any, bool, Any]], container: Any, *, as_key: bool) -> Any:
         if event.anchor not in self._anchors:
-            raise CompositionError("an alias names an anchor that is not before it", event_offset(event))
+            raise CompositionError("an alias references an undefined anchor", event_offset(event))
         value = self._anchors[event.anchor]
         if isinstance(value, dict | list) and (
             value is container or any(value is frame[0] for frame in stack)
         ):
-            raise CompositionError("an alias stands inside the anchor that it names", event_offset(event))
+            raise CompositionError("an alias references a node that contains it", event_offset(event))
         size, height = self._measure(value)
         if len(stack) + height > MAX_NESTING:
             raise CompositionError(
-                f"collections are nested more than {MAX_NESTING} deep", event_offset(event)
+                f"collections are nested more than {MAX_NESTING} levels deep", event_offset(event)
             )
         self._count_alias_nodes(event, size)
         if isinstance(value, dict | list):
@@ -228,7 +228,7 @@ class Composer:
         nodes, aliased = self._nodes - self._earlier_nodes, self._aliased_nodes
         allowed = min(0.99, max(0.10, 0.99 - 0.89 * (nodes - 400_000) / 3_600_000))
         if aliased > 100 and nodes > 1000 and aliased > allowed * nodes:
-            raise CompositionError("almost all of the document comes from aliases", event_offset(event))
+            raise CompositionError("the document expands too many aliases", event_offset(event))
 
     def _measure(self, value: Any) -> tuple[int, int]:
         """Return the node count and depth of a value, caching the result for collections."""
@@ -249,20 +249,18 @@ class Composer:
 
     def _resolve_special_key(self, event: Any, value: Any, container: dict[str, Any]) -> Any:
         if isinstance(value, dict | list):
-            raise CompositionError("a mapping key is a collection", event_offset(event))
+            raise CompositionError("a key must not be a list or mapping", event_offset(event))
         if is_merge_key(event):
             return _MERGE
         if self._strict and value in container:
-            raise CompositionError(
-                f"the key `{value[:80]}` is already set", event_offset(event), _DUPLICATE_HINT
-            )
+            raise CompositionError(f"duplicate key `{value[:80]}`", event_offset(event), _DUPLICATE_HINT)
         return value
 
     def _merge(self, event: Any, value: Any, container: dict[str, Any]) -> None:
         sources = [value] if isinstance(value, dict) or isinstance(event, AliasEvent) else value
         if not isinstance(sources, list) or not all(isinstance(source, dict) for source in sources):
             raise CompositionError(
-                "`<<` merges a mapping or a list of mappings, nothing else", event_offset(event)
+                "the value of `<<` must be a mapping or a list of mappings", event_offset(event)
             )
         for source in reversed(sources):
             duplicate = next((key for key in source if key in container), None) if self._strict else None
@@ -317,7 +315,7 @@ def reject_incompatible_syntax(get_event: Callable[[], Any], text: str) -> Calla
     """Wrap an event source to raise `CompositionError` for syntax that yaml.v2 treats differently."""
     inner_bom = _INNER_BOM.search(text) if "\ufeff" in text else None
     if inner_bom:
-        message = "a byte order mark starts a line inside the file"
+        message = "unexpected byte order mark in the middle of the file"
         raise CompositionError(message, inner_bom.start(), "remove the byte order mark")
     if not _may_be_incompatible(text):
         return get_event
@@ -349,7 +347,7 @@ def _check_scalar(event: Any, text: str, *, in_flow: bool) -> None:
     if event.style == '"':
         if _SLASH_ESCAPE.search(text, start, end):
             raise CompositionError(
-                "Kubernetes does not read the escape `\\/`", start, "use `/` without a backslash"
+                "Kubernetes does not support the escape `\\/`", start, "use `/` without a backslash"
             )
     elif in_flow and not event.style:
         _check_flow(event.value, text, start, end)
@@ -358,7 +356,7 @@ def _check_scalar(event: Any, text: str, *, in_flow: bool) -> None:
 def _check_flow(value: str, text: str, start: int, end: int) -> None:
     """Check an unquoted scalar inside `[]` or `{}`."""
     if "?" in value or value.startswith(":"):
-        message = "Kubernetes does not read an unquoted `?` or leading `:` inside `[]` or `{}`"
+        message = "Kubernetes does not support an unquoted `?` or leading `:` inside `[]` or `{}`"
         raise CompositionError(message, start, "quote the text")
     if end > start and not value and text.startswith(",", end) and not text[end - 1].isspace():
         raise CompositionError(

@@ -51,8 +51,8 @@ _PROBLEMS: Final = (
     ("block sequence entries", "a list item is not allowed here", "start the list on a line of its own"),
     ("mapping values", "a second `:` is not allowed here", "quote strings that contain `: `"),
     ("mapping keys", "a mapping key is not allowed here", "start the mapping on a line of its own"),
-    ("unexpected ':'", "a `:` inside `[]` or `{}` has no space after it", "add a space, or quote the text"),
-    ("could not find expected ':'", "a key lacks its `:`", "check the indentation, or quote the text"),
+    ("unexpected ':'", "missing space after `:` inside `[]` or `{}`", "add a space, or quote the text"),
+    ("could not find expected ':'", "missing `:` after a key", "check the indentation, or quote the text"),
     (
         "cannot start any token",
         "a value starts with a character that has to be quoted",
@@ -60,20 +60,20 @@ _PROBLEMS: Final = (
     ),
     (
         "did not find expected key",
-        "a mapping's entry is indented unlike the others, or lacks its `:`",
+        "a mapping entry has inconsistent indentation or is missing its `:`",
         "align the keys",
     ),
-    ("did not find expected '-'", "a list's item is indented unlike the others", "align the dashes"),
-    ("',' or ']'", "a `[` list lacks a `,` or its `]`", "close the list"),
-    ("',' or '}'", "a `{` mapping lacks a `,` or its `}`", "close the mapping"),
-    ("unexpected end of stream", "a quoted text has no end", "close the quotes"),
+    ("did not find expected '-'", "a list item has inconsistent indentation", "align the dashes"),
+    ("',' or ']'", "missing `,` or `]` in a list", "close the list"),
+    ("',' or '}'", "missing `,` or `}` in a mapping", "close the mapping"),
+    ("unexpected end of stream", "missing closing quote", "close the quotes"),
     (
         "unexpected document indicator",
-        "a quoted text has no end before the next document",
+        "missing closing quote before the next document",
         "close the quotes",
     ),
-    ("escape", "a `\\` escape in double quotes is not one of YAML's", "write `\\\\` for a backslash"),
-    ("hexdecimal", "a `\\` escape in double quotes lacks its hex digits", "write `\\\\` for a backslash"),
+    ("escape", "unknown `\\` escape in a double-quoted string", "write `\\\\` for a backslash"),
+    ("hexdecimal", "a `\\` escape is missing its hex digits", "write `\\\\` for a backslash"),
     ("tab character", "a tab is used for indentation", "indent with spaces"),
     ("undefined tag handle", "a tag's `!handle!` is not declared", "remove the tag, or quote the text"),
     ("whitespace or line break", "a `!` tag or `%` directive is malformed", "quote the text"),
@@ -83,17 +83,17 @@ _PROBLEMS: Final = (
         "a `&` anchor or `*` alias has a malformed name",
         "quote text that starts with `&` or `*`",
     ),
-    ("indentation indicator", "a block text's indentation indicator is out of range", "use 1 to 9"),
+    ("indentation indicator", "a block scalar's indentation indicator is out of range", "use 1 to 9"),
     (
         "comment or line break",
-        "a block text's header holds more than its indicators",
+        "unexpected text after `|` or `>`",
         "start the text on the next line",
     ),
     ("document start", "text follows the end of the document", "separate documents with `---`"),
-    ("incompatible", "the document asks for another YAML version than 1.1", "remove the `%YAML` directive"),
+    ("incompatible", "only YAML 1.1 is supported", "remove the `%YAML` directive"),
     ("directive", "a `%` directive is malformed", "quote text that starts with `%`"),
     ("node content", "a value or a closing bracket is missing", "add the missing part, or quote the text"),
-    ("depth", "collections are nested too deep", None),
+    ("depth", "collections are nested too deeply", None),
     (
         "control characters",
         "control characters are not allowed",
@@ -250,7 +250,7 @@ def _translate_problem(problem: str | None) -> tuple[str, str | None]:
     for words, message, hint in _PROBLEMS:
         if problem and words in problem:
             return message, hint
-    return "the text is not YAML", None
+    return "invalid YAML syntax", None
 
 
 def _is_reported_late(problem: str | None) -> bool:

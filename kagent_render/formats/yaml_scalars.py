@@ -75,7 +75,7 @@ def resolve_tagged(tag: str, text: str) -> Scalar:
     if name == "timestamp" and isinstance(value, str) and is_timestamp(text):
         return text
     if type(value) is not _TYPES[name]:
-        raise ScalarError(f"the value is not of its tag's type `!!{name}`")
+        raise ScalarError(f"the value does not match its tag `!!{name}`")
     return value
 
 
@@ -87,7 +87,7 @@ def to_json_value(value: Scalar) -> Scalar:
     if type(value) is not float:
         return value
     if not math.isfinite(value):
-        raise ScalarError("JSON has no infinity and no NaN")
+        raise ScalarError("infinity and NaN cannot be represented in JSON")
     if not value.is_integer():
         return value
     return int(value) if abs(value) < 2**53 else _shortest_integer(value)
@@ -102,7 +102,9 @@ def to_json_key(value: Scalar) -> str:
     if isinstance(value, float):
         return _format_float_key(value)
     if value is None or not -(2**63) <= value < 2**63:
-        raise ScalarError("a mapping key may not be null" if value is None else "a mapping key is too large")
+        raise ScalarError(
+            "a mapping key must not be null" if value is None else "an integer key is too large"
+        )
     return str(value)
 
 

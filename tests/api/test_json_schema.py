@@ -76,7 +76,7 @@ def test_schemas_have_no_external_references() -> None:
         assert set(re.findall(r"'\$ref': '([^#][^']*)'", repr(schema))) == set()
 
 
-def test_every_valid_committed_manifest_is_valid() -> None:
+def test_accepts_committed_manifests() -> None:
     errors = {
         f"{found.path} {found.ref.kind}/{found.ref.name}": _schema_errors(found.value)
         for found in valid_manifests()
@@ -85,7 +85,7 @@ def test_every_valid_committed_manifest_is_valid() -> None:
     assert {subject: invalid for subject, invalid in errors.items() if invalid} == {}
 
 
-def test_every_committed_config_is_valid() -> None:
+def test_accepts_committed_configs() -> None:
     configs = [path for path in committed_files() if path.name == "kagent-render.yaml"]
     assert len(configs) > 5
     for path in configs:
@@ -95,7 +95,7 @@ def test_every_committed_config_is_valid() -> None:
 
 
 @pytest.mark.parametrize(("version", "kind"), VALID)
-def test_what_the_violations_start_from_is_valid(version: str, kind: str) -> None:
+def test_accepts_base_specs_of_violations(version: str, kind: str) -> None:
     assert _schema_errors(manifest(version, kind, VALID[version, kind])) == []
 
 

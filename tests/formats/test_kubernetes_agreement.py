@@ -20,8 +20,8 @@ TEXTS = 4000
 # `:` and tags inside brackets, byte order marks inside the stream, and (in lenient mode) invalid values that
 # a later duplicate key would replace.
 STRICTER_ERRORS = re.compile(
-    r"key is a collection|no space after it|`\?`|part of the tag|`!` tag|byte order mark"
-    r"|no infinity|not be null"
+    r"not be a list or mapping|missing space after|`\?`|part of the tag|`!` tag|byte order mark"
+    r"|infinity and NaN|not be null"
 )
 
 CASES: list[dict[str, Any]] = json.loads((TESTS / "vectors" / "kubernetes-yaml.json").read_text())

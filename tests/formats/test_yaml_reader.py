@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.diagnostics.model import FieldPath
 from kagent_render.formats.yaml_reader import MAX_BYTES, YAMLInvalidError, read_yaml
@@ -108,53 +109,45 @@ def test_parses_stream_like_kubernetes(text: str, expected: list[Any]) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "line", "column", "words"),
+    ("text", "line", "column"),
     [
-        pytest.param("a: 1\nb:\n  c: 1\n  c: 2\n", 4, 3, "`c` is already set", id="duplicate"),
-        pytest.param("1: a\n'1': b\n", 2, 1, "`1` is already set", id="duplicate as text"),
-        pytest.param(
-            "x: &x {p: 1}\na:\n  p: 2\n  <<: *x\n", 4, 7, "`p` a second time", id="merge over a key"
-        ),
-        pytest.param(
-            "x: &x {p: 1}\na:\n  <<: *x\n  p: 2\n", 4, 3, "`p` is already set", id="key over a merge"
-        ),
-        pytest.param("a: {<<: 1}\n", 1, 9, "merges a mapping", id="merge of a scalar"),
-        pytest.param(
-            "x: &x [{p: 1}]\na: {<<: *x}\n", 2, 9, "merges a mapping", id="merge of an aliased list"
-        ),
-        pytest.param("a: {<<: [1]}\n", 1, 11, "merges a mapping", id="merge of a list of scalars"),
-        pytest.param("a: *x\n", 1, 4, "anchor that is not before it", id="unknown anchor"),
-        pytest.param(
-            "a: &x 1\n---\nb: *x\n", 3, 4, "anchor that is not before it", id="anchor of another document"
-        ),
-        pytest.param("a: &x [*x]\n", 1, 8, "inside the anchor", id="alias inside its anchor"),
-        pytest.param("a: &x {b: [*x]}\n", 1, 12, "inside the anchor", id="alias deep inside its anchor"),
-        pytest.param("? [a]\n: b\n", 1, 5, "key is a collection", id="list as key"),
-        pytest.param("x: &x {}\n*x : b\n", 2, 1, "key is a collection", id="aliased mapping as key"),
-        pytest.param("é: .inf\n", 1, 4, "infinity", id="columns count characters"),
-        pytest.param("a: 1\r\nb: ~\r\n~: 1\r\n", 3, 1, "may not be null", id="lines end with CR LF"),
-        pytest.param(
-            "a: x\u2028y\nb: .nan\n", 1, 6, "lacks its `:`", id="a line separator does not start a new line"
-        ),
-        pytest.param("a:\n  b: 1\n  c x\n  d: 1\n", 3, 3, "lacks its `:`", id="key without a colon"),
-        pytest.param('a: 1\nb: "x\nc: 2\nd: 3\n', 2, 4, "quoted text has no end", id="open quotes"),
-        pytest.param("a: 'x\n---\nb: 1\n", 1, 4, "before the next document", id="open quotes of a document"),
-        pytest.param("%YAML 1.2\n---\na: 1\n", 1, 1, "YAML version", id="YAML 1.2"),
-        pytest.param("a: 1\n---\nb: [\n", 4, 1, "closing bracket", id="second document"),
-        pytest.param("a: \x01\n", 1, 4, "control characters", id="control character"),
-        pytest.param("a: 1\n\ufeffb: 2\n", 2, 1, "byte order mark", id="byte order mark inside"),
-        pytest.param("a: {b: x?y}\n", 1, 8, "unquoted `?`", id="question mark in flow"),
-        pytest.param('a: "\\/"\n', 1, 4, "escape `\\/`", id="slash escape"),
-        pytest.param("a: [!!str,b]\n", 1, 10, "part of the tag", id="comma after a tag"),
-        pytest.param("a: [b:]\n", 1, 6, "no space after it", id="colon before a bracket"),
-        pytest.param("a: !!int x\n", 1, 4, "tag's type", id="tag of another type"),
-        pytest.param("a:\n\tb: 1\n", 2, 1, "has to be quoted", id="tab"),
+        pytest.param("a: 1\nb:\n  c: 1\n  c: 2\n", 4, 3, id="duplicate"),
+        pytest.param("1: a\n'1': b\n", 2, 1, id="duplicate as text"),
+        pytest.param("x: &x {p: 1}\na:\n  p: 2\n  <<: *x\n", 4, 7, id="merge over a key"),
+        pytest.param("x: &x {p: 1}\na:\n  <<: *x\n  p: 2\n", 4, 3, id="key over a merge"),
+        pytest.param("a: {<<: 1}\n", 1, 9, id="merge of a scalar"),
+        pytest.param("x: &x [{p: 1}]\na: {<<: *x}\n", 2, 9, id="merge of an aliased list"),
+        pytest.param("a: {<<: [1]}\n", 1, 11, id="merge of a list of scalars"),
+        pytest.param("a: *x\n", 1, 4, id="unknown anchor"),
+        pytest.param("a: &x 1\n---\nb: *x\n", 3, 4, id="anchor of another document"),
+        pytest.param("a: &x [*x]\n", 1, 8, id="alias inside its anchor"),
+        pytest.param("a: &x {b: [*x]}\n", 1, 12, id="alias deep inside its anchor"),
+        pytest.param("? [a]\n: b\n", 1, 5, id="list as key"),
+        pytest.param("x: &x {}\n*x : b\n", 2, 1, id="aliased mapping as key"),
+        pytest.param("é: .inf\n", 1, 4, id="columns count characters"),
+        pytest.param("a: 1\r\nb: ~\r\n~: 1\r\n", 3, 1, id="lines end with CR LF"),
+        pytest.param("a: x\u2028y\nb: .nan\n", 1, 6, id="a line separator does not start a new line"),
+        pytest.param("a:\n  b: 1\n  c x\n  d: 1\n", 3, 3, id="key without a colon"),
+        pytest.param('a: 1\nb: "x\nc: 2\nd: 3\n', 2, 4, id="open quotes"),
+        pytest.param("a: 'x\n---\nb: 1\n", 1, 4, id="open quotes of a document"),
+        pytest.param("%YAML 1.2\n---\na: 1\n", 1, 1, id="YAML 1.2"),
+        pytest.param("a: 1\n---\nb: [\n", 4, 1, id="second document"),
+        pytest.param("a: \x01\n", 1, 4, id="control character"),
+        pytest.param("a: 1\n\ufeffb: 2\n", 2, 1, id="byte order mark inside"),
+        pytest.param("a: {b: x?y}\n", 1, 8, id="question mark in flow"),
+        pytest.param('a: "\\/"\n', 1, 4, id="slash escape"),
+        pytest.param("a: [!!str,b]\n", 1, 10, id="comma after a tag"),
+        pytest.param("a: [b:]\n", 1, 6, id="colon before a bracket"),
+        pytest.param("a: !!int x\n", 1, 4, id="tag of another type"),
+        pytest.param("a:\n\tb: 1\n", 2, 1, id="tab"),
     ],
 )
-def test_error_has_message_and_position(text: str, line: int, column: int, words: str) -> None:
+def test_error_has_message_and_position(
+    text: str, line: int, column: int, snapshot: SnapshotAssertion
+) -> None:
     error = parse_error(text)
     assert (error.line, error.column) == (line, column)
-    assert words in error.message
+    assert error.message == snapshot
 
 
 @pytest.mark.parametrize(
@@ -179,22 +172,22 @@ def test_last_duplicate_key_wins_in_lenient_mode() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "words"),
+    ("text"),
     [
-        pytest.param("[" * 101 + "]" * 101, "nested more than 100", id="flow nesting"),
-        pytest.param("- " * 101 + "x", "nested more than 100", id="block nesting"),
-        pytest.param("[" * 1_000_000, "nested too deep", id="nesting without an end"),
-        pytest.param(DEEP_ALIASES, "nested more than 100", id="nesting through aliases"),
-        pytest.param(ALIAS_BOMB, "comes from aliases", id="alias bomb"),
-        pytest.param(MANY_ALIASES, "more than 1,000,000 nodes", id="nodes through aliases"),
-        pytest.param("[" + "x," * 1_000_001 + "]", "more than 1,000,000 nodes", id="nodes"),
-        pytest.param("---\n" * 100_001, "more than 100,000 documents", id="documents"),
-        pytest.param("%TAG !a! b\n" * 101 + "--- x", "`%TAG` directives", id="tag directives"),
-        pytest.param(b" " * (MAX_BYTES + 1), "larger than 32 MiB", id="bytes"),
+        pytest.param("[" * 101 + "]" * 101, id="flow nesting"),
+        pytest.param("- " * 101 + "x", id="block nesting"),
+        pytest.param("[" * 1_000_000, id="nesting without an end"),
+        pytest.param(DEEP_ALIASES, id="nesting through aliases"),
+        pytest.param(ALIAS_BOMB, id="alias bomb"),
+        pytest.param(MANY_ALIASES, id="nodes through aliases"),
+        pytest.param("[" + "x," * 1_000_001 + "]", id="nodes"),
+        pytest.param("---\n" * 100_001, id="documents"),
+        pytest.param("%TAG !a! b\n" * 101 + "--- x", id="tag directives"),
+        pytest.param(b" " * (MAX_BYTES + 1), id="bytes"),
     ],
 )
-def test_enforces_resource_limits(text: str | bytes, words: str) -> None:
-    assert words in parse_error(text).message
+def test_enforces_resource_limits(text: str | bytes, snapshot: SnapshotAssertion) -> None:
+    assert parse_error(text).message == snapshot
 
 
 def test_requires_c_extension(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -354,7 +354,7 @@ def test_reports_missing_or_corrupt_object(tmp_path: Path) -> None:
         path.chmod(0o644)
         path.unlink() if damage is None else path.write_bytes(damage)
     reader = GitRevision(tmp_path, "HEAD")
-    for name, words in (("f", "the repository lacks"), ("g", "damaged")):
+    for name, words in (("f", "missing"), ("g", "corrupt")):
         with pytest.raises(ReadError, match=words):
             reader.read(name)
 
