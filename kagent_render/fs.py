@@ -5,15 +5,12 @@ This module does no I/O. Readers for the working tree, the Git index and commits
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 from kagent_render.errors import RenderError
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping
-
 
 MAX_READ_BYTES: Final = 32 * 1024 * 1024
 """Default size limit for reading a file."""

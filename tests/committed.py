@@ -47,5 +47,5 @@ def committed_manifests() -> Iterator[Document]:
             yield from read_objects(str(path.relative_to(REPOSITORY)), path.read_bytes())
         except YAMLInvalidError:
             continue  # Some fixtures are deliberately invalid.
-    for fence in code_blocks(read_page("docs/manifests.md"), "yaml"):
-        yield from read_objects(fence.path or "docs/manifests.md", fence.text.encode())
+    for fence in code_blocks(read_page("docs/reference/manifests.md"), "yaml"):
+        yield from read_objects(fence.path or "docs/reference/manifests.md", fence.text.encode())

@@ -6,8 +6,9 @@ upstream so that controllers can write status. The renderer uses them only to bu
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Annotated, Any, Final, Literal
+from typing import Annotated, Any, Final, Literal
 
 from pydantic import Field
 
@@ -15,10 +16,6 @@ from kagent_render.api.base import CrossFieldRule, Format, ListMap, ListSet, Nam
 from kagent_render.api.decoding import KIND_VERSIONS, list_api_versions
 from kagent_render.api.hub import KUBEAGENTS_GROUP
 from kagent_render.api.model_schema import Schema, build_model_schema, map_subschemas
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
 
 _REASON = r"^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$"
 _TYPE = (

@@ -6,18 +6,13 @@ import itertools
 import math
 import re
 from collections import Counter
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
 from urllib.parse import parse_qsl
 
-from kagent_render.diagnostics.model import Severity
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.diagnostics.reasons import Reason
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from kagent_render.diagnostics.model import Diagnostic, FieldPath
-    from kagent_render.formats.document import Document
-
+from kagent_render.formats.document import Document
 
 _KNOWN_FORMATS: Final = re.compile(
     r"""

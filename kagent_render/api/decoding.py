@@ -7,9 +7,11 @@ Secrets may belong to unrelated applications, so their errors are deferred until
 from __future__ import annotations
 
 import importlib
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from kagent_render.api.base import StrictModel
 from kagent_render.api.hub import (
     AgentPlugin,
     AgentTemplate,
@@ -24,18 +26,11 @@ from kagent_render.api.hub import (
 )
 from kagent_render.api.syntax import is_dns_label, is_dns_subdomain, is_label_key, is_label_value
 from kagent_render.api.validation import validate_document
-from kagent_render.diagnostics.model import ObjectRef
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, ObjectRef
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import unknown_field_hint
+from kagent_render.formats.document import Document
 from kagent_render.source.objects import suggest_kind
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
-
-    from kagent_render.api.base import StrictModel
-    from kagent_render.diagnostics.model import Diagnostic, FieldPath
-    from kagent_render.formats.document import Document
-
 
 ObjectKey = tuple[str, str, str]
 

@@ -6,18 +6,13 @@ The rest of the renderer therefore does not depend on manifest versions.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from kagent_render.formats.document import mark_sensitive
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from kagent_render.diagnostics.model import Diagnostic, ObjectRef
-    from kagent_render.formats.document import Document
-
+from kagent_render.diagnostics.model import Diagnostic, ObjectRef
+from kagent_render.formats.document import Document, mark_sensitive
 
 KUBEAGENTS_GROUP: Final = "kubeagents.x-k8s.io"
 """The API group of AgentPlugin and PlatformAgent."""

@@ -7,21 +7,17 @@ rule, such as unique names or valid references.
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from kagent_render.api.base import CrossFieldRule, StrictModel, StringCheck
 from kagent_render.api.crd import MAX_PLUGIN_NAME_LENGTH, PLUGIN_NAME
 from kagent_render.api.decoding import KIND_VERSIONS, METADATA_FIELDS
 from kagent_render.api.model_schema import PRESERVE_UNKNOWN_FIELDS, Schema, build_model_schema, map_subschemas
 from kagent_render.api.paths import CONFIG_API_VERSION, CONFIG_KIND
 from kagent_render.api.renderconfig import InUseSpec, RenderConfigSpec
 from kagent_render.api.syntax import DNS_LABEL, DNS_SUBDOMAIN, LABEL_KEY, LABEL_VALUE, MAX_LABEL_KEY_LENGTH
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
-    from kagent_render.api.base import CrossFieldRule, StrictModel, StringCheck
-
 
 DRAFT: Final = "http://json-schema.org/draft-07/schema#"
 """Draft 7 is the newest version that YAML editors widely support."""

@@ -11,7 +11,8 @@ import copy
 import functools
 import importlib
 import inspect
-from typing import TYPE_CHECKING, Any, Final, Literal, get_args, get_origin
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, Final, Literal, get_args, get_origin
 
 from pydantic.fields import FieldInfo
 
@@ -26,10 +27,6 @@ from kagent_render.api.base import (
     StringCheck,
 )
 from kagent_render.api.shape import unwrap_annotation
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
-
 
 Schema = dict[str, Any]
 

@@ -6,7 +6,7 @@ This module also defines the schema of InUse, which belongs to the same API grou
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Annotated, Any, Final, Literal
+from typing import Annotated, Any, Final, Literal
 from urllib.parse import urlsplit
 
 from pydantic import Field
@@ -21,7 +21,7 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import format_choices
 from kagent_render.formats.document import Document
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
-from kagent_render.fs import ReadError
+from kagent_render.fs import Reader, ReadError
 from kagent_render.source.config import (
     DEFAULT_OUTPUT,
     DEFAULT_TOOLS_URL,
@@ -34,10 +34,6 @@ from kagent_render.source.config import (
     SubstrateConfig,
 )
 from kagent_render.source.globs import DEFAULT_SOURCES
-
-if TYPE_CHECKING:
-    from kagent_render.fs import Reader
-
 
 _MAX_ENTRIES: Final = 1000
 _MAX_GLOB_LENGTH: Final = 1000

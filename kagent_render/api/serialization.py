@@ -3,15 +3,11 @@
 from __future__ import annotations
 
 import dataclasses
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Callable
+from typing import Any, Final
 
 from kagent_render.api import hub
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from kagent_render.formats.document import Document
-
+from kagent_render.formats.document import Document
 
 _RESOURCES: Final = (
     *(hub.Harness, hub.AgentTemplate, hub.ModelConfig, hub.McpServer, hub.ConfigMap),

@@ -9,8 +9,9 @@ import copy
 import dataclasses
 import functools
 import types
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Annotated, Any, Final, Literal, Union, get_args, get_origin
+from typing import Annotated, Any, Final, Literal, Union, get_args, get_origin
 
 from kagent_render.api.base import (
     CustomMessage,
@@ -24,11 +25,7 @@ from kagent_render.api.base import (
     StrictModel,
     StringCheck,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from kagent_render.diagnostics.model import FieldPath
+from kagent_render.diagnostics.model import FieldPath
 
 
 @dataclass(frozen=True, slots=True)

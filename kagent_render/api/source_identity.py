@@ -4,15 +4,12 @@ from __future__ import annotations
 
 import json
 import re
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Mapping
+from typing import Any, Final
 
 from kagent_render.api.hub import ArtifactSource, GitSource, OciSource, Origin, S3Source
 from kagent_render.api.syntax import has_userinfo
 from kagent_render.net import redact_url, sanitize_text
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
 
 SourceIdentity = dict[str, Any]
 

@@ -9,27 +9,21 @@ from __future__ import annotations
 
 import dataclasses
 import itertools
+from collections.abc import Collection, Iterator, Mapping, Set
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from pydantic import ValidationError
+from pydantic_core import ErrorDetails
 
-from kagent_render.api.base import ListMap, Reference
+from kagent_render.api.base import CrossFieldRule, CustomMessage, ListMap, Reference, StrictModel
 from kagent_render.api.credentials import check_credential_literals, contains_credential
 from kagent_render.api.shape import FieldShape, apply_defaults, find_field_shape, get_shape
+from kagent_render.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import format_choices, suggest_field, unknown_field_hint
+from kagent_render.formats.document import Document
 from kagent_render.formats.json import MAX_SAFE_INTEGER
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping, Set
-
-    from pydantic_core import ErrorDetails
-
-    from kagent_render.api.base import CrossFieldRule, CustomMessage, StrictModel
-    from kagent_render.diagnostics.model import Diagnostic, FieldPath
-    from kagent_render.formats.document import Document
-
 
 SPEC: Final = ("spec",)
 

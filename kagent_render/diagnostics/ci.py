@@ -5,20 +5,15 @@ from __future__ import annotations
 import hashlib
 import json
 from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from importlib.resources import files
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from urllib.parse import quote
 
-from kagent_render.diagnostics.model import Severity
+from kagent_render.diagnostics.model import Diagnostic, Severity
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.text import format_counts, printable
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
-    from kagent_render.diagnostics.model import Diagnostic
-
 
 MAX_MESSAGE_LENGTH: Final = 2_000
 """Maximum characters of a message or hint in a report. Messages can quote arbitrarily long input."""

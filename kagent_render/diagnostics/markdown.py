@@ -6,15 +6,12 @@ Messages can quote untrusted manifests, so all text is escaped to prevent links,
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Final
+from collections.abc import Iterable, Sequence
+from typing import Final
 
 from kagent_render.diagnostics.ci import Finding, sort_by_severity, truncate
 from kagent_render.diagnostics.text import format_counts, printable
 from kagent_render.diagnostics.wording import plural
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
 
 MAX_COMMENT_BYTES: Final = 65_536
 """GitHub's comment size limit. GitHub counts characters, so counting bytes is conservative."""

@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kagent_render.diagnostics.reasons import Condition, Reason
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
 
 FieldPath = tuple[str | int, ...]
 """Keys and indexes that lead to a field, such as `("spec", "tools", 1, "agent")`."""

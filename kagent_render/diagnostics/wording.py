@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections.abc import Collection, Iterable, Sequence
 from difflib import get_close_matches
 from itertools import zip_longest
-from typing import TYPE_CHECKING, Final
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Sequence
+from typing import Final
 
 _MAX_NAME_LENGTH: Final = 300
 """Longer names are not compared, because the cost is quadratic in their length."""

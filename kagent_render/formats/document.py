@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from kagent_render.diagnostics.model import (
     Diagnostic,
@@ -14,11 +15,7 @@ from kagent_render.diagnostics.model import (
     SourcePosition,
     format_field,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
-    from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.reasons import Reason
 
 
 class Locator(Protocol):

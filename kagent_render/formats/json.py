@@ -11,14 +11,10 @@ import hashlib
 import json
 import re
 from json.encoder import encode_basestring
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from kagent_render.diagnostics.model import format_field
+from kagent_render.diagnostics.model import FieldPath, format_field
 from kagent_render.errors import RenderError
-
-if TYPE_CHECKING:
-    from kagent_render.diagnostics.model import FieldPath
-
 
 MAX_SAFE_INTEGER: Final = 2**53
 """A 64-bit float represents every integer up to this magnitude exactly."""
@@ -199,7 +195,7 @@ def read_json(data: bytes) -> Any:
         )
         json.dumps(value, ensure_ascii=False).encode()  # rejects unpaired surrogates
     except (ValueError, RecursionError):
-        raise InvalidJsonError("is not valid UTF-8 JSON") from None
+        raise InvalidJsonError("is not JSON in UTF-8") from None
     if _is_deeper(value, _MAX_DEPTH):
         raise InvalidJsonError(f"is nested more than {_MAX_DEPTH} levels deep")
     return value

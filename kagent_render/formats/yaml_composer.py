@@ -7,8 +7,9 @@ malicious input. Error messages can end up in rendered output; see `YAMLInvalidE
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from yaml.events import (
     AliasEvent,
@@ -33,10 +34,6 @@ from kagent_render.formats.yaml_scalars import (
     to_json_key,
     to_json_value,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
 
 MAX_NESTING: Final = 100
 """Maximum nesting depth after expanding aliases."""

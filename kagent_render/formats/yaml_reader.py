@@ -8,15 +8,18 @@ from __future__ import annotations
 
 import bisect
 import re
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from yaml.error import MarkedYAMLError, YAMLError
 from yaml.events import AliasEvent, DocumentStartEvent, MappingStartEvent, ScalarEvent, SequenceStartEvent
 from yaml.reader import ReaderError
 
+from kagent_render.diagnostics.model import FieldPath
 from kagent_render.errors import RenderError
+from kagent_render.formats.document import Locator
 from kagent_render.formats.yaml_composer import (
     ComposedDocument,
     Composer,
@@ -29,13 +32,6 @@ from kagent_render.formats.yaml_composer import (
     text_with_lone_tags,
 )
 from kagent_render.formats.yaml_scalars import KEYWORDS, NUMBER_STARTS, Scalar, to_json_key
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
-    from kagent_render.diagnostics.model import FieldPath
-    from kagent_render.formats.document import Locator
-
 
 MAX_BYTES: Final = 32 * 1024 * 1024
 """Maximum size of a YAML file."""

@@ -7,24 +7,17 @@ the template. In v1alpha3 the selector alone decides.
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import chain, islice
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from kagent_render.diagnostics.model import PairRef, deduplicate
+from kagent_render.api.hub import AgentTemplate, Harness, Inventory, LabelRequirement, LabelSelector
+from kagent_render.diagnostics.model import Diagnostic, PairRef, deduplicate
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import suggest_sorted_name
-from kagent_render.graph.boundaries import check_binding_names, check_shared_depth, split_boundaries
-from kagent_render.graph.tree import Namespace, build_tree, split_namespaces
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
-    from kagent_render.api.hub import AgentTemplate, Harness, Inventory, LabelRequirement, LabelSelector
-    from kagent_render.diagnostics.model import Diagnostic
-    from kagent_render.graph.boundaries import Boundary
-    from kagent_render.graph.tree import AgentNode, AgentTree
-
+from kagent_render.graph.boundaries import Boundary, check_binding_names, check_shared_depth, split_boundaries
+from kagent_render.graph.tree import AgentNode, AgentTree, Namespace, build_tree, split_namespaces
 
 MAX_PAIR_DIAGNOSTICS: Final = 1_000
 """Limit on diagnostics per pair. A few templates that all bind each other can produce thousands."""

@@ -7,20 +7,14 @@ Shared sub-agents.
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from kagent_render.api.hub import Isolation
+from kagent_render.api.hub import AgentBinding, AgentTemplate, Isolation
+from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.graph.tree import agent_bindings
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from kagent_render.api.hub import AgentBinding, AgentTemplate
-    from kagent_render.diagnostics.model import Diagnostic
-    from kagent_render.graph.tree import AgentNode, AgentTree
-
+from kagent_render.graph.tree import AgentNode, AgentTree, agent_bindings
 
 _MAX_NAME_LENGTH: Final = 64
 _RESERVED_NAME: Final = "user"

@@ -3,19 +3,14 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import Final, TypeVar
 
-from kagent_render.api.hub import AgentBinding, AgentTemplate, Isolation
+from kagent_render.api.hub import AgentBinding, AgentTemplate, Harness, Inventory, Isolation
+from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import suggest_sorted_name
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from kagent_render.api.hub import Harness, Inventory
-    from kagent_render.diagnostics.model import Diagnostic
-
 
 _T = TypeVar("_T")
 

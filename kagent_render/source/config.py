@@ -5,18 +5,15 @@ A root is a directory that contains `kagent-render.yaml`. `api.renderconfig` val
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import takewhile
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_render.api.paths import CONFIG_FILE
+from kagent_render.formats.document import Document
+from kagent_render.fs import Reader
 from kagent_render.source.globs import DEFAULT_SOURCES
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-
-    from kagent_render.formats.document import Document
-    from kagent_render.fs import Reader
 
 DEFAULT_OUTPUT: Final = "rendered"
 DEFAULT_TOOLS_URL: Final = "https://kagent-apply.kagent:8085"

@@ -3,29 +3,22 @@
 from __future__ import annotations
 
 import posixpath
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kagent_render.api.paths import CONFIG_FILE
 from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.formats.document import Document
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.fs import STANDARD_INPUT, Listing, Reader, ReadError
 from kagent_render.source.config import RenderConfig, roots_among
 from kagent_render.source.globs import compile_filter
 from kagent_render.source.objects import SUPPORTING_KINDS, read_objects
 
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-
-    from kagent_render.formats.document import Document
-
-    CacheLookup = Callable[[Mapping[str, bytes]], Mapping[str, Sequence[Document]]]
-    """Takes file contents by path, and returns the documents of those files that are cached."""
+CacheLookup = Callable[[Mapping[str, bytes]], Mapping[str, Sequence[Document]]]
+"""Takes file contents by path, and returns the documents of those files that are cached."""
 
 IN_USE_DIRECTORY: Final = ".kagent/in-use"
 """Directory in which `kagent-apply` lists the ActorTemplates that instances still need."""

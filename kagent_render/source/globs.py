@@ -4,12 +4,8 @@ from __future__ import annotations
 
 import fnmatch
 import re
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
 
 DEFAULT_SOURCES = ("**/*.yaml", "**/*.yml")
 """Default value of `spec.sources`."""

@@ -3,23 +3,16 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from kagent_render.diagnostics.model import FieldPath
 from kagent_render.diagnostics.wording import suggest
-from kagent_render.formats.document import Document
-from kagent_render.formats.yaml_reader import read_yaml
-from kagent_render.fs import ReadError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from kagent_render.diagnostics.model import FieldPath
-    from kagent_render.formats.document import Locator
-    from kagent_render.formats.yaml_reader import YAMLDocument
-    from kagent_render.fs import Reader
-
+from kagent_render.formats.document import Document, Locator
+from kagent_render.formats.yaml_reader import YAMLDocument, read_yaml
+from kagent_render.fs import Reader, ReadError
 
 PRIMARY_KINDS: Final = frozenset(
     (

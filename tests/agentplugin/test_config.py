@@ -97,7 +97,7 @@ def test_empty_config(text: str) -> None:
 @pytest.mark.parametrize(
     ("text", "issue_text"),
     [
-        ("platforms: {a: 1", NOT_YAML + "line 1: a `{` mapping lacks a `,` or its `}`."),
+        ("platforms: {a: 1", NOT_YAML + "line 1: missing `,` or `}` in a mapping."),
         ("a: b: c\n", NOT_YAML + "line 1: a second `:` is not allowed here."),
         (
             "platforms:\n\ta: 1\n",
@@ -108,13 +108,13 @@ def test_empty_config(text: str) -> None:
         ("5", NOT_YAML + "line 1: the root is a number and no mapping."),
         ("0.5", NOT_YAML + "line 1: the root is a number and no mapping."),
         ("on", NOT_YAML + "line 1: the root is a boolean and no mapping."),
-        ("platforms: {~: 1}", NOT_YAML + "line 1: a mapping key may not be null."),
-        ("logging:\n  null: 1", NOT_YAML + "line 2: a mapping key may not be null."),
-        ("platforms: {a: .inf}", NOT_YAML + "line 1: JSON has no infinity and no NaN."),
-        ("logging: [-.inf]", NOT_YAML + "line 1: JSON has no infinity and no NaN."),
-        ("a: 1\nplatforms: {a: .nan}", NOT_YAML + "line 2: JSON has no infinity and no NaN."),
-        ("platforms: *a", NOT_YAML + "line 1: an alias names an anchor that is not before it."),
-        ("platforms: &a [*a]", NOT_YAML + "line 1: an alias stands inside the anchor that it names."),
+        ("platforms: {~: 1}", NOT_YAML + "line 1: a mapping key must not be null."),
+        ("logging:\n  null: 1", NOT_YAML + "line 2: a mapping key must not be null."),
+        ("platforms: {a: .inf}", NOT_YAML + "line 1: infinity and NaN cannot be represented in JSON."),
+        ("logging: [-.inf]", NOT_YAML + "line 1: infinity and NaN cannot be represented in JSON."),
+        ("a: 1\nplatforms: {a: .nan}", NOT_YAML + "line 2: infinity and NaN cannot be represented in JSON."),
+        ("platforms: *a", NOT_YAML + "line 1: an alias references an undefined anchor."),
+        ("platforms: &a [*a]", NOT_YAML + "line 1: an alias references a node that contains it."),
     ],
 )
 def test_invalid_or_non_mapping_config_is_ignored(text: str, issue_text: str) -> None:

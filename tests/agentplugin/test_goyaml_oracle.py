@@ -25,8 +25,8 @@ VALUES = 3000
 
 # Known cases that yaml.v2 accepts and our reader rejects.
 KNOWN_REJECTIONS = re.compile(
-    r"key is a collection|no space after it|`\?`|part of the tag|`!` tag|byte order mark"
-    r"|no infinity|not be null"
+    r"not be a list or mapping|missing space after|`\?`|part of the tag|`!` tag|byte order mark"
+    r"|infinity and NaN|not be null"
 )
 
 # Known differences in output. yaml.v2 escapes a whole string that starts with U+FEFF, and libyaml indents

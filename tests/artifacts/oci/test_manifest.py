@@ -100,10 +100,10 @@ def test_rejects_malformed_document(members: object, text: str) -> None:
         (b'{"schemaVersion": NaN}', "is not JSON"),
         (b'{"schemaVersion": ' + b"9" * 5000 + b"}", "is not JSON"),
         (b'{"a": "\\ud800"}', "is not JSON"),
-        (b'{"layers": [], "layers": [1]}', "the same member twice"),
-        (b'{"a": ' * 101 + b"1" + b"}" * 101, "more than 100 deep"),
+        (b'{"layers": [], "layers": [1]}', "duplicate key"),
+        (b'{"a": ' * 101 + b"1" + b"}" * 101, "more than 100 levels deep"),
         (b"[" * (4 << 20), "is not JSON"),
-        (b'{"a": ' + b"[" * 150 + b"]" * 150 + b"}", "more than 100 deep"),
+        (b'{"a": ' + b"[" * 150 + b"]" * 150 + b"}", "more than 100 levels deep"),
     ],
     ids=["none", "open", "utf-16", "bom", "nan", "digits", "surrogate", "twice", "objects", "bomb", "lists"],
 )
