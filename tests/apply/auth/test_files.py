@@ -93,7 +93,7 @@ def test_follows_swapped_symlink(tmp_path: Path) -> None:
         ("directory", "not a regular file"),
         ("pipe", "not a regular file"),
         ("large", "the file is larger than 1 MiB"),
-        ("open", "fakes-writable"),
+        ("open", "world-writable"),
     ],
 )
 def test_rejects_unsafe_file(tmp_path: Path, kind: str, message: str) -> None:

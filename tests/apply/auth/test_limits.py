@@ -24,7 +24,7 @@ from tests.apply.auth.helpers import FakeClock
 STEPS = st.lists(st.tuples(st.floats(-1, 5), st.sampled_from("abcd")), max_size=60)
 
 
-@given(steps=STEPS, per_second=st.floats(0.1, 10), burst=st.integers(1, 5), most=st.integers(1, 4))
+@given(steps=STEPS, per_second=st.floats(0.1, 10), burst=st.integers(1, 5), maximum=st.integers(1, 4))
 def test_rate_and_burst_are_never_exceeded(
     steps: list[tuple[float, str]], per_second: float, burst: int, maximum: int
 ) -> None:

@@ -145,12 +145,15 @@ def test_timeout_counts_as_deadline_exceeded(kind: str) -> None:
     def wait(request: Any, context: Any) -> bytes:
         context.add_callback(disconnected.set)
         disconnected.wait(30)
+        # The client can give up slightly before the server's copy of the deadline expires.
+        while context.time_remaining():
+            time.sleep(0.01)
         return b""
 
     path = f"/{SERVICE}/Call"
     with serving({path: (kind, _behavior(kind, wait))}, metrics, NoOpTracer()) as channel:
         with pytest.raises(grpc.RpcError):
-            _call(channel, kind, path, wait=0.2)
+            _call(channel, kind, path, wait=1)
         assert disconnected.wait(30)
         assert _count_rpcs(metrics, "Call", "DEADLINE_EXCEEDED") == 1
 
